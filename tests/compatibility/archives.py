@@ -131,6 +131,7 @@ def _replace_texts(folder, texts):
 def _replace_in_identity(path, texts, folder):
     """Also gives the inputs the inodes that they have beside the output, and their time in the archive."""
     identity = msgspec.msgpack.decode(unseal(path))
+    identity["job"] = _with_replaced_texts(identity["job"], texts)  # it has the path of a tokenizer
     snapshots = identity.get("snapshots", [])
     for entry in [*identity["inputs"], *snapshots]:  # each begins with a path
         for old, new in texts.items():
@@ -142,6 +143,17 @@ def _replace_in_identity(path, texts, folder):
         if (file := folder / os.fsdecode(name)).is_file():
             state[:] = file.stat().st_dev, file.stat().st_ino, state[2], MTIME * 10**9
     seal(path, msgspec.msgpack.encode(identity))
+
+
+def _with_replaced_texts(value, texts):
+    if isinstance(value, dict):
+        return {name: _with_replaced_texts(member, texts) for name, member in value.items()}
+    if isinstance(value, list):
+        return [_with_replaced_texts(member, texts) for member in value]
+    if isinstance(value, str):
+        for old, new in texts.items():
+            value = value.replace(old, new)
+    return value
 
 
 def unseal(path):

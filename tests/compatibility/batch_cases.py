@@ -214,3 +214,204 @@ TYPED_KEYS = {
     "decimal": [Decimal("-2.5"), None], "repr": [("a", NOON, None), ("b", None, datetime.timedelta(1)), None],
 }  # fmt: skip
 """Keys in their order, by the type of their column."""
+
+
+# ---- since 0.11.0: Hadoop Streaming, classes, pairs, more corpus jobs, and rules that were corrected later ----
+
+CLASS_JOBS = """\
+import collections
+
+import mrcore as mr
+
+counts = collections.Counter()
+
+
+class Longest(mr.MapReduce):
+    encoding = "utf-8"
+
+    def map(self, line, ctx):
+        for word in line.split():
+            yield word[0], word
+
+    def reduce(self, key, words, ctx):
+        yield key, max(sorted(words), key=len)
+
+
+class CountsInGlobal(mr.MapReduce):
+    encoding = "utf-8"
+    combine = mr.Sum()
+
+    def map(self, line, ctx):
+        counts.update(line.split())
+        return ()
+
+    def teardown(self, ctx):
+        return counts.items()
+
+
+def with_one(word):
+    return word, 1
+
+
+def has_values(pair):
+    return any(pair[1])
+
+
+def ones(inputs):
+    return mr.read_text(inputs, encoding="utf-8").words().map(with_one)
+
+
+def partly_read_groups(inputs):
+    return ones(inputs).group_by_key().filter(has_values).map_values(sum)
+
+
+def joined_pairs(inputs):
+    return ones(inputs).reduce_by_key(mr.Sum()).join(ones(inputs).reduce_by_key(mr.Max()))
+
+
+def paragraphs(inputs):
+    return mr.read_text(inputs, encoding="utf-8", delimiter="\\n\\n").map(len).map(with_one).reduce_by_key(mr.Sum())
+
+
+def lowered_words(inputs):
+    words = mr.read_text(inputs, encoding="utf-8").words(tokenizer="unicode", lower=True)
+    return words.map(with_one).reduce_by_key(mr.Sum())
+
+
+def total_of(row):
+    return row["shop"], str(row["price"] * 2)
+
+
+def doubled_prices(inputs):
+    return mr.read_csv(inputs).map(total_of).reduce_by_key(mr.Max())
+
+
+def running_totals(inputs):
+    return mr.read_csv(inputs).with_columns(total=mr.col("cost").cum_sum().over("shop", order_by="ts"))
+
+
+def lengths(texts):
+    return [len(text) for text in texts]
+"""
+ORDERS = """\
+ts,shop,price,cost,delay
+2026-03-0{day}T08:00:00,a,2.50,10.50,9
+2026-03-0{day}T11:30:00,b,2.7,1200,NA
+2026-03-0{day}T15:00:00,c,12,0.25,100
+2026-03-0{day}T16:00:00,a,2.7,3.5,
+"""
+TOKENS = ("?", "Write", "to", "about", "<|endoftext|>")
+TOKENIZER = {
+    "version": "1.0",
+    "added_tokens": [
+        {
+            "id": 4,
+            "content": TOKENS[4],
+            "special": True,
+            "normalized": False,
+            "single_word": False,
+            "lstrip": False,
+            "rstrip": False,
+        }
+    ],
+    "pre_tokenizer": {"type": "WhitespaceSplit"},
+    "model": {"type": "WordLevel", "vocab": {token: index for index, token in enumerate(TOKENS)}, "unk_token": "?"},
+}
+
+
+def _page(number):
+    text = f"Write to ann{number}@example.org about logo@2x.png"
+    return json.dumps({"id": number, "url": f"https://site{number % 2}.example/{number}", "text": text}) + "\n"
+
+
+def _warc_record(number, kind, content_type, block):
+    return (
+        f"WARC/1.0\r\nWARC-Type: {kind}\r\nWARC-Target-URI: https://example.org/{number}\r\n"
+        f"WARC-Date: 2026-03-01T12:00:00Z\r\nWARC-Record-ID: <urn:uuid:{number}>\r\n"
+        f"Content-Type: {content_type}\r\nContent-Length: {len(block)}\r\n\r\n{block}\r\n\r\n"
+    )
+
+
+def _response(number):
+    """Returns a page that 0.11.0 decodes as UTF-16, because of its meta tag."""
+    page = f'<html><head><meta charset="utf-16"></head><body><p>The page has the number {number}.</p></body></html>'
+    page += " " * (len(page) % 2)
+    block = f"HTTP/1.1 200 OK\r\nContent-Type: text/html\r\n\r\n{page}"
+    return _warc_record(number, "response", "application/http; msgtype=response", block)
+
+
+INPUTS_OF_0_11 = {
+    "classes.py": CLASS_JOBS,
+    "tokenizer.json": json.dumps(TOKENIZER),
+    "statuses.csv": "page,200,404,500\n/home,10,1,0\n/help,7,0,2\n",
+    "domains.txt": "site1.example\n",
+    "staged/.hive-staging_hive_1/-ext-10000/000000_0": "rain sun rain\n",
+}
+for _number in range(4):
+    INPUTS_OF_0_11 |= {
+        f"orders/{_number}.csv": ORDERS.format(day=_number + 1),
+        f"cities/{_number}.txt": f"İzmir izmir İSKELE Iskele word{_number}\n",
+        f"stories/{_number}.txt": f"One paragraph\r\nof two lines.\r\n\r\nThe story has the number {_number}.\r\n",
+        f"staged/00000{_number}_0": "rain sun rain\n",
+        f"pages/{_number}.jsonl": _page(_number),
+        f"wet/{_number}.warc.wet": _warc_record(_number, "conversion", "text/plain", f"The text of page {_number}."),
+        f"warc/{_number}.warc": _response(_number),
+    }
+HADOOP = "streaming -input text -mapper cat -reducer uniq -numReduceTasks 3"
+OUTPUTS_OF_0_11 = {
+    "hadoop": HADOOP,
+    "extract": "extract wet",
+    "block": "block --domains domains.txt pages",
+    "mask": "mask pages",
+    "megatron": "tokenize --tokenizer tokenizer.json --no-eos --to megatron pages",
+    "npy": "tokenize --tokenizer tokenizer.json --eos '<|endoftext|>' --to npy pages",
+    "mix": "mix pages=1 --tokens 24 --tokenizer tokenizer.json",
+}
+IN_MAP = r"p0\.0\.3\.\d+"
+IN_REDUCE = r"p0\.1\.1\.\d+"
+INTERRUPTED_OF_0_11 = {
+    "hadoop-in-map": (HADOOP, IN_MAP),
+    "hadoop-in-reduce": (HADOOP, IN_REDUCE),
+    "class": ("run classes.py:Longest text -R 3", IN_REDUCE),
+    "joined-pairs": ("run classes.py:joined_pairs text -R 3", r"p3\.1\.1\.\d+"),
+    "ngrams": ("ngrams -n 2 text -R 3", IN_REDUCE),
+    "sorted-rows": ("convert orders --sort cost", r"p0\.1\.0\.\d+"),
+    "window-function": ("run classes.py:running_totals orders -R 3", r"p2\.0\.1\.\d+"),
+    "shuffle": ("shuffle crawl --seed 1 -R 3", r"p1\.0\.1\.\d+"),
+    "extract": (OUTPUTS_OF_0_11["extract"], IN_MAP),
+    "block": (OUTPUTS_OF_0_11["block"], IN_MAP),
+    "score": ("score classes.py:lengths --column length pages", r"p1\.0\.2\.\d+"),
+    "tokenize": (OUTPUTS_OF_0_11["megatron"], r"p2\.0\.0\.\d+"),
+    "mix": (OUTPUTS_OF_0_11["mix"], r"p4\.0\.2\.\d+"),
+}
+INTERRUPTED_RULES = {
+    "prices-as-keys": ("aggregate orders --by price --agg count -R 3", IN_MAP),
+    "prices-in-functions": ("run classes.py:doubled_prices orders -R 3", IN_MAP),
+    "prices-copied": ("convert orders --to csv", IN_MAP),
+    "markers-is-null": ("aggregate orders --where 'delay is null' --by shop --agg count -R 3", IN_MAP),
+    "markers-parquet": ("convert orders --select shop,delay --to parquet", IN_MAP),
+    "times-filter": ("aggregate orders --where \"ts >= '2026-03-01 12:00'\" --by shop --agg count -R 3", IN_MAP),
+    "header-of-statuses": ("convert statuses.csv --to jsonl", "part-00000"),
+    "dotted-capital-words": ("wordcount --lower --tokenizer unicode cities -R 3", IN_MAP),
+    "dotted-capital-index": ("index --lower --tokenizer unicode cities -R 3", IN_REDUCE),
+    "dotted-capital-pairs": ("run classes.py:lowered_words cities -R 3", IN_MAP),
+    "paragraphs": ("run classes.py:paragraphs stories -R 3", IN_MAP),
+    "staging-folder": ("wordcount staged -R 3", IN_MAP),
+    "counts-in-global": ("run classes.py:CountsInGlobal text -R 3", IN_MAP),
+    "partly-read-groups": ("run classes.py:partly_read_groups text -R 3", r"p0\.1\.2\.\d+"),
+    "mask": (OUTPUTS_OF_0_11["mask"], IN_MAP),
+    "meta-charset": ("extract warc", IN_MAP),
+}
+"""Jobs whose results were corrected after 0.11.0. Each is killed when finished tasks have the earlier result."""
+LIBRARIES = {
+    "tokenize": ("tokenizers",),
+    "mix": ("tokenizers",),
+    "extract": ("fastwarc",),
+    "meta-charset": ("fastwarc", "resiliparse"),
+}
+"""What interrupted jobs need beyond the extra ``test``."""
+
+
+def write_inputs_of_0_11(folder):
+    for name, content in INPUTS_OF_0_11.items():
+        write_input(folder / name, content)

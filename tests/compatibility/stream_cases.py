@@ -62,9 +62,35 @@ def german(part):
     return head + "".join(rows)
 
 
+def texts_with_corrected_rules(part):
+    """Returns a part of each input that 0.11.0 reads in one way, and later releases in another."""
+    prices = ("2.50", "2.7", "12")
+    delays = ("9", "NA", "100", "", "25")
+    cities = ("İzmir", "izmir", "İSKELE", "Iskele")
+    heads = {
+        "orders.csv": "ts,id,user,n,price,share,cost,delay\n",
+        "statuses.csv": "page,200,404,500\n",
+        "titled.csv": "Harbour Office,,,,,,\nInspection trips,,,,,,\nPeriod: first quarter,,,,,,\n"
+        "Team,Date,Port,Purpose,Vehicle,Guests,Cost\nNorth,none,,,,,\n",
+        "commented.csv": "# Exported by the shop, in March\nuser,page\n",
+        "cities.log": "",
+    }
+    texts = {name: head if part == 0 else "" for name, head in heads.items()}
+    for index, (ts, number, user, n, _, page) in enumerate(events(part)):
+        share = "33.3333333333333333" if index % 2 else "12.5"
+        texts["orders.csv"] += f"{ts},{number},{user},{n},{prices[index % 3]},{share},{n}.50,{delays[index % 5]}\n"
+        texts["statuses.csv"] += f"{page},{n},{index % 2},{index % 3}\n"
+        texts["titled.csv"] += f"{user},{n + 1}-Jan,Kiel,Cranes,n/a,n/a,EUR {n}\n"
+        texts["commented.csv"] += f"{user},{page}\n"
+        texts["cities.log"] += f"{cities[index % 4]} {user}\n"
+    texts[f"table/00000{part}_0"] = lines(part, " ", header=False)
+    if part == 0:
+        texts["table/.hive-staging_hive_1/-ext-10000/000000_0"] = "staged words\n"
+    return texts
+
+
 def append_part(part):
     """Appends a part of the events to each input in the current folder."""
-    Path("days").mkdir(exist_ok=True)
     odd = "".join(
         f"{ts},{user},3.1{'0' * (n % 2)},{'NA' if n < 2 else n**3},{ts.replace('T', ' ')}.5\n"
         for ts, _, user, n, *_ in events(part)
@@ -79,7 +105,8 @@ def append_part(part):
         "numbers.csv": numbers(part), "german.csv": german(part),
         "teams.csv": ("user,team\nann,red\nbob,blue\ncy,red\n", "", "dee,green\n")[part],
     }  # fmt: skip
-    for name, text in texts.items():
+    for name, text in (texts | texts_with_corrected_rules(part)).items():
+        Path(name).parent.mkdir(parents=True, exist_ok=True)
         with open(name, "a", encoding="utf-8") as file:
             file.write(text)
 
@@ -346,7 +373,100 @@ KEY_CASES = {
     "pairs-typed-keys": Case(lambda: out(text().map(with_typed_key).reduce_by_key(mr.Sum()).changes(), "tsv"), 1),
 }
 """Streams with keys that 0.10.0 refused."""
-ALL_CASES = CASES | NEWER_CASES | GRAPH_CASES | KEY_CASES
+
+
+def appending_sink(kind):
+    """Returns a user's sink, in which an epoch that is committed twice is there twice. 0.10.0 lacks its base class."""
+
+    class Appending(mr.StreamSink):
+        name = "appending"
+        cursor_kind = kind
+
+        def open(self, stream_id):
+            self.cursor_path = Path(f"cursor-of-{stream_id}.json")
+            return mr.SinkCursor(*json.loads(self.cursor_path.read_text())) if self.cursor_path.exists() else None
+
+        def commit(self, epoch, previous, rows):
+            folder = Path("out/epoch-0")
+            folder.mkdir(parents=True, exist_ok=True)
+            written = "".join(json.dumps(row, default=str) + "\n" for row in rows.dicts())
+            (folder / f"part-{len(list(folder.iterdir())):05}.jsonl").write_text(written)
+            if kind != "none":
+                self.store_cursor(mr.SinkCursor(epoch, rows.checksum))
+
+        def store_cursor(self, cursor):
+            self.cursor_path.write_text(json.dumps(cursor))
+
+    return Appending()
+
+
+SINK_CASES = {
+    "sink-with-cursor": Case(lambda: [rows().submit(appending_sink("durable"), run=False)]),
+    "sink-with-expiring-cursor": Case(lambda: [rows().submit(appending_sink("expiring"), run=False)]),
+    "sink-without-cursor": Case(lambda: [rows().submit(appending_sink("none"), run=False)]),
+}
+"""Streams that end in a user's own sink."""
+
+
+def orders():
+    return rows("orders.csv")
+
+
+def with_total(row):
+    return {"id": row["id"], "total": str(row["price"] * row["n"]), "share": repr(row["share"])}
+
+
+def cities(**options):
+    return mr.read_text("cities.log", follow=True, **options)
+
+
+def counted(tokens):
+    return out(tokens.count().changes(), "tsv")
+
+
+def with_one(word):
+    return word, 1
+
+
+def late_orders(source):
+    return source.where(col("ts") >= "2026-03-02 10:00:30").select("id", "ts")
+
+
+def missing_delays(source):
+    return source.where(col("delay").is_null()).select("id", "user")
+
+
+RULE_CASES = {
+    "prices-rows": Case(lambda: out(orders(), "jsonl")),
+    "prices-csv": Case(lambda: out(orders())),
+    "prices-in-functions": Case(lambda: out(orders().map(with_total), "jsonl")),
+    "prices-as-keys": Case(lambda: out(orders().group_by("price").agg(n=mr.count()).changes()), 1),
+    "markers-is-null": Case(lambda: out(missing_delays(orders()))),
+    "markers-python-is-null": Case(lambda: out(missing_delays(orders().filter(bool)), "jsonl")),
+    "markers-parquet": Case(lambda: out(orders().select("id", "delay"), "parquet")),
+    "markers-windows": Case(
+        lambda: out(by_user(orders().where(col("delay").is_not_null())).agg(n=mr.count(), most=mr.max("delay")))
+    ),
+    "times-filter": Case(lambda: out(late_orders(orders()))),
+    "times-python-filter": Case(lambda: out(late_orders(orders().filter(bool)), "jsonl")),
+    "times-json-filter": Case(lambda: out(late_orders(mr.read_jsonl("in.jsonl", follow=True)), "jsonl")),
+    "header-of-statuses": Case(lambda: out(rows("statuses.csv"), "jsonl")),
+    "padded-titles": Case(lambda: out(rows("titled.csv").select("Harbour Office"), "jsonl")),
+    "sentence-comment": Case(lambda: out(rows("commented.csv"), "jsonl")),
+    "dotted-capital-words": Case(lambda: counted(cities().words(tokenizer="unicode", lower=True)), 1),
+    "dotted-capital-ngrams": Case(lambda: counted(cities().ngrams(2, tokenizer="unicode", lower=True)), 1),
+    "dotted-capital-pairs": Case(
+        lambda: out(
+            cities(encoding="utf-8").words(tokenizer="unicode", lower=True).map(with_one).reduce_by_key(mr.Sum())
+            .changes(),
+            "tsv",
+        ),
+        1,
+    ),
+    "staging-folder": Case(lambda: counted(mr.read_text("table", follow=True).words()), 1),
+}
+"""Streams whose rules were corrected after 0.11.0. One that 0.11.0 began keeps the earlier rules."""
+ALL_CASES = CASES | NEWER_CASES | GRAPH_CASES | KEY_CASES | SINK_CASES | RULE_CASES
 
 
 def cases_of(release):
@@ -355,8 +475,11 @@ def cases_of(release):
     return {"0.9.0": CASES, "0.10.0": CASES | NEWER_CASES}.get(release, later)
 
 
-UPGRADED = ("tumbling", "sessions-late", "python-windows", "python-sessions", "python-groups", "pairs", "one-column")
-"""Streams that one release begins and the next one runs, so that the state has traces of both."""
+UPGRADED = {
+    "0.9.0": ("tumbling", "sessions-late", "python-windows", "python-sessions", "python-groups", "pairs", "one-column"),
+    "0.10.0": ("detected-windows", "numeric-header-groups", "odd-rows", "odd-series", "counts", "sessions"),
+}
+"""Streams that one release begins and a later one runs, so that the state has traces of both; by the first release."""
 
 VIEWS = {
     "counts": lambda: text().words(tokenizer="ascii").count().changes(),

@@ -44,7 +44,10 @@ SPECIAL_METHODS = re.compile(
     r"|enter|exit|array|arrow_c_\w+)__"
 )
 """Operators, and the protocols of Python, NumPy and Arrow."""
-VARIABLES = ("COORDINATOR", "DATA_PORT", "LINK", "RAW_CONTROL_CHARS", "SERVER", "TOKEN", "TOKEN_FILE", "TRACEBACK")
+VARIABLES = (
+    "COORDINATOR", "DATA_PORT", "KAFKA_CONFIG", "LINK", "RAW_CONTROL_CHARS", "SERVER", "SPLIT_ADVICE", "TOKEN",
+    "TOKEN_FILE", "TRACEBACK", "WORKER_WAIT",
+)
 """The documented ``MRCORE_...`` variables; the others pass between mrcore's own processes."""
 IS_NEWER = mr.__version__ not in ("0.1.0", "0.9.0")
 

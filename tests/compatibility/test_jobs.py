@@ -3,6 +3,7 @@
 import csv
 import json
 import re
+import shlex
 import shutil
 import sys
 from collections import Counter
@@ -129,6 +130,34 @@ def test_outputs_of_corpus_jobs_read_back_without_their_reports(release, shell):
         assert before == {key: today[key] for key in before}
 
 
+@pytest.mark.parametrize("release", releases_since("0.11.0", "outputs"))
+def test_outputs_of_hadoop_streaming_and_of_a_crawl_read_back_whole(release, tmp_path):
+    unpack(release, "outputs", tmp_path)
+
+    def texts(name):
+        return [row["text"] for row in mr.read_jsonl(tmp_path / name).collect(mr.Inline())]
+
+    lines = mr.read_text(tmp_path / "hadoop", encoding="utf-8").collect(mr.Inline())
+    assert sorted(lines) == sorted(f"{line}\t" for line in set(LINES))
+    assert texts("extract") == [f"The text of page {number}." for number in range(4)]
+    assert ids_in(tmp_path / "block") == [0, 2]
+    assert [text.split()[2] for text in texts("mask")] == ["email@example.com"] * 4
+    assert sorted(ids_in(tmp_path / "mix")) == [0, 1, 1, 2, 3]  # the budget needs a document twice
+
+
+@pytest.mark.parametrize("name", ["megatron", "npy"])
+@pytest.mark.parametrize("release", releases_since("0.11.0", "outputs"))
+def test_token_shards_are_written_as_the_release_wrote_them(release, name, shell):
+    """Trainers read them, and mrcore does not."""
+    pytest.importorskip("tokenizers")
+    folder = unpack(release, "outputs", shell.folder)
+    assert shell.run(*shlex.split(cases.OUTPUTS_OF_0_11[name]), "-o", "fresh/").status == 0
+    shards = [path for path in (folder / name).glob("part-*") if path.suffix != ".gz"]
+    assert shards
+    for shard in shards:
+        assert (folder / "fresh" / shard.name).read_bytes() == shard.read_bytes()
+
+
 @pytest.mark.parametrize("release", releases_since("0.10.0", "outputs"))
 def test_a_benchmark_report_is_read_whole(release, tmp_path):
     path = unpack(release, "outputs", tmp_path, "bench") / "bench.json"
@@ -200,11 +229,15 @@ RESUMED = {
     ("0.10.0", "in-map"): (REUSED, 5), ("0.10.0", "in-reduce"): (REUSED, 2), ("0.10.0", "in-commit"): (REUSED, 0),
     ("0.10.0", "index"): (REUSED, 5), ("0.10.0", "functions"): (REUSED, 2), ("0.10.0", "text-then-rows"): (SOME, None),
     ("0.10.0", "sort"): (REUSED, 2),
+    ("0.11.0", "in-map"): (REUSED, 5), ("0.11.0", "in-reduce"): (REUSED, 2), ("0.11.0", "in-commit"): (REUSED, 0),
+    ("0.11.0", "index"): (REUSED, 5), ("0.11.0", "functions"): (REUSED, 2), ("0.11.0", "sort"): (REUSED, 2),
+    ("0.11.0", "ngrams"): (REUSED, 2), ("0.11.0", "class"): (REUSED, 2), ("0.11.0", "hadoop-in-map"): (REUSED, 5),
+    ("0.11.0", "hadoop-in-reduce"): (REUSED, 2),
 }  # fmt: skip
-"""What the note says, and how many tasks are left. Of all other jobs, no task is reused."""
+"""What the note says, and how many tasks are left. Of all other jobs of releases before 0.11.0, no task is reused."""
 EITHER_WAY = ("enum", "near-dedup-of-text")
 """Jobs without rows whose results a release may correct. It may reuse their tasks, if the bytes are right."""
-COMMANDS = cases.INTERRUPTED | cases.INTERRUPTED_ROWS | cases.NEWER_INTERRUPTED
+COMMANDS = cases.INTERRUPTED | cases.INTERRUPTED_ROWS | cases.NEWER_INTERRUPTED | cases.INTERRUPTED_OF_0_11
 AMOUNTS = {shop: sum(row["amount"] for row in SALES if row["shop"] == shop) for shop in cases.CITIES}
 LINES_OF = {
     "broadcast-join": sorted([*["city,amount"] * 3, *(f"{cases.CITIES[shop]},{n}" for shop, n in AMOUNTS.items())]),
@@ -215,32 +248,54 @@ LINES_OF = {
 
 
 def resume(shell, name, *more):
-    return shell.run(*f"{COMMANDS[name][0]} -o {name}/ {cases.SMALL_TASKS} --resume".replace(" -q", "").split(), *more)
+    words, _ = (COMMANDS | cases.INTERRUPTED_RULES)[name]
+    return shell.run(*shlex.split(f"{words} -o {name}/ {cases.SMALL_TASKS} --resume".replace(" -q", "")), *more)
 
 
-@pytest.mark.sampled(3)
-@pytest.mark.parametrize(("release", "name"), [case for case in cases_in("interrupted") if case[1] in COMMANDS])
-def test_an_interrupted_job_is_resumed_to_the_bytes_of_a_fresh_one(release, name, shell):
+def unpack_interrupted(release, name, shell):
+    """Unpacks the fixture, and checks that the job has finished tasks."""
+    for library in cases.LIBRARIES.get(name, ()):
+        pytest.importorskip(library)
     folder = unpack(release, "interrupted", shell.folder)
     as_if_this_python_had_written(folder / name / "_work/identity")
     for path in (folder / name / "_work").glob("journal*/journal"):
         assert "AttemptCommitted" in "".join(journal_lines(bytes(path), None))
     shell.env["XDG_STATE_HOME"] = str(folder / "state")
+    return folder
+
+
+def check_equal_to_fresh_run(shell, name):
+    resumed = files_of(shell.folder / name)
+    shutil.rmtree(shell.folder / name)
+    assert resume(shell, name, "-j", "0").status == 0
+    assert resumed == files_of(shell.folder / name)
+
+
+@pytest.mark.sampled(3)
+@pytest.mark.parametrize(("release", "name"), [case for case in cases_in("interrupted") if case[1] in COMMANDS])
+def test_an_interrupted_job_is_resumed_to_the_bytes_of_a_fresh_one(release, name, shell):
+    folder = unpack_interrupted(release, name, shell)
     done = resume(shell, name)
     assert done.status == 0, done
     if release != mr.__version__:  # a format that is not released yet has a fixture of today's version
         (told,) = re.findall(".*was started with.*", done.err.decode())
         assert re.search(f"{name}/?: the job was started with mrcore {release}: ", told)
-        if name not in EITHER_WAY and (HAS_SAME_BYTECODE or not COMMANDS[name][0].startswith("run")):
+        is_either_way = name in EITHER_WAY or (release == "0.11.0" and (release, name) not in RESUMED)
+        if not is_either_way and (HAS_SAME_BYTECODE or not COMMANDS[name][0].startswith("run")):
             said, tasks = RESUMED.get((release, name), (NONE, None))
             (events,) = folder.glob("state/mrcore/jobs/*/events.jsonl")
             assert said in told and tasks in (None, events.read_text().count('"event":"start"'))
     if name in LINES_OF:
         assert sorted(mr.read_text(folder / name, encoding="utf-8").collect(mr.Inline())) == LINES_OF[name]
-    resumed = files_of(folder / name)
-    shutil.rmtree(folder / name)
-    assert resume(shell, name, "-j", "0").status == 0
-    assert resumed == files_of(folder / name)
+    check_equal_to_fresh_run(shell, name)
+
+
+@pytest.mark.parametrize("name", cases.INTERRUPTED_RULES)
+def test_a_resumed_job_repeats_the_stages_whose_rules_were_corrected(name, shell):
+    unpack_interrupted("0.11.0", name, shell)
+    done = resume(shell, name)
+    assert done.status == 0, done
+    check_equal_to_fresh_run(shell, name)
 
 
 @pytest.mark.parametrize("release", releases_with("interrupted"))
@@ -248,9 +303,12 @@ def test_the_run_files_of_interrupted_jobs_are_read_to_their_ends(release, tmp_p
     """Jobs that run again after an upgrade never open theirs."""
     records = Counter()
     for path in unpack(release, "interrupted", tmp_path).glob("*/_work/p[0-9]*"):
-        if path.read_bytes().startswith(b"mrcrun"):
-            head, *_ = run_lines(bytes(path), blocks=True, records=-1)  # it decodes and checks each record
-            records[path.parents[1].name] += int(re.search(r"(\d+) records", head)[1])
+        job = path.parents[1].name
+        is_sample = (job, path.name) == ("window-function", "p1.0.0")  # whose records are in no order
+        if path.is_file() and path.read_bytes().startswith(b"mrcrun") and not is_sample:
+            # Each record is checked, and decoded unless it has the raw bytes of Hadoop Streaming.
+            head, *_ = run_lines(bytes(path), blocks=True, records=0 if job.startswith("hadoop") else -1)
+            records[job] += int(re.search(r"(\d+) records", head)[1])
     assert records["in-reduce"] == sum(len(set(text.split())) for text in cases.TEXTS.values())
 
 

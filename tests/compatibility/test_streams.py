@@ -55,6 +55,16 @@ def test_the_rows_of_a_fixture_are_those_of_a_stream_that_never_stops(name, tmp_
         assert written_rows(0) == wanted
 
 
+@pytest.mark.parametrize("name", stream_cases.RULE_CASES)
+def test_a_stream_keeps_the_rules_that_it_began_with_through_a_snapshot_of_today(name, tmp_path):
+    with same_everywhere(unpack("0.11.0", "streams", tmp_path, name)):
+        stream = stream_cases.submit(CASES[name])
+        stream.cut()
+        stream.stop()
+        assert start(CASES[name], 2).drain().is_drained
+        assert written_rows(CASES[name].key) == expected()
+
+
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize(("release", "name"), cases_in("upgraded_streams"))
 def test_a_stream_goes_on_through_its_second_upgrade(release, name, tmp_path):

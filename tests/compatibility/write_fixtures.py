@@ -2,8 +2,9 @@
 
     RELEASE/bin/python -P tests/compatibility/write_fixtures.py [KIND ...]
 
-They go to ``tests/compatibility/fixtures/VERSION/``. The installation needs the extras ``test``, ``service`` and
-``pbft``. Keys and tokens in the fixtures are made here, and protect nothing.
+They go to ``tests/compatibility/fixtures/VERSION/``. The installation needs the extras ``test``, ``service``,
+``pbft``, ``tokens``, ``html``, ``kafka`` and ``postgres``, and ``stream_on_servers`` needs the servers of
+``tests/stores/install``. Keys and tokens in the fixtures are made here, and protect nothing.
 """
 
 import contextlib
@@ -11,6 +12,7 @@ import gc
 import json
 import os
 import platform
+import shlex
 import shutil
 import signal
 import subprocess
@@ -29,6 +31,7 @@ from tests.compatibility import archives, batch_cases, surface  # noqa: E402
 
 IS_FIRST_RELEASE = mr.__version__ == "0.1.0"  # which had no rows, streams, service or cluster
 HAS_NEWER_CASES = mr.__version__ not in ("0.1.0", "0.9.0")
+HAS_CASES_OF_0_11 = HAS_NEWER_CASES and mr.__version__ != "0.10.0"
 KILLER = """
 import os, re, signal, sys, time
 
@@ -49,6 +52,7 @@ SMALL_TABLE_FILES = "import mrcore.runtime.stages.table_steps as steps; steps.PR
 """Its last line for joins, which otherwise write a table file only from megabytes of rows."""
 NEUTRAL_FOLDER = f"import os; os.getcwd = lambda: {archives.HERE!r}; os.getcwdb = os.getcwd().encode"
 """That of a cluster's processes, because drivers send their current folder with each job."""
+SOCKETS = shutil.ignore_patterns("socket", "*.sock")
 
 
 def command(folder, words, kill_at="(?!)", setup=""):
@@ -56,7 +60,7 @@ def command(folder, words, kill_at="(?!)", setup=""):
     with tempfile.TemporaryDirectory() as site:
         Path(site, "sitecustomize.py").write_text(KILLER + setup)
         variables = os.environ | {"XDG_STATE_HOME": str(folder / "state"), "PYTHONPATH": site, "KILL_AT": kill_at}
-        words = [sys.executable, "-P", "-m", "mrcore", *words.split()]
+        words = [sys.executable, "-P", "-m", "mrcore", *shlex.split(words)]
         return subprocess.run(words, cwd=folder, env=variables, check=False).returncode
 
 
@@ -69,6 +73,10 @@ def outputs(folder):
         for name, words in batch_cases.NEWER_OUTPUTS.items():
             assert command(folder, f"{words} -o {name}/ -q") == 0, name
         _bench(folder)
+    if HAS_CASES_OF_0_11:
+        batch_cases.write_inputs_of_0_11(folder)
+        for name, words in batch_cases.OUTPUTS_OF_0_11.items():
+            assert command(folder, f"{words} -o {name}/ -q") == 0, name
     with contextlib.chdir(folder):
         mr.read_text("text", encoding="utf-8").map(str.upper).write_text("lines", executor=mr.Inline())
     shutil.rmtree(folder / "state", ignore_errors=True)
@@ -108,6 +116,10 @@ def interrupted(folder):
             setup = SMALL_TABLE_FILES if "join" in name else ""
             status = command(folder, f"{words} -o {name}/ {batch_cases.SMALL_TASKS}", kill_at, setup)
             assert status == -signal.SIGKILL, name
+    if HAS_CASES_OF_0_11:
+        batch_cases.write_inputs_of_0_11(folder)
+        for name, (words, kill_at) in (batch_cases.INTERRUPTED_OF_0_11 | batch_cases.INTERRUPTED_RULES).items():
+            assert command(folder, f"{words} -o {name}/ {batch_cases.SMALL_TASKS}", kill_at) == -signal.SIGKILL, name
     shutil.rmtree(folder / "state")
 
 
@@ -121,12 +133,15 @@ def streams(folder):
 
 
 def upgraded_streams(folder):
-    """Streams that 0.9.0 has left, and that this release has started and stopped, without new rows."""
+    """Streams that an earlier release has left, and that this release has started and stopped, without new rows."""
     from tests.compatibility import stream_cases
 
-    for name in stream_cases.UPGRADED:
-        with _entered(archives.unpack("0.9.0", "streams", folder, name)):
-            ends = stream_cases.CASES[name].ends()
+    cases = [(release, name) for release, names in stream_cases.UPGRADED.items() for name in names]
+    for release, name in cases:
+        if release == mr.__version__:
+            break
+        with _entered(archives.unpack(release, "streams", folder, name)):
+            ends = stream_cases.ALL_CASES[name].ends()
             stream = mr.submit(ends, state="state", snapshot="1h", executor=mr.Local(workers=1))
             stream.begun_state()
             stream.cut()
@@ -174,6 +189,26 @@ def stream_in_store(folder):
         path.write_text(json.dumps(lease))
 
 
+def stream_on_servers(folder):
+    """A stream from Kafka to Kafka and PostgreSQL, killed when both sinks have epochs behind its snapshot."""
+    from tests.compatibility import server_case, stream_cases
+    from tests.stores import servers
+
+    with servers.kafka() as kafka, servers.postgres() as postgres, tempfile.TemporaryDirectory() as running:
+        pipeline = server_case.Pipeline(kafka, postgres, mr.__version__)
+        with _entered(running), server_case.same_topic_ids():
+            for part in (0, 1):
+                pipeline.send(part)
+                stream = pipeline.start()
+                while len(kafka.rows(pipeline.sink_topic)) < sum(map(len, stream_cases.SECONDS[: part + 1])):
+                    time.sleep(0.1)
+                time.sleep(2)  # for the other sink
+                if part == 1:
+                    shutil.copytree(running, folder, ignore=SOCKETS, dirs_exist_ok=True)
+                    (folder / "servers.json").write_text(json.dumps(pipeline.dump(), indent=1))
+                stream.stop()
+
+
 def views(folder):
     """Views of a stream: in its state, and in a folder where a batch job has replaced the first part of the events."""
     from tests.compatibility import stream_cases
@@ -214,7 +249,7 @@ def _killed_stream(folder, case, after_first_part=lambda stream: None):
             if not case.is_sent:
                 stream.cut()  # the journal has an epoch even if no row came out
             time.sleep(0.3)
-            shutil.copytree(running, folder, ignore=shutil.ignore_patterns("socket", "*.sock"))
+            shutil.copytree(running, folder, ignore=SOCKETS)
             (folder / "operators.json").write_text(json.dumps(_living_operators()))
             stream.stop()
         shutil.copytree(folder, copy)
@@ -314,8 +349,8 @@ def main():
     kinds = [outputs, history, interrupted] + ([] if IS_FIRST_RELEASE else [streams, views, service, bundles, clusters])
     if HAS_NEWER_CASES:
         kinds += [upgraded_streams, script_streams, merged_stream]
-    if hasattr(mr, "StreamSource"):
-        kinds += [stream_in_store, typed_keys]
+    if HAS_CASES_OF_0_11:
+        kinds += [stream_in_store, typed_keys, stream_on_servers]
     os.umask(0o022)
     if "surface" in sys.argv[1:] or not sys.argv[1:]:
         found = surface.describe()
