@@ -3,7 +3,6 @@
 import datetime
 from decimal import Decimal
 
-import duckdb
 import pyarrow as pa
 import pyarrow.parquet as pq
 import pytest
@@ -175,6 +174,7 @@ def test_a_sample_of_a_filtered_union_has_the_same_rows(sides, monkeypatch):
 
 
 def sql_rows(folder, query):
+    duckdb = pytest.importorskip("duckdb")
     with duckdb.connect(config={"threads": 1}) as database:
         for name in "ab":
             database.read_parquet(str(folder / f"{name}.parquet")).create_view(name)
