@@ -9,7 +9,9 @@ unset PYTHONDONTWRITEBYTECODE
 export PIP_DISABLE_PIP_VERSION_CHECK=1
 
 work=$(mktemp -d) # environments and servers stand outside the clone
-export MRCORE_TEST_SERVERS=${MRCORE_TEST_SERVERS:-$work/servers} # an installation that is there already serves, too
+# An installation that is there already serves, too. The path is absolute, because .ci/run changes the directory.
+MRCORE_TEST_SERVERS=$(realpath --canonicalize-missing "${MRCORE_TEST_SERVERS:-$work/servers}")
+export MRCORE_TEST_SERVERS
 # shellcheck disable=SC2034 # for those who source this
 processes=$(($(nproc) * 3 / 2)) # for slow tests, which spend a third of their time waiting
 
@@ -83,23 +85,29 @@ install_packages() { # PACKAGE...
     DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "$@"
 }
 
-prepare_system() { # the compiler, the distribution's Python, and the programs that tests start
+install_readme_packages() { # the compiler and the distribution's Python: only what the README names
     local missing=()
-    command -v gcc >/dev/null || missing+=(gcc libc6-dev)
-    /usr/bin/python3 -c 'import ensurepip' 2>/dev/null || missing+=(python3 python3-venv)
+    command -v gcc >/dev/null || missing+=(gcc)
+    /usr/bin/python3 -c 'import ensurepip' 2>/dev/null || missing+=(python3-venv)
     /usr/bin/python3 -c 'import os, sysconfig; os.stat(sysconfig.get_path("include") + "/Python.h")' 2>/dev/null ||
         missing+=(python3-dev)
-    if can_install_packages; then # others do without the tests that need these, which say why they are skipped
-        command -v ip >/dev/null || missing+=(iproute2)
-        command -v nft >/dev/null || missing+=(nftables)
-        command -v curl >/dev/null || missing+=(curl)
-        command -v bindfs >/dev/null || missing+=(bindfs fuse3)
-        command -v logrotate >/dev/null || missing+=(logrotate)
-        command -v strace >/dev/null || missing+=(strace)
-        command -v systemd-analyze >/dev/null || missing+=(systemd)
-    fi
     install_packages "${missing[@]}"
     /usr/bin/python3 -c 'import sys; assert sys.version_info >= (3, 11), "Python 3.11 or later is needed: " + sys.version'
+    gcc --version | sed -n 1p
+    /usr/bin/python3 --version
+}
+
+install_test_packages() { # the programs that some tests start
+    can_install_packages || return 0 # the tests that need these are then skipped, and say why
+    local missing=()
+    command -v ip >/dev/null || missing+=(iproute2)
+    command -v nft >/dev/null || missing+=(nftables)
+    command -v curl >/dev/null || missing+=(curl)
+    command -v bindfs >/dev/null || missing+=(bindfs fuse3)
+    command -v logrotate >/dev/null || missing+=(logrotate)
+    command -v strace >/dev/null || missing+=(strace)
+    command -v systemd-analyze >/dev/null || missing+=(systemd)
+    install_packages "${missing[@]}"
 }
 
 need_micromamba() {
@@ -123,8 +131,6 @@ enter_new_environment() {
     # shellcheck disable=SC1091
     . "$work/venv/bin/activate"
     asked build | install_asked "$work/venv"
-    gcc --version | sed -n 1p
-    python --version
 }
 
 without_skips() { # pytest ARGUMENT...
