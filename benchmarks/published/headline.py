@@ -11,8 +11,13 @@ _SORT = Compared("sort, 1 GB of lines", batch.SORT)
 _GROUP_CSV = Compared("group 100 million rows of CSV", batch.GROUP_CSV)
 _GROUP_PARQUET = Compared("group 100 million rows of Parquet", batch.GROUP_PARQUET)
 _CRAWL = Compared("crawl to token shards, CPU time", batch.CRAWL_STEPS, "whole", quantity="cpu_s")
+_PYTHON_COUNT = Compared("word count in Python, 256 MiB", batch.PYTHON_COUNT)
+_GREP = Compared("grep for a rare literal, 1 GiB", batch.GREP, "plain/rare literal")
+_GREP_RE2 = Compared("grep for a pattern that needs RE2, 1 GiB", batch.GREP, "plain/pattern, by RE2")
 
-TABLES: dict[str, list[Row]] = {"headline": [_WORD_COUNT, _SORT, _GROUP_CSV, _GROUP_PARQUET, _CRAWL]}
+TABLES: dict[str, list[Row]] = {
+    "headline": [_WORD_COUNT, _PYTHON_COUNT, _SORT, _GROUP_CSV, _GROUP_PARQUET, _CRAWL, _GREP, _GREP_RE2]
+}
 
 CHARTS = {
     "headline": Chart(
@@ -25,10 +30,10 @@ CHARTS = {
             _CRAWL,
             Compared("group 100 million JSON lines", batch.GROUP_JSON),
             Compared("near deduplication, CPU time", batch.LONG, "near", quantity="cpu_s"),
-            Compared("word count in Python, 256 MiB", batch.PYTHON_COUNT),
+            _PYTHON_COUNT,
             Compared("stream of CSV, windowed count", streams.WINDOWS, "csv", quantity="net_s"),
             Compared("Kafka into a window, CPU time", streams.KAFKA_IN, "count", quantity="million_cpu_s"),
-            Compared("grep for a rare literal, 1 GiB", batch.GREP, "plain/rare literal"),
+            _GREP,
             Suite("TPC-H queries, scale 10", batch.TPCH_10, batch.BETTER),
             Suite("TPC-H queries, scale 1", batch.TPCH, batch.BETTER, "tpch/q"),
             Suite("ClickBench queries", batch.CLICKBENCH, batch.BETTER, "clickbench/q"),

@@ -1,4 +1,4 @@
-"""The README's examples, in an environment that has only mrcore, outside the checkout and with no file but its own.
+"""The README's examples, in an environment that has only mrcore, outside the checkout and with only its licence.
 
 ``.ci/release installs`` makes one for each way to install, and names it in MRCORE_TEST_ENVIRONMENT.
 """
@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.docs.test_pages import Reader, blocks, check_shown, how_of
+from tests.docs.test_pages import ROOT, Reader, blocks, check_shown, how_of
 
 
 @pytest.mark.outside
@@ -24,9 +24,10 @@ def test_each_example_of_the_readme_runs(tmp_path):
     assert reader.python("import mrcore; print(mrcore.__file__)").startswith(str(environment))
 
     first, result, _tests, *examples = blocks("README.md")
-    _install, write_samples, command = first.text.splitlines()
-    reader.here /= reader.sh(f"{write_samples} && pwd").splitlines()[-1]
-    check_shown(result, reader.sh(command))
+    *_installation, word_count = first.text.split(" && ")
+    reader.here /= reader.sh("mrcore demo demo/ && cd demo/ && pwd").splitlines()[-1]
+    shutil.copy(ROOT / "LICENSE", reader.here)
+    check_shown(result, reader.sh(word_count))
     printed = ""
     for block in examples:
         how = how_of("README.md", block)

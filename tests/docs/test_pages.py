@@ -207,6 +207,8 @@ def test_a_page_as_it_is_printed(tmp_path, page):
     reader, printed, used = Reader(tmp_path), "", set()
     if page.startswith("docs/examples"):
         shutil.copy(EXAMPLES / "wordcount.py", reader.here)
+    elif page == "README.md":
+        shutil.copy(ROOT / "LICENSE", reader.here)
     for block in blocks(page):
         how = how_of(page, block)
         used.add(how)

@@ -4,9 +4,8 @@ from tests.docs.blocks.how import NOT, How
 
 PAGES: dict[str, dict[str, How]] = {
     "README.md": {
-        "pip install '.[arrow,fast]'": How(NOT, "installs: .ci/run runs it, and test_installed.py the rest"),
-        "country,count": How("shown", "mrcore aggregate --by country --agg count,sum:amount sales.csv"),
-        "pip install '.[test]'": How(NOT, "installs, and runs these tests: .ci/run runs it"),
+        "python3 -m venv": How(NOT, "installs: .ci/run runs both lines"),
+        "the ": How("shown", "mrcore wordcount --lower --top 3 LICENSE"),
         "import mrcore as mr\\n\\nclicks": How("stream", "minutes"),
     },
     "docs/getting-started.md": {
