@@ -35,6 +35,8 @@ class MrcoreError(Exception):
 
     exit_code = 1
     _is_local = False  # another machine may not meet it
+    _may_widen: bool | None = None  # its job may run again with the types of all rows; None: no job has run
+    _job_id = ""  # of that job, in the history
 
     def __str__(self) -> str:
         return escape_controls(super().__str__())  # it may quote data, and a traceback goes to a terminal

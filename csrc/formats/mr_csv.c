@@ -804,6 +804,19 @@ static void count_empty_rows(mr_csv *csv, const row_list *rows)
     }
 }
 
+/* Fills a column that the file lacks. */
+static void read_absent(mr_column *column, const row_list *rows)
+{
+    column->nulls = (uint32_t)rows->rows;
+    memset(column->null, 1, rows->rows);
+    for (size_t row = 0; row < rows->rows; row++) {
+        if (mr_type_is_text(column->type))
+            column->strings[row] = (mr_string){rows->text, 0};
+        else
+            column->numbers[row] = 0;
+    }
+}
+
 /* Reads the values of rows. After a faulty row, only the rows before it count. */
 static void read_columns(mr_csv *csv, row_list *rows)
 {
@@ -811,7 +824,9 @@ static void read_columns(mr_csv *csv, row_list *rows)
     int irregular = is_irregular(&csv->dialect);
     for (uint32_t c = 0; c < csv->columns; c++) {
         csv->column[c].nulls = 0;
-        if (!mr_type_is_text(csv->column[c].type))
+        if (csv->field[c] == csv->fields)
+            read_absent(&csv->column[c], rows);
+        else if (!mr_type_is_text(csv->column[c].type))
             rows->rows = read_numbers(csv, rows, c);
         else
             rows->rows = irregular ? read_strings(csv, rows, c, &spare, 1) : read_strings(csv, rows, c, &spare, 0);

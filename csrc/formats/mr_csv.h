@@ -95,7 +95,7 @@ typedef struct {
     int quotes;              /* whether the quote has a meaning                                   */
     uint32_t fields;         /* of each row, at least 1                                           */
     uint32_t columns;        /* number of wanted columns                                          */
-    const uint32_t *field;   /* for each wanted column, its field                                 */
+    const uint32_t *field;   /* for each wanted column, its field; `fields`: none, so it is null  */
     const uint8_t *guessed;  /* for each wanted column, bits such as MR_CSV_GUESSED               */
     const mr_csv_separators *separators; /* for each wanted column                                */
     mr_column *column;       /* the wanted columns, with room for MR_BATCH rows; types are set    */

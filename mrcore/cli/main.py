@@ -109,7 +109,7 @@ def _perform(arguments: argparse.Namespace, closed: set[int]) -> int:
 
             start_workers(arguments)
     first_path = "".join(getattr(arguments, "paths", ())[:1])  # sort replaces them
-    status: int = arguments.run(arguments, closed)
+    status: int = _run_verb(arguments, closed)
     if sys.stdout is not None:
         write_out()
     if arguments.verb in ("sort", "top", "distinct") and not arguments.quiet and first_path.endswith(_TABLES):
@@ -117,6 +117,33 @@ def _perform(arguments: argparse.Namespace, closed: set[int]) -> int:
 
         note_table_as_text(arguments, first_path)
     return status
+
+
+def _run_verb(arguments: argparse.Namespace, closed: set[int]) -> int:
+    """Runs the verb; once more with the types of all rows, if those of the sample fail it."""
+    from mrcore.notes import without_repeated_notes
+
+    arguments.inferences = {}  # rows_of() adds one for each table
+    given = dict(vars(arguments))  # verbs change their arguments
+    notes: set[str] = set()
+
+    def run() -> int:
+        with without_repeated_notes(notes):
+            status: int = arguments.run(arguments, closed)
+        return status
+
+    def rerun() -> int:
+        vars(arguments).update(given, is_widened=True)
+        return run()
+
+    try:
+        return run()
+    except MrcoreError as error:
+        if not arguments.inferences:
+            raise
+        from mrcore.plan.widening import rerun_widened
+
+        return rerun_widened(error, list(arguments.inferences.values()), rerun)
 
 
 def _skip_reports(arguments: argparse.Namespace) -> None:

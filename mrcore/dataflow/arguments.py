@@ -8,6 +8,7 @@ import os
 import sys
 from typing import Any, TypeVar, cast
 
+from mrcore.dataflow.lineage import call_recorded
 from mrcore.errors import MrcoreError, UsageError, shorten_traceback
 from mrcore.storage.inputs.remote_files import host_and_place
 from mrcore.urls import refuse_url, unfolded
@@ -25,7 +26,8 @@ Path = str | bytes | os.PathLike[str]
 def explains_calls(**remedies: str) -> Callable[[FunctionT], FunctionT]:
     """Returns a decorator. With it, arguments that do not fit a function are a ``UsageError`` that says what does.
 
-    It also does what :func:`mrcore.errors.short_tracebacks` does.
+    It also does what :func:`mrcore.errors.short_tracebacks` does, and records the call for
+    :mod:`mrcore.dataflow.lineage`.
 
     Args:
         remedies: what to write instead of keywords that the function lacks.
@@ -33,16 +35,20 @@ def explains_calls(**remedies: str) -> Callable[[FunctionT], FunctionT]:
 
     def decorate(function: Any) -> Any:
         @functools.wraps(function)
+        def explained(*arguments: Any, **keywords: Any) -> Any:
+            try:
+                return function(*arguments, **keywords)
+            except TypeError as error:
+                if error.__traceback__ is None or error.__traceback__.tb_next is not None:  # it had begun
+                    raise
+                from mrcore.dataflow.diagnostics.guesses import wrong_call
+
+                raise wrong_call(function, keywords, remedies, error) from None
+
+        @functools.wraps(function)
         def checked(*arguments: Any, **keywords: Any) -> Any:
             try:
-                try:
-                    return function(*arguments, **keywords)
-                except TypeError as error:
-                    if error.__traceback__ is None or error.__traceback__.tb_next is not None:  # it had begun
-                        raise
-                    from mrcore.dataflow.diagnostics.guesses import wrong_call
-
-                    raise wrong_call(function, keywords, remedies, error) from None
+                return call_recorded(explained, arguments, keywords)
             except (MrcoreError, KeyboardInterrupt) as error:
                 shorten_traceback(error)
                 raise

@@ -96,7 +96,7 @@ if TYPE_CHECKING:
         """The arguments that define a word."""
 
         tokenizer: str
-        lower: bool
+        lower: bool | Literal["keep-dotted-i"]
         stop_words: Words | None
 
     class Written(TypedDict, total=False):
@@ -169,7 +169,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         60
     """
 
-    __slots__ = ("_plan",)
+    __slots__ = ("_lineage", "_plan")
 
     def __init__(self, plan: nodes.Node) -> None:
         self._plan = plan
@@ -657,8 +657,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     @overload
     def words(self, column: str | None = None, *, by: Names = (), **how: Unpack[Tokenizing]) -> Dataset[Any]: ...
     def words(
-        self, column: str | None = None, *, by: Names = (), tokenizer: str = "whitespace", lower: bool = False,
-        stop_words: Words | None = None,
+        self, column: str | None = None, *, by: Names = (), tokenizer: str = "whitespace",
+        lower: bool | Literal["keep-dotted-i"] = False, stop_words: Words | None = None,
     ) -> Dataset[Any]:  # fmt: skip
         r"""Tokenizes each element, which must be text. The words of a str are str, and those of bytes are bytes.
 
@@ -678,6 +678,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
                   matches are dropped. In a str, ``\w``, ``\d``, ``\s`` and ``\b`` know Unicode. A pattern that
                   begins with ``(?a)``, or has an escape such as ``\xc3``, matches the bytes instead.
             lower: fold ``A-Z`` to ``a-z``; with ``unicode``, and with a pattern that matches str, fold all letters.
+                ``İ`` becomes ``i``, except with ``"keep-dotted-i"``, which folds as mrcore 0.11.0 did.
             stop_words: words to drop, as str or bytes; or ``"english"`` for a short list of function words. With
                 ``lower`` they are folded like the text; without it, case matters.
 
@@ -709,7 +710,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     ) -> Dataset[Any]: ...  # fmt: skip
     def ngrams(
         self, n: int, n_max: int | None = None, *, column: str | None = None, by: Names = (),
-        tokenizer: str = "whitespace", lower: bool = False, stop_words: Words | None = None, cross_lines: bool = False,
+        tokenizer: str = "whitespace", lower: bool | Literal["keep-dotted-i"] = False, stop_words: Words | None = None,
+        cross_lines: bool = False,
     ) -> Dataset[Any]:  # fmt: skip
         """Produces n-grams: sequences of ``n`` words of a line, joined by one space.
 
@@ -1064,8 +1066,9 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     def group_by_key(self: Dataset[tuple[K, V]]) -> Dataset[tuple[K, Iterable[V]]]:
         """Groups the values of each key: ``(key, values)`` pairs, sorted by key.
 
-        ``values`` is a single-pass iterator in input order, so a group may be larger than memory. In the result of an
-        action, such as :meth:`collect`, it is a list.
+        ``values`` is a single-pass iterator in input order, so a group may be larger than memory. Each function that is
+        passed it, such as those of :meth:`filter` and :meth:`map_values`, reads it from the first value on. In the
+        result of an action, such as :meth:`collect`, it is a list.
 
         Example:
             >>> pairs = mr.from_items([("b", 1), ("a", 2), ("b", 3)])
@@ -2617,7 +2620,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             _refuse("submit(run=False) needs a mr.View or mr.ForEachEpoch: for files, call a write method with it")
         if stream:
             _refuse(f"submit() takes {min(stream)}= only for a stream with a path: read with follow=True, or remove it")
-        return start(self._job("submit", path, how, split, executor), lambda results: results[0])
+        return start(Dataset._job, (self, "submit", path, how, split, executor), lambda results: results[0])
 
     # ---- sinks -----------------------------------------------------------------------------------
 

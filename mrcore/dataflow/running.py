@@ -209,8 +209,7 @@ def submit(job: Any, inputs: Any = None, output: Path | None = None, **options: 
         if "state" in unknown and not _is_class(job):
             raise UsageError("state= is only for streams: read with follow=True, or remove state=")
         raise unknown_argument(submit, min(unknown), RunOptions.__annotations__)
-    planned = _planned(job, inputs, output, options)
-    return start(planned, lambda results: results[0] if _is_class(job) else results)
+    return start(_planned, (job, inputs, output, options), lambda results: results[0] if _is_class(job) else results)
 
 
 def _endless(job: Any) -> list[Sink]:

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import contextlib
 import sys
-from typing import TypeVar
+from typing import Any, TypeVar
 
 from mrcore.dataflow.counting import capturing
-from mrcore.errors import BadRecordError
+from mrcore.dataflow.lineage import Call, call_on
+from mrcore.errors import BadRecordError, MrcoreError
 from mrcore.runtime import driver
 from mrcore.runtime.counters import add_counters
 from mrcore.runtime.handle import JobHandle
@@ -39,20 +40,32 @@ def run_now(job: Job) -> JobResults:
     return _handle(job, lambda results: results, _watched_stream()).wait()
 
 
-def start(job: Job, result_of: Callable[[JobResults], R]) -> JobHandle[R]:
+def start(plan: Callable[..., Job], arguments: Sequence[Any], result_of: Callable[[JobResults], R]) -> JobHandle[R]:
     """Starts a job in a thread of its own.
 
     Args:
+        plan: returns the job for these arguments. It is called again if the job has to run with wider types.
         result_of: makes the result of the handle from the results of the ends.
     """
-    return _handle(job, result_of, None).start()
+    return _handle(plan(*arguments), result_of, None, call_on(plan, arguments, {})).start()
 
 
-def _handle(job: Job, result_of: Callable[[JobResults], R], out: TextIO | None) -> JobHandle[R]:
-    graph, options, sinks = job
+def _handle(
+    job: Job, result_of: Callable[[JobResults], R], out: TextIO | None, planning: Call | None = None
+) -> JobHandle[R]:
     totals = capturing()  # now, because the job may run in another thread
 
     def work(control: JobControl) -> R:
+        try:
+            return run(job, control)
+        except MrcoreError as error:
+            if planning is None:
+                raise
+            result: R = planning.retry(error, lambda wider_job: run(wider_job, control))
+            return result
+
+    def run(job: Job, control: JobControl) -> R:
+        graph, options, sinks = job
         with _shown(graph, control, out), PROGRAM_MEMORY.lend(options.memory, control.check) as memory:
             try:
                 results = driver.run_ends(graph, options._replace(memory=memory), sinks, control)

@@ -157,7 +157,8 @@ def _of_json_files(table: Node) -> Shape:
     """Returns the shape of the first rows. Whoever reads the files reports what is wrong with them."""
     from mrcore.formats.csv.csv_schema import FILES_MAX
     from mrcore.formats.discovery.inputs import sampled
-    from mrcore.formats.json.json_schema import first_lines
+    from mrcore.formats.discovery.paths import options_of
+    from mrcore.formats.json.json_schema import all_lines, first_lines
     from mrcore.formats.json.json_text import json_decoder
     from mrcore.plan.message_samples import inputs_to_sample
 
@@ -165,14 +166,46 @@ def _of_json_files(table: Node) -> Shape:
     decode = json_decoder(table.form.nulls)
     rows: list[Any] = []
     nested = {(column.path or (column.name,))[0] for column in table.columns if column.type == "json"}
+
+    def add_rows(text: bytes) -> None:
+        for line in dict.fromkeys(text.split(b"\n")):
+            with contextlib.suppress(msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+                if type(row := decode(line)) is dict:
+                    rows.append({key: value for key, value in row.items() if key in nested})
+
     with suppress_unless_outage(MrcoreError):
-        inputs = sampled(inputs_to_sample(table), from_start=True)
-        for source in sorted(inputs, key=lambda source: source.path)[:FILES_MAX]:
-            for line in first_lines(source)[0].split(b"\n"):
-                with contextlib.suppress(msgspec.DecodeError, UnicodeDecodeError, RecursionError):
-                    if type(row := decode(line)) is dict:
-                        rows.append({key: value for key, value in row.items() if key in nested})
+        inputs = inputs_to_sample(table)
+        if options_of(table.paths).infers_all:
+            for source in sorted(inputs, key=lambda source: source.path):
+                for text in all_lines(source):
+                    add_rows(text)
+                    rows[:] = _examples_of(rows)
+        else:
+            for source in sorted(sampled(inputs, from_start=True), key=lambda source: source.path)[:FILES_MAX]:
+                add_rows(first_lines(source)[0])
     return _of_values(rows)
+
+
+def _examples_of(values: Sequence[Any], depth: int = 0) -> list[Any]:
+    """Returns a few values of JSON that have the same shape as many, so that no more need be held."""
+    kinds = {(type(value), type(value) is int and value.bit_length()): value for value in values}
+    if depth < DEPTH_MAX and (list, False) in kinds:
+        elements = [element for value in values if type(value) is list for element in value]
+        kinds[list, False] = _examples_of(elements, depth + 1)
+    if depth >= DEPTH_MAX or (dict, False) not in kinds:
+        return list(kinds.values())
+    kinds[dict, False] = {}
+    fields = _fields_of(values)
+    return [*kinds.values(), *[{key: value} for key in fields for value in _examples_of(fields[key], depth + 1)]]
+
+
+def _fields_of(values: Sequence[Any]) -> dict[str, list[Any]]:
+    """Returns the values that each key has in those of some values that are dicts."""
+    fields: dict[str, list[Any]] = {}
+    for key, value in itertools.chain.from_iterable(fields.items() for fields in values if type(fields) is dict):
+        if key in fields or (len(fields) < FIELDS_MAX and type(key) is str):
+            fields.setdefault(key, []).append(value)
+    return fields
 
 
 def _of_values(values: Sequence[Any], depth: int = 0) -> Shape:
@@ -182,11 +215,7 @@ def _of_values(values: Sequence[Any], depth: int = 0) -> Shape:
         lists = [value for value in values if type(value) in (list, tuple)]
         return [_of_values(list(itertools.chain.from_iterable(lists)), depth + 1)]
     if dict in classes and depth < DEPTH_MAX:
-        fields: dict[str, list[Any]] = {}
-        for key, value in itertools.chain.from_iterable(fields.items() for fields in values if type(fields) is dict):
-            if key in fields or (len(fields) < FIELDS_MAX and type(key) is str):
-                fields.setdefault(key, []).append(value)
-        return {key: _of_values(some, depth + 1) for key, some in fields.items()}
+        return {key: _of_values(some, depth + 1) for key, some in _fields_of(values).items()}
     largest = 1 << 53 if float in classes else INT_MAX  # beyond which the type does not have all ints
     if int in classes and any(type(value) is int and not -largest - 1 <= value <= largest for value in values):
         return "json"

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 _SWITCHES = {
     "fill": "fill=True", "lazy-quotes": "lazy_quotes=True", "drop-empty-rows": "drop_empty_rows=True",
     "no-detect": "detect=False", "no-header": "header=False", "skip-spaces": "skip_spaces=True",
-    "has-header": "header=True",
+    "has-header": "header=True", "union-by-name": "union_by_name=True", "infer-all": "infer_schema_length=None",
 }  # fmt: skip
 _RENAMED = {"type": "types", "null": "nulls", "skip-lines": "skip_lines"}
 _WITH_VALUE = "type|null|skip-lines|header|schema|encoding|delimiter|quote|escape|comment|decimal|thousands|duplicates"

@@ -51,6 +51,9 @@ def csv_table(
 
     types, formats = split_types(types)
     stated = _without_paths(given := _stated(schema, types))
+    paths = paths if stated else _rereadable(paths, raw=raw)
+    infers_all = options_of(paths).infers_all
+    unites = options_of(paths).unites_columns
     if stated and options.header is False:
         options = options._replace(header=tuple([column.name for column in stated]))
     try:
@@ -71,13 +74,26 @@ def csv_table(
         form = msgspec.structs.replace(form, names=())
     folders = _folders(paths, inputs, types, stated)
     own = {name: kind for name, kind in types.items() if name not in folders}
-    found = stated or find_columns(inputs, form, own, may_grow=may_grow)
-    if not stated and len(sampled(inputs)) < len(inputs):
+    found = stated or find_columns(inputs, form, own, may_grow=may_grow, infers_all=infers_all, unites=unites)
+    options_of(paths).is_sampled = not (stated or infers_all or may_grow)
+    if unites:
+        found = tuple([msgspec.structs.replace(column, optional=True) for column in found])
+    elif not stated and not infers_all and len(sampled(inputs)) < len(inputs):
         _have_checked(paths, [[column.name for column in found]])
     columns = _beside_folders(folders, found)
     if encoding and (binary := [column.name for column in columns if column.type == "binary"]):
         raise UsageError(f"binary column {binary[0]!r} in {encoding} text, which is decoded: state it as string")
     return _with_formats(Table(paths, form, columns, raw, size=_text_bytes(inputs)), formats, given)
+
+
+def _rereadable(paths: tuple[str | bytes, ...], *, raw: bool) -> tuple[str | bytes, ...]:
+    """Returns the paths, with a copy in the place of each pipe if inference reads all rows before the job does."""
+    if not options_of(paths).infers_all:
+        return paths
+    from mrcore.formats.discovery.held_files import with_copied_pipes
+
+    pipes = [source.path for source in find_inputs(paths, raw=raw) if source.is_stream]
+    return with_copied_pipes(options_of(paths), pipes) if pipes else paths
 
 
 def _have_checked(paths: tuple[str | bytes, ...], schemas: Iterable[Iterable[str]]) -> None:
@@ -189,9 +205,13 @@ def json_table(
         form = JsonLines(True, keeps_last, tuple(nulls), not may_grow and names_documents(paths, raw=raw))
         columns = _beside_folders(_folders(paths, [], types, found.columns), found.columns)
         return _with_formats(Table(paths, form, columns, raw, found.inner), formats, stated)
+    paths = _rereadable(paths, raw=raw)
     inputs = _find(paths, raw=raw, may_grow=may_grow)
     folders = _folders(paths, inputs, types, ())
-    found = find_json_columns(inputs, {name: kind for name, kind in types.items() if name not in folders}, nulls)
+    own = {name: kind for name, kind in types.items() if name not in folders}
+    options = options_of(paths)
+    found = find_json_columns(inputs, own, nulls, infers_all=options.infers_all, unites=options.unites_columns)
+    options.is_sampled = not (found.is_whole or options.infers_all or may_grow)
     for text in found.notes:
         note(text)
     form = JsonLines(False, keeps_last, tuple(nulls), found.has_documents)
@@ -232,7 +252,8 @@ def columnar_table(
         inputs = [source._replace(state=None) for source in inputs if _is_complete(source, form)]
         if not inputs:
             raise InputError("no file is complete yet: state the columns, such as schema='ts timestamp, user string'")
-    (columns, inner), size = columns_and_inner((), find(some := sampled(inputs), form, ())), _text_bytes(inputs)
+    some = inputs if options_of(paths).unites_columns else sampled(inputs)
+    (columns, inner), size = columns_and_inner((), find(some, form, ())), _text_bytes(inputs)
     if len(some) < len(inputs):
         _have_checked(paths, _names_in(some, form))
     folders = _folders(paths, inputs, types or {}, (), columns)

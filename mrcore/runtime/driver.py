@@ -15,7 +15,15 @@ from __future__ import annotations
 import contextlib
 import os
 
-from mrcore.errors import BadRecordError, CorruptionError, InputError, JobCancelledError, UserCodeError, shown
+from mrcore.errors import (
+    BadRecordError,
+    CorruptionError,
+    InputError,
+    JobCancelledError,
+    MrcoreError,
+    UserCodeError,
+    shown,
+)
 from mrcore.executors.job_events import Planned
 from mrcore.formats.discovery.growing import IncompleteLineError, Snapshots
 from mrcore.formats.discovery.inputs import Found
@@ -153,7 +161,7 @@ def _run_ends(
     if group.is_resumable:
         from mrcore.runtime.finished import find_finished
 
-        if (finished := find_finished(group, identity, options.tmp)) is not None:
+        if (finished := find_finished(group, identity, options.tmp, graph)) is not None:
             ends = len(graph.ends)
             return _known(graph, options, sizing, finished[:ends], sinks[:ends], control, clock)
     if word_inputs := _word_inputs(graph, sizing):
@@ -171,6 +179,12 @@ def _run_ends(
             if may_rerun and _can_rerun(steps, sinks):
                 raise Rerun("an input with an incomplete last line grew: the job reruns without that line") from error
             raise InputError(str(error)) from None
+        except MrcoreError as error:
+            from mrcore.runtime.misfits import mark_misfit
+
+            mark_misfit(error, graph, steps.stage, can_rerun=_can_rerun(steps, sinks))
+            error._job_id = execution.id if control.record is None else ""
+            raise
         counters = [steps.counters.counted(delivery.records, delivery.bytes) for delivery in steps.deliveries.values()]
         findings = [*steps.counters.findings.take()]
         has_keyed = any(isinstance(stage.reducer, KeyedByTime) for stage in graph.stages)
@@ -301,6 +315,7 @@ def _can_rerun(steps: StageSteps, sinks: Sequence[Sink | None]) -> bool:
     return not steps.sizing.has_streams and not any(
         isinstance(sink, DeviceSink) or (isinstance(sink, DescriptorSink) and (delivery.bytes or delivery.records))
         for sink, delivery in zip(sinks, steps.deliveries.values(), strict=False)
+        if sink is not None and sink.path != os.devnull.encode()
     )
 
 

@@ -23,6 +23,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from mrcore.plan.physical.stages import StageGraph
     from mrcore.runtime.identity import Identity
     from mrcore.runtime.sinks.base import Sink
     from mrcore.runtime.sinks.group import SinkGroup
@@ -39,7 +40,7 @@ class Finished(NamedTuple):
 
 
 def find_finished(
-    sinks: SinkGroup, identity: Callable[[], Identity], tmp: bytes | None
+    sinks: SinkGroup, identity: Callable[[], Identity], tmp: bytes | None, graph: StageGraph
 ) -> list[Finished | None] | None:
     """Returns what this same job left in each place, whatever the size of its splits; None if it has to run.
 
@@ -51,12 +52,12 @@ def find_finished(
         OutputExistsError: another job made the output, it was changed since, or one of several results is missing.
         CorruptionError: the file ``_identity`` is damaged.
     """
-    main = None if sinks.main is None else _find(sinks.main, identity)
+    main = None if sinks.main is None else _find(sinks.main, identity, graph)
     if sinks.main is None or main is None:  # it is committed last: without it there is work to do
         return None
     found = list[Finished | None]()
     for sink in sinks.sinks:
-        known = main if sink is sinks.main else None if sink is None else _find(sink, identity)
+        known = main if sink is sinks.main else None if sink is None else _find(sink, identity, graph)
         if known is None and sink is not None and sink.is_resumable:
             raise cannot_resume(
                 sinks.main.path or b"", "it is complete, but another output of the job is missing",
@@ -80,16 +81,24 @@ def find_finished(
     return None
 
 
-def _find(sink: Sink, identity: Callable[[], Identity]) -> Finished | None:
+def _find(sink: Sink, identity: Callable[[], Identity], graph: StageGraph) -> Finished | None:
     parts = sink.find_finished()
     if sink.path is None or parts is None:
         return None
-    from mrcore.runtime.identity import changed_code, difference, kept_stages, read_identity, upgraded_from
+    from mrcore.runtime.identity import (
+        changed_code,
+        check_not_narrower,
+        difference,
+        kept_stages,
+        read_identity,
+        upgraded_from,
+    )
 
     with local_copy(os.path.join(sink.path, OUTPUT_IDENTITY)) as path:
         known = read_identity(path, own=False)
     if known is None:
         raise cannot_resume(sink.path, "it is complete, but has no record of its inputs", sink.spelling.overwrite)
+    check_not_narrower(known, graph, sink.path)
     known, now = _undivided(known), _undivided(identity())
     older = upgraded_from(known, now)
     if older:  # the output may be replaced, so all must be the same but the code, and files that are skipped now

@@ -25,10 +25,10 @@ from xxhash import xxh3_128_hexdigest
 from mrcore.engine.operators.pairs import GroupPairs
 from mrcore.engine.operators.text import ParseLines, Tokenize
 from mrcore.engine.operators.user_functions import PythonFunction
-from mrcore.errors import CorruptionError, InputError, plain_text, shown
+from mrcore.errors import CorruptionError, InputError, OutputExistsError, plain_text, shown
 from mrcore.formats.discovery.growing import Snapshot
 from mrcore.formats.discovery.message_ranges import SourceRanges
-from mrcore.formats.discovery.paths import messages_of
+from mrcore.formats.discovery.paths import INFER_ALL, messages_of, options_of
 from mrcore.plan.physical.describe import describe
 from mrcore.plan.physical.outputs import Lines, Runs
 from mrcore.plan.physical.partitions import decides_parts
@@ -105,6 +105,7 @@ class Identity(msgspec.Struct, frozen=True, omit_defaults=True):
     whole_parts: bool = False  # in unfinished output: each part is written by one task
     partitions: tuple[PartitionState, ...] = ()  # the inputs that are no files, in their order
     messages: tuple[SourceRanges, ...] = ()  # of the sources of messages, in unfinished output; not compared
+    is_widened: bool = False  # the job failed with the types of a sample, and ran again with those of all rows
 
 
 class _Stamp(msgspec.Struct):
@@ -134,7 +135,23 @@ def identity_of(graph: StageGraph, options: Options, inputs: Sequence[Input], sl
     partitions = tuple([PartitionState(url, one.log_id, one.start, one.end) for url, one in ranges])
     states = input_states(inputs)
     digests = stage_digests(graph)
-    return Identity(__version__, python, _plain(about), digests, states, slots=slots, partitions=partitions)
+    is_widened = any(options_of(files.paths).is_widened for files in graph.inputs)
+    return Identity(
+        __version__, python, _plain(about), digests, states, slots=slots, partitions=partitions, is_widened=is_widened
+    )
+
+
+def check_not_narrower(old: Identity, graph: StageGraph, path: bytes) -> None:
+    """Refuses to resume a widened job with the types of a sample, which would discard its work and fail again.
+
+    Raises:
+        OutputExistsError: on which the caller widens the job, as it did in the first run.
+    """
+    if old.is_widened and any(options_of(files.paths).is_sampled for files in graph.inputs):
+        what = f"cannot resume: {shown(path)}: its job has the types of all rows, not those of a sample"
+        error = OutputExistsError(f"{what}: start over; {INFER_ALL}")
+        error._may_widen = True
+        raise error
 
 
 def stage_digests(graph: StageGraph) -> tuple[str, ...]:

@@ -212,7 +212,14 @@ class JobScope:
     def _resume(self, overwrite: str) -> int:
         """Resumes what an earlier run left, if that was the same job; returns the bytes of its intermediate files."""
         from mrcore.runtime.finished import cannot_resume
-        from mrcore.runtime.identity import difference, kept_stages, read_identity, upgrade_note, upgraded_from
+        from mrcore.runtime.identity import (
+            check_not_narrower,
+            difference,
+            kept_stages,
+            read_identity,
+            upgrade_note,
+            upgraded_from,
+        )
 
         assert self._identity is not None
         known = read_identity(self.work.file(_IDENTITY))
@@ -223,6 +230,7 @@ class JobScope:
         changed = difference(known, self._identity)
         if changed is not None:
             raise cannot_resume(self._output, changed, overwrite)
+        check_not_narrower(known, self._graph, self._output)
         stages = kept_stages(known, self._identity)
         if known.slots != self._identity.slots:  # another run replaced the work while this one was planned
             stages = set()

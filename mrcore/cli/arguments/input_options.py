@@ -92,6 +92,8 @@ def input_paths(arguments: argparse.Namespace, *, is_table: bool) -> Paths:
     if is_table:
         hive = {"on": True, "off": False}.get(getattr(arguments, "hive_partitioning", "auto"))
         paths = table_paths(arguments.paths, all_files=all_files, hive_partitioning=hive)
+        paths.infers_all = getattr(arguments, "infer_all", False)
+        paths.unites_columns = getattr(arguments, "union_by_name", False)
     else:
         paths = text_paths(arguments.paths, all_files=all_files)
     paths.is_from_shell, paths.told = True, vars(arguments).setdefault("told_of_paths", [])

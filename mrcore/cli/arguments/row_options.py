@@ -67,6 +67,7 @@ def rows_of(arguments: argparse.Namespace, where: Sequence[str] = ()) -> Table:
         where: conditions that the caller applies to all rows. Of a store, only partitions that may meet them are read.
     """
     from mrcore.formats.arrow.arrow_library import NumPy
+    from mrcore.plan.widening import Inference
 
     if arguments.requests.is_installed:  # no command that gets here runs user functions
         NumPy.is_wanted = False
@@ -76,7 +77,11 @@ def rows_of(arguments: argparse.Namespace, where: Sequence[str] = ()) -> Table:
         return read_topics(arguments).plan  # type: ignore[return-value]  # a reader's plan is its table
     types = types_of(arguments)
     paths = input_paths(arguments, is_table=True)
-    infer = functools.partial(_table_of, arguments, types)
+    # A command that runs again finds the inference of its first run here; see mrcore.cli.main.
+    key = (*arguments.paths, *arguments.type)
+    inferences = getattr(arguments, "inferences", {})
+    inference = inferences.setdefault(key, Inference(functools.partial(_table_of, arguments, types)))
+    infer = inference.from_all_rows if getattr(arguments, "is_widened", False) else inference.from_sample
     if where and paths and all(map(is_url, paths)):
         from mrcore.cli.rows.condition import partition_conditions
         from mrcore.plan.partition_filter import filtered_table, partition_table

@@ -14,7 +14,7 @@ from mrcore.cli.arguments.options import add_common, add_verb, check_streams, op
 from mrcore.cli.arguments.server_options import add_server_output, names_server
 from mrcore.cli.parser import Commands
 from mrcore.cli.printing.output import check_open
-from mrcore.errors import InputError, UsageError, UserCodeError, did_you_mean, shown
+from mrcore.errors import InputError, MrcoreError, UsageError, UserCodeError, did_you_mean, shown
 from mrcore.notes import note
 from mrcore.tuples import NamedTuple
 from mrcore.urls import is_url
@@ -28,8 +28,9 @@ if TYPE_CHECKING:
     from mrcore.cli.stop_requests import Requests
     from mrcore.dataflow.sink import Sink
     from mrcore.plan.nodes import Node
-    from mrcore.plan.options import TaskResources
+    from mrcore.plan.options import Options, TaskResources
     from mrcore.plan.physical.stages import StageGraph
+    from mrcore.runtime.results import JobResult
     from mrcore.runtime.sinks.base import Sink as Place
 
     R = TypeVar("R")
@@ -75,6 +76,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
         own_process(arguments)
     _start_workers(arguments)
     from mrcore.cli.jobs.graph_run import perform, report, sink_and_graph
+    from mrcore.dataflow.lineage import call_on
     from mrcore.plan.reader_flags import naming_arguments
     from mrcore.storage.inputs.attachments import attachments_of, variables_set
 
@@ -83,15 +85,27 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     if arguments.output is None or arguments.json or arguments.dry_run:
         check_open()
     attachments = attachments_of(arguments.env, arguments.file)
-    with prints_are_notes() as stdout, naming_arguments():
-        with variables_set({} if attachments is None else attachments.variables()):
-            job = load_job(arguments)
+
+    def run_job(job: LoadedJob, stdout: int) -> tuple[StageGraph, Options, JobResult | None]:
         if arguments.like_input:
             sink, graph = _corpus_sink_and_graph(job, arguments, stdout)
         else:
             sink, graph = sink_and_graph(job.plan, arguments, stdout, job.name, job.end)
         options = options_of(arguments)._replace(task=job.resources, attachments=attachments)
-        result = None if arguments.dry_run else perform(graph, options, arguments, sink, may_log=True)
+        return graph, options, None if arguments.dry_run else perform(graph, options, arguments, sink, may_log=True)
+
+    with prints_are_notes() as stdout, naming_arguments():
+        with variables_set({} if attachments is None else attachments.variables()):
+            job = load_job(arguments)
+        is_single = arguments.single
+        try:
+            graph, options, result = run_job(job, stdout)
+        except MrcoreError as error:
+            # For wider types, the calls that built the dataset are repeated, but not the user's code around them.
+            if (planning := call_on(_job_of, (job.made, job.name, (), False), {})) is None:
+                raise
+            arguments.single = is_single  # which the first run has derived from the output's name
+            graph, options, result = planning.retry(error, lambda job: run_job(_adapted(job, arguments), stdout))
     with naming_arguments():
         report(graph, options, arguments, result)
     return 0
@@ -182,12 +196,16 @@ def _job_and_name(arguments: argparse.Namespace) -> tuple[str, str]:
 
 
 class LoadedJob(NamedTuple):
-    """What was loaded from a job's file. ``end`` is the sink that its function has returned, if any."""
+    """What was loaded from a job's file. ``end`` is the sink that its function has returned, if any.
+
+    ``made`` is that sink or the dataset, as the function has returned it.
+    """
 
     plan: Node
     name: str
     resources: TaskResources
     end: Sink | None = None
+    made: object = None
 
 
 def load_job(arguments: argparse.Namespace) -> LoadedJob:
@@ -197,9 +215,6 @@ def load_job(arguments: argparse.Namespace) -> LoadedJob:
         InputError, UsageError, UserCodeError: as of :func:`make_job`.
     """
     from mrcore.dataflow.mapreduce import MapReduce
-    from mrcore.plan.nodes import Curate, Verify
-    from mrcore.plan.properties import element_type
-    from mrcore.plan.rewrite.raw_texts import all_files, raw
 
     def is_default(value: object) -> bool:
         return isinstance(value, type) and issubclass(value, MapReduce)
@@ -209,6 +224,15 @@ def load_job(arguments: argparse.Namespace) -> LoadedJob:
     job = make_job(arguments, is_default, lambda made, name: _job_of(made, name, paths, is_map_only), wants_class=True)
     if is_map_only:
         arguments.reducers = None  # there is a part file for each split
+    return _adapted(job, arguments)
+
+
+def _adapted(job: LoadedJob, arguments: argparse.Namespace) -> LoadedJob:
+    """Checks a job against the options of the command, and applies those that change its plan."""
+    from mrcore.plan.nodes import Curate, Verify
+    from mrcore.plan.properties import element_type
+    from mrcore.plan.rewrite.raw_texts import all_files, raw
+
     if not job.plan.is_bounded:
         raise UsageError(f"{job.name} reads with follow=True: remove that, or use 'mrcore stream run'")
     if job.end is not None:
@@ -250,13 +274,13 @@ def _job_of(made: object, name: str, inputs: tuple[str | bytes, ...], is_map_onl
     if is_map_only and isinstance(made, Dataset | Sink):
         raise UsageError(f"--reducers 0 is for a MapReduce class, but {name} is a function: remove it")
     if isinstance(made, Sink) and getattr((end := resolved(made)).stream_end or end.place(), "is_external", False):
-        return LoadedJob(end.end, name, TaskResources(), end)
+        return LoadedJob(end.end, name, TaskResources(), end, made)
     if isinstance(made, MapReduce):
         if names_server(*map(os.fsdecode, inputs)):
             raise UsageError(f"a MapReduce class cannot read a topic: replace {name} with a function and read_kafka()")
         return LoadedJob(plan_of(made, inputs, is_map_only=is_map_only), type(made).__name__, resources_of(made))
     if isinstance(made, Dataset):
-        return LoadedJob(made.plan, name, TaskResources())
+        return LoadedJob(made.plan, name, TaskResources(), made=made)
     raise UsageError(f"{name} returned {type(made).__name__}: return a dataset that has not been run")
 
 

@@ -43,6 +43,12 @@ class Series(Expr):
         found._rows = self._rows
         return found
 
+    def _of_rows(self, rows: Dataset[Any]) -> Series:
+        """Returns the same column of another version of its dataset."""
+        series = Series(self._calls, self._name)
+        series._rows = rows
+        return series
+
     def _aggregate(self, method: str, option: Any = None) -> Any:
         rows, values = self._rows, Expr(self._calls, self._name)
         if isinstance(self._calls, Reshaped):

@@ -56,7 +56,7 @@ class Grouped(Generic[DatasetT]):
         FR       2025  7.25
     """
 
-    __slots__ = ("_by", "_make", "_plan", "_replaced", "_unkeyed")
+    __slots__ = ("_by", "_lineage", "_make", "_plan", "_replaced", "_unkeyed")
 
     def __init__(self, plan: Node, by: tuple[str, ...], make: Callable[[Node], Dataset[Any]]) -> None:
         self._plan, self._by, self._make = plan, by, make

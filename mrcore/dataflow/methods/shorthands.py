@@ -11,6 +11,7 @@ from typing import Any
 
 from mrcore.dataflow.diagnostics.guesses import CallError
 from mrcore.dataflow.expr.expressions import row_count
+from mrcore.dataflow.lineage import call_recorded
 from mrcore.dataflow.methods.element_methods import STATISTICS
 from mrcore.dataflow.methods.row_methods import column, null_of
 from mrcore.dataflow.methods.slicing import reversed_rows
@@ -104,10 +105,14 @@ def _call(name: str, rows: Rows, /, *arguments: object, **keywords: object) -> A
     return method(*arguments, **keywords)
 
 
+def _recorded_call(*arguments: object, **keywords: object) -> Any:
+    return call_recorded(_call, arguments, keywords)
+
+
 def shorthand(rows: Rows, name: str) -> Any:
     """Returns an attribute of a dataset; None if it has no such one."""
     if name in _METHODS:
-        return functools.partial(_call, name, rows)
+        return functools.partial(_recorded_call, name, rows)
     if name in _ALIASES:
         return getattr(rows, _ALIASES[name])
     return _PROPERTIES[name](rows) if name in _PROPERTIES else None

@@ -37,7 +37,7 @@ class Windowed:
         2026-03-02 10:02:00  2026-03-02 10:04:00  1
     """
 
-    __slots__ = ("_make", "_name", "_plan", "_when", "_windows")
+    __slots__ = ("_lineage", "_make", "_name", "_plan", "_when", "_windows")
 
     def __init__(
         self, plan: Node, windows: Tumbling | Sliding | Sessions, when: tuple[int, int],

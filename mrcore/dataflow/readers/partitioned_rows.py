@@ -9,6 +9,7 @@ from __future__ import annotations
 import time
 from typing import Any
 
+from mrcore.dataflow.arguments import explains_calls
 from mrcore.dataflow.dataset import Dataset
 from mrcore.dataflow.expr.expressions import Expr
 from mrcore.dataflow.expr.placeholders import placeholders_in
@@ -79,6 +80,7 @@ class PartitionedRows(Dataset[Any]):
     def __reduce__(self) -> tuple[Any, ...]:
         return Dataset, (self._plan,)
 
+    @explains_calls()
     def where(self, condition: Expr | Callable[[Any], object]) -> Dataset[Any]:
         """See :meth:`mrcore.Dataset.where`."""
         source = getattr(self, "_source", None)

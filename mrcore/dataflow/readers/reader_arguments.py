@@ -106,7 +106,7 @@ def read_translated(reader: Callable[..., Dataset[Any]], arguments: Sequence[Any
     is_csv, is_text = name == "read_csv", name == "read_text"
     afterwards = {key: given.pop(key) for key in (("n_rows",) if is_text else _AFTERWARDS) if key in given}
     of_csv = {key: given.pop(key) for key in _OF_CSV if is_csv and key in given}
-    if "types" in own and given.pop("infer_schema_length", None) == 0:  # any other length: a misfit is an error
+    if "types" in own and given.get("infer_schema_length") == 0:
         of_csv["infer_schema"] = False
     if "errors" in own and given.get("encoding") == "utf8-lossy":
         given |= {"encoding": "utf-8", "errors": "replace"}

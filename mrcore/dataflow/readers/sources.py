@@ -11,6 +11,7 @@ from collections.abc import Mapping
 from typing import Any, Literal, TypeVar, overload
 
 from mrcore.dataflow.arguments import Path, explains_calls, paths_of, warn
+from mrcore.dataflow.lineage import Call, record
 from mrcore.errors import MrcoreError, UsageError, short_tracebacks
 from mrcore.executors.job_modules import COLUMNAR, ROWS
 from mrcore.executors.local.early import start_for_native, start_for_objects
@@ -41,7 +42,8 @@ def _reader(function: ReaderT) -> ReaderT:
             warn("header=None detects whether there is a header, unlike in pandas: write header=False if there is none")
         try:
             with rewritten_notes(_as_arguments):
-                if len(arguments) == 1 and own.issuperset(keywords) and keywords.get("encoding") != "utf8-lossy":
+                is_of_polars = keywords.get("encoding") == "utf8-lossy" or keywords.get("infer_schema_length") == 0
+                if len(arguments) == 1 and own.issuperset(keywords) and not is_of_polars:
                     return function(*arguments, **keywords)
                 from mrcore.dataflow.readers.reader_arguments import read_translated
 
@@ -65,21 +67,22 @@ def _as_arguments(text: str) -> str:
 def read_text(
     paths: Path | Iterable[Path], *, encoding: None = None, errors: Literal["strict"] = "strict",
     compression: str = "auto", follow: bool = False, all_files: bool = False, delimiter: str | bytes = "\n",
+    crlf: bool = True,
 ) -> Dataset[bytes]: ...
 @overload
 def read_text(
     paths: Path | Iterable[Path], *, encoding: str, errors: str = "strict", compression: str = "auto",
-    follow: bool = False, all_files: bool = False, delimiter: str | bytes = "\n",
+    follow: bool = False, all_files: bool = False, delimiter: str | bytes = "\n", crlf: bool = True,
 ) -> Dataset[str]: ...
 @overload
 def read_text(
     paths: Path | Iterable[Path], *, errors: Literal["replace", "ignore"], compression: str = "auto",
-    follow: bool = False, all_files: bool = False, delimiter: str | bytes = "\n",
+    follow: bool = False, all_files: bool = False, delimiter: str | bytes = "\n", crlf: bool = True,
 ) -> Dataset[str]: ...
 @_reader
 def read_text(
     paths: Path | Iterable[Path], *, encoding: str | None = None, errors: str = "strict", compression: str = "auto",
-    follow: bool = False, all_files: bool = False, delimiter: str | bytes = "\n",
+    follow: bool = False, all_files: bool = False, delimiter: str | bytes = "\n", crlf: bool = True,
 ) -> Dataset[Any]:
     r"""Returns a dataset of the lines of text files, without their LF. Nothing is opened before a result is asked for.
 
@@ -101,6 +104,8 @@ def read_text(
         delimiter: ends a record in place of LF, such as ``"\n\n"`` for paragraphs or ``"\0"``; up to 1,024 bytes.
             The records of a file are those of ``split(delimiter)``, without an empty last one. Steps on them run in
             Python, one task reads each compressed file, and ``follow`` is refused.
+        crlf: each LF of a delimiter also matches CR LF, unless the delimiter has a CR. Line ends inside a record stay
+            as they are. False: only the exact bytes end a record.
 
     Raises:
         UsageError: a path or ``compression`` is invalid, or the encoding is unknown or does not end lines with the byte
@@ -132,7 +137,8 @@ def read_text(
     if delimiter not in ("\n", b"\n"):
         from mrcore.dataflow.readers.records import delimited_records
 
-        return _dataset(delimited_records(found, delimiter, stated, errors, raw=is_raw(compression), follow=follow))
+        raw = is_raw(compression)
+        return _dataset(delimited_records(found, delimiter, stated, errors, raw=raw, follow=follow, crlf=crlf))
     found.decoding = decoding
     return _dataset(Scan(found, encoding, is_raw(compression)))
 
@@ -146,14 +152,16 @@ def read_csv(
     skip_spaces: bool | None = None, decimal: str | None = None, thousands: str | None = None,
     drop_empty_rows: bool = False, detect: bool = True, errors: str = "strict",
     compression: str = "auto", follow: bool = False,
-    all_files: bool = False, hive_partitioning: bool | None = None,
+    all_files: bool = False, hive_partitioning: bool | None = None, infer_schema_length: int | None = 100,
+    union_by_name: bool = False,
 ) -> Dataset[dict[str, Any]]:  # fmt: skip
     """Returns a dataset of the rows of CSV files: dicts keyed by column name.
 
     It immediately samples the first MiB of each file to infer the dialect and the schema. Options that are None are
     detected, and a line on standard error says what differs from plain CSV. A column is ``int`` if all sampled values
-    are ints, ``float`` if all are numbers, and otherwise ``string``. A later value of another type fails the job, with
-    an error that says what to do.
+    are ints, ``float`` if all are numbers, and otherwise ``string``. If a later value has another type, the job starts
+    again with the types of all rows, and a note says so; the dataset's own :attr:`~Dataset.schema` stays. The job fails
+    instead if it reads a pipe, or may have delivered a row or passed one to a function.
 
     These arguments of Polars work too: ``separator``, ``quote_char``, ``comment_prefix``, ``skip_rows``,
     ``null_values``, ``decimal_comma``, ``has_header``, ``new_columns``, ``schema_overrides``, ``infer_schema``,
@@ -163,8 +171,8 @@ def read_csv(
     where Polars goes by position. Arguments that only tune Polars, such as ``low_memory``, have no effect.
 
     Args:
-        paths: a file, a folder with its subfolders, a glob pattern, or a list. All files have the same columns. An open
-            file, such as an ``io.StringIO``, is copied to ``$TMPDIR``.
+        paths: a file, a folder with its subfolders, a glob pattern, or a list. An open file, such
+            as an ``io.StringIO``, is copied to ``$TMPDIR``.
         header: whether the first line holds the column names; or the names, for files without a header. None: the first
             line is a row if it has a number or a time in each column of these, and the columns are ``c1``, ``c2``, ...
         delimiter: a single ASCII character. A comma, a semicolon, TAB, ``|``, ``^`` and Ctrl-A are detected.
@@ -193,6 +201,9 @@ def read_csv(
         all_files: in folders and patterns, also read READMEs, and names that begin with ``.`` or ``_``.
         hive_partitioning: which folders ``name=value`` are columns. None: those below a folder that is named, and those
             in a pattern; True: all in the paths; False: none.
+        infer_schema_length: None: infer the types from all rows, which reads the files once more and copies a pipe to
+            ``$TMPDIR``. 0: all columns are strings. Any other number, and None with ``follow``, samples the first MiB.
+        union_by_name: files may have different columns. Rows have those of all files, and null where a file lacks one.
 
     Raises:
         UsageError: an argument is invalid.
@@ -208,6 +219,8 @@ def read_csv(
         [{'user': 'ann', 'page': '/home', 'seconds': 120}]
     """
     found = _table_paths(paths, all_files=all_files, hive_partitioning=hive_partitioning, follow=follow)
+    found.infers_all = infer_schema_length is None and not follow
+    found.unites_columns = bool(union_by_name)
     start_for_native(found)
     from mrcore.formats.codecs.compressed import is_raw
     from mrcore.formats.csv.csv_dialect import CsvOptions
@@ -236,15 +249,16 @@ def read_jsonl(
     paths: Path | Iterable[Path], *, types: Mapping[str, str | type] | None = None, schema: Schema | None = None,
     duplicates: str = "error", compression: str = "auto", follow: bool = False,
     all_files: bool = False, hive_partitioning: bool | None = None, nulls: Sequence[str] = (),
+    infer_schema_length: int | None = 100,
 ) -> Dataset[dict[str, Any]]:
     """Returns a dataset of the rows of JSON files: a dict for each object.
 
     A file holds one object per line, an array of objects, or multi-line objects. Empty lines are skipped.
 
     It immediately samples the first MiB of each file to infer the schema. Ints and floats together are floats, and
-    a key with values of several types is of type ``json``. A later value of another type fails a job that reads its
-    key, with an error that says what to do. A key that a line lacks is None in its row. A key that is first seen after
-    the first MiB is only in the rows that have it.
+    a key with values of several types is of type ``json``. A key that a line lacks is None in its row. A key that is
+    first seen after the first MiB is only in the rows that have it. If a job needs such a key as a column, or reads a
+    later value of another type, it starts again with the schema of all rows, as for :func:`read_csv`.
 
     Values inside objects are columns for :meth:`Dataset.group_by`, which names them by their path: ``user.name``.
 
@@ -270,6 +284,7 @@ def read_jsonl(
         duplicates: how to handle a duplicate key in an object: ``error``, or ``last`` to keep the last value.
         nulls: strings, numbers or words that stand for null, such as ``"NA"``, ``"-999"`` or ``"NaN"``.
         compression: as for :func:`read_text`.
+        infer_schema_length: None: infer the schema from all rows, as for :func:`read_csv`. A number has no effect.
         follow, all_files, hive_partitioning: as for :func:`read_csv`.
 
     Raises:
@@ -284,6 +299,7 @@ def read_jsonl(
         [{'user.country': 'DE', 'amount': 52.5}, {'user.country': 'FR', 'amount': 7.25}]
     """
     found = _table_paths(paths, all_files=all_files, hive_partitioning=hive_partitioning, follow=follow)
+    found.infers_all = infer_schema_length is None and not follow
     start_for_native(found)
     from mrcore.formats.codecs.compressed import is_raw
     from mrcore.plan.tables import json_table
@@ -300,7 +316,7 @@ def read_jsonl(
 def read_parquet(
     paths: Path | Iterable[Path], *, schema: Schema | None = None, follow: bool = False,
     all_files: bool = False, hive_partitioning: bool | None = None, pandas_index: bool = True,
-    clip_dates: bool = False, use_statistics: bool = True, rebase_dates: str = "auto",
+    clip_dates: bool = False, use_statistics: bool = True, rebase_dates: str = "auto", union_by_name: bool = False,
 ) -> Dataset[dict[str, Any]]:
     """Returns a dataset of the rows of Parquet files: dicts keyed by column name.
 
@@ -330,6 +346,7 @@ def read_parquet(
             meant, and fails at a timestamp before 1900 unless the file's time zone is UTC; ``"utc"`` assumes that it
             is; ``"off"`` reads the times as they are stored. Spark names its time zone from version 3.2 on. With
             ``"utc"``, times of another zone are off by the change of its offset since then.
+        union_by_name: merge the columns of all objects in a store, not those of a sample. Files are always merged.
 
     Raises:
         UsageError: the files need pyarrow, which is missing.
@@ -341,6 +358,7 @@ def read_parquet(
         [{'amount': 12.5}, {'amount': 8.0}]
     """
     found = _table_paths(paths, all_files=all_files, hive_partitioning=hive_partitioning, follow=follow)
+    found.unites_columns = bool(union_by_name)
     return _columnar(
         found, "parquet", schema, pandas_index=pandas_index, clip_dates=clip_dates, use_statistics=use_statistics,
         rebase_dates=rebase_dates,
@@ -351,7 +369,7 @@ def read_parquet(
 def read_ipc(
     paths: Path | Iterable[Path], *, schema: Schema | None = None, follow: bool = False,
     all_files: bool = False, hive_partitioning: bool | None = None, pandas_index: bool = True,
-    clip_dates: bool = False,
+    clip_dates: bool = False, union_by_name: bool = False,
 ) -> Dataset[dict[str, Any]]:
     """Returns a dataset of the rows of Arrow files, which are also called Feather, and of streams in files.
 
@@ -363,6 +381,7 @@ def read_ipc(
         [{'country': 'DE', 'year': 2025, 'amount': 40.0}]
     """
     found = _table_paths(paths, all_files=all_files, hive_partitioning=hive_partitioning, follow=follow)
+    found.unites_columns = bool(union_by_name)
     return _columnar(found, "arrow", schema, pandas_index=pandas_index, clip_dates=clip_dates)
 
 
@@ -371,11 +390,13 @@ def read_files(
     paths: Path | Iterable[Path], *, format: str | None = None, schema: Schema | None = None,  # noqa: A002  as --format
     follow: bool = False, all_files: bool = False, hive_partitioning: bool | None = None, pandas_index: bool = True,
     clip_dates: bool = False, use_statistics: bool = True, rebase_dates: str = "auto",
+    infer_schema_length: int | None = 100, union_by_name: bool = False,
 ) -> Dataset[dict[str, Any]]:
     """Returns a dataset of the rows of files in any format.
 
-    ``schema``, ``follow``, ``all_files`` and ``hive_partitioning`` are as in :func:`read_csv`, which has more options.
-    The remaining arguments are those of :func:`read_parquet`, and have no effect on formats that lack them.
+    ``schema``, ``follow``, ``all_files``, ``hive_partitioning``, ``infer_schema_length`` and ``union_by_name`` are as
+    in :func:`read_csv`, which has more options. The remaining arguments are those of :func:`read_parquet`, and have no
+    effect on formats that lack them.
 
     Args:
         format: a value of ``--format``, such as ``"parquet"``. None: detected by magic bytes and file names.
@@ -394,10 +415,16 @@ def read_files(
     start_for_objects(found, ROWS)
     name = format_of(found, raw=False) if format is None else check_format(format)
     found.is_quiet = False
-    if name in ("csv", "jsonl"):
-        return read_csv(found, schema=schema, **how) if name == "csv" else read_jsonl(found, schema=schema, **how)
+    if name == "csv":
+        return read_csv(
+            found, schema=schema, infer_schema_length=infer_schema_length, union_by_name=union_by_name, **how
+        )
+    if name == "jsonl":
+        return read_jsonl(found, schema=schema, infer_schema_length=infer_schema_length, **how)
+    found = _table_paths(found, **how)
+    found.unites_columns = bool(union_by_name)
     return _columnar(
-        _table_paths(found, **how), name, schema, pandas_index=pandas_index, clip_dates=clip_dates,
+        found, name, schema, pandas_index=pandas_index, clip_dates=clip_dates,
         use_statistics=use_statistics, rebase_dates=rebase_dates,
     )  # fmt: skip
 
@@ -452,11 +479,14 @@ def _table(
     """Returns the dataset of a reader. ``said`` has its arguments that say how files hold rows."""
     if not paths.is_followed:
         start_for_objects(paths, ROWS if form in ("csv", "jsonl") else COLUMNAR)
-        if paths and all(map(is_url, paths)):
-            from mrcore.dataflow.readers.partitioned_rows import read_objects
+        if form not in ("csv", "jsonl") or is_stated or paths.infers_all:
+            return _bounded_table(paths, infer, types)
+        from mrcore.plan.widening import Inference
 
-            return read_objects(paths, infer, types)
-        return _dataset(infer(paths))
+        inference = Inference(infer)
+        rows = _bounded_table(paths, inference.from_sample, types)
+        record(rows, Call(_bounded_table, (paths, inference.from_all_rows, types), {}, inference))
+        return rows
     from mrcore.dataflow.readers.followed_tables import InferredTable, followed
 
     arguments = repr([*sorted(types.items()), *said.items()])
@@ -464,6 +494,14 @@ def _table(
         return InferredTable(paths, functools.partial(infer, paths), form, types, arguments, raw=raw).dataset()
     table = infer(paths)
     return followed(table, {column.name: column.type for column in table.columns}, arguments)
+
+
+def _bounded_table(paths: Paths, infer: Callable[[Paths], Table], types: Mapping[str, str]) -> Dataset[Any]:
+    if paths and all(map(is_url, paths)):
+        from mrcore.dataflow.readers.partitioned_rows import read_objects
+
+        return read_objects(paths, infer, types)
+    return _dataset(infer(paths))
 
 
 def _given(schema: Schema | None) -> Any:

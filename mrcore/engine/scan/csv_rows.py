@@ -89,14 +89,15 @@ class CsvRows:
         if header not in self._readers:
             form, names = self._form, header.names
             places = {name: place for place, name in enumerate(names)}
-            for column in self._wanted:
-                if column.name not in places:
+            fields = [column.path[0] if column.path else column.name for column in self._wanted]
+            for column, field in zip(self._wanted, fields, strict=True):
+                if field not in places and not column.optional:
                     raise InputError(
-                        f"no column {column.name!r}: {shown(path)}"
-                        + did_you_mean(column.name, names, f"its columns are {shown(', '.join(names))}")
+                        f"no column {field!r}: {shown(path)}"
+                        + did_you_mean(field, names, f"its columns are {shown(', '.join(names))}")
                         + hint(names, form)
                     )
-            wanted = [places[column.name] for column in self._wanted]
+            wanted = [places.get(field) for field in fields]
             guessed = [_checks_of(column, form) for column in self._wanted]
             self._readers[header] = reader_of(form, header, self.columns, wanted, guessed)
         return self._readers[header]

@@ -84,12 +84,17 @@ def split_rows(lines: Iterable[str], split: Split) -> Iterator[tuple[list[str], 
 
 
 def reader_of(
-    form: Csv, header: Header, columns: Columns, places: Sequence[int], guessed: Sequence[int] = ()
+    form: Csv, header: Header, columns: Columns, places: Sequence[int | None], guessed: Sequence[int] = ()
 ) -> CsvReader:
-    """Returns a kernel that reads the rows below a header; ``places`` has the index of each column among its names."""
-    separators = form.separators_of([header.names[place] for place in places])
+    """Returns a kernel that reads the rows below a header.
+
+    Args:
+        places: the index of each column among the header's names; None for one that the file lacks.
+    """
+    separators = form.separators_of(["" if place is None else header.names[place] for place in places])
+    fields = [None if place is None else header.leading + place for place in places]
     return CsvReader(
-        columns, max(1, header.leading + len(header.names)), [header.leading + place for place in places], guessed,
+        columns, max(1, header.leading + len(header.names)), fields, guessed,
         separators=[pair.encode() for pair in separators], delimiter=form.delimiter.encode(), quote=form.quote.encode(),
         nulls=[null.encode() for null in form.nulls], escape=b"" if form.escape == form.quote else form.escape.encode(),
         comment=form.comment.encode(), keeps_rows=form.keeps_complete_rows, lazy_quotes=form.lazy_quotes,

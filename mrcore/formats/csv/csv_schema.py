@@ -228,39 +228,61 @@ def _is_output_of_rows(manifest: bytes) -> bool:
 
 
 def find_columns(
-    inputs: Sequence[Input], form: Csv, types: Mapping[str, str], *, may_grow: bool = False
+    inputs: Sequence[Input], form: Csv, types: Mapping[str, str], *, may_grow: bool = False, infers_all: bool = False,
+    unites: bool = False,
 ) -> tuple[Column, ...]:  # fmt: skip
     """Returns the columns of files, in the order of the first file that has any. Of objects, it sees a sample.
 
     Args:
         types: by name, the types that the user states.
         may_grow: rows may come later. Then nobody knows the types of columns before the first value has come.
+        infers_all: look at all rows of all files, none of which is a pipe.
+        unites: files may have different columns, which are returned in the order of their first appearance.
 
     Raises:
         InputError: a file cannot be read, all files are empty, or one has other columns than the first.
         UsageError: ``types`` has an unknown column or type.
     """
-    some = sampled(inputs, from_start=True)
+    some = inputs if infers_all or unites else sampled(inputs, from_start=True)
+    # The files to look at do not depend on the order in which they are given.
+    looked = set(sorted(source.path for source in some)[: None if infers_all else FILES_MAX])
+    first_files = _first_files(some, form) if unites else {}
     with expect_heads(some, SAMPLE_BYTES):
-        return _find_columns(some, form, types, may_grow=may_grow, is_all=len(some) == len(inputs))
+        return _find_columns(
+            some, form, types, looked | {*first_files.values()}, tuple(first_files), may_grow=may_grow,
+            is_all=len(some) == len(inputs), infers_all=infers_all,
+        )
+
+
+def _first_files(inputs: Sequence[Input], form: Csv) -> dict[str, bytes]:
+    """Returns the columns of all files, each with the first file by name that has it."""
+    first_files: dict[str, bytes] = {}
+    with expect_heads(inputs, HEADER_BYTES):
+        for source in inputs:
+            with open_head(source, SAMPLE_BYTES, form.encoding) as text, reading(source.path):
+                for name in read_header(text.fd, source.path, form).names:
+                    first_files[name] = min(first_files.get(name, source.path), source.path)
+            if len(first_files) > COLUMNS_MAX:
+                raise InputError(f"too many columns: the files have over {COLUMNS_MAX:,}: name some with --schema")
+    return first_files
 
 
 def _find_columns(
-    inputs: Sequence[Input], form: Csv, types: Mapping[str, str], *, may_grow: bool, is_all: bool
+    inputs: Sequence[Input], form: Csv, types: Mapping[str, str], looked: set[bytes], union: tuple[str, ...], *,
+    may_grow: bool, is_all: bool, infers_all: bool,
 ) -> tuple[Column, ...]:  # fmt: skip
     found: Sample | None = None
     first, cut = b"", ""  # the file that names the columns; the error of a file that ends too early
     is_told = bool(form.title_lines or form.comment)
-    # The files to look at do not depend on the order in which they are given.
-    looked = {source.path for source in sorted(inputs, key=lambda source: source.path)[:FILES_MAX]}
     for source in inputs:
         with open_head(source, SAMPLE_BYTES, form.encoding) as text, reading(source.path):
             header, cut = read_header(text.fd, source.path, form), cut or text.cut
             if not header.names:
                 continue
             if found is None:
-                found, first = Sample(_checked_names(header, source.path), form, types), source.path
-            elif header.names != found.names and set(header.names) != set(found.names):
+                names = _checked_names(header, source.path)
+                found, first = Sample(union or names, form, types), source.path
+            elif set(header.names) != set(found.names) and (not union or hint(header.names, form)):
                 raise _other_columns(source.path, header.names, first, found.names, form)
             if header.title and not is_told:
                 is_told = True
@@ -271,7 +293,10 @@ def _find_columns(
                 is_whole = text.is_whole and len(head) == text.size
                 if len(inputs) > 1:
                     _check_first_lines(Text(source.path, head, is_whole), header, form)
-                found.read(head, header, header.end, is_whole=is_whole, is_cut=bool(text.cut))
+                if infers_all and not is_whole:
+                    is_whole = _read_all(found, source, form, header)
+                else:
+                    found.read(head, header, header.end, is_whole=is_whole, is_cut=bool(text.cut))
                 found.is_whole &= is_whole and is_all
             else:
                 found.is_whole = False
@@ -298,6 +323,19 @@ def _find_columns(
             f"{f' (likewise {others})' * bool(others)}: --type {shlex.quote(f'{name}=float')} reads it as numbers"
         )
     return columns
+
+
+def _read_all(sample: Sample, source: Input, form: Csv, header: Header) -> bool:
+    """Adds the rows of a file to a sample. Returns whether these were all; if not, the job says what is wrong."""
+    from mrcore.formats.csv.csv_pieces import row_pieces
+
+    with suppress_unless_outage(InputError):
+        for piece in row_pieces(source, form, header):
+            if piece is None:
+                return False
+            sample.read(piece, header, 0, is_whole=True)
+        return True
+    return False
 
 
 def _check_first_lines(text: Text, header: Header, form: Csv) -> None:
@@ -328,8 +366,8 @@ def _checked_names(header: Header, path: bytes) -> tuple[str, ...]:
 def _other_columns(path: bytes, names: tuple[str, ...], first: bytes, known: tuple[str, ...], form: Csv) -> InputError:
     new, gone = sorted(set(names) - set(known), key=names.index), sorted(set(known) - set(names), key=known.index)
     what = f"has a column {new[0]!r}" if new else f"has no column {gone[0]!r}"
-    remedy = (
-        "read each alone" if hint(names, form) else "read them separately, or give their common columns with --schema"
-    )
+    remedy = "read all columns with --union-by-name, read them separately, or give their common columns with --schema"
+    if hint(names, form):
+        remedy = "read each alone"
     why = ", which seems to have another delimiter" * bool(hint(names, form))
     return InputError(f"files have different columns: {shown(path)} {what}{why}, unlike {shown(first)}: {remedy}")

@@ -7,17 +7,20 @@ import os
 from typing import Any
 
 from mrcore.errors import InputError
-from mrcore.formats.discovery.paths import HELD, AllFiles
-from mrcore.storage.filesystem.files import writing
+from mrcore.formats.discovery.paths import HELD, AllFiles, like
+from mrcore.formats.discovery.spool import name_of
+from mrcore.storage.filesystem.files import reading, writing
+from mrcore.storage.inputs import streams
+from mrcore.storage.inputs.mapped import STDIN
 from mrcore.storage.intermediate.owned_folder import OwnedFolder
 from mrcore.storage.intermediate.workdir import choose_tmp
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Iterable, Iterator
     from typing import BinaryIO
 
-    from mrcore.formats.discovery.paths import Reader
+    from mrcore.formats.discovery.paths import Paths, Reader
 
 NAME_BYTES, PIECE = 200, 1 << 20
 
@@ -62,6 +65,28 @@ def copy_of(source: Any, reader: Reader) -> HeldPaths:
         while piece := _read(source):
             file.write(piece)
     return paths
+
+
+def with_copied_pipes(paths: Paths, pipes: Iterable[bytes]) -> Paths:
+    """Returns the paths with a file in the place of each pipe, for a reader that needs its rows twice.
+
+    Raises:
+        InputError: a pipe cannot be read.
+    """
+    copies: dict[bytes, HeldPaths] = {}
+    block = memoryview(bytearray(PIECE))
+    for pipe in pipes:
+        name = b"standard-input" if pipe == STDIN else os.path.basename(pipe)[-NAME_BYTES:]
+        with held_file(name, paths.reader) as (copies[pipe], file), contextlib.closing(streams.take(pipe)) as stream:
+            while True:
+                with reading(pipe):
+                    count = stream.readinto(block)
+                if not count:
+                    break
+                file.write(block[:count])
+    replaced = like(paths, [copies.get(name_of(path), [path])[0] for path in paths])
+    replaced.copies = tuple(copies.values())
+    return replaced
 
 
 def _read(source: Any) -> bytes:

@@ -30,6 +30,8 @@ PIPE_COPY = b"mrcore-pipe"
 """The name of a file with the text of a pipe, which corpus steps read more than once."""
 INTERMEDIATE = b"intermediate file "
 """Begins the made-up path of a file that a stage leaves for others; see :mod:`mrcore.plan.physical.subplans`."""
+INFER_ALL = "or infer the columns from all rows with --infer-all (infer_schema_length=None)"
+"""Ends an error that a larger sample may mend."""
 
 
 class KnownFiles(dict[bytes, "Input"]):
@@ -57,6 +59,11 @@ class Paths(tuple[str | bytes, ...]):
             (:mod:`mrcore.plan.partition_filter`). The digest of a plan covers it.
         schemas: the :func:`mrcore.formats.schemas.schema_check.digest_of_names` of each set of columns in a sample of
             their objects, if tasks have to check the others.
+        infers_all: the columns of CSV and JSON are inferred from all rows, not from the first MiB of each file.
+        is_widened: ``infers_all`` was set for the second run of a job; see :mod:`mrcore.plan.widening`.
+        is_sampled: their columns were inferred, and from only a part of the rows.
+        unites_columns: the table has the columns of all files, which may differ.
+        copies: of the pipes among them, which have to live as long as these paths.
         decoding: how text is made UTF-8 before it is cut into keys; see
             :func:`mrcore.formats.text.encodings.decoding_of`.
         origin: the call that has copied a frame into the file, which plans show instead of the path.
@@ -74,6 +81,11 @@ class Paths(tuple[str | bytes, ...]):
     listing: list[ObjectListing] | None = None
     partition_filter: Callable[[Iterable[bytes]], Container[bytes]] | None = None
     schemas: tuple[int, ...] = ()
+    infers_all = False
+    is_widened = False
+    is_sampled = False
+    unites_columns = False
+    copies: tuple[Paths, ...] = ()
     decoding = origin = reader_call = ""
 
     def __new__(cls, paths: Iterable[str | bytes] = ()) -> Self:
@@ -171,6 +183,13 @@ def like(model: Iterable[str | bytes], paths: Iterable[str | bytes], *, all_file
     made = text_paths(paths, all_files=all_files or given.all_files)
     vars(made).update(vars(given))
     return made
+
+
+def inferring_all(model: Paths) -> Paths:
+    """Returns the same paths for a second look, at all of their rows."""
+    paths = type(model)(model)
+    vars(paths).update(vars(model), infers_all=True, is_widened=True, is_sampled=False, schemas=())
+    return paths
 
 
 def followed_paths(model: Iterable[str | bytes], paths: Iterable[str | bytes]) -> Paths:

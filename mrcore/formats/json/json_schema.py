@@ -17,7 +17,7 @@ from typing import Any
 
 import msgspec
 
-from mrcore.errors import BadRecordError, InputError, MrcoreError, StoreUnavailableError, shown
+from mrcore.errors import BadRecordError, InputError, MrcoreError, StoreUnavailableError, shown, suppress_unless_outage
 from mrcore.formats.codecs.decompression import expect_heads, open_head, open_start
 from mrcore.formats.csv.csv_header import utf_16
 from mrcore.formats.csv.csv_schema import FILES_MAX, SAMPLE_BYTES
@@ -31,7 +31,7 @@ from mrcore.storage.inputs.mapped import STDIN, read_unchanged, show_input
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping, Sequence
+    from collections.abc import Iterable, Iterator, Mapping, Sequence
 
     from mrcore.formats.codecs.decompression import Reading
     from mrcore.formats.discovery.inputs import Input
@@ -41,6 +41,7 @@ if TYPE_CHECKING:
 COLUMNS_MAX = 20_000
 INNER_MAX = 1000  # columns inside objects, because the keys of some objects are data
 SPARSE_COLUMNS, SPARSE_SHARE = 1000, 100  # more keys, of which rows have less than one in a hundred, are data, too
+KEYS_MAX = 10 * COLUMNS_MAX  # that are remembered; a large file with ids as keys may have more than memory holds
 PIPE_BYTES = 16 << 20  # that are held to find the end of a first row
 DEPTH_MAX = 200  # MR_JSON_DEPTH
 
@@ -63,44 +64,60 @@ class JsonColumns(msgspec.Struct, frozen=True):
     Attributes:
         has_documents: as of :class:`mrcore.formats.row_form.JsonLines`.
         notes: what the user should know of them.
+        is_whole: they were inferred from all rows.
     """
 
     columns: tuple[Column, ...]
     inner: tuple[Column, ...]
     has_documents: bool = False
     notes: tuple[str, ...] = ()
+    is_whole: bool = False
 
 
-def find_json_columns(inputs: Sequence[Input], types: Mapping[str, str], nulls: Sequence[str] = ()) -> JsonColumns:
+def find_json_columns(
+    inputs: Sequence[Input], types: Mapping[str, str], nulls: Sequence[str] = (), *, infers_all: bool = False,
+    unites: bool = False,
+) -> JsonColumns:
     """Returns the columns of files, in the order in which their keys appear.
 
     Args:
         types: by name, the types that the user states. Their columns need not be in the files.
         nulls: texts that stand for null.
+        infers_all: look at all rows of all files, none of which is a pipe.
+        unites: look at the beginning of every file.
 
     Raises:
         InputError: a file cannot be read.
         BadRecordError: no line that was looked at is an object.
         UsageError: ``types`` has an unknown type.
     """
-    some = sorted(sampled(inputs, from_start=True), key=lambda source: source.path)
+    is_each = infers_all or unites
+    some = sorted(inputs if is_each else sampled(inputs, from_start=True), key=lambda source: source.path)
     with expect_heads(some, SAMPLE_BYTES):
-        return _find_json_columns(inputs, some, types, nulls)
+        return _find_json_columns(inputs, some, types, nulls, is_each=is_each, infers_all=infers_all)
 
 
 def _find_json_columns(
-    inputs: Sequence[Input], ordered: Sequence[Input], types: Mapping[str, str], nulls: Sequence[str]
+    inputs: Sequence[Input], ordered: Sequence[Input], types: Mapping[str, str], nulls: Sequence[str], *,
+    is_each: bool, infers_all: bool,
 ) -> JsonColumns:
     sample, cut, has_documents = _Sample(nulls), "", False
     # A join may hold so few rows in memory, and then keeps only their columns.
     are_few = not any(source.is_stream for source in inputs) and sum(source.bytes for source in inputs) <= SAMPLE_BYTES
-    count = len(ordered) if are_few else FILES_MAX
+    count = len(ordered) if are_few or is_each else FILES_MAX
     for source in ordered[:count]:  # which do not depend on the order in which the files are given
         text, is_changed, is_all = first_lines(source)
         has_documents |= is_changed
         may_grow = source.state is None and not source.is_stream
+        place = f"{show_input(source.path)}, {'row' if is_changed else 'line'}"
+        if infers_all and not is_all:
+            with suppress_unless_outage(InputError):  # the job says what is wrong with the file
+                for text in all_lines(source):
+                    sample.add(text, place)
+                is_all = True
+        else:
+            sample.add(text, place)
         sample.is_whole &= is_all and not may_grow and len(inputs) <= count
-        sample.add(text, f"{show_input(source.path)}, {'row' if is_changed else 'line'}")
         if not sample.rows and source.packing and not source.is_stream and not cut:
             with open_head(source, 1) as head:
                 cut = head.cut
@@ -120,7 +137,7 @@ def _find_json_columns(
     names = {one.name for one in whole}  # a key with a point in it comes before a path
     return JsonColumns(
         tuple(whole), tuple([one for one in inner if one.name not in names]),
-        has_documents or _has_documents(ordered[count:]), (*notes, *sample.notes_of(whole)),
+        has_documents or _has_documents(ordered[count:]), (*notes, *sample.notes_of(whole)), sample.is_whole,
     )  # fmt: skip
 
 
@@ -196,6 +213,8 @@ class _Sample:
             except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
                 row = _tolerant(line)
             if type(row) is dict:
+                if len(self._counts) >= KEYS_MAX:
+                    row = {key: value for key, value in row.items() if key in self._counts}
                 self._look(row, ())
                 self._counts.update(dict.fromkeys(row, count))
                 self.rows += count
@@ -336,8 +355,36 @@ def first_lines(source: Input) -> tuple[bytes, bool, bool]:
     )
 
 
+def all_lines(source: Input) -> Iterator[bytes]:
+    """Yields all rows of a file as lines, in pieces. Of a line that is longer than a piece, it yields the outline."""
+    with open_start(source, SAMPLE_BYTES) as read:
+        read_lines = LinesOfDocuments(read, source.path, is_whole=False).readinto
+        rest = read_up_to(read_lines, len(BOM)).removeprefix(BOM)
+        while piece := read_up_to(read_lines, SAMPLE_BYTES):
+            text, _, rest = (rest + piece).rpartition(b"\n")
+            yield text
+            if len(rest) >= SAMPLE_BYTES:
+                outline, end, rest = _outline(rest, read_lines)
+                yield outline
+                while not end and (piece := read_up_to(read_lines, SAMPLE_BYTES)):
+                    _, end, rest = piece.partition(b"\n")
+        yield rest
+
+
 def _long_lines(piece: bytes, read: Reading) -> tuple[bytes, bool]:
     """Returns the outline of a first line that is longer than the sample with the next lines, and whether it ends."""
+    text, end, rest = _outline(piece, read)
+    if end is None:
+        return text, True
+    rest += read_up_to(read, SAMPLE_BYTES) if end else b""
+    return text + b"\n" + rest[:SAMPLE_BYTES].rpartition(b"\n")[0], bool(end)
+
+
+def _outline(piece: bytes, read: Reading) -> tuple[bytes, bytes | None, bytes]:
+    """Returns the outline of the line that begins with a piece, its LF if it has one, and what was read behind it.
+
+    None in the place of the LF says that the outline was cut before the end of the line.
+    """
     # Where the outline with inner objects is too long, that without them serves. That is cut behind a member.
     walks, outlines = {DEPTH_MAX // 4: JsonPass(), 1: JsonPass()}, {DEPTH_MAX // 4: b"", 1: b""}
     while piece:
@@ -353,6 +400,5 @@ def _long_lines(piece: bytes, read: Reading) -> tuple[bytes, bool]:
     text = next((one for one in outlines.values() if len(one) < SAMPLE_BYTES), None)
     if text is None:
         members = re.match(rb'\{(?:"(?:[^"\\]++|\\.)*+":(?:"(?:[^"\\]++|\\.)*+"|[^,"]++),)*+', outlines[1])
-        return members[0].rstrip(b",") + b"}" if members else outlines[1], True
-    rest += read_up_to(read, SAMPLE_BYTES) if end else b""
-    return text + b"\n" + rest[:SAMPLE_BYTES].rpartition(b"\n")[0], bool(end)
+        return members[0].rstrip(b",") + b"}" if members else outlines[1], end or None, rest
+    return text, end, rest

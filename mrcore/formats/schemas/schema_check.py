@@ -44,5 +44,8 @@ def check_names(names: Collection[str], schemas: Collection[int], path: bytes) -
     if names and digest_of_names(names) not in schemas:
         what = f"{shown(path)} has other columns or types than the {SAMPLED_OBJECTS} objects that were sampled"
         listed = ", ".join([name.partition("\t")[0] for name in names])
-        remedy = "read them separately, or list the columns you need, and their types, with --schema or schema="
+        remedy = (
+            "read all columns with --union-by-name (union_by_name=True), read the files separately, or list the "
+            "columns you need, and their types, with --schema or schema="
+        )
         raise InputError(f"files have different columns: {what}: {shown(listed)[:300]}: {remedy}")

@@ -37,7 +37,7 @@ cdef class CsvReader(TextReader):
     Args:
         columns: takes the values of the wanted columns.
         fields: number of fields of each row.
-        wanted: for each column, the index of its field.
+        wanted: for each column, the index of its field; None if the rows lack it, so that it is null.
         guessed: for each column, whether its type was guessed, so that 007 is not taken for a number; or these bits
             of ``csrc/formats/mr_csv.h``: GUESSED, GAPS, SHORTEST and EXACT.
         separators: for each column, the decimal separator of its numbers, followed by that of thousands if there is
@@ -65,7 +65,8 @@ cdef class CsvReader(TextReader):
         cdef uint8_t *is_guessed
         cdef _c.mr_csv_separators *separator
         cdef mr_string *null
-        if not 1 <= fields <= 1 << 20 or len(wanted) != count or any(not 0 <= one < fields for one in wanted):
+        present = [index for index in wanted if index is not None]
+        if not 1 <= fields <= 1 << 20 or len(wanted) != count or any(not 0 <= one < fields for one in present):
             raise ValueError(f"columns {wanted} of {fields} fields")
         if leading >= fields or trailing > 1 << 20:
             raise ValueError(f"{leading} leading and {trailing} trailing fields of {fields}")
@@ -86,7 +87,7 @@ cdef class CsvReader(TextReader):
         is_guessed = <uint8_t *>(field + count)
         separator = <_c.mr_csv_separators *>(is_guessed + count)
         for column in range(count):
-            field[column] = wanted[column]
+            field[column] = fields if wanted[column] is None else wanted[column]
             is_guessed[column] = guessed[column] if guessed else 0
             if separators:
                 separator[column].decimal = byte_of(separators[column][:1].strip(b"."))

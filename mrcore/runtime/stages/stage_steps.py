@@ -66,6 +66,7 @@ class StageSteps:
         report_sink: takes the reports of a corpus job, if they do not go to the sink of its records.
         read: the stages whose output this run needs.
         tokens: by stage, how many keys its map tasks found in text that it shuffled for other stages.
+        stage: the index of the one that began last.
         executor: runs the tasks.
         numbers: of its steps.
         joins_here: the last step has brought its pieces to this process, to be joined by :meth:`run_here`.
@@ -90,6 +91,7 @@ class StageSteps:
         self.grant = Grant(sizing.share, survives, skips)
         self.read = set(range(len(graph.stages)))
         self.tokens: dict[int, int] = {}
+        self.stage = 0
         self.executor: Executor
         self.numbers: StepNumbers
         self._aligners: dict[int, SplitAligner] = {}  # of the running stage
@@ -108,6 +110,7 @@ class StageSteps:
     @contextlib.contextmanager
     def running(self, stage: int) -> Iterator[None]:
         """Surrounds the steps of a stage, so that a resumed run knows whether the stage still needs its inputs."""
+        self.stage = stage
         has_inputs = bool(self.graph.stages[stage].reads)
         if has_inputs:
             self.numbers.begin(stage)

@@ -13,9 +13,9 @@ import os
 import threading
 
 from mrcore.engine.scan.pieces import Piece, PieceCutter, borders_of
-from mrcore.engine.scan.unpacking import ASKED, LOCK, PREFIX, TEXT, name_of
+from mrcore.engine.scan.unpacking import ASKED, LOCK, PREFIX, TEXT, name_of, stated_encoding
 from mrcore.engine.spec import RowSource, TextSource
-from mrcore.errors import BudgetError, InputError
+from mrcore.errors import BadRecordError, BudgetError, InputError
 from mrcore.formats.codecs.compressed import HEAD_BYTES, packing_of
 from mrcore.formats.codecs.decompression import planned_text, text_reader
 from mrcore.formats.discovery.inputs import STREAM
@@ -81,8 +81,11 @@ class Unpacker:
             self._thread.join()
             self._clear()
             self._disk.give(sum(self._held.values()))
-            if isinstance(error[0], type) and issubclass(error[0], InputError) and self._has_streams:
-                raise self._error or error[1]  # type: ignore[misc]  # the tasks cannot know it
+            # A task that lacks a piece of a pipe cannot know why. One that has found a bad row has had its piece, so
+            # its error is the earlier one in the input, however far ahead the thread was.
+            lacks_piece = isinstance(error[1], InputError) and not isinstance(error[1], BadRecordError)
+            if lacks_piece and self._has_streams and self._error is not None:
+                raise self._error
 
     def release(self, task: int) -> None:
         """Removes the piece of a task that is done."""
@@ -117,6 +120,8 @@ class Unpacker:
         try:
             for _, specs in itertools.groupby(self._specs, lambda spec: spec.spans[0].path):
                 self._unpack(list(specs))
+        except _StoppedError:  # the step has ended for a reason of its own
+            pass
         except Exception as error:  # each task that waits for a piece of a file does the same, and reports its error
             self._error = error
         finally:
@@ -127,8 +132,7 @@ class Unpacker:
         source = specs[0].source
         span = specs[0].spans[0]
         assert isinstance(source, TextSource | RowSource)
-        rows = source.rows if isinstance(source, TextSource) else source
-        with self._open(span, "" if rows is None else rows.form.encoding) as read:
+        with self._open(span, stated_encoding(source)) as read:
             cutter = PieceCutter(read, borders_of(source, span.path), self._take)
             for spec in specs:
                 self._wait()

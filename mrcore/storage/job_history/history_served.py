@@ -69,6 +69,7 @@ class ServedRecord(JobRecord):
 
     def tell(self, about: dict[str, object]) -> ServedRecord:
         """Adds what is known when the job is planned; returns this record."""
+        self._ending = {}  # of a first run that has failed, if the job is repeated with wider types
         self._tried(lambda: self._replace(JOB, about | self._about))
         return self
 
