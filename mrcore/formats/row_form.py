@@ -47,7 +47,8 @@ class Column(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True):
     Attributes:
         type: one of :data:`mrcore.kernels.values.value.TYPES`; of type ``json`` are values that may be anything, as
             objects and arrays.
-        guessed: the type was chosen by a look at the first rows, and not by the user.
+        guessed: the type was chosen by a look at the first rows, and not by the user. Text of Parquet and Arrow counts
+            as that too, because it may stand for times or truth values as in CSV.
         unseen: the sample had no value of it, and there may be some behind it.
         path: in files of JSON, the keys that lead to the value; empty if it is the name alone.
         in_path: its values are the names of the files' folders (:mod:`mrcore.formats.discovery.folders`).
@@ -61,6 +62,9 @@ class Column(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True):
         is_empty: all its values are null, so that it fits any type.
         is_sampled: its type was guessed by a part of the rows.
         is_unified: files have its nested values in different types, and ``arrow`` is the one that holds them all.
+        output_type: of text with ``numbers``, its type in typed outputs such as Parquet: that of the numbers if only
+            the markers make it text, and ``string`` if parsing would lose something. It is empty in the schema of a
+            stream that began before mrcore 0.12.0, where markers are null only in steps that need numbers.
     """
 
     name: str
@@ -78,6 +82,7 @@ class Column(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True):
     is_empty: bool = False
     is_sampled: bool = False
     is_unified: bool = False
+    output_type: str = ""
 
 
 def logical_column(column: Column) -> Column:

@@ -1,8 +1,8 @@
 """Infers the types of CSV columns from the first rows of files.
 
-A column is of the first of the types int, float and string that loses nothing of the sample's values. The kernel that
-reads the files classifies them, so it takes every value of the sample later. No task guesses anything: a value behind
-the sample that is of another type is a fault.
+A column is of the first of the types int, float and string that keeps the meaning of the sample's values. The kernel
+that reads the files classifies them, so it takes every value of the sample later. No task guesses anything: a value
+after the sample that is of another type is a fault.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from mrcore.kernels.values.columns import Columns
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
+    from collections.abc import Iterable, Mapping, Sequence
 
     from mrcore.formats.row_form import Csv
 
@@ -28,6 +28,7 @@ ODD_CELLS_MAX = 3
 LIKE_NUMBER = r"[-+\u2212(<>~$€£¥ ]*\d[\d,.' \u00a0\u202f]*[-)%$€£¥ ]*(?: ?[A-Za-z]{1,3})?"
 
 _COLUMNS_AT_ONCE = 500  # because each takes 17 KiB in a batch
+_SAFE_DIGITS = 14  # with fewer digits before the point, a float always holds two decimal places
 _KEPT_BYTES = 4 << 20  # of the texts of floats, among which equal numbers are looked for
 
 
@@ -153,27 +154,37 @@ class Sample:
         kind = "float" if bits & (IS_FLOAT | IS_NOT_FINITE) else "int"
         if why := self._loss_of(name, values, bits) if kind == "float" else "":
             self.kept_as_text[name] = why
-        if why or bits & (IS_MISSING | IS_CODE):
-            separators = "" if self._separators[name] == "." else self._separators[name]
-            return Column(name, "string", True, numbers=kind, markers=missing, separators=separators)
+        is_lossy = bool(why or bits & IS_CODE)
+        if is_lossy or bits & IS_MISSING:
+            return Column(
+                name,
+                "string",
+                guessed=True,
+                numbers=kind,
+                markers=missing,
+                separators="" if self._separators[name] == "." else self._separators[name],
+                output_type="string" if is_lossy else kind,
+            )
         padded = [text for text, one in values.items() if one & IS_PADDED]
         return Column(name, kind, True, markers=tuple(padded[:1]), is_sampled=not self.is_whole or may_grow)
 
     def _loss_of(self, name: str, values: Mapping[str, int], bits: int) -> str:
-        """Returns how parsing would change the values of a column of floats, other than in zeros that mean nothing."""
-        for text, one in values.items():
-            if one & IS_LONG and one & IS_INT:
-                others = re.findall(rb"(?m)^-?\d{16,}$", b"".join(self._floats.get(name, ())))
-                for whole in (re.sub(r"\D", "", text), *map(bytes.decode, others)):
-                    if float(whole) != int(whole):
-                        return f"a float would lose digits of {whole}"
-            if one & IS_LONG and one & IS_FLOAT:
-                return f"a float would lose digits of {text.strip()}"
-            if one & IS_CODE and not text.lstrip().startswith("+"):
+        """Returns what parsing would lose in a column of floats; an empty text if it loses nothing that matters."""
+        for text, kind in values.items():
+            if kind & IS_CODE and kind & IS_FLOAT and not text.lstrip().startswith("+"):
                 return f"{text} may be a code"
-        if bits & IS_PADDED and (pair := _equal_numbers(self._floats.get(name, ()), self._separators[name])):
+        if not bits & (IS_LONG | IS_PADDED):
+            return ""
+        # The examples come last, because the order of the rows matters for versions.
+        lines = b"".join(self._floats.get(name, ())).decode(errors="replace") + "\n".join(values)
+        for old, new in replacements(self._separators[name]):
+            lines = lines.replace(old, new)
+        numbers = list(dict.fromkeys(re.findall(r"(?m)^[ \t]*([-+]?\d+(?:\.\d+)?)[ \t]*$", lines)))
+        if bits & IS_LONG and (amount := next(filter(_loses_cents, numbers), "")):
+            return f"a float would lose digits of {amount}"
+        if bits & IS_PADDED and (pair := _equal_numbers(numbers)):
             return f"{pair[0]} and {pair[1]} would be the same number"
-        if bits & IS_PADDED and (version := _padded_version(name, self._floats.get(name, ()))):
+        if bits & IS_PADDED and (version := _padded_version(name, numbers)):
             return f"{version} may be a version"
         return ""
 
@@ -185,36 +196,39 @@ def replacements(separators: str) -> list[tuple[str, str]]:
     return [(character, "") for character in dropped] + ([(decimal, ".")] if decimal.strip(".") else [])
 
 
-def _padded_version(name: str, lines: Iterable[bytes]) -> str:
-    """Returns a value such as 1.10, if all may be versions, and the name or a value such as 1.9 suggests so."""
-    text = b"".join(lines)
-    if re.search(rb"\.0\d|\.\d{3}|[-,eE]", text):
+def _loses_cents(text: str) -> bool:
+    """Whether the nearest float differs from a number in its whole part or its first two decimal places."""
+    if len(text.partition(".")[0]) < _SAFE_DIGITS:
+        return False
+    from decimal import Decimal
+
+    # A program prints a float either in its shortest form or with its exact digits.
+    spellings = (Decimal(repr(float(text))), Decimal(float(text)))
+    return all(abs(spelling - Decimal(text)) >= Decimal("0.005") for spelling in spellings)
+
+
+def _padded_version(name: str, numbers: Sequence[str]) -> str:
+    """Returns a value such as 1.10 if the name of its column, or its place after 1.9, shows that it is a version."""
+    if any(re.search(r"\.0\d|\.\d{3}|-", text) for text in numbers):
         return ""
-    versions = dict.fromkeys(re.findall(rb"(?m)^(\d+)\.(\d\d?)$", text))
-    short_majors = {major for major, minor in versions if len(minor) == 1 and minor != b"0"}
     is_named = re.search(r"(?i)version|release", name) is not None
-    for major, minor in versions:
-        if len(minor) == 2 and minor.endswith(b"0") and (is_named or major in short_majors):
-            return f"{major.decode()}.{minor.decode()}"
+    positions = {text: position for position, text in enumerate(numbers)}
+    for text, position in positions.items():
+        major, _, minor = text.partition(".")
+        if is_named and len(minor) == 2 and minor.endswith("0"):
+            return text
+        if minor == "10" and f"{major}.9" in positions:
+            is_counted_down = positions.get(f"{major}.11", position) < position or f"{major}.8" in positions
+            if positions[f"{major}.9"] < position or is_counted_down:
+                return text
     return ""
 
 
-def _equal_numbers(lines: Iterable[bytes], separators: str) -> tuple[str, str] | None:
-    """Returns two texts of one number that is not whole, such as 3.10 and 3.1."""
-    text = b"".join(lines)
-    for old, new in replacements(separators):
-        text = text.replace(old.encode(), new.encode())
-    seen: dict[float, bytes] = {}
-    for one in dict.fromkeys(text.split()):
-        try:
-            number = float(one)
-        except ValueError:  # a marker
-            continue
-        other = seen.setdefault(number, one)
-        if (
-            other is not one
-            and not number.is_integer()
-            and all(re.fullmatch(rb"-?\d+\.\d+", it) for it in (one, other))
-        ):
-            return other.decode(), one.decode()
+def _equal_numbers(numbers: Iterable[str]) -> tuple[str, str] | None:
+    """Returns two spellings of one number that is not whole, such as 3.10 and 3.1."""
+    spellings: dict[str, str] = {}  # by the text without zeros at its end
+    for text in numbers:
+        shortest = text.rstrip("0")
+        if "." in text and not shortest.endswith(".") and spellings.setdefault(shortest, text) != text:
+            return spellings[shortest], text
     return None

@@ -50,7 +50,8 @@ if TYPE_CHECKING:
 
     from mrcore.storage.journals.journal_file import Position
 
-VERSION, READABLE = 6, (1, 2, 3, 4, 5, 6)
+READABLE = (1, 2, 3, 4, 5, 6, 7)
+VERSION = 7
 """Of ``program.json`` and the journal's records; :mod:`mrcore.streaming.conversion` reads the earlier ones. A state
 that goes on gets this version, so earlier releases refuse it."""
 SYNC_S = 1.0

@@ -1,0 +1,45 @@
+"""Which columns of decimals are numbers, and which stay text because a float would lose something."""
+
+import io
+
+from each import each
+
+import mrcore as mr
+
+
+def read(name, texts):
+    rows = mr.read_csv(io.StringIO("\n".join([f"item,{name}", *[f"a,{text}" for text in texts]]) + "\n"))
+    return [row[name] for row in rows.collect(mr.Inline())]
+
+
+@each("texts", [
+    ["2.50", "2.7", "12"],
+    ["1.10", "1.9"],
+    ["1.9", "1.20", "1.35"],
+    ["4.20", "4.5", "4.10", "4.8"],
+    ["1.0", "1.00", "1"],
+    ["33.3333333333333333", "12.5"],
+    ["0.666666666666666666666667", "1"],
+    ["1234567890123.45", "0.333333333333333333"],
+    ["123456789012345.671875", "0.333333333333333333"],
+    ["9007199254740992", "0.5"],
+])
+def test_ordinary_decimals_are_numbers(texts):
+    assert read("price", texts) == [float(text) for text in texts]
+
+
+@each("name texts", [
+    ("price", ["2.50", "2.5"]),
+    ("price", ["007", "1.5"]),
+    ("price", ["+49", "1.5"]),
+    ("price", ["12E3", "1.5"]),
+    ("price", ["9007199254740993", "0.5"]),
+    ("price", ["33.3333333333333333", "12345678901234567.89"]),
+    ("price", ["123456789012345.67", "923456789012345.67"]),
+    ("Version", ["2.50", "2.7"]),
+    ("python", ["3.9", "3.10"]),
+    ("python", ["3.9", "2.7", "3.10"]),
+    ("python", ["3.11", "3.10", "3.9"]),
+])
+def test_what_a_float_would_change_stays_text(name, texts):
+    assert read(name, texts) == texts
