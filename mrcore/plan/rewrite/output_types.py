@@ -11,64 +11,29 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from mrcore.engine.analytic.steps import SingleJoin
 from mrcore.engine.column_names import HIDDEN
-from mrcore.engine.expr.expressions import Col, columns_in
+from mrcore.engine.expr.expressions import Col
 from mrcore.formats.arrow.arrow_library import import_pyarrow
 from mrcore.formats.arrow.arrow_types import PLAIN, STORED, TEXT, holds, is_spelled, name_of, output_type
 from mrcore.formats.discovery.inputs import find_inputs
 from mrcore.formats.discovery.paths import messages_of
 from mrcore.formats.row_form import PLAIN_TYPES, Column, Columnar
-from mrcore.plan.joins import renamed
 from mrcore.plan.nested_types import arrow_type_of, is_json_value
 from mrcore.plan.nodes import (
-    Best,
-    Clocked,
-    EventTime,
-    Explode,
-    Join,
-    LateForDays,
-    Limit,
-    Node,
-    Order,
-    Over,
-    RowIndex,
-    Sample,
     Select,
-    Slice,
     Table,
-    Union,
-    Where,
     Write,
-    walk,
 )
-from mrcore.plan.properties import columns_of, has_all_columns, schema_of
+from mrcore.plan.properties import has_all_columns, schema_of
+from mrcore.plan.rewrite.carried_columns import Carried, carry_columns
 from mrcore.plan.schemas import NO_COLUMNS, computed_field
-from mrcore.plan.unions import union_of
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Iterable, Mapping
 
     from mrcore.plan.nested_types import JsonTypes
     from mrcore.plan.schemas import Field
-
-_CARRIERS = Where | Order | Best | Limit | Slice | RowIndex | Sample | EventTime | Clocked | LateForDays
-"""The steps that take hidden columns along."""
-
-
-class _Rows(NamedTuple):
-    """The rows of a node, with some columns in their stored form.
-
-    Attributes:
-        node: makes them with the hidden columns.
-        stored: for each of these, the hidden column that has the stored form; without a name if it is in that form.
-    """
-
-    node: Node
-    stored: dict[str, Column]
-
 
 def with_output_types(end: Write, *, is_shared: bool = False) -> Write:
     """Returns an end whose columns say their types in Arrow.
@@ -87,7 +52,8 @@ def with_output_types(end: Write, *, is_shared: bool = False) -> Write:
         lists = {name for name, field in fields.items() if all(origin.list_depth for origin in field.lineage.origins)}
         texts = {one.name for one in columns if one.type == "json" and one.name not in lists and not is_spelled(one)}
         return replace(end, columns=tuple([replace(one, arrow="") if one.name in texts else one for one in columns]))
-    rows = _with_stored_forms(end)
+    seen = [column.name for column in (*end.folders, *end.columns) if column in end.folders or column.arrow == PLAIN]
+    rows = carry_columns(end.input, _read, seen)
     stored = {name: column for name, column in rows.stored.items() if name in fields}
     if not stored or not has_all_columns(end.input):
         return replace(end, columns=tuple(columns))
@@ -131,76 +97,8 @@ def _json_types_of(fields: Iterable[Field]) -> JsonTypes:
     return {table: find_shapes(inputs[table], tuple(names), table.form.encoding) for table, names in keys.items()}
 
 
-# ---- stored forms
-
-
-def _with_stored_forms(end: Write) -> _Rows:
-    """Returns the input of an end, in which the columns that native code has no type for are in their stored form."""
-    nodes = walk(end.input)
-    named = _named(nodes, (*end.folders, *[column for column in end.columns if column.arrow == PLAIN]))
-    rows: dict[Node, _Rows] = {}
-    for node in nodes:
-        rows[node] = _carried(node, [rows[below] for below in node.inputs], named)
-    return rows[end.input]
-
-
-def _named(nodes: list[Node], at_end: Iterable[Column]) -> dict[str, bool]:
-    """Returns the names of the columns that steps name, each with whether one, or the end, may look at its values."""
-    named = dict.fromkeys([column.name for column in at_end], True)
-    for node in reversed(nodes):
-        read, passed = list[str](), list[str]()
-        if isinstance(node, Select):
-            for name, one in node.columns:
-                if isinstance(one, Col) and not named.get(name):
-                    passed.append(one.name)
-                    named.setdefault(one.name, False)
-                else:
-                    read += columns_in(one)
-        elif isinstance(node, Where):
-            read += columns_in(node.condition)
-        elif isinstance(node, Explode):
-            read += node.step.names
-        elif isinstance(node, Order):
-            read += [name for name, _ in node.by]
-        elif isinstance(node, Best):
-            read += [*node.by, *[name for name, _ in node.order]]
-        elif isinstance(node, EventTime | Clocked):
-            clock = node.clock if isinstance(node, EventTime) else node.step
-            read += [clock.time, *clock.ids]
-        elif isinstance(node, Over):
-            read += node.step.operands
-            if isinstance(node.step, SingleJoin):
-                read += [*node.step.right_operands, *[old for new, old in node.step.taken if named.get(new)]]
-        elif isinstance(node, Join):
-            read += [*node.left_on, *node.right_on, *[name.removesuffix(node.suffix) for name in named if named[name]]]
-        named |= dict.fromkeys(read, True)
-        named |= dict.fromkeys([name.partition(".")[0] for name in (*read, *passed) if "." in name], True)
-    return named
-
-
-def _carried(node: Node, inputs: list[_Rows], named: dict[str, bool]) -> _Rows:
-    """Returns a node that takes the stored columns of its inputs along; the node itself if it cannot."""
-    if isinstance(node, Table):
-        return _read(node, named)
-    if not any(rows.stored for rows in inputs):
-        return _Rows(node, {})
-    if isinstance(node, Join):
-        return _joined(node, *inputs)
-    if isinstance(node, Over):
-        return _windowed(node, inputs)
-    if isinstance(node, Union):
-        return _united(node, inputs)
-    rows = inputs[0]
-    if isinstance(node, Select):
-        return _selected(node, rows)
-    if isinstance(node, Order):  # nanoseconds are in their order, too
-        times = {name: one.name for name, one in rows.stored.items() if one.type == "int" and one.name}
-        by = tuple([(times.get(name, name), descends) for name, descends in node.by])
-        return rows._replace(node=replace(node, input=rows.node, by=by))
-    return rows._replace(node=node.reading((rows.node,))) if isinstance(node, _CARRIERS) else _Rows(node, {})
-
-
-def _read(table: Table, named: dict[str, bool]) -> _Rows:
+def _read(table: Table, named: Mapping[str, bool]) -> Carried:
+    """Returns a table that reads in their stored form the columns for which native code has no type."""
     stored = {}
     for column in [one for one in (*table.columns, *table.inner) if not one.path or one.name in named]:
         if not isinstance(table.form, Columnar) or column.in_path or (column.type == "json" and not column.arrow):
@@ -213,61 +111,8 @@ def _read(table: Table, named: dict[str, bool]) -> _Rows:
             arrow, path = STORED + name_of(output_type(column), ""), column.path or (column.name,)
             stored[column.name] = Column(name, kind, path=path, arrow=arrow, optional=column.optional)
     if not stored:
-        return _Rows(table, {})
+        return Carried(table, {})
     in_place = {name: replace(one, name=name) for name, one in stored.items() if not one.name}
     columns = (*[in_place.get(one.name, one) for one in table.columns], *[one for one in stored.values() if one.name])
     inner = tuple([one for one in table.inner if one.path[0] not in in_place])
-    return _Rows(replace(table, columns=columns, inner=inner), stored)
-
-
-def _selected(node: Select, rows: _Rows) -> _Rows:
-    made = dict(node.columns)
-    stored = {name: column for name, column in rows.stored.items() if node.keeps and name not in made}
-    for name, expression in made.items():
-        if isinstance(expression, Col) and expression.name in rows.stored:
-            stored[name] = rows.stored[expression.name]
-    if not stored:
-        return _Rows(node, {})
-    hidden = {} if node.keeps else {one.name: Col(one.name) for one in stored.values() if one.name}
-    return _Rows(replace(node, input=rows.node, columns=(*node.columns, *hidden.items())), stored)
-
-
-def _joined(node: Join, left: _Rows, right: _Rows) -> _Rows:
-    if node.how in ("semi", "anti"):
-        return left._replace(node=node.reading((left.node, node.right)))
-    stored = dict(left.stored)
-    sides = [[column.name for column in columns_of(side.node) or ()] for side in (left, right)]
-    names = {old: new for new, old in renamed(node, *sides)}
-    for old, column in right.stored.items():
-        outer, point, inner = (old, "", "") if old in names else old.partition(".")
-        if outer in names:
-            stored[names[outer] + point + inner] = replace(column, name=column.name and names[column.name])
-    if node.how in ("right", "outer"):  # keys of right rows stand in the left columns
-        stored = {name: column for name, column in stored.items() if name not in node.left_on}
-    if not stored or not set(names.values()).isdisjoint(sides[0]):  # two hidden columns would have one name
-        return _Rows(node, {})
-    return _Rows(node.reading((left.node, right.node)), stored)
-
-
-def _windowed(node: Over, inputs: list[_Rows]) -> _Rows:
-    step = node.step
-    stored = {name: column for name, column in inputs[0].stored.items() if name in step.kept}
-    kept = tuple(dict.fromkeys([*step.kept, *[column.name for column in stored.values() if column.name]]))
-    step = replace(step, kept=kept)
-    if isinstance(step, SingleJoin):
-        taken = dict(step.taken)
-        for new, old in step.taken:
-            if (column := inputs[1].stored.get(old)) is not None:
-                stored[new] = replace(column, name=column.name and f"{HIDDEN}stored right {new}")
-                taken |= {stored[new].name: column.name} if column.name else {}
-        step = replace(step, taken=tuple(taken.items()))
-    return _Rows(Over(tuple([rows.node for rows in inputs]), step), stored) if stored else _Rows(node, {})
-
-
-def _united(node: Union, branches: list[_Rows]) -> _Rows:
-    stored = [{name: (one.name, one.arrow) for name, one in rows.stored.items()} for rows in branches]
-    if all(one == stored[0] for one in stored):
-        union = union_of([rows.node for rows in branches])
-        if columns_of(union) is not None:
-            return _Rows(union, branches[0].stored)
-    return _Rows(node, {})
+    return Carried(replace(table, columns=columns, inner=inner), stored)
