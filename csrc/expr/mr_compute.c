@@ -164,8 +164,14 @@ static void to_float(const mr_vector *vector, mr_column *out, const mr_column *a
     }
 }
 
+static int has_leading_zeros(mr_string text)
+{
+    size_t first = text.size && (*text.at == '-' || *text.at == '+');
+    return text.size > first + 1 && text.at[first] == '0' && text.at[first + 1] >= '0' && text.at[first + 1] <= '9';
+}
+
 /* Returns the first row whose text is no number, or `rows`. */
-static size_t parse(mr_column *out, const mr_column *a, size_t rows)
+static size_t parse(mr_column *out, const mr_column *a, size_t rows, int is_strict)
 {
     mr_nulls_join(out, a, a, rows);
     for (size_t i = 0; i < rows; i++) {
@@ -173,6 +179,8 @@ static size_t parse(mr_column *out, const mr_column *a, size_t rows)
         if (a->type == MR_TYPE_JSON && text.size >= 2 && *text.at == '"')
             text = (mr_string){text.at + 1, text.size - 2};
         text = mr_trimmed(text);
+        if (is_strict && has_leading_zeros(text))
+            return i;
         int64_t number = 0;
         double made = 0;
         if (text.size && !(out->type == MR_TYPE_INT ? mr_int64_parse(text.at, text.size, &number)
@@ -414,8 +422,8 @@ static mr_status compute(const mr_vector *vector, const mr_step *step, mr_column
         return mr_convert((mr_conversion)step->operation, out, a, b, c, count, text);
     if (operation <= MR_ABSOLUTE_INT)
         return compute_int(vector, operation, out, a, b, count);
-    if (operation == MR_PARSE)
-        return (*rows = parse(out, a, count)) < count ? MR_CORRUPT : MR_OK;
+    if (operation == MR_PARSE || operation == MR_PARSE_STRICT)
+        return (*rows = parse(out, a, count, operation == MR_PARSE_STRICT)) < count ? MR_CORRUPT : MR_OK;
     if (operation <= MR_ABSOLUTE_FLOAT) {
         compute_float(vector, operation, out, a, b, count);
     } else if (operation == MR_TO_FLOAT) {

@@ -61,7 +61,8 @@ typedef enum {
     MR_IS_IN = 42,  /* whether a is in the set b                                     */
     MR_REPEAT = 43, /* in all rows, the constant that is the only value of the set a */
     MR_PARSE = 44,  /* the int or float in a text or in JSON; null of mr_is_missing() */
-    MR_CALL = 45    /* what the step's function makes                                */
+    MR_CALL = 45,   /* what the step's function makes                                */
+    MR_PARSE_STRICT = 46 /* as PARSE, but a text with leading zeros is no number     */
 } mr_operation;
 
 /* An operation that is defined elsewhere, with its options in `state`. The other arguments are those of mr_convert(). */

@@ -12,6 +12,7 @@ from mrcore.errors import UsageError
 from mrcore.plan.nodes import Changes, InSessions, InWindows, Write, walk
 from mrcore.plan.options import parse_split
 from mrcore.plan.properties import columns_of, element_type
+from mrcore.plan.typed_outputs import with_numbers
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -71,6 +72,7 @@ def staged_write(plan: Node, form: SinkFormat) -> Write:
         import_pyarrow("Arrow")
         if not columns:
             raise UsageError("a sink with format='arrow' needs rows with known columns: select() them first")
+        plan, columns = with_numbers(plan, columns)
     if plan.is_bounded:
         if not columns and form != "jsonl":
             raise UsageError(f"a sink with format={form!r} needs rows with known columns: select() them first")

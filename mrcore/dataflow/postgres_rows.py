@@ -17,6 +17,7 @@ from mrcore.notes import note
 from mrcore.plan.nodes import Apply, Table
 from mrcore.plan.properties import columns_of, has_all_columns, schema_of
 from mrcore.plan.schemas import DAYS, NO_COLUMNS, SECONDS, TIMEDELTA
+from mrcore.plan.typed_outputs import with_numbers
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -49,6 +50,8 @@ def postgres_sink(
     if not rows._plan.is_bounded:
         _check_stream(rows._plan, columns)
     _note_overwritten_groups(rows._plan, columns, names)
+    plan, columns = with_numbers(rows._plan, columns, keys=names)
+    rows = type(rows)(plan)
     schema = schema_of(rows._plan) or NO_COLUMNS
     typed = tuple([_row_column(logical_column(column), schema.logical_type(column.name)) for column in columns])
     sink = PostgresSink(

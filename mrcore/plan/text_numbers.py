@@ -1,8 +1,9 @@
 """Lets a text column stand for its numbers where a step needs numbers, and an empty column for any type.
 
 A column of numbers with gaps, such as ``9, NA, 100``, is text: copies, text operations and functions see what the file
-has. Aggregates, ordering, arithmetic and comparisons with numbers parse it first, and a note says so. Likewise, a
-column of ``true`` and ``false`` is text, and is parsed where an expression needs truth values.
+has. Aggregates, ordering, arithmetic, tests for null and comparisons with numbers parse it first, and a note says so.
+So do typed outputs (:mod:`mrcore.plan.typed_outputs`). Likewise, a column of ``true`` and ``false`` is text, and is
+parsed where an expression needs truth values.
 """
 
 from __future__ import annotations
@@ -43,12 +44,14 @@ if TYPE_CHECKING:
     from mrcore.engine.expr.expressions import Expression
     from mrcore.engine.row_spec import RowAggregate
     from mrcore.formats.row_form import Column
-    from mrcore.plan.nodes import Node
+    from mrcore.plan.nodes import GroupBy, Node
+    from mrcore.plan.schemas import Schema
 
     Order = tuple[tuple[str, bool], ...]
 
 PARSED = f"{HIDDEN}parsed "
 """Begins the names of the columns that aggregates read in place of text. A plan is shown as if they read the text."""
+_SORTABLE = f"{PARSED}sortable"
 _NUMERIC = (*NUMBERS, *DECIMALS)
 _TRUTHS = ("true", "false")
 _QUOTED = r"-?(0|[1-9]\d{0,14})(\.\d+)?"
@@ -63,17 +66,33 @@ def as_number(rows: Node, column: Column) -> Expression:
             rows, f"column {column.name!r} is used as numbers, and {marker!r}{others} as a missing value: "
             f"--null={_shell_word(marker)} (nulls=[{marker!r}]) makes that null in all steps",
         )  # fmt: skip
+    return Call(f"parse_{column.numbers or 'float'}", (without_separators(column),))
+
+
+def without_separators(column: Column) -> Expression:
+    """Returns the texts of a column of numbers with a decimal point, and without separators of thousands."""
     value: Expression = Col(column.name)
     if column.separators:
         from mrcore.formats.csv.csv_sample import replacements
 
         for old, new in replacements(column.separators):
             value = Call("replace", (value, Lit(old), Lit(new)))
-    return Call(f"parse_{column.numbers or 'float'}", (value,))
+    return value
+
+
+def output_type_of(schema: Schema, name: str) -> str:
+    """Returns the ``output_type`` of a column; an empty text unless all files that it comes from have such numbers."""
+    if name not in schema or not schema[name].numbers or schema.field(name).lineage.is_computed:
+        return ""
+    sources = [origin.column for origin in schema.field(name).lineage.origins if not origin.column.is_empty]
+    kinds = {column.output_type for column in sources}
+    if "" in kinds or any(column.separators != schema[name].separators for column in sources):
+        return ""
+    return next((kind for kind in ("string", "float", "int") if kind in kinds), "")
 
 
 def _as_time(rows: Node, column: Column) -> Call | None:
-    """Returns the times that a column stands for, if it is such text."""
+    """Returns the times that a column stands for, if it is such text and does not sort as text."""
     if column.type != "string":
         return None
     from mrcore.plan.text_times import as_time
@@ -212,6 +231,10 @@ def fit_numbers(rows: Node, expression: Expression) -> Expression:
             call, may_join = Call(CONCAT, call.arguments), False
         arguments = [_Typed(*one) for one in plain_operands(call.operation, arguments, schema)]
         columns = [schema[one.expression.name] if isinstance(one.expression, Col) else None for one in arguments]
+        tested = columns[0] if call.operation == "is_null" else None
+        if tested is not None and tested.markers and output_type_of(schema, tested.name):
+            # Floats, because a fraction after the sample is no reason for this test to fail.
+            arguments[0] = _Typed(as_number(rows, msgspec.structs.replace(tested, numbers="float")), "float")
         for at in _numeric_places(call, arguments, columns):
             column = columns[at]
             if column is not None and _may_be_numbers(column):
@@ -297,9 +320,15 @@ def fit_aggregates(rows: Node, aggregates: Sequence[RowAggregate]) -> tuple[Node
             if compares:
                 _tell_of_text(rows, name, None)
             return name
-        if compares and not column.numbers and (times := _as_time(rows, column)) is not None:
-            made[new := f"{PARSED}time{HIDDEN}{name}"] = times
-            return new
+        if compares and column.type == "string" and not column.numbers:
+            from mrcore.plan.text_times import sortable_text
+
+            if definition.returns == "value" and (texts := sortable_text(rows, name)) is not None:
+                made[new := f"{_SORTABLE}{HIDDEN}{name}"] = texts
+                return new
+            if (times := _as_time(rows, column)) is not None:
+                made[new := f"{PARSED}time{HIDDEN}{name}"] = times
+                return new
         needs_numbers = definition.takes == "numbers" and _may_be_numbers(column)
         if not needs_numbers and not (column.numbers and (compares or column.markers)):
             if compares:
@@ -322,6 +351,16 @@ def fit_aggregates(rows: Node, aggregates: Sequence[RowAggregate]) -> tuple[Node
         for one in aggregates
     ]  # fmt: skip
     return Select(rows, tuple(made.items()), True) if made else rows, tuple(fitted)
+
+
+def with_original_texts(groups: GroupBy) -> Node:
+    """Returns groups whose extremes of times have their text again, given aggregates of :func:`fit_aggregates`."""
+    names = [aggregate.name for aggregate in groups.aggregates if aggregate.column.startswith(_SORTABLE)]
+    if not names:
+        return groups
+    from mrcore.plan.text_times import original_text
+
+    return Select(groups, tuple([(name, original_text(name)) for name in names]), keeps=True)
 
 
 def sort_key_of(rows: Node, name: str) -> Expression:

@@ -37,11 +37,16 @@ def write_of(
             columns = tuple([msgspec.structs.replace(column, arrow="plain") for column in columns])
     else:
         _note_zones(elements, columns)
-    if not by:
-        return Write(elements, form, single, reducers, columns, text=text)
-    from mrcore.plan.folder_writes import write_in_folders
+    end = Write(elements, form, single, reducers, columns, text=text)
+    if by:
+        from mrcore.plan.folder_writes import write_in_folders
 
-    return msgspec.structs.replace(write_in_folders(elements, form, reducers, columns, by), text=text)
+        end = msgspec.structs.replace(write_in_folders(elements, form, reducers, columns, by), text=text)
+    if form in COLUMNAR and any(column.numbers for column in columns):
+        from mrcore.plan.typed_outputs import writing_numbers
+
+        return writing_numbers(end)
+    return end
 
 
 def _note_zones(rows: Node, columns: tuple[Column, ...]) -> None:

@@ -6,7 +6,7 @@ from typing import Any
 
 from mrcore.dataflow.expr.expressions import Expr, all_of, lit
 from mrcore.dataflow.expr.selection import column_names, existing_names
-from mrcore.dataflow.methods.row_methods import NUMBERS, column, new_name, with_only
+from mrcore.dataflow.methods.row_methods import NUMBERS, as_key, column, new_name, with_only
 from mrcore.errors import UsageError
 from mrcore.plan.lists import field_names
 from mrcore.plan.properties import fields_of
@@ -39,7 +39,7 @@ def pivoted(rows: Rows, on: Any, index: Any, values: Any, function: str | None) 
         raise UsageError("pivot() has several values for one cell: pass aggregate_function, such as 'sum' or 'first'")
     made = []
     for cell, value in [(cell, value) for cell in cells for value in found]:
-        is_its = column(by[0]).is_null() if value is None else all_of("pivot", (), {by[0]: value})
+        is_its = as_key(rows.plan, by[0]).is_null() if value is None else all_of("pivot", (), {by[0]: value})
         name = {None: "null", True: "true", False: "false"}[value] if isinstance(value, bool | None) else str(value)
         result = getattr(column(cell).filter(is_its), function or "first")()
         made.append(result.alias(f"{cell}_{name}" if len(cells) > 1 else name))

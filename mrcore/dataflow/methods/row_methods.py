@@ -7,7 +7,7 @@ from typing import Any
 from mrcore.dataflow.arguments import flag_for_each
 from mrcore.dataflow.expr.expressions import Expr
 from mrcore.dataflow.expr.selection import column_names, existing_names, expressions_of
-from mrcore.engine.expr.expressions import Col, Lit
+from mrcore.engine.expr.expressions import Call, Col, Lit
 from mrcore.errors import UsageError
 from mrcore.plan import nodes
 from mrcore.plan.json_keys import may_have_more
@@ -38,6 +38,14 @@ def as_read(rows: nodes.Node, values: Any) -> Expr:
     """Returns an expression; of a text column of numbers, such as ``9, NA``, its numbers, which copies would lose."""
     found = (schema_of(rows) or NO_COLUMNS).get(values.name) if type(values) is Col else None
     return Expr(values) * 1 if found and found.numbers and (found.markers or found.separators) else Expr(values)
+
+
+def as_key(rows: nodes.Node, name: str) -> Expr:
+    """Returns a column in which only null is null: as keys, ``NA`` and other markers are values of their own."""
+    source = (schema_of(rows) or NO_COLUMNS).get(name)
+    if source is None or not (source.numbers and source.markers):
+        return column(name)
+    return Expr(Call("to_text" if source.type == "string" else "json_key", (Col(name),)))
 
 
 def null_of(like: Column) -> Expr:
@@ -178,7 +186,8 @@ def _with_keys_in(left: Rows, right: Rows, keys: Sequence[str]) -> Rows:
     schema, names = schema_of(right.plan) or NO_COLUMNS, column_names("join", right.plan)
     parts: list[Expr] = []
     for key in keys:
-        parts += apart_from_nulls(column(key), schema[key].type)
+        values = as_key(right.plan, key)
+        parts += apart_from_nulls(values, schema[key].type if type(values.made) is Col else "string")
     on = {new_name(left, f"join key {at}", *names): part for at, part in enumerate(parts, 1)}
     right = right.select(*[column(name) for name in names if name not in keys], **on)
     return left.with_columns(**on).join(right, [*on], "semi").drop([column(name) for name in on])

@@ -19,7 +19,11 @@ from mrcore.streaming.planner.begun_columns import (
     with_begun_columns,
     with_begun_dialect,
 )
-from mrcore.streaming.planner.begun_expressions import extracting_in_python, with_begun_expressions
+from mrcore.streaming.planner.begun_expressions import (
+    extracting_in_python,
+    with_begun_comparisons,
+    with_begun_expressions,
+)
 from mrcore.streaming.planner.stream_code import plan_stream
 from mrcore.streaming.planner.up_to_cut import with_close_delay
 from mrcore.streaming.program import Functions, PythonAggregate
@@ -38,6 +42,7 @@ if TYPE_CHECKING:
 
 _PARSES_SINCE = 3  # the version of the state
 _LOGICAL_TYPES_SINCE = 5
+_COMPARES_TIMES_SINCE = 7
 
 
 def as_begun(sinks: Sequence[Sink], state: bytes, begun: Identity, *, is_upgrade: bool = False) -> Sequence[Sink]:
@@ -50,6 +55,7 @@ def as_begun(sinks: Sequence[Sink], state: bytes, begun: Identity, *, is_upgrade
     if begun.close_delay != CLOSE_DELAY:
         sinks = _with_begun_sessions(sinks, state, begun)
     sinks = _with_begun_columns(sinks, state, begun, is_upgrade=is_upgrade)
+    sinks = _with_begun_comparisons(sinks, state, begun)
     return _with_begun_expressions(sinks, state, begun, is_upgrade=is_upgrade)
 
 
@@ -142,6 +148,20 @@ def _with_begun_columns(sinks: Sequence[Sink], state: bytes, begun: Identity, *,
         )
         return fitted
     return sinks
+
+
+def _with_begun_comparisons(sinks: Sequence[Sink], state: bytes, begun: Identity) -> Sequence[Sink]:
+    """Returns the ends of a stream that compares times as text, if the release which began it did."""
+    if (begun.began or begun.version) >= _COMPARES_TIMES_SINCE:
+        return sinks
+    fitted = [sink._replace(end=with_begun_comparisons(sink.end, begun.steps)) for sink in sinks]
+    if all(new.end.input == old.end.input for new, old in zip(fitted, sinks, strict=True)):
+        return sinks
+    note(
+        f"{shown(state)}: the stream compares times as text, as the release that began it did: to compare them as "
+        "times, use a new state and a new output"
+    )
+    return fitted
 
 
 def _with_begun_expressions(

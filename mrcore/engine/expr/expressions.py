@@ -47,6 +47,7 @@ INT_MAX = (1 << 63) - 1
 TIMES = ("date", "timestamp")
 PLACES_MAX = 22  # that a number is rounded to, behind the point and before it
 _EXACT = Context(prec=60)  # more digits than an operation on two decimals can make before its range is checked
+_LEADING_ZEROS = r"[-+]?0[0-9]"
 CALLS_MAX = 50_000  # different ones in an expression, which take some seconds to plan
 TREE_CALLS, TREE_DEPTH = 256, 48  # the largest expression that stays a tree
 SHOWN_MAX = 300  # characters of an expression in an error
@@ -404,8 +405,10 @@ def _parsed(expression: Call, value: Any) -> int | float | None:
     data = text.encode(errors="replace").strip(b" \t")
     if value is None or is_missing(data):
         return None
+    if expression.operation in STRICT_PARSES and re.match(_LEADING_ZEROS, text.strip()):
+        raise RefusedValue(not_a_number(expression, text))
     try:
-        return parse_int(data) if expression.operation == "parse_int" else parse_float(data)
+        return parse_int(data) if PARSES[expression.operation] == "int" else parse_float(data)
     except (ValueError, OverflowError):
         raise RefusedValue(not_a_number(expression, text)) from None
 
@@ -492,9 +495,11 @@ OPERATIONS = _Operations({
     WIDEN: Operation(("any", "string"), "any", widen, native=False),
 })  # fmt: skip
 
-PARSES = {"parse_int": "int", "parse_float": "float"}
+STRICT_PARSES = {"strict_int": "int", "strict_float": "float"}
+PARSES = {"parse_int": "int", "parse_float": "float", **STRICT_PARSES}
 """Operations that read a number from text or from a value of JSON, and their types. A marker such as ``NA`` is null.
-Unlike a cast, they fail on all other values, as an int does that leaves its range."""
+Unlike a cast, they fail on all other values, as an int does that leaves its range. The strict ones, whose
+result replaces the text in an output, also fail on leading zeros."""
 
 
 IS_IN = "is_in"
@@ -571,6 +576,11 @@ def not_a_number(expression: Call, text: str) -> str:
     """Returns what an error says of a value that one of :data:`PARSES` cannot read."""
     kind, (value,), text = PARSES[expression.operation], expression.arguments, text[:SHOWN_MAX]
     name = value.name if isinstance(value, Col) else show(value)
+    if expression.operation in STRICT_PARSES and re.match(_LEADING_ZEROS, text.strip()):
+        return (
+            f"a number with leading zeros, which would be lost: column {name}: {text!r}: to keep the text, write "
+            f"--type {name}=string, or types={{{name!r}: 'string'}}"
+        )
     other = "float" if kind == "int" and _to_float(text.strip()) is not None else "string"
     return (
         f"not a number of type {kind}: column {name}: {text!r}: if it stands for a missing value, write --null "

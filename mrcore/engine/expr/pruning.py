@@ -8,9 +8,11 @@ set has True in it, nobody needs to read the part.
 from __future__ import annotations
 
 import bisect
+import datetime
 import functools
 import itertools
 import math
+import re
 from typing import Any
 
 from mrcore.engine.expr.expressions import (
@@ -41,6 +43,7 @@ COLUMNS_MAX = 4  # of a condition; with more, the combinations would be too many
 SINGLE_COLUMNS_MAX = 16  # of such a condition that are tried one by one
 UNKNOWN = ""  # stands for a computed column
 _MAY_FAIL = {"add", "subtract", "multiply", "floor", "remainder", "absolute", "round", "days_after", "to_int", *PARSES}
+_DATE_BYTES = len("2026-01-31")
 _ANY = frozenset((True, False, None))
 Results = frozenset[bool | None]
 
@@ -200,7 +203,9 @@ def _looked_up(known: Range, values: list[Any]) -> Results:
     if not known.has_values or known.least is None:
         return _ANY if known.has_values else frozenset((None,))
     at = bisect.bisect_left(values, _rank(known.least), key=_rank)
-    return _compared("equal", known, Range(values[at], values[at])) if at < len(values) else frozenset((False,))
+    if at == len(values):
+        return frozenset((False, None) if known.has_nulls else (False,))
+    return _compared("equal", known, Range(values[at], values[at], has_nulls=False))
 
 
 @functools.lru_cache(4)
@@ -231,10 +236,30 @@ def _range_of(expression: Expression, kinds: Mapping[str, Range]) -> Range:
         return kinds.get(expression.name, Range())
     if expression.operation in ("to_float", "to_timestamp"):
         found, convert = _range_of(expression.arguments[0], kinds), OPERATIONS[expression.operation].compute
+        if isinstance(found.least, bytes) and expression.operation == "to_timestamp":
+            return _range_of_times(found)
         if found.least is None or isinstance(found.least, bytes):
             return Range() if found.has_values else found
         return found._replace(least=convert(found.least), most=convert(found.most))
     return Range()
+
+
+def _range_of_times(texts: Range) -> Range:
+    """Returns the range of the times in a column of text, if both of its ends begin with a date such as 2026-01-31.
+
+    The texts between them count as having such dates too, or as being no times, which gives null.
+    """
+    ends = (texts.least, texts.most)
+    if not all(re.match(rb"\d{4}-\d\d-\d\d", end) for end in ends):
+        return Range()
+    try:
+        first, last = [datetime.datetime.fromisoformat(end[:_DATE_BYTES].decode()) for end in ends]
+        if any(len(end) > _DATE_BYTES for end in ends):  # an offset moves a time of day by less than a day
+            first -= datetime.timedelta(days=1)
+            last += datetime.timedelta(days=2)
+    except (ValueError, OverflowError):
+        return Range()
+    return Range(first, last, has_nulls=True)
 
 
 def _compared(operation: str, a: Range, b: Range) -> Results:
@@ -245,7 +270,7 @@ def _compared(operation: str, a: Range, b: Range) -> Results:
     if float in map(type, (a.least, b.least)):  # the nearest float of an int is compared
         a, b = [one._replace(least=float(one.least), most=float(one.most)) for one in (a, b)]
     less, equal = OPERATIONS["less"].compute, OPERATIONS["equal"].compute
-    found = set[bool | None]()
+    found: set[bool | None] = {None} if a.has_nulls or b.has_nulls else set()
     if operation == "less":
         if less(a.least, b.most) or _goes_on(b, a.least):
             found.add(True)

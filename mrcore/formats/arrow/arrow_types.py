@@ -19,6 +19,7 @@ from typing import Any
 
 from mrcore.formats.arrow.arrow_library import import_pyarrow
 from mrcore.formats.row_form import WIDE_DECIMALS
+from mrcore.formats.schemas.text_numbers_metadata import metadata_of
 from mrcore.kernels.values.value import DECIMALS
 from mrcore.tuples import NamedTuple
 
@@ -166,7 +167,8 @@ def is_spelled(column: Column) -> bool:
 
 def output_schema(columns: Sequence[Column]) -> Any:
     """Returns the schema of rows in Arrow output. Dictionaries are decoded, because a file can have only one each."""
-    return import_pyarrow().schema([(column.name, changed(output_type(column))) for column in columns])
+    fields = [(column.name, changed(output_type(column))) for column in columns]
+    return import_pyarrow().schema(fields, metadata_of(columns))
 
 
 def name_of(found: Any, kind: str) -> str:

@@ -29,7 +29,7 @@ from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Hashable, Iterable, Iterator, Sequence
+    from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
     from contextlib import AbstractContextManager
 
     from mrcore.formats.discovery.inputs import Input
@@ -138,6 +138,7 @@ class Footer:
         self.writer = None if writer is None else writer.decode(errors="replace")
         self.is_encrypted = encryption is not None
         metadata = {key: value or b"" for key, value in [self._struct(at, _PAIR) for at in (pairs or ())[:-1]]}
+        self.metadata: Mapping[bytes, bytes] = metadata
         stored = metadata.get(b"ARROW:schema")
         try:
             self.schema = parse_schema(self._bytes[elements[0] : elements[-1]], len(elements) - 1, stored)

@@ -33,7 +33,7 @@ from mrcore.storage.inputs.remote_files import object_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator, Sequence
+    from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
     from mrcore.formats.arrow.arrow_arrays import Batch
     from mrcore.formats.arrow.arrow_types import FieldType
@@ -73,6 +73,11 @@ class TableFile:
         self._paths: dict[Path | str, Path] = {}
         self._index: pandas_index.RangeIndex | None = None
         self._changes: dict[Path, Callable[[Any], Any]] = {}  # of the leaves that are not read as they are stored
+
+    @property
+    def metadata(self) -> Mapping[bytes, bytes]:
+        """The keys and values that the writer has stored with the schema."""
+        return self.schema.metadata or {}
 
     def _correct_times(self, leaf: Path, calendar: Calendar, *, is_clipped: bool) -> None:
         """Has the dates or timestamps of a leaf rebased or clipped, if either is asked for."""

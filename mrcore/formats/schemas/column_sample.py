@@ -14,7 +14,7 @@ from mrcore.storage.inputs.remote_files import read_at
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
+    from collections.abc import Generator, Iterator, Sequence
 
     from mrcore.formats.discovery.inputs import Input
     from mrcore.formats.row_form import Column, JsonLines
@@ -23,7 +23,7 @@ PIECE_BYTES = 1 << 15  # most callers need only the first values
 ROW_BYTES = 4 << 20  # a longer row ends the sample
 
 
-def texts_of(source: Input, form: Csv | JsonLines, columns: Sequence[Column], most: int) -> Iterator[list[list[str]]]:
+def texts_of(source: Input, form: Csv | JsonLines, columns: Sequence[Column], most: int) -> Generator[list[list[str]]]:
     """Yields the texts that each of some columns has in about so many bytes of a file, in batches.
 
     Raises:

@@ -13,13 +13,14 @@ from mrcore.formats.arrow.arrow_types import DECIMAL_DIGITS, WIDE_DIGITS, common
 from mrcore.formats.parquet.parquet_footer import expect_footers
 from mrcore.formats.parquet.parquet_schema import plain_name
 from mrcore.formats.row_form import WIDE_DECIMALS, Column
+from mrcore.formats.schemas import text_numbers_metadata
 from mrcore.kernels.values.value import DECIMALS
 from mrcore.storage.inputs.mapped import open_input
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Sequence
+    from collections.abc import Callable, Iterator, Mapping, Sequence
 
     from mrcore.formats.arrow.arrow_types import FieldType
     from mrcore.formats.discovery.inputs import Input
@@ -39,6 +40,10 @@ class Described(Protocol):
     @property
     def fields(self) -> dict[Path, FieldType]:
         """The types of the columns, and of the fields of structs."""
+
+    @property
+    def metadata(self) -> Mapping[bytes, bytes]:
+        """The keys and values that the writer has stored with the schema."""
 
     def is_null(self, path: Path) -> bool:
         """Whether a column has no value."""
@@ -90,8 +95,15 @@ def find_table_columns(
             names = f"{shown(files.inputs[0].path)} and {shown(groups[0].inputs[0].path)}"
             raise InputError(f"files have different columns: {names} have none in common: read them separately")
     found = [look.column(path, [one for one in groups if path in one.fields], len(schemas)) for path in paths]
+    found = text_numbers_metadata.with_text_numbers(found, list(look.text_numbers))
+    found = [_as_guessed(column) for column in found]
     whole = {column.name: column for column in found if not column.path}  # a name with a point comes before a path
     return (*whole.values(), *[column for column in found if column.name not in whole])
+
+
+def _as_guessed(column: Column) -> Column:
+    """Lets text stand for times or truth values as it does in CSV, so that a converted file gives the same answers."""
+    return replace(column, guessed=True) if column.type == "string" and not column.path else column
 
 
 def columns_and_inner(
@@ -122,10 +134,15 @@ def as_growing(column: Column) -> Column:
 
 
 class _Look:
-    """Decides single columns. Where their types do not tell enough, it looks into the files."""
+    """Decides single columns. Where their types do not tell enough, it looks into the files.
+
+    Attributes:
+        text_numbers: the different values that the files so far have for ``text_numbers_metadata.KEY``.
+    """
 
     def __init__(self, open_file: Callable[[int, bytes], Described]) -> None:
         self._open_file = open_file
+        self.text_numbers: dict[bytes, None] = {}
 
     def fields_of(self, source: Input) -> dict[Path, FieldType]:
         """Returns the types of a file's columns, with few calls, because there may be very many files."""
@@ -133,13 +150,18 @@ class _Look:
             try:
                 fd = os.open(source.path, os.O_RDONLY | os.O_CLOEXEC)
                 try:
-                    return self._open_file(fd, source.path).fields
+                    return self._read_fields(fd, source.path)
                 finally:
                     os.close(fd)
             except (OSError, InputError):  # the usual way says what is wrong, such as that the file has changed
                 pass
         with open_input(source.path, source.state) as fd:
-            return self._open_file(fd, source.path).fields
+            return self._read_fields(fd, source.path)
+
+    def _read_fields(self, fd: int, path: bytes) -> dict[Path, FieldType]:
+        file = self._open_file(fd, path)
+        self.text_numbers[file.metadata.get(text_numbers_metadata.KEY, b"")] = None
+        return file.fields
 
     def _opened(self, files: _Files) -> Iterator[Described]:
         for source in files.inputs:

@@ -65,6 +65,7 @@ cdef extern from "expr/mr_compute.h" nogil:
         MR_REPEAT
         MR_PARSE
         MR_CALL
+        MR_PARSE_STRICT
     ctypedef struct mr_function:
         mr_status (*call)(
             void *, mr_column *, const mr_column *, const mr_column *, const mr_column *, size_t, mr_arena *

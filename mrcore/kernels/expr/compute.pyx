@@ -93,6 +93,8 @@ _name(_c.MR_ROUND, "round", "int")
 _name(_c.MR_IS_IN, "is_in")
 _name(_c.MR_PARSE, "parse_int", "string", "json")
 _name(_c.MR_PARSE, "parse_float", "string", "json")
+_name(_c.MR_PARSE_STRICT, "strict_int", "string", "json")
+_name(_c.MR_PARSE_STRICT, "strict_float", "string", "json")
 numbered["repeat"] = _c.MR_REPEAT
 numbered["keep"], numbered["take"], numbered["number"] = _c.MR_KEEP, _c.MR_TAKE, _c.MR_NUMBER
 OPERATIONS = dict(numbered)
@@ -107,7 +109,7 @@ cdef bint is_worth_caching(const _c.mr_step *step, _c.mr_type argument) noexcept
         return _c.mr_type_is_text(argument)
     return (
         operation >= _c.MR_SPLIT_PART or _c.MR_LENGTH <= operation <= _c.MR_SECOND
-        or operation in (_c.MR_EQUAL_TEXT, _c.MR_LESS_TEXT, _c.MR_IS_IN, _c.MR_PARSE)
+        or operation in (_c.MR_EQUAL_TEXT, _c.MR_LESS_TEXT, _c.MR_IS_IN, _c.MR_PARSE, _c.MR_PARSE_STRICT)
     )
 
 

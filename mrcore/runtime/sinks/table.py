@@ -18,6 +18,7 @@ from mrcore.plan.nodes import Select, Write
 from mrcore.plan.properties import schema_of
 from mrcore.plan.rewrite.output_types import with_output_types
 from mrcore.plan.schemas import NO_COLUMNS, TIMEDELTA
+from mrcore.plan.typed_outputs import with_numbers
 from mrcore.runtime.sinks.base import Unresumed
 from mrcore.runtime.sinks.spelling import PYTHON
 from mrcore.runtime.stages import runner
@@ -41,6 +42,7 @@ def table_end(rows: Node, columns: Sequence[Column], *, plain_types: bool) -> Wr
 
     Timestamps are plain, because a zone would make other Python values of them.
     """
+    rows, columns = with_numbers(rows, columns)
     objects = [column for column in columns if column.type not in PLAIN_TYPES or column.unseen or not column.name]
     schema = schema_of(rows) or NO_COLUMNS
     untyped = [one for one in objects if schema.logical_type(one.name).unit != TIMEDELTA and not has_own_type(one)]

@@ -14,6 +14,7 @@ from mrcore.plan.coercion import fit_expression
 from mrcore.plan.nodes import FollowedTable, GroupBy, InSessions, InWindows, Select, Table, Where, Write, rebuild, walk
 from mrcore.plan.properties import columns_of
 from mrcore.plan.text_numbers import PARSED, fit_aggregates
+from mrcore.plan.typed_outputs import is_output_step, with_numbers
 from mrcore.streaming.planner.kept_schema import with_kept_dialect
 
 TYPE_CHECKING = False
@@ -50,7 +51,7 @@ def with_begun_dialect(end: End, form: RowForm) -> End:
 
 
 def _reading(column: Column) -> tuple[object, ...]:
-    return column.type, column.numbers, column.separators, bool(column.numbers and column.markers)
+    return column.type, column.numbers, column.separators, bool(column.numbers and column.markers), column.output_type
 
 
 def with_begun_columns(end: End, begun: Sequence[Column], added: Collection[str], *, parses: bool) -> End:
@@ -75,6 +76,10 @@ def with_begun_columns(end: End, begun: Sequence[Column], added: Collection[str]
             return replace(node, condition=fitted(node.input, node.condition))
         if isinstance(node, Select) and node.columns and all(name.startswith(PARSED) for name, _ in node.columns):
             return node.input
+        if isinstance(node, Select) and is_output_step(node):
+            names = dict(node.columns)
+            parsed = [column for column in columns_of(node.input) or () if column.name in names]
+            return with_numbers(node.input, parsed)[0]
         if isinstance(node, Select):
             return replace(node, columns=tuple([(name, fitted(node.input, made)) for name, made in node.columns]))
         if isinstance(node, GroupBy):

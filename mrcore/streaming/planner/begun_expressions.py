@@ -21,6 +21,8 @@ from mrcore.plan.properties import columns_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from mrcore.engine.expr.expressions import Expression
     from mrcore.plan.nodes import End, Node
 
@@ -50,17 +52,32 @@ def with_begun_expressions(end: End, begun_steps: str | None) -> End:
     return replace(end, input=rows)
 
 
+def with_begun_comparisons(end: End, begun_steps: str) -> End:
+    """Returns an end that compares times as text where the stream has done so, as all did up to mrcore 0.11.0."""
+    from mrcore.plan.text_times import as_compared_before
+
+    def change(node: Node) -> Node:
+        return _with_expressions(node, lambda expression, _: as_compared_before(expression, begun_steps))
+
+    return replace(end, input=rebuild(end.input, change))
+
+
 def _begun_step(node: Node, begun_steps: str) -> Node:
-    def as_begun(expression: Expression, *, is_typed: bool = False) -> Expression:
+    def as_begun(expression: Expression, is_typed: bool) -> Expression:
         return compact(fold(expression, lambda leaf: leaf, functools.partial(_begun_call, begun_steps, is_typed)))
 
+    return _with_expressions(node, as_begun)
+
+
+def _with_expressions(node: Node, change: Callable[[Expression, bool], Expression]) -> Node:
+    """Returns a step with other expressions. The function gets each one, and whether it has been typed already."""
     if isinstance(node, Select):
-        return replace(node, columns=tuple([(name, as_begun(value)) for name, value in node.columns]))
+        return replace(node, columns=tuple([(name, change(value, False)) for name, value in node.columns]))
     if isinstance(node, Apply) and isinstance(code := node.code, FunctionColumns):
-        made = [(name, one if isinstance(one, Function) else as_begun(one, is_typed=True)) for name, one in code.made]
+        made = [(name, one if isinstance(one, Function) else change(one, True)) for name, one in code.made]
         if tuple(made) != code.made:
             return replace(node, code=FunctionColumns(tuple(made), code.keeps, code.columns, code.inner))
-    return replace(node, condition=as_begun(node.condition)) if isinstance(node, Where) else node
+    return replace(node, condition=change(node.condition, False)) if isinstance(node, Where) else node
 
 
 def _begun_call(begun_steps: str, is_typed: bool, call: Call, arguments: list[Expression]) -> Expression:

@@ -1,0 +1,106 @@
+"""Markers among numbers are null for tests of null and in typed outputs, and stay text everywhere else."""
+
+import io
+import json
+
+import pytest
+
+import mrcore as mr
+
+arrow = pytest.importorskip("pyarrow")
+parquet = pytest.importorskip("pyarrow.parquet")
+
+TRIPS = "trip,delay,phone\n1,9,+49\n2,NA,NA\n3,100,+1\n4,,+33\n5,25,+44\n"
+DELAYS = [9, None, 100, None, 25]
+
+
+@pytest.fixture
+def trips(tmp_path):
+    path = tmp_path / "trips.csv"
+    path.write_text(TRIPS)
+    return path
+
+
+def values(rows, name):
+    return [row[name] for row in rows.collect(mr.Inline())]
+
+
+def test_a_marker_is_null_in_every_test_for_null(trips):
+    rows = mr.read_csv(trips)
+    assert values(rows.filter(mr.col("delay").is_null()), "trip") == [2, 4]
+    assert values(rows.filter(mr.col("phone").is_null()), "trip") == [2]
+    assert values(rows.drop_nulls("delay"), "trip") == [1, 3, 5]
+    assert values(rows.select(mr.col("delay").fill_null("unknown")), "delay") == ["9", "unknown", "100", "unknown", "25"]
+    assert values(rows.null_count(), "delay") == [2]
+
+
+def test_functions_keys_and_comparisons_with_text_see_the_marker(trips):
+    rows = mr.read_csv(trips)
+    assert values(rows.filter(mr.col("delay") == "NA"), "trip") == [2]
+    assert rows.map(lambda row: row["delay"]).collect(mr.Inline()) == ["9", "NA", "100", None, "25"]
+    assert set(values(rows.group_by("delay").len(), "delay")) == {"9", "NA", "100", None, "25"}
+    twice = mr.read_csv(io.StringIO(TRIPS + "6,NA,+7\n"))
+    assert sorted(values(twice.unique("delay", keep="none"), "trip")) == [1, 3, 4, 5]
+    cells = rows.with_columns(all=mr.lit(0)).pivot("delay", index="all", values="trip", aggregate_function="sum")
+    assert cells.select("NA", "null").collect(mr.Inline()) == [{"NA": 2, "null": 4}]
+
+
+def test_a_declared_string_keeps_its_markers(trips):
+    rows = mr.read_csv(trips, types={"delay": str})
+    assert values(rows.filter(mr.col("delay").is_null()), "trip") == [4]
+    assert rows.to_arrow()["delay"].to_pylist() == ["9", "NA", "100", None, "25"]
+
+
+def test_typed_outputs_get_numbers_and_nulls(trips, tmp_path, capfd):
+    rows = mr.read_csv(trips)
+    rows.write_parquet(tmp_path / "trips.parquet")
+    assert "--type delay=string" in capfd.readouterr().err
+    tables = [parquet.read_table(tmp_path / "trips.parquet"), rows.to_arrow(), arrow.table(rows)]
+    tables.append(rows.to_arrow(plain_types=True))
+    for table in tables:
+        assert table["delay"].to_pylist() == DELAYS
+        assert table["phone"].to_pylist() == ["+49", "NA", "+1", "+33", "+44"]
+
+
+def test_a_table_that_is_built_of_objects_gets_numbers():
+    lines = [json.dumps({"delay": delay, "tag": tag}) for delay, tag in [(9, 1), ("NA", "a"), (2.5, 2)]]
+    rows = mr.read_jsonl(io.StringIO("\n".join(lines)))
+    assert rows.to_arrow(plain_types=True)["delay"].to_pylist() == [9.0, None, 2.5]
+    assert values(rows.filter(mr.col("delay").is_null()), "tag") == ["a"]
+
+
+def test_folders_keep_their_markers_and_their_rows_stay_sorted(trips, tmp_path):
+    rows = mr.read_csv(trips).with_columns(copy=mr.col("delay")).sort_by("trip", descending=True)
+    rows.write_parquet(tmp_path / "out", partition_by="delay")
+    (part,) = (tmp_path / "out" / "delay=NA").glob("*.parquet")
+    assert parquet.read_table(part, partitioning=None)["copy"].to_pylist() == [None]
+
+
+def test_a_union_is_converted_only_if_all_its_files_have_numbers(trips):
+    rows = mr.read_csv(trips).select("delay")
+    fractions = mr.read_csv(io.StringIO("delay\n0.5\nNA\n"))
+    words = mr.read_csv(io.StringIO("delay\nlong\nshort\n"))
+    assert rows.union(fractions).to_arrow()["delay"].to_pylist() == [*DELAYS, 0.5, None]
+    assert rows.union(words).to_arrow()["delay"].to_pylist() == ["9", "NA", "100", None, "25", "long", "short"]
+
+
+def test_leading_zeros_after_the_sample_are_never_lost(shell):
+    text = b"zip\nNA\n" + b"12345\n" * 200_000 + b"01234\n"
+    done = shell.run("convert", "--to", "arrow", stdin_bytes=text)
+    assert done.status != 0
+    assert b"'01234'" in done.err
+    assert b"--type zip=string" in done.err
+
+
+def test_text_of_other_programs_keeps_sorting_as_text(tmp_path):
+    parquet.write_table(arrow.table({"code": ["9", "NA", "100"]}), tmp_path / "codes.parquet")
+    rows = mr.read_parquet(tmp_path / "codes.parquet")
+    assert values(rows.sort("code"), "code") == ["100", "9", "NA"]
+    assert rows.filter(mr.col("code").is_null()).size() == 0
+
+
+@pytest.mark.parametrize("stored", [b"[", b'{"code": {"numbers": "date"}}', b"\xff"])
+def test_damaged_metadata_leaves_plain_text(tmp_path, stored):
+    table = arrow.table({"code": ["9", "100"]}, metadata={b"mrcore.text_numbers": stored})
+    parquet.write_table(table, tmp_path / "codes.parquet")
+    assert values(mr.read_parquet(tmp_path / "codes.parquet").sort("code"), "code") == ["100", "9"]
