@@ -232,13 +232,13 @@ def test_null_markers_count_inside_lists(tmp_path: Path) -> None:
     assert rows.explode("v").agg(n=mr.count("v")).collect(HERE) == [{"n": 2}]
 
 
-def test_a_late_element_of_another_type_fails_or_is_skipped_with_its_row(tmp_path: Path) -> None:
+def test_a_late_element_of_another_type_widens_or_is_skipped_with_its_row(tmp_path: Path) -> None:
     given = [{"v": [1] * 50, "pad": "x" * 3000}] * 400 + [{"v": [1] * 3000 + [0.5]}, {"v": [1]}]
     rows = written(tmp_path, given).select("v")
     exploded = rows.explode("v")
-    for run in (exploded.agg(s=mr.sum("v")).collect, lambda where: exploded.write_csv(tmp_path / "a", executor=where)):
-        with pytest.raises(mr.MrcoreError, match=r"does not fit type int: 0.5: .*cast\(list\[float\]\)"):
-            run(HERE)
+    assert exploded.agg(s=mr.sum("v")).collect(HERE) == [{"s": 23001.5}]
+    with pytest.raises(mr.MrcoreError, match=r"does not fit type int: 0.5: .*cast\(list\[float\]\).*--infer-all"):
+        exploded.map(lambda row: row).collect(HERE)
     assert rows.select(v=col("v").cast(list[float])).explode("v").agg(s=mr.sum("v")).collect(HERE) == [{"s": 23001.5}]
     lenient = mr.Local(workers=1, skip_bad=1)
     assert rows.explode("v").agg(s=mr.sum("v")).collect(lenient) == [{"s": 20001}]

@@ -78,8 +78,8 @@ def test_a_batch_with_a_key_that_no_column_has_is_left_to_functions(tmp_path, od
     expected = odd.read_bytes().replace(b'"late":[1, 2.50],"t":"y"}', b'"t":"y","late":[1,2.5]}')
     assert text == expected
     assert (batches.count(False), batches.count(True) > 3) == (1, True)
-    with pytest.raises(mr.UserCodeError, match="a row has a key that is not a column: 'late'"):
-        mr.read_jsonl(odd).write_csv(tmp_path / "csv", executor=mr.Inline())
+    mr.read_jsonl(odd).write_csv(tmp_path / "csv", executor=mr.Inline())
+    assert mr.read_csv(tmp_path / "csv").columns[-1] == "late"
 
 
 def test_native_code_merges_large_sorted_rows_into_one_file(tmp_path, monkeypatch):

@@ -169,6 +169,15 @@ def test_a_function_never_gets_a_row_twice():
     assert len(seen) == len(set(seen))
 
 
+def test_delivered_rows_are_not_delivered_again(tmp_path):
+    first = mr.read_csv(write("first.csv", "a\n1\n"))
+    with open("printed.csv", "ab") as printed:
+        sinks = [first.write_csv(f"/dev/fd/{printed.fileno()}", run=False), mr.read_csv(prices()).collect(run=False)]
+        with pytest.raises(mr.BadRecordError, match="infer_schema_length=None"):
+            mr.run(sinks, executor=INLINE)
+    assert (tmp_path / "printed.csv").read_text() == "a\n1\n"
+
+
 @pytest.mark.parametrize("lose_lineage", [
     lambda rows: pickle.loads(pickle.dumps(rows)), lambda rows: rows.select(name for name in ["price"]),
 ])

@@ -47,11 +47,10 @@ def total(paths):
     assert (done.out, done.err.count(b"building")) == (TOTAL, 1)
 
 
-def test_printed_rows_are_not_printed_again(shell):
+def test_standard_output_gets_each_row_once(shell):
     shell.write("prices.csv", prices())
     done = shell.run("convert", "--to", "jsonl", "--split", "256KiB", "-j", "1", "prices.csv")
-    assert (done.status, b"--infer-all" in done.err) == (3, True)
-    assert {json.loads(line)["price"] for line in done.out.splitlines()} == {1}
+    assert [json.loads(line)["price"] for line in done.out.splitlines()] == [1] * ROWS + [12.5]
 
 
 def test_a_pipe_needs_the_option(shell):
