@@ -1933,10 +1933,11 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             [{'n': 4, 'total': 67.75}]
         """
         from mrcore.dataflow.methods.grouped import aggregates_of, are_plain
+        from mrcore.plan.text_numbers import with_original_texts
 
         def group(rows: Dataset[Any], objects: dict[str, Any]) -> Dataset[Any]:
             plan, checked = aggregates_of(rows.plan, objects)
-            return Dataset(nodes.GroupBy(plan, (), checked))
+            return Dataset(with_original_texts(nodes.GroupBy(plan, (), checked)))
 
         rows = self._rows()
         if not aggregates and not results:
@@ -2459,9 +2460,10 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
                 raise UsageError(f"a table needs rows, got the element {other!r:.80}: {remedy}")
             return table_of(found, columns)
         from mrcore.plan.json_keys import without_others
+        from mrcore.plan.typed_outputs import with_numbers
         from mrcore.runtime.sinks.table import TableSink, table_end, table_of_objects
 
-        rows = without_others(self._plan, columns)
+        rows, columns = with_numbers(without_others(self._plan, columns), columns)
         end = table_end(rows, columns, plain_types=plain_types)
         if end is None:
             return table_of_objects(Dataset[Any](rows).collect(executor), columns)

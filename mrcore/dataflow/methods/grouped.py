@@ -147,7 +147,9 @@ class Grouped(Generic[DatasetT]):
             from mrcore.plan.keyed import in_time_order
 
             rows = in_time_order(rows, self._by, has_windows=type(self) not in (Grouped, OrderedGroups))
-        return self._make(GroupBy(rows, self._by, aggregates))
+        from mrcore.plan.text_numbers import with_original_texts
+
+        return self._make(with_original_texts(GroupBy(rows, self._by, aggregates)))
 
     def process(
         self, function: KeyedProcess, *, schema: Schema | None = None, ttl: str | Timedelta | None = None,

@@ -286,7 +286,8 @@ class _Sample:
                 return made(kind)
         numbers = "float" if kinds & (_FLOAT | _HUGE) else "int" if kinds & _INTS else ""
         has_gaps = numbers and not kinds & (_TEXT | _BOOL | _NESTED)
-        return made("json", numbers=numbers, markers=tuple(self._markers.get(path, ())) if has_gaps else ())
+        markers = tuple(self._markers.get(path, ())) if has_gaps else ()
+        return made("json", numbers=numbers, markers=markers, output_type=numbers if markers else "")
 
     def notes_of(self, columns: Sequence[Column]) -> list[str]:
         """Returns what to say of columns that have values of several types, or numbers that JSON has not."""
