@@ -149,7 +149,10 @@ class Decompressor:
             self._text, self._errors = HadoopBlocks(self._source.read, packing.partition("-")[2]), (ValueError, OSError)
         else:
             make, self._errors = _frame_of(self._kind, self._window)
-            self._text = _Frames(self._source, make, b"\x1f\x8b" if packing == "gzip" else b"")
+            if self._kind == "zstd":
+                self._text = _ZstdFrames(self._source, make)
+            else:
+                self._text = _Frames(self._source, make, b"\x1f\x8b" if packing == "gzip" else b"")
         self._head = b""  # first bytes of the text that were looked at and not yet read
         self._recoder: _Recoder | None = None
         self._looks = looks
@@ -226,6 +229,9 @@ class Decompressor:
             return InputError(f"truncated {self._kind} data: {place}: {remedy}")
         if isinstance(error, _OtherBytesError):
             return InputError(f"trailing bytes after {self._kind} data: {place}: remove them")
+        if isinstance(self._text, _ZstdFrames) and self._text.lacks_dictionary:
+            remedy = "decompress it with zstd -d -D DICTIONARY"
+            return InputError(f"zstd data that needs a dictionary from another file: {place}: {remedy}")
         check = _CHECKS.get(self._kind, "hadoop fs -text")
         return InputError(f"damaged {self._kind} data: {place}: {error}: copy the file again; {check} checks it")
 
@@ -471,7 +477,8 @@ class _Frames:
                     return 0
                 if not self._mark.startswith(self._data[: len(self._mark)]):
                     raise _OtherBytesError
-                self._frame, self.head = self._make(), self._data[:HEAD_BYTES]
+                self.head = self._data[:HEAD_BYTES]
+                self._frame = self._new_frame()
             elif self._frame.needs_input:
                 self._data = self._source.read()
                 is_spent = not self._data  # a library may ask for input and still hold output, so it is asked once more
@@ -483,6 +490,9 @@ class _Frames:
             if is_spent and not self._frame.eof:
                 raise EOFError
 
+    def _new_frame(self) -> Any:
+        return self._make()
+
     def _next_frame(self, data: bytes) -> bytes:
         """Returns data that begins with a frame. Zeros between frames are padding, as of xz files and of tapes."""
         while not (data := data.lstrip(b"\0")):
@@ -490,6 +500,32 @@ class _Frames:
             if not data:
                 return b""
         return data
+
+
+class _ZstdFrames(_Frames):
+    """Decompresses each frame with the last dictionary that the data has brought, as ``.warc.zst`` files do."""
+
+    def __init__(self, source: _Source, make: Callable[..., Any]) -> None:
+        super().__init__(source, make, b"")
+        self._make_with = make
+        self._dictionary: Any = None
+
+    @property
+    def lacks_dictionary(self) -> bool:
+        """Whether the header of the present frame names a dictionary, and the data has brought none."""
+        from mrcore.formats.codecs.zstd_dictionary import names_dictionary
+
+        return self._dictionary is None and names_dictionary(self.head)
+
+    def _new_frame(self) -> Any:
+        if self.head.startswith(b"\x5d"):  # only the first byte of the magic number is sure to have been read
+            from mrcore.formats.codecs.zstd_dictionary import DictionaryFrame
+
+            return DictionaryFrame(_zstd_library(), self._use_dictionary)
+        return self._make_with(self._dictionary)
+
+    def _use_dictionary(self, dictionary: Any) -> None:
+        self._dictionary = dictionary
 
 
 def _open_gzip(source: _Source) -> tuple[Any, _Errors]:
@@ -571,7 +607,13 @@ class _GzipMember:
         return text
 
 
-def _zstd_frame(window: int) -> tuple[Callable[[], Any], _Errors]:
+def _zstd_frame(window: int) -> tuple[Callable[..., Any], _Errors]:
+    zstd = _zstd_library()
+    options = {int(zstd.DecompressionParameter.window_log_max): (min(window, _ZSTD_WINDOW_MAX) - 1).bit_length()}
+    return lambda dictionary=None: zstd.ZstdDecompressor(dictionary, options), (zstd.ZstdError,)
+
+
+def _zstd_library() -> Any:
     import sys
 
     try:
@@ -581,8 +623,7 @@ def _zstd_frame(window: int) -> tuple[Callable[[], Any], _Errors]:
             from backports import zstd
     except ImportError:
         raise InputError(f"zstd data needs a library: {install_advice('fast')}") from None
-    options = {int(zstd.DecompressionParameter.window_log_max): (min(window, _ZSTD_WINDOW_MAX) - 1).bit_length()}
-    return lambda: zstd.ZstdDecompressor(options=options), (zstd.ZstdError,)
+    return zstd
 
 
 class Head(NamedTuple):

@@ -14,6 +14,7 @@ import struct
 from mrcore.errors import InputError, suppress_unless_outage
 from mrcore.formats.codecs.compressed import HEAD_BYTES, kind_of, unicode_of
 from mrcore.formats.codecs.decompression import Decompressor, open_packed, reader_of
+from mrcore.formats.codecs.zstd_dictionary import DICTIONARY_FRAME
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
@@ -82,6 +83,8 @@ def _next_frame(fd: int, at: int, size: int) -> Entry | None:
     """Returns how long a frame of zstd is, packed and as text; None: it does not say."""
     head = os.pread(fd, 18, at)
     magic = int.from_bytes(head[:4], "little")
+    if head.startswith(DICTIONARY_FRAME):  # a task that began behind it would lack the dictionary
+        return None
     if magic & ~15 == _SKIPPABLE:
         return Entry(8 + int.from_bytes(head[4:8], "little"), 0)
     if magic != _ZSTD or len(head) < 9:
