@@ -67,13 +67,64 @@ static size_t end_of_domain(const uint8_t *text, size_t size, size_t start)
     }
 }
 
+static int is_alphanumeric(uint8_t byte)
+{
+    return is_ascii_letter(byte) || is_digit(byte);
+}
+
+/* Whether a label begins with the extension of an image or another asset. None of these is a top-level domain. */
+static int is_asset_extension(const uint8_t *label, size_t size)
+{
+    static const char *const extensions[] = {
+        "apng", "avif", "bmp", "css", "eot", "eps", "gif", "heic", "ico",  "jpeg", "jpg",  "js",   "json", "jxl", "mjs",
+        "mp3",  "mp4",  "otf", "pdf", "png", "psd", "svg", "tif",  "tiff", "ttf",  "webm", "webp", "woff", "woff2",
+    };
+    char lower_case[sizeof "woff2" + 1] = {0}; /* with room for one byte more than any extension has */
+    for (size_t i = 0; i < size && i + 1 < sizeof lower_case && is_alphanumeric(label[i]); i++)
+        lower_case[i] = (char)(label[i] | 0x20);
+    for (size_t i = 0; i < sizeof extensions / sizeof *extensions; i++)
+        if (!strcmp(lower_case, extensions[i]))
+            return 1;
+    return 0;
+}
+
+/* Whether what looks like the domain text[start, end) ends the name of an asset, as in logo@2x.png. */
+static int is_asset_name(const uint8_t *text, size_t size, size_t start, size_t end)
+{
+    size_t extension = end;
+    while (text[extension - 1] != '.')
+        extension--;
+    if (!is_asset_extension(text + extension, size - extension))
+        return 0;
+    /* A scale or a version may have anything behind it: logo@2x.min.png, vue@2.6.min.js. */
+    size_t at = start;
+    while (is_digit(text[at]))
+        at++;
+    const int is_scale = (text[at] | 0x20) == 'x' && !is_alphanumeric(text[at + 1]);
+    const int is_version = text[at] == '.' && is_digit(text[at + 1]);
+    if (at > start && (is_scale || is_version))
+        return 1;
+    return !end_of_domain(text, extension - 1, start); /* ann@example.org.png holds a real address */
+}
+
+/* Whether text[start, end) is the user and the host of git@host:path or ssh://git@host/path. */
+static int is_git_remote(const uint8_t *text, size_t size, size_t start, size_t end)
+{
+    if (end + 1 >= size || memcmp(text + start, "git@", 4))
+        return 0;
+    if (text[end] == '/')
+        return start >= 3 && !memcmp(text + start - 3, "://", 3);
+    const uint8_t first = text[end + 1];
+    return text[end] == ':' && (is_alphanumeric(first) || (first && strchr("/~._${", first)));
+}
+
 mr_string mr_find_email(const uint8_t *text, size_t size, size_t from)
 {
     for (const uint8_t *found; from < size && (found = memchr(text + from, '@', size - from));) {
         const size_t sign = (size_t)(found - text);
         const size_t start = start_of_local_part(text, from, sign);
         const size_t end = start < sign ? end_of_domain(text, size, sign + 1) : 0;
-        if (end)
+        if (end && !is_asset_name(text, size, sign + 1, end) && !is_git_remote(text, size, start, end))
             return (mr_string){text + start, end - start};
         from = sign + 1;
     }

@@ -74,6 +74,10 @@ def test_random_texts_are_masked_as_by_the_reference(is_email):
     ("a@example.xn--p1ai A@EXAMPLE.XN--P1AI", "# #"),
     ("\u8bf7\u5199a@example.org\u8c22\u8c22", "\u8bf7\u5199#\u8c22\u8c22"),
     ("x@y@example.org", "x@#"),
+    ("ann@2x.com ann@163.com logo@png.org ann@mail.jsp ann@example.woff22", "# # # # #22"),
+    ("ann@example.org.png ann@163.com.pdf", "# #"),
+    ("git@example.org git@example.org: write git@example.org/ann git@example.org:", "# #: write #/ann #:"),
+    ("ann@example.org:secret digit@example.org:a", "#:secret #:a"),
 ])  # fmt: skip
 def test_email_addresses_are_replaced(text, wanted):
     assert masked(text, True) == wanted
@@ -81,7 +85,9 @@ def test_email_addresses_are_replaced(text, wanted):
 
 @pytest.mark.parametrize("text", [
     "", "@", "@example.org", "...@example.org", "a@", "user@localhost", "a@b.c", "a@b.\u00e9", "a@.org", "a@b..org",
-    "a @example.org", "react@18.2.0", "a@192.0.2.1",
+    "a @example.org", "react@18.2.0", "a@192.0.2.1", "logo@2x.png", "img/Icon-60@3X.PNG", "a@1.5x.webp?v=2",
+    "logo@2x.3f9a.min.jpg.", "logo@2x-dark.svg", "icon@dark.gif", "font@bold.woff2", "clip@2x.mp4", "vue@2.6.min.js",
+    "git@github.com:ann/mill.git", "git@host.example:~/mill", "ssh://git@host.example:22/a", "ssh://git@host.example/a",
 ])  # fmt: skip
 def test_what_is_no_email_address_stays(text):
     assert masked(text, True) == text
