@@ -11,12 +11,13 @@ import msgspec
 
 from mrcore import config
 from mrcore.corpus import names
+from mrcore.corpus.dataset_config import dataset_config
 from mrcore.corpus.lines import LineWriter
 from mrcore.corpus.steps import Tokenize, Write
 from mrcore.corpus.task import NAMED, REMOVED, SUMMARY, Summary
 from mrcore.engine.parts import open_part
 from mrcore.engine.spec import PartWrite, TaskResult
-from mrcore.errors import UsageError, shown
+from mrcore.errors import OutputExistsError, UsageError, shown
 from mrcore.formats.codecs.compressed import kind_of
 from mrcore.formats.codecs.compression import Compressor
 from mrcore.formats.discovery.folders import columns_in
@@ -26,7 +27,7 @@ from mrcore.runtime.sinks.directory import DirectorySink
 from mrcore.runtime.stages.delivery import listed_parts
 from mrcore.runtime.stages.left_parts import remove_file
 from mrcore.storage.inputs.remote_files import local_copy
-from mrcore.storage.outputs.manifest import REPORTS
+from mrcore.storage.outputs.manifest import DATASET_CONFIG, REPORTS
 from mrcore.storage.outputs.partfile import pieces_of_part
 
 TYPE_CHECKING = False
@@ -42,7 +43,7 @@ if TYPE_CHECKING:
     from mrcore.runtime.stages.stage_steps import StageSteps
     from mrcore.storage.outputs.part_list import FolderPart
 
-_REMOVED, _REPORT, _CONTAMINATED, _UNCHECKED, _PAGE = REPORTS
+_REMOVED, _REPORT, _CONTAMINATED, _UNCHECKED, _PAGE, _ = REPORTS
 FILES_MAX = 400_000  # that a manifest can list
 
 
@@ -105,7 +106,8 @@ class Output:
             how = "to keep it, put it into the records with mrcore convert first"
             note(f"the output lacks the Hive partition column {next(iter(folders))!r}: {how}")
         if end.writes_reports and isinstance(self._report_sink, DirectorySink):
-            self._report_sink.check_free([name for name in REPORTS if name != _PAGE or end.html])
+            reports = [_REMOVED, _REPORT, _CONTAMINATED, _UNCHECKED]
+            self._report_sink.check_free([*reports, _PAGE] if end.html else reports)
         if end.single:
             if end.by and not end.writes_reports:
                 how = "write to a directory, or add --report DIR (report=)"
@@ -224,7 +226,7 @@ class Output:
 
     def _publish(self, name: str, path: bytes, size: int, check: str, uploaded: int | None = None) -> None:
         is_report = self.is_single or name in REPORTS
-        sink = self._report_sink if is_report else self._sink
+        sink = self._report_sink if is_report and name != DATASET_CONFIG else self._sink
         sink.take(TaskResult(0, path, 0, size, 0, self._records[name], check, folder=name, uploaded=uploaded))
         self._delivery.bytes += 0 if is_report else size
 
@@ -242,4 +244,16 @@ class Output:
         if self.job.html:
             self._list(_PAGE, self._report.page())
         self._files.close()
+        if not self.is_single and not isinstance(self.job.end, Tokenize):
+            self._write_dataset_config()
         return len(self.names)
+
+    def _write_dataset_config(self) -> None:
+        if isinstance(self._sink, DirectorySink):
+            try:
+                self._sink.check_free([DATASET_CONFIG])
+            except OutputExistsError:  # the user has written one, which stays
+                return
+        self._records[DATASET_CONFIG] = 0
+        with self._file(DATASET_CONFIG) as file:
+            file.write(dataset_config({name: self._records[name] for name in self.names}))

@@ -86,7 +86,7 @@ def test_the_output_is_divided_by_label(shell, model, form):
     words = "classify", "--model", model, "--keep=en", "--keep=de", "--column=lang", "--partition-by=lang", "in", "-o"
     assert shell.run(*words, "out", "-j", "0").status == shell.run(*words, "two", "--split", "2K").status == 0
     assert contents("out") == contents("two") and len(listed("out")) == 6
-    assert sorted(name for name in os.listdir("out") if name[0] != "_") == ["lang=de", "lang=en"]
+    assert sorted(name for name in os.listdir("out") if name[0] not in "._") == ["lang=de", "lang=en"]
     if form == "text":
         assert Path("out/lang=de/a.txt").read_text().splitlines() == texts[1::4]
         return

@@ -50,7 +50,7 @@ def test_readers_skip_reports_only_beside_data_of_their_output(unique, capsys):
 def test_a_directory_for_reports(shell, unique):
     words = "dedup", "in", "-o", "out", "--report", "why"
     assert b"see why/_removed.jsonl" in shell.run(*words).err
-    assert sorted(contents("out")) == ["0000.jsonl", "_SUCCESS", "_manifest.json"]
+    assert sorted(contents("out")) == [".huggingface.yaml", "0000.jsonl", "_SUCCESS", "_manifest.json"]
     assert causes("why") == {1: 0} and report("why")["removed"]["documents"] == 1
     result = unique.write_like("out/", report="why", resume=True)
     assert result.was_complete and result.outputs == ("out/0000.jsonl",)

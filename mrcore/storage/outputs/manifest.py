@@ -21,7 +21,8 @@ T = TypeVar("T")
 FORMAT = "mrcore-output"
 VERSIONS = (1, 2, 3, 4, 5, 6, 7)
 _TYPES_OF_VERSION_7 = frozenset({"date", "datetime", "time", "decimal", "repr"})
-REPORTS = ("_removed.jsonl", "_report.json", "_contaminated.jsonl", "_unchecked.jsonl", "_report.html")
+DATASET_CONFIG = ".huggingface.yaml"  # lists the parts of a corpus job for Hugging Face's load_dataset
+REPORTS = ("_removed.jsonl", "_report.json", "_contaminated.jsonl", "_unchecked.jsonl", "_report.html", DATASET_CONFIG)
 """Of corpus jobs. Readers of a manifest return them behind the parts, because they are the job's files too."""
 
 BYTES_MAX = 64 << 20  # a manifest of as many parts as there may be takes a hundredth of this

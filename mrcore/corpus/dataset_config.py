@@ -1,0 +1,57 @@
+"""Lists the data files of an output for Hugging Face's ``load_dataset``, which would take the reports for data too.
+
+The list is the ``configs`` key of a dataset card, in the file that the library reads beside ``README.md``. It turns off
+the library's own search, so it has the splits that the search would find (Datasets, "Structure your repository").
+"""
+
+from __future__ import annotations
+
+import glob
+import re
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+_SHARD = r"data/(\w+(?:\.\w+)*)-\d{5}-of-\d{5}[^/]*"
+_KEYWORDS = {
+    "train": "train|training",
+    "validation": "validation|valid|dev|val",
+    "test": "test|testing|eval|evaluation",
+}
+_IN_FOLDER_NAME = r"(?:^|[-._ 0-9/])(?:{})(?:[-._ 0-9][^/]*)?/"
+_IN_FILE_NAME = r"(?:^|[-._ 0-9/])(?:{})[-._ 0-9][^/]*$"
+
+
+def dataset_config(records: Mapping[str, int]) -> bytes:
+    """Returns the YAML for files of these names, which have so many records."""
+    splits = _splits_of(sorted(records))
+    # The library fails on an empty split and on an empty Parquet file. If all are empty, it is right to fail.
+    filled = {split: [name for name in names if records[name]] for split, names in splits.items()}
+    if any(filled.values()):
+        splits = {split: names for split, names in filled.items() if names}
+    lines = ["configs:", "- config_name: default", "  data_files:"]
+    for split, names in splits.items():
+        paths = ", ".join([_quoted(glob.escape(name)) for name in names])
+        lines += [f"  - split: {_quoted(split)}", f"    path: [{paths}]"]
+    return "\n".join([*lines, ""]).encode()
+
+
+def _splits_of(names: Sequence[str]) -> dict[str, list[str]]:
+    splits: dict[str, list[str]] = {}
+    for name in names:
+        if shard := re.fullmatch(_SHARD, name):
+            splits.setdefault(shard[1], []).append(name)
+    for template in _IN_FOLDER_NAME, _IN_FILE_NAME:
+        if splits:
+            break
+        for split, keywords in _KEYWORDS.items():
+            if matching := list(filter(re.compile(template.format(keywords)).search, names)):
+                splits[split] = matching
+    return splits or {"train": list(names)}
+
+
+def _quoted(text: str) -> str:
+    """Returns a string of YAML in ASCII. That of JSON would have surrogate pairs, which YAML does not join."""
+    escaped = re.sub(r'[^ -~]|["\\]', lambda character: f"\\U{ord(character[0]):08x}", text)
+    return f'"{escaped}"'

@@ -1,0 +1,72 @@
+"""Hugging Face's ``load_dataset`` finds the kept documents in an output, and no report."""
+
+import json
+import os
+from pathlib import Path
+
+import pytest
+from corpus_reference import contents
+
+import mrcore as mr
+from mrcore.corpus.dataset_config import dataset_config
+
+pytestmark = pytest.mark.usefixtures("here")
+INLINE = mr.Inline()
+CONFIG = ".huggingface.yaml"
+HEAD = "configs:\n- config_name: default\n  data_files:\n"
+
+
+def write_texts(files):
+    for name, texts in files.items():
+        path = Path("in", name)
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_text("".join(json.dumps({"text": text}) + "\n" for text in texts))
+
+
+def test_the_files_with_documents_are_listed_and_mrcore_skips_the_list():
+    write_texts({"a[1].jsonl": ["mill", "mill"], "b.jsonl": ["mill"], "c/\U0001f600.jsonl": ["river"]})
+    unique = mr.read_jsonl("in").dedup()
+    result = unique.write_like("out", report="why", executor=INLINE)
+    paths = '"a[[]1].jsonl", "c/\\U0001f600.jsonl"'
+    assert Path("out", CONFIG).read_text() == f'{HEAD}  - split: "train"\n    path: [{paths}]\n'
+    assert CONFIG not in os.listdir("why") and len(result.outputs) == 3
+    assert unique.write_like("out", report="why", resume=True, executor=INLINE).outputs == result.outputs
+    assert len(mr.read_text("out", all_files=True).collect(INLINE)) == 2
+
+
+def test_another_job_removes_the_list_and_that_of_a_user_stays():
+    write_texts({"a.jsonl": ["mill"]})
+    mr.read_jsonl("in").dedup().write_like("out", executor=INLINE)
+    mr.read_jsonl("in").write_jsonl("out", overwrite=True, executor=INLINE)
+    assert CONFIG not in os.listdir("out")
+    Path("out", CONFIG).write_text("license: mit\n")
+    mr.read_jsonl("in").dedup().write_like("out", overwrite=True, executor=INLINE)
+    assert contents("out")[CONFIG] == b"license: mit\n"
+
+
+@pytest.mark.parametrize("splits", [
+    {"train": ["a.jsonl", "contest.jsonl", "devices/b.jsonl", "split=test/c.jsonl"]},
+    {"train": ["my_train.jsonl", "training1.jsonl"], "validation": ["a/dev.jsonl"], "test": ["test-0.jsonl"]},
+    {"train": ["train/test.jsonl"], "test": ["a/eval_set/b.jsonl"]},
+    {"extra": ["data/extra-00000-of-00001.jsonl"], "train": ["data/train-00000-of-00001.jsonl"]},
+])  # fmt: skip
+def test_the_splits_are_those_that_the_library_finds(splits):
+    wanted = "".join(f'  - split: "{split}"\n    path: {json.dumps(names)}\n' for split, names in splits.items())
+    assert dataset_config({name: 1 for names in splits.values() for name in names}).decode() == HEAD + wanted
+
+
+@pytest.mark.slow
+@pytest.mark.filterwarnings("ignore")  # the library's own
+@pytest.mark.parametrize("form", ["none", "gzip", "parquet"])
+def test_load_dataset_sees_the_kept_documents(monkeypatch, form):
+    monkeypatch.setenv("HF_HOME", os.path.abspath("hub"))
+    monkeypatch.setenv("HF_HUB_OFFLINE", "1")
+    datasets = pytest.importorskip("datasets")
+    write_texts({"a*.jsonl": ["mill", "mill"], "b.jsonl": ["mill"], "c/\U0001f600.jsonl": ["river"]})
+    if form == "parquet":
+        mr.read_jsonl("in").write_parquet("tables", executor=mr.Local(workers=0), split="file")
+        mr.read_parquet("tables").dedup().write_like("out", executor=INLINE)
+    else:
+        mr.read_jsonl("in").dedup().write_like("out", compression=form, executor=INLINE)
+    loaded = datasets.load_dataset("out", split="train", cache_dir=os.path.abspath("cache"))
+    assert loaded.to_list() == [{"text": "mill"}, {"text": "river"}]
