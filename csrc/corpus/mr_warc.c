@@ -6,7 +6,7 @@ enum { LENGTH_DIGITS_MAX = 18 };
 
 static int is_blank(uint8_t byte)
 {
-    return byte == ' ' || byte == '\t' || byte == '\r';
+    return byte == ' ' || byte == '\t' || byte == '\r' || byte == '\n';
 }
 
 static int is_digit(uint8_t byte)
@@ -23,21 +23,24 @@ static mr_string trimmed(const uint8_t *start, const uint8_t *end)
     return (mr_string){start, (size_t)(end - start)};
 }
 
-static int is_named(mr_string name, const char *lower_case)
+static int has_prefix(const uint8_t *text, const char *lower_case, size_t size)
 {
-    if (name.size != strlen(lower_case))
-        return 0;
-    for (size_t i = 0; i < name.size; i++) {
-        const uint8_t byte = name.at[i];
+    for (size_t i = 0; i < size; i++) {
+        const uint8_t byte = text[i];
         if ((byte >= 'A' && byte <= 'Z' ? byte | 0x20 : byte) != lower_case[i])
             return 0;
     }
     return 1;
 }
 
+static int is_named(mr_string name, const char *lower_case)
+{
+    return name.size == strlen(lower_case) && has_prefix(name.at, lower_case, name.size);
+}
+
 static int is_version(mr_string line)
 {
-    if (line.size < 8 || memcmp(line.at, "WARC/", 5) || !is_digit(line.at[5]) || !is_digit(line.at[line.size - 1]))
+    if (line.size < 8 || !has_prefix(line.at, "warc/", 5) || !is_digit(line.at[5]) || !is_digit(line.at[line.size - 1]))
         return 0;
     size_t points = 0;
     for (size_t i = 6; i < line.size; i++) {
@@ -48,10 +51,27 @@ static int is_version(mr_string line)
     return points == 1;
 }
 
-static void keep_first(mr_string *field, mr_string value)
+/* Whether a line has the beginning of another record, which follows a truncated header. */
+static int has_version(mr_string line)
 {
-    if (!field->at)
-        *field = value;
+    for (size_t i = 0; i + 5 <= line.size; i++)
+        if (has_prefix(line.at + i, "warc/", 5))
+            return 1;
+    return 0;
+}
+
+/* Returns where the value of a field is kept; NULL if it is not reported. */
+static mr_string *field_named(mr_warc_header *header, mr_string name)
+{
+    if (is_named(name, "warc-type"))
+        return &header->type;
+    if (is_named(name, "warc-record-id"))
+        return &header->id;
+    if (is_named(name, "warc-target-uri"))
+        return &header->url;
+    if (is_named(name, "warc-date"))
+        return &header->date;
+    return is_named(name, "warc-segment-number") ? &header->segment : NULL;
 }
 
 static int read_length(mr_string value, uint64_t *length)
@@ -68,9 +88,10 @@ static int read_length(mr_string value, uint64_t *length)
 mr_warc_fault mr_warc_parse(const uint8_t *record, size_t size, mr_warc_header *header)
 {
     const uint8_t *end = record + size;
-    int lengths = 0;
+    mr_string length = {NULL, 0};
+    mr_string *value = NULL; /* of the last field, which the next line may continue */
     memset(header, 0, sizeof *header);
-    if (memcmp(record, "WARC/", size < 5 ? size : 5))
+    if (!has_prefix(record, "warc/", size < 5 ? size : 5))
         return MR_WARC_NO_VERSION;
     for (const uint8_t *at = record, *newline;; at = newline + 1) {
         if (!(newline = memchr(at, '\n', (size_t)(end - at))))
@@ -83,26 +104,29 @@ mr_warc_fault mr_warc_parse(const uint8_t *record, size_t size, mr_warc_header *
         }
         if (!line.size) {
             header->size = (size_t)(newline + 1 - record);
-            return lengths != 1 ? MR_WARC_BAD_LENGTH : header->type.size ? MR_WARC_SOUND : MR_WARC_NO_TYPE;
-        }
-        if (line.at != at)
-            continue;
-        const uint8_t *colon = memchr(at, ':', line.size);
-        if (!colon)
-            return MR_WARC_BAD_LINE;
-        const mr_string name = trimmed(at, colon);
-        const mr_string value = trimmed(colon + 1, newline);
-        if (is_named(name, "content-length")) {
-            if (lengths++ || !read_length(value, &header->length))
+            if (!read_length(length, &header->length))
                 return MR_WARC_BAD_LENGTH;
-        } else if (is_named(name, "warc-type")) {
-            keep_first(&header->type, value);
-        } else if (is_named(name, "warc-record-id")) {
-            keep_first(&header->id, value);
-        } else if (is_named(name, "warc-target-uri")) {
-            keep_first(&header->url, value);
-        } else if (is_named(name, "warc-date")) {
-            keep_first(&header->date, value);
+            return header->type.size ? MR_WARC_SOUND : MR_WARC_NO_TYPE;
+        }
+        if (line.at != at) {
+            if (value)
+                *value = trimmed(value->at, newline);
+            continue;
+        }
+        value = NULL;
+        const uint8_t *colon = memchr(at, ':', line.size);
+        if (!colon) {
+            if (has_version(line))
+                return MR_WARC_BAD_LINE;
+            continue;
+        }
+        const mr_string name = trimmed(at, colon);
+        mr_string *field = is_named(name, "content-length") ? &length : field_named(header, name);
+        if (field == &length && length.at)
+            return MR_WARC_BAD_LENGTH;
+        if (field && !field->at) {
+            value = field;
+            *value = trimmed(colon + 1, newline);
         }
     }
 }

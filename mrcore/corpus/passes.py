@@ -25,6 +25,7 @@ Rows of tables are scattered as Arrow messages of one row, which is slow for sho
 
 from __future__ import annotations
 
+import collections
 import contextlib
 import json
 import os
@@ -64,6 +65,7 @@ from mrcore.kernels.corpus.documents import POSITION_BITS, Places
 from mrcore.notes import note
 from mrcore.plan.physical.describe import describe_inputs
 from mrcore.plan.physical.scans import Documents
+from mrcore.runtime.skipped import AllSkipped, skipped_of
 from mrcore.runtime.stages.delivery import listed_parts
 from mrcore.runtime.stages.runner import StageTasks
 from mrcore.storage.filesystem.sealed import read_sealed, write_sealed
@@ -416,11 +418,13 @@ class Passes(StageTasks):
         ]
         self.steps.check_skipped(self._scanned)
         if not any(result.records_in for result in results):
+            option = "--against-field (against_field=)" if source else "--field (field=)"
+            if any(result.skipped for result in results):
+                self._refuse_all_skipped(source, results, option)
             if self.job.extracts == "warc" and any(result.bytes_in for result in results):
                 how = "name WET files, or WARC files with responses; WAT files have only metadata"
                 raise InputError(f"no record has a text or a web page: {self._paths(source)}: {how}")
-            if source or any(result.skipped for result in results):
-                option = "--against-field (against_field=)" if source else "--field (field=)"
+            if source:
                 raise InputError(f"no document has a text: {self._paths(source)}: check the path and {option}")
             return
         for name in columns:
@@ -434,6 +438,18 @@ class Passes(StageTasks):
                 if any(isinstance(step, Classify | Score) and not step.column for step in self.job.filters):
                     how += "; --column (column=) adds that of a model"
                 raise InputError(f"no document has the column {name!r}: {self._paths(source)}: {how}")
+
+    def _refuse_all_skipped(self, source: int, results: Results, option: str) -> None:
+        """Raises the error for input that has only malformed records, with their most common reason."""
+        options = self.steps.options
+        skipped = skipped_of(self.steps.counters.left_out, sum(result.skipped for result in results))
+        what = f"no document has a text, because all records were skipped ({skipped.total:,})"
+        for reason, _ in collections.Counter([row["reason"] for row in skipped.rows]).most_common(1):
+            what += f", most often as {reason}"
+        how = "--skipped FILE (skipped=) lists them" if options.skipped is None else f"see {shown(options.skipped)}"
+        if not self.job.extracts:
+            how = f"check the path and {option}; {how}"
+        raise InputError(f"{what}: {self._paths(source)}: {how}") from AllSkipped(skipped)
 
     def _earlier(self, task: int) -> list[Read]:
         """Returns the inputs with which a task replays earlier filters: the last pass's log, and newer verdicts.

@@ -7,7 +7,7 @@ import os
 import re
 
 from mrcore.corpus.steps import Extract, Write, name_of
-from mrcore.corpus.warc import WARC_HEAD_BYTES, is_warc
+from mrcore.corpus.warc import WARC_HEAD_BYTES, is_arc, is_warc
 from mrcore.errors import InputError, UsageError, plain_text, shown
 from mrcore.formats.codecs.decompression import open_start
 from mrcore.formats.discovery.inputs import find_inputs
@@ -83,8 +83,9 @@ def documents_in(
         unknown = [source for source in inputs if source.size != 0 and b".txt" not in source.path.lower()]
         for source in (unknown or inputs)[:1]:
             with open_start(source, WARC_HEAD_BYTES) as read:
-                if is_warc(read_up_to(read, WARC_HEAD_BYTES)):
-                    return extracted(given, "warc", all_files=all_files, raw=raw)
+                head = read_up_to(read, WARC_HEAD_BYTES)
+            if is_warc(head) or is_arc(head):  # the reader says how to convert the latter
+                return extracted(given, "warc", all_files=all_files, raw=raw)
         doubtful = unknown[0].path if unknown else b""
         for source in inputs:
             if re.search(rb"(?i)\.[ct]sv(\.\w+)?$", source.path):

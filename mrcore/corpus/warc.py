@@ -12,12 +12,17 @@ from mrcore.errors import InputError, shown
 from mrcore.storage.inputs.mapped import STDIN, shown_name
 
 WARC_HEAD_BYTES = 128
-_FIRST_RECORD = rb"(?:\xef\xbb\xbf)?\s*WARC/\d+\.\d+\r?\n[\w-]+:"  # the version, and the name of a header
+_FIRST_RECORD = rb"(?i)(?:\xef\xbb\xbf)?\s*WARC/\d+\.\d+\r?\n[\w-]+:"  # the version, and the name of a header
 
 
 def is_warc(head: bytes) -> bool:
     """Whether the first bytes of a file, after decompression, are those of WARC."""
-    return b"WARC/" in head and re.match(_FIRST_RECORD, head) is not None
+    return b"WARC/" in head.upper() and re.match(_FIRST_RECORD, head) is not None
+
+
+def is_arc(head: bytes) -> bool:
+    """Whether they are those of ARC, the Internet Archive's format before WARC."""
+    return head.startswith(b"filedesc://")
 
 
 def check_not_warc(path: bytes, head: bytes) -> None:

@@ -38,6 +38,17 @@ class Skipped(NamedTuple):
         return b"".join([json.dumps(row, ensure_ascii=False).encode() + b"\n" for row in self.rows])
 
 
+class AllSkipped(Exception):
+    """The cause of the ``InputError`` of a job that has only malformed rows. ``--skipped`` still lists these."""
+
+    def __init__(self, skipped: Skipped) -> None:
+        super().__init__(skipped)
+        self.skipped = skipped
+
+    def __str__(self) -> str:
+        return f"{self.skipped.total:,} rows were skipped"
+
+
 def skipped_of(reports: Iterable[SkipReport], count: int) -> Skipped:
     """Returns what was left out, in the order of the input. A row that several stages have read is there once.
 

@@ -13,7 +13,7 @@ from corpus_reference import causes, contents, listed, report
 from crawl_reference import multilingual, record, response, rows_in, url_of, write_crawl
 
 import mrcore as mr
-from mrcore.corpus.extraction.warc_records import CONTENT_MAX
+from mrcore.corpus.extraction.removals import CONTENT_MAX
 
 pytestmark = pytest.mark.usefixtures("here")
 INLINE = mr.Inline()
@@ -32,7 +32,7 @@ def html():
 def test_wet_becomes_json_lines(shell):
     texts = [*multilingual(7)[0], "", 'WARC/1.0\r\nWARC-Type: conversion\r\n\r\n"\\\0\x7f\u2028']
     assert b"9 documents written" in shell.run("extract", write_crawl("in", texts), "-o", "out").err
-    assert sorted(name for name in os.listdir("out") if name[0] != "_") == [f"000{n}.jsonl.gz" for n in range(3)]
+    assert sorted(name for name in os.listdir("out") if name[0] not in "._") == [f"000{n}.jsonl.gz" for n in range(3)]
     wanted = [
         {"id": f"<{url_of(number)}>", "url": url_of(number), "date": "2024-01-02T03:04:05Z", "text": text}
         for number, text in enumerate(texts)
@@ -89,11 +89,11 @@ GOOD = record("conversion", b"good")
 @pytest.mark.parametrize(("bad", "what"), [
     (record("conversion", b"short", length=40), "a truncated WARC record"),
     (record("conversion", b"longer than stated", length=3), "a truncated WARC record"),
-    (record("conversion", b"caf\xe9"), "not UTF-8"),
     (record("conversion", b"x", length="-1"), "without a valid Content-Length"),
     (record("conversion", b"x", length=10**30), "without a valid Content-Length"),
-    (record("conversion", b"x", length=10**12), "more than 16 MiB"),
-    (record("conversion", b"x" * (CONTENT_MAX + 1)), "more than 16 MiB"),
+    (record("conversion", b"x", length=10**12), "a truncated WARC record"),
+    (record("response", b"HTTP/1.1 200 OK\r\nContent-Type: text/html\r\n\r\n", length=10**12), "a truncated"),
+    (record("conversion", b"x" * (CONTENT_MAX + 9), length=CONTENT_MAX + 1), "a truncated WARC record"),
     (GOOD[:30], "a WARC header with a malformed line|a truncated|without a valid"),
 ], ids=range(8))  # fmt: skip
 def test_a_malformed_record_is_named_or_skipped(shell, bad, what):
@@ -128,6 +128,19 @@ def test_files_without_documents_are_refused(shell):
     assert shell.run("extract", "a.txt").failed(3, "no WARC record: a.txt, byte 0")
 
 
+def test_if_all_records_are_skipped_their_reason_is_given(shell):
+    shell.write("a.wet", record("warcinfo", b"") + GOOD[:-7])
+    done = shell.run("extract", "a.wet", "--skip-bad", "9", "--skipped", "skipped.jsonl")
+    assert done.failed(3, "all records were skipped (1), most often as a truncated WARC record", "see skipped.jsonl")
+    assert [row["reason"] for row in listed(".", "skipped.jsonl")] == ["a truncated WARC record"]
+
+
+@pytest.mark.parametrize("verb", ["extract", "dedup"])
+def test_arc_files_are_named(shell, verb):
+    shell.write("a.arc.gz", gzip.compress(b"filedesc://a.arc 0.0.0.0 20080430204825 text/plain 9\n1 0 Alexa\n"))
+    assert shell.run(verb, "a.arc.gz").failed(3, "an ARC file", "a.arc.gz", "warcio recompress")
+
+
 def test_pages_are_extracted_or_removed_with_a_reason(shell, html):
     chunked = b"%x\r\n%b\r\n0\r\n\r\n" % (len(page()), page().encode())
     russian = "Сад лежит за домом, и дети поливают цветы каждое утро."
@@ -159,20 +172,6 @@ def test_pages_are_extracted_or_removed_with_a_reason(shell, html):
     assert mr.read_warc("a.warc").stats(executor=INLINE).collect()[0]["documents"] == 8
 
 
-@pytest.mark.parametrize(("bad", "what"), [
-    (response(b"<div>" * 600 + b"deep"), "nested more than 512 deep"),
-    (response(b"<div>" * 300_000 + b"deep"), "nested more than 512 deep"),
-    (response(b"<p>caf\xe9 au lait</p>", headers=["Content-Type: text/html; charset=utf-8"]), "HTML that is not UTF-8"),
-    (response(gzip.compress(b" " * (CONTENT_MAX + 9)), headers=["Content-Encoding: gzip"]), "more than 16 MiB"),
-    (response(b"<p " + b" ".join([b"a%d" % number for number in range(200_000)]) + b">text"), "attributes"),
-], ids=range(5))  # fmt: skip
-def test_a_broken_page_is_named_or_skipped(shell, html, bad, what):
-    good = response(page().encode())
-    shell.write("a.warc", good + bad + good)
-    assert shell.run("extract", "a.warc", "-o", "out").failed(3, what, f"a.warc, byte {len(good)}", "--skip-bad")
-    assert shell.run("extract", "a.warc", "--skip-bad", "1").out.count(SENTENCE.encode()) == 2
-
-
 @pytest.mark.parametrize(("charset", "codec", "text"), [
     ("Shift_JIS", "cp932", "日本語①"), ("euc-jp", "euc_jis_2004", "日本語①"), ("euc-kr", "cp949", "똠방각하"),
     ("big5", "cp950", "這裏恒"), ("gb2312", "gb18030", "中文𠀀"), ("tis-620", "cp874", "ไทย…"),
@@ -202,7 +201,7 @@ def test_large_pages_with_the_usual_faults_are_extracted(shell, html):
 
 
 def test_the_missing_extra_is_named(shell, monkeypatch):
-    monkeypatch.setitem(sys.modules, "fastwarc.warc", None)
+    monkeypatch.setitem(sys.modules, "fastwarc.stream_io", None)
     with pytest.raises(mr.UsageError, match=r"\[html\]"):
         mr.read_warc(shell.write("a.warc", response(page().encode()))).collect(INLINE)
 
@@ -244,4 +243,4 @@ def test_many_small_files_share_tasks_and_outputs():
     for name, executor in ("one", INLINE), ("two", mr.Local(workers=2)):
         mr.read_documents("in").dedup().write_like(name, executor=executor)
     assert contents("one") == contents("two") and report("one")["kept"]["documents"] == 4000
-    assert sorted(name for name in os.listdir("one") if name[0] != "_") == ["part-00000.jsonl", "part-00001.jsonl"]
+    assert sorted(name for name in os.listdir("one") if name[0] not in "._") == ["part-00000.jsonl", "part-00001.jsonl"]

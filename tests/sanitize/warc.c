@@ -7,7 +7,8 @@ enum { ROUNDS = 20000, HEADER_ROOM = 512 };
 static size_t make_header(dice *dice, char *header, uint64_t length)
 {
     static const char *const lines[] = {"WARC-Record-ID:<urn:1>", "warc-target-uri : http://example.org/ ",
-                                        "WARC-DATE:\t2024", "WARC-Date:", "Other: a", " folded", ":"};
+                                        "WARC-DATE:\t2024", "WARC-Date:", "Other: a", " folded", ":", "no colon",
+                                        "WARC-Segment-Number: 1", "Other:WARC/1.0"};
     const char *end = roll(dice, 2) ? "\r\n" : "\n";
     int size = sprintf(header, "WARC/1.0%sWARC-Type: conversion%s", end, end);
     for (uint64_t count = roll(dice, 6); count; count--)
@@ -20,13 +21,13 @@ static mr_warc_fault parse(const char *bytes, size_t size, mr_warc_header *heade
     uint8_t *record = exact(bytes, size);
     const mr_warc_fault fault = mr_warc_parse(record, size, header);
     if (fault == MR_WARC_SOUND) {
-        const mr_string values[] = {header->type, header->id, header->url, header->date};
+        const mr_string values[] = {header->type, header->id, header->url, header->date, header->segment};
         CHECK(header->size <= size && record[header->size - 1] == '\n' && header->type.size);
         for (size_t i = 0; i < sizeof values / sizeof *values; i++) {
             if (!values[i].size)
                 continue;
             CHECK(values[i].at > record && values[i].at + values[i].size < record + header->size);
-            CHECK(!memchr(values[i].at, '\n', values[i].size));
+            CHECK(values[i].at[0] != '\n' && values[i].at[values[i].size - 1] != '\n');
         }
     }
     free(record);

@@ -87,7 +87,7 @@ HOMES = {  # an optional dependency -> the only place that may import it
     **dict.fromkeys(("obstore", "botocore", "hdfs_native", "fsspec"), "mrcore.storage.stores"),
     "paramiko": "mrcore.storage.stores.fsspec_store",
     "huggingface_hub": "mrcore.storage.stores",
-    **dict.fromkeys(("resiliparse", "fastwarc"), "mrcore.corpus.extraction.html_text"),
+    **dict.fromkeys(("resiliparse", "fastwarc"), "mrcore.corpus.extraction"),
     **dict.fromkeys(("confluent_kafka", "fastavro"), "mrcore.connectors.kafka"),
     "psycopg": "mrcore.connectors.postgres",
     "urllib3": "mrcore.storage.stores.http_routes",

@@ -9,9 +9,11 @@ from __future__ import annotations
 import collections
 import re
 
+from mrcore.corpus.extraction.removals import RemovedPage
+
 DEPTH_MAX = 512  # of elements, as in browsers
 ATTRIBUTES_MAX = 4096  # of one tag
-TOO_DEEP = f"HTML whose elements are nested more than {DEPTH_MAX} deep"
+TAGS_MAX = 1_000_000  # of a page, whose tree then takes up to 600 MB
 _FEW_TAGS = 16_384
 _SHORT_TAG = 16_384  # characters
 _QUOTED = r"""=\s*"[^"]*"|=\s*'[^']*'"""
@@ -24,10 +26,12 @@ _VOID = {"area", "base", "br", "col", "embed", "hr", "img", "input", "link", "me
 _ENDED_BY_THE_NEXT = {"a", "dd", "dt", "li", "option", "p", "td", "th", "tr"}
 
 
-def excess_of(html: str, tags: int) -> str | None:
-    """Returns what is wrong with a page that has so many ``<``; None if it may be parsed."""
+def check_markup(html: str, tags: int) -> None:
+    """Raises ``RemovedPage`` unless a page that has so many ``<`` may be parsed."""
+    if tags > TAGS_MAX:
+        raise RemovedPage("too_many_tags", tags, limit=TAGS_MAX)
     if tags <= _FEW_TAGS and not _may_have_long_tag(html):
-        return None
+        return
     open_names: list[str] = []
     open_counts: collections.Counter[str] = collections.Counter()
     depths = 0
@@ -37,7 +41,7 @@ def excess_of(html: str, tags: int) -> str | None:
         name = markup["name"].lower()
         attributes = markup["attributes"]
         if len(attributes) > _SHORT_TAG and len(re.sub(_QUOTED, " ", attributes).split()) > ATTRIBUTES_MAX:
-            return f"an HTML tag with more than {ATTRIBUTES_MAX:,} attributes"
+            raise RemovedPage("too_many_attributes", limit=ATTRIBUTES_MAX)
         if open_counts[name] and (markup["slash"] or name in _ENDED_BY_THE_NEXT):
             closed = ""
             while closed != name:
@@ -48,7 +52,8 @@ def excess_of(html: str, tags: int) -> str | None:
             open_counts[name] += 1
         depths += len(open_names)
     # These depths are estimates, so only their mean counts. The tree tells the greatest depth exactly.
-    return TOO_DEEP if depths > DEPTH_MAX * max(tags, _FEW_TAGS) else None
+    if depths > DEPTH_MAX * max(tags, _FEW_TAGS):
+        raise RemovedPage("too_deep", limit=DEPTH_MAX)
 
 
 def _may_have_long_tag(html: str) -> bool:

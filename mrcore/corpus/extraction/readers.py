@@ -14,8 +14,12 @@ import os
 import msgspec
 
 from mrcore.config import MIB, show_size
-from mrcore.corpus.extraction.html_text import HtmlExtractor, MalformedPage, PageTooLarge, RemovedPage, is_page
-from mrcore.corpus.extraction.warc_records import OVERSIZED, READ_BYTES, TRUNCATED, WarcRecords
+from mrcore.corpus.extraction.charsets import check_readable
+from mrcore.corpus.extraction.html_text import HtmlExtractor, PageTooLarge
+from mrcore.corpus.extraction.removals import CONTENT_MAX, RemovedPage
+from mrcore.corpus.extraction.responses import is_page, states_html
+from mrcore.corpus.extraction.segments import joined
+from mrcore.corpus.extraction.warc_records import READ_BYTES, TRUNCATED, WarcRecords
 from mrcore.corpus.job import EXTRACTION_BYTES, FRAME
 from mrcore.corpus.lines import FAULTS, NOT_UTF8, WINDOW
 from mrcore.errors import BudgetError, InputError, StoreUnavailableError, shown
@@ -104,14 +108,11 @@ class WarcReader(_ExtractingReader):
         """Fills the batch again and again."""
         span = self._span
         with contextlib.closing(_Text(span)) as text:
-            records = WarcRecords(text.readinto, self._window, self._skip)
+            records = WarcRecords(text.readinto, self._window, self._skip, _is_text)
             reported = 0
-            for record in records:
-                self._has_fault_at_end = False
-                if record.type == b"conversion":
-                    records.is_malformed = not self._add_text(record)
-                elif is_page(record):
-                    records.is_malformed = not self._add_page(record)
+            for record in joined(self._sound(records)):
+                if record.type in (b"conversion", b"continuation") or is_page(record):
+                    self._add_record(record)
                 if self._used >= WINDOW:
                     yield from self._flush()
                 if text.packed_bytes > reported:
@@ -126,36 +127,47 @@ class WarcReader(_ExtractingReader):
         self._has_fault_at_end = True
         self._scan.skip_input(self._span.path, offset, fault)
 
-    def _add_text(self, record: Record) -> bool:
-        """Adds the document of a record; returns False if that is malformed."""
-        if record.is_oversized:
-            fault = OVERSIZED
-        elif self._add(_members_of(record), record.content):
-            return True
-        else:
-            fault = FAULTS[NOT_UTF8][0], "remove the record"
-        self._scan.skip_input(self._span.path, record.offset, fault)
-        return False
+    def _sound(self, records: WarcRecords) -> Iterator[Record]:
+        """Yields the records, and notes that no fault has followed them."""
+        for record in records:
+            self._has_fault_at_end = False
+            yield record
 
-    def _add_page(self, record: Record) -> bool:
-        """Does the same for a web page."""
+    def _add_record(self, record: Record) -> None:
+        """Adds the line of a document, or of its removal."""
+        try:
+            if record.segment:
+                raise RemovedPage("missing_segment")
+            if record.type == b"conversion":
+                self._add_text(record)
+            else:
+                self._add_page(record)
+        except RemovedPage as removal:
+            self.has_removals = True
+            self._add(_members_of(record), b"", b'","extraction":%b}\n' % _encode(removal.reason))
+
+    def _add_text(self, record: Record) -> None:
+        if record.is_oversized:
+            raise RemovedPage("too_large", limit=CONTENT_MAX)
+        if not self._add(_members_of(record), record.content):
+            text = str(record.content, "utf-8", "replace")
+            check_readable(text, "utf-8")
+            self._add(_members_of(record), text.encode())
+
+    def _add_page(self, record: Record) -> None:
         if self._extractor is None:
             self._extractor = HtmlExtractor(self._scan.task.memory // 2 + EXTRACTION_BYTES["warc"])
         try:
-            return self._add(_members_of(record), self._extractor.text_of(record).encode(errors="replace"))
-        except RemovedPage as removal:
-            self.has_removals = True
-            rule, value = removal.args
-            reason = {"rule": rule} if value is None else {"rule": rule, "value": value}
-            return self._add(_members_of(record), b"", b'","extraction":%b}\n' % _encode(reason))
-        except MalformedPage as fault:
-            self._scan.skip_input(self._span.path, record.offset, (fault.args[0], fault.args[1]))
-            return False
+            self._add(_members_of(record), self._extractor.text_of(record).encode(errors="replace"))
         except PageTooLarge as error:
             what = f"a web page may take {show_size(error.args[0])} of memory"
             place = f"{shown(self._span.path)}, byte {record.offset}"
             how = f"raise --memory to {show_size(2 * error.args[0])} for each worker, or lower -j"
             raise BudgetError(f"{what}: {place}: {how}") from None
+
+
+def _is_text(record: Record) -> bool:
+    return record.type == b"conversion" or states_html(record)
 
 
 def _members_of(record: Record) -> dict[str, str]:

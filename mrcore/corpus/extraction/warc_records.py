@@ -7,8 +7,11 @@ goes on at the next version and header, so a wrong length loses no other record.
 from __future__ import annotations
 
 import re
+import sys
 
-from mrcore.config import KIB, MIB
+from mrcore.config import KIB
+from mrcore.corpus.extraction.removals import CONTENT_MAX
+from mrcore.corpus.warc import is_arc
 from mrcore.kernels.corpus.warc import parse_header
 from mrcore.tuples import NamedTuple
 
@@ -19,13 +22,12 @@ if TYPE_CHECKING:
     from mrcore.formats.codecs.decompression import Reading
     from mrcore.kernels.corpus.documents import Arena
 
-CONTENT_MAX = 16 * MIB  # Common Crawl cuts pages at 5 MiB
 HEADER_MAX = 64 * KIB
 READ_BYTES = 256 * KIB
 PEEKED_BYTES = 64 * KIB  # of a longer content, which has the HTTP header
 _LOOKAHEAD = 64  # bytes behind a content, for the line ends and the next version
-_RECORD_END = re.compile(rb"[\r\n]*(?:WARC/|\Z)|[\r\n]+W(?:A(?:RC?)?)?\Z")  # the next record may be truncated
-_VERSION = re.compile(rb"WARC/[01]\.\d+\r?\n[\w-]+:")
+_RECORD_END = re.compile(rb"(?i)[\r\n]*(?:WARC/|\Z)|[\r\n]+W(?:A(?:RC?)?)?\Z")  # the next one may be truncated
+_VERSION = re.compile(rb"(?i)WARC/[01]\.\d+\r?\n[\w-]+:")
 _BLANKS = re.compile(rb"(?:\xef\xbb\xbf)?\s*")
 _COPY_AGAIN = "copy the file again"
 _FAULTS = {  # by mr_warc_fault
@@ -35,7 +37,7 @@ _FAULTS = {  # by mr_warc_fault
     5: ("a WARC record without a WARC-Type", _COPY_AGAIN),
 }
 TRUNCATED = ("a truncated WARC record", _COPY_AGAIN)
-OVERSIZED = (f"a WARC record of more than {CONTENT_MAX // MIB} MiB", "remove it")
+_ARC = ("an ARC file, the format that WARC has replaced", "convert it with warcio recompress FILE NAME.warc.gz")
 
 
 class Record(NamedTuple):
@@ -43,6 +45,8 @@ class Record(NamedTuple):
 
     Attributes:
         offset: in the decompressed file.
+        type: in lower case.
+        segment: its number, if the record is a segment; else empty.
         content: only the first bytes if ``is_oversized``.
     """
 
@@ -51,9 +55,18 @@ class Record(NamedTuple):
     id: bytes
     url: bytes
     date: bytes
+    segment: bytes
     header: memoryview
     content: memoryview
     is_oversized: bool = False
+
+
+def values_of(header: bytes, name: bytes) -> list[str]:
+    """Returns the values of a field, whose name is given in lower case, in a header of WARC or HTTP."""
+    if name not in header.lower():  # which takes a tenth of the time of a search
+        return []
+    values = re.findall(rb"(?i)\n%b[ \t]*:(.*(?:\n[ \t].*)*)" % name, header)
+    return [b" ".join(value.split()).decode("latin-1") for value in values]
 
 
 class WarcRecords:
@@ -63,20 +76,24 @@ class WarcRecords:
         read: reads its decompressed bytes.
         window: the buffer.
         on_fault: is told the offset of each malformed record, what is wrong with it, and a remedy.
-
-    Attributes:
-        is_malformed: the caller sets it if it has reported the oversized record that it has just got.
+        is_text: tells whether an oversized record says that it is a text, and so cannot hold other records.
     """
 
-    def __init__(self, read: Reading, window: Arena, on_fault: Callable[[int, tuple[str, str]], None]) -> None:
+    def __init__(
+        self,
+        read: Reading,
+        window: Arena,
+        on_fault: Callable[[int, tuple[str, str]], None],
+        is_text: Callable[[Record], bool],
+    ) -> None:
         self._read = read
         self._window = window
         self._on_fault = on_fault
+        self._is_text = is_text
         self._base = 0  # the offset of the window in the file
         self._start = 0  # of the bytes in the window that are not consumed yet
         self._end = 0
         self._is_at_end = False
-        self.is_malformed = False
 
     @property
     def offset(self) -> int:
@@ -87,22 +104,23 @@ class WarcRecords:
         while view := self._at_record():
             header = parse_header(view[:HEADER_MAX])
             if isinstance(header, int):
-                self._skip(_FAULTS.get(header) or (TRUNCATED if len(view) < HEADER_MAX else _FAULTS[3]))
+                fault = _FAULTS.get(header) or (TRUNCATED if len(view) < HEADER_MAX else _FAULTS[3])
+                self._skip(_ARC if is_arc(bytes(view[:_LOOKAHEAD])) else fault)
                 continue
-            size, length, kind, record_id, url, date = header
-            if length > CONTENT_MAX:
-                view = self._peek(size + PEEKED_BYTES)
-                self.is_malformed = False
-                yield Record(self.offset, kind, record_id, url, date, view[:size], view[size:][:PEEKED_BYTES], True)
-                self._pass_oversized(size + length)
-                continue
+            size, length, kind, record_id, url, date, segment = header
             end = size + length
+            if length > CONTENT_MAX:
+                view = memoryview(bytes(self._peek(size + PEEKED_BYTES)[: size + PEEKED_BYTES]))
+                record = Record(self.offset, kind, record_id, url, date, segment, view[:size], view[size:], True)
+                if self._pass_oversized(end, is_text=self._is_text(record)):
+                    yield record
+                continue
             if len(view) < end + _LOOKAHEAD:
                 view = self._peek(end + _LOOKAHEAD)
             if len(view) < end or not _RECORD_END.match(view, end, end + _LOOKAHEAD):
                 self._skip(TRUNCATED)
                 continue
-            yield Record(self.offset, kind, record_id, url, date, view[:size], view[size:end])
+            yield Record(self.offset, kind, record_id, url, date, segment, view[:size], view[size:end])
             self._start += end
 
     def _at_record(self) -> memoryview:
@@ -131,28 +149,31 @@ class WarcRecords:
             self._end = held
         return window.view[self._start : self._end]
 
-    def _pass_oversized(self, size: int) -> None:
-        if self.is_malformed:
-            self._resynchronize()
-            return
+    def _pass_oversized(self, size: int, *, is_text: bool) -> bool:
+        """Consumes a record of so many bytes; returns whether it is sound."""
         offset = self.offset
-        while size and (view := self._peek(1)):
-            step = min(size, len(view))
-            self._start += step
-            size -= step
-        if size or not _RECORD_END.match(self._peek(_LOOKAHEAD), 0, _LOOKAHEAD):
-            self._on_fault(offset, TRUNCATED)
+        end = offset + size
+        if is_text:  # then a version before its end shows that the length is wrong, and that record is not lost
+            self._resynchronize(end)
+        while not is_text and self.offset < end and (view := self._peek(1)):
+            self._start += min(end - self.offset, len(view))
+        if self.offset == end and _RECORD_END.match(self._peek(_LOOKAHEAD), 0, _LOOKAHEAD):
+            return True
+        self._on_fault(offset, TRUNCATED)
+        if self.offset == end:
             self._resynchronize()
+        return False
 
     def _skip(self, fault: tuple[str, str]) -> None:
         self._on_fault(self.offset, fault)
         self._resynchronize()
 
-    def _resynchronize(self) -> None:
+    def _resynchronize(self, offset_max: int = sys.maxsize) -> None:
         """Consumes at least a byte, and all up to the next version. That may follow a truncated text directly."""
         self._start = min(self._start + 1, self._end)
-        while view := self._peek(2 * _LOOKAHEAD):
-            if version := _VERSION.search(view):
-                self._start += version.start()
+        while self.offset < offset_max and (view := self._peek(2 * _LOOKAHEAD)):
+            version = _VERSION.search(view)
+            searched = len(view) if self._is_at_end else len(view) - _LOOKAHEAD
+            self._start += min(version.start() if version else searched, offset_max - self.offset)
+            if version:
                 return
-            self._start += len(view) if self._is_at_end else len(view) - _LOOKAHEAD

@@ -19,12 +19,13 @@ if TYPE_CHECKING:
 def read_warc(paths: Path | Iterable[Path], *, all_files: bool = False) -> Dataset[dict[str, Any]]:
     """Reads the documents of WET and WARC files as rows of ``id``, ``url``, ``date`` and ``text``.
 
-    The text of a web page is its main content, for which WARC files need the extra ``html``. Responses are removed
-    by the rules ``http_status``, ``not_html`` and ``no_text``. Malformed records follow the executor's ``skip_bad``.
+    The text of a web page is its main content, for which WARC files need the extra ``html``. A page that cannot be
+    used, such as an error page or a PDF, is removed, and :meth:`Dataset.write_like` lists it with its reason. A page
+    that the crawler has cut off is kept. Its charset is that of its byte order mark, its HTTP header or its ``meta``
+    tag; else UTF-8, or a guess. Stray bytes become U+FFFD. The segments of a record are joined within a file.
 
-    A page's charset is that of its byte order mark, its HTTP header or its ``meta`` tag; else UTF-8, or a guess. A
-    record is malformed if it is truncated, not in its encoding or too large; with ``skip_bad``, reading continues at
-    the next record. A page that the crawler has cut off is kept.
+    Only a record whose WARC header or length is wrong is malformed. With the executor's ``skip_bad``, reading continues
+    at the next record.
 
     One worker reads each file, and a chain keeps the uncompressed documents among its temporary files.
     :meth:`Dataset.write_like` writes ``NAME.warc.gz`` as ``NAME.jsonl.gz``.

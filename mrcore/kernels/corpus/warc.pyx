@@ -1,10 +1,12 @@
 """Parses the headers of WARC records (``csrc/corpus/mr_warc.h``)."""
+from libc.string cimport memchr
+
 from mrcore.kernels.base._c cimport mr_string, uint8_t, uint64_t
 
 
 cdef extern from "corpus/mr_warc.h" nogil:
     ctypedef struct mr_warc_header:
-        mr_string type, id, url, date
+        mr_string type, id, url, date, segment
         uint64_t length
         size_t size
     int mr_warc_parse(const uint8_t *record, size_t size, mr_warc_header *header)
@@ -15,17 +17,24 @@ INCOMPLETE = 1
 def parse_header(const uint8_t[::1] record not None):
     """Returns the header at the start of some bytes, or else the number of its ``mr_warc_fault``.
 
-    A header is its size, the length of the content, and the record's type, id, URL and date.
+    A header is its size, the length of the content, and the record's type in lower case, id, URL, date and segment
+    number.
     """
     cdef mr_warc_header header
     cdef int fault = mr_warc_parse(&record[0], record.shape[0], &header) if record.shape[0] else INCOMPLETE
     if fault:
         return fault
     return (
-        header.size, header.length, bytes_of(header.type), bytes_of(header.id), bytes_of(header.url),
-        bytes_of(header.date),
+        header.size, header.length, unfolded(header.type).lower(), unfolded(header.id), unfolded(header.url),
+        unfolded(header.date), unfolded(header.segment),
     )
 
 
-cdef bytes bytes_of(mr_string value):
-    return value.at[:value.size] if value.size else b""
+cdef bytes unfolded(mr_string value):
+    """Returns a value with one space in place of each line end and the blanks around it (WARC 1.1, section 4)."""
+    if not value.size:
+        return b""
+    cdef bytes text = value.at[:value.size]
+    if memchr(value.at, ord("\n"), value.size):
+        return b" ".join([line.strip(b" \t\r") for line in text.split(b"\n")])
+    return text

@@ -5,7 +5,7 @@ from __future__ import annotations
 from mrcore.formats.codecs.compression import compressed
 from mrcore.runtime.sinks.names import compression_of, single_sink
 from mrcore.runtime.sinks.spelling import COMMAND
-from mrcore.runtime.skipped import Skipped
+from mrcore.runtime.skipped import AllSkipped, Skipped
 from mrcore.storage.intermediate.workdir import choose_tmp
 
 TYPE_CHECKING = False
@@ -40,4 +40,8 @@ class SkippedFile:
         self.sink.settle()
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, tb: TracebackType | None) -> None:
-        self.sink.abandon()
+        try:
+            if error is not None and isinstance(error.__cause__, AllSkipped):
+                self.write(error.__cause__.skipped.rows)
+        finally:
+            self.sink.abandon()

@@ -13,49 +13,54 @@ BAD_LINE = 3
 BAD_LENGTH = 4
 NO_TYPE = 5
 BLANKS = b" \t\r"
-REPORTED = (b"WARC-Type", b"WARC-Record-ID", b"WARC-Target-URI", b"WARC-Date")
+REPORTED = (b"WARC-Type", b"WARC-Record-ID", b"WARC-Target-URI", b"WARC-Date", b"WARC-Segment-Number")
 OTHERS = (b"Content-Type", b"WARC-Typ", b"WARC-Types", b"X-Content-Length", b"WARC-Refers-To-Date")
 VALUES = (b"conversion", b"<urn:uuid:1>", b"https://example.org:80/a b", "caf\u00e9".encode(), b"a:b:", b"7")
 
 
 def reference(record):
-    if not b"WARC/".startswith(record[:5]):
+    if not b"WARC/".startswith(record[:5].upper()):
         return NO_VERSION
     *lines, _ = record.split(b"\n")
-    if lines and not re.fullmatch(rb"WARC/\d+\.\d+", lines[0].rstrip(BLANKS)):
+    if lines and not re.fullmatch(rb"(?i)WARC/\d+\.\d+", lines[0].rstrip(BLANKS)):
         return NO_VERSION
     fields = {}
+    pieces = []  # of the last value
     for number, line in enumerate(lines[1:], 1):
         if not line.strip(BLANKS):
-            if b"content-length" not in fields:
+            names = [b"content-length", *map(bytes.lower, REPORTED)]
+            length, kind, *values = [b" ".join(filter(None, fields.get(name, []))) for name in names]
+            if not re.fullmatch(rb"\d{1,18}", length):
                 return BAD_LENGTH
             size = len(b"\n".join(lines[: number + 1])) + 1
-            values = [fields.get(name.lower(), b"") for name in REPORTED]
-            return (size, int(fields[b"content-length"]), *values) if values[0] else NO_TYPE
+            return (size, int(length), kind.lower(), *values) if kind else NO_TYPE
         if line[0] in BLANKS:
+            pieces.append(line.strip(BLANKS))
             continue
-        if b":" not in line:
+        pieces = []
+        if b":" in line:
+            name, value = (part.strip(BLANKS) for part in line.split(b":", 1))
+            if name.lower() == b"content-length" and name.lower() in fields:
+                return BAD_LENGTH
+            pieces.append(value)
+            fields.setdefault(name.lower(), pieces)
+        elif b"WARC/" in line.upper():
             return BAD_LINE
-        name, value = (part.strip(BLANKS) for part in line.split(b":", 1))
-        name = name.lower()
-        if name == b"content-length" and (name in fields or not re.fullmatch(rb"\d{1,18}", value)):
-            return BAD_LENGTH
-        fields.setdefault(name, value)
     return INCOMPLETE
 
 
 def sound_header(chance):
-    """Only fields that are not reported are folded, because the parser ignores the rest of a folded value."""
+    """Values are folded with one space, because warcio keeps the blanks as they are."""
     names = [REPORTED[0], *chance.choices(REPORTED + OTHERS, k=chance.randrange(8))]
     fields = [(name, chance.choice(VALUES)) for name in names]
     fields.append((b"Content-Length", b"%d" % chance.randrange(10 ** chance.randint(1, 18))))
     chance.shuffle(fields)
-    lines = [chance.choice([b"WARC/1.0", b"WARC/1.1", b"WARC/0.18"])]
+    lines = [chance.choice([b"WARC/1.0", b"WARC/1.1", b"WARC/0.18", b"warc/1.0"])]
     for name, value in fields:
         spelling = chance.choice([name, name.lower(), name.upper(), name.swapcase()])
         lines.append(spelling + chance.choice([b":", b": ", b":\t ", b" : "]) + value + chance.choice([b"", b" \t"]))
-        if name in OTHERS and chance.random() < 0.5:
-            lines.append(chance.choice([b" more", b"\tContent-Length: 1", b"  WARC-Type: other"]))
+        if name != b"Content-Length" and chance.random() < 0.3:
+            lines.append(chance.choice([b" more", b" warc-type: other", b"no colon", b"X:WARC/1.0"]))
     return b"".join(line + chance.choice([b"\r\n", b"\n"]) for line in [*lines, b""])
 
 
@@ -68,8 +73,13 @@ def test_a_header_gives_its_fields_and_ignores_the_content():
         b"WARC-Type: conversion", b"WARC-Target-URI: https://example.org/", b"WARC-Date: 2024-01-02T03:04:05Z",
         b"WARC-Record-ID: <urn:uuid:1>", b"Content-Length: 18",
     )  # fmt: skip
-    fields = (b"conversion", b"<urn:uuid:1>", b"https://example.org/", b"2024-01-02T03:04:05Z")
+    fields = (b"conversion", b"<urn:uuid:1>", b"https://example.org/", b"2024-01-02T03:04:05Z", b"")
     assert parse_header(memoryview(header + b"Content-Length: 1\n\r\n\r\n")) == (len(header), 18, *fields)
+
+
+def test_folded_values_are_joined_and_the_type_is_in_lower_case():
+    header = header_with(b"WARC-Type:", b"\tResponse", b"WARC-Date: a ", b" \t b", b"Content-Length:", b" 7")
+    assert parse_header(header) == (len(header), 7, b"response", b"", b"", b"a b", b"")
 
 
 def test_sound_headers_are_read_as_by_the_reference_and_each_truncation_is_incomplete():
@@ -114,14 +124,14 @@ def test_a_length_has_up_to_18_digits(length):
 
 @pytest.mark.parametrize("length", [
     b"", b"-1", b"+1", b"1.0", b"0x10", b"1 2", b"1_0", b"1" + b"0" * 18, b"%d" % (2**64 + 1), "\u0663".encode(),
-    b"1\r\nContent-Length: 1", b"1\r\ncontent-length: 2", b"\r\n 1",
+    b"1\r\nContent-Length: 1", b"1\r\ncontent-length: 2", b"1\r\n 1",
 ])  # fmt: skip
 def test_other_lengths_are_refused(length):
     assert parse_header(header_with(b"WARC-Type: a", b"Content-Length: " + length)) == BAD_LENGTH
 
 
 @pytest.mark.parametrize("version", [
-    b"", b"HTTP/1.1", b"warc/1.0", b" WARC/1.0", b"WARC/", b"WARC/1", b"WARC/100", b"WARC/10.", b"WARC/.10",
+    b"", b"HTTP/1.1", b" WARC/1.0", b"WARC/", b"WARC/1", b"WARC/100", b"WARC/10.", b"WARC/.10",
     b"WARC/1..0", b"WARC/1.0.0", b"WARC/1.0a",
 ])  # fmt: skip
 def test_a_version_is_two_numbers(version):
