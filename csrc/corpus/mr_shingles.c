@@ -41,7 +41,7 @@ INLINE uint8_t *fold_character(const uint8_t **at, uint8_t *out)
         *out = 0;
         return out + 1;
     }
-    point = mr_unicode_fold(point);
+    point = point == MR_DOTTED_CAPITAL_I ? 'i' : mr_unicode_fold(point);
     mr_utf8_put(out, point, mr_utf8_point_size(point));
     return out + mr_utf8_point_size(point);
 }

@@ -83,7 +83,7 @@ INLINE glyph look(const scan *s)
     }
     glyph next = decode(s->text + s->at, s->len - s->at, s->final);
     if (s->fold && next.token) {
-        next.point = fold_point(next.point);
+        next.point = next.point == MR_DOTTED_CAPITAL_I && s->fold == MR_FOLD_DOTTED_I ? 'i' : fold_point(next.point);
         next.size = mr_utf8_point_size(next.point);
     }
     return next;

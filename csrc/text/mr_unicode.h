@@ -5,6 +5,10 @@
  * point for one, independent of the language. The folded UTF-8 may take more or fewer bytes: U+023A has two bytes and
  * folds to three, U+212A has three and folds to one. No code point grows by more than half.
  *
+ * Simple case folding leaves U+0130, the capital I with a dot. MR_FOLD_DOTTED_I also replaces that by i, which is both
+ * its simple lowercase mapping in UnicodeData.txt and its folding of status T. The full folding, i and U+0307, would
+ * keep a capitalized Turkish word apart from the same word in lower case.
+ *
  * Valid sequences are those of table 3-7 of the Unicode Standard, "Well-Formed UTF-8 Byte Sequences". A byte that
  * begins none of them is a separator by itself, and decoding continues at the next byte. This gives the same tokens
  * as the standard's "U+FFFD Substitution of Maximal Subparts" (section 3.9): after its first byte, a maximal subpart
@@ -22,6 +26,9 @@
 #include <stdint.h>
 
 #include "base/mr_status.h"
+
+enum { MR_FOLD_NONE, MR_FOLD_SIMPLE, MR_FOLD_DOTTED_I }; /* the values of `fold` */
+#define MR_DOTTED_CAPITAL_I 0x130
 
 /* Whether this code point (any value) is in a token. */
 int mr_unicode_is_token(uint32_t point);

@@ -14,6 +14,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
 
 TOKENIZERS = ("whitespace", "ascii", "unicode")  # that a user may name, besides regex:PATTERN
+KEEP_DOTTED_I = "keep-dotted-i"  # a value of `lower` that folds as mrcore 0.11.0 did
 
 
 def word_keys(
@@ -37,6 +38,8 @@ def word_keys(
         from mrcore.engine.text.regex import differs_on_str
 
         keys = msgspec.structs.replace(keys, matches_str=differs_on_str(tokenizer.removeprefix(REGEX)) or msgspec.UNSET)
+    if lower and lower != KEEP_DOTTED_I and (tokenizer == "unicode" or keys.matches_str):
+        keys = msgspec.structs.replace(keys, folds_dotted_i=True)
     return keys
 
 

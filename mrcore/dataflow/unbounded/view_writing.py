@@ -16,6 +16,8 @@ from mrcore.plan.properties import columns_of, element_type
 from mrcore.runtime.sinks.places import sink_at
 from mrcore.storage.outputs.key_file import records_of_part
 from mrcore.streaming.planner import view_forms
+from mrcore.streaming.planner.begun_folding import with_begun_folding
+from mrcore.streaming.runner.state_folder import read_begun
 from mrcore.streaming.view.view_records import records_of_pairs, records_of_rows
 from mrcore.views.documents import CutNote
 from mrcore.views.kinds import merge
@@ -112,6 +114,8 @@ def _batch_beside(plan: Node, notes: StreamNotes, options: Options) -> Batch:
     what = f"a batch part cannot be merged exactly with the stream of {notes.name!r}"
     if notes.refusal:
         raise UsageError(f"{what}: {notes.refusal}")
+    if (begun := read_begun(os.fsencode(notes.state))) is not None:
+        plan = with_begun_folding(plan, begun)
     if not notes.form.is_added and view_forms.steps_of(plan) != notes.steps:
         raise UsageError(f"{what}: its transformations differ from the stream's: {_SAME_STEPS}")
     batch = view_forms.added_batch(plan, options, natively=False) if notes.form.is_added else None

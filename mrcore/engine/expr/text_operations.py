@@ -6,14 +6,16 @@ import functools
 from typing import Any
 
 from msgspec import UNSET
+from msgspec.structs import replace
 
 from mrcore.engine.expr.expressions import Call, Expression, Lit, Operation
 from mrcore.engine.spec import KeyExtraction
-from mrcore.engine.text.keys import folded_stop_words
+from mrcore.engine.text.keys import folded_stop_words, folding_of
 from mrcore.engine.text.splitter import splitter
 from mrcore.errors import UsageError
 from mrcore.formats.text.token_counts import named_counter
 from mrcore.kernels.expr.text_functions import CUT_CHARACTER
+from mrcore.kernels.text.unicode import FOLD_DOTTED_I
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -24,8 +26,9 @@ TOKENS = "text.tokens"
 
 def tokens_call(text: Expression, keys: KeyExtraction) -> Call:
     """Returns the expression that lists the keys of a string."""
-    options: tuple[Any, ...] = keys.tokenizer, keys.lower, keys.n_min, keys.n_max, keys.cross_lines
-    stop_words = b"\n".join(folded_stop_words(keys)).decode("latin-1")
+    options: tuple[Any, ...] = keys.tokenizer, folding_of(keys), keys.n_min, keys.n_max, keys.cross_lines
+    # The stop words keep their dotted I, so that a stream of mrcore 0.11.0 can get its own call back from this one.
+    stop_words = b"\n".join(folded_stop_words(replace(keys, folds_dotted_i=UNSET))).decode("latin-1")
     return Call(TOKENS, (text, *map(Lit, options), Lit(bool(keys.matches_str)), Lit(stop_words)))
 
 
@@ -33,7 +36,8 @@ def keys_of(*options: Any) -> KeyExtraction:
     """Returns the keys for the values of the options of a call."""
     tokenizer, lower, n_min, n_max, cross_lines, matches_str, stop_words = options
     words = tuple(stop_words.encode("latin-1").split(b"\n")) if stop_words else UNSET
-    return KeyExtraction(tokenizer, lower, n_min, n_max, cross_lines, words, matches_str or UNSET)
+    keys = KeyExtraction(tokenizer, bool(lower), n_min, n_max, cross_lines, words, matches_str or UNSET)
+    return replace(keys, folds_dotted_i=True) if lower == FOLD_DOTTED_I else keys
 
 
 @functools.lru_cache(maxsize=8)
@@ -50,7 +54,7 @@ def _tokens(text: object, *options: Any) -> list[str]:
         raise UsageError(CUT_CHARACTER) from None
 
 
-_OPTIONS = ("string", "bool", "int", "int", "bool", "bool", "string")
+_OPTIONS = ("string", "any", "int", "int", "bool", "bool", "string")
 OPERATIONS = {
     "tokens": Operation(("string", *_OPTIONS), "json", _tokens, options=len(_OPTIONS)),
     "token_count": Operation(("string",) * 3, "int", lambda text, *of: named_counter(*of)(text), native=False),

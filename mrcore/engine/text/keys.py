@@ -22,7 +22,7 @@ from mrcore.engine.least_memory import EXPANDED_BYTES
 from mrcore.engine.spec import REGEX, KeyExtraction
 from mrcore.engine.text.combiner import TokenTooLong
 from mrcore.kernels.shuffle.table import CountTable
-from mrcore.kernels.text.unicode import UnicodeExpander, fold
+from mrcore.kernels.text.unicode import FOLD_DOTTED_I, UnicodeExpander, fold
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -202,6 +202,11 @@ class KeyFeed:
         return out
 
 
+def folding_of(keys: KeyExtraction) -> int:
+    """Returns ``lower`` as the kernels that know Unicode take it."""
+    return FOLD_DOTTED_I if keys.folds_dotted_i else keys.lower
+
+
 def folded_stop_words(keys: KeyExtraction) -> list[bytes]:
     """Returns the stop words, folded as the tokenizer folds the text."""
 
@@ -212,7 +217,12 @@ def folded_stop_words(keys: KeyExtraction) -> list[bytes]:
         text = text.lower() if keys.matches_str else "".join([chr(fold(ord(letter))) for letter in text])
         return text.encode(errors="surrogateescape")
 
-    return [folded(word) if keys.lower else word for word in keys.stop_words or ()]
+    words = [folded(word) if keys.lower else word for word in keys.stop_words or ()]
+    if not keys.folds_dotted_i:
+        return words
+    from mrcore.kernels.expr.text_functions import with_plain_i
+
+    return [with_plain_i(word, bool(keys.matches_str)) for word in words]
 
 
 def _stages(keys: KeyExtraction) -> list[Expander]:
@@ -221,11 +231,12 @@ def _stages(keys: KeyExtraction) -> list[Expander]:
     marked = keys.ngrams and not keys.cross_lines
     stages: list[Expander] = []
     if keys.tokenizer == "unicode":
-        stages.append(UnicodeExpander(keys.lower, marked))
+        stages.append(UnicodeExpander(folding_of(keys), marked))
     elif keys.tokenizer.startswith(REGEX):
         from mrcore.engine.text.regex import RegexExpander
 
-        stages.append(RegexExpander(keys.tokenizer.removeprefix(REGEX), keys.lower, marked, bool(keys.matches_str)))
+        pattern = keys.tokenizer.removeprefix(REGEX)
+        stages.append(RegexExpander(pattern, folding_of(keys), marked, bool(keys.matches_str)))
     if keys.stop_words:
         from mrcore.kernels.text.stop_words import StopExpander
 

@@ -63,12 +63,12 @@ class RegexExpander:
 
     Args:
         pattern: matches a token.
-        lower: fold ``A-Z`` to ``a-z`` first; with ``matches_str``, as ``str.lower`` does.
+        lower: fold ``A-Z`` to ``a-z`` first; with ``matches_str``, as ``str.lower`` does; or ``FOLD_DOTTED_I``.
         mark_lines: write each LF of the text too.
         matches_str: decode the text as UTF-8. Other bytes are no letters, and stay as they are in a token.
     """
 
-    def __init__(self, pattern: str, lower: bool, mark_lines: bool, matches_str: bool = False) -> None:
+    def __init__(self, pattern: str, lower: int, mark_lines: bool, matches_str: bool = False) -> None:
         from mrcore.kernels.expr.text_functions import matched_lines
 
         find = compile_tokens(pattern, matches_str).findall

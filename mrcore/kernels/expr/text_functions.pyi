@@ -7,10 +7,11 @@ CUT_CHARACTER: str
 
 class Tokens(Function):
     def __init__(
-        self, tokenizer: str, lower: bool, n_min: int, n_max: int, cross_lines: bool, matches_str: bool, stop_words: str
+        self, tokenizer: str, lower: int, n_min: int, n_max: int, cross_lines: bool, matches_str: bool, stop_words: str
     ) -> None: ...
 
+def with_plain_i(word: bytes, matches_str: bool) -> bytes: ...
 def matched_lines(
-    find: Callable[[Any], list[Any]], lower: bool, mark_lines: bool, matches_str: bool, data: bytes
+    find: Callable[[Any], list[Any]], lower: int, mark_lines: bool, matches_str: bool, data: bytes
 ) -> bytes: ...
 def bind(name: str, types: Sequence[str], options: Sequence[Any]) -> Function: ...

@@ -28,6 +28,9 @@ cdef extern from "values/mr_lines.h" nogil:
     uint8_t *mr_lines_put_json(uint8_t *out, _c.mr_type type, mr_string text)
     size_t mr_lines_json_size(_c.mr_type type, mr_string text)
 
+cdef extern from "text/mr_unicode.h":
+    enum: MR_FOLD_DOTTED_I
+
 cdef enum:
     UNICODE = 0
     STOP = 1
@@ -39,20 +42,21 @@ cdef enum:
 cdef class Tokens(Function):
     """Finds the tokens of strings.
 
-    The arguments are the fields of :class:`mrcore.engine.spec.KeyExtraction`. The stop words are folded already; they
-    are the lines of a text that has a character for each byte.
+    The arguments are the fields of :class:`mrcore.engine.spec.KeyExtraction`. ``lower`` may be ``FOLD_DOTTED_I``. The stop
+    words are folded already, except for that; they are the lines of a text that has a character for each byte.
     """
 
     cdef object find, found
     cdef StopExpander stop
-    cdef bint has_find, has_stop, is_unicode, lower, marks
+    cdef bint has_find, has_stop, is_unicode, marks
+    cdef int lower
     cdef mr_ngrams_rule rule
     cdef _c.mr_tokenize_fn lines
     cdef list pages
     cdef uint8_t *out[3]
     cdef size_t room[3]
 
-    def __init__(self, str tokenizer, bint lower, n_min, n_max, bint cross_lines, bint matches_str, str stop_words):
+    def __init__(self, str tokenizer, int lower, n_min, n_max, bint cross_lines, bint matches_str, str stop_words):
         self.has_find, self.is_unicode = tokenizer.startswith("regex:"), tokenizer == "unicode"
         self.lower, self.marks = lower, n_max > 1 and not cross_lines
         self.rule.n_min, self.rule.n_max, self.rule.newlines_break = n_min, n_max, 2 * self.marks
@@ -62,6 +66,8 @@ cdef class Tokens(Function):
                 find = re.compile(pattern if matches_str else pattern.encode()).findall
             self.find = functools.partial(matched_lines, find, lower, self.marks, matches_str)
         words = stop_words.encode("latin-1").split(b"\n")
+        if lower == MR_FOLD_DOTTED_I:
+            words = [with_plain_i(word, matches_str) for word in words]
         if not (self.has_find or self.is_unicode):
             self.stop = StopExpander(tokenizer, words, lower, self.marks)
         elif stop_words:
@@ -170,13 +176,20 @@ cdef mr_status put_list(mr_string lines, mr_arena *text, mr_string *made) noexce
     return _c.MR_OK
 
 
-def matched_lines(find, bint lower, bint mark_lines, bint matches_str, bytes data):
+def with_plain_i(bytes word, bint matches_str):
+    """Returns a folded stop word with ``i`` for what ``str.lower``, or else the Unicode tokenizer, made of U+0130."""
+    return word.replace(("i\u0307" if matches_str else "\u0130").encode(), b"i")
+
+
+def matched_lines(find, int lower, bint mark_lines, bint matches_str, bytes data):
     """Returns what ``find`` lists in each line of a text, without empty tokens, each followed by an LF.
 
     The other arguments are those of :class:`mrcore.engine.text.regex.RegexExpander`.
     """
     cdef list found = []
     text, end = (data.decode(errors="surrogateescape"), "\n") if matches_str else (data, b"\n")
+    if lower == MR_FOLD_DOTTED_I:  # str.lower adds a combining dot, at which \w+ would cut the word
+        text = text.replace("\u0130", "i")
     for line in (text.lower() if lower else text).split(end):
         found += [token for token in find(line) if token]
         if mark_lines:

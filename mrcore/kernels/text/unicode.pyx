@@ -13,6 +13,13 @@ from mrcore.kernels.text cimport _c
 
 from mrcore.kernels.base.fault import TruncatedError
 
+
+cdef extern from "text/mr_unicode.h":
+    enum: MR_FOLD_DOTTED_I
+
+FOLD_DOTTED_I = MR_FOLD_DOTTED_I
+"""A value of ``fold`` and ``lower`` in the kernels: as True, and U+0130 becomes ``i``."""
+
 cdef uint32_t POINT_MAX = 0x10FFFF
 
 cdef struct expand_call:
@@ -73,7 +80,7 @@ cdef class UnicodeExpander:
     """Writes the tokens of text, each followed by LF.
 
     Args:
-        fold: replace each code point of a token by its simple case folding.
+        fold: replace each code point of a token by its simple case folding; or :data:`FOLD_DOTTED_I`.
         mark_lines: also write each LF of the text, after the tokens before it, so that an empty line of the output
             stands for an end of line of the text.
 
@@ -84,11 +91,11 @@ cdef class UnicodeExpander:
     Cost: 2-4 ns per byte of text on one core. It keeps no text and no output between calls.
     """
 
-    cdef bint fold
+    cdef int fold
     cdef bint mark_lines
     cdef readonly size_t want
 
-    def __init__(self, bint fold=False, bint mark_lines=False):
+    def __init__(self, int fold=False, bint mark_lines=False):
         guard_install()
         self.fold = fold
         self.mark_lines = mark_lines
