@@ -9,6 +9,7 @@ import codecs
 
 from mrcore.engine.expr import expressions
 from mrcore.engine.row_spec import columns_used
+from mrcore.formats.discovery.paths import Operands
 from mrcore.formats.registry import FORMATS
 from mrcore.formats.row_form import WIDE_TYPES, Column, JsonLines, is_native_type
 from mrcore.plan import nodes
@@ -164,7 +165,8 @@ def is_native(node: Node) -> bool:
     if isinstance(node, nodes.GroupBy) and (wide := {one.name for one in node.columns if one.type in WIDE_TYPES}):
         return wide.isdisjoint(columns_used(node.by, node.aggregates))
     if isinstance(node, nodes.SortLines) and getattr(getattr(below, "paths", ()), "decoding", None):
-        return False  # the native sort takes the bytes of files as they are
+        # The native sort takes the bytes of files as they are, except that the command converts whole files first.
+        return isinstance(below, nodes.Scan) and isinstance(below.paths, Operands)
     if not isinstance(below, _TAKES.get(type(node), ())):
         return False
     if isinstance(node, nodes.Group) and not isinstance(node.aggregate, nodes.Counting | nodes.Postings):

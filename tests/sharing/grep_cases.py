@@ -1,8 +1,9 @@
 """Random patterns, options and text for ``mrcore grep``, and buffers so small that short texts cross their ends."""
 
+import os
 import re
 
-from mrcore.engine.search import blocks, budget, dfa, file_search, line_searcher, tree
+from mrcore.engine.search import blocks, budget, characters, dfa, file_search, line_searcher, tree
 from mrcore.engine.search.posix import parse
 
 LETTERS = [b"a"] * 6 + [b"b"] * 4 + [b"c", b"A", b"B", b"k", b"K", b"0", b"7", b"_"]
@@ -108,6 +109,13 @@ def random_command(rng):
     return [*filter(None, [syntax]), *flags], patterns, [random_text(rng) for _ in range(rng.choice([1, 1, 2, 3]))]
 
 
+def with_characters(data):
+    """Returns a random pattern or text with letters of two and four bytes, in both cases. Only 0xFF stays invalid."""
+    for old, new in (b"\x80-\xfe", "ä€"), (b"\xe9", "Ж"), (b"K", "ж"), (b"7", "\U00010428"), (b"\r", "\u2003"):
+        data = data.replace(old, new.encode())
+    return data
+
+
 SHARES = {"i": 0.2, "v": 0.15, "w": 0.2, "x": 0.1, "c": 0.1, "l": 0.04, "L": 0.04, "n": 0.35, "o": 0.3, "h": 0.1,
           "H": 0.1, "q": 0.03, "s": 0.03}  # fmt: skip
 
@@ -117,7 +125,7 @@ def match_ends(node, line, starts):
     if isinstance(node, int):
         return {at + 1 for at in starts if at < len(line) and node >> line[at] & 1}
     if isinstance(node, tree.Anchor):
-        padded = b"\n" + line + b"\n"
+        padded = [10, *line, 10]
         return {
             at for at in starts for left, right in node.contexts if left >> padded[at] & right >> padded[at + 1] & 1
         }
@@ -134,17 +142,32 @@ def match_ends(node, line, starts):
     return ends
 
 
-def whole_words(flags, patterns, line):
+def word_ends_in_characters(node, line, start):
+    """Returns where a match of a tree of characters can end, if it begins at an index of a str."""
+    words = characters.word_characters()
+    sides = {tree.WORD: words, tree.NOT_WORD: ~words, tree.ALL: -1, tree.LINE_FEED: tree.LINE_FEED}
+
+    def widened(leaf):
+        is_anchor = isinstance(leaf, tree.Anchor)
+        return tree.Anchor([(sides[left], sides[right]) for left, right in leaf.contexts]) if is_anchor else leaf
+
+    return match_ends(tree.with_leaves(node, widened), list(map(ord, line)), {start})
+
+
+def whole_words(flags, patterns, line, is_unicode=False):
     """Returns what ``-w -o`` prints for a line, by the definition in the manual of GNU grep."""
     if "-F" in flags:
         patterns = [re.sub(rb"[.*[^$\\]", rb"\\\g<0>", pattern) for pattern in patterns]
-    trees = [parse(one, is_extended="-E" in flags, ignores_case="-i" in flags, warn=len) for one in patterns]
+    how = {"is_extended": "-E" in flags, "ignores_case": "-i" in flags, "warn": len, "is_unicode": is_unicode}
+    trees = [parse(pattern, **how) for pattern in patterns]
+    line = os.fsdecode(line) if is_unicode else line
     words = tree.Concat((tree.NO_WORD_BEFORE, tree.Choice(tuple(trees)), tree.NO_WORD_BEHIND))
     matches = []
     start = 0
     while start < len(line):
-        end = max(match_ends(words, line, {start}), default=start)
-        matches += [line[start:end]] if end > start else []
+        ends = word_ends_in_characters(words, line, start) if is_unicode else match_ends(words, line, {start})
+        end = max(ends, default=start)
+        matches += [os.fsencode(line[start:end])] if end > start else []
         start = max(end, start + 1)
     return matches
 

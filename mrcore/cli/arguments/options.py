@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import os
 
+from mrcore.cli.arguments.encoding_options import add_encoding
 from mrcore.cli.arguments.input_options import (
     add_all_files,
     add_columnar,
@@ -55,6 +56,9 @@ def add_keys(parser: Parser) -> argparse._ActionsContainer:
     what.add_argument(
         "--stop-words", metavar="FILE", help="drop the words in this file, or 'english', after --lower is applied"
     )
+    parser.group("input").add_argument(
+        "--keep-dotted-i", action="store_true", help="with --lower, do not fold the capital I with a dot (U+0130) to i"
+    )
     what.add_argument("--field", metavar="COLUMN", help="read the text from this column of a table, such as user.name")
     add_form(parser)
     return what
@@ -64,10 +68,7 @@ def add_form(parser: Parser) -> None:
     """Adds the options that describe the input format."""
     group = parser.group("input")
     group.add_argument("--format", choices=tuple(FORMATS), help="table format (default: by file name, else by content)")
-    group.add_argument(
-        "--errors", choices=("strict", "replace", "ignore"), default="strict",
-        help="in text and CSV, replace bytes that are not UTF-8 with U+FFFD, or ignore them (default: text keeps them)",
-    )  # fmt: skip
+    add_encoding(group, default="utf-8")
     group.add_argument(
         "--duplicates", choices=("error", "last"), default="error",
         help="on a duplicate key in a JSON object, fail (default) or keep the last value",
@@ -84,7 +85,6 @@ def add_form(parser: Parser) -> None:
     csv.add_argument("--skip-spaces", action=switch, help="ignore spaces after delimiters (detected)")
     csv.add_argument("--decimal", metavar="CHAR", help="decimal separator (detected: . ,)")
     csv.add_argument("--thousands", metavar="CHAR", help="thousands separator, as in 1,234")
-    csv.add_argument("--encoding", default="utf-8", metavar="NAME", help="such as cp1252 or utf-16 (default: utf-8)")
     csv.add_argument("--header", metavar="NAMES", help="column names a,b,c for files without a header line")
     csv.add_argument("--no-header", action="store_true", help="no header line; columns are c1, c2, ... (detected)")
     csv.add_argument("--has-header", action="store_true", help="the first line is a header, even if it has numbers")
@@ -184,14 +184,15 @@ def add_compression(group: argparse._ArgumentGroup) -> None:
 
 def keys_of(arguments: argparse.Namespace) -> KeyExtraction:
     """Returns what the arguments of :func:`add_keys` say."""
-    from mrcore.plan.key_checks import word_keys
+    from mrcore.plan.key_checks import KEEP_DOTTED_I, word_keys
 
     stop_words = None
     if arguments.stop_words is not None:
         from mrcore.plan.stop_words import read_words
 
         stop_words = read_words(arguments.stop_words)
-    return word_keys(arguments.tokenizer, arguments.lower, stop_words, is_bytes=arguments.field is None)
+    lower = KEEP_DOTTED_I if arguments.lower and arguments.keep_dotted_i else arguments.lower
+    return word_keys(arguments.tokenizer, lower, stop_words, is_bytes=arguments.field is None)
 
 
 def options_of(arguments: argparse.Namespace) -> Options:

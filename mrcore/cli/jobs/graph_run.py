@@ -6,6 +6,7 @@ import argparse
 import os
 from functools import partial
 
+from mrcore.cli.arguments.encoding_options import decoding_in
 from mrcore.cli.arguments.input_options import input_paths
 from mrcore.cli.arguments.options import check_streams, options_of, settle_output
 from mrcore.cli.arguments.server_options import names_server
@@ -27,6 +28,7 @@ if TYPE_CHECKING:
     from mrcore.runtime.sinks.base import Sink
     from mrcore.runtime.sinks.names import Target
 
+_TEXT_OPTIONS = {"--encoding", "--errors"}  # that text has in common with CSV
 _KEY_COLUMNS = {"wordcount": "word", "top": "word", "ngrams": "ngram"}  # of the verbs whose pairs can be rows
 
 
@@ -45,10 +47,10 @@ def text_of_files(arguments: argparse.Namespace) -> Scan:
 
     if arguments.field is not None:
         return column_of(arguments)
-    if arguments.format or {*csv_options_in(arguments)} - {"--errors"} or arguments.duplicates != "error":
+    if arguments.format or {*csv_options_in(arguments)} - _TEXT_OPTIONS or arguments.duplicates != "error":
         raise UsageError("table options require a text column: add --field COLUMN")
     paths = input_paths(arguments, is_table=False)
-    paths.decoding = "" if arguments.errors == "strict" else f"utf-8:{arguments.errors}"
+    paths.decoding = decoding_in(arguments)
     return Scan(paths, raw=arguments.compression == "none")
 
 

@@ -111,26 +111,37 @@ def run_stream(arguments: argparse.Namespace, make_sink: Callable[[bytes], Sink]
 
 
 def _text_of(keys: KeyExtraction, arguments: argparse.Namespace, spool: bytes) -> Node:
+    from msgspec.structs import replace
+
     from mrcore.cli.jobs.graph_run import text_of, text_of_files
     from mrcore.dataflow.readers.listening import listen
+    from mrcore.formats.discovery.paths import like, options_of
     from mrcore.formats.json.json_words import are_words, note_json_names
+    from mrcore.formats.text.encodings import is_read_by_lines
     from mrcore.plan.nodes import FollowedScan
 
     if names_server(*arguments.paths):
         return text_of(arguments)
     scan = text_of_files(arguments)
     paths = scan.paths
+    decoding = options_of(paths).decoding
+    if decoding and not is_read_by_lines(decoding):
+        what = f"--follow cannot decode {arguments.encoding} line by line"
+        remedy = "remove --encoding if the files have a byte order mark, or else convert them with iconv"
+        raise UsageError(f"{what}: {remedy}")
     if scan.form is None and are_words(keys.tokenizer):
         note_json_names(map(os.fsencode, paths))
     if "-" not in (paths or ("-",)):
         return FollowedScan(paths, raw=scan.raw)
-    if arguments.errors != "strict":
-        raise UsageError("--errors with --follow needs files, not standard input: pipe the text through iconv -c")
     if len(paths) > 1 or not spool:
         raise UsageError("--follow cannot combine standard input with other files or with --state: remove one of them")
     text = listen("-", spool=os.fsdecode(spool), format="text").plan
     assert isinstance(text, FollowedScan)
-    return text
+    if not decoding:
+        return text
+    spooled = like(text.paths, text.paths)
+    spooled.decoding = decoding
+    return replace(text, paths=spooled)
 
 
 def _sink_of(keys: KeyExtraction, text: Node, arguments: argparse.Namespace) -> Sink:

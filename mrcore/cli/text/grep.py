@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 
+from mrcore.cli.arguments.encoding_options import add_encoding
 from mrcore.cli.arguments.input_options import add_store
 from mrcore.cli.arguments.output_options import add_output_compression, add_raw_control_chars
 from mrcore.cli.parser import Commands, Parser, add_command
@@ -28,9 +29,10 @@ mrcore grep -F -w -f ids.txt --output found.txt s3://bucket/logs/
 """
 _NOTES = """\
 PATTERN is a basic regular expression, unless -E or -F is given. Each of its lines is a pattern of its own. Text is
-matched byte by byte, so -i, -w and classes such as [[:alpha:]] know only ASCII. Back-references are not supported. A
-pattern with a large automaton, such as 'a.{30}b.*c', needs RE2 from the extra arrow; -o is then refused if RE2 could
-miss the longest match. Plain text needs no extra, however much of it there is.
+matched byte by byte, so -i, -w and classes such as [[:alpha:]] know only ASCII. With --unicode or --encoding it is
+matched by characters, as with LC_ALL=C.UTF-8. Back-references are not supported. Most patterns of characters, and those
+with a large automaton, such as 'a.{30}b.*c', need RE2 from the extra arrow; -o is then refused if RE2 could miss the
+longest match. A search for the bytes of plain text needs no extra, however much of it there is.
 
 PATH is a file, a directory, a quoted glob, a URL, or - for standard input. Compressed files are decompressed. A
 directory stands for all files below it, in the order of their paths, and by default for links to files. Files are
@@ -54,7 +56,7 @@ _REFUSALS = {
 _REFUSED = {flag: remedy for flags, remedy in _REFUSALS.items() for flag in flags}
 _OWN_FLAGS = (
     "--memory", "--output", "--output-compression", "--overwrite", "--raw-control-chars", "--store", "--verbose",
-    "--workers",
+    "--workers", "--unicode", "--encoding", "--errors",
 )  # fmt: skip
 
 
@@ -78,7 +80,7 @@ def add_parser(verbs: Commands) -> None:
     parser.parse_words = parse
     parser.add_argument("paths", nargs="*", metavar="PATH", default=[], help="input (default: standard input)")
     add = parser.common.add_argument
-    add("-i", "--ignore-case", action="store_true", help="match A-Z and a-z alike")
+    add("-i", "--ignore-case", action="store_true", help="match A-Z and a-z alike; with --unicode, all letters")
     add("-v", "--invert-match", action="store_true", help="select the lines that do not match")
     add("-n", "--line-number", action="store_true", help="print the number of each line")
     add("-c", "--count", action="store_true", help="print only the number of selected lines in each file")
@@ -105,6 +107,7 @@ def _add_patterns(parser: Parser) -> None:
     )  # fmt: skip
     add("-w", "--word-regexp", action="store_true", help="match only whole words")
     add("-x", "--line-regexp", action="store_true", help="match only whole lines")
+    add("--unicode", action="store_true", help="match the characters of UTF-8, not bytes")
     add("--no-ignore-case", action="store_false", dest="ignore_case", default=False, help="undo -i")
 
 
@@ -146,6 +149,7 @@ def _add_input(parser: Parser) -> None:
     add("--exclude", action=_AppendNameRule, metavar="GLOB", help="skip the files whose name matches")
     add("--exclude-dir", action="append", default=[], metavar="GLOB", help="skip the directories whose name matches")
     add("--label", default="(standard input)", metavar="NAME", help="the name to print for standard input")
+    add_encoding(group)
     add_store(group)
 
 

@@ -8,10 +8,12 @@ import os
 import stat
 
 from mrcore import config, resources
+from mrcore.cli.arguments.encoding_options import decoding_in
 from mrcore.cli.printing.output import write_note, write_pieces
 from mrcore.engine.search.file_search import FileSearch
 from mrcore.engine.search.line_searcher import UNLIMITED
-from mrcore.engine.search.patterns import Query, compile_query
+from mrcore.engine.search.patterns import Query, compile_query, differing_as_unicode
+from mrcore.engine.search.posix import show_pattern
 from mrcore.engine.search.report import FileResult, Layout, Report, selection_for
 from mrcore.engine.search.sources import Listing, find_sources
 from mrcore.errors import InputError, UsageError, shown
@@ -22,11 +24,12 @@ from mrcore.urls import is_url, without_secrets
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
+    from collections.abc import Callable, Iterable, Iterator
 
     from mrcore.engine.search.sources import Source
 
 _READ_BYTES = 1 << 20
+_UNICODE_REMEDY = "add --unicode to match characters, or set LC_ALL=C"
 
 
 def run_grep(arguments: argparse.Namespace, closed: set[int]) -> tuple[bool, bool]:
@@ -35,6 +38,7 @@ def run_grep(arguments: argparse.Namespace, closed: set[int]) -> tuple[bool, boo
     if 0 in closed and (STDIN in operands or "-" in arguments.pattern_files):
         raise InputError("cannot read: standard input: it is closed")
     budget = resources.available_memory() // 2 if arguments.memory is None else config.parse_size(arguments.memory)
+    decoding = decoding_in(arguments)
     layout = _layout_of(arguments, len(operands))
     query = _query_of(arguments, layout)
     if _selects_nothing(query, layout, is_inverted=arguments.invert_match) and layout.prints != "other names":
@@ -46,6 +50,8 @@ def run_grep(arguments: argparse.Namespace, closed: set[int]) -> tuple[bool, boo
 
         NumPy.is_wanted = False  # nothing else in this process will need it
     matcher = compile_query(query, budget // 2, _note)
+    if not query.is_unicode and (pattern := differing_as_unicode(query)) and _has_utf8_locale():
+        _note(f"{show_pattern(pattern)} is matched byte by byte, although the locale is UTF-8: {_UNICODE_REMEDY}")
     files = _FileResults(arguments, reads_standard_input=STDIN in operands)
     selection = selection_for(
         layout, is_inverted=arguments.invert_match, has_listed=not operands or not _is_one_file(operands[0]),
@@ -53,7 +59,7 @@ def run_grep(arguments: argparse.Namespace, closed: set[int]) -> tuple[bool, boo
     )  # fmt: skip
     threads = resources.cores() if arguments.workers is None else arguments.workers
     search = FileSearch(matcher, selection, threads=threads, budget=budget)
-    sources: Iterable[Source] = find_sources(operands, _listing_of(arguments, layout))
+    sources: Iterable[Source] = _decoded(find_sources(operands, _listing_of(arguments, layout)), decoding)
     if arguments.output is not None:
         sources = list(sources)  # before the unfinished output is in a folder that is searched
     report = Report(layout, selection, files.handle, search.plan.context_bytes)
@@ -93,7 +99,25 @@ def _query_of(arguments: argparse.Namespace, layout: Layout) -> Query:
         arguments.ignore_case,
         "line" if arguments.line_regexp else "words" if arguments.word_regexp else "part",
         wants_matches=layout.prints == "matches" and not arguments.invert_match,
+        is_unicode=arguments.unicode or arguments.encoding is not None,
     )
+
+
+def _has_utf8_locale() -> bool:
+    """Whether the user has chosen one. In the C locale, Python sets LC_CTYPE=C.UTF-8 in ``os.environ`` (PEP 538)."""
+    try:
+        with open("/proc/self/environ", "rb") as file:
+            variables = dict([entry.partition(b"=")[::2] for entry in file.read().split(b"\0")])
+    except OSError:
+        variables = dict(os.environb)
+    locale = variables.get(b"LC_ALL") or variables.get(b"LC_CTYPE") or variables.get(b"LANG", b"")
+    return b"utf8" in locale.lower().replace(b"-", b"")
+
+
+def _decoded(sources: Iterable[Source], decoding: str) -> Iterator[Source]:
+    for source in sources:
+        source.encoding = decoding
+        yield source
 
 
 def _selects_nothing(query: Query, layout: Layout, *, is_inverted: bool) -> bool:
@@ -150,7 +174,7 @@ class _FileResults:
                 write_note(f"mrcore: {shown(without_secrets(str(result.error)))}")
         if source.raw_format and source.raw_format not in self._noted_formats and not self._is_silent:
             self._noted_formats.append(source.raw_format)
-            remedy = "convert it with iconv" if source.raw_format.startswith("utf-") else "unpack it"
+            remedy = f"add --encoding {source.raw_format}" if source.raw_format.startswith("utf-") else "unpack it"
             _note(f"{source.raw_format} data is searched as raw bytes: {shown(source.name)}: for its text, {remedy}")
         if source.is_standard_input and self.input_offset is not None:
             with reading(b"standard input"):

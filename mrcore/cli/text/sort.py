@@ -6,6 +6,7 @@ import argparse
 import os
 import re
 
+from mrcore.cli.arguments.encoding_options import add_encoding, decoding_in
 from mrcore.cli.arguments.input_options import add_store
 from mrcore.cli.arguments.options import add_execution
 from mrcore.cli.arguments.output_options import add_output_compression, add_raw_control_chars
@@ -130,6 +131,7 @@ def _add_files(parser: Parser) -> None:
         help="sort records by the B bytes from offset A, which counts from 0; may be repeated",
     )
     add("--compression", choices=("auto", "none"), default="auto", help="none: do not decompress the input")
+    add_encoding(parser.group("input"))
     add_store(parser.group("input"))
     output = parser.group("output")
     output.add_argument("--reducers", type=int, metavar="N", help="part files in -o DIR/ (default: one per 256 MiB)")
@@ -149,6 +151,9 @@ def parse(parser: Parser, words: Sequence[str]) -> argparse.Namespace:
     for flag, least in ("--parallel", 1), ("--batch-size", 2), ("--record-size", 1):
         if (number := getattr(arguments, flag[2:].replace("-", "_"))) is not None and number < least:
             raise UsageError(f"{flag} out of range: {number}: write {least} or more")
+    arguments.decoding = decoding_in(arguments)
+    if arguments.decoding and arguments.record_size:
+        raise UsageError("--record-size counts bytes, which --encoding and --errors would change: remove them")
     if arguments.check and arguments.output is not None:
         raise UsageError("options '-co' are incompatible: a check writes no output: remove -o")
     if arguments.files0_from is not None and arguments.paths:

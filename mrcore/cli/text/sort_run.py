@@ -64,13 +64,13 @@ def run_sort(order: LineOrder, arguments: argparse.Namespace, closed: set[int]) 
 def _sort(order: LineOrder, paths: Operands, inputs: list[Input], arguments: argparse.Namespace) -> int:
     raw = arguments.compression == "none"
     if arguments.check:
-        return _check(order, inputs, is_quiet=arguments.check == "quiet")
+        return _check(order, inputs, arguments.decoding, is_quiet=arguments.check == "quiet")
     budget = _budget_of(arguments)
     needs_job = _has_parts(arguments) or arguments.dry_run or arguments.json or arguments.executor != "local"
     if arguments.merge and not needs_job:  # a job sorts instead, which has the same result for sorted inputs
         from mrcore.engine.text.sorted_lines import merge_sorted
 
-        openers = [functools.partial(_blocks, source, order) for source in inputs]
+        openers = [functools.partial(_blocks, source, order, arguments.decoding) for source in inputs]
         with contextlib.closing(merge_sorted(order, openers, arguments.tmp, budget)) as blocks:
             _write(blocks, arguments)
         return 0
@@ -90,7 +90,7 @@ def _sort(order: LineOrder, paths: Operands, inputs: list[Input], arguments: arg
             paths = Operands(spool.replace(paths, pipes))
             inputs, held_bytes, spooled_bytes = find_inputs(paths, raw=raw), spool.memory_bytes, spool.disk_bytes
         if not (needs_job or arguments.workers or arguments.split):
-            texts = _read_small(inputs, order, small_bytes, budget - held_bytes)
+            texts = _read_small(inputs, order, arguments.decoding, small_bytes, budget - held_bytes)
             if texts is not None:
                 from mrcore.engine.text.line_sort import sort_in_memory
 
@@ -147,11 +147,15 @@ def _read_names(path: bytes) -> list[bytes]:
     return names
 
 
-def _blocks(source: Input, order: LineOrder) -> Generator[memoryview]:
-    """Yields the bytes of an input, decompressed. A block is valid until the next one is requested."""
+def _blocks(source: Input, order: LineOrder, decoding: str) -> Generator[memoryview]:
+    """Yields the bytes of an input, decompressed and decoded. A block is valid until the next one is requested."""
     view, size = memoryview(bytearray(_BLOCK_BYTES)), 0
     with open_input(source.path, source.state) as fd, reading(shown_name(source.path)):
         read = _reader(fd, source)
+        if decoding:
+            from mrcore.formats.codecs.decompression import text_reader
+
+            read = text_reader(read, "", source.path, decoding)
         while count := read(view):
             size += count
             yield view[:count]
@@ -185,12 +189,12 @@ def _reader(fd: int, source: Input) -> Reading:
     return Decompressor(read, packing, source.path, looks=False).readinto
 
 
-def _check(order: LineOrder, inputs: Sequence[Input], *, is_quiet: bool) -> int:
+def _check(order: LineOrder, inputs: Sequence[Input], decoding: str, *, is_quiet: bool) -> int:
     from mrcore.engine.text.sorted_lines import first_disorder
 
     if len(inputs) != 1:
         raise UsageError(f"-c and -C check one file, but the operand stands for {len(inputs):,}: name one")
-    with contextlib.closing(_blocks(inputs[0], order)) as blocks:
+    with contextlib.closing(_blocks(inputs[0], order, decoding)) as blocks:
         found = first_disorder(order, blocks)
     if found is None:
         return 0
@@ -203,7 +207,9 @@ def _check(order: LineOrder, inputs: Sequence[Input], *, is_quiet: bool) -> int:
     return DISORDER
 
 
-def _read_small(inputs: Sequence[Input], order: LineOrder, bytes_max: int, budget: int) -> list[bytes] | None:
+def _read_small(
+    inputs: Sequence[Input], order: LineOrder, decoding: str, bytes_max: int, budget: int
+) -> list[bytes] | None:
     """Returns the text of each input; None if that is more than ``bytes_max``, or sorting it exceeds the budget."""
     if sum(source.bytes for source in inputs) > bytes_max:
         return None
@@ -211,7 +217,7 @@ def _read_small(inputs: Sequence[Input], order: LineOrder, bytes_max: int, budge
     with expect_samples((source.path, 0, source.size or 0) for source in inputs):
         for source in inputs:
             pieces = []
-            with contextlib.closing(_blocks(source, order)) as blocks:
+            with contextlib.closing(_blocks(source, order, decoding)) as blocks:
                 for block in blocks:
                     if (size := size + len(block)) > bytes_max:
                         return None
@@ -285,6 +291,7 @@ def _run_job(
 
     check_reducers(arguments.reducers)
     sink, compression = _job_sink(arguments)
+    paths.decoding = arguments.decoding
     lines = SortLines(Scan(paths, raw=arguments.compression == "none"), order)
     text = TextOptions("", compression) if compression else None
     graph = graph_of(Write(lines, "text", sink.ordered, arguments.reducers, text=text))

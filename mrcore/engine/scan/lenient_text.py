@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 
-from mrcore.engine.text.combiner import TokenTooLong
+from mrcore.engine.text.combiner import TokenTooLong, UndecodableText
 from mrcore.formats.text.encodings import decoded_lines
 
 TYPE_CHECKING = False
@@ -58,7 +58,10 @@ class LenientFeed:
         return stop
 
     def _feed_piece(self, piece: bytes, at: int, *, final: bool) -> None:
-        text = decoded_lines(piece, self._decoding)
+        try:
+            text = decoded_lines(piece, self._decoding)
+        except UnicodeDecodeError as error:
+            raise UndecodableText(self._decoding.partition(":")[0], self.base + at + error.start) from error
         if self._locate is None:
             text = self._rest + text
             self._rest = text[self._pass_on(text, final=final) :]

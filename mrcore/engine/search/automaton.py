@@ -37,9 +37,9 @@ class Automaton:
         self.start = self._add(node, MATCH)
         tests = list(dict.fromkeys([test for test, _ in self._states]))
         anchors = [test for test in tests if isinstance(test, Anchor)]
-        self.kinds = _divided([ALL], [members for anchor in anchors for pair in anchor.contexts for members in pair])
+        self.kinds = divided([ALL], [members for anchor in anchors for pair in anchor.contexts for members in pair])
         leaves = [test for test in tests if isinstance(test, int)]
-        self.classes = _divided([LINE_FEED, ALL & ~LINE_FEED], [*self.kinds, *leaves])
+        self.classes = divided([LINE_FEED, ALL & ~LINE_FEED], [*self.kinds, *leaves])
 
     def closure(self, states: States, before: int, behind: int, visited: set[int]) -> list[int]:
         """Returns, in order of preference, the new states that take a byte or accept, between bytes of two kinds."""
@@ -95,7 +95,7 @@ class Automaton:
             raise TooComplex
 
 
-def _divided(parts: list[int], sets: Iterable[int]) -> list[int]:
+def divided(parts: list[int], sets: Iterable[int]) -> list[int]:
     """Divides sets of bytes until each is inside or outside of each of some others."""
     for members in sets:
         parts = [half for part in parts for half in (part & members, part & ~members) if half]

@@ -53,7 +53,8 @@ def parts_of(source: Source) -> Iterator[Part]:
     """Yields the parts of a source, until it is done."""
     part_bytes = REMOTE_PART_BYTES if is_remote(source.path) else PART_BYTES
     size_min = part_bytes if is_remote(source.path) else MAP_MIN
-    if source.error is None and source.size is not None and source.size >= size_min and _is_plain(source):
+    is_divisible = source.error is None and not source.encoding
+    if is_divisible and source.size is not None and source.size >= size_min and _is_plain(source):
         for start in range(0, source.size, part_bytes):
             if not source.is_done:
                 yield Part(source, start, min(source.size, start + part_bytes))
@@ -80,7 +81,7 @@ def _packing_of(source: Source, head: bytes) -> str:
         if not packing and (named := compressed.packing_by_name(source.path)) != "tar":
             source.raw_format = named
         return packing
-    if packing in compressed.UNICODE:
+    if packing in compressed.UNICODE and not source.encoding.startswith(packing):
         source.raw_format = packing
     return packing and compressed.compression_of(source.path, head)
 
@@ -90,7 +91,7 @@ def small_text(source: Source, size_max: int) -> bytes | None:
 
     Returns None if anything is unusual, such as compression, a new size or an error. That reader then handles it.
     """
-    if source.state is None or not 0 < source.state.size <= size_max:
+    if source.state is None or source.encoding or not 0 < source.state.size <= size_max:
         return None
     if source.is_standard_input or compressed.has_packed_name(source.path):  # some formats have no mark
         return None
@@ -125,7 +126,7 @@ class BlockReader:
             if part.stop is None:
                 with open_input(source.path) as fd:
                     is_ready = _is_always_ready if source.size is not None else _readiness_of(fd)
-                    yield from self._read(_text_reader(fd, source, allowance), is_ready, allowance)
+                    yield from self._read(_utf8_reader(fd, source, allowance), is_ready, allowance)
                 return
             if not is_remote(source.path):
                 with contextlib.suppress(NoMappingError):
@@ -210,6 +211,17 @@ class _RangeReader:
                     view[: count - skipped] = view[skipped:count]
                     return count - skipped
         return 0
+
+
+def _utf8_reader(fd: int, source: Source, allowance: Allowance) -> Reading:
+    """Does what :func:`_text_reader` does, and converts the text if the user has stated its encoding."""
+    read = _text_reader(fd, source, allowance)
+    if not source.encoding:
+        return read
+    from mrcore.formats.codecs.decompression import text_reader
+
+    source.is_compressed = True
+    return text_reader(read, "", source.path, source.encoding)
 
 
 def _text_reader(fd: int, source: Source, allowance: Allowance) -> Reading:

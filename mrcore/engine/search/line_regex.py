@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 import array
+import sys
 
-from mrcore.engine.search import regex_text, tree
+from mrcore.engine.search import characters, longest, regex_text, tree
 from mrcore.engine.search.automaton import TooComplex
-from mrcore.engine.search.longest import first_is_longest
 from mrcore.engine.search.tree import Anchor, Choice
 from mrcore.errors import UsageError
 from mrcore.extras import install_advice
 from mrcore.formats.arrow import arrow_regex
+from mrcore.kernels.text.characters import unwrap, wrap
 from mrcore.kernels.text.line_search import PLAIN, TERMINATED, WRAPPED
 
 TYPE_CHECKING = False
@@ -33,6 +34,7 @@ class LineRegex:
     Args:
         for_matches: a pattern that matches in the same lines, if :meth:`write_matches` will be called.
         shown: what messages call the patterns.
+        is_unicode: they are trees of :mod:`mrcore.engine.search.characters`.
 
     Attributes:
         copies: the most bytes of memory that it takes for each byte of text.
@@ -41,19 +43,27 @@ class LineRegex:
         UsageError: pyarrow is missing, or RE2 cannot match the patterns as GNU grep does.
     """
 
-    def __init__(self, patterns: Sequence[Node], for_matches: Node | None, shown: str) -> None:
+    def __init__(self, patterns: Sequence[Node], for_matches: Node | None, shown: str, *, is_unicode: bool) -> None:
         wants_matches = for_matches is not None
         self._shown = shown
+        self._is_unicode = is_unicode
         if not arrow_regex.is_installed():
             remedy = f"{install_advice('arrow')}; or search for plain text with -F"
-            raise UsageError(f"a pattern of this size needs RE2, which is in pyarrow: {shown}: {remedy}")
+            what = "a pattern of this size"
+            if is_unicode:
+                what = "a pattern that matches characters"
+                remedy = install_advice("arrow")
+            raise UsageError(f"{what} needs RE2, which is in pyarrow: {shown}: {remedy}")
         if max(map(tree.unrolled_size, patterns)) > NODES_MAX:
             raise self._too_large()
         whole = Choice(tuple(patterns)) if for_matches is None else for_matches
         anchors = {node for node in tree.walk(whole) if isinstance(node, Anchor)}
-        needs_wrapping = tree.WORD_START in anchors or tree.WORD_END in anchors
+        needs_wrapping = is_unicode or tree.WORD_START in anchors or tree.WORD_END in anchors
         self._form = WRAPPED if needs_wrapping or (wants_matches and tree.NO_WORD_BEFORE in anchors) else PLAIN
         dialect = regex_text.WRAPPED if self._form == WRAPPED else regex_text.PLAIN
+        if is_unicode:
+            dialect = regex_text.CHARACTERS
+            self._word_bits = characters.word_characters().to_bytes((sys.maxunicode + 1) // 8, "little")
         groups = _grouped(patterns)
         self._for_lines = [regex_text.text_of(group, dialect) for group in groups]
         self._for_several_lines = []
@@ -62,6 +72,8 @@ class LineRegex:
         self._for_matches = regex_text.text_of(self._first_is_longest(whole), dialect) if wants_matches else ""
         # Marks make a text up to three times as long, and pyarrow holds that in a string and in a growing array.
         self.copies = (4 if self._form == WRAPPED else 2) * (8 if wants_matches else 1)
+        if is_unicode:
+            self.copies += 1  # the lines before they are wrapped
         # So that RE2 refuses a pattern before there is any output, and pyarrow is imported before there are threads.
         self._match([*self._for_lines, self._for_matches], memoryview(b" "), memoryview(array.array("q", [0, 1])))
 
@@ -76,17 +88,26 @@ class LineRegex:
             group_offsets = memoryview(offsets[:-1:GROUP_LINES].tobytes() + offsets[-1:].tobytes())
             search.keep(self._match(self._for_several_lines, text, group_offsets), GROUP_LINES)
         if search.count:
-            search.keep(self._match(self._for_lines, *search.gather(data, self._form)))
+            search.keep(self._match(self._for_lines, *self._gather(search, data)))
 
     def write_matches(self, search: LineSearch, data: Buffer) -> bytes:
         """Returns the records of the matches in the listed lines."""
         mark = "\nM\n" if self._form == WRAPPED else "\n"
-        if (marked := arrow_regex.mark_bytes(self._for_matches, *search.gather(data, self._form), mark)) is None:
+        lines = self._gather(search, data)
+        if (marked := arrow_regex.mark_bytes(self._for_matches, *lines, mark, is_utf8=self._is_unicode)) is None:
             raise self._too_large()
+        if self._is_unicode:
+            return search.write_marked(data, PLAIN, *unwrap(*marked))
         return search.write_marked(data, self._form, *marked)
+
+    def _gather(self, search: LineSearch, data: Buffer) -> tuple[memoryview, memoryview]:
+        if self._is_unicode:
+            return wrap(*search.gather(data, PLAIN), self._word_bits)
+        return search.gather(data, self._form)
 
     def _first_is_longest(self, pattern: Node) -> Node:
         remedy = "search for each alternative separately, or remove -o and pipe the lines through GNU grep -o"
+        first_is_longest = characters.first_is_longest if self._is_unicode else longest.first_is_longest
         try:
             ordered = first_is_longest(pattern, regex_text.with_small_counts)
         except TooComplex:
@@ -101,7 +122,7 @@ class LineRegex:
         """Returns a bit for each text, which is set if one of the patterns matches in it."""
         all_bits = 0
         for pattern in patterns:
-            if (bits := arrow_regex.match_bytes(pattern, text, offsets)) is None:
+            if (bits := arrow_regex.match_bytes(pattern, text, offsets, is_utf8=self._is_unicode)) is None:
                 raise self._too_large()
             all_bits |= int.from_bytes(bits, "little")
         return all_bits.to_bytes(max(all_bits.bit_length(), offsets.nbytes // 8) // 8 + 1, "little")

@@ -49,6 +49,14 @@ def first_is_longest(node: Node, fit: Callable[[Node], Node]) -> Node | None:
     return None
 
 
+def by_fixed_length(node: Node) -> Node | None:
+    """Returns the alternatives of a pattern with the longest first, if each has one length, as in a list of words."""
+    branches = node.branches if isinstance(node, Choice) else (node,)
+    if all(0 < shortest(branch) == _longest(branch) for branch in branches):
+        return Choice(tuple(_longest_first(branches)))
+    return None
+
+
 def _cannot_overtake(node: Node) -> bool:
     """A quick proof that the rules agree, for patterns such as ``.{0,40}error.{0,40}``, whose automaton is huge.
 

@@ -2,14 +2,16 @@
 
 Literals, and patterns that stand for a few sequences of byte sets, need only a literal search. For other patterns, such
 a search finds the lines with a part that every match has. These go to a DFA if that is small, and else to RE2.
+Patterns of characters go to RE2, unless they have the same matches as bytes.
 """
 
 from __future__ import annotations
 
 import functools
+import re
 
 from mrcore.engine.search import tree
-from mrcore.engine.search.posix import literal_of, parse, show_pattern
+from mrcore.engine.search.posix import is_utf8, literal_of, parse, show_pattern
 from mrcore.engine.search.sequences import ByteSets, Expander, Spelling, merged, required_parts, trimmed
 from mrcore.engine.search.tree import ALL, LINE_FEED, NOT_WORD, Choice, Concat
 from mrcore.errors import BudgetError
@@ -44,6 +46,7 @@ class Query(NamedTuple):
         patterns: each without LF. A line matches if one of them does.
         extent: what a match must be: any ``part`` of a line, whole ``words``, or the whole ``line``.
         wants_matches: the matches are needed, and not only the lines.
+        is_unicode: patterns match the characters of UTF-8, not bytes.
     """
 
     patterns: Sequence[bytes]
@@ -51,6 +54,7 @@ class Query(NamedTuple):
     ignores_case: bool = False
     extent: Literal["part", "words", "line"] = "part"
     wants_matches: bool = False
+    is_unicode: bool = False
 
 
 class Matcher(NamedTuple):
@@ -80,12 +84,19 @@ def compile_query(query: Query, memory_bytes_max: int, warn: Callable[[str], Non
     is_extended = query.syntax == "extended"
     patterns = list(dict.fromkeys(query.patterns))
     literals = [one if query.syntax == "fixed" else literal_of(one, is_extended=is_extended) for one in patterns]
-    if None not in literals:
+    if None not in literals and not (query.is_unicode and (query.ignores_case or query.extent == "words")):
         around = {"part": ALL, "words": NOT_WORD, "line": LINE_FEED}[query.extent]
         finders.add_literals([literal for literal in literals if literal is not None], around, around)
         return Matcher(finders.makers, finders.memory_bytes)
 
-    trees = [parse(one, is_extended=is_extended, ignores_case=query.ignores_case, warn=warn) for one in patterns]
+    if query.is_unicode:  # RE2 merges the common prefixes only of adjacent alternatives; a long list depends on that
+        patterns.sort(key=lambda pattern: pattern.decode(errors="replace").lower())
+    if query.syntax == "fixed":
+        patterns = [re.sub(rb"[.[*^$\\]", rb"\\\g<0>", pattern) for pattern in patterns]
+    trees = [
+        parse(pattern, is_extended=is_extended, ignores_case=query.ignores_case, warn=warn, is_unicode=query.is_unicode)
+        for pattern in patterns
+    ]
     if query.extent == "words":
         trees = [Concat((tree.NO_WORD_BEFORE, pattern, tree.NO_WORD_BEHIND)) for pattern in trees]
     elif query.extent == "line":
@@ -93,6 +104,8 @@ def compile_query(query: Query, memory_bytes_max: int, warn: Callable[[str], Non
     for_lines = [trimmed(pattern) for pattern in trees]
     any_line = _any_of(for_lines)
     matches = _any_of(trees) if query.wants_matches else None
+    if query.is_unicode and (matcher := _character_matcher(patterns, for_lines, matches, memory_bytes_max)):
+        return matcher
     # These limits admit any list of literals, but no product of several lists.
     bars = sum([pattern.count(b"|") + 1 for pattern in patterns])
     expander = Expander(max(SEQUENCES_MAX, bars), max(POSITIONS_MAX, max(map(len, patterns)) + 2))
@@ -121,7 +134,40 @@ def compile_query(query: Query, memory_bytes_max: int, warn: Callable[[str], Non
     if len(patterns) > SEQUENCES_MAX and None not in without_dots:
         warn("each dot in the patterns matches any character, which is slow for so many: add -F if they are plain text")
     shown = show_pattern(patterns[literals.index(None)]) + (" and others" if len(patterns) > 1 else "")
-    return matcher._replace(regex=LineRegex(for_lines, matches, shown))
+    return matcher._replace(regex=LineRegex(for_lines, matches, shown, is_unicode=False))
+
+
+def _character_matcher(
+    patterns: list[bytes], for_lines: list[Node], matches: Node | None, memory_bytes_max: int
+) -> Matcher | None:
+    """Returns the matcher of trees of characters; None if they can be taken for trees of bytes."""
+    from mrcore.engine.search import characters
+    from mrcore.engine.search.line_regex import LineRegex
+
+    any_line = _any_of(for_lines)
+    if characters.is_ascii(any_line if matches is None else matches):
+        return None
+    finders = _Finders(False, memory_bytes_max)  # the sets have all cases
+    for required in required_parts(characters.prefilter_of(any_line), SEQUENCES_MAX, POSITIONS_MAX)[:PREFILTERS_MAX]:
+        finders.add_prefilter(required)
+    shown = show_pattern(patterns[0]) + (" and others" if len(patterns) > 1 else "")
+    return Matcher(finders.makers, finders.memory_bytes, regex=LineRegex(for_lines, matches, shown, is_unicode=True))
+
+
+def differing_as_unicode(query: Query) -> bytes | None:
+    """Returns a pattern that is not ASCII and may have other matches with ``is_unicode``, if there is one."""
+    # These are a set, a class or a border of words, and a repetition that gets only the last byte of a character.
+    needs_characters = rb"[.[]|\\[wWsSbB<>]|[\x80-\xff]\\?[*+?{]"
+    for pattern in query.patterns:
+        if pattern.isascii() or not is_utf8(pattern):
+            continue
+        letters = re.sub(rb"[\0-\x7f]", b"", pattern).decode()
+        if query.extent == "words" or (query.ignores_case and letters.lower() != letters.upper()):
+            return pattern
+        is_literal = query.syntax == "fixed" or literal_of(pattern, is_extended=query.syntax == "extended") is not None
+        if not is_literal and re.search(needs_characters, pattern):
+            return pattern
+    return None
 
 
 def _any_of(patterns: list[Node]) -> Node:

@@ -1,4 +1,4 @@
-"""Parses POSIX's basic and extended regular expressions, with GNU's extensions, in the C locale.
+"""Parses POSIX's basic and extended regular expressions, with GNU's extensions, in the locale C or C.UTF-8.
 
 The grammar is that of POSIX.1-2017, Base Definitions, chapter 9. Where that leaves the meaning open, as for ``*`` at
 the start or ``{`` without a count, the parser does what GNU grep 3.8 was observed to do.
@@ -6,6 +6,7 @@ the start or ``{`` without a count, the parser does what GNU grep 3.8 was observ
 
 from __future__ import annotations
 
+import functools
 import re
 
 from mrcore.engine.search import tree
@@ -38,7 +39,6 @@ _CLASSES = {
     b"upper": UPPER,
     b"xdigit": DIGITS | tree.in_any_case(byte_range(ord("a"), ord("f"))),
 }
-_ESCAPED_SETS = {b"w": WORD, b"W": ALL & ~WORD, b"s": _SPACE, b"S": ALL & ~_SPACE}
 _ESCAPED_ANCHORS = {
     b"<": tree.WORD_START,
     b">": tree.WORD_END,
@@ -69,13 +69,18 @@ def literal_of(pattern: bytes, *, is_extended: bool) -> bytes | None:
     return b"".join(re.split(rb"\\(.)", pattern))
 
 
-def parse(pattern: bytes, *, is_extended: bool, ignores_case: bool, warn: Callable[[str], None]) -> Node:
+def parse(
+    pattern: bytes, *, is_extended: bool, ignores_case: bool, warn: Callable[[str], None], is_unicode: bool = False
+) -> Node:
     """Returns the tree of a pattern without LF. ``warn`` hears of valid syntax that is probably a mistake.
+
+    With ``is_unicode``, it is a tree of :mod:`mrcore.engine.search.characters`.
 
     Raises:
         UsageError: the pattern is not valid, or has a back-reference.
     """
-    return _Parser(pattern, is_extended, ignores_case, warn).alternatives(0)[0]
+    parser = _CharacterParser if is_unicode else _Parser
+    return parser(pattern, is_extended, ignores_case, warn).alternatives(0)[0]
 
 
 class _Parser:
@@ -169,10 +174,10 @@ class _Parser:
         if character == b"$" and (self._is_extended or is_last):
             return tree.LINE_END
         if character == b".":
-            return ALL & ~LINE_FEED
+            return self._all() & ~LINE_FEED
         if character == b"[":
             return self._bracket() & ~LINE_FEED
-        return self._escaped() if character == b"\\" else self._cased(1 << character[0])
+        return self._escaped() if character == b"\\" else self._cased(1 << _code_of(character))
 
     def _escaped(self) -> Node:
         character = self._next()
@@ -180,8 +185,9 @@ class _Parser:
             raise self._invalid("trailing backslash", r"write \\ for the character")
         if character in _ESCAPED_ANCHORS:
             return _ESCAPED_ANCHORS[character]
-        if character in _ESCAPED_SETS:
-            return _ESCAPED_SETS[character] & ~LINE_FEED
+        if character in b"wWsS":
+            members = self._class(b"alnum") | WORD if character in b"wW" else self._class(b"space")
+            return (members if character.islower() else self._all() & ~members) & ~LINE_FEED
         if character in b"123456789":
             what = f"back-references are not supported: \\{character.decode()} in {show_pattern(self._pattern)}"
             raise UsageError(f"{what}: write the group again instead, and pipe the output through GNU grep")
@@ -189,7 +195,7 @@ class _Parser:
             letter = character.decode()
             remedy = _PERL_ESCAPES.get(character, f"{letter} without the backslash")
             self._warn(f"\\{letter} matches the letter {letter}, in {show_pattern(self._pattern)}: write {remedy}")
-        return self._cased(1 << character[0])
+        return self._cased(1 << _code_of(character))
 
     def _bracket(self) -> int:
         """Reads a bracket expression behind its ``[``."""
@@ -208,20 +214,20 @@ class _Parser:
                     raise self._invalid(
                         "invalid range", "write it from the lower character to the higher, and a hyphen last"
                     )
-                element = byte_range(first, last)
+                element = byte_range(first, last) & self._all()
             members |= element
             is_plain &= self._at == element_start + 1
         listed = self._pattern[start : self._at - 1]
         if is_plain and listed.startswith(b":") and listed.endswith(b":") and listed.strip(b":"):
             raise self._invalid("a class outside brackets", f"write [[{shown(listed)}]]")
-        return ALL & ~self._cased(members) if is_negated else self._cased(members)
+        return self._all() & ~self._cased(members) if is_negated else self._cased(members)
 
     def _element(self) -> tuple[int, int | None]:
         """Reads an element of a bracket expression. Returns its set, and its byte if it can be the end of a range."""
         if not self._pattern.startswith((b"[:", b"[.", b"[="), self._at):
             if not (character := self._next()):
                 raise self._invalid("unmatched [", r"close it with ], or write \[ for the character")
-            return 1 << character[0], character[0]
+            return 1 << _code_of(character), _code_of(character)
         sign = self._pattern[self._at + 1 : self._at + 2]
         end = self._pattern.find(sign + b"]", self._at + 2)
         if end < 0:
@@ -231,10 +237,16 @@ class _Parser:
         if sign == b":":
             if name not in _CLASSES:
                 raise self._invalid(f"unknown class [:{shown(name)}:]", f"use one of {b', '.join(_CLASSES).decode()}")
-            return _CLASSES[name], None
+            return self._class(name), None
         if len(name) != 1:
             raise self._invalid(f"invalid collating element '{shown(name)}'", "write one character")
         return 1 << name[0], name[0] if sign == b"." else None
+
+    def _all(self) -> int:
+        return ALL
+
+    def _class(self, name: bytes) -> int:
+        return _CLASSES[name]
 
     def _cased(self, members: int) -> int:
         return tree.in_any_case(members) if self._ignores_case else members
@@ -264,6 +276,51 @@ class _Parser:
 
     def _invalid(self, what: str, remedy: str) -> UsageError:
         return UsageError(f"invalid pattern: {what}: {show_pattern(self._pattern)}: {remedy}; -F takes plain text")
+
+
+class _CharacterParser(_Parser):
+    """Reads characters of UTF-8 in place of bytes."""
+
+    def __init__(self, pattern: bytes, is_extended: bool, ignores_case: bool, warn: Callable[[str], None]) -> None:
+        from mrcore.engine.search import characters  # a search for bytes starts faster without it
+
+        super().__init__(pattern, is_extended, ignores_case, warn)
+        self._characters = characters
+        if not is_utf8(pattern):
+            raise UsageError(f"the pattern is not UTF-8: {show_pattern(pattern)}: convert it with iconv")
+
+    def _single(self, *, is_first: bool) -> Node:
+        return _interned(super()._single(is_first=is_first))
+
+    def _all(self) -> int:
+        return self._characters.ALL
+
+    def _class(self, name: bytes) -> int:
+        # As in GNU grep, -i adds the letters without a case to those of one case.
+        return self._characters.class_of(b"alpha" if self._ignores_case and name in (b"lower", b"upper") else name)
+
+    def _cased(self, members: int) -> int:
+        return self._characters.in_any_case(members) if self._ignores_case else members
+
+    def _next(self) -> bytes:
+        character = self._pattern[self._at : self._at + 4].decode(errors="ignore")[:1].encode()
+        self._at += len(character)
+        return character
+
+
+def is_utf8(pattern: bytes) -> bool:
+    """Whether a pattern consists of characters."""
+    return pattern.decode(errors="ignore").encode() == pattern
+
+
+@functools.cache
+def _interned(leaf: Node) -> Node:
+    """Returns one object for equal leaves. A set of characters takes up to 136 KiB."""
+    return leaf
+
+
+def _code_of(character: bytes) -> int:
+    return character[0] if len(character) == 1 else ord(character.decode())
 
 
 def _count_of(digits: bytes) -> int:

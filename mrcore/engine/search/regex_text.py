@@ -2,7 +2,8 @@
 
 RE2 has no look-around, so it lacks ``\\<``, ``\\>`` and the conditions of ``-w``. For these it gets *wrapped* lines, in
 which each byte that is no word character stands between two LFs. There ``(?m:^)`` holds where no word character comes
-before, ``(?m:$)`` where none follows, and ``\\b`` where it did.
+before, ``(?m:$)`` where none follows, and ``\\b`` where it did. Lines for a tree of characters are always wrapped, as
+:mod:`mrcore.kernels.text.characters` describes.
 """
 
 from __future__ import annotations
@@ -18,14 +19,16 @@ if TYPE_CHECKING:
     from mrcore.engine.search.tree import Node
 
 RE2_COUNT_MAX = 1000  # of a repetition, times those of all repetitions around it
-_NOTHING = r"[^\x00-\xff]"
+_NOTHING = r"[^\s\S]"
+_UNDERSCORE = 1 << ord("_")
 
 
 class Dialect(NamedTuple):
-    """How anchors are written, and whether the lines are wrapped."""
+    """How anchors are written, whether the lines are wrapped, and whether they are characters of UTF-8."""
 
     anchors: dict[Anchor, str]
     is_wrapped: bool = False
+    is_unicode: bool = False
 
 
 _SHARED = {tree.LINE_START: r"\A", tree.LINE_END: r"\z", tree.BOUNDARY: r"\b", tree.NO_BOUNDARY: r"\B"}
@@ -40,18 +43,22 @@ WRAPPED = Dialect(
     },
     is_wrapped=True,
 )  # fmt: skip
+CHARACTERS = WRAPPED._replace(is_unicode=True)
 
 
 def text_of(node: Node, dialect: Dialect) -> str:
-    """Returns a pattern, in ASCII, for bytes."""
+    """Returns a pattern, in ASCII."""
     text = _written(node, dialect)
     if dialect.is_wrapped and not tree.shortest(node):  # an empty match must not lie between a byte and its LFs
-        return rf"\A(?:\w|\n.\n)*{text}"
+        character = r"[[:alnum:]]|[_\n](?s:.)[_\n]" if dialect.is_unicode else r"\w|\n.\n"
+        return rf"\A(?:{character})*{text}"
     return text
 
 
 def _written(node: Node, dialect: Dialect) -> str:
     if isinstance(node, int):
+        if dialect.is_unicode:
+            return _wrapped_characters(node)
         if dialect.is_wrapped and node & NOT_WORD:
             return rf"(?:{_class_of(node & WORD)}|\n{_class_of(node & NOT_WORD)}\n)"
         return _class_of(node)
@@ -64,13 +71,23 @@ def _written(node: Node, dialect: Dialect) -> str:
     return f"(?:{_written(node.body, dialect)}){{{node.least},{'' if node.most is None else node.most}}}"
 
 
+@functools.cache
+def _wrapped_characters(members: int) -> str:
+    forms = []
+    if plain := members & WORD & ~_UNDERSCORE:
+        forms.append(_class_of(plain))
+    if members & _UNDERSCORE:
+        forms.append(r"_\n_")
+    if others := members & ~WORD:
+        forms.append(rf"[_\n]{_class_of(others)}[_\n]")
+    return f"(?:{'|'.join(forms) or _NOTHING})"
+
+
 @functools.lru_cache(1024)
 def _class_of(members: int) -> str:
     if members.bit_count() == 1:
-        return f"\\x{members.bit_length() - 1:02x}"
-    firsts = [byte for byte in range(256) if (members & ~(members << 1)) >> byte & 1]
-    lasts = [byte for byte in range(256) if (members & ~(members >> 1)) >> byte & 1]
-    ranges = "".join([f"\\x{first:02x}-\\x{last:02x}" for first, last in zip(firsts, lasts, strict=True)])
+        return f"\\x{{{members.bit_length() - 1:x}}}"
+    ranges = "".join([f"\\x{{{first:x}}}-\\x{{{last:x}}}" for first, last in tree.ranges_of(members)])
     return f"[{ranges}]" if ranges else _NOTHING
 
 

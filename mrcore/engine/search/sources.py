@@ -34,8 +34,9 @@ class Source:
         error: why it cannot be searched, if that is known already.
         is_listed: it was found in a folder or by a pattern.
         is_standard_input: the operand was ``-``.
-        is_compressed: its reader has found that it is.
+        is_compressed: its reader has found that it is, or converts it.
         raw_format: an archive or an encoding that its reader has found, and searches as it is.
+        encoding: from which it is converted to UTF-8, as ``ENCODING:ERRORS``; empty: it is searched as it is.
         is_done: no more of it is needed. The report sets this, and the threads that search it stop.
     """
 
@@ -49,6 +50,7 @@ class Source:
         self.is_standard_input = False
         self.is_compressed = False
         self.raw_format = ""
+        self.encoding = ""
         self.is_done = False
 
 

@@ -6,11 +6,13 @@ stands for both ends of the line.
 
 from __future__ import annotations
 
+import re
+
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Callable, Iterator
 
 
 def byte_range(first: int, last: int) -> int:
@@ -66,6 +68,11 @@ NO_WORD_BEFORE = Anchor(((NOT_WORD, ALL),))  # only -w makes these two, at the e
 NO_WORD_BEHIND = Anchor(((ALL, NOT_WORD),))
 
 
+def ranges_of(members: int) -> list[tuple[int, int]]:
+    """Returns the first and the last member of each range of a set."""
+    return [(run.start(), run.end() - 1) for run in re.finditer("1+", f"{members:b}"[::-1])]
+
+
 def in_any_case(members: int) -> int:
     """Returns a set with the other case of each of its ASCII letters."""
     return members | (members & UPPER) << 32 | (members & LOWER) >> 32
@@ -87,6 +94,20 @@ def walk(node: Node) -> Iterator[Node]:
         yield (node := waiting.pop())
         if not isinstance(node, int):
             waiting += children(node)
+
+
+def leaves(node: Node) -> list[int | Anchor]:
+    """Returns the sets and the anchors of a tree."""
+    return [leaf for leaf in walk(node) if isinstance(leaf, int | Anchor)]
+
+
+def with_leaves(node: Node, change: Callable[[int | Anchor], Node]) -> Node:
+    """Returns a tree in which each set and each anchor is replaced."""
+    if isinstance(node, int | Anchor):
+        return change(node)
+    if isinstance(node, Repeat):
+        return node._replace(body=with_leaves(node.body, change))
+    return type(node)(tuple([with_leaves(child, change) for child in children(node)]))
 
 
 def shortest(node: Node) -> int:

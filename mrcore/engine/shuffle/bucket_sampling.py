@@ -60,14 +60,14 @@ def buckets_of_words(inputs: Sequence[Input], keys: KeyExtraction, layout: Layou
     return _buckets(sample, range(1, len(sample) + 1), min(wanted, len(sample) // OVERSAMPLING), layout, total)
 
 
-def buckets_of_lines(inputs: Sequence[Input], order: LineOrder, layout: Layout) -> Buckets:
+def buckets_of_lines(inputs: Sequence[Input], order: LineOrder, layout: Layout, encoding: str = "") -> Buckets:
     """Returns buckets with about equally many bytes. Equal keys may span buckets, unless only one of them is kept."""
     from mrcore.kernels.shuffle.line_key import LineKeys
 
     total, wanted, places = _sizes(inputs, layout, LINE_FACTOR)
     key_of, each = LineKeys(order).full_key, -(-OVERSAMPLING * wanted // max(1, places))
     weighted: list[tuple[Sampled, float]] = []
-    for place in open_places(inputs, places, max(LINE_WINDOW, 128 * each)):
+    for place in open_places(inputs, places, max(LINE_WINDOW, 128 * each), encoding):
         lines = _lines_at(place, order, each, WINDOWS_BYTES // places)
         size = sum([len(line) + 1 for _, line in lines])  # each place stands for the same number of bytes
         for offset, line in lines:

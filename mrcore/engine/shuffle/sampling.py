@@ -12,6 +12,8 @@ from __future__ import annotations
 
 import contextlib
 
+from msgspec.structs import replace
+
 from mrcore.engine.text.combiner import TokenTooLong
 from mrcore.engine.text.keys import KeyFeed, table_keys
 from mrcore.errors import InputError, StoreUnavailableError
@@ -57,11 +59,13 @@ def splitters_of(keys: Iterable[bytes], partitions: int) -> tuple[bytes, ...]:
 
 def sample_keys(inputs: Sequence[Input], keys: KeyExtraction, count: int, size: int) -> set[bytes]:
     """Returns the distinct keys in ``size`` bytes at each of ``count`` places."""
-    return keys_in((place.read(size) for place in open_places(inputs, count, size)), keys)
+    return keys_in((place.read(size) for place in open_places(inputs, count, size, keys.recoding or "")), keys)
 
 
 def keys_in(texts: Iterable[bytes], keys: KeyExtraction) -> set[bytes]:
     """Returns the distinct keys in pieces of text. Those that are cut off at an end still serve as splitters."""
+    if keys.decoding:  # a piece may begin and end inside a character
+        keys = replace(keys, decoding=keys.decoding.replace(":strict", ":replace"))
     collector = KeyCollector(keys)
     feed = KeyFeed(keys, collector)
     for text in texts:
@@ -134,7 +138,7 @@ def sampled_ranges(inputs: Sequence[Input], count: int, size: int, behind: int =
             yield from [(source.path, at - behind, at + size) for at in offsets]
 
 
-def open_places(inputs: Sequence[Input], count: int, size: int) -> Iterator[Place]:
+def open_places(inputs: Sequence[Input], count: int, size: int, encoding: str = "") -> Iterator[Place]:
     """Yields up to ``count`` places, each valid until the next one.
 
     A compressed file can only be read from its beginning, so its places are moved there, ``size`` bytes apart.
@@ -144,12 +148,12 @@ def open_places(inputs: Sequence[Input], count: int, size: int) -> Iterator[Plac
             if source.is_stream:
                 continue
             with open_input(source.path) as fd, reading(source.path):
-                head = _decompressed_head(source, fd, (len(offsets) + 1) * size)
+                head = _decompressed_head(source, fd, (len(offsets) + 1) * size, encoding)
                 for at in offsets if head is None else range(0, len(head), size)[: len(offsets)]:
                     yield Place(document, at, source.bytes, fd if head is None else head)
 
 
-def _decompressed_head(source: Input, fd: int, size: int) -> bytes | None:
+def _decompressed_head(source: Input, fd: int, size: int, encoding: str) -> bytes | None:
     """Returns the first bytes of a compressed or recoded text; None for a plain file. Tasks report what is damaged."""
     try:
         if not source.packing and not source.raw and source.bytes < LOOK_BYTES:  # the planner has not looked at it
@@ -159,7 +163,7 @@ def _decompressed_head(source: Input, fd: int, size: int) -> bytes | None:
         if large_window(source.packing):  # only a task checks that there is memory for it
             return b""
         head, filled = memoryview(bytearray(size)), 0
-        with open_text(source, "") as read:
+        with open_text(source, encoding) as read:
             while filled < size and (count := read(head[filled:])):
                 filled += count
     except StoreUnavailableError:

@@ -18,6 +18,7 @@ from typing import Protocol
 
 from xxhash import xxh3_64_intdigest
 
+from mrcore.errors import BadRecordError, shown
 from mrcore.kernels.shuffle.distribute import Distributor
 from mrcore.kernels.shuffle.merge import encode_record
 from mrcore.kernels.shuffle.radix import SortBuffer, bytes_min
@@ -73,6 +74,19 @@ class TokenTooLong(Exception):
 
     def __init__(self, at: int, size: int) -> None:
         self.at, self.size = at, size
+
+
+class UndecodableText(Exception):
+    """The byte at offset ``at`` of a file is not in the stated encoding. Whoever knows the file reports it."""
+
+    def __init__(self, encoding: str, at: int) -> None:
+        self.encoding = encoding
+        self.at = at
+
+    def located(self, name: bytes | str, remedy: str = "") -> BadRecordError:
+        """Returns the error for the user."""
+        remedy = f"give another encoding, or add --errors replace{remedy}"
+        return BadRecordError(f"not {self.encoding}: {shown(name)}, byte {self.at}: {remedy}")
 
 
 def partition_of(key: bytes, partitions: int, splitters: tuple[bytes, ...] | None) -> int:

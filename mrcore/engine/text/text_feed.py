@@ -11,7 +11,7 @@ import contextlib
 import os
 
 from mrcore.config import MIB, show_size
-from mrcore.engine.text.combiner import TokenTooLong
+from mrcore.engine.text.combiner import TokenTooLong, UndecodableText
 from mrcore.errors import BudgetError, shown
 from mrcore.formats.codecs.compressed import HEAD_BYTES, check_head, large_window, packing_of
 from mrcore.formats.codecs.decompression import WINDOW_FREE, Decompressor, memory_of, window_error
@@ -20,7 +20,7 @@ from mrcore.formats.json.json_words import report_json_pipe
 from mrcore.kernels.base.fault import TruncatedError
 from mrcore.storage.filesystem.files import reading
 from mrcore.storage.filesystem.mapping import NoMappingError
-from mrcore.storage.inputs.mapped import changed, open_bytes, open_input
+from mrcore.storage.inputs.mapped import changed, open_bytes, open_input, shown_name
 from mrcore.storage.inputs.remote_files import block_at, is_remote, read_at, read_into
 
 TYPE_CHECKING = False
@@ -69,6 +69,8 @@ def feed_bytes(feed: KeyFeed, path: bytes, text: bytes, progress: Callable[[int]
             feed.feed(bytearray(text), 0, len(text), True)
     except TokenTooLong as error:
         raise too_long(path, error, feed) from error
+    except UndecodableText as error:
+        raise error.located(shown_name(path)) from error
     return len(text)
 
 
@@ -209,6 +211,8 @@ def _feed_stream(
             fed = feed.feed(buffer, 0, held, last)
         except TokenTooLong as error:
             raise too_long(path, TokenTooLong(base + total - held + error.at, error.size), feed) from error
+        except UndecodableText as error:
+            raise error.located(shown_name(path)) from error
         if last:
             return total
         held = seen = held - fed

@@ -60,21 +60,23 @@ def mark_matches(
     return None if found is None else (_buffer(found, 1), _buffer(found, 2))
 
 
-def match_bytes(pattern: str, data: memoryview, offsets: memoryview) -> memoryview | None:
+def match_bytes(pattern: str, data: memoryview, offsets: memoryview, *, is_utf8: bool = False) -> memoryview | None:
     """Returns a bit for each of some adjacent texts, which is set if it has a match; None as :func:`search` does.
 
-    The texts may have any bytes, each of which is one character for the pattern.
+    The texts may have any bytes, each of which is one character for the pattern; with ``is_utf8``, they are UTF-8.
 
     Args:
         offsets: the start of each text in ``data``, and the end of the last, as int64.
     """
-    has_match = _apply("match_substring_regex", _binary_array(data, offsets), pattern)
+    has_match = _apply("match_substring_regex", _array_of(data, offsets, is_utf8), pattern)
     return None if has_match is None else _buffer(has_match, 1)
 
 
-def mark_bytes(pattern: str, data: memoryview, offsets: memoryview, mark: str) -> tuple[memoryview, memoryview] | None:
+def mark_bytes(
+    pattern: str, data: memoryview, offsets: memoryview, mark: str, *, is_utf8: bool = False
+) -> tuple[memoryview, memoryview] | None:
     """Returns the data and the offsets of such texts with a mark on both sides of each match."""
-    marked = _apply("replace_substring_regex", _binary_array(data, offsets), pattern, rf"{mark}\0{mark}")
+    marked = _apply("replace_substring_regex", _array_of(data, offsets, is_utf8), pattern, rf"{mark}\0{mark}")
     if marked is None:
         return None
     marked_offsets = _buffer(marked, 1)
@@ -86,10 +88,11 @@ def _library() -> Any:
     return import_pyarrow("RE2", with_compute=True)
 
 
-def _binary_array(data: memoryview, offsets: memoryview) -> Any:
+def _array_of(data: memoryview, offsets: memoryview, is_utf8: bool) -> Any:
     arrow = _library()
     buffers = [None, arrow.py_buffer(offsets), arrow.py_buffer(data)]
-    return arrow.Array.from_buffers(arrow.large_binary(), offsets.nbytes // 8 - 1, buffers)
+    text_type = arrow.large_string() if is_utf8 else arrow.large_binary()
+    return arrow.Array.from_buffers(text_type, offsets.nbytes // 8 - 1, buffers)
 
 
 def _call(function: str, data: bytes, bounds: bytes, *options: str) -> Any:

@@ -9,6 +9,7 @@ so that the answer is also right for codecs that a program registers.
 from __future__ import annotations
 
 import codecs
+import functools
 
 from mrcore.errors import UsageError
 from mrcore.formats.codecs.decompression import ERRORS, open_text
@@ -38,17 +39,28 @@ def check_encoding(name: object) -> None:
     """
     if name is None:
         return
-    try:
-        b"\n".decode(name, "ignore")  # type: ignore[arg-type]  # this call is the test of the type
-        found = codecs.lookup(str(name)).name
-    except (LookupError, TypeError, ValueError) as error:
-        raise UsageError(f"not a text encoding: {name!r}: {error}: use one such as 'utf-8'") from error
+    found = codec_name(name)
     if found not in _PLAIN and not is_signed(found) and not _ends_lines_in_0a(found):
         raise UsageError(
             f"an encoding whose lines do not all end in the byte 0A: {name!r}: lines are split there before they are "
             "decoded: convert the text to UTF-8 first, as iconv does; UTF-16 and UTF-32 with a byte order mark are "
             "converted as they are read, so write encoding='utf-8' for these"
         )
+
+
+def codec_name(name: object) -> str:
+    """Returns Python's own name of an encoding of text, or raises UsageError."""
+    try:
+        b"\n".decode(name, "ignore")  # type: ignore[arg-type]  # this call is the test of the type
+        return codecs.lookup(str(name)).name
+    except (LookupError, TypeError, ValueError) as error:
+        raise UsageError(f"not a text encoding: {name!r}: {error}: use one such as 'utf-8'") from error
+
+
+def is_read_by_lines(decoding: str) -> bool:
+    """Whether each line can be decoded by itself with ``ENCODING:ERRORS``."""
+    encoding = decoding.partition(ERRORS)[0]
+    return encoding in _PLAIN or _ends_lines_in_0a(encoding)
 
 
 def decoding_of(encoding: str, errors: object) -> str:
@@ -98,6 +110,7 @@ def find_undecodable(inputs: Iterable[Input], encoding: str) -> tuple[bytes, int
     return None
 
 
+@functools.cache
 def _ends_lines_in_0a(name: str) -> bool:
     try:
         if "\n".encode(name) != b"\n" or b"\n".decode(name) != "\n":

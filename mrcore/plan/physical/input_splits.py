@@ -133,16 +133,17 @@ def find_source(
     is_foreign = stated is not None and codecs.lookup(stated).name not in ("utf-8", "utf-8-sig", "ascii")
     look = looks or files.form is not None or order is not None or is_fine or is_foreign or bool(states)
     inputs = find_inputs(states if files.cut else files.paths, raw=files.raw, look=look)
-    if is_foreign and (marked := next((source for source in inputs if source.packing in UNICODE), None)):
+    other_marks = [mark for mark in UNICODE if is_foreign and not str(stated).startswith(mark)]
+    if marked := next((source for source in inputs if source.packing in other_marks), None):
         how = "mrcore reads it as UTF-8: write encoding='utf-8'"
         raise InputError(f"not {stated}, but {marked.packing} by its byte order mark: {shown(marked.path)}: {how}")
     if files.form is not None and not isinstance(files.form, Columnar):
         check_rows_are_text(inputs)
     if states:
         inputs = [_up_to(source, states[source.path]) for source in inputs]
-    if files.form is not None:
+    if files.form is not None or _is_recoded(files):
         inputs = [_looked_at(source) if source.size is None else source for source in inputs]
-        if files.form.encoding:
+        if _is_recoded(files):
             inputs = [source if source.packing else source._replace(packing=RECODED) for source in inputs]
     if snapshots is not None and not states and not isinstance(files.form, Columnar):
         has_no_lines = isinstance(files, Text) and bool(files.keys.delimiter)
@@ -242,7 +243,7 @@ def split_inputs(
 
     def has_entries(source: Input) -> bool:
         """Whether a task could begin in the middle of a compressed file: in CSV it cannot know what is in quotes."""
-        is_recoded = (files.form is not None and files.form.encoding) or source.packing in (RECODED, *UNICODE)
+        is_recoded = _is_recoded(files) or source.packing in (RECODED, *UNICODE)
         return not isinstance(files.form, Csv) and not is_recoded
 
     def entries_of(source: Input) -> Sequence[Entry]:
@@ -273,6 +274,13 @@ def split_inputs(
     large = [inputs[at] for at in sorted(serial) if (inputs[at].size or 0) >= SLOW_BYTES]
     slow = [source.path for source in large if not source.is_stream and has_entries(source)]
     return splits._replace(tasks=tasks, split_bytes=size, slow=tuple(slow), is_equal=not is_fixed)
+
+
+def _is_recoded(files: Text | Rows) -> bool:
+    """Whether each file is decoded from its start, in an encoding that the user has stated."""
+    if files.form is not None:
+        return bool(files.form.encoding)
+    return isinstance(files, Text) and bool(files.keys.recoding)
 
 
 def _check_records(inputs: list[Input], record_size: int) -> None:

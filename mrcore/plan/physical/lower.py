@@ -134,7 +134,14 @@ def scan_of(node: Node) -> Source | None:
 def decoded_keys(keys: KeyExtraction, paths: tuple[str | bytes, ...]) -> KeyExtraction:
     """Returns the keys of a text with the decoding of its paths, if they have one."""
     decoding: str = getattr(paths, "decoding", "")
-    return msgspec.structs.replace(keys, decoding=decoding) if decoding else keys
+    if not decoding:
+        return keys
+    from mrcore.formats.discovery.paths import Operands
+    from mrcore.formats.text.encodings import is_read_by_lines
+
+    if isinstance(paths, Operands) or not is_read_by_lines(decoding):  # the native sort cannot decode lines
+        return msgspec.structs.replace(keys, recoding=decoding)
+    return msgspec.structs.replace(keys, decoding=decoding)
 
 
 class _Lowering:

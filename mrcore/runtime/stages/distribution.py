@@ -52,7 +52,7 @@ def run_distribution(tasks: TextTasks) -> Reduced:
     if order is None:
         buckets = buckets_of_words(steps.local_inputs(splits), stage.text.keys, layout)
     else:
-        buckets = buckets_of_lines(steps.local_inputs(splits), order, layout)
+        buckets = buckets_of_lines(steps.local_inputs(splits), order, layout, stage.text.keys.recoding or "")
     count = buckets.partitions
     is_joined = has_parts and count > layout.parts
     spec = replace(whole, source=RunSource(is_unsorted=True))

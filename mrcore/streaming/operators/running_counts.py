@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from mrcore.engine.least_memory import combiner_least
-from mrcore.engine.text.combiner import Combiner, Scheme, TokenTooLong
+from mrcore.engine.text.combiner import Combiner, Scheme, TokenTooLong, UndecodableText
 from mrcore.engine.text.keys import KeyFeed, table_keys
 from mrcore.errors import BudgetError
 from mrcore.streaming.operators.base import Operator
@@ -45,8 +45,11 @@ class RunningCounts(Operator):
 
     def take(self, batch: memoryview, partition: int, first: int) -> None:
         """See :class:`mrcore.streaming.operators.base.Operator`, as for the other methods."""
+        self._feed.locate(first)
         try:
             self._feed.feed(batch, 0, len(batch), True)
+        except UndecodableText as error:
+            raise error.located(self.source, ", with a new --state") from error
         except TokenTooLong as error:
             raise BudgetError(f"a word of {error.size:,} bytes or more: does the input have no white space?") from error
         self._changes.fit()

@@ -1,0 +1,120 @@
+"""Trees that match characters of UTF-8 instead of bytes: bit c of a leaf stands for the code point c.
+
+RE2 matches such a tree. The literal searches and the check for ``-o`` work on bytes, so they get trees that are derived
+from it. The classes and the cases are those of GNU grep with ``LC_ALL=C.UTF-8``.
+"""
+
+from __future__ import annotations
+
+import functools
+
+from mrcore.engine.search import longest, tree
+from mrcore.engine.search.automaton import TooComplex, divided
+from mrcore.engine.search.tree import EMPTY, LINE_FEED, Anchor, Choice, Concat, Repeat, byte_range
+from mrcore.errors import UsageError
+from mrcore.kernels.text.characters import class_bits
+from mrcore.kernels.text.unicode import change_case
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from mrcore.engine.search.tree import Node
+
+ALL = byte_range(0, 0xD7FF) | byte_range(0xE000, 0x10FFFF)  # surrogates are no characters
+
+_ASCII = byte_range(0, 0x7F)
+_ANY_MULTIBYTE = Concat((byte_range(0xC2, 0xF4), Repeat(byte_range(0x80, 0xBF), 1, 3)))
+_CASED_END = 0x1F000  # no later code point has another case
+_LISTED_MAX = 256  # characters of a leaf whose bytes a prefilter looks for
+
+
+@functools.cache
+def class_of(name: bytes) -> int:
+    """Returns the characters of a class such as ``alpha``, or raises UsageError."""
+    if (bits := class_bits(name)) is None:
+        raise UsageError("classes and words of Unicode need the locale C.UTF-8: install it, or remove --unicode")
+    return int.from_bytes(bits, "little") & ALL
+
+
+def word_characters() -> int:
+    """Returns the characters of ``\\w``."""
+    return class_of(b"alnum") | tree.WORD
+
+
+@functools.cache
+def in_any_case(members: int) -> int:
+    """Returns a set with all characters that have the same capital as one of its own."""
+    return functools.reduce(int.__or__, [group for group in _case_groups() if group & members], members)
+
+
+@functools.cache
+def _case_groups() -> list[int]:
+    letters = "".join(map(chr, (*range(0xD800), *range(0xE000, _CASED_END))))
+    groups: dict[str, int] = {}
+    for letter, capital in zip(letters, change_case(letters, True), strict=True):
+        if letter != capital:
+            groups[capital] = groups.get(capital, 1 << ord(capital)) | 1 << ord(letter)
+    return list(groups.values())
+
+
+def is_ascii(node: Node) -> bool:
+    """Whether a tree has the same matches if it is taken for one of bytes."""
+    return all(
+        leaf <= _ASCII if isinstance(leaf, int) else leaf in (tree.LINE_START, tree.LINE_END)
+        for leaf in tree.leaves(node)
+    )
+
+
+def prefilter_of(node: Node) -> Node:
+    """Returns a small tree of bytes that matches at least where a tree of characters does."""
+    return tree.with_leaves(node, _bytes_of)
+
+
+@functools.cache
+def _bytes_of(leaf: int | Anchor) -> Node:
+    if isinstance(leaf, Anchor):
+        return leaf if is_ascii(leaf) else EMPTY
+    if leaf.bit_count() > _LISTED_MAX:
+        return Choice((leaf & _ASCII, _ANY_MULTIBYTE))
+    by_length: dict[int, list[bytes]] = {}
+    for first, last in tree.ranges_of(leaf):
+        for point in range(first, last + 1):
+            encoded = chr(point).encode()
+            by_length.setdefault(len(encoded), []).append(encoded)
+    branches = [
+        Concat(tuple([sum({1 << byte for byte in position}) for position in zip(*characters, strict=True)]))
+        for characters in by_length.values()
+    ]
+    return branches[0] if len(branches) == 1 else Choice(tuple(branches))
+
+
+def first_is_longest(node: Node, fit: Callable[[Node], Node]) -> Node | None:
+    """Does what :func:`mrcore.engine.search.longest.first_is_longest` does.
+
+    For that function, one byte stands for all characters that the pattern does not tell apart.
+    """
+    if (ordered := longest.by_fixed_length(node)) is not None:
+        return fit(ordered)
+    leaves = set(tree.leaves(node))
+    words = word_characters()
+    classes = [words, ALL & ~words]
+    free_bytes = [1 << byte for byte in range(256) if 1 << byte != LINE_FEED]
+    for leaf in leaves:
+        if isinstance(leaf, int) and len(classes := divided(classes, [leaf])) > len(free_bytes):
+            raise TooComplex
+
+    def bytes_of(members: int) -> int:
+        return sum([byte for byte, characters in zip(free_bytes, classes, strict=False) if characters & members])
+
+    sides = {tree.WORD: bytes_of(words), tree.NOT_WORD: tree.ALL & ~bytes_of(words)}
+
+    def stand_in_for(leaf: int | Anchor) -> int | Anchor:
+        if isinstance(leaf, int):
+            return bytes_of(leaf)
+        return Anchor(tuple([(sides.get(before, before), sides.get(after, after)) for before, after in leaf.contexts]))
+
+    stand_ins = {leaf: stand_in_for(leaf) for leaf in leaves}
+    originals = {stand_in: leaf for leaf, stand_in in stand_ins.items()}
+    ordered = longest.first_is_longest(tree.with_leaves(node, stand_ins.__getitem__), fit)
+    return None if ordered is None else tree.with_leaves(ordered, originals.__getitem__)
