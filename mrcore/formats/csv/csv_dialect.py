@@ -18,7 +18,7 @@ from mrcore.errors import BadRecordError, UsageError, shown
 from mrcore.formats.codecs.compressed import has_packed_name
 from mrcore.formats.codecs.decompression import CR_LINES
 from mrcore.formats.csv.csv_header import Split, behind_lines, header_in, reader_of, sep_line
-from mrcore.formats.csv.csv_layout import Delimiters, Layout, find_delimiter, find_layout
+from mrcore.formats.csv.csv_layout import Layout, find_delimiter, find_layout
 from mrcore.formats.csv.csv_records import first_lines
 from mrcore.formats.row_form import BOM, Csv
 from mrcore.kernels.values.columns import Columns
@@ -91,7 +91,8 @@ def stated_form(options: CsvOptions, paths: Sequence[bytes]) -> Csv:
     skip_lines = 0 if options.skip_lines is None else options.skip_lines
     if type(skip_lines) is not int or skip_lines < 0:
         raise UsageError(f"invalid number of lines to skip: {skip_lines!r}: give an integer")
-    usual = {"delimiter": _delimiter_by_name(paths), "quote": '"', "escape": "", "comment": "", "decimal": "."}
+    are_tsv = {_suffix_of(path) for path in paths} == {b".tsv"}
+    usual = {"delimiter": "\t" if are_tsv else ",", "quote": '"', "escape": "", "comment": "", "decimal": "."}
     chosen: dict[str, Any] = {}
     for what in (*usual, "thousands"):
         byte = chosen[what] = usual.get(what, "") if getattr(options, what) is None else getattr(options, what)
@@ -113,11 +114,6 @@ def stated_form(options: CsvOptions, paths: Sequence[bytes]) -> Csv:
         fills=bool(options.fill), skip_lines=skip_lines, lazy_quotes=bool(options.lazy_quotes),
         skip_spaces=bool(options.skip_spaces), drop_empty_rows=bool(options.drop_empty_rows), **chosen,
     )  # fmt: skip
-
-
-def _delimiter_by_name(names: Sequence[bytes]) -> str:
-    """Returns TAB for files whose names end in .tsv, also if they are compressed, and a comma for all others."""
-    return "\t" if names and all(_suffix_of(name) == b".tsv" for name in names) else ","
 
 
 def _suffix_of(name: bytes) -> bytes:
@@ -154,20 +150,23 @@ def detect(form: Csv, options: CsvOptions, texts: Sequence[Text], names: Collect
     header_in(first.head, first.path, form, is_whole=True)  # which refuses what is no CSV
     named, start = sep_line(first.head, start)
     lines = _lines_of(first, start, form)
-    delimiters = Delimiters(named or form.delimiter)
+    delimiter = named or form.delimiter
+    other_delimiter = ""
     if options.delimiter is None and not named:
         has_header = options.header in (None, True) and options.skip_lines is None
         suffixes = {_suffix_of(text.path) for text in texts}
         implied = _IMPLIED.get(suffixes.pop(), "") if len(suffixes) == 1 else ""
-        delimiters = find_delimiter(lines, Split.of(form), implied, has_header=has_header)
-    if options.delimiter is None and delimiters.chosen not in (form.quote, form.escape, form.comment):
-        form = with_detected(form, delimiter=delimiters.chosen)
+        delimiter, other_delimiter = find_delimiter(lines, Split.of(form), implied, has_header=has_header)
+    if options.delimiter is None and delimiter not in (form.quote, form.escape, form.comment):
+        form = with_detected(form, delimiter=delimiter)
     if options.header is False and form.names is None:
         form = msgspec.structs.replace(form, names=_numbered(form, lines))
     layout = find_layout(lines, Split.of(form), form.names, finds_header=options.skip_lines is None)
     may_skip_lines = options.comment is None or not layout.header_line  # above rows, only comments are skipped
     if layout.is_row and options.header is None and may_skip_lines and _lack_header(texts, layout, form, names):
-        form = _without_header(form, layout, lines)
+        # The form keeps the first row as its header, for streams that began with that.
+        first_row = _first_row(lines[layout.header_line :], form, comment="", trailing=layout.trailing)
+        form = with_detected(msgspec.structs.replace(form, header=first_row), names=numbered_names(len(first_row)))
         if layout.header_line and len(layout.header) == 1:  # above one column, each comment is a complete row
             form = with_detected(form, comment="#")
         layout = find_layout(lines, Split.of(form), form.names, finds_header=False)._replace(
@@ -180,7 +179,7 @@ def detect(form: Csv, options: CsvOptions, texts: Sequence[Text], names: Collect
         form = _by_trial(form, options, text)
     if stated.quote and not form.quote and form.delimiter == "\t":  # the layout has taken stray quotes for real ones
         return detect(with_detected(stated, quote=""), options, texts, names)
-    return Detection(form, first, layout, form.skip_lines + bool(named), delimiters.other)
+    return Detection(form, first, layout, form.skip_lines + bool(named), other_delimiter)
 
 
 def detect_own(form: Csv, options: CsvOptions, texts: Sequence[Text]) -> Csv:
@@ -219,18 +218,18 @@ def _lack_header(texts: Sequence[Text], layout: Layout, form: Csv, names: Collec
     numbered = numbered_names(len(layout.header))
     if any(name not in numbered and os.fsencode(f"{name}=") not in texts[0].path for name in names):  # or a folder's
         return False
+    may_be_labels = layout.are_outliers and set(names).isdisjoint(numbered)
+    if may_be_labels and all(layout_of(text, form).are_outliers for text in texts):
+        return False
     is_copy = len({text.head for text in texts}) == 1  # then equal first lines prove nothing
     return is_copy or any(layout_of(text, form).header != layout.header for text in texts)
 
 
-def _without_header(form: Csv, layout: Layout, lines: Sequence[str]) -> Csv:
-    """Returns a form with numbered columns. It keeps the first row as ``header``, for streams that began with that."""
-    plain = msgspec.structs.replace(form, skip_lines=0, comment="")
-    first_row = header_in("".join(lines[layout.header_line :]).encode(), b"", plain, is_whole=True)
-    assert first_row is not None
-    last_filled = max(index for index, cell in enumerate(layout.header) if cell)
-    names = first_row.names[: max(len(first_row.names) - layout.trailing, last_filled + 1)]
-    return with_detected(msgspec.structs.replace(form, header=names), names=numbered_names(len(names)))
+def _first_row(lines: Sequence[str], form: Csv, **changes: Any) -> tuple[str, ...]:
+    """Returns the names that lines would give their columns, in a form with some changes."""
+    form = msgspec.structs.replace(form, skip_lines=0, **changes)
+    header = header_in("".join(lines).encode(), b"", form, is_whole=True)
+    return header.names if header else ()
 
 
 def numbered_names(count: int) -> tuple[str, ...]:
@@ -247,9 +246,7 @@ def with_detected(form: Csv, **found: Any) -> Csv:
 def _numbered(form: Csv, lines: Sequence[str]) -> tuple[str, ...]:
     """Returns the names of the columns of lines that the user declares to have no header."""
     rows = [line for line in lines if not line.startswith("# ")] or lines
-    first_row = header_in("".join(rows).encode(), b"", msgspec.structs.replace(form, skip_lines=0), is_whole=True)
-    assert first_row is not None
-    return numbered_names(len(first_row.names))
+    return numbered_names(len(_first_row(rows, form)))
 
 
 def _with_layout(form: Csv, options: CsvOptions, layout: Layout, lines: Sequence[str]) -> Csv:
@@ -261,11 +258,10 @@ def _with_layout(form: Csv, options: CsvOptions, layout: Layout, lines: Sequence
     if form.names is not None:
         return form
     form = with_detected(form, leading=layout.leading, row_names=layout.has_row_names)
-    plain = msgspec.structs.replace(form, skip_lines=0, comment=options.comment or "")
-    header = header_in("".join(lines[layout.header_line :]).encode(), b"", plain, is_whole=True)
+    header = _first_row(lines[layout.header_line :], form, comment=options.comment or "")
     # Further files are searched for a header only if it cannot be one of their rows.
     is_searched = options.skip_lines is None and (layout.is_distinctive or not layout.resembles_rows)
-    names = header.names if header is not None and (is_searched or layout.header_line or form.comment) else ()
+    names = header if is_searched or layout.header_line or form.comment else ()
     return msgspec.structs.replace(form, header=names, repeats_header=layout.is_distinctive)
 
 

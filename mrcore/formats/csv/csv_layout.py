@@ -14,12 +14,16 @@ from collections import Counter
 from mrcore.formats.csv.csv_header import DELIMITERS, TITLE_LINES_MAX, Split, split_rows
 from mrcore.formats.csv.csv_records import (
     Record,
+    are_outliers,
     are_years,
+    columns_of,
     first_table,
     has_one_width,
     has_quoted_numbers,
     is_row,
+    is_sentence,
     is_value,
+    kind_of,
     names_numbers,
     resembles_rows,
     split_records,
@@ -42,6 +46,7 @@ class Layout(NamedTuple):
         has_spaces: a space follows each delimiter.
         leading, trailing: numbers of columns at the edges without a name and without values.
         is_row: the header is no header, but the first row.
+        are_outliers: its ints ascend, and lie far outside the numbers below them.
         names_numbers: it has names over columns of numbers or times.
         resembles_rows: the header looks like the rows below it.
         is_distinctive: no row can be mistaken for the header.
@@ -57,6 +62,7 @@ class Layout(NamedTuple):
     leading: int = 0
     trailing: int = 0
     is_row: bool = False
+    are_outliers: bool = False
     names_numbers: bool = False
     resembles_rows: bool = False
     is_distinctive: bool = False
@@ -65,15 +71,8 @@ class Layout(NamedTuple):
     hash_line: str = ""
 
 
-class Delimiters(NamedTuple):
-    """The delimiter of a file, and another one that would fit better if the file were not valid as it stands."""
-
-    chosen: str
-    other: str = ""
-
-
-def find_delimiter(lines: Sequence[str], split: Split, implied: str, *, has_header: bool) -> Delimiters:
-    """Returns the delimiter that divides the header and most rows into as many fields.
+def find_delimiter(lines: Sequence[str], split: Split, implied: str, *, has_header: bool) -> tuple[str, str]:
+    """Returns the delimiter that divides the header and most rows into as many fields, and one that may be meant.
 
     Args:
         split: has the delimiter that counts if none does.
@@ -95,7 +94,8 @@ def find_delimiter(lines: Sequence[str], split: Split, implied: str, *, has_head
             continue
         if delimiter != usual and sum(len(record.cells) > 1 for record in table) <= len(table) / 2:
             continue
-        if delimiter != usual and titles and not names_numbers(table[0], table[1:]):
+        has_bare_title = bool(titles) and len(titles[0].cells) < len(table[0].cells)  # padding shows the delimiter
+        if delimiter != usual and has_bare_title and not names_numbers(table[0], table[1:]):
             # The title may as well be the header of one column.
             if len(table[0].cells) < 3:
                 continue
@@ -106,8 +106,8 @@ def find_delimiter(lines: Sequence[str], split: Split, implied: str, *, has_head
         scores[delimiter] = (round(fit, 1), not _splits_numbers(delimiter, table), -len(titles), len(table[0].cells))
     best = max(scores, key=scores.__getitem__, default=usual)
     if implied and width > 1 and best != implied:
-        return Delimiters(implied, best)
-    return Delimiters(best, "" if scores else unproven)
+        return implied, best
+    return best, "" if scores else unproven
 
 
 def _splits_numbers(delimiter: str, table: Sequence[Record]) -> bool:
@@ -127,35 +127,37 @@ def find_layout(lines: Sequence[str], split: Split, names: Sequence[str] | None,
     records = split_records(lines, split)
     if not records:
         return Layout()
-    if names is not None:
-        return _layout_of_rows(Record(-1, list(names)), records, split)
-    index, later_index = _find_header(records, split) if finds_header else (0, 0)
-    header, above, below = records[index], records[:index], records[index + 1 :]
+    index, later_index = _find_header(records, split) if finds_header and names is None else (0, 0)
+    header = records[index] if names is None else Record(-1, list(names))
+    above = records[:index]
+    below = records[index + 1 :] if names is None else records
     width = len(header.cells)
-    layout = _layout_of_rows(header, below, split)
-    rows = _rows_among(below, header)
+    rows = [row for row in below if row.cells != header.cells and (not row.has_hash or row.fits(width))]
+    comments = [record for record in above if record.has_hash and (width == 1 or not record.fits(width))]
+    comments += [record for record in below if record.has_hash and not record.fits(width)]
+    layout = _layout_of_rows(header, rows, split)._replace(has_comments=bool(comments))
+    if names is not None:
+        return layout
     has_second_header = len(rows) > 2 and width > 1 and names_numbers(rows[0], rows[1:])
-    are_comments = [record.has_hash and (width == 1 or not record.fits(width)) for record in above]
     is_like_rows = resembles_rows(header, rows)
     is_proven = names_numbers(header, rows)
-    labels_years = are_years(header.cells) and not all(map(is_value, header.cells))
+    has_outliers = are_outliers(header, rows)
+    has_labels = (has_outliers or are_years(header.cells)) and not all(map(is_value, header.cells))
     # mrcore sets a row apart from an equal header by quoting all its fields, unless the header has these quotes.
     may_equal_row = _is_own_header(header, split) and not re.sub(r'"[^"]*"', "", header.text).strip(",\t\n")
     later_line = records[later_index].line if later_index else _wider_header(header, rows)
-    hash_line = layout.hash_line
     if width > 1 and header.text.startswith("# ") and rows and not resembles_rows(rows[0], rows[1:]):
-        hash_line = header.text.strip()
+        layout = layout._replace(hash_line=header.text.strip())
     return layout._replace(
         header_line=header.line if index else 0,
         header=tuple(header.cells),
-        has_comments=layout.has_comments or any(are_comments),
         is_row=not has_second_header and all(record.has_hash for record in above) and is_row(header, rows),
+        are_outliers=has_outliers,
         names_numbers=is_proven,
         resembles_rows=is_like_rows and not has_quoted_numbers(header, rows),
-        is_distinctive=not may_equal_row and (is_proven or (width > 1 and (not is_like_rows or labels_years))),
+        is_distinctive=not may_equal_row and (is_proven or (width > 1 and (not is_like_rows or has_labels))),
         has_row_names=not layout.trailing and _has_row_names(header, rows, split.delimiter),
         second_header=rows[0].line if has_second_header and not later_line else later_line,
-        hash_line=hash_line,
     )
 
 
@@ -167,21 +169,12 @@ def _wider_header(header: Record, rows: Sequence[Record]) -> int:
     return 0
 
 
-def _rows_among(records: Sequence[Record], header: Record) -> list[Record]:
-    """Returns the records below a header that are neither comments nor repeat it."""
-    width = len(header.cells)
-    return [row for row in records if row.cells != header.cells and (not row.has_hash or row.fits(width))]
-
-
-def _layout_of_rows(header: Record, below: Sequence[Record], split: Split) -> Layout:
-    """Returns what the records below a header say. One that the user has stated has no text."""
-    width = len(header.cells)
-    rows = _rows_among(below, header)
-    is_used = [any(cells) for cells in itertools.zip_longest(header.cells, *[row.cells for row in rows])]
+def _layout_of_rows(header: Record, rows: Sequence[Record], split: Split) -> Layout:
+    """Returns what the rows below a header say. One that the user has stated has no text."""
+    is_used = [any(cells) for cells in columns_of([header, *rows])]
     if _has_blank_names(header, split):
-        is_used[:width] = [True] * width
+        is_used[: len(header.cells)] = [True] * len(header.cells)
     return Layout(
-        has_comments=any(record.has_hash and not record.fits(width) for record in below),
         has_spaces=_has_spaces([record.text for record in (header, *rows) if record.text], split.delimiter),
         leading=is_used.index(True) if any(is_used) else 0,
         trailing=is_used[::-1].index(True) if any(is_used) else 0,
@@ -218,27 +211,22 @@ def _has_row_names(header: Record, rows: Sequence[Record], delimiter: str) -> bo
     return len(set(labels)) == len(rows) and all(labels)
 
 
-def _used(records: Sequence[Record]) -> int:
-    """Returns how many columns have values in the later rows, among which there are no titles."""
-    rows = [one.cells for one in records if one.filled and not one.has_hash]
-    return sum(any(cells) for cells in itertools.zip_longest(*rows[len(rows) // 2 :]))
-
-
 def _find_header(records: Sequence[Record], split: Split) -> tuple[int, int]:
     """Returns the index of the header, and that of the header of a wider table further down, or 0.
 
     The header is the first record, unless titles or comments are above a better one.
     """
-    widths = Counter([len(one.cells) for one in records if not one.has_hash and one.filled][::-1])
-    if not widths or _has_blank_names(records[0], split):
+    rows = [record for record in records if record.filled and not record.has_hash]
+    if not rows or _has_blank_names(records[0], split):
         return 0, 0
-    width = widths.most_common(1)[0][0]
-    used = _used(records)
-    if width > 1 and has_one_width(records):  # so no line is a comment
-        start = 0
-        table = list(records)
-    else:
-        start = _behind_comments(records, width, used)
+    width = Counter(len(row.cells) for row in reversed(rows)).most_common(1)[0][0]
+    used = sum(map(any, columns_of(rows[len(rows) // 2 :])))  # columns with values in later rows, which are no titles
+    end = records.index(rows[0])
+    sentences = [record for record in records[:end] if is_sentence(record, records[end:], split.delimiter)]
+    start = 0
+    table = list(records)
+    if sentences or width == 1 or not has_one_width(records):  # otherwise no line is a comment
+        start = _behind_comments(records, end, sentences, width, used)
         table = [one for one in records[start:] if not one.has_hash or one is records[start]]
     candidates = table[: TITLE_LINES_MAX + sum(record.has_hash for record in table)]
     for least in (used, max(2, used - 1)):  # a column of row labels may have no name
@@ -255,25 +243,26 @@ def _find_header(records: Sequence[Record], split: Split) -> tuple[int, int]:
     return start, 0
 
 
-def _behind_comments(records: Sequence[Record], width: int, used: int) -> int:
-    """Returns the index of the first record that is no comment. A header may begin with ``#``, too."""
-    end = next(index for index, one in enumerate(records) if not one.has_hash and one.filled)
+def _behind_comments(records: Sequence[Record], end: int, sentences: Sequence[Record], width: int, used: int) -> int:
+    """Returns the index of the first record that is no comment: ``end``, unless the header begins with ``#``, too."""
     last = records[end - 1]
     if not end or not last.has_hash:
         return end if any(one.has_hash for one in records[:end]) else 0
-    if not last.fits(width) or last.filled < used or names_numbers(records[end], records[end + 1 :]):
+    header, *rows = records[end:]
+    if not last.fits(width) or last.filled < used or names_numbers(header, rows):
         return end
-    first = end - 1  # rows may begin with # as well
-    while first and not last.cells[0].startswith("# ") and _is_like_row(records[first - 1], width, used):
+    has_only_names = {*map(kind_of, header.cells)} == {"text"} and not resembles_rows(header, rows)
+    if last in sentences and (has_only_names or are_outliers(header, rows)):
+        return end
+    first = end - 1
+    if last.cells[0].startswith("# "):
+        # Above one column, every comment is as complete as a header.
+        return first if width > 1 and resembles_rows(header, records[end:]) else end
+    for record in reversed(records[:first]):  # rows may begin with # as well
+        if not record.fits(width) or record.filled < min(used, 2) or record.cells[0].startswith(("# ", "##")):
+            break
         first -= 1
-    if not last.cells[0].startswith("# "):
-        return first
-    # Above one column, every comment is as complete as a header.
-    return first if width > 1 and resembles_rows(records[end], records[end:]) else end
-
-
-def _is_like_row(record: Record, width: int, used: int) -> bool:
-    return record.fits(width) and record.filled >= min(used, 2) and not record.cells[0].startswith(("# ", "##"))
+    return first
 
 
 def _is_apart(title: Record, header: Record) -> bool:
@@ -288,19 +277,23 @@ def _is_below_titles(table: Sequence[Record], index: int) -> bool:
         return False
     is_apart = _is_apart(titles[-1], header)
     is_proven = names_numbers(header, rows)
-    if not is_proven and resembles_rows(header, rows) and not are_years(header.cells):
+    if not is_proven and resembles_rows(header, rows) and not (are_years(header.cells) or are_outliers(header, rows)):
         return False
     is_unique = len(set(header.cells)) >= header.filled
-    if len(titles[0].cells) >= len(header.cells):  # it could be the header, with unnamed columns
-        if is_proven:
-            return is_apart or _is_mostly_empty(titles[0], header) or _is_caption(titles[0], header)
-        if is_apart:
-            return is_unique and all(_is_mostly_empty(title, header) or _is_caption(title, header) for title in titles)
-        are_rows_sparse = any(row.filled and _is_mostly_empty(row, header) for row in rows)
-        are_mostly_empty = all(_is_mostly_empty(title, header) for title in titles)
-        # Names at the right, over unnamed columns of labels, are more often a header.
-        return is_unique and are_mostly_empty and not are_rows_sparse and not titles[0].cells[len(header.cells) - 1]
     are_short = all(2 * title.filled <= header.filled for title in titles)
+    if len(titles[0].cells) >= len(header.cells):  # it could be the header, with unnamed columns
+        are_several = are_short and sum(title.filled > 0 for title in titles) > 1
+        if is_proven:
+            return is_apart or are_several or _is_title(titles[0], header)
+        if is_apart and all(_is_title(title, header) for title in titles):
+            return is_unique
+        if are_several:  # they are rows only if most rows are as empty
+            are_like_rows = 2 * sum(0 < row.filled <= titles[0].filled for row in rows) > len(rows)
+        else:
+            are_like_rows = any(row.filled and _is_mostly_empty(row, header) for row in rows)
+        # Names at the right, over unnamed columns of labels, are more often a header.
+        is_heading = _is_mostly_empty(titles[0], header) and not titles[0].cells[len(header.cells) - 1]
+        return is_unique and is_heading and are_short and not are_like_rows
     if is_proven:
         return is_apart or are_short or not any(names_numbers(one, rows) and one.fits(header.filled) for one in titles)
     return (
@@ -312,10 +305,10 @@ def _is_mostly_empty(record: Record, header: Record) -> bool:
     return 2 * record.filled < header.filled
 
 
-def _is_caption(record: Record, header: Record) -> bool:
-    """Whether a record has only one cell, above the first name of a header."""
+def _is_title(record: Record, header: Record) -> bool:
+    """Whether a record is mostly empty, or has only one cell, above the first name of a header."""
     first = next(index for index, name in enumerate(header.cells) if name)
-    return record.filled == 1 and any(record.cells[: first + 1])
+    return _is_mostly_empty(record, header) or (record.filled == 1 and any(record.cells[: first + 1]))
 
 
 def _has_spaces(lines: Sequence[str], delimiter: str) -> bool:

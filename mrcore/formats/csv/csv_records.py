@@ -10,7 +10,6 @@ import csv
 import io
 import itertools
 import re
-from collections import Counter
 
 from mrcore.formats.csv.csv_header import Split, split_rows
 from mrcore.kernels.formats.csv import is_missing
@@ -24,6 +23,7 @@ _LINES, _BYTES = 200, 64 << 10  # that are looked at behind the leading comments
 _ROWS = 30  # that decide what a column holds
 _MOST = 0.7  # of its values must be numbers or times, which leaves room for footnotes and totals
 _PREAMBLE_LINES_MAX = 20  # of keys and values in one block; more are a table
+_PLAIN_NUMBER = r"[-+]?(?:\d+(?:\.\d*|,\d\d?)?|\.\d+)(?:[eE][-+]?\d+)?"  # not 1,234, whose size is in doubt
 _ESCAPED = r'\\"[^,;|\t\r\n]'  # a quote behind a backslash that ends no field
 _LIKE_VALUE = re.compile(r"[-+]?[.,]?\d[\d.,:/ T+-]*(?:[eE][-+]?\d+|Z)?")  # also ranges, versions and phone numbers
 _NUMBER = r"[-+]?(?:\d+(?:[.,]\d+|[ '\u00a0\u202f]\d{3})*\.?|[.,]\d+)(?:[eE][-+]?\d+)?"
@@ -130,10 +130,14 @@ def _is_gap(cell: str) -> bool:
     return is_missing(cell.encode()) or cell.lower() == "nan"
 
 
-def _columns_below(record: Record, rows: Sequence[Record]) -> Iterator[list[str]]:
+def columns_of(records: Sequence[Record]) -> Iterator[tuple[str, ...]]:
+    """Yields the cells of each column, with empty ones for records that are too short."""
+    return itertools.zip_longest(*[record.cells for record in records], fillvalue="")
+
+
+def _columns_below(record: Record, rows: Sequence[Record], count: int = _ROWS) -> Iterator[list[str]]:
     """Yields the values that each column has in the first rows, without the missing ones."""
-    below = [row.cells for row in rows[:_ROWS] if row.cells != record.cells]
-    for values in itertools.zip_longest(*below or [row.cells for row in rows[:1]], fillvalue=""):
+    for values in columns_of([row for row in rows[:count] if row.cells != record.cells] or rows[:1]):
         yield [value for value in values if value and not _is_gap(value)]
 
 
@@ -158,8 +162,7 @@ def resembles_rows(record: Record, rows: Sequence[Record]) -> bool:
     """
     if cells := _over_values(record, rows or [record]):
         return all(map(_LIKE_VALUE.fullmatch, cells))
-    columns = itertools.zip_longest(*[row.cells for row in rows])
-    return sum(bool(cell) and cell in values for cell, values in zip(record.cells, columns, strict=False)) > 1
+    return sum(bool(cell) and cell in values for cell, values in zip(record.cells, columns_of(rows), strict=False)) > 1
 
 
 def is_row(record: Record, rows: Sequence[Record]) -> bool:
@@ -175,7 +178,9 @@ def is_row(record: Record, rows: Sequence[Record]) -> bool:
     matches: list[tuple[str, list[str]]] = []
     has_empty_cells = False
     for index, values in enumerate(_columns_below(record, rows or [record])):
-        if (kind := _usual_kind(values)) == "text":
+        kinds = [*map(kind_of, values)]
+        kind = max(("number", "time"), key=kinds.count)
+        if kinds.count(kind) <= _MOST * len(kinds):
             continue
         if index >= len(record.cells) or kind_of(cell := record.cells[index]) not in (kind, "missing"):
             return False
@@ -203,14 +208,6 @@ def has_quoted_numbers(record: Record, rows: Sequence[Record]) -> bool:
     return False
 
 
-def _usual_kind(values: Sequence[str]) -> str:
-    """Returns ``number`` or ``time`` if most values are that, and else ``text``."""
-    if not values:
-        return "text"
-    kind, count = Counter(map(kind_of, values)).most_common(1)[0]
-    return kind if count > _MOST * len(values) else "text"
-
-
 def _is_year(cell: str) -> bool:
     return len(cell) == 4 and cell.isdecimal() and "1800" <= cell < "2100"
 
@@ -229,16 +226,51 @@ def are_labels(cells: Sequence[str]) -> bool:
     return are_years(values) or all(int(after) == int(before) + 1 for before, after in itertools.pairwise(values))
 
 
+def are_outliers(record: Record, rows: Sequence[Record]) -> bool:
+    """Whether the numbers and times of a record are several ascending ints, each far outside the numbers below it."""
+    labels = [*filter(is_value, record.cells)]
+    ints = [float(label) for label in labels if label.removeprefix("-").isdecimal()]
+    if len(ints) < max(2, len(labels)) or ints != sorted(set(ints)):
+        return False
+    columns = zip(record.cells, _columns_below(record, rows, len(rows)), strict=False)
+    are_far = [_is_far(float(cell), values) for cell, values in columns if values and is_value(cell)]
+    return len(are_far) > 1 and all(are_far)
+
+
+def _is_far(label: float, values: Sequence[str]) -> bool:
+    """Whether a number is off the range of values by a factor, and by more than its width on a linear or log scale."""
+    numbers = sorted(float(value.replace(",", ".")) for value in values if re.fullmatch(_PLAIN_NUMBER, value))
+    if len(numbers) < max(1, sum(map(is_value, values))):
+        return False
+    nearest = min(max(label, numbers[0]), numbers[-1])
+    gap = abs(label - nearest)
+    factor = max(3, 10 / len(numbers))  # one or two rows say little about the range
+    is_beyond_width = gap > numbers[-1] - numbers[0] or 0 < label * numbers[-1] < numbers[0] * numbers[0]
+    return is_beyond_width and gap > (factor - 1) * max(1, min(abs(label), abs(nearest)))
+
+
+def is_sentence(record: Record, below: Sequence[Record], delimiter: str) -> bool:
+    """Whether a line with ``#`` and delimiters reads like a sentence. It takes two signs: a header may show any one."""
+    word_counts = [len(cell.lstrip("#").split()) for cell in record.cells]
+    if not record.has_hash or record.text.startswith("# of ") or len(word_counts) < 2 or not word_counts[0]:
+        return False
+    header, *rows = below
+    is_above_header = names_numbers(header._replace(cells=[cell or "NA" for cell in header.cells]), rows)
+    if not is_above_header and not all(header.cells):  # an empty cell is a missing value rather than a name
+        return False
+    if any(field[:1].strip() for field in record.text.split(delimiter)[1:]):  # prose has a space after a comma
+        return is_above_header and word_counts[0] > 2
+    return sum([is_above_header, max(word_counts) > 2, word_counts[0] > 3, f"{delimiter} " not in header.text]) > 1
+
+
 def first_table(records: Sequence[Record]) -> int | None:
     """Returns the index at which a table begins among the records above a header; None if all are titles and notes."""
     start = 0
-    while start < len(records):
-        end = start + 1
-        while end < len(records) and _continues(records[start], records[end - 1], records[end]):
-            end += 1
-        if _is_table(records[start], records[start + 1 : end]):
-            return start
-        start = end
+    for end in range(1, len(records) + 1):
+        if end == len(records) or not _continues(records[start], records[end - 1], records[end]):
+            if _is_table(records[start], records[start + 1 : end]):
+                return start
+            start = end
     return None
 
 
