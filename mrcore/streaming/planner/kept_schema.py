@@ -47,10 +47,14 @@ def with_kept_schema(table: Table, kept: KeptSchema, stated: Mapping[str, str], 
     """
     table = _with_kept_header(table, kept)
     if isinstance(form := table.form, Csv) and isinstance(old := kept.form, Csv):
+        shared_count = len(set(form.header).intersection(old.header))
+        # After rotation, the log begins with a row, which was taken for its header.
+        is_row = len(form.header) == len(old.header) > 0 and not shared_count
+        # The release that began the stream took a title for the header. Made-up names such as c3 may be in both.
+        is_below_title = form.title_lines > old.title_lines and 2 * shared_count <= len(old.header)
         if form.names is not None:  # the files have no other columns
             kept = replace(kept, columns=tuple([one for one in kept.columns if one.name in form.names or one.in_path]))
-        elif len(form.header) == len(old.header) > 0 and set(form.header).isdisjoint(old.header):
-            # After rotation, the log begins with a row, which was taken for its header.
+        elif is_row or is_below_title:
             columns = tuple([one for one in table.columns if one.in_path])
             table = replace(table, form=replace(form, header=old.header), columns=columns)
     if not kept.arguments:  # the order of all columns is not known; as_begun() gives them their types

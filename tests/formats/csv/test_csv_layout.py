@@ -3,8 +3,10 @@
 import io
 
 import pytest
+from msgspec.structs import replace
 
 import mrcore as mr
+from mrcore.streaming.planner.kept_schema import KeptSchema, with_kept_schema
 
 INLINE = mr.Inline()
 STATUSES = "page,200,404,500\n/home,10,1,0\n/help,7,0,2\n"
@@ -81,6 +83,15 @@ def test_outliers_are_a_row_if_the_user_or_another_file_says_so(tmp_path):
     assert mr.read_csv(tmp_path, types={"c2": float}).size(INLINE) == 3
     (tmp_path / "2.csv").write_text("/about,3,0,0\n/news,4,1,0\n")
     assert mr.read_csv(tmp_path).size(INLINE) == 5
+
+
+def test_a_stream_that_took_a_title_for_the_header_gains_no_columns(tmp_path):
+    (path := tmp_path / "a.csv").write_text(TITLES + TRIPS.replace("Cost", ""))
+    begun = mr.read_csv(path, skip_lines=0).plan
+    form = replace(begun.form, header=tuple(column.name for column in begun.columns))
+    kept = KeptSchema(form, begun.columns, arguments="same")
+    table = with_kept_schema(mr.read_csv(path).plan, kept, {}, "same")
+    assert (table.form, table.columns) == (kept.form, kept.columns)
 
 
 def test_a_repeated_header_of_ints_is_skipped():
