@@ -5,13 +5,17 @@ from __future__ import annotations
 import argparse
 import os
 
-from mrcore.cli.arguments.options import add_common, add_verb
+from mrcore.cli.arguments.options import add_common, add_verb, settle_output
 from mrcore.cli.arguments.row_options import add_folders, add_rows, rows_of
-from mrcore.cli.arguments.server_options import add_server_output
+from mrcore.cli.arguments.server_options import add_server_output, names_server
 from mrcore.cli.parser import Commands
 from mrcore.cli.rows.row_steps import STEPS_HELP, add_row_steps, check_row_steps, needs_all_rows, with_row_steps
 from mrcore.cli.text.follow import add_follow, check_follows, run_stream
 from mrcore.errors import InputError, shown
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.plan.nodes import Node
 
 _EXAMPLES = """\
 mrcore convert -o sales.parquet sales.csv
@@ -34,7 +38,7 @@ def add_parser(verbs: Commands) -> None:
     """Adds the command."""
     about = (
         "Convert rows to CSV, TSV, JSON Lines, Parquet or Arrow, in input order, and optionally filter, sort or sample "
-        "them. Each CSV file gets a header line."
+        "them. Each CSV file gets a header line. From CSV to CSV, plain numbers keep their spelling."
     )
     summary = "filter, sort and sample rows, or change their format"
     parser = add_verb(verbs, "convert [options] [PATH ...]", summary, _EXAMPLES, _NOTES, about=about)
@@ -65,13 +69,35 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
         raise InputError(f"no such input: {shown(last)}: name the output with -o, as in: {command}")
     table = rows_of(arguments, arguments.where)
     if not (arguments.where or arguments.select or needs_all_rows(arguments)):
-        return run_native(table, arguments, closed)
+        return run_native(_as_written(table, arguments), arguments, closed)
     from mrcore.dataflow.dataset import Dataset  # which a plain conversion does not wait for
 
     rows = with_row_steps(Dataset[object](table), arguments)
     if arguments.sort and arguments.reducers is None:
         arguments.reducers = 1  # each part is sorted on its own
-    return run_native(rows.plan, arguments, closed)
+    return run_native(_as_written(rows.plan, arguments), arguments, closed)
+
+
+def _as_written(rows: Node, arguments: argparse.Namespace) -> Node:
+    """Returns the rows for the output. In CSV and TSV, numbers keep the spelling that they have in CSV input."""
+    from mrcore.plan.number_spellings import with_spellings
+    from mrcore.runtime.sinks.names import target_of
+    from mrcore.runtime.sinks.spelling import COMMAND
+
+    if names_server(arguments.output, *arguments.paths):
+        return rows
+    settle_output(arguments)
+    target = target_of(
+        os.fsencode(arguments.output or ""),
+        COMMAND,
+        single=arguments.single,
+        resume=arguments.resume,
+        compression=arguments.output_compression,
+        is_partitioned=bool(arguments.partition_by),
+    )
+    if (arguments.to or target.format or "csv") not in ("csv", "tsv", "tabs"):
+        return rows
+    return with_spellings(rows, checks_values=bool(arguments.skip_bad), folders=arguments.partition_by)
 
 
 def _is_new_name(path: str) -> bool:

@@ -7,6 +7,7 @@ import argparse
 from mrcore.cli.arguments.options import add_compression, add_verb, check_streams, number_or_text
 from mrcore.cli.arguments.output_options import add_raw_control_chars
 from mrcore.cli.arguments.row_options import add_rows, rows_of
+from mrcore.cli.arguments.server_options import names_server
 from mrcore.cli.parser import Commands
 from mrcore.cli.printing.output import write_out, write_pieces
 from mrcore.cli.rows.row_steps import (
@@ -67,8 +68,13 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     table = with_row_steps(Dataset[object](rows_of(arguments, arguments.where)), arguments)
     columns = columns_of(table.plan) or ()
     names = [column.name for column in columns]
+    is_terminal = needs_escapes(1) and not arguments.raw_control_chars
+    if not is_terminal and not names_server(*arguments.paths):
+        from mrcore.plan.number_spellings import with_spellings
+
+        table = Dataset(with_spellings(table.plan, checks_values=bool(arguments.skip_bad)))
     rows = _first_rows(table, count, arguments) if count else []
-    if needs_escapes(1) and not arguments.raw_control_chars:
+    if is_terminal:
         from mrcore.dataflow.display.preview import fit_rows
         from mrcore.dataflow.display.terminal_table import terminal_width
 

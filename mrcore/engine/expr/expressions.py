@@ -578,8 +578,8 @@ def not_a_number(expression: Call, text: str) -> str:
     name = value.name if isinstance(value, Col) else show(value)
     if expression.operation in STRICT_PARSES and re.match(_LEADING_ZEROS, text.strip()):
         return (
-            f"a number with leading zeros, which would be lost: column {name}: {text!r}: to keep the text, write "
-            f"--type {name}=string, or types={{{name!r}: 'string'}}"
+            f"not a number of type {kind}: column {name}: {text!r}: its leading zeros would be lost: to keep the text, "
+            f"write --type {name}=string, or types={{{name!r}: 'string'}}"
         )
     other = "float" if kind == "int" and _to_float(text.strip()) is not None else "string"
     return (

@@ -237,7 +237,8 @@ class ParquetWriter(TableWriter):
     def _open(self, file: Any) -> Any:
         # A dictionary of numbers takes more time than it saves, and mostly more space, too.
         arrow = self._arrow
-        self._written = arrow.schema([(column.name, output_type(column)) for column in self._columns])
+        fields = [(column.name, output_type(column)) for column in self._columns]
+        self._written = arrow.schema(fields, self._schema.metadata)
         texts = [one.name for one in self._written if type_of_array(arrow.types, one.type) in ("string", "binary")]
         options = {
             "compression": "zstd", "compression_level": 1, "write_page_checksum": True,
