@@ -305,9 +305,11 @@ def _times_for_literals(rows: Node, name: str, texts: Sequence[str], *, is_equal
     origins = _origins(rows, name)
     if sample is None:
         # A stream must have the same steps at each start, also if its input is empty then.
-        has_no_values = bool(origins) and all(column.guessed for _, column in origins) and not first_text(rows, name)
+        is_inferred = bool(origins) and all(column.guessed for _, column in origins)
         are_iso = all(re.match(_FULL_DATE, text) for text in texts)
-        return time_of_text(Col(name), "timestamp", "") if has_no_values and are_iso else None
+        if is_inferred and are_iso and not first_text(rows, name) and not _sample(origins).others:
+            return time_of_text(Col(name), "timestamp", "")
+        return None
     if sample.is_iso:
         # All names of folders are known, and a store lists fewer objects for a comparison of texts.
         is_known = all(column.in_path for _, column in origins) or not re.match(_FULL_DATE, sample.first)

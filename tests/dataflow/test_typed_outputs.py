@@ -62,11 +62,12 @@ def test_typed_outputs_get_numbers_and_nulls(trips, tmp_path, capfd):
         assert table["phone"].to_pylist() == ["+49", "NA", "+1", "+33", "+44"]
 
 
-def test_a_table_that_is_built_of_objects_gets_numbers():
-    lines = [json.dumps({"delay": delay, "tag": tag}) for delay, tag in [(9, 1), ("NA", "a"), (2.5, 2)]]
+def test_json_has_markers_too_and_a_table_that_is_built_of_objects_gets_numbers():
+    lines = [json.dumps({"delay": delay, "tags": [tag]}) for delay, tag in [(9, 1), ("NA", 2), (2.5, 3)]]
     rows = mr.read_jsonl(io.StringIO("\n".join(lines)))
     assert rows.to_arrow(plain_types=True)["delay"].to_pylist() == [9.0, None, 2.5]
-    assert values(rows.filter(mr.col("delay").is_null()), "tag") == ["a"]
+    assert rows.to_arrow()["delay"].to_pylist() == [9.0, None, 2.5]
+    assert values(rows.filter(mr.col("delay").is_null()), "tags") == [[2]]
 
 
 def test_folders_keep_their_markers_and_their_rows_stay_sorted(trips, tmp_path):

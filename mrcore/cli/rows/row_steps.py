@@ -196,7 +196,14 @@ def _unique(rows: Rows, *, is_sorted_later: bool) -> Rows:
     """Returns the first of equal rows. Restoring their order takes a sort, which one by all columns makes needless."""
     for name in rows.columns:
         _check_comparable("--unique", rows, name, "leave it out with --select")
-    return rows.unique(maintain_order=not is_sorted_later)
+    from mrcore.dataflow.methods.row_methods import column
+    from mrcore.plan.json_keys import may_have_more
+    from mrcore.plan.properties import columns_of
+
+    # With a subset, the first row of each kind passes through whole, so a copy can keep the spelling of its floats.
+    has_spellings = any(field.type == "float" and field.guessed for field in columns_of(rows.plan) or ())
+    subset = list(map(column, rows.columns)) if has_spellings and not may_have_more(rows.plan) else None
+    return rows.unique(subset, maintain_order=not is_sorted_later)
 
 
 def _check_comparable(flag: str, rows: Rows, name: str, remedy: str) -> None:
