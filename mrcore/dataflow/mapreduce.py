@@ -155,6 +155,7 @@ class MapReduce:
         """Called after the last record or key of each task; ``ctx.phase`` is ``"map"`` or ``"reduce"``.
 
         It may yield pairs. In a map task they are shuffled with the others; in a reduce task they are written last.
+        If it does, or if the task fails, globals and class attributes are reset, so that no count is emitted twice.
 
         Example:
             >>> class LongestLine(mr.MapReduce):

@@ -1,6 +1,5 @@
 """Jobs that are written as in Hadoop, mrjob or Spark get the right answer, or are told what to change."""
 
-import collections
 import io
 import warnings
 
@@ -150,27 +149,4 @@ def test_a_pair_that_a_generator_returns_gets_a_warning(run):
             yield key, 0
 
     with pytest.warns(UserWarning, match="reduce yields, so the pair that it returns is lost"):
-        run(Job)
-
-
-def test_state_that_teardown_yields_and_nothing_resets_gets_a_warning(run):
-    class Job(mr.MapReduce):
-        combine = mr.Sum()
-        counts = collections.Counter()  # noqa: RUF012
-
-        def map(self, record, ctx):
-            self.counts["lines"] += 1
-            return ()
-
-        def teardown(self, ctx):
-            if ctx.phase == "map":
-                yield from self.counts.items()
-
-    class Advised(Job):
-        def setup(self, ctx):
-            self.counts = collections.Counter()
-
-    with warnings.catch_warnings(action="error"):
-        assert run(Advised) == [("lines", 1)]
-    with pytest.warns(UserWarning, match="uses counts, which outlasts a task and is never reset"):
         run(Job)

@@ -19,6 +19,7 @@ from mrcore.engine.aggregates.function_aggregates import Aggregate, Reduce
 from mrcore.errors import UserCodeError
 from mrcore.kernels.python.chain import elements_of_group
 from mrcore.kernels.python.codec import State
+from mrcore.kernels.python.groups import values_from
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -50,7 +51,7 @@ def tried(
     some = list(itertools.islice(each, VALUES_MAX))
     _check(shuffle, key, some, ctx)
     yield State(some)  # encoded before the next line runs, so that the fold may change the values
-    yield from fold(iter(some) if len(some) < VALUES_MAX else itertools.chain(some, each))
+    yield from fold(values_from(itertools.chain(some, each)))
 
 
 def tried_again(shuffle: Shuffle, key: Any, values: Iterable[Any], ctx: Context) -> Iterator[Any]:

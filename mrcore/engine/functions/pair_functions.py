@@ -12,6 +12,7 @@ from typing import Any
 from mrcore.engine.operators.user_functions import UserObject
 from mrcore.engine.rows.spilled_rows import BLOCK_ROWS, HoldsRows
 from mrcore.kernels.python.chain import YieldError
+from mrcore.kernels.python.groups import Values
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -75,7 +76,7 @@ class FlatMapValues(MapValues):
         if results is None or isinstance(results, str | bytes | bytearray):  # which flat_map() refuses, too
             got = "None" if results is None else type(results).__name__
             raise YieldError(f"flat_map_values() returned {got}: return a list, such as [x] for a single x")
-        for result in results:
+        for result in results.passed_on() if isinstance(results, Values) else results:
             yield key, result
 
 

@@ -16,7 +16,7 @@ from typing import cast
 from mrcore.engine.context import Context
 from mrcore.engine.least_memory import top_filter_bytes
 from mrcore.engine.operators.task_plan import read_plan
-from mrcore.engine.operators.user_functions import MAP_PARTITIONS
+from mrcore.engine.operators.user_functions import MAP_PARTITIONS, PythonFunction
 from mrcore.engine.parts import open_part
 from mrcore.engine.python.program import BatchFunction
 from mrcore.engine.python.python_output import PythonOutput
@@ -152,9 +152,16 @@ class MapTask:
 
 def run_operator_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     """Runs a map task from its plan file; see :func:`mrcore.engine.task.run_task`."""
+    if env.definitions is not None:
+        env.definitions.begin_task("map")
     task = MapTask(spec, env)
     try:
-        with task.ctx.as_current():
+        with task.ctx.as_current(), contextlib.ExitStack() as stack:
+            if any(isinstance(operator, PythonFunction) and operator.teardown for operator in task.plan.operators):
+                from mrcore.engine.udf.task_globals import globals_emitted_once
+
+                teardown = stack.enter_context(globals_emitted_once(task.program.teardown, env.definitions))
+                task.program = task.program._replace(teardown=teardown)
             if isinstance(spec.target, PartWrite):
                 return _run_part(task, spec.target)
             assert isinstance(spec.target, ShuffleWrite)

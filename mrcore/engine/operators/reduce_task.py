@@ -20,13 +20,13 @@ from mrcore.engine.python.program import Shuffle
 from mrcore.engine.python.program_input import open_input
 from mrcore.engine.python.python_output import PythonOutput
 from mrcore.engine.python.record_page import RecordPage
-from mrcore.engine.python.user_code import Enough, UserCode, set_up, shown_value
+from mrcore.engine.python.user_code import Enough, UserCode, report_second_loop, set_up, shown_value
 from mrcore.engine.python.value_pickles import dumps, loads
 from mrcore.engine.rows.row_output import write_merged
 from mrcore.engine.rows.spilled_rows import HeldRows, HoldsRows
 from mrcore.engine.spec import PartWrite, RunSource, TaskResult
 from mrcore.findings import PYTHON_ROWS, report
-from mrcore.kernels.python.chain import Chain
+from mrcore.kernels.python.chain import Calls, Chain
 from mrcore.kernels.python.codec import KeyCodec, ValueCodec
 from mrcore.kernels.python.pairs import PREFIX_BYTES
 from mrcore.kernels.python.reduce import GroupingReducer, Reducer
@@ -34,6 +34,8 @@ from mrcore.kernels.python.rows import NotRows
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from mrcore.engine.environment import TaskEnv
     from mrcore.engine.operators.task_plan import TaskPlan
     from mrcore.engine.python.program import Program
@@ -47,6 +49,8 @@ def run_operator_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     """Runs a reduce task from its plan file; see :func:`mrcore.engine.task.run_task`."""
     env.drop()  # frees the buffers that were kept for map tasks
     assert spec.code is not None and isinstance(spec.target, PartWrite)
+    if env.definitions is not None:
+        env.definitions.begin_task("reduce")
     plan = read_plan(spec.code, env.file(spec.code.name), env.definitions)
     env.contain(spec.code)  # limits the memory of user functions
     if plan.merging is not None and spec.target.form == "lines" and not env.skip:
@@ -75,8 +79,8 @@ def write_rows(
         output = PythonOutput(part, plan.columns)
         skipped = 0
         if plan.merging is None:
-            with ctx.as_current():
-                skipped = _reduce(spec, plan, ctx, env, records, output)
+            with ctx.as_current(), _teardown_of(plan, env) as teardown:
+                skipped = _reduce(spec, plan, ctx, env, records, output, teardown)
         else:
             with contextlib.suppress(Enough):
                 write_merged(records.rows(plan.merging[0]), plan.merging[1], output, env.progress, target.folders)
@@ -92,13 +96,26 @@ def write_rows(
     )  # fmt: skip
 
 
+def _teardown_of(plan: TaskPlan, env: TaskEnv) -> contextlib.AbstractContextManager[Callable[[Context], Any] | None]:
+    if plan.reducer is None or plan.reducer.teardown is None:
+        return contextlib.nullcontext()
+    from mrcore.engine.udf.task_globals import globals_emitted_once
+
+    return globals_emitted_once(unwrap(plan.reducer.teardown), env.definitions)
+
+
 def _reduce(
-    spec: TaskSpec, plan: TaskPlan, ctx: Context, env: TaskEnv, records: ProgramInput, output: PythonOutput
+    spec: TaskSpec,
+    plan: TaskPlan,
+    ctx: Context,
+    env: TaskEnv,
+    records: ProgramInput,
+    output: PythonOutput,
+    teardown: Callable[[Context], Any] | None,
 ) -> int:
     """Reduces the partition's groups, and returns how many it skipped."""
     program = plan.compile()
     grouping = plan.reducer or GroupPairs()
-    teardown = unwrap(grouping.teardown)
     codes: list[object] = [code for _, code in program.after]
     for code in codes:
         if isinstance(code, HoldsRows):
@@ -107,9 +124,10 @@ def _reduce(
     for row in rows:
         row.end_folder = output.end_folder
     is_pulled = any(kind == MAP_PARTITIONS for kind, _ in program.after)
-    chain = Chain(() if is_pulled else program.after, output.sink, ctx)
+    calls = Calls(len(program.after) + 1) if _passes_groups(plan) else None  # one more step for teardown
+    chain = Chain(() if is_pulled else program.after, output.sink, ctx, calls)
     page = env.page or RecordPage.private()
-    reducer = _reducer(spec, program, grouping, ctx, env, records, chain, output, page)
+    reducer = _reducer(spec, program, grouping, ctx, env, records, chain, output, page, calls)
     if any(operator.calls_user for operator in plan.after):  # which may not know that a shuffle is before them
         ctx.open(None, lambda: 0, is_left=True)
     with UserCode(lambda: f"reduce task {spec.task}"):
@@ -117,6 +135,7 @@ def _reduce(
     page.open(b"", spec.task)
     with (
         contextlib.closing(page),
+        contextlib.nullcontext() if calls is None else contextlib.closing(calls),
         contextlib.suppress(Enough),
         UserCode(lambda: f"key {shown_value(reducer.key)}, reduce task {spec.task}", spec.memory, page.read),
     ):
@@ -125,7 +144,7 @@ def _reduce(
 
             steps = program.after if teardown is None else (teardown_step(teardown, ctx), *program.after)
             elements = reducer.elements(GROUPS_A_CALL, lambda: env.progress(0))
-            run_partition(elements, steps, output.sink, ctx, page.cell)
+            run_partition(elements, steps, output.sink, ctx, page.cell, calls)
         else:
             while reducer.run(GROUPS_A_CALL):
                 env.progress(0)
@@ -137,9 +156,19 @@ def _reduce(
     return reducer.skipped
 
 
+def _passes_groups(plan: TaskPlan) -> bool:
+    """Whether functions of the user's may get the values of groups."""
+    grouping = plan.reducer
+    if grouping is None or grouping.is_ungrouped or plan.row_shuffle is not None:
+        return False
+    if grouping.reduce is not None:
+        return True
+    return grouping.aggregate is None and any(operator.calls_user for operator in plan.after)
+
+
 def _reducer(
     spec: TaskSpec, program: Program, grouping: GroupPairs, ctx: Context, env: TaskEnv, records: ProgramInput,
-    chain: Chain, output: PythonOutput, page: RecordPage,
+    chain: Chain, output: PythonOutput, page: RecordPage, calls: Calls | None,
 ) -> Reducer:  # fmt: skip
     """Returns what makes the groups of the records, and passes them to the chain."""
     shuffle = program.shuffle if isinstance(program.shuffle, Shuffle) else Shuffle()
@@ -156,5 +185,7 @@ def _reducer(
         prefix=PREFIX_BYTES if shuffle.place is not None else 0, orders_by_prefix=not fields, check=check,
         fold=None if aggregate is None else folder_of(aggregate, values) or aggregate.result,
         reduce=unwrap(grouping.reduce), ctx=ctx, each=shuffle.each, page=page.name,
+        calls=calls, held_bytes_max=0 if calls is None or fields else records.group_bytes_max,
+        on_second_loop=report_second_loop,
         skip=frozenset(name for name, partition in env.skip if partition == spec.task) or None,
     )  # fmt: skip

@@ -20,26 +20,35 @@ if TYPE_CHECKING:
 
     from mrcore.engine.context import Context
     from mrcore.engine.operators import Step
-    from mrcore.kernels.python.chain import Sink
+    from mrcore.kernels.python.chain import Calls, Sink
 
 
-def run_partition(elements: Iterable[Any], steps: Sequence[Step], sink: Sink, ctx: Context, cell: memoryview) -> None:
+def run_partition(
+    elements: Iterable[Any],
+    steps: Sequence[Step],
+    sink: Sink,
+    ctx: Context,
+    cell: memoryview,
+    calls: Calls | None = None,
+) -> None:
     """Runs the elements of a task through its steps. The generators of the functions are closed when it ends, anyhow.
 
     Args:
         cell: names the record at work; see :class:`mrcore.kernels.python.pull.Partition`.
+        calls: is told of each call, if elements may have the values of groups.
     """
     with contextlib.ExitStack() as stack:
         start = 0
         for index, (kind, function) in enumerate(steps):
             if kind != MAP_PARTITIONS:
                 continue
-            partition = stack.enter_context(contextlib.closing(Partition(elements, steps[start:index], ctx, cell)))
+            partition = Partition(elements, steps[start:index], ctx, cell, calls, start)
+            stack.callback(partition.close)
             elements = elements_returned(function(partition), MAP_PARTITIONS, ctx)
             if isinstance(elements, Generator):  # a traceback would keep it open, and with it what it has opened
                 stack.callback(elements.close)
             start = index + 1
-        Chain(steps[start:], sink, ctx).push_all(elements, MAP_PARTITIONS)
+        Chain(steps[start:], sink, ctx, calls, start).push_all(elements, MAP_PARTITIONS)
 
 
 def teardown_step(teardown: Callable[[Context], Any], ctx: Context) -> Step:

@@ -6,6 +6,7 @@ import contextlib
 import sys
 
 from mrcore.engine.rows.spilled_rows import HELD_SHARE, SpilledRows
+from mrcore.engine.shuffle.merging import merge_memory
 from mrcore.engine.shuffle.reduce_input import open_merge
 from mrcore.kernels.shuffle.flat_rows import RowLayout, ShuffledRows, tagged_blocks
 
@@ -18,6 +19,8 @@ if TYPE_CHECKING:
     from mrcore.engine.shuffle.merging import Merging
     from mrcore.engine.spec import TaskSpec
 
+GROUP_SHARE = 6  # of a task's memory, that the merge of pairs leaves for the values of one key
+
 
 class ProgramInput:
     """The sorted records of a reduce task, which are read once: as rows by native code, or as pairs by functions.
@@ -25,9 +28,13 @@ class ProgramInput:
     Attributes:
         merging: has the figures of the runs.
         spill, held_max: for the right rows of a join's key, beyond so many bytes.
+        group_bytes_max: the memory that is left for the records of a group, which a second function may read.
     """
 
     def __init__(self, merging: Merging, shuffle: RowShuffle | None, held_max: int) -> None:
+        memory = merging.limits.memory
+        if shuffle is None and all(run.segment.block_max < memory // 16 for run in merging.runs):  # else it needs all
+            merging.limits = merging.limits._replace(memory=memory - memory // GROUP_SHARE)
         self._layouts = [RowLayout(*one) for one in shuffle.layouts] if shuffle is not None else []
         self._buckets = merging.sorted_buckets() if merging.kind == "buckets" else None
         if self._buckets is not None and shuffle is not None and shuffle.best:
@@ -36,6 +43,7 @@ class ProgramInput:
             self._buckets = TopRecords(self._buckets, self._layouts, min(shuffle.best, sys.maxsize))
         self._records = self._buckets or merging.final("records", None)
         self.merging, self.spill, self.held_max = merging, SpilledRows(merging.next_path(), merging.disk), held_max
+        self.group_bytes_max = max(0, memory - held_max - merge_memory(merging.runs, merging.limits, merging.kind))
 
     @property
     def records(self) -> int:

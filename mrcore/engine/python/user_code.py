@@ -17,6 +17,7 @@ from typing import Any
 from mrcore.engine.expr.refused_value import RefusedValue
 from mrcore.engine.interruption import Interrupted, take_no_notice
 from mrcore.errors import BadRecordError, BudgetError, DiskFullError, MrcoreError, UserCodeError, plain_text, shown
+from mrcore.findings import Kind, report
 from mrcore.kernels.base.memory import others_limit
 from mrcore.kernels.python.chain import YieldError
 from mrcore.kernels.python.groups import ValuesReadError
@@ -35,6 +36,11 @@ if TYPE_CHECKING:
 OURS = os.path.abspath(os.path.join(__file__, "../../..")) + os.sep
 TEXT_MAX = 500  # characters of an exception's text
 TRACEBACK_MAX = 20_000  # characters, of which the last ones are the exception's text
+_SECOND_LOOP = Kind(
+    "second_loops",
+    "a second loop over the values of a group continues where the first one stopped",
+    "to read all values again, begin with values = list(values); if it is intended, begin with values = iter(values)",
+)
 
 
 class Enough(Exception):
@@ -133,6 +139,12 @@ class UserCode(UserErrors):
                 self._raise_for(error)
         finally:
             return_to(self._here)
+
+
+def report_second_loop() -> None:
+    """Tells the user of a loop that may miss values. The kernel calls it, so the frame above is that of the loop."""
+    frame = sys._getframe(1)
+    report(_SECOND_LOOP, 0, f"{frame.f_code.co_filename}, line {frame.f_lineno}")
 
 
 def set_up(setup: Callable[[Any], Any] | None, ctx: Context) -> None:

@@ -17,7 +17,7 @@ from mrcore.engine.aggregates.list_aggregates import Collect
 from mrcore.engine.aggregates.value_aggregates import Quantile
 from mrcore.engine.aggregates.verification import is_tried, tried
 from mrcore.engine.python.program import Shuffle
-from mrcore.engine.python.user_code import UserErrors, leave_if_forked, shown_value
+from mrcore.engine.python.user_code import UserErrors, leave_if_forked, report_second_loop, shown_value
 from mrcore.engine.python.value_pickles import dumps, loads
 from mrcore.engine.text.combiner import BUFFER_BYTES, BYPASS_RATIO, TABLE_BYTES
 from mrcore.errors import UserCodeError
@@ -217,7 +217,9 @@ class Collector:
         if fold is None:
             self.run.segment(partition, buffer.blocks(partition, BLOCK_SIZE), lambda: buffer.records)
         else:
-            blocks = fold_blocks(buffer.blocks(partition, BLOCK_SIZE), BLOCK_SIZE, fold, self.values, self)
+            blocks = fold_blocks(
+                buffer.blocks(partition, BLOCK_SIZE), BLOCK_SIZE, fold, self.values, self, report_second_loop
+            )
             self.run.segment(partition, blocks, lambda: self.records)
 
     def _fold(self) -> Fold | None:

@@ -12,17 +12,24 @@ from typing import Any
 
 from mrcore.engine.udf.user_main import forget_main, keep_main
 
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.engine.udf.task_globals import InitialState
+
 
 class LoadedDefinitions:
     """What one process has loaded for one job.
 
     Attributes:
         digest: of what was loaded; empty: nothing was.
+        initial_states: of the classes with a ``teardown``, whose tasks have run since the last :meth:`reset`.
     """
 
     def __init__(self) -> None:
         self.digest = b""
         self._values: list[object] = []
+        self.initial_states: dict[type, InitialState] = {}
+        self._phase = ""
 
     def load(self, pickled: bytes) -> None:
         """Loads :attr:`mrcore.engine.udf.definitions.Definitions.pickled`. Raises what unpickling raises."""
@@ -35,10 +42,26 @@ class LoadedDefinitions:
         """Returns a new copy of a program, which uses the definitions. Raises what unpickling raises."""
         return _ProgramUnpickler(pickled, self._values).load()
 
+    def begin_task(self, phase: str) -> None:
+        """Resets the globals if a ``teardown`` would find the counts of the other phase in them.
+
+        A combiner, for example, still runs after the ``teardown`` of its map task.
+        """
+        if phase != self._phase and any(state.would_be_emitted() for state in self.initial_states.values()):
+            self.reset()
+        self._phase = phase
+
+    def reset(self) -> None:
+        """Undoes what tasks have stored in the globals; see :mod:`mrcore.engine.udf.task_globals`."""
+        while self.initial_states:
+            self.initial_states.popitem()[1].snapshot.restore()  # the oldest last
+        self.digest = b""  # so the next task loads the definitions again
+
     def forget(self) -> None:
         """Drops the definitions, with all that functions have stored in them."""
         self.digest = b""
         self._values = []
+        self.initial_states = {}
         forget_main()
 
 

@@ -4,8 +4,9 @@
 attributes or closures would be pickled for the workers, and would be part of the job's fingerprint.
 
 The state that is restored is what the function can reach through the user's own modules, classes, objects and
-functions, and through the standard containers. Objects of libraries are not entered, because their insides may have to
-agree with threads and native code.
+functions, and through the standard containers and arrays. Objects of libraries are not entered, because their insides
+may have to agree with threads and native code. :mod:`mrcore.engine.udf.task_globals` restores the same state after a
+task.
 
 The call does not run in a fork, which could deadlock on the threads of a library, nor in a worker, which would have to
 start first.
@@ -13,9 +14,11 @@ start first.
 
 from __future__ import annotations
 
+import array
 import collections
 import contextlib
 import functools
+import itertools
 import operator
 import types
 from typing import Any
@@ -31,6 +34,7 @@ if TYPE_CHECKING:
 _ATOMS = frozenset({int, float, complex, str, bytes, bool, type(None)})
 _MISSING = object()
 _MEMBERS_MAX = 1000  # a larger container is a table of data: it is restored, but its members are not entered
+_ARRAY_BYTES_MAX = 64 << 20  # a larger array is taken for the weights of a model, and is not copied
 
 
 @contextlib.contextmanager
@@ -39,7 +43,7 @@ def state_restored(function: object) -> Iterator[None]:
 
     Meanwhile ``mr.context()`` returns a context whose counts are dropped.
     """
-    snapshot = _Snapshot(function)
+    snapshot = Snapshot(function)
     ctx = Context(0, "map", lambda kind, text: None)
     ctx.input = RecordInput(lambda: 0, "")  # a name, so that what is made of it has the same type as in a task
     try:
@@ -49,12 +53,18 @@ def state_restored(function: object) -> Iterator[None]:
         snapshot.restore()
 
 
-class _Snapshot:
-    """Walks from a function, and keeps for each mutable value the call that restores it."""
+class Snapshot:
+    """Walks from a function, and keeps for each mutable value the call that restores it.
 
-    def __init__(self, root: object) -> None:
+    Args:
+        members_max: of a container whose members are entered.
+        only_mentioned: globals whose names the code does not have stay as they are, as other threads may set them.
+    """
+
+    def __init__(self, root: object, members_max: int = _MEMBERS_MAX, *, only_mentioned: bool = False) -> None:
+        self._members_max = members_max
         self._libraries = LibraryModules()
-        self._restorers: list[Callable[[], None]] = []
+        self._restorers: list[functools.partial[None]] = []
         self._visited: dict[int, object] = {}  # the values are held, so that no other gets one of their addresses
         self._pending: list[object] = [root]
         self._names: set[str] = set()  # all that the code met so far mentions
@@ -67,11 +77,32 @@ class _Snapshot:
                     self._visit(value)
             for namespace in self._namespaces.values():
                 self._follow([value for name, value in namespace.items() if name in self._names])
+        names = self._names if only_mentioned and "globals" not in self._names else None
+        for namespace in self._namespaces.values():
+            before = {name: value for name, value in namespace.items() if names is None or name in names}
+            self._keep(_restore_globals, namespace, names, before)
 
     def restore(self) -> None:
         """Gives every value its earlier content."""
         for restorer in self._restorers:
             restorer()
+
+    def has_content_of(self, earlier: Snapshot) -> bool:
+        """Whether the values were the same when another snapshot was taken from the same function."""
+        for now, before in itertools.zip_longest(self._contents(), earlier._contents(), fillvalue=_MISSING):
+            if now is not before and not (type(now) is type(before) and type(now) in _ATOMS and now == before):
+                return False
+        return True
+
+    def _contents(self) -> Iterator[object]:
+        for restorer in self._restorers:
+            content = restorer.args[-1]
+            if type(content) is dict:
+                yield from content.values()
+            elif type(content) is list:
+                yield from content
+            else:
+                yield content
 
     def _follow(self, values: Iterable[object]) -> None:
         self._pending += [
@@ -82,7 +113,8 @@ class _Snapshot:
         self._restorers.append(functools.partial(restorer, *arguments))
 
     def _is_users(self, module_name: object) -> bool:
-        return self._libraries.version(module_name) is None
+        # The __main__ of a worker has the file of mrcore's own program.
+        return module_name == "__main__" or self._libraries.version(module_name) is None
 
     def _visit(self, value: Any) -> None:
         kind = type(value)  # and not isinstance(), which a proxy answers for another object
@@ -111,6 +143,8 @@ class _Snapshot:
             self._visit_globals(vars(value))
         elif issubclass(kind, type):
             self._visit_class(value)
+        elif kind in (bytearray, array.array) or (kind.__module__, kind.__name__) == ("numpy", "ndarray"):
+            self._visit_array(value)
         else:
             self._visit_container(value)
             if kind is types.SimpleNamespace or kind.__module__ == "argparse" or self._is_users(kind.__module__):
@@ -130,7 +164,6 @@ class _Snapshot:
     def _visit_globals(self, namespace: dict[str, Any]) -> None:
         if address_of(namespace) not in self._namespaces and self._is_users(namespace.get("__name__")):
             self._namespaces[address_of(namespace)] = namespace
-            self._keep(_restore_globals, namespace, dict(namespace))
 
     def _visit_class(self, kind: type) -> None:
         if self._is_users(kind.__module__):
@@ -141,7 +174,7 @@ class _Snapshot:
             self._follow([value for name, value in attributes.items() if not name.endswith("member_map_")])
 
     def _follow_members(self, members: list[object]) -> None:
-        if len(members) <= _MEMBERS_MAX:
+        if len(members) <= self._members_max:
             self._follow(members)
 
     def _visit_container(self, value: Any) -> None:
@@ -161,6 +194,14 @@ class _Snapshot:
                 members = list(collection.__iter__(value))
                 self._keep(_restore_collection, collection, value, members)
                 self._follow_members(members)
+
+    def _visit_array(self, value: Any) -> None:
+        if getattr(value, "base", None) is not None:  # NumPy's view of other memory, which may be a mapped file
+            self._follow([value.base])
+            return
+        with contextlib.suppress(TypeError, ValueError), memoryview(value) as view:  # some types have no buffer
+            if not view.readonly and view.c_contiguous and view.nbytes <= _ARRAY_BYTES_MAX and "O" not in view.format:
+                self._keep(_restore_array, value, view.tobytes())
 
     def _visit_object(self, value: object) -> None:
         self._follow([type(value)])
@@ -193,8 +234,8 @@ def _are_same(now: Iterable[object], before: list[object]) -> bool:
     return len(present) == len(before) and all(map(operator.is_, present, before))
 
 
-def _restore_globals(namespace: dict[str, Any], before: dict[str, Any]) -> None:
-    for name in namespace.keys() - before.keys():
+def _restore_globals(namespace: dict[str, Any], names: set[str] | None, before: dict[str, Any]) -> None:
+    for name in [name for name in namespace if name not in before and (names is None or name in names)]:
         # Python sets the attribute for a submodule only when it first imports it, so that must stay.
         if not name.startswith("__") and type(namespace[name]) is not types.ModuleType:
             del namespace[name]
@@ -221,6 +262,17 @@ def _restore_slot(slot: types.MemberDescriptorType, owner: object, content: obje
         slot.__set__(owner, content)
     elif _slot_content(slot, owner) is not _MISSING:
         slot.__delete__(owner)
+
+
+def _restore_array(values: Any, content: bytes) -> None:
+    if type(values) is bytearray:
+        values[:] = content
+    elif type(values) is array.array:
+        values[:] = array.array(values.typecode, content)
+    elif values.flags.writeable and values.nbytes == len(content):
+        import numpy as np
+
+        values[...] = np.frombuffer(content, values.dtype).reshape(values.shape)
 
 
 def _restore_cache(wrapper: Any, misses: int) -> None:

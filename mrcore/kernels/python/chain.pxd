@@ -1,3 +1,8 @@
+cimport cython
+
+from mrcore.kernels.base._c cimport int64_t
+
+
 cdef enum:
     MAP = 0
     FILTER = 1
@@ -11,7 +16,22 @@ cdef class Sink:
     cdef int take_all(self, object items) except -1
 
 
+@cython.final
+cdef class Calls:
+    cdef list arguments
+    cdef int64_t *numbers
+    cdef int64_t count
+    cdef size_t level
+    cdef object group  # the values of the current group
+    cdef int begin(self, size_t level, object argument) except -1
+    cdef int pass_over(self) except -1
+    cdef inline int begin_sink(self, size_t level, object element) except -1
+    cdef object flattened(self, object result)
+
+
 cdef class Chain:
+    cdef Calls calls
+    cdef size_t level  # of the function before the first step
     cdef bytes kinds
     cdef tuple functions
     cdef object ctx, array, expand

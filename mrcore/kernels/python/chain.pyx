@@ -4,7 +4,9 @@
 Nothing is collected between the functions: an element goes through all of them before the next one is read. A native
 loop drains generators directly into the sink.
 """
+cimport cython
 from cpython.bytes cimport PyBytes_AS_STRING
+from cpython.mem cimport PyMem_Free, PyMem_Malloc
 from cpython.tuple cimport PyTuple_GET_ITEM
 
 from mrcore.kernels.base cimport _c
@@ -49,6 +51,52 @@ cdef class Sink:
         return 0
 
 
+@cython.final
+cdef class Calls:
+    """The calls through which the current element of a reduce task has come, each with its argument.
+
+    By them, :class:`mrcore.kernels.python.groups.Values` tells which function reads it. ``reduce`` has level 0, the
+    steps have the levels from 1 on, and the sink has the last. ``level`` is that of the function that is running.
+    """
+
+    def __cinit__(self, unsigned int steps):
+        self.arguments = [None] * (<size_t>steps + 2)
+        self.numbers = <int64_t *>PyMem_Malloc(len(self.arguments) * sizeof(int64_t))
+        if self.numbers == NULL:
+            raise MemoryError
+        for level in range(len(self.arguments)):
+            self.begin(level, None)  # so that no call has the number 0
+
+    def __dealloc__(self):
+        PyMem_Free(self.numbers)
+
+    cdef int begin(self, size_t level, object argument) except -1:
+        self.arguments[level] = argument  # first, because it checks the level
+        self.level = level
+        self.count += 1
+        self.numbers[level] = self.count
+        return 0
+
+    cdef inline int begin_sink(self, size_t level, object element) except -1:
+        """Does :meth:`begin` for the sink, which reads a group only as the value of a pair."""
+        if type(element) is tuple and len(<tuple>element) == 2 and (<tuple>element)[1] is self.group:
+            self.begin(level, element)
+        return 0
+
+    cdef int pass_over(self) except -1:
+        """Forgets the last call, of a function such as a filter, whose result does not replace its argument."""
+        return self.begin(self.level, None)
+
+    cdef object flattened(self, object result):
+        """Returns what to iterate for the result of a function."""
+        return result.passed_on() if result is self.group and result is not None else result
+
+    def close(self):
+        """Drops the elements, which refer to this object."""
+        self.arguments = [None] * len(self.arguments)
+        self.group = None
+
+
 cdef class Chain:
     """Functions and the sink after them.
 
@@ -56,12 +104,18 @@ cdef class Chain:
         steps: ``(kind, function)``, with kinds from :data:`STEPS`.
         sink: takes what the last step makes.
         ctx: second argument of ``map_record``; it is told of results that may be flattened by mistake.
+        calls: is told of each call, if elements may have the values of groups.
+        level: in ``calls``, of the function before the first step.
     """
 
-    def __init__(self, steps, Sink sink not None, ctx=None):
+    def __init__(self, steps, Sink sink not None, ctx=None, Calls calls=None, size_t level=0):
+        self.calls = calls
+        self.level = level
         self.kinds = bytes([STEPS.index(kind) for kind, _ in steps])
         self.functions = tuple([function for _, function in steps])
         self.steps = len(self.kinds)
+        if calls is not None:
+            calls.begin(level + self.steps + 1, None)  # raises IndexError if it has too few levels
         self.sink = sink
         self.ctx = ctx
 
@@ -89,6 +143,8 @@ cdef class Chain:
         while step < self.steps:
             kind = PyBytes_AS_STRING(self.kinds)[step]
             function = <object>PyTuple_GET_ITEM(self.functions, step)
+            if self.calls is not None:
+                self.calls.begin(self.level + step + 1, element)
             if kind == MAP:
                 element = _c.PyObject_CallOneArg(function, element)
             elif kind == FILTER:
@@ -103,11 +159,17 @@ cdef class Chain:
                 return self.drain(made, step + 1, "flat_map")
             else:
                 return self.drain(function(element, self.ctx), step + 1, "map")
+            if self.calls is not None and kind != MAP:
+                self.calls.pass_over()
             step += 1
+        if self.calls is not None:
+            self.calls.begin_sink(self.level + step + 1, element)
         return self.sink.take(element)
 
     cdef int drain(self, object made, size_t step, str name) except -1:
         """Runs the elements that a function returned through the chain, from the given step on."""
+        if self.calls is not None and not _c.PyGen_CheckExact(made):
+            made = self.calls.flattened(made)
         items = made if _c.PyGen_CheckExact(made) else iterator(made, name, self.ctx)
         try:
             self.loop(items, step)
@@ -120,15 +182,19 @@ cdef class Chain:
 
     cdef int loop(self, object items, size_t step) except -1:
         cdef bint last = step == self.steps
-        if last and self.array is None:
+        if last and self.array is None and self.calls is None:
             return self.sink.take_all(items)
         while True:
+            if self.calls is not None:
+                self.calls.level = self.level + step  # the generator runs again
             element = next(items, END)
             if element is END:
                 return 0
             if self.array is not None and step == 0 and is_pair_of(element, self.array):
                 self.loop(self.expand((<tuple>element)[0], (<tuple>element)[1]), step)
             elif last:
+                if self.calls is not None:
+                    self.calls.begin_sink(self.level + step + 1, element)
                 self.sink.take(element)
             else:
                 self.run(element, step)

@@ -25,6 +25,7 @@ def fold_blocks(
     fold: Folder | Callable[[bytes, Iterable[Any]], Iterable[Any]],
     codec: ValueCodec,
     counter: _Counter,
+    on_second_loop: Callable[[], object] | None = None,
 ) -> Iterator[bytes]: ...
 def fold_values(
     kind: str,

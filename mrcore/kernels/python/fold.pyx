@@ -22,7 +22,7 @@ from mrcore.kernels.base cimport _c
 from mrcore.kernels.base._c cimport int64_t, uint8_t, uint64_t
 from mrcore.kernels.base.memory cimport Scratch
 from mrcore.kernels.python.codec cimport ValueCodec, value_end
-from mrcore.kernels.python.groups cimport Groups, values_of
+from mrcore.kernels.python.groups cimport Groups, Values, values_of
 from mrcore.kernels.shuffle._c cimport (
     MR_RECORD_OVERHEAD, MR_RECORD_VALUES, mr_int64_add, mr_unzigzag, mr_varint_get, mr_varint_put, mr_zigzag,
 )
@@ -361,7 +361,7 @@ cdef Groups group_of(bytes values):
     return groups
 
 
-def fold_blocks(blocks, size_t block_bytes, fold, ValueCodec codec not None, counter):
+def fold_blocks(blocks, size_t block_bytes, fold, ValueCodec codec not None, counter, on_second_loop=None):
     """Yields blocks with the same groups, in which the values of each are replaced by their states.
 
     Args:
@@ -369,12 +369,14 @@ def fold_blocks(blocks, size_t block_bytes, fold, ValueCodec codec not None, cou
         block_bytes: about the size of a block.
         fold: a :class:`Folder`, or a function of ``(key bytes, values)`` that returns states.
         counter: ``counter.records`` is increased by one for each record written.
+        on_second_loop: called when a loop of the function over a group continues an earlier one.
 
     Raises:
         YieldError: a value cannot be folded in this way. The error's ``key`` is the encoded key of the group.
     """
     cdef Groups groups = Groups(blocks)
     cdef Scratch out = Scratch(), states = Scratch()
+    cdef Values values
     cdef Folder folder = fold if isinstance(fold, Folder) else None
     while groups.next_group():
         states.used = 0
@@ -386,7 +388,9 @@ def fold_blocks(blocks, size_t block_bytes, fold, ValueCodec codec not None, cou
                 raise
         else:
             key = PyBytes_FromStringAndSize(<const char *>groups.key.bytes, groups.key.used)
-            for state in fold(key, values_of(groups, codec)):
+            values = values_of(groups, codec)
+            values.on_second_loop = on_second_loop
+            for state in fold(key, values):
                 codec.encode(state, states)
                 if states.used < MR_RECORD_VALUES:
                     continue

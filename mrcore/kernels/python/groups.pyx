@@ -1,10 +1,17 @@
 # cython: language_level=3
 """Groups: reads sorted blocks of value records, and gives the values of one key after the other.
 
-A group may be larger than memory. So its values are decoded one at a time, and only one block is held. They can
-therefore be read only once and in their order; :class:`Values` raises an error that says so on a second attempt.
+A group may be larger than memory, so its values are decoded one at a time, and a function can read them only once.
 Values that the user does not read are skipped.
+
+Each function that is passed a group reads it from the first value on. For that, the records that have been read are
+copied before their block is given up, as far as the memory allows. A group within one block is copied only if a second
+function does read it.
 """
+cimport cython
+
+import gc
+import sys
 
 from mrcore.errors import CorruptionError
 from mrcore.kernels.base cimport _c
@@ -15,12 +22,18 @@ from mrcore.kernels.shuffle._c cimport mr_record_decode_bytes
 
 
 BUSY = "the values of a group were asked for while one of them was being loaded, by that one or in another thread"
+NO_VALUE = object()
+
+cdef enum:
+    PIECE_BYTES = 64    # that a copy of records takes in addition to them
+    MEMBERS_MAX = 1000  # of an element, among which the values of a group are looked for
 
 
 class ValuesReadError(RuntimeError):
     """The values of a group were read a second time, or after their group had ended."""
 
 
+@cython.final
 cdef class Groups:
     """Walks over groups.
 
@@ -36,12 +49,41 @@ cdef class Groups:
         self.blocks = iter(blocks)
         self.key = Scratch()
 
+    cdef int hold(self) except -1:
+        """Copies the group's records that have been read since the last call, or drops all if they are too many."""
+        if self.unheld == NULL or self.unheld == self.at:
+            return 0
+        self.held_bytes += self.at - self.unheld + PIECE_BYTES
+        if self.held_bytes > self.held_bytes_max:
+            self.held = None
+            self.unheld = NULL
+            return 0
+        if self.held is None:
+            self.held = []
+        self.held.append((<const char *>self.unheld)[:self.at - self.unheld])
+        self.unheld = self.at
+        return 0
+
+    def held_blocks(self):
+        """Yields the group's records from the first on, as far as they have been read when the next are asked for."""
+        cdef Py_ssize_t index = 0
+        while True:
+            self.hold()
+            if self.held is None:
+                raise ValuesReadError(
+                    f"the values of a group were read by two functions, and the first read more than the "
+                    f"{self.held_bytes_max:,} bytes that the task can hold: raise --memory, or read them in one function"
+                )
+            yield self.held[index]
+            index += 1
+
     cdef bint step(self) except -1:
         """Moves on to the next record, whose key is then ``next_key``. Returns False at the end."""
         cdef const uint8_t[::1] block
         cdef const uint8_t *after
         cdef size_t size = 0
         while self.at == self.end:
+            self.hold()
             self.view = None  # from now on the producer may use its memory again
             item = next(self.blocks, None)
             if item is None:
@@ -52,6 +94,9 @@ cdef class Groups:
                 self.view = block
                 self.at = &block[0]
                 self.end = self.at + block.shape[0]
+                if self.unheld != NULL:
+                    self.unheld = self.at
+        self.record = self.at
         after = mr_record_decode_bytes(self.at, self.end, &self.next_key, &self.next_size, &self.value, &size)
         if after == NULL:
             raise CorruptionError(f"a record at {self.end - self.at} bytes before its block's end does not parse")
@@ -65,6 +110,10 @@ cdef class Groups:
         cdef const uint8_t *end
         if self.busy:  # another thread reads a value
             raise ValuesReadError(BUSY)
+        self.unheld = NULL
+        self.held = None
+        self.held_bytes = 0
+        self.taken = 0
         while self.count and not self.ahead and not self.over:
             self.value = self.last
             self.next_value(&end)
@@ -75,6 +124,8 @@ cdef class Groups:
         self.key.used = 0
         self.key.put(self.next_key, self.next_size)
         self.count += 1
+        if self.held_bytes_max:
+            self.unheld = self.record
         return True
 
     cdef const uint8_t *next_value(self, const uint8_t **end) except? NULL:
@@ -95,53 +146,146 @@ cdef class Groups:
         return NULL
 
 
+@cython.freelist(4)
 cdef class Values:
-    """The values of one group, in their order. They can be iterated once."""
+    """The values of one group, in their order: an iterator that has its own position for each function that gets it.
+
+    The object itself is the position of the first function that reads it, and the others get copies. An iterator that
+    a function wraps around it, such as ``chain([first], values)``, goes on from that function's position.
+    """
 
     def __iter__(self):
-        if self.ended:
+        cdef Values values = self.of_caller()
+        if values.ended:
             raise ValuesReadError("the values of a group were read twice: they are a one-pass iterator: "
                                   "to read them again, keep list(values)")
+        # `for first in values: chunk = [first, *islice(values, 9)]` reads chunks, and nothing but the name tells it
+        # from nested loops.
+        if values.has_loop and "islice" not in sys._getframe().f_code.co_names:
+            values.later_loops += 1
         cdef ValuesIterator iterator = ValuesIterator.__new__(ValuesIterator)
-        iterator.values = self
+        iterator.values = values
         return iterator
 
     def __next__(self):
-        if not self.take():
+        cdef Values values = self.of_caller()
+        value = values.take()
+        if value is NO_VALUE:
             raise StopIteration
-        value, self.current = self.current, None
+        values.was_advanced = True
         return value
 
-    cdef bint take(self) except -1:
-        """Decodes the next value into ``current``. Returns False after the last."""
+    def passed_on(self):
+        """Returns what to iterate if a function has returned the group to be flattened: all that next() has left."""
+        cdef Values values = self.of_caller()
+        if not values.has_loop or values.was_advanced:
+            return self
+        return iter(self.restarted())
+
+    cdef inline Values of_caller(self):
+        """Returns the position of the last call that was passed the group."""
+        if self.calls is None or self.call == self.calls.numbers[self.calls.level]:
+            return self
+        return self.find_position()
+
+    cdef Values find_position(self):
+        cdef Calls calls = self.calls
+        cdef Values values
+        cdef size_t level = calls.level
+        while True:
+            if self.call == calls.numbers[level]:
+                return self
+            if self.copies is not None and level in self.copies:
+                values = self.copies[level]
+                if values.call == calls.numbers[level]:
+                    return values
+            if level == 0 or contains(calls.arguments[level], self):
+                break
+            level -= 1
+        values = self
+        if self.call:
+            if self.copies is None:
+                self.copies = {}
+            for values in (self, *self.copies.values()):
+                if values.was_advanced and values.level < level and values.call == calls.numbers[values.level]:
+                    raise ValuesReadError(
+                        "the values of a group were passed on after next(values): to pass on the rest, pass "
+                        "iter(values); to pass on all, look at the first with next(iter(values))"
+                    )
+            values = self.restarted()
+            self.copies[level] = values
+        values.call = calls.numbers[level]
+        values.level = level
+        return values
+
+    cdef Values restarted(self):
+        """Returns a new position before the first value."""
+        if self.groups is None and type(self.source) is not tuple:
+            raise ValuesReadError("the values of a group were read by two functions: with grouping_fields or verify, "
+                                  "they are a one-pass iterator: pass on list(values)")
+        cdef Values values = values_from(self.source)
+        values.groups = self.groups
+        values.codec = self.codec
+        values.group = self.group
+        values.on_second_loop = self.on_second_loop
+        return values
+
+    cdef inline object take(self):
+        """Returns the next value; NO_VALUE after the last."""
         cdef const uint8_t *end
         cdef const uint8_t *at
         if self.ended:
-            return False
-        if self.groups is None:  # ``current`` is the only value
-            self.ended = True
-            return True
+            return NO_VALUE
+        if self.groups is None:
+            value = self.take_from_source()
+            self.ended = value is NO_VALUE
+            return value
         if self.groups.turn != self.group:
             raise ValuesReadError("the values of a group were read after it had ended: keep list(values)")
         if self.groups.busy:
             raise ValuesReadError(BUSY)
         self.groups.busy = True
         try:
-            at = self.groups.next_value(&end)
-            if at != NULL:
-                self.current = self.codec.decode(&at, end)
-                return True
+            if self.index < self.groups.taken:
+                at = self.replayed(&end)
+            else:
+                at = self.groups.next_value(&end)
+                if at == NULL:
+                    self.ended = True
+                    return NO_VALUE
+                self.groups.taken += 1
+            self.index += 1
+            return self.codec.decode(&at, end)
         finally:
             self.groups.busy = False
-        self.ended = True
-        return False
+
+    cdef object take_from_source(self):
+        if type(self.source) is not tuple:
+            return next(self.source, NO_VALUE)
+        self.index += 1
+        return (<tuple>self.source)[self.index - 1] if self.index <= len(<tuple>self.source) else NO_VALUE
+
+    cdef const uint8_t *replayed(self, const uint8_t **end) except NULL:
+        """Returns the value at ``index``, which another function has already taken, from the held records."""
+        cdef const uint8_t *at = NULL
+        cdef Groups replay = self.replay
+        self.replay = None  # one that has failed must fail again
+        if replay is None:
+            replay = Groups(self.groups.held_blocks())
+            replay.next_group()
+        while replay.taken <= self.index:
+            at = replay.next_value(end)
+            replay.taken += 1
+        self.replay = replay
+        return at
 
     def __reduce__(self):
         raise ValuesReadError("the values of a group cannot be kept as they are: keep list(values)")
 
 
+@cython.freelist(4)
 cdef class ValuesIterator:
-    """An iteration over the values.
+    """A loop over the values.
 
     After its end, ``iter()`` of it still works, as ``heapq.nlargest()`` and ``chain()`` need.
     """
@@ -150,13 +294,42 @@ cdef class ValuesIterator:
         return self
 
     def __next__(self):
-        if self.values is None or not self.values.take():  # None: it was not made by Values.__iter__
+        if self.values is None:  # it was not made by Values.__iter__
             raise StopIteration
-        value, self.values.current = self.values.current, None
+        if not self.has_begun:
+            if self.values.has_loop and self.values.on_second_loop is not None:
+                self.values.on_second_loop()
+            self.has_begun = True
+            self.values.has_loop = True
+            self.later_loops = self.values.later_loops
+        elif self.later_loops != self.values.later_loops:
+            raise ValuesReadError("the values of a group were read inside a loop over them: they are a one-pass "
+                                  "iterator: for all pairs, begin with values = list(values); for one shared "
+                                  "position, begin with values = iter(values)")
+        value = self.values.take()
+        if value is NO_VALUE:
+            raise StopIteration
         return value
 
     def __reduce__(self):
         return self.values.__reduce__()
+
+
+cdef bint contains(object element, Values values) except -1:
+    """Whether an element has the values in its tuples, lists, dicts or records, as opposed to an iterable of its own."""
+    if element is values or (type(element) is tuple and len(<tuple>element) == 2 and (<tuple>element)[1] is values):
+        return True
+    cdef list members = [element]
+    for member in members:  # which grows
+        if member is values:
+            return True
+        if isinstance(member, (tuple, list, dict)):
+            is_entered = len(members) + len(member) <= MEMBERS_MAX
+        else:
+            is_entered = len(members) < MEMBERS_MAX and not (callable(member) or hasattr(type(member), "__iter__"))
+        if is_entered:
+            members.extend(gc.get_referents(member))
+    return False
 
 
 cdef Values values_of(Groups groups, ValueCodec codec):
@@ -166,10 +339,10 @@ cdef Values values_of(Groups groups, ValueCodec codec):
     return values
 
 
-cdef Values single_value(object value):
-    """Returns a group of one value."""
+cpdef Values values_from(object source):
+    """Returns a group with the values of a tuple or an iterator."""
     cdef Values values = Values.__new__(Values)
-    values.current = value
+    values.source = source
     return values
 
 

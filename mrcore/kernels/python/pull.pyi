@@ -1,7 +1,7 @@
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any, Self
 
-from mrcore.kernels.python.chain import Sink
+from mrcore.kernels.python.chain import Calls, Sink
 
 class ScanBuffer(Sink):
     def __init__(self, cell: memoryview, on_full: Callable[[], object], on_empty: Callable[[], bool]) -> None: ...
@@ -14,7 +14,13 @@ class ScanBuffer(Sink):
 
 class Partition:
     def __init__(
-        self, source: Iterable[Any], steps: Iterable[tuple[str, Callable[..., Any]]], ctx: object, cell: memoryview
+        self,
+        source: Iterable[Any],
+        steps: Iterable[tuple[str, Callable[..., Any]]],
+        ctx: object,
+        cell: memoryview,
+        calls: Calls | None = None,
+        level: int = 0,
     ) -> None: ...
     def __iter__(self) -> Self: ...
     def __next__(self) -> Any: ...

@@ -10,7 +10,7 @@ from cpython.pythread cimport PyThread_get_thread_ident
 from mrcore.kernels.base cimport _c
 from mrcore.kernels.base._c cimport int64_t
 from mrcore.kernels.python.chain cimport (
-    FILTER, FLAT_MAP, KEY_BY, MAP, Sink, check_flattened_pair, iterator
+    FILTER, FLAT_MAP, KEY_BY, MAP, Calls, Sink, check_flattened_pair, iterator
 )
 
 from contextvars import copy_context
@@ -87,7 +87,7 @@ cdef class Partition:
 
     Args:
         source: an iterable.
-        steps, ctx: as of :class:`mrcore.kernels.python.chain.Chain`.
+        steps, ctx, calls, level: as of :class:`mrcore.kernels.python.chain.Chain`.
         cell: names the record at work. It names none while the consumer runs, which may have read many ahead.
     """
 
@@ -99,12 +99,18 @@ cdef class Partition:
     cdef int64_t record    # what the cell had when the last element was handed out
     cdef long thread
     cdef bint is_running
+    cdef Calls calls
+    cdef size_t level
 
-    def __init__(self, source, steps, ctx, int64_t[::1] cell not None):
+    def __init__(self, source, steps, ctx, int64_t[::1] cell not None, Calls calls=None, size_t level=0):
         if not cell.shape[0]:
             raise IndexError("a cell of no bytes")
+        self.calls = calls
+        self.level = level
         self.kinds = [STEPS.index(kind) for kind, _ in steps]
         self.functions = [function for _, function in steps]
+        if calls is not None:
+            calls.begin(level + len(self.kinds) + 1, None)  # raises IndexError if it has too few levels
         self.iterators = [iter(source)]
         self.next_steps = [0]
         self.ctx = ctx
@@ -151,6 +157,8 @@ cdef class Partition:
         cdef Py_ssize_t step, steps = len(self.kinds)
         cdef int kind
         while self.iterators:
+            if self.calls is not None:
+                self.calls.level = self.level + <size_t>self.next_steps[len(self.next_steps) - 1]
             element = next(self.iterators[len(self.iterators) - 1], END)
             if element is END:
                 del self.iterators[-1:]  # another thread may have closed it meanwhile
@@ -163,6 +171,8 @@ cdef class Partition:
                 kind = self.kinds[step]
                 function = self.functions[step]
                 step += 1
+                if self.calls is not None:
+                    self.calls.begin(self.level + step, element)
                 if kind == MAP:
                     element = _c.PyObject_CallOneArg(function, element)
                 elif kind == KEY_BY:
@@ -174,7 +184,11 @@ cdef class Partition:
                     self.iterators.append(self.flattened(kind, function, element))
                     self.next_steps.append(step)
                     break
+                if self.calls is not None and kind != MAP:
+                    self.calls.pass_over()
             else:
+                if self.calls is not None:
+                    self.calls.begin(self.level + steps + 1, element)
                 return element
         return END
 
@@ -184,7 +198,7 @@ cdef class Partition:
         made = _c.PyObject_CallOneArg(function, element)
         if type(made) is tuple and len(<tuple>made) == 2:
             check_flattened_pair(function, element, <tuple>made, self.ctx)
-        return iterator(made, "flat_map", self.ctx)
+        return iterator(made if self.calls is None else self.calls.flattened(made), "flat_map", self.ctx)
 
     def close(self):
         """Ends the iteration, and drops the generators that are at work. Raises the error that has ended it, if any."""

@@ -3,9 +3,10 @@ from typing import Any
 
 from typing_extensions import Buffer
 
-from mrcore.kernels.python.chain import Chain
+from mrcore.kernels.python.chain import Calls, Chain
 from mrcore.kernels.python.codec import KeyCodec, ValueCodec
 from mrcore.kernels.python.fold import Folder
+from mrcore.kernels.python.groups import Values
 from mrcore.kernels.python.output import Output
 
 NAME_BYTES_MAX: int
@@ -28,6 +29,9 @@ class Reducer:
         page: Buffer | None = None,
         orders_by_prefix: bool = True,
         check: Callable[[Any, Iterable[Any]], Iterable[Any]] | None = None,
+        calls: Calls | None = None,
+        held_bytes_max: int = 0,
+        on_second_loop: Callable[[], object] | None = None,
     ) -> None: ...
     @property
     def key(self) -> Any: ...
@@ -41,9 +45,7 @@ class Reducer:
 class GroupingReducer(Reducer):
     def __init__(self, fields: int, *arguments: Any, **options: Any) -> None: ...
 
-class GroupValues:
-    def __iter__(self) -> Iterator[Any]: ...
-    def __next__(self) -> Any: ...
+class GroupValues(Values):
     def items(self) -> Iterator[tuple[Any, Any]]: ...
 
 def group_name(key: bytes) -> bytes: ...

@@ -10,10 +10,10 @@ from libc.string cimport memcpy
 from mrcore.errors import CorruptionError
 from mrcore.kernels.base cimport _c
 from mrcore.kernels.base._c cimport int64_t, uint8_t, uint32_t
-from mrcore.kernels.python.chain cimport Chain, iterator
+from mrcore.kernels.python.chain cimport Calls, Chain, iterator
 from mrcore.kernels.python.codec cimport KeyCodec, ValueCodec
 from mrcore.kernels.python.fold cimport Folder
-from mrcore.kernels.python.groups cimport Groups, single_value, values_of
+from mrcore.kernels.python.groups cimport NO_VALUE, Groups, Values, values_from, values_of
 from mrcore.kernels.python.key_groups cimport group_of
 from mrcore.kernels.python.output cimport Output
 
@@ -28,7 +28,6 @@ cdef enum:
 
 NAME_BYTES_MAX = MARK + KEY_MAX
 cdef object NO_KEY = object()
-cdef object NO_VALUE = object()
 
 
 cdef bint reads_key(object method) except -1:
@@ -64,6 +63,9 @@ cdef class Reducer:
         page: where another process can read the name of the current group, after its length as uint32. The length is
             0 while there is no name, and while the name is being written. The page needs at least 4 + NAME_BYTES_MAX
             bytes.
+        calls: those of the chain, if its functions may get the values of groups.
+        held_bytes_max: of a group, that are held for a second function.
+        on_second_loop: called when a function's loop over a group continues an earlier one.
     """
 
     cdef object reads_key  # None until reduce has returned a tuple
@@ -71,6 +73,8 @@ cdef class Reducer:
     cdef KeyCodec keys
     cdef ValueCodec values
     cdef Chain chain
+    cdef Calls calls
+    cdef object on_second_loop
     cdef Output output
     cdef Folder folder
     cdef size_t prefix
@@ -82,8 +86,12 @@ cdef class Reducer:
 
     def __init__(self, blocks, KeyCodec keys not None, ValueCodec values not None, Chain chain not None,
                  Output output not None, *, size_t prefix=0, fold=None, reduce=None, ctx=None, bint each=False,
-                 skip=None, page=None, bint orders_by_prefix=True, check=None):
+                 skip=None, page=None, bint orders_by_prefix=True, check=None, Calls calls=None,
+                 size_t held_bytes_max=0, on_second_loop=None):
         self.groups = Groups(blocks)
+        self.groups.held_bytes_max = held_bytes_max
+        self.calls = calls
+        self.on_second_loop = on_second_loop
         self.keys, self.values, self.chain, self.output, self.prefix = keys, values, chain, output, prefix
         self.folder = fold if isinstance(fold, Folder) else None
         self.fold, self.reduce, self.ctx, self.each = fold, reduce, ctx, each
@@ -124,7 +132,7 @@ cdef class Reducer:
                 for one in self.value():
                     self.chain.run((self.current, one), 0)
             else:
-                self.chain.run((self.current, self.value()), 0)
+                self.chain.run((self.current, self.for_functions(self.value())), 0)
         return True
 
     def elements(self, int64_t groups_max, on_progress):
@@ -144,12 +152,13 @@ cdef class Reducer:
                 continue
             self.current = self.key_of_group()
             if self.reduce is not None:
-                yield from iterator(self.reduced(), "reduce", self.ctx)
+                made = self.reduced()
+                yield from iterator(made if self.calls is None else self.calls.flattened(made), "reduce", self.ctx)
             elif self.each:
                 for one in self.value():
                     yield self.current, one
             else:
-                yield self.current, self.value()
+                yield self.current, self.for_functions(self.value())
 
     cdef bint next_group(self) except -1:
         """Moves on to the next key. Returns False after the last."""
@@ -168,18 +177,27 @@ cdef class Reducer:
             return self.folder.result(self.groups)
         values = values_of(self.groups, self.values)
         if self.check is not None:
-            values = self.check(self.whole_key(), values)
+            values = values_from(iter(self.check(self.whole_key(), values)))
         return values if self.fold is None else self.fold(values)
 
     cdef object whole_key(self):
         return self.current
 
     cdef object values_to_reduce(self):
-        return self.value() if self.fold is None else single_value(self.value())
+        return self.value() if self.fold is None else values_from((self.value(),))
+
+    cdef object for_functions(self, object values):
+        """Returns the values of a group, which from now on have a position for each function."""
+        if self.calls is not None:
+            (<Values?>values).calls = self.calls
+            (<Values>values).on_second_loop = self.on_second_loop
+            self.calls.group = values
+            self.calls.level = 0
+        return values
 
     cdef object reduced(self):
         """Returns what ``reduce`` returns for the current group."""
-        made = self.reduce(self.current, self.values_to_reduce(), self.ctx)
+        made = self.reduce(self.current, self.for_functions(self.values_to_reduce()), self.ctx)
         if not isinstance(made, tuple):
             return made
         if self.reads_key is None:
@@ -266,60 +284,38 @@ cdef class GroupingReducer(Reducer):
         cdef GroupValues values = GroupValues.__new__(GroupValues)
         values.reducer = self
         values.turn = self.turn
-        values.of_key = iter(Reducer.values_to_reduce(self))
+        values.of_key = Reducer.values_to_reduce(self)
         return values
 
 
 @cython.final
-cdef class GroupValues:
-    """The values of all keys of a group, in the order of the keys. They can be iterated once."""
+cdef class GroupValues(Values):
+    """The values of all keys of a group, in the order of the keys. Only one function can read them."""
 
     cdef GroupingReducer reducer
     cdef int64_t turn
-    cdef object of_key  # iterates over the values of the current key; None after the last key
-
-    def __iter__(self):
-        self.check_unread()
-        return self._remaining()
-
-    def __next__(self):
-        value = self.take()
-        if value is NO_VALUE:
-            raise StopIteration
-        return value
+    cdef Values of_key  # the values of the current key
 
     def items(self):
         """Returns an iterator of ``(key, value)``, with the whole key of each value. It consumes the values."""
-        self.check_unread()
-        return self._remaining_items()
+        if self.of_caller().ended:
+            raise ValuesReadError("the values of a group were read twice: they are a one-pass iterator: "
+                                  "to read them again, keep list(values.items())")
+        return self._with_keys(iter(self))
 
-    def _remaining(self):
-        while (value := self.take()) is not NO_VALUE:
-            yield value
-
-    def _remaining_items(self):
-        while (value := self.take()) is not NO_VALUE:
+    def _with_keys(self, loop):
+        for value in loop:
             yield self.reducer.last_key, value
 
-    cdef int check_unread(self) except -1:
-        if self.of_key is None:
-            raise ValuesReadError("the values of a group were read twice: they are a one-pass iterator: "
-                                  "to read them again, keep list(values) or list(values.items())")
-        return 0
-
-    cdef object take(self):
-        """Returns the next value; NO_VALUE after the last."""
-        while self.of_key is not None:
+    cdef object take_from_source(self):
+        while self.reducer is not None:
             if self.reducer.turn != self.turn:
                 raise ValuesReadError("the values of a group were read after it had ended: keep list(values)")
-            value = next(self.of_key, NO_VALUE)
-            if value is not NO_VALUE:
+            value = self.of_key.take()
+            if value is not NO_VALUE or not self.reducer.next_key():
                 return value
-            self.of_key = iter(Reducer.values_to_reduce(self.reducer)) if self.reducer.next_key() else None
+            self.of_key = Reducer.values_to_reduce(self.reducer)
         return NO_VALUE
-
-    def __reduce__(self):
-        raise ValuesReadError("the values of a group cannot be kept as they are: keep list(values)")
 
 
 def group_name(bytes key not None):

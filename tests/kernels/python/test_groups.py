@@ -1,10 +1,13 @@
 """Groups out of blocks of records: each key's values once, in their order, however records and blocks cut them."""
+import itertools
 import pickle
+import random
+from collections.abc import Iterator
 
 import pytest
 import reference
 
-from mrcore.kernels.python.chain import Chain
+from mrcore.kernels.python.chain import Calls, Chain
 from mrcore.kernels.python.codec import KeyCodec, ValueCodec, encode_key, encode_values
 from mrcore.kernels.python.groups import Values, ValuesReadError
 from mrcore.kernels.python.output import Output
@@ -43,7 +46,7 @@ def test_a_value_that_reads_on_while_it_is_loaded_is_refused() -> None:
 
     def loads(data: bytes) -> object:
         with pytest.raises(ValuesReadError, match="while one of them was being loaded"):
-            next(iter(kept[0]))
+            next(kept[0])
         return pickle.loads(data)
 
     def reduce(key: int, values: Values, ctx: object) -> list[object]:
@@ -73,3 +76,37 @@ def test_an_iterator_that_nobody_filled_is_empty() -> None:
     kinds: list[type] = []
     reduced(lambda key, values, ctx: kinds.append(type(iter(values))) or [], block_of((1, [1])))
     assert list(kinds[0]()) == []
+
+
+@pytest.mark.parametrize("seed", range(30))
+def test_two_functions_read_one_group_in_turns_whatever_cuts_it(seed: int) -> None:
+    rng = random.Random(seed)
+    groups = {key: [rng.randrange(1000) for _ in range(rng.randint(1, 12))] for key in range(6)}
+    blocks = [b""]
+    for key, values in groups.items():
+        cuts = sorted({0, len(values), *rng.choices(range(len(values)), k=4)})
+        for start, stop in itertools.pairwise(cuts):
+            blocks[-1] += block_of((key, list(values[start:stop])))
+            blocks += [b""] * rng.choice([0, 0, 1, 2])
+
+    def in_one_buffer() -> Iterator[memoryview]:
+        buffer = bytearray(1000)
+        for block in blocks:
+            buffer[:] = block.ljust(1000, b"\xff")
+            yield memoryview(buffer)[: len(block)]
+
+    def reduce(key: int, values: Values, ctx: object) -> Iterator[object]:
+        for value, wanted in zip(values, groups[key], strict=True):
+            assert value == wanted
+            yield key, values
+
+    def read_some(pair: tuple[int, Values]) -> bool:
+        count = rng.randrange(15)
+        assert list(itertools.islice(pair[1], count)) == groups[pair[0]][:count]
+        return False
+
+    output = Output(lambda view: None, columns=2)
+    calls = Calls(1)
+    chain = Chain([("filter", read_some)], output, None, calls)
+    options = {"reduce": reduce, "calls": calls, "held_bytes_max": 10_000}
+    assert not Reducer(in_one_buffer(), KeyCodec("i"), ValueCodec(None, None), chain, output, **options).run(10)

@@ -1,0 +1,136 @@
+"""What a job counts in its globals and emits in ``teardown`` is emitted once, and a model is still loaded once."""
+
+import subprocess
+import sys
+
+import pytest
+
+JOB = """
+import array, collections, functools, os
+import numpy as np
+import mrcore as mr
+import imported
+
+words = collections.Counter()
+lines = 0
+histogram = np.zeros(2, int)
+packed = array.array("q", [0])
+cells = {number: [0] for number in range(2000)}
+reduced = []
+
+@functools.cache
+def cached():
+    return [0]
+
+class Job(mr.MapReduce):
+    encoding = "utf-8"
+    seen = 0
+
+    def map(self, line, ctx):
+        global lines
+        words.update(line.split())
+        lines += 1
+        Job.seen += 1
+        for counter in (histogram, packed, cells[1999], cached(), imported.counter):
+            counter[0] += 1
+        if line == "bad":
+            raise ValueError(line)
+        return ()
+
+    def reduce(self, key, values, ctx):
+        reduced.append(key)
+        yield key, sum(values)
+
+    def teardown(self, ctx):
+        if ctx.phase == "reduce":
+            return [("reduced", len(reduced))]
+        counts = [lines, Job.seen, int(histogram[0]), packed[0], cells[1999][0], cached()[0], imported.counter[0]]
+        return [*words.items(), *((f"count {index}", count) for index, count in enumerate(counts))]
+
+if __name__ == "__main__":
+    import sys
+    executor = mr.Local(int(sys.argv[1])) if int(sys.argv[1]) else mr.Inline()
+    for pair in mr.run(Job, "in", executor=executor, split="4KiB", reducers=3, skip_bad=1).read():
+        print(*pair, sep="\\t")
+"""
+MODEL = """
+import functools, os
+import mrcore as mr
+
+@functools.cache
+def model():
+    with open("loads", "a") as file:
+        print(os.getpid(), file=file)
+
+class Job(mr.MapReduce):
+    def setup(self, ctx):
+        model()
+
+    def map(self, line, ctx):
+        yield line, 1
+
+    def reduce(self, key, values, ctx):
+        yield key, sum(values)
+
+    def teardown(self, ctx):
+        yield from ()
+
+mr.run(Job, "in", executor=mr.Local(1), split="4KiB", reducers=3)
+"""
+COMBINER = """
+import mrcore as mr
+
+keys = []
+
+class Job(mr.MapReduce):
+    def map(self, line, ctx):
+        yield line, 1
+
+    def reduce(self, key, values, ctx):
+        keys.append(key)
+        yield key, sum(values)
+
+    combine = reduce
+
+    def teardown(self, ctx):
+        if ctx.phase == "reduce":
+            yield b"keys", len(keys)
+"""
+
+
+@pytest.fixture
+def folder(shell):
+    shell.write("in", b"red green red\n" * 700 + b"bad\n" + b"red green red\n" * 300)
+    shell.write("imported.py", b"counter = [0]\n")
+    return shell
+
+
+def run_script(shell, *arguments):
+    return subprocess.run([sys.executable, "job.py", *arguments], cwd=shell.folder, capture_output=True, check=True)
+
+
+@pytest.mark.parametrize(("is_script", "workers"), [(True, "0"), (True, "2"), (False, "0"), (False, "1")])
+def test_counts_are_emitted_once_although_a_task_is_retried(folder, is_script, workers):
+    folder.write("job.py", JOB.encode())
+    if is_script:
+        out = run_script(folder, workers).stdout
+    else:
+        options = ["--split", "4KiB", "--reducers", "3", "--skip-bad", "1"]
+        out = folder.run("run", "job.py", "in", "-j", workers, *options).out
+    totals = {}
+    for line in out.decode().splitlines():
+        key, count = line.split("\t")
+        totals[key] = totals.get(key, 0) + int(count)
+    assert totals == {"red": 2000, "green": 1000, "reduced": 9, **{f"count {index}": 1000 for index in range(7)}}
+
+
+def test_a_model_is_loaded_once_if_teardown_gives_nothing(folder):
+    folder.write("job.py", MODEL.encode())
+    run_script(folder)
+    with open(f"{folder.folder}/loads") as loads:
+        assert len(loads.readlines()) == 1
+
+
+def test_the_counts_of_a_combiner_do_not_reach_the_teardown_of_a_reduce_task(folder):
+    folder.write("job.py", COMBINER.encode())
+    assert b"keys\t2\n" in folder.run("run", "job.py", "in", "-j", "0", "--split", "4KiB", "--reducers", "1").out
