@@ -256,7 +256,7 @@ def print_detail(text):
 
 
 def parts_in(folder):
-    return [path for path in files_in(folder) if not path.name.startswith("_")]
+    return [path for path in files_in(folder) if not path.name.startswith((".", "_"))]
 
 
 def documents_in(folder):

@@ -45,7 +45,7 @@ def datatrove_documents(path):
 def read(shards, kept, tokenizer_file):
     tokenizer = Tokenizer.from_file(str(tokenizer_file))
     texts = {}
-    for path in kept.glob("[!_]*"):
+    for path in kept.glob("[!._]*"):
         with (gzip.open if path.suffix == ".gz" else open)(path, "rb") as lines:
             texts |= {str(row["id"]): row["text"] for row in map(json.loads, lines)}
     readers = {".bin": megatron_documents, ".ds": datatrove_documents}

@@ -79,15 +79,15 @@ def run_with_a_kill(shell, server, proxy, job, where, kill):
         held.release()
         assert running.wait().status == 0, running.wait()
     wanted = local(shell.folder / f"{job}-here")
-    assert results(stored(server, job)) == results(wanted) and len(wanted) == (7 if job == "dedup" else 5)
+    assert results(stored(server, job)) == results(wanted) and len(wanted) == (8 if job == "dedup" else 5)
 
 
 def check_that_workers_move_the_data(server, proxy, job):
     """The driver has other keys than the workers: it has moved no part, and only sampled the large input."""
     driver = [request for request in proxy.requests if not by_worker(request)]
     assert any(request.copy_source for request in driver)
-    if job == "dedup":  # it joins and uploads the two reports
-        assert sum(map(is_upload, driver)) == 2
+    if job == "dedup":  # it joins and uploads the two reports and the list of the parts
+        assert sum(map(is_upload, driver)) == 3
     else:
         assert all(one.copy_source for one in driver if re.search(r"/part-|/[0-9a-f]{32}\.tmp", one.path))
     assert sum(map(is_upload, proxy.requests)) >= 3
