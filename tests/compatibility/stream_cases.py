@@ -470,8 +470,13 @@ ALL_CASES = CASES | NEWER_CASES | GRAPH_CASES | KEY_CASES | SINK_CASES | RULE_CA
 
 
 def cases_of(release):
-    """Returns the cases that a release can begin. Only 0.10.0 takes a row with numbers for a header."""
+    """Returns the cases that a release can begin.
+
+    Only 0.10.0 takes a row with numbers for a header, and only 0.11.0 a padded title.
+    """
     later = {name: case for name, case in ALL_CASES.items() if not name.startswith("numeric-header")}
+    if release != "0.11.0":
+        del later["padded-titles"]
     return {"0.9.0": CASES, "0.10.0": CASES | NEWER_CASES}.get(release, later)
 
 

@@ -304,8 +304,8 @@ def test_the_run_files_of_interrupted_jobs_are_read_to_their_ends(release, tmp_p
     records = Counter()
     for path in unpack(release, "interrupted", tmp_path).glob("*/_work/p[0-9]*"):
         job = path.parents[1].name
-        is_sample = (job, path.name) == ("window-function", "p1.0.0")  # whose records are in no order
-        if path.is_file() and path.read_bytes().startswith(b"mrcrun") and not is_sample:
+        is_opaque = (job, path.name) == ("window-function", "p1.0.0")  # only its operator can parse its blocks
+        if path.is_file() and path.read_bytes().startswith(b"mrcrun") and not is_opaque:
             # Each record is checked, and decoded unless it has the raw bytes of Hadoop Streaming.
             head, *_ = run_lines(bytes(path), blocks=True, records=0 if job.startswith("hadoop") else -1)
             records[job] += int(re.search(r"(\d+) records", head)[1])
