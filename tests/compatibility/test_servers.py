@@ -2,8 +2,8 @@
 
 import contextlib
 import json
-import pickle
 import re
+import runpy
 import zipfile
 from collections import Counter
 
@@ -63,7 +63,8 @@ def test_an_output_keeps_its_owner(release, tmp_path, monkeypatch):
 @pytest.mark.parametrize(("release", "name"), [case for case in cases_in("bundles") if "bundle" in case[1]])
 def test_a_dataset_that_a_client_has_pickled_into_a_bundle_gives_the_same_elements(release, name, tmp_path):
     with contextlib.chdir(unpack(release, "bundles", tmp_path)), zipfile.ZipFile(f"{name}/bundle.zip") as bundle:
-        dataset = pickle.loads(bundle.read("submitted_object.pickle"))
+        bundle.extractall(name)
+        dataset = runpy.run_path(f"{name}/submitted_object.py")["job"]([])  # each release has its own loader
         assert repr(dataset.collect(mr.Inline())) == (tmp_path / name / "elements").read_text()
 
 
