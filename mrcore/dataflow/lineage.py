@@ -68,10 +68,8 @@ class Call:
         Args:
             then: gets the new result, and runs it if it is only the plan of the job that has failed.
         """
-        from mrcore.plan.widening import may_widen, rerun_widened
+        from mrcore.plan.widening import rerun_widened
 
-        if not may_widen(error):
-            raise error
         ancestors = list(self._ancestors())
 
         def rerun() -> Any:

@@ -14,6 +14,7 @@ from typing import TypeVar
 
 from mrcore.errors import MrcoreError, UsageError, shown
 from mrcore.formats.discovery.paths import INFER_ALL, inferring_all, options_of
+from mrcore.formats.row_form import JsonLines
 from mrcore.notes import note, without_repeated_notes
 
 TYPE_CHECKING = False
@@ -60,11 +61,6 @@ class Inference:
         return self._wide_tables[key]
 
 
-def may_widen(error: MrcoreError) -> bool:
-    """Whether an error is of a kind that :func:`rerun_widened` has to look at."""
-    return isinstance(error, UsageError) if error._may_widen is None else error._may_widen
-
-
 def rerun_widened(error: MrcoreError, inferences: Sequence[Inference], rerun: Callable[[], R]) -> R:
     """Infers tables from all rows and returns the result of a second run, if that may mend an error of the first.
 
@@ -75,9 +71,12 @@ def rerun_widened(error: MrcoreError, inferences: Sequence[Inference], rerun: Ca
     Raises:
         MrcoreError: ``error`` if a second run is of no use or cannot be planned; otherwise that of the second run.
     """
-    sampled = [(inference, table) for inference in inferences for table in inference.tables if _is_sampled(table)]
+    inferred = [(inference, table) for inference in inferences for table in inference.tables]
+    sampled = [(inference, table) for inference, table in inferred if options_of(table.paths).is_sampled]
     tables = [table for _, table in sampled]
-    if not tables or not (error._may_widen or any(_lacks_column(error, table) for table in tables)):
+    is_of_planning = error._may_widen is None and isinstance(error, UsageError)
+    lacks_column = is_of_planning and any(_lacks_column(error, table) for table in tables)
+    if not tables or not (error._may_widen or lacks_column):
         raise error
     if any(table.size is None for table in tables):  # a pipe cannot be read again
         error.args = (f"{error}; {INFER_ALL}",)
@@ -102,14 +101,8 @@ def rerun_widened(error: MrcoreError, inferences: Sequence[Inference], rerun: Ca
     return result
 
 
-def _is_sampled(table: Table) -> bool:
-    return options_of(table.paths).is_sampled
-
-
 def _lacks_column(error: MrcoreError, table: Table) -> bool:
     """Whether planning has refused a query for a key, or for a type, that later rows of a table may have."""
-    from mrcore.formats.row_form import JsonLines
-
     text = str(error)
     if isinstance(table.form, JsonLines) and re.search(r"no column|no such field", text):
         return True

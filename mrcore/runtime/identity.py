@@ -164,6 +164,8 @@ def stage_digests(graph: StageGraph) -> tuple[str, ...]:
         if any(revisions):
             parts.append(f"revisions {revisions}")
         parts += _strategies(graph, index)
+        if _has_state_of_functions(stage):
+            parts.append("whole groups, globals emitted once")
         if stage.is_fused and stage.left_columns is not None and decides_parts(graph, index):
             parts.append("measures its rows")
         for source in stage.sources:
@@ -253,6 +255,16 @@ def _strategies(graph: StageGraph, index: int) -> list[str]:
 
     found = adaptive_join(graph, index)
     return [repr((found and (found.build_sides, found.filters), may_defer(graph, index)))]
+
+
+def _has_state_of_functions(stage: Stage) -> bool:
+    """Whether a stage has a ``teardown``, or passes groups to further functions. In 0.11.0, either could miscount."""
+    if any(isinstance(operator, PythonFunction | GroupPairs) and operator.teardown for operator in stage.operators):
+        return True
+    reducer = stage.reducer
+    if not isinstance(reducer, GroupPairs) or reducer.is_ungrouped or (reducer.aggregate and not reducer.reduce):
+        return False
+    return any(operator.calls_user for operator in stage.after)
 
 
 def _has_rows(stage: Stage) -> bool:

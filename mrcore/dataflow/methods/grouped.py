@@ -24,7 +24,7 @@ from mrcore.kernels.values.value import DECIMALS
 from mrcore.plan.clocks import has_event_time
 from mrcore.plan.nodes import GroupBy
 from mrcore.plan.properties import columns_of, schema_of
-from mrcore.plan.text_numbers import PARSED, fit_aggregates, fit_order, tell_of_keys, why_text_in
+from mrcore.plan.text_numbers import PARSED, fit_aggregates, fit_order, tell_of_keys, why_text_in, with_original_texts
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -147,8 +147,6 @@ class Grouped(Generic[DatasetT]):
             from mrcore.plan.keyed import in_time_order
 
             rows = in_time_order(rows, self._by, has_windows=type(self) not in (Grouped, OrderedGroups))
-        from mrcore.plan.text_numbers import with_original_texts
-
         return self._make(with_original_texts(GroupBy(rows, self._by, aggregates)))
 
     def process(

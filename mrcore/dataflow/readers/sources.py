@@ -204,6 +204,7 @@ def read_csv(
         infer_schema_length: None: infer the types from all rows, which reads the files once more and copies a pipe to
             ``$TMPDIR``. 0: all columns are strings. Any other number, and None with ``follow``, samples the first MiB.
         union_by_name: files may have different columns. Rows have those of all files, and null where a file lacks one.
+            Not with ``follow``.
 
     Raises:
         UsageError: an argument is invalid.
@@ -231,6 +232,8 @@ def read_csv(
         raise UsageError(f"header={header}: write {remedy}, or header=False for files without a header line")
     if not _is_list(nulls) or not (isinstance(header, bool | None) or _is_list(header)):
         raise UsageError("header and nulls must be lists of str, such as header=['a', 'b'] and nulls=['NA']")
+    if follow and union_by_name:
+        raise UsageError("union_by_name=True cannot be combined with follow=True: follow each kind of file on its own")
     if follow and errors != "strict":
         raise UsageError(f"errors={errors!r} cannot be combined with follow=True for CSV: skip bad rows with skip_bad=")
     options = CsvOptions(
@@ -446,7 +449,7 @@ def _table_paths(paths: Any, *, all_files: bool, hive_partitioning: bool | None,
 
 def _held(source: Any, reader: Reader, *, follow: bool) -> Paths | None:
     """Returns the path of a copy of an open file; None if the source is paths."""
-    if hasattr(source, "folder") and isinstance(source, Paths):  # one reader has called another
+    if isinstance(source, Paths) and (hasattr(source, "folder") or source.copies):  # one reader has called another
         return source
     if not hasattr(source, "read") or isinstance(source, os.PathLike):
         return None
