@@ -39,7 +39,8 @@ def leave(requests: Requests, status: object) -> NoReturn:
         sys.stderr.flush()
     except (AttributeError, OSError, ValueError):  # unlike Python, we do not count unwritable notes as a failure
         sys.stderr = None
-    if "mrcore.cli.jobs.run" not in sys.modules:  # else the job's modules may have registered functions for the end
+    # The modules of a user's job may have registered functions for the end, and one removes the copies of pipes.
+    if "mrcore.cli.jobs.run" not in sys.modules and "mrcore.formats.discovery.held_files" not in sys.modules:
         _leave_at_once(requests.status)
     sys.exit(requests.status)
 

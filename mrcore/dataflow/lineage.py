@@ -14,7 +14,7 @@ import copy
 from typing import Any
 
 from mrcore.errors import MrcoreError
-from mrcore.notes import without_repeated_notes
+from mrcore.notes import rewritten_notes, without_repeated_notes
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -68,6 +68,7 @@ class Call:
         Args:
             then: gets the new result, and runs it if it is only the plan of the job that has failed.
         """
+        from mrcore.plan.reader_flags import as_arguments
         from mrcore.plan.widening import rerun_widened
 
         ancestors = list(self._ancestors())
@@ -78,7 +79,8 @@ class Call:
                     call._result = call._repeat()
             return self._repeat() if then is None else then(self._repeat())
 
-        return rerun_widened(error, [call.inference for call in ancestors if call.inference is not None], rerun)
+        with rewritten_notes(as_arguments):
+            return rerun_widened(error, [call.inference for call in ancestors if call.inference is not None], rerun)
 
     def _ancestors(self) -> Iterator[Call]:
         """Yields each call that this one depends on, after its own inputs. A chain may be too long for recursion."""

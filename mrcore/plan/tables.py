@@ -90,10 +90,12 @@ def _rereadable(paths: tuple[str | bytes, ...], *, raw: bool) -> tuple[str | byt
     """Returns the paths, with a copy in the place of each pipe if inference reads all rows before the job does."""
     if not options_of(paths).infers_all:
         return paths
+    pipes = [source.path for source in find_inputs(paths, raw=raw) if source.is_stream]
+    if not pipes:
+        return paths
     from mrcore.formats.discovery.held_files import with_copied_pipes
 
-    pipes = [source.path for source in find_inputs(paths, raw=raw) if source.is_stream]
-    return with_copied_pipes(options_of(paths), pipes) if pipes else paths
+    return with_copied_pipes(options_of(paths), pipes)
 
 
 def _have_checked(paths: tuple[str | bytes, ...], schemas: Iterable[Iterable[str]]) -> None:

@@ -15,7 +15,7 @@ from typing import TypeVar
 from mrcore.errors import MrcoreError, UsageError, shown
 from mrcore.formats.discovery.paths import INFER_ALL, inferring_all, options_of
 from mrcore.formats.row_form import JsonLines
-from mrcore.notes import note, without_repeated_notes
+from mrcore.notes import note, rewritten_notes, without_repeated_notes
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -83,20 +83,28 @@ def rerun_widened(error: MrcoreError, inferences: Sequence[Inference], rerun: Ca
         raise error
     if sum(table.size or 0 for table in tables) > _LONG_READ_BYTES:
         note(f"reading all rows to infer the columns again, after this error: {str(error).partition(': write ')[0]}")
-    changes = []
-    for inference, table in sampled:
-        changes += _changes(table, inference.from_all_rows(options_of(table.paths)))
-    if changes or error._may_widen:
-        note(_summary(changes))
+    changes: list[str] = []
+    notes: list[str] = []  # held back, so that a job that fails anyway ends with its error alone
+
+    def hold(text: str) -> str:
+        notes.append(text)
+        return ""
+
+    with rewritten_notes(hold):
+        for inference, table in sampled:
+            changes += _changes(table, inference.from_all_rows(options_of(table.paths)))
+    notes.append(_summary(changes))
     error.args = (str(error).removesuffix(f"; {INFER_ALL}"),)
     try:
         result = rerun()
-    except UsageError as second_error:
-        # The first error names the value that has made a column text. That says more than a refusal of the text.
-        raise (error if error._may_widen or not changes else second_error) from None
     except MrcoreError as second_error:
-        second_error.__suppress_context__ = True  # the first error is mended
-        raise
+        notes.clear()
+        # The first error names the value that has made a column text. That says more than a refusal of the text.
+        is_refusal = isinstance(second_error, UsageError) and error._may_widen
+        raise (error if is_refusal else second_error) from None
+    finally:
+        for text in notes:
+            note(text)
     _forget_run(error._job_id)
     return result
 
@@ -128,7 +136,7 @@ def _summary(changes: Sequence[str]) -> str:
     if len(changes) > _CHANGES_SHOWN:
         listed += f"; and {len(changes) - _CHANGES_SHOWN:,} more"
     return (
-        f"later rows differ from the sample{f' ({shown(listed)})' if listed else ''}, so the job starts again with the "
+        f"later rows differ from the sample{f' ({shown(listed)})' if listed else ''}, so the job was run again with the "
         "types of all rows: --infer-all (infer_schema_length=None) infers them at once"
     )
 

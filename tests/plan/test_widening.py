@@ -42,7 +42,7 @@ def events(late, usual=None, name="events.jsonl"):
 
 
 def notes(capsys):
-    return [line for line in capsys.readouterr().err.splitlines() if "starts again" in line]
+    return [line for line in capsys.readouterr().err.splitlines() if "run again" in line]
 
 
 @pytest.mark.parametrize("name", ["prices.csv", "prices.csv.gz"])
@@ -172,7 +172,8 @@ def test_a_function_never_gets_a_row_twice():
 def test_delivered_rows_are_not_delivered_again(tmp_path):
     first = mr.read_csv(write("first.csv", "a\n1\n"))
     with open("printed.csv", "ab") as printed:
-        sinks = [first.write_csv(f"/dev/fd/{printed.fileno()}", run=False), mr.read_csv(prices()).collect(run=False)]
+        sinks = [first.write_csv(f"/dev/fd/{printed.fileno()}", single=True, run=False)]
+        sinks.append(mr.read_csv(prices()).collect(run=False))
         with pytest.raises(mr.BadRecordError, match="infer_schema_length=None"):
             mr.run(sinks, executor=INLINE)
     assert (tmp_path / "printed.csv").read_text() == "a\n1\n"

@@ -55,7 +55,7 @@ def test_standard_output_gets_each_row_once(shell):
 
 def test_a_pipe_needs_the_option(shell):
     assert shell.run(*SUM, stdin_bytes=prices()).failed(3, "'12.5'", "--infer-all")
-    assert shell.run(*SUM, "--infer-all", stdin_bytes=prices()).out == TOTAL
+    assert shell.run(*SUM, "--infer-all", stdin_bytes=prices(), real=True).out == TOTAL
     assert shell.run("head", "--select", "coupon", stdin_bytes=events()).failed(2, "--infer-all")
     done = shell.run("head", "--infer-all", "--where", "coupon = 5", stdin_bytes=events())
     assert done.out == b"note,coupon\nlate,5\n"
