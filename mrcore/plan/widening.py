@@ -100,8 +100,9 @@ def rerun_widened(error: MrcoreError, inferences: Sequence[Inference], rerun: Ca
     except MrcoreError as second_error:
         notes.clear()
         # The first error names the value that has made a column text. That says more than a refusal of the text.
-        is_refusal = isinstance(second_error, UsageError) and error._may_widen
-        raise (error if is_refusal else second_error) from None
+        column = re.search(r", column .*?: ", str(error))
+        is_refusal = isinstance(second_error, UsageError) or (column is not None and column[0] in str(second_error))
+        raise (error if error._may_widen and is_refusal else second_error) from None
     finally:
         for text in notes:
             note(text)

@@ -67,8 +67,8 @@ TEXT_REVISION = 0
 
 Raise it if a release cuts such input into other tasks or partitions, or corrects a result: then no stage is reused.
 """
-ROWS_REVISION = 3
-"""The same of stages with rows. It was 0 in mrcore 0.9.0, and 1 in 0.10.0."""
+ROWS_REVISION = 4
+"""The same of stages with rows. It was 0 in mrcore 0.9.0, 1 in 0.10.0, and 3 in 0.11.0."""
 _FIRST_REUSED = (0, 9)  # the digests of earlier releases have no revisions
 _FIELDS_SHOWN: dict[type, int] = {Lines: 5}  # how many fields a struct that has grown had in 0.9.0
 

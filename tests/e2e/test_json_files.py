@@ -241,7 +241,7 @@ def test_the_advice_for_a_value_behind_the_sample_works(first, late, option, job
     Path("x.jsonl").write_text(f"{json.dumps({'v': first}):28}\n{json.dumps({'v': late})}\n")
     said = re.escape(f"x.jsonl, line 2, byte 35, column v: {json.dumps(late)}: ")
     with pytest.raises(mr.BadRecordError, match=rf"{said}.*\({re.escape(option)}\)"):
-        job(mr.read_jsonl("x.jsonl")).collect(HERE)
+        job(mr.Dataset(mr.read_jsonl("x.jsonl").plan)).collect(HERE)  # without lineage, the job is not run again
     name, _, value = option.partition("=")
     found = job(mr.read_jsonl("x.jsonl", **{name: ast.literal_eval(value)})).collect(HERE)
     assert exactly(found[-1]) == exactly({"v": wanted})

@@ -203,6 +203,11 @@ def test_a_query_that_needs_numbers_fails_with_the_text_and_its_place():
     assert "infer" not in str(failure.value)
 
 
+def test_the_late_value_is_blamed_and_not_the_rows_before_it():
+    with pytest.raises(mr.BadRecordError, match=f"line {LATE + 1}, .*2.5"):
+        mr.read_jsonl(events({"price": 2.5}, {"price": "x"})).agg(mr.min("price")).collect(INLINE)
+
+
 def test_resuming_keeps_the_work_of_the_second_run(monkeypatch):
     def run():
         return mr.read_csv("prices.csv").write_jsonl("out/", resume=True, executor=mr.Local(workers=1))

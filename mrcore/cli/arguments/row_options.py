@@ -79,7 +79,7 @@ def rows_of(arguments: argparse.Namespace, where: Sequence[str] = ()) -> Table:
     paths = input_paths(arguments, is_table=True)
     # A command that runs again finds the inference of its first run here; see mrcore.cli.main.
     key = (*arguments.paths, *arguments.type)
-    inferences = getattr(arguments, "inferences", {})
+    inferences: dict[tuple[str, ...], Inference] = getattr(arguments, "inferences", {})
     inference = inferences.setdefault(key, Inference(functools.partial(_table_of, arguments, types)))
     infer = inference.from_all_rows if getattr(arguments, "is_widened", False) else inference.from_sample
     if where and paths and all(map(is_url, paths)):
@@ -139,6 +139,9 @@ def _note_header_of_text(table: Table) -> None:
 
 def _refuse_warc(path: bytes, start: bytes) -> None:
     """Refuses a WET or WARC file, which would pass for CSV with one column."""
+    if start.startswith(b"filedesc://"):
+        how = "convert it with warcio recompress FILE NAME.warc.gz, and run mrcore extract on that"
+        raise InputError(f"an ARC file, not a table: {shown(path)}: {how}")
     if b"WARC/" not in start:
         return
     import shlex
