@@ -137,8 +137,8 @@ def _summary(changes: Sequence[str]) -> str:
     if len(changes) > _CHANGES_SHOWN:
         listed += f"; and {len(changes) - _CHANGES_SHOWN:,} more"
     return (
-        f"later rows differ from the sample{f' ({shown(listed)})' if listed else ''}, so the job was run again with the "
-        "types of all rows: --infer-all (infer_schema_length=None) infers them at once"
+        f"later rows differ from the sample{f' ({shown(listed)})' if listed else ''}, so the job was run again with "
+        "the types of all rows: --infer-all (infer_schema_length=None) infers them at once"
     )
 
 
