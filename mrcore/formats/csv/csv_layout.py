@@ -291,9 +291,12 @@ def _is_below_titles(table: Sequence[Record], index: int) -> bool:
             are_like_rows = 2 * sum(0 < row.filled <= titles[0].filled for row in rows) > len(rows)
         else:
             are_like_rows = any(row.filled and _is_mostly_empty(row, header) for row in rows)
+        # Above two columns no line is mostly empty, so it takes several words above full rows.
+        is_phrase = titles[0].filled == 1 and " " in titles[0].cells[0] and all(row.filled > 1 for row in rows)
+        is_heading = _is_mostly_empty(titles[0], header) or (are_several and is_phrase)
         # Names at the right, over unnamed columns of labels, are more often a header.
-        is_heading = _is_mostly_empty(titles[0], header) and not titles[0].cells[len(header.cells) - 1]
-        return is_unique and is_heading and are_short and not are_like_rows
+        has_last_name = bool(titles[0].cells[len(header.cells) - 1])
+        return is_unique and is_heading and are_short and not are_like_rows and not has_last_name
     if is_proven:
         return is_apart or are_short or not any(names_numbers(one, rows) and one.fits(header.filled) for one in titles)
     return (

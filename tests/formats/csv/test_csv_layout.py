@@ -45,6 +45,8 @@ WITH_HEADER = [
     (TITLES + "Period:,first quarter,,\n", TRIPS),
     (TITLES + "Period:,first quarter,,\n,,,\n", TRIPS),
     (",Harbour Office,,\n,Inspection trips,,\n", TRIPS),
+    ("Harbour Office,\nInspection trips,\n", "team,port\nEast,Kiel\nWest,Riga\n"),
+    ("", "full name,\nAda,\nBob,away\nCy,ill\nDov,\n"),
     ("Report,May,,\nby Ann,,,\n", "k,a,b,c\nx,1,2,3\ny,4,5,6\n"),
     ("", "name,,\nAda,,\nBob,x,y\nCy,,\nDov,,\nEli,z,w\nFay,,\n"),
     ("", "name,city,,\nAda,Rome,,\nBob,Oslo,x,y\nCy,Bern,z,w\n"),
