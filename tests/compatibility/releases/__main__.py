@@ -10,6 +10,7 @@ import argparse
 import difflib
 import hashlib
 import json
+import re
 import subprocess
 import sys
 import tempfile
@@ -19,6 +20,9 @@ from tests.compatibility.releases.packages import fetch_tables
 
 HERE = Path(__file__).parent
 MANUALS = {"0.10.0": "6ca94d2b", "0.11.0": "e92018b2"}  # the commit of each release
+# These pages print times and sizes of memory, so only their failures are compared.
+MEASURING_PAGES = {"docs/guides/bench.md", "docs/operations/observability.md", "docs/operations/tuning.md"}
+VARYING_TEXT = re.compile(r'"stream":"\w+"|mrcore-\d+-[0-9a-f]+\S*| \(\d:\d\d:\d\d\)')  # IDs, folders and durations
 LINES_SHOWN = 8  # of the differences in one part of an answer
 TABLES_MIN = 500  # with fewer, the downloads have failed and the comparison proves little
 
@@ -67,11 +71,20 @@ def compare(command_for, names, folder, options):
         Path(staging.name).replace(stored)
     differing_count = 0
     for name, answer in zip(names, run_program(command_for(sys.executable), names, folder), strict=True):
-        if answer != earlier[name]:
+        if lines := list(differences(stable_part(name, earlier[name]), stable_part(name, answer))):
             differing_count += 1
-            print(folder / name, *differences(earlier[name], answer), sep="\n    ")
+            print(folder / name, *lines, sep="\n    ")
     print(f"# {folder.name}: {differing_count} of {len(names)} differ", flush=True)
     return differing_count
+
+
+def stable_part(name, answer):
+    """Returns an answer without what differs from run to run."""
+    if not name.endswith(".md"):
+        return answer
+    if name in MEASURING_PAGES:
+        return {block: printed for block, printed in answer.items() if "FAILED" in printed}
+    return {block: VARYING_TEXT.sub("", printed) for block, printed in answer.items()}
 
 
 def differences(before, after):
@@ -85,7 +98,7 @@ def differences(before, after):
         if isinstance(old, dict) and isinstance(new, dict):
             lines = [f"{key}: {old.get(key)} -> {new.get(key)}" for key in old | new if old.get(key) != new.get(key)]
         elif isinstance(old, str) and isinstance(new, str):
-            lines = [line for line in difflib.ndiff(old.splitlines(), new.splitlines()) if line[0] in "+-"]
+            lines = [line for line in difflib.ndiff(old.split("\n"), new.split("\n")) if line[0] in "+-"]
         else:
             lines = [f"{str(old)[:100]} -> {str(new)[:100]}"]
         yield from [f"{part}: {line[:400]}" for line in lines[:LINES_SHOWN]]
