@@ -55,6 +55,7 @@ class KeyExtraction(NamedTuple):
     def tokens(self, text: bytes) -> list[bytes]:
         """The tokens of a text."""
         if self.tokenizer == "unicode":
+            text = text.replace("İ".encode(), b"i") if self.lower else text
             return reference.unicode(text, self.lower).split(b"\n")[:-1]
         if self.tokenizer.startswith("regex:"):
             found = re.compile(os.fsencode(self.tokenizer[6:])).findall

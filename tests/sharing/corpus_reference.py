@@ -34,6 +34,7 @@ def weight(word):
 def _folded(character):
     if unicodedata.category(character)[0] not in "LMN":
         return " "
+    character = character.replace("İ", "i")
     simple = next(one for one in (character.casefold(), character.lower(), character) if len(one) == 1)
     return f" {character} " if weight_alone(character) else simple
 

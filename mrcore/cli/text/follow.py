@@ -125,13 +125,15 @@ def _text_of(keys: KeyExtraction, arguments: argparse.Namespace, spool: bytes) -
     scan = text_of_files(arguments)
     paths = scan.paths
     decoding = options_of(paths).decoding
-    if decoding and not is_read_by_lines(decoding):
-        what = f"--follow cannot decode {arguments.encoding} line by line"
-        remedy = "remove --encoding if the files have a byte order mark, or else convert them with iconv"
-        raise UsageError(f"{what}: {remedy}")
+    reads_files = "-" not in (paths or ("-",))
+    if reads_files and decoding in ("utf-16:strict", "utf-32:strict"):  # a stream goes by their byte order marks
+        paths = like(paths, paths)
+        paths.decoding = ""
+    elif decoding and not is_read_by_lines(decoding):
+        raise UsageError(f"--follow cannot decode {arguments.encoding} line by line: pipe the text through iconv")
     if scan.form is None and are_words(keys.tokenizer):
         note_json_names(map(os.fsencode, paths))
-    if "-" not in (paths or ("-",)):
+    if reads_files:
         return FollowedScan(paths, raw=scan.raw)
     if len(paths) > 1 or not spool:
         raise UsageError("--follow cannot combine standard input with other files or with --state: remove one of them")

@@ -414,7 +414,8 @@ class _Found:
                 head = read_at(fd, HEAD_BYTES, 0)
         reader = self._paths.reader
         content = "" if reader == "copy" else content_of(path, head, is_text=reader == "text")
-        if content:
+        is_stated = content.startswith("UTF-16") and self._paths.decoding.startswith("utf-16")
+        if content and not is_stated:
             return source._replace(content=content, raw=reader == "text")
         source = Input(path, size, raw, state, packing_of(path, head))
         if self._paths.is_followed and source.state is not None and _is_padded(source, head):

@@ -16,6 +16,7 @@ WORDS = {
     "iso2022_jp": ["表示", "ソ", "能力", "abc"],
     "utf-16": ["река", "Река", "\u0a0a上", "😀"],  # two have the byte 0A
     "utf-16-be": ["река", "Река", "\u0a0a上", "😀"],
+    "utf-16-le": ["plain", "ASCII", "abc"],  # which is refused without the option
     "utf-8-sig": ["река", "Река"],
 }
 COMMANDS = [
@@ -65,6 +66,7 @@ def test_unknown_encodings_and_undecodable_bytes_are_errors(line, command):
 def test_a_followed_file_is_decoded_line_by_line(command):
     follow = "wordcount --follow --drain --encoding"
     assert command(f"{follow} cp1252", "in", b"th\xe9 th\xe9\n")[:2] == (0, "thé\t2\n".encode())
+    assert command(f"{follow} utf-16", "in", "thé thé\n".encode("utf-16"))[:2] == (0, "thé\t2\n".encode())
     status, _, errors = command(f"{follow} cp1252", "in", b"a\nb\x81\n")
     assert status and "in, byte 3: give another encoding" in errors
     status, _, errors = command(f"{follow} utf-16-le", "in", b"a\0\n\0")

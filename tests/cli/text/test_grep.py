@@ -7,6 +7,7 @@ import lzma
 import os
 import signal
 import subprocess
+import sys
 import tarfile
 import zlib
 
@@ -15,6 +16,7 @@ import pytest
 
 from mrcore.cli.main import main
 from mrcore.engine.search import blocks, dfa, line_searcher
+from mrcore.engine.search.patterns import Query, differing_as_unicode
 from mrcore.formats.arrow import arrow_regex
 from mrcore.storage.filesystem.mapping import NoMappingError
 from mrcore.storage.inputs import mapped
@@ -49,6 +51,56 @@ def write(files):
         os.makedirs(os.path.dirname(name) or ".", exist_ok=True)
         with open(name, "wb") as file:
             file.write(content)
+
+
+# ---- characters ----
+
+RIVERS = "Река\nрека.\nреками\ncafé\nschön\n".encode() + b"caf\xe9\n"
+
+
+@pytest.mark.parametrize(("words", "expected"), [
+    ("-i река", "Река\nрека.\nреками\n"),
+    ("-iwn река", "1:Река\n2:река.\n"),
+    ("-ixF РЕКА", "Река\n"),
+    ("[äö]", "schön\n"),
+    ("^.\\{4\\}$", "Река\ncafé\n"),  # a byte that is not UTF-8 is no character
+    ("-ow caf", "caf\n"),
+    ("-oE рек(а|ами)", "река\nреками\n"),
+    ("-o [[:upper:]]\\w", "Ре\n"),
+    ("-cv \\<р", "4\n"),
+])  # fmt: skip
+def test_unicode_matches_characters(grep, words, expected):
+    pytest.importorskip("pyarrow")
+    write({"in": RIVERS})
+    assert grep("--unicode", *words.split(), "in") == (0, expected.encode(), b"")
+
+
+def test_unicode_needs_re2_only_where_characters_differ_from_bytes(grep, monkeypatch):
+    monkeypatch.setattr(arrow_regex, "is_installed", lambda: False)
+    write({"in": RIVERS})
+    assert grep("--unicode", "-c", "река", "in")[:2] == grep("--unicode", "-ci", "^CAF*", "in")[:2] == (0, b"2\n")
+    assert b"a pattern that matches characters needs RE2" in grep("--unicode", "-i", "река", "in")[2]
+    assert b"the pattern is not UTF-8" in grep("--unicode", os.fsdecode(b"\xe9."), "in")[2]
+
+
+@pytest.mark.parametrize(("pattern", "options", "may_differ"), [
+    ("река", {}, False), ("река", {"extent": "line"}, False), ("日本", {"ignores_case": True}, False),
+    ("^река|мост$", {"syntax": "extended"}, False), ("a.c", {"extent": "words"}, False), ("é\\.", {}, False),
+    ("é.", {"syntax": "fixed"}, False), ("река", {"ignores_case": True}, True), ("日本", {"extent": "words"}, True),
+    ("[äö]", {}, True), ("é.", {}, True), ("é*", {}, True), ("é\\{2\\}", {}, True), ("\\<é", {}, True),
+])  # fmt: skip
+def test_which_patterns_may_match_differently_as_bytes(pattern, options, may_differ):
+    assert bool(differing_as_unicode(Query([pattern.encode()], **options))) == may_differ
+
+
+@pytest.mark.parametrize(("locale", "has_note"), [
+    ({"LANG": "C.UTF-8"}, True), ({"LANG": "C.UTF-8", "LC_ALL": "C"}, False), ({}, False),
+])  # fmt: skip
+def test_a_note_names_the_option_if_the_locale_is_utf8(locale, has_note):
+    env = {name: value for name, value in os.environ.items() if not name.startswith(("LC_", "LANG"))} | locale
+    words = [sys.executable, "-m", "mrcore", "grep", "-ci", "река"]
+    done = subprocess.run(words, input=RIVERS, env=env, capture_output=True, check=True)
+    assert (done.stdout, b"add --unicode" in done.stderr) == (b"2\n", has_note)
 
 
 # ---- options ----
