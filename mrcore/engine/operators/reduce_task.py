@@ -73,7 +73,7 @@ def write_rows(
     """
     ctx = Context.of_task(spec, env, "reduce")
     with (
-        open_input(spec, env, spec.memory, plan.row_shuffle) as records,
+        open_input(spec, env, spec.memory, plan.row_shuffle, rereads_groups=_rereads_groups(plan)) as records,
         open_part(path or env.output, target, sync=spec.sync, disk=env.disk) as part,
     ):
         output = PythonOutput(part, plan.columns)
@@ -164,6 +164,14 @@ def _passes_groups(plan: TaskPlan) -> bool:
     if grouping.reduce is not None:
         return True
     return grouping.aggregate is None and any(operator.calls_user for operator in plan.after)
+
+
+def _rereads_groups(plan: TaskPlan) -> bool:
+    """Whether a function that reads a group may be followed by another, or leaves the group in its element."""
+    if plan.reducer is None or not _passes_groups(plan):
+        return False
+    methods = [operator.method for operator in (plan.reducer, *plan.after) if operator.calls_user]
+    return len(methods) > 1 or "filter" in methods or "key_by" in methods
 
 
 def _reducer(

@@ -20,10 +20,15 @@ if TYPE_CHECKING:
     from mrcore.engine.spec import TaskSpec
 
 GROUP_SHARE = 6  # of a task's memory, that the merge of pairs leaves for the values of one key
+# A lone function can only pass its group on to the output. Copying more for that would slow down its single pass.
+PASSED_GROUP_BYTES = 16 << 20
 
 
 class ProgramInput:
     """The sorted records of a reduce task, which are read once: as rows by native code, or as pairs by functions.
+
+    Args:
+        rereads_groups: several functions may read the values of a group, so the merge leaves memory for them.
 
     Attributes:
         merging: has the figures of the runs.
@@ -31,9 +36,10 @@ class ProgramInput:
         group_bytes_max: the memory that is left for the records of a group, which a second function may read.
     """
 
-    def __init__(self, merging: Merging, shuffle: RowShuffle | None, held_max: int) -> None:
+    def __init__(self, merging: Merging, shuffle: RowShuffle | None, held_max: int, rereads_groups: bool) -> None:
         memory = merging.limits.memory
-        if shuffle is None and all(run.segment.block_max < memory // 16 for run in merging.runs):  # else it needs all
+        has_large_records = any(run.segment.block_max > memory // 16 for run in merging.runs)  # which need it all
+        if rereads_groups and not has_large_records:
             merging.limits = merging.limits._replace(memory=memory - memory // GROUP_SHARE)
         self._layouts = [RowLayout(*one) for one in shuffle.layouts] if shuffle is not None else []
         self._buckets = merging.sorted_buckets() if merging.kind == "buckets" else None
@@ -44,6 +50,8 @@ class ProgramInput:
         self._records = self._buckets or merging.final("records", None)
         self.merging, self.spill, self.held_max = merging, SpilledRows(merging.next_path(), merging.disk), held_max
         self.group_bytes_max = max(0, memory - held_max - merge_memory(merging.runs, merging.limits, merging.kind))
+        if not rereads_groups:
+            self.group_bytes_max = min(self.group_bytes_max, PASSED_GROUP_BYTES)
 
     @property
     def records(self) -> int:
@@ -67,10 +75,12 @@ class ProgramInput:
 
 
 @contextlib.contextmanager
-def open_input(spec: TaskSpec, env: TaskEnv, memory: int, shuffle: RowShuffle | None) -> Iterator[ProgramInput]:
+def open_input(
+    spec: TaskSpec, env: TaskEnv, memory: int, shuffle: RowShuffle | None, *, rereads_groups: bool = False
+) -> Iterator[ProgramInput]:
     """Returns the input of a reduce task that runs a program. It holds at most ``memory`` bytes."""
     is_of_rows, held_max = shuffle is not None, memory // HELD_SHARE
     with open_merge(spec, env, memory - held_max * is_of_rows, "buckets" if is_of_rows else "values") as merging:
-        opened = ProgramInput(merging, shuffle, held_max)
+        opened = ProgramInput(merging, shuffle, held_max, rereads_groups)
         with opened.spill:
             yield opened

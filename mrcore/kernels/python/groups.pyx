@@ -72,7 +72,8 @@ cdef class Groups:
             if self.held is None:
                 raise ValuesReadError(
                     f"the values of a group were read by two functions, and the first read more than the "
-                    f"{self.held_bytes_max:,} bytes that the task can hold: raise --memory, or read them in one function"
+                    f"{self.held_bytes_max:,} bytes that the task can hold: raise --memory, or make them a list before "
+                    "the first reads them"
                 )
             yield self.held[index]
             index += 1
