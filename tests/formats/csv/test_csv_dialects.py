@@ -215,10 +215,11 @@ def _run(capfd, *words):
     ('a,"2,500"', "--thousands ',' --type v=float", "a,2500.0"),
     ("caf\udce9,2", "--encoding cp1252", "café,2"),
 ])  # fmt: skip
-def test_the_advice_for_a_fault_behind_the_sample_works(tmp_path, capfd, late, advice, expected):
+def test_the_advice_for_a_fault_behind_the_sample_works(tmp_path, capfd, monkeypatch, late, advice, expected):
     path = tmp_path / "a.csv"
     path.write_bytes(("k,v\n" + f"{LONG},1\n" * MANY + late + "\n").encode(errors="surrogateescape"))
-    status, _, err = _run(capfd, "convert", "-j", 0, path)
+    monkeypatch.setattr("mrcore.runtime.driver._can_rerun", lambda *arguments: False)  # as for a pipe
+    status, _, err = _run(capfd, "convert", "-j", 0, "--to", "jsonl", path)
     assert status == 3 and advice in err and f"row {MANY + 1}" in err
     status, out, _ = _run(capfd, "convert", "-j", 0, path, *shlex.split(advice))
     assert (status, out.splitlines()[-1]) == (0, expected)
