@@ -96,7 +96,8 @@ def size(text, size=size):
     return size(text) if job else 0
 print(list(mr.run(job, "in*.txt", executor=mr.Local(workers=1), split="file").read()), loads())
 """
-    assert printed_by(shell, LAZY + script) == ["[('sizes', ([16, 16, 16], 20))] ['cache', 'class', 'dict', 'global']"]
+    loads = sorted(["cache", "class", "dict", "global"] * 4)  # again after each map task, whose teardown gives a pair
+    assert printed_by(shell, LAZY + script) == [f"[('sizes', ([16, 16, 16], 20))] {loads}"]
 
 
 def test_what_the_constructor_of_a_job_file_set_is_not_reset_for_each_task(shell):
