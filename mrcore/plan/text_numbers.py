@@ -28,11 +28,12 @@ from mrcore.engine.expr.expressions import (
 )
 from mrcore.engine.row_spec import TypesOf
 from mrcore.errors import UsageError
+from mrcore.formats.discovery.paths import options_of
 from mrcore.formats.row_form import NUMBERS, JsonLines
 from mrcore.kernels.formats.csv import is_missing
 from mrcore.kernels.values.value import DECIMALS
 from mrcore.notes import note
-from mrcore.plan.nodes import Select, cached_in_nodes, first_source
+from mrcore.plan.nodes import Select, Table, cached_in_nodes, first_source
 from mrcore.plan.properties import columns_of, schema_of
 from mrcore.plan.schemas import NO_COLUMNS, TIMEDELTA, unused_name
 from mrcore.tuples import NamedTuple
@@ -143,9 +144,16 @@ def why_text_in(rows: Node, name: str) -> str:
 
 
 def _tell_of_text(rows: Node, name: str, column: Column | None) -> None:
-    """Says so if a column that is ordered is text, or may be, although its file has numbers in it."""
+    """Says so if a column that is ordered is text, or may be, although its file has numbers in it.
+
+    Raises:
+        UsageError: the user has asked for the order of numbers, and only a value after the sample has made them text.
+    """
     if column is not None and column.type != "string":
         return
+    for origin in () if column is None else (schema_of(rows) or NO_COLUMNS).field(name).lineage.origins:
+        if isinstance(origin.source, Table) and origin.column.name in options_of(origin.source.paths).former_numbers:
+            raise UsageError(f"column {name!r} has text among its numbers: state its type, or name the text with --null")
     from mrcore.plan.text_times import first_text
 
     if column is not None and (why := why_text(column)):

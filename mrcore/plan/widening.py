@@ -14,7 +14,7 @@ from typing import TypeVar
 
 from mrcore.errors import MrcoreError, UsageError, shown
 from mrcore.formats.discovery.paths import INFER_ALL, inferring_all, options_of
-from mrcore.formats.row_form import JsonLines
+from mrcore.formats.row_form import NUMBERS, JsonLines
 from mrcore.notes import note, rewritten_notes, without_repeated_notes
 
 TYPE_CHECKING = False
@@ -92,7 +92,9 @@ def rerun_widened(error: MrcoreError, inferences: Sequence[Inference], rerun: Ca
 
     with rewritten_notes(hold):
         for inference, table in sampled:
-            changes += _changes(table, inference.from_all_rows(options_of(table.paths)))
+            wide_table = inference.from_all_rows(options_of(table.paths))
+            options_of(wide_table.paths).former_numbers = _with_numbers(table) - _with_numbers(wide_table)
+            changes += _changes(table, wide_table)
     notes.append(_summary(changes))
     error.args = (str(error).removesuffix(f"; {INFER_ALL}"),)
     try:
@@ -117,6 +119,10 @@ def _lacks_column(error: MrcoreError, table: Table) -> bool:
         return True
     unseen = [column.name for column in (*table.columns, *table.inner) if column.unseen]
     return any(re.search(rf"(?<!\w){re.escape(name)}(?!\w)", text.partition("columns are")[0]) for name in unseen)
+
+
+def _with_numbers(table: Table) -> set[str]:
+    return {column.name for column in (*table.columns, *table.inner) if column.type in NUMBERS or column.numbers}
 
 
 def _changes(old: Table, new: Table) -> Iterator[str]:

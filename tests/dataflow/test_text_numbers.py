@@ -98,13 +98,14 @@ def test_gaps_among_decimal_commas(read):
 def test_a_gap_behind_the_sample_is_null(read, capsys):
     assert column(read(f"k,v\n{FILL}a,NA\nb,+7\n").agg(v=mr.max("v"))) == [7.0]
     assert "'NA' in column v" in capsys.readouterr().err
-    with pytest.raises(mr.BadRecordError, match="--null=NA"):
-        read(f"k,v\n{FILL}a,NA\n", detect=False).agg(v=mr.max("v")).collect(INLINE)
+    assert column(read(f"k,v\n{FILL}a,NA\nb,7\n", detect=False).agg(v=mr.max("v"))) == [7.0]
 
 
 def test_other_text_behind_the_sample_is_an_error(read):
     with pytest.raises(mr.MrcoreError, match="soon"):
         read(f"k,v\na,NA\n{FILL}a,soon\n").agg(v=mr.max("v")).collect(INLINE)
+    with pytest.raises(mr.MrcoreError, match="soon"):
+        read(f"k,v\n{FILL}a,soon\n").sort("v").collect(INLINE)
 
 
 @pytest.mark.parametrize(("value", "options", "total"), [

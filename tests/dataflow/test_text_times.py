@@ -143,17 +143,76 @@ def test_dates_among_other_text_are_compared_as_text_with_a_note(read, capsys):
     assert column(read(values, nulls=["pending"]).agg(day=mr.min("day"))) == [CHRISTMAS]
 
 
-def test_times_of_several_offsets_are_compared_as_text_with_a_note(read, capsys):
+def test_times_of_several_offsets_are_in_the_order_of_time_and_keep_their_text(read):
     values = ["2025-10-26T02:30+02:00", "2025-10-26T02:10+01:00"]
-    assert column(read(values).sort_by("day")) == values[::-1]
-    assert "different offsets, which are compared as text: --type day=timestamp" in capsys.readouterr().err
-    assert column(read(values, types={"day": "timestamp"}).sort_by("day"), "n") == [0, 1]
+    assert column(read(values).sort_by("day")) == values
+    assert column(read([*values, "NA"]).agg(day=mr.max("day"))) == values[1:]
+    assert column(read(values, types={"day": str}).sort_by("day")) == values[::-1]
 
 
-def test_a_stream_reads_an_order_but_keeps_comparing_text(tmp_path, capsys):
+def test_a_time_without_an_offset_is_in_utc_and_a_note_says_so(read, capsys):
+    assert read(["2026-03-02T00:30:00+01:00"]).where(col("day") >= "2026-03-02").size(HERE) == 0
+    assert "a time without one counts as UTC" in capsys.readouterr().err
+
+
+def test_a_comparison_parses_values_after_the_sample(read, tier):
+    rows = tier(read(["2026-03-02T08:00:00"] * 60_000 + ["2026-03-02 15:00", "NA", "soon"]))
+    assert column(rows.where(col("day") > "2026-03-02T12:00:00")) == ["2026-03-02 15:00"]
+    assert column(rows.where(col("day") != "2026-03-02 08:00")) == ["2026-03-02 15:00", "NA", "soon"]
+
+
+def test_texts_that_only_resemble_times_are_compared_as_text(read):
+    seasons = ["2005-06", "2011-12", "2012-13"]
+    assert column(read(seasons).where(col("day") > "2005-06")) == seasons[1:]
+    assert column(read(["a", "2026-03-02 08:00", "b"]).where(col("day") > "2026-03-02T07:00")) == ["a", "b"]
+
+
+def test_two_columns_are_compared_as_times(tmp_path):
+    (tmp_path / "a.csv").write_text("n,a,b\n0,2026-03-02T08:00,2026-03-02 09:00\n1,2026-03-02T09:00,2026-03-02 09:00\n")
+    rows = mr.read_csv(tmp_path / "a.csv")
+    assert column(rows.where(col("a") < col("b")), "n") == [0]
+    assert column(rows.where(col("a") == col("b")), "n") == [1]
+
+
+def test_times_in_the_text_of_parquet_still_skip_row_groups(tmp_path):
+    arrow = pytest.importorskip("pyarrow")
+    parquet = pytest.importorskip("pyarrow.parquet")
+    days = [f"2026-{month:02}-{day:02}T10:00:00" for month in range(1, 13) for day in (10, 20)]
+    days[11] = "2026-06-15 is unknown"
+    parquet.write_table(arrow.table({"day": days}), tmp_path / "a.parquet", row_group_size=2)
+    rows = mr.read_parquet(tmp_path / "a.parquet").where(col("day").is_between("2026-05-10 11:00", "2026-07-10 11:00"))
+    (result,) = mr.run([rows.collect(run=False)], executor=HERE)
+    assert [row["day"] for row in result.elements] == [days[9], days[10], days[12]]
+    assert result.counters["row_groups_skipped"] == 9
+    stated = mr.read_parquet(tmp_path / "a.parquet", schema="day string")
+    assert stated.where(col("day") < "2026-01-10 11:00").size(HERE) == 0
+
+
+def test_a_stream_compares_times_also_after_a_start_without_rows(tmp_path):
+    log = tmp_path / "logs" / "a.csv"
+    log.parent.mkdir()
+
+    def drain():
+        rows = mr.read_csv(log.parent, follow=True).where(col("day") >= "2026-03-02 12:00")
+        mr.submit([rows.write_csv(tmp_path / "out", run=False)], state=tmp_path / "state", executor=HERE).drain()
+
+    log.write_text("n,day\n0,2026-03-02T08:00:00\n1,2026-03-02T15:00:00\n")
+    drain()
+    log.unlink()
+    (log.parent / "b.csv").write_text("n,day\n")
+    drain()
+    (log.parent / "c.csv").write_text("n,day\n2,2026-03-02T09:00:00\n3,2026-03-02T16:00:00\n")
+    drain()
+    assert column(mr.read_csv(tmp_path / "out"), "n") == [1, 3]
+
+
+def test_a_stream_reads_the_order_of_day_and_month(tmp_path, capsys):
     (tmp_path / "a.csv").write_text("day\n25/12/2025 10:00\n03/02/2026 10:00\n")
     rows = mr.read_csv(tmp_path / "a.csv", follow=True)
-    rows.where(col("day") > "2026-01-01")
+    later = rows.where(col("day") > "31/12/2025").write_csv(tmp_path / "later", run=False)
+    mr.submit([later], state=tmp_path / "later.state", executor=HERE).drain()
+    assert (next((tmp_path / "later").glob("*/part-*"))).read_text() == "day\n03/02/2026 10:00\n"
+    rows.group_by(all=mr.lit(1)).agg(day=mr.max("day"))
     assert "compared as text: --type day=timestamp" in capsys.readouterr().err
     days = rows.with_time("day").window(mr.Tumbling("1d")).agg(n=mr.count())
     mr.submit([days.write_csv(tmp_path / "out", run=False)], state=tmp_path / "state", executor=HERE).drain()

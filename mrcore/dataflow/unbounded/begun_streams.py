@@ -24,6 +24,7 @@ from mrcore.streaming.planner.begun_expressions import (
     with_begun_comparisons,
     with_begun_expressions,
 )
+from mrcore.streaming.planner.begun_folding import with_begun_folding
 from mrcore.streaming.planner.stream_code import plan_stream
 from mrcore.streaming.planner.up_to_cut import with_close_delay
 from mrcore.streaming.program import Functions, PythonAggregate
@@ -50,6 +51,7 @@ def as_begun(sinks: Sequence[Sink], state: bytes, begun: Identity, *, is_upgrade
 
     An upgrade may read further columns, and those whose type the user states get that type.
     """
+    sinks = [sink._replace(end=with_begun_folding(sink.end, begun)) for sink in sinks]
     if len(sinks) == len(begun.program.ends):
         sinks = [_with_begun_form(sink, files) for sink, files in zip(sinks, begun.program.ends, strict=True)]
     if begun.close_delay != CLOSE_DELAY:

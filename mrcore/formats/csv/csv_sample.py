@@ -182,7 +182,7 @@ class Sample:
         numbers = list(dict.fromkeys(re.findall(r"(?m)^[ \t]*([-+]?\d+(?:\.\d+)?)[ \t]*$", lines)))
         if bits & IS_LONG and (amount := next(filter(_loses_cents, numbers), "")):
             return f"a float would lose digits of {amount}"
-        if bits & IS_PADDED and (pair := _equal_numbers(numbers)):
+        if pair := _equal_numbers(numbers):
             return f"{pair[0]} and {pair[1]} would be the same number"
         if bits & IS_PADDED and (version := _padded_version(name, numbers)):
             return f"{version} may be a version"
@@ -225,10 +225,10 @@ def _padded_version(name: str, numbers: Sequence[str]) -> str:
 
 
 def _equal_numbers(numbers: Iterable[str]) -> tuple[str, str] | None:
-    """Returns two spellings of one number that is not whole, such as 3.10 and 3.1."""
-    spellings: dict[str, str] = {}  # by the text without zeros at its end
+    """Returns two texts of one float that is not whole, such as 3.10 and 3.1."""
+    texts: dict[float, str] = {}
     for text in numbers:
-        shortest = text.rstrip("0")
-        if "." in text and not shortest.endswith(".") and spellings.setdefault(shortest, text) != text:
-            return spellings[shortest], text
+        number = float(text)
+        if not number.is_integer() and texts.setdefault(number, text) != text:
+            return texts[number], text
     return None

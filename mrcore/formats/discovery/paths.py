@@ -61,6 +61,7 @@ class Paths(tuple[str | bytes, ...]):
             their objects, if tasks have to check the others.
         infers_all: the columns of CSV and JSON are inferred from all rows, not from the first MiB of each file.
         is_widened: ``infers_all`` was set for the second run of a job; see :mod:`mrcore.plan.widening`.
+        former_numbers: of such a second run, the columns that had numbers in the sample, and are plain text now.
         is_sampled: their columns were inferred, and from only a part of the rows.
         unites_columns: the table has the columns of all files, which may differ.
         copies: of the pipes among them, which have to live as long as these paths.
@@ -83,6 +84,7 @@ class Paths(tuple[str | bytes, ...]):
     schemas: tuple[int, ...] = ()
     infers_all = False
     is_widened = False
+    former_numbers: Container[str] = ()
     is_sampled = False
     unites_columns = False
     copies: tuple[Paths, ...] = ()

@@ -191,8 +191,9 @@ def test_describe_names_the_type_that_its_statistics_have(shell):
     "aggregate --agg sum:z", "aggregate --agg corr:n:z", "join --on z late.jsonl",
     "join --left-on a --right-on z numbers.csv",
 ])  # fmt: skip
-def test_a_key_that_inference_has_not_seen_names_the_option_that_adds_it(shell, line):
+def test_a_key_that_inference_has_not_seen_is_found_in_all_rows(shell, line):
     shell.write("late.jsonl", b'{"a":"%s","n":1}\n' % (b"x" * 1000) * 1100 + b'{"a":"y","z":5}\n')
     shell.write("numbers.csv", b"a\n5\n")
-    assert b"--type z=int" in shell.run(*line.split(), "late.jsonl").err
-    assert shell.run(*line.split(), "--type", "z=int", "late.jsonl").status == 0
+    widened = shell.run(*line.split(), "late.jsonl")
+    assert b"'z' is a new column" in widened.err
+    assert widened.out == shell.run(*line.split(), "--type", "z=int", "late.jsonl").out != b""

@@ -126,7 +126,7 @@ def test_a_column_is_read_alike_beside_any_other(read, values, expected, others)
 
 
 @pytest.mark.parametrize(("name", "values", "kind"), [
-    ("v", "1.10 1.9 1.20", str), ("version", "3.10 3.12", str), ("v", "1.10 1.25", float),
+    ("v", "1.9 1.10 1.20", str), ("version", "3.10 3.12", str), ("v", "1.10 1.25", float),
     ("v", "1.10 1.9 2.05", float),
 ])  # fmt: skip
 def test_versions_stay_text(read, name, values, kind):
@@ -289,8 +289,8 @@ def test_a_copy_keeps_decimals_beyond_a_float_or_says_that_it_does_not(tmp_path,
     assert convert(text, "a.csv").out == text
     assert mr.read_csv(tmp_path / "a.csv").filter(mr.col("amount") < 1.6).size(INLINE) == 1 + (float(amount) < 1.6)
     late = "k,amount\n" + f"{PADDING},1.50\n" * PAST_THE_SAMPLE + f"b,{amount}\n"
-    assert f"'{amount}' in column amount" in convert(late, "a.csv").err
-    assert convert(late, "a.csv", "--type", "amount=string").out == late
+    assert convert(late, "a.csv").out == late
+    assert f"'{amount}' in column amount" in convert(late, "a.csv", "--to", "jsonl").err
     for value in (amount, f"[{amount}]", f'{{"net":{amount}}}'):
         line = f'{{"amount":{value}}}\n'
         assert f"'{amount}' in column amount" in convert(line, "a.jsonl").err
