@@ -511,7 +511,7 @@ def _spelling_of(text: str) -> str:
 
 def _are_uniform(spellings: Collection[str]) -> bool:
     """Whether times in ISO 8601 sort as their texts do. Those with offsets may not, even with one spelling."""
-    return len(spellings) < 2 and all(spelling.endswith("Z") or not _offset_of(spelling) for spelling in spellings)
+    return len(spellings) < 2 and all(text.endswith("Z") or not _offset_of(text) for text in sorted(spellings))
 
 
 def first_texts_of_files(table: Table, column: Column) -> Iterator[str]:

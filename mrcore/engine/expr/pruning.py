@@ -270,7 +270,9 @@ def _compared(operation: str, a: Range, b: Range) -> Results:
     if float in map(type, (a.least, b.least)):  # the nearest float of an int is compared
         a, b = [one._replace(least=float(one.least), most=float(one.most)) for one in (a, b)]
     less, equal = OPERATIONS["less"].compute, OPERATIONS["equal"].compute
-    found: set[bool | None] = {None} if a.has_nulls or b.has_nulls else set()
+    found = set[bool | None]()
+    if a.has_nulls or b.has_nulls:  # a conversion may have failed
+        found.add(None)
     if operation == "less":
         if less(a.least, b.most) or _goes_on(b, a.least):
             found.add(True)
