@@ -36,6 +36,7 @@ from mrcore.notes import note
 from mrcore.plan.nodes import Select, Table, cached_in_nodes, first_source
 from mrcore.plan.properties import columns_of, schema_of
 from mrcore.plan.schemas import NO_COLUMNS, TIMEDELTA, unused_name
+from mrcore.plan.sparse_columns import with_later_numbers
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
@@ -81,8 +82,15 @@ def without_separators(column: Column) -> Expression:
     return value
 
 
+def _column_of(schema: Schema, name: str) -> Column | None:
+    """Returns a column with its ``numbers``, even if these begin only after the sample."""
+    return with_later_numbers(schema, [name]).get(name) or schema.get(name)
+
+
 def output_type_of(schema: Schema, name: str) -> str:
     """Returns the ``output_type`` of a column; an empty text unless all files that it comes from have such numbers."""
+    if (later := with_later_numbers(schema, [name]).get(name)) is not None:
+        return later.output_type
     if name not in schema or not schema[name].numbers or schema.field(name).lineage.is_computed:
         return ""
     sources = [origin.column for origin in schema.field(name).lineage.origins if not origin.column.is_empty]
@@ -239,7 +247,7 @@ def fit_numbers(rows: Node, expression: Expression) -> Expression:
             call, may_join = Call(CONCAT, call.arguments), False
         arguments = [_Typed(*one) for one in plain_operands(call.operation, arguments, schema)]
         columns = [schema[one.expression.name] if isinstance(one.expression, Col) else None for one in arguments]
-        tested = columns[0] if call.operation == "is_null" else None
+        tested = _column_of(schema, columns[0].name) if call.operation == "is_null" and columns[0] else None
         if tested is not None and tested.markers and output_type_of(schema, tested.name):
             # Floats, because a fraction after the sample is no reason for this test to fail.
             arguments[0] = _Typed(as_number(rows, msgspec.structs.replace(tested, numbers="float")), "float")
@@ -322,7 +330,8 @@ def fit_aggregates(rows: Node, aggregates: Sequence[RowAggregate]) -> tuple[Node
     schema, made = schema_of(rows) or NO_COLUMNS, dict[str, "Expression"]()
 
     def column_for(aggregate: RowAggregate, name: str) -> str:
-        column, definition = schema.get(name), aggregate.definition
+        column = _column_of(schema, name)
+        definition = aggregate.definition
         compares = definition.takes == "ordered"
         if column is None:
             if compares:
@@ -374,7 +383,7 @@ def with_original_texts(groups: GroupBy) -> Node:
 def sort_key_of(rows: Node, name: str) -> Expression:
     """Returns the values by which a column is sorted: those that its texts or timedeltas stand for, else its own."""
     schema = schema_of(rows) or NO_COLUMNS
-    column = schema.get(name)
+    column = _column_of(schema, name)
     if column is not None and column.numbers:
         return as_number(rows, column)
     if schema.logical_type(name).unit == TIMEDELTA:

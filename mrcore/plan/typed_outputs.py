@@ -12,6 +12,7 @@ from mrcore.formats.row_form import NUMBERS, Column
 from mrcore.plan.nodes import Select
 from mrcore.plan.properties import schema_of
 from mrcore.plan.schemas import NO_COLUMNS
+from mrcore.plan.sparse_columns import with_later_numbers
 from mrcore.plan.text_numbers import note_once, output_type_of, without_separators
 
 TYPE_CHECKING = False
@@ -32,7 +33,10 @@ def with_numbers(rows: Node, columns: Sequence[Column], keys: Container[str] = (
     schema = schema_of(rows) or NO_COLUMNS
     typed_columns = []
     parsed: dict[str, Call] = {}
+    sparse = with_later_numbers(schema, [column.name for column in columns])
     for column in columns:
+        if column.name in sparse:
+            column = replace(sparse[column.name], arrow=column.arrow)
         kind = output_type_of(schema, column.name)
         if kind in NUMBERS and column.name not in keys:
             parsed[column.name] = Call(f"strict_{kind}", (without_separators(column),))
@@ -41,7 +45,7 @@ def with_numbers(rows: Node, columns: Sequence[Column], keys: Container[str] = (
             typed_columns.append(replace(column, output_type=kind if kind == "string" else ""))
     if not parsed:
         return rows, tuple(typed_columns)
-    _tell_of_numbers(rows, [schema[name] for name in parsed])
+    _tell_of_numbers(rows, [sparse.get(name) or schema[name] for name in parsed])
     return Select(rows, tuple(parsed.items()), keeps=True), tuple(typed_columns)
 
 
@@ -66,9 +70,9 @@ def _tell_of_numbers(rows: Node, columns: Sequence[Column]) -> None:
     if len(others) > _NAMES_SHOWN:
         names += ", ..."
     likewise = f" (likewise {names})" if others else ""
-    marker = repr(first.markers[0]) if first.markers else "its markers"
+    nulls = f", with null for {first.markers[0]!r}" if first.markers else ""
     note_once(
         rows,
-        f"column {first.name!r} is written as numbers, with null for {marker}{likewise}: "
+        f"column {first.name!r} is written as numbers{nulls}{likewise}: "
         f"{type_option(first.name, 'string', '')} keeps the text",
     )

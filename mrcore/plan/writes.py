@@ -42,7 +42,7 @@ def write_of(
         from mrcore.plan.folder_writes import write_in_folders
 
         end = msgspec.structs.replace(write_in_folders(elements, form, reducers, columns, by), text=text)
-    if form in COLUMNAR and any(column.numbers for column in columns):
+    if form in COLUMNAR and any(column.type in ("string", "json") for column in columns):
         from mrcore.plan.typed_outputs import writing_numbers
 
         return writing_numbers(end)

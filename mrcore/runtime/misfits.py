@@ -50,7 +50,7 @@ def _is_misfit(text: str, read: Rows) -> bool:
         return False
     # The reader names a row and its own column. An expression on numbers with markers may know that by another name.
     if re.match(r"[^:]*: column ", text):
-        return any(column.numbers for column in read.columns)
+        return any(column.numbers or column.unseen or column.markers for column in read.columns)
     return any(column.guessed and f", column {column.name}: " in text for column in read.columns)
 
 

@@ -192,17 +192,20 @@ def test_a_stream_compares_times_also_after_a_start_without_rows(tmp_path):
     log = tmp_path / "logs" / "a.csv"
     log.parent.mkdir()
 
-    def drain():
-        rows = mr.read_csv(log.parent, follow=True).where(col("day") >= "2026-03-02 12:00")
-        mr.submit([rows.write_csv(tmp_path / "out", run=False)], state=tmp_path / "state", executor=HERE).drain()
+    def start():
+        rows = mr.read_csv(log.parent, follow=True, on_gap="skip").where(col("day") >= "2026-03-02 12:00")
+        return mr.submit([rows.write_csv(tmp_path / "out", run=False)], state=tmp_path / "state", executor=HERE)
 
     log.write_text("n,day\n0,2026-03-02T08:00:00\n1,2026-03-02T15:00:00\n")
-    drain()
-    log.unlink()
+    stream = start()
+    cut_behind(stream, 2)
+    stream.stop()
+    log.rename(tmp_path / "archived.csv")
     (log.parent / "b.csv").write_text("n,day\n")
-    drain()
+    stream = start()
     (log.parent / "c.csv").write_text("n,day\n2,2026-03-02T09:00:00\n3,2026-03-02T16:00:00\n")
-    drain()
+    cut_behind(stream, 4)
+    stream.drain()
     assert column(mr.read_csv(tmp_path / "out"), "n") == [1, 3]
 
 

@@ -105,3 +105,16 @@ def test_damaged_metadata_leaves_plain_text(tmp_path, stored):
     table = arrow.table({"code": ["9", "100"]}, metadata={b"mrcore.text_numbers": stored})
     parquet.write_table(table, tmp_path / "codes.parquet")
     assert values(mr.read_parquet(tmp_path / "codes.parquet").sort("code"), "code") == ["100", "9"]
+
+
+def test_numbers_that_begin_after_the_sample_are_numbers_in_csv_and_in_parquet(tmp_path):
+    filler = f"{'x' * 1000},,NA,NA\n" * 1100
+    (tmp_path / "a.csv").write_text(f"key,empty,marked,code\n{filler}a,9,9,9\nb,100,100,DE\nc,,NA,NA\n")
+    mr.read_csv(tmp_path / "a.csv").write_parquet(tmp_path / "a.parquet")
+    for rows in mr.read_csv(tmp_path / "a.csv"), mr.read_parquet(tmp_path / "a.parquet"):
+        totals = rows.agg(empty=mr.max("empty"), marked=mr.max("marked"), count=mr.count("marked"), code=mr.max("code"))
+        assert totals.collect() == [{"empty": 100, "marked": 100, "count": 2, "code": "NA"}]
+        assert values(rows.filter(mr.col("marked").is_not_null()), "key") == ["a", "b"]
+        assert values(rows.sort("empty", descending=True, nulls_last=True).head(2), "key") == ["b", "a"]
+        assert values(rows.sort("marked", descending=True, nulls_last=True).head(2), "key") == ["b", "a"]
+        assert values(rows.select(mr.col("marked").max()), "marked") == [100]

@@ -62,7 +62,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     """Runs the verb and returns the exit status."""
     from mrcore.dataflow.dataset import Dataset
     from mrcore.dataflow.executors import Inline, Local
-    from mrcore.plan.properties import columns_of
+    from mrcore.dataflow.methods.summary import described_columns
 
     percentiles = _percentiles_of(arguments.percentiles)
     check_streams(arguments, closed)
@@ -76,7 +76,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     by_statistic = {row[label]: row for row in statistics.collect(Inline())}
     by_statistic = {what: by_statistic[what] for what in (*_FIRST, *by_statistic)}
     # A text column of numbers and markers such as N/A has the statistics of its numbers.
-    types = {column.name: column.numbers or column.type for column in columns_of(rows.plan) or ()}
+    types = {column.name: column.numbers or column.type for column in described_columns(rows)}
     records = [
         {"column": name, "type": kind} | {what: _typed(row[name], what, kind) for what, row in by_statistic.items()}
         for name, kind in types.items()

@@ -43,7 +43,7 @@ def as_read(rows: nodes.Node, values: Any) -> Expr:
 def as_key(rows: nodes.Node, name: str) -> Expr:
     """Returns a column in which only null is null: as keys, ``NA`` and other markers are values of their own."""
     source = (schema_of(rows) or NO_COLUMNS).get(name)
-    if source is None or not (source.numbers and source.markers):
+    if source is None or not (source.type == "string" or (source.type == "json" and source.markers)):
         return column(name)
     return Expr(Call("to_text" if source.type == "string" else "json_key", (Col(name),)))
 

@@ -10,7 +10,9 @@ from mrcore.dataflow.methods.row_methods import NUMBERS, column, new_name
 from mrcore.engine.expr.expressions import TIMES
 from mrcore.errors import UsageError
 from mrcore.plan.nodes import Items
-from mrcore.plan.properties import columns_of
+from mrcore.plan.properties import columns_of, schema_of
+from mrcore.plan.schemas import NO_COLUMNS
+from mrcore.plan.sparse_columns import with_later_numbers
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -29,7 +31,8 @@ def described(rows: Dataset[Any], percentiles: Any, executor: Executor | None) -
     percentiles = list(flattened([percentiles]))
     if not all(isinstance(one, int | float) for one in percentiles):
         raise UsageError(f"describe() needs percentiles from 0 to 1, got {percentiles!r}: select() the columns first")
-    columns, parts = columns_of(rows.plan) or (), {f"{100 * one:g}%": one for one in sorted(percentiles)}
+    columns = described_columns(rows)
+    parts = {f"{100 * one:g}%": one for one in sorted(percentiles)}
     wanted = {(one.name, name): made for one in columns for name, made in _statistics(one, parts).items()}
     (row,) = rows.agg(**{f"{name} of {of}": made for (of, name), made in wanted.items()}).collect(executor)
     types = {one.name: float if is_number(one) or one.type in ("bool", "json") else str for one in columns}
@@ -44,6 +47,13 @@ def described(rows: Dataset[Any], percentiles: Any, executor: Executor | None) -
     names = ("count", "null_count", "mean", "std", "min", *parts, "max")
     lines = [(name, *[cell(of, name) for of in types]) for name in names]
     return type(rows)(Items(tuple(lines))).named(**{new_name(rows, "statistic"): str}, **types)
+
+
+def described_columns(rows: Dataset[Any]) -> list[Column]:
+    """Returns the columns with their ``numbers``, even if these begin only after the sample."""
+    columns = columns_of(rows.plan) or ()
+    sparse = with_later_numbers(schema_of(rows.plan) or NO_COLUMNS, [field.name for field in columns])
+    return [sparse.get(field.name, field) for field in columns]
 
 
 def is_number(of: Column) -> bool:

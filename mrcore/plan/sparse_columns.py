@@ -1,0 +1,106 @@
+"""Finds out whether a CSV column has numbers if its sample has only empty fields or markers such as ``NA``.
+
+Such a column is text. Many files have columns that are empty throughout, so the planner reads beyond the sample only
+when a step needs to know: a sort, an aggregate, a test for null or a typed output.
+"""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from mrcore.errors import InputError, suppress_unless_outage
+from mrcore.formats.discovery.inputs import find_inputs
+from mrcore.formats.discovery.paths import options_of
+from mrcore.formats.row_form import NUMBERS, Csv
+from mrcore.kernels.formats.csv import is_missing
+from mrcore.plan.nodes import Table, cached_in_nodes
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Sequence
+
+    from mrcore.formats.row_form import Column
+    from mrcore.plan.nodes import Node
+    from mrcore.plan.schemas import Schema
+
+SEARCH_BYTES = 256 << 20  # of all files together, which one process reads in about a second
+
+
+def with_later_numbers(schema: Schema, names: Iterable[str]) -> dict[str, Column]:
+    """Returns those of some columns that are sparse and have numbers later on, as text that stands for numbers."""
+    wanted: dict[Table, dict[str, str]] = {}  # the name in the files, by that in the schema
+    for name in names:
+        if name not in schema or schema[name].type != "string":
+            continue
+        lineage = schema.field(name).lineage
+        column, table, *_ = lineage.first
+        if _is_sparse(column) and not (lineage.merged or lineage.is_computed) and isinstance(table, Table):
+            wanted.setdefault(table, {})[name] = column.name
+    numeric = {}
+    for table, names_in_files in wanted.items():
+        known = _inferred_so_far(table)
+        if new_names := [name for name in dict.fromkeys(names_in_files.values()) if name not in known]:
+            known |= dict.fromkeys(new_names) | _infer(table, new_names)
+        for name, name_in_files in names_in_files.items():
+            if (later := known[name_in_files]) is not None:
+                numeric[name] = replace(later, name=name)
+    return numeric
+
+
+def _is_sparse(column: Column) -> bool:
+    has_only_markers = not column.numbers and bool(column.markers) and is_missing(column.markers[0].encode())
+    return column.guessed and not column.in_path and (column.unseen or has_only_markers)
+
+
+@cached_in_nodes(lambda node: ())
+def _inferred_so_far(table: Node) -> dict[str, Column | None]:
+    """Returns the results of :func:`_infer`, with None for the columns that have no numbers."""
+    return {}
+
+
+def _infer(table: Table, names: Sequence[str]) -> dict[str, Column]:
+    """Reads on until each column has had values, and returns those that have numbers."""
+    form = table.form
+    is_pipe = table.size is None
+    if not isinstance(form, Csv) or is_pipe or not table.is_bounded or table.cut:
+        return {}
+    if not options_of(table.paths).is_sampled:
+        return {}
+    from mrcore.formats.codecs.decompression import open_head
+    from mrcore.formats.csv.csv_header import HEADER_BYTES, read_header
+    from mrcore.formats.csv.csv_pieces import row_pieces
+    from mrcore.formats.csv.csv_sample import Sample
+
+    sample = Sample(tuple(names), form, {})
+    sample.is_whole = False
+    bytes_left = SEARCH_BYTES
+    with suppress_unless_outage(InputError):  # the job reports it
+        for source in sorted(find_inputs(table.paths, raw=table.raw, look=True), key=lambda source: source.path):
+            if bytes_left <= 0:
+                break
+            bytes_left -= SEARCH_BYTES // 4096  # so that the number of files has a limit too
+            with open_head(source, HEADER_BYTES, form.encoding) as head:
+                header = read_header(head.fd, source.path, form)
+            for piece in row_pieces(source, form, header) if header.names else ():
+                sample.read(piece or b"", header, 0, is_whole=True)
+                bytes_left -= len(piece or b"")
+                if all(sample.has_numbers(name) or sample.texts_of(name) for name in names):
+                    bytes_left = 0
+                if bytes_left <= 0:
+                    break
+    return {column.name: _as_text(column, form) for column in sample.columns() if sample.has_numbers(column.name)}
+
+
+def _as_text(column: Column, form: Csv) -> Column:
+    """Returns a column of numbers as the scan reads it, whose type the sample has decided."""
+    if column.type not in NUMBERS:
+        return column
+    (separators,) = form.separators_of([column.name])
+    return replace(
+        column,
+        type="string",
+        numbers=column.type,
+        markers=(),
+        separators="" if separators == "." else separators,
+        output_type=column.type,
+    )
