@@ -232,10 +232,10 @@ RESUMED = {
     ("0.11.0", "in-map"): (REUSED, 5), ("0.11.0", "in-reduce"): (REUSED, 2), ("0.11.0", "in-commit"): (REUSED, 0),
     ("0.11.0", "index"): (REUSED, 5), ("0.11.0", "functions"): (REUSED, 2), ("0.11.0", "sort"): (REUSED, 2),
     ("0.11.0", "ngrams"): (REUSED, 2), ("0.11.0", "class"): (REUSED, 2), ("0.11.0", "hadoop-in-map"): (REUSED, 5),
-    ("0.11.0", "hadoop-in-reduce"): (REUSED, 2),
+    ("0.11.0", "hadoop-in-reduce"): (REUSED, 2), ("0.11.0", "text-then-rows"): (SOME, None),
 }  # fmt: skip
-"""What the note says, and how many tasks are left. Of all other jobs of releases before 0.11.0, no task is reused."""
-EITHER_WAY = ("enum", "near-dedup-of-text")
+"""What the note says, and how many tasks are left. Of all other jobs, no task is reused."""
+EITHER_WAY = ("enum", "near-dedup-of-text", "joined-pairs")
 """Jobs without rows whose results a release may correct. It may reuse their tasks, if the bytes are right."""
 COMMANDS = cases.INTERRUPTED | cases.INTERRUPTED_ROWS | cases.NEWER_INTERRUPTED | cases.INTERRUPTED_OF_0_11
 AMOUNTS = {shop: sum(row["amount"] for row in SALES if row["shop"] == shop) for shop in cases.CITIES}
@@ -280,14 +280,17 @@ def test_an_interrupted_job_is_resumed_to_the_bytes_of_a_fresh_one(release, name
     if release != mr.__version__:  # a format that is not released yet has a fixture of today's version
         (told,) = re.findall(".*was started with.*", done.err.decode())
         assert re.search(f"{name}/?: the job was started with mrcore {release}: ", told)
-        is_either_way = name in EITHER_WAY or (release == "0.11.0" and (release, name) not in RESUMED)
-        if not is_either_way and (HAS_SAME_BYTECODE or not COMMANDS[name][0].startswith("run")):
+        if name not in EITHER_WAY and (HAS_SAME_BYTECODE or not COMMANDS[name][0].startswith("run")):
             said, tasks = RESUMED.get((release, name), (NONE, None))
             (events,) = folder.glob("state/mrcore/jobs/*/events.jsonl")
             assert said in told and tasks in (None, events.read_text().count('"event":"start"'))
     if name in LINES_OF:
         assert sorted(mr.read_text(folder / name, encoding="utf-8").collect(mr.Inline())) == LINES_OF[name]
     check_equal_to_fresh_run(shell, name)
+
+
+def test_each_job_was_interrupted_after_it_had_begun_its_output():
+    assert {name for release, name in cases_in("interrupted") if release == "0.11.0"} >= COMMANDS.keys()
 
 
 @pytest.mark.parametrize("name", cases.INTERRUPTED_RULES)

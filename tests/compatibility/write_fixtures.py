@@ -38,7 +38,8 @@ import os, re, signal, sys, time
 driver = int(os.environ.setdefault("DRIVER_PID", str(os.getpid())))
 
 def kill_at_file(event, arguments):
-    paths = arguments[:1] if event == "open" else arguments[1:2] if event == "os.rename" else ()
+    opens_to_write = event == "open" and arguments[2] & (os.O_WRONLY | os.O_RDWR)  # an input may have the same name
+    paths = arguments[:1] if opens_to_write else arguments[1:2] if event == "os.rename" else ()
     names = [os.path.basename(os.fsdecode(path)) for path in paths if isinstance(path, (str, bytes))]
     if any(re.fullmatch(os.environ["KILL_AT"], name) for name in names):
         time.sleep(0.7)  # journal and history get all that came before
