@@ -83,7 +83,7 @@ def _bytes_of(leaf: int | Anchor) -> Node:
             encoded = chr(point).encode()
             by_length.setdefault(len(encoded), []).append(encoded)
     branches = [
-        Concat(tuple([sum({1 << byte for byte in position}) for position in zip(*characters, strict=True)]))
+        Concat(tuple([sum([1 << byte for byte in sorted({*position})]) for position in zip(*characters, strict=True)]))
         for characters in by_length.values()
     ]
     return branches[0] if len(branches) == 1 else Choice(tuple(branches))
@@ -96,7 +96,7 @@ def first_is_longest(node: Node, fit: Callable[[Node], Node]) -> Node | None:
     """
     if (ordered := longest.by_fixed_length(node)) is not None:
         return fit(ordered)
-    leaves = set(tree.leaves(node))
+    leaves = list(dict.fromkeys(tree.leaves(node)))
     words = word_characters()
     classes = [words, ALL & ~words]
     free_bytes = [1 << byte for byte in range(256) if 1 << byte != LINE_FEED]

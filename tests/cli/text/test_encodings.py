@@ -78,7 +78,7 @@ def test_a_followed_file_is_decoded_line_by_line(command):
 @pytest.mark.parametrize("line", ["wordcount -j2", "sort -j2", "grep -c 上\\|表"])
 def test_large_files_and_pipes_are_decoded(line, encoding, tmp_path):
     def output_of(*words, data=None):
-        words = [sys.executable, "-m", "mrcore", *line.split(), *words]
+        words = [sys.executable, "-P", "-m", "mrcore", *line.split(), *words]
         environment = os.environ | {"LC_ALL": "C"}
         return subprocess.run(words, input=data, env=environment, capture_output=True, check=True).stdout
 

@@ -1,5 +1,7 @@
 """``mrcore grep``: its options, inputs, outputs and errors. ``tests/e2e/test_grep_against_gnu.py`` has the matching."""
 
+# ruff: noqa: RUF001 - the texts are in other scripts
+
 import bz2
 import errno
 import gzip
@@ -98,7 +100,7 @@ def test_which_patterns_may_match_differently_as_bytes(pattern, options, may_dif
 ])  # fmt: skip
 def test_a_note_names_the_option_if_the_locale_is_utf8(locale, has_note):
     env = {name: value for name, value in os.environ.items() if not name.startswith(("LC_", "LANG"))} | locale
-    words = [sys.executable, "-m", "mrcore", "grep", "-ci", "река"]
+    words = [sys.executable, "-P", "-m", "mrcore", "grep", "-ci", "река"]
     done = subprocess.run(words, input=RIVERS, env=env, capture_output=True, check=True)
     assert (done.stdout, b"add --unicode" in done.stderr) == (b"2\n", has_note)
 
