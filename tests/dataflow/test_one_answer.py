@@ -114,7 +114,8 @@ def check_queries(table, draw, rows):
         expected = {"least": min(values), "most": max(values), "total": sum(values), "count": len(values)}
         assert totals.collect(inline) == [expected], name
     (latest,) = table.agg(ts=mr.max("ts")).collect(inline)
-    assert ids(table.filter(mr.col("ts") == latest["ts"]).collect(inline)) == ids([max(rows, key=lambda row: row["ts"])])
+    last_row = max(rows, key=lambda row: row["ts"])
+    assert ids(table.filter(mr.col("ts") == latest["ts"]).collect(inline)) == [last_row["id"]]
     return latest
 
 

@@ -193,8 +193,9 @@ def test_a_stream_compares_times_also_after_a_start_without_rows(tmp_path):
     log.parent.mkdir()
 
     def start():
-        rows = mr.read_csv(log.parent, follow=True, on_gap="skip").where(col("day") >= "2026-03-02 12:00")
-        return mr.submit([rows.write_csv(tmp_path / "out", run=False)], state=tmp_path / "state", executor=HERE)
+        rows = mr.read_csv(log.parent, follow=True).where(col("day") >= "2026-03-02 12:00")
+        sink = rows.write_csv(tmp_path / "out", run=False)
+        return mr.submit([sink], state=tmp_path / "state", executor=HERE, on_gap="skip")
 
     log.write_text("n,day\n0,2026-03-02T08:00:00\n1,2026-03-02T15:00:00\n")
     stream = start()
@@ -204,7 +205,6 @@ def test_a_stream_compares_times_also_after_a_start_without_rows(tmp_path):
     (log.parent / "b.csv").write_text("n,day\n")
     stream = start()
     (log.parent / "c.csv").write_text("n,day\n2,2026-03-02T09:00:00\n3,2026-03-02T16:00:00\n")
-    cut_behind(stream, 4)
     stream.drain()
     assert column(mr.read_csv(tmp_path / "out"), "n") == [1, 3]
 

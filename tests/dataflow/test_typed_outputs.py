@@ -30,7 +30,7 @@ def test_a_marker_is_null_in_every_test_for_null(trips):
     assert values(rows.filter(mr.col("delay").is_null()), "trip") == [2, 4]
     assert values(rows.filter(mr.col("phone").is_null()), "trip") == [2]
     assert values(rows.drop_nulls("delay"), "trip") == [1, 3, 5]
-    assert values(rows.select(mr.col("delay").fill_null("unknown")), "delay") == ["9", "unknown", "100", "unknown", "25"]
+    assert values(rows.select(mr.col("delay").fill_null("none")), "delay") == ["9", "none", "100", "none", "25"]
     assert values(rows.null_count(), "delay") == [2]
 
 
