@@ -161,7 +161,7 @@ def _tell_of_text(rows: Node, name: str, column: Column | None) -> None:
         return
     for origin in () if column is None else (schema_of(rows) or NO_COLUMNS).field(name).lineage.origins:
         if isinstance(origin.source, Table) and origin.column.name in options_of(origin.source.paths).former_numbers:
-            raise UsageError(f"column {name!r} has text among its numbers: state its type, or name the text with --null")
+            raise UsageError(f"column {name!r} has text among its numbers: state its type, or name that with --null")
     from mrcore.plan.text_times import first_text
 
     if column is not None and (why := why_text(column)):

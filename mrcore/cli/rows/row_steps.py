@@ -202,7 +202,7 @@ def _unique(rows: Rows, *, is_sorted_later: bool) -> Rows:
 
     # With a subset, the first row of each kind passes through whole, so a copy can keep the spelling of its floats.
     has_spellings = any(field.type == "float" and field.guessed for field in columns_of(rows.plan) or ())
-    subset = list(map(column, rows.columns)) if has_spellings and not may_have_more(rows.plan) else None
+    subset: Any = list(map(column, rows.columns)) if has_spellings and not may_have_more(rows.plan) else None
     return rows.unique(subset, maintain_order=not is_sorted_later)
 
 
