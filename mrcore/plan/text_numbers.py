@@ -162,7 +162,7 @@ def _tell_of_text(rows: Node, name: str, column: Column | None) -> None:
     for origin in () if column is None else (schema_of(rows) or NO_COLUMNS).field(name).lineage.origins:
         if isinstance(origin.source, Table) and origin.column.name in options_of(origin.source.paths).former_numbers:
             raise UsageError(f"column {name!r} has text among its numbers: state its type, or name that with --null")
-    from mrcore.plan.text_times import first_text
+    from mrcore.plan.text_samples import first_text
 
     if column is not None and (why := why_text(column)):
         note_once(rows, f"column {name!r} is compared as text, because {why}")
@@ -227,7 +227,7 @@ def fit_numbers(rows: Node, expression: Expression) -> Expression:
     if schema is None or not (has_numbers or any(one.guessed and one.type == "string" for one in used)):
         return expression
     from mrcore.plan.rewrite.json_columns import plain_operands
-    from mrcore.plan.text_times import first_text
+    from mrcore.plan.text_samples import first_text
 
     types, truths = TypesOf(schema), set[str]()
 

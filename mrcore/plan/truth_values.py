@@ -11,7 +11,7 @@ import shlex
 from mrcore.engine.expr.expressions import SET, Lit, literals_of, show
 from mrcore.plan.nodes import cached_in_nodes
 from mrcore.plan.text_numbers import note_once
-from mrcore.plan.text_times import FILES_MAX, first_text_in, first_texts_of_files, text_columns
+from mrcore.plan.text_samples import FILES_MAX, first_text_in, first_texts_of_files, text_columns
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

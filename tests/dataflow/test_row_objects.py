@@ -150,7 +150,7 @@ def test_faulty_rows_count_as_those_of_collect(tmp_path, steps):
     lines = [f"{number % 4},{number}" for number in range(150_000)]
     lines[140_000], lines[140_001] = "0,x", "5,1"  # no int, and one whose product is too large
     (tmp_path / "a.csv").write_text("k,n\n" + "\n".join(lines) + "\n")
-    rows = steps(mr.read_csv(tmp_path / "a.csv"))
+    rows = steps(mr.read_csv(tmp_path / "a.csv", types={"n": int}))
     with pytest.raises(mr.BadRecordError, match="row 140001"):
         rows.size(HERE)
     skipping = mr.Local(1, skip_bad=5)

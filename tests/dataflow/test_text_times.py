@@ -13,7 +13,7 @@ from watched_streams import cut_behind
 import mrcore as mr
 from mrcore import col
 from mrcore.formats.schemas.schema import read_schema
-from mrcore.plan import text_times
+from mrcore.plan import text_samples
 
 HERE = mr.Inline()
 CHRISTMAS, FEBRUARY = datetime.date(2025, 12, 25), datetime.date(2026, 2, 3)
@@ -81,7 +81,7 @@ def test_a_format_reads_one_spelling_alone(read):
 
 
 def test_the_order_is_looked_for_behind_the_sample(read, monkeypatch):
-    monkeypatch.setattr(text_times, "SAMPLE_BYTES", 1000)
+    monkeypatch.setattr(text_samples, "SAMPLE_BYTES", 1000)
     assert by_day(read(["03/02/2026 10:00"] * 9000 + ["25/12/2025 10:00"])) == {CHRISTMAS: 1, FEBRUARY: 9000}
 
 

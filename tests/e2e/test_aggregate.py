@@ -224,7 +224,8 @@ def test_rows_that_python_made_are_written_with_their_header(shell, monkeypatch)
 
 def test_columns_without_values_at_first(shell):
     shell.write("x.csv", b"k,v\n" + b"1,\n" * 400_000 + b"1,9\n1,10\n")
-    refused = shell.run("aggregate", "--by", "k", "--agg", "max:v", "x.csv")
+    assert shell.run("aggregate", "--by", "k", "--agg", "max:v", "x.csv").out == b"k,max_v\n1,10\n"
+    refused = shell.run("aggregate", "--by", "k", "--agg", "max:v", stdin_bytes=(shell.folder / "x.csv").read_bytes())
     assert refused.failed(2, "no value of 'v' in the first MiB: declare its type")
     assert shell.run("aggregate", "--by", "k", "--agg", "max:v", "--type", "v=int", "x.csv").out == b"k,max_v\n1,10\n"
     shell.write("empty.csv", b"\n\nk,v\n")

@@ -359,7 +359,7 @@ class CorpusMethods:
             >>> import os
             >>> crawl = mr.read_jsonl("crawl/")
             >>> result = crawl.quality("gopher").dedup(near=0.8).write_like("clean/")
-            >>> sorted(os.listdir("clean"))
+            >>> sorted(name for name in os.listdir("clean") if not name.startswith("."))
             ['_SUCCESS', '_identity', '_manifest.json', '_removed.jsonl', '_report.json', 'a.jsonl']
             >>> result.counters["documents_removed"]
             2

@@ -35,7 +35,7 @@ from mrcore.storage.filesystem.ownership import open_own_file, open_own_folder, 
 from mrcore.storage.filesystem.removal import list_names, remove_empty
 from mrcore.storage.intermediate.work_files import DONE, MOVES, OLD, Remedies, check_work, foreign, open_to_others
 from mrcore.storage.intermediate.workdir import LOCK, WorkDir
-from mrcore.storage.outputs.manifest import FORMAT, REPORTS, Part, is_part_name, read_parts, version_of
+from mrcore.storage.outputs.manifest import DATASET_CONFIG, FORMAT, REPORTS, Part, is_part_name, read_parts, version_of
 from mrcore.storage.outputs.output_guard import check_output, claim_output, is_job_running, job_is_running
 from mrcore.storage.outputs.partfile import PartWriter, copy_part
 
@@ -426,7 +426,8 @@ def files_beside(
     parts = [one for one in listed if one["file"] not in REPORTS]
     manifest: dict[str, object] = {"format": FORMAT, "version": version, "job": job, "parts": parts}
     if reports := [one for one in listed if one["file"] in REPORTS]:
-        manifest["reports"] = reports
+        # The released reports keep their places in this list.
+        manifest["reports"] = sorted(reports, key=lambda report: report["file"] == DATASET_CONFIG)
     more = {} if identity is None else {OUTPUT_IDENTITY: identity}
     if skipped is not None and skipped.total:
         manifest["skipped"] = skipped.total

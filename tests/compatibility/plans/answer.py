@@ -44,7 +44,8 @@ def answer_of(program):
         answer = {"error": None}
     except Exception as error:
         answer = {"error": type(error).__name__, "message": "".join(traceback.format_exception_only(error))[:600]}
-    paths = sorted(path for path in OUTPUT.rglob("*") if path.is_file() and path.name != "_identity")
+    ignored = ("_identity", ".huggingface.yaml")  # the first differs in each run, and earlier releases lack the second
+    paths = sorted(path for path in OUTPUT.rglob("*") if path.is_file() and path.name not in ignored)
     answer["files"] = [str(path.relative_to(OUTPUT)) for path in paths]
     if answer["error"] is None:
         # Sizes and checksums of encoded files are in manifests and counters too.
