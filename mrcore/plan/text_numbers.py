@@ -100,15 +100,6 @@ def output_type_of(schema: Schema, name: str) -> str:
     return next((kind for kind in ("string", "float", "int") if kind in kinds), "")
 
 
-def _as_time(rows: Node, column: Column) -> Call | None:
-    """Returns the times that a column stands for, if it is such text and does not sort as text."""
-    if column.type != "string":
-        return None
-    from mrcore.plan.text_times import as_time
-
-    return as_time(rows, column.name)
-
-
 def _shell_word(text: str) -> str:
     """Quotes a part of an option in a note. Most jobs print none, so they need not load ``shlex``."""
     import shlex
@@ -251,7 +242,10 @@ def fit_numbers(rows: Node, expression: Expression) -> Expression:
         if tested is not None and tested.markers and output_type_of(schema, tested.name):
             # Floats, because a fraction after the sample is no reason for this test to fail.
             arguments[0] = _Typed(as_number(rows, msgspec.structs.replace(tested, numbers="float")), "float")
-        for at in _numeric_places(call, arguments, columns):
+        places = _numeric_places(call, arguments, columns)
+        if call.operation == "choose" and not places:
+            places = _numeric_branches(arguments, schema)
+        for at in places:
             column = columns[at]
             if column is not None and _may_be_numbers(column):
                 arguments[at] = _Typed(as_number(rows, column), column.numbers or "float")
@@ -304,6 +298,14 @@ def _of_numbers(condition: Expression, column: Column, rows: Node) -> Expression
     return Call("is_null", (as_number(rows, column),)) if is_test else condition
 
 
+def _numeric_branches(arguments: Sequence[_Typed], schema: Schema) -> list[int]:
+    """Returns the indices of the values of a ``when`` if all are null, or columns that only markers make text."""
+    places = [at for at in (1, 2) if arguments[at] != _NULL]
+    values = [arguments[at].expression for at in places]
+    are_numbers = all(isinstance(value, Col) and output_type_of(schema, value.name) in NUMBERS for value in values)
+    return places if are_numbers else []
+
+
 def _numeric_places(call: Call, arguments: Sequence[_Typed], columns: Sequence[Column | None]) -> list[int]:
     """Returns the indices of the arguments that have to be numbers."""
     if call.operation == IS_IN:
@@ -338,12 +340,12 @@ def fit_aggregates(rows: Node, aggregates: Sequence[RowAggregate]) -> tuple[Node
                 _tell_of_text(rows, name, None)
             return name
         if compares and column.type == "string" and not column.numbers:
-            from mrcore.plan.text_times import sortable_text
+            from mrcore.plan.text_times import as_time, sortable_text
 
             if definition.returns == "value" and (texts := sortable_text(rows, name)) is not None:
                 made[new := f"{_SORTABLE}{HIDDEN}{name}"] = texts
                 return new
-            if (times := _as_time(rows, column)) is not None:
+            if (times := as_time(rows, name)) is not None:
                 made[new := f"{PARSED}time{HIDDEN}{name}"] = times
                 return new
         needs_numbers = definition.takes == "numbers" and _may_be_numbers(column)
@@ -388,8 +390,11 @@ def sort_key_of(rows: Node, name: str) -> Expression:
         return as_number(rows, column)
     if schema.logical_type(name).unit == TIMEDELTA:
         return Call("dt.to_microseconds", (Col(name),))
-    if column is not None and (times := _as_time(rows, column)) is not None:
-        return times
+    if column is not None and column.type == "string":
+        from mrcore.plan.text_times import sort_key
+
+        if (times := sort_key(rows, name)) is not None:
+            return times
     _tell_of_text(rows, name, column)
     return Col(name)
 

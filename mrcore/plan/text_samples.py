@@ -270,7 +270,7 @@ def _first_texts(table: Node) -> dict[str, str]:
     columns = [column for column in (*table.columns, *table.inner) if column.type == "string" and not column.in_path]
     with suppress_unless_outage(InputError):
         for source, form in _files_of(table)[:1]:
-            for batch in _texts_of(source, form, columns, 1):
+            for batch in _texts_of(source, form, columns, FIRST_BYTES):
                 firsts = zip(columns, map(_likely_time, batch), strict=True)
                 return {column.name: first for column, first in firsts if first is not None}
     return {}

@@ -2,9 +2,8 @@
 
 :mod:`mrcore.plan.text_samples` reads these values.
 
-A comparison with a time always parses the column, because a single later value with another spelling would make a
-comparison of texts wrong. Sorts and extremes parse it unless the sample shows one spelling that sorts as text, which
-spares them a column.
+Even a column in ISO 8601 is parsed, because a single value with another spelling after the sample would make the order
+of its texts wrong. Only dates without a time of day are sorted as text, if the sample has one spelling of them.
 """
 
 from __future__ import annotations
@@ -51,12 +50,14 @@ from mrcore.plan.text_samples import (
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Container, Mapping, Sequence
+    from collections.abc import Callable, Container, Mapping, Sequence
 
     from mrcore.engine.expr.expressions import Expression
     from mrcore.formats.row_form import Column
     from mrcore.plan.nodes import Node
 
+_NANOSECONDS = r"[.,]\d{7}"
+_BRANCHES_MAX = 16  # of a when that is searched for times
 _FULL_DATE = r"\d{4}(?:[-/.]\d\d?[-/.]\d|\d{4}T\d)"
 _OF_TIME = ("to_date", "to_timestamp", *TIME_PARTS)
 _TO_TIME = (
@@ -121,13 +122,27 @@ def as_time(rows: Node, name: str) -> Call | None:
     return _parsed(sample, name)
 
 
+def sort_key(rows: Node, name: str) -> Expression | None:
+    """Returns the values by which a text column is sorted; None if these are its texts."""
+    sample = _sample_of_times(rows, name) if rows.is_bounded else None
+    if sample is None or not sample.is_iso:
+        return as_time(rows, name)
+    if not sample.has_clock and are_uniform(spellings_in(rows, name) - {""}):
+        return None
+    # One spelling for all times, among which other values keep their places. Parsing drops nanoseconds.
+    has_nanoseconds = any(re.search(_NANOSECONDS, spelling) for spelling in sorted(spellings_in(rows, name)))
+    key = sortable_text(rows, name) if has_nanoseconds else Call("to_text", (_parsed(sample, name),))
+    assert key is not None
+    return Call("choose", (Call("is_null", (key,)), Col(name), key))
+
+
 def sortable_text(rows: Node, name: str) -> Expression | None:
-    """Returns texts that sort as the times of a column in ISO 8601 do, and end with its own; None if it sorts rightly.
+    """Returns texts that sort as the times of a column in ISO 8601 do, and end with its own; None for other columns.
 
     The extremes of such a column are texts, whatever its spellings are. A value that is no time gives null.
     """
     sample = _sample_of_times(rows, name) if rows.is_bounded else None
-    if sample is None or not sample.is_iso or are_uniform(spellings_in(rows, name)):
+    if sample is None or not sample.is_iso:
         return None
     prefix = Call(CONCAT, (Call("to_text", (_parsed(sample, name),)), Lit("\t")))
     return Call(CONCAT, (prefix, Col(name)))
@@ -200,6 +215,8 @@ def fit_times(rows: Node, expression: Expression, strings: Container[str]) -> Ex
             made = _with_order(rows, call.operation, first, arguments[1:])
         elif call.operation in ("less", "equal") and any(map(is_text, arguments)):
             made = _compared(rows, call.operation, arguments, [is_text(one) for one in arguments])
+        elif call.operation in ("less", "equal") and rows.is_bounded:
+            made = _compared_choice(rows, call.operation, arguments, is_text)
         elif call.operation == IS_IN and isinstance(first, Col) and is_text(first):
             made = _looked_up(rows, first, arguments[1])
         if made is not None:
@@ -243,6 +260,34 @@ def _compared(rows: Node, operation: str, sides: Sequence[Expression], are_texts
             other = time_of_text(other, "timestamp", detected_format(rows, other.name))
     compared = Call(operation, (times, other) if are_texts[0] else (other, times))
     return Call("and", (compared, _is_time_or_null(times))) if operation == "equal" and not is_typed else compared
+
+
+def _compared_choice(
+    rows: Node, operation: str, sides: Sequence[Expression], is_text: Callable[[Expression], bool]
+) -> Call | None:
+    """Does the same for a ``when`` or ``coalesce`` of such columns that is compared with a time."""
+    is_first = not isinstance(sides[0], Lit)
+    choice, literal = sides if is_first else sides[::-1]
+    if not isinstance(choice, Call) or choice.operation != "choose" or not isinstance(literal, Lit):
+        return None
+    if isinstance(literal.value, str) and not literal.kind and is_time(literal.value):
+        literal = _read_literal(literal.value, show(choice), Call("to_timestamp", (choice,)))
+    if literal.kind not in TIMES:
+        return None
+    pending: list[Expression] = [choice]
+    samples = []
+    while pending:
+        value = pending.pop()
+        if isinstance(value, Call) and value.operation == "choose" and len(samples) + len(pending) < _BRANCHES_MAX:
+            pending += value.arguments[1:]
+        elif isinstance(value, Col) and is_text(value):
+            samples.append(_sample_of_times(rows, value.name))
+        elif not isinstance(value, Lit) or not (value.value is None or is_time(str(value.value))):
+            return None
+    if not samples or not all(sample is not None and not sample.numeric for sample in samples):
+        return None
+    times = time_of_text(choice, "timestamp", "")
+    return Call(operation, (times, literal) if is_first else (literal, times))
 
 
 def _looked_up(rows: Node, column: Col, values: Expression) -> Call | None:
@@ -294,8 +339,14 @@ def _times_for_literals(rows: Node, name: str, texts: Sequence[str], *, is_equal
         are_iso = all(re.match(_FULL_DATE, text) for text in texts)
         if is_inferred and are_iso and not first_text(rows, name) and not sample_of(origins).others:
             return time_of_text(Col(name), "timestamp", "")
+        if are_iso and re.match(_FULL_DATE, first := first_text(rows, name)):
+            remedy = f"col({name!r}).timestamp(format=...) reads them"
+            text = f"column {name!r} is compared as text, because {first!r} is no time in a known spelling: {remedy}"
+            _tell(sample_of(origins), text)
         return None
     if sample.is_iso:
+        if all(re.search(_NANOSECONDS, text) and _have_one_form(text, sample.first) for text in texts) and texts:
+            return None  # parsing would drop the nanoseconds
         # All names of folders are known, and a store lists fewer objects for a comparison of texts.
         is_known = all(column.in_path for _, column in origins) or not re.match(_FULL_DATE, sample.first)
         spellings = spellings_in(rows, name) if is_known else set()
@@ -312,6 +363,12 @@ def _times_for_literals(rows: Node, name: str, texts: Sequence[str], *, is_equal
             f"UTC: add the offset to it, or compare text with {sample.option('string')}",
         )
     return _parsed(sample, name)
+
+
+def _have_one_form(time: str, other: str) -> bool:
+    """Whether two times are spelled alike up to their seconds, and have the same offset."""
+    size = len("2026-01-31T12:30:00")
+    return spelling_of(time[:size]) == spelling_of(other[:size]) and offset_of(time) == offset_of(other)
 
 
 def _time_literal(text: str, name: str, times: Call, *, is_stream: bool) -> Expression:

@@ -161,6 +161,31 @@ def test_a_comparison_parses_values_after_the_sample(read, tier):
     assert column(rows.where(col("day") != "2026-03-02 08:00")) == ["2026-03-02 15:00", "NA", "soon"]
 
 
+def test_sorts_and_extremes_parse_values_after_the_sample(read):
+    rows = read(["2026-03-02T08:00:00"] * 60_000 + ["2026-03-02 15:00", "NA"])
+    assert column(rows.agg(day=mr.max("day"))) == ["2026-03-02 15:00"]
+    assert column(rows.sort_by("day", descending=True).head(2)) == ["NA", "2026-03-02 15:00"]
+
+
+def test_nanoseconds_count(read):
+    values = ["2026-01-15T10:00:00.123456789Z", "2026-01-15T10:00:00.123456001Z"]
+    assert column(read(values).where(col("day") == values[0])) == values[:1]
+    assert column(read(values).sort_by("day")) == values[::-1]
+    assert column(read(values).agg(day=mr.min("day"))) == values[1:]
+
+
+def test_a_choice_among_columns_of_times_is_compared_as_times(tmp_path):
+    (tmp_path / "a.csv").write_text("n,a,b\n0,2026-01-15T09:00:00,\n1,,2026-01-15T13:00:00\n")
+    rows = mr.read_csv(tmp_path / "a.csv")
+    for choice in mr.coalesce(col("b"), col("a")), col("b").fill_null("2020-01-01"):
+        assert column(rows.where(choice >= "2026-01-15 12:00"), "n") == [1]
+
+
+def test_a_note_names_times_that_cannot_be_parsed(read, capsys):
+    read(["2026-01-15 09:00:00 CEST"]).where(col("day") >= "2026-01-15T08:00")
+    assert "'2026-01-15 09:00:00 CEST' is no time in a known spelling" in capsys.readouterr().err
+
+
 def test_texts_that_only_resemble_times_are_compared_as_text(read):
     seasons = ["2005-06", "2011-12", "2012-13"]
     assert column(read(seasons).where(col("day") > "2005-06")) == seasons[1:]

@@ -118,3 +118,22 @@ def test_numbers_that_begin_after_the_sample_are_numbers_in_csv_and_in_parquet(t
         assert values(rows.sort("empty", descending=True, nulls_last=True).head(2), "key") == ["b", "a"]
         assert values(rows.sort("marked", descending=True, nulls_last=True).head(2), "key") == ["b", "a"]
         assert values(rows.select(mr.col("marked").max()), "marked") == [100]
+
+
+def test_files_that_were_converted_apart_are_read_together(tmp_path):
+    for name, text in {"a": "id,v\n1,NA\n2,NA\n", "b": "id,v\n3,9\n4,NA\n", "c": "id,v\n5,100\n"}.items():
+        mr.read_csv(io.StringIO(text)).write_parquet(tmp_path / f"{name}.parquet")
+    rows = mr.read_parquet(tmp_path / "*.parquet")
+    assert values(rows, "v") == [None, None, 9, None, 100]
+    assert values(rows.filter(mr.col("v").is_null()), "id") == [1, 2, 4]
+    assert values(rows.map_batches(lambda batch: batch), "v") == [None, None, 9, None, 100]
+    mr.read_csv(io.StringIO("id,v\n6,NA\n7,DE\n")).write_parquet(tmp_path / "d.parquet")
+    with pytest.raises(mr.InputError, match="files have different columns"):
+        mr.read_parquet(tmp_path / "*.parquet")
+
+
+def test_when_gives_numbers_of_such_a_column(trips):
+    delay = mr.col("delay")
+    choices = [mr.when(mr.col("trip") > 0).then(delay), mr.when(delay == "NA").then(None).otherwise(delay)]
+    for choice in choices:
+        assert values(mr.read_csv(trips).agg(most=choice.max()), "most") == [100]

@@ -54,7 +54,7 @@ class LoadedDefinitions:
     def reset(self) -> None:
         """Undoes what tasks have stored in the globals; see :mod:`mrcore.engine.udf.task_globals`."""
         while self.initial_states:
-            self.initial_states.popitem()[1].snapshot.restore()  # the oldest last
+            self.initial_states.popitem()[1].restore()  # the oldest last
         self.digest = b""  # so the next task loads the definitions again
 
     def forget(self) -> None:

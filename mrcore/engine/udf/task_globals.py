@@ -4,7 +4,10 @@ Globals, class attributes and caches last from task to task, so that a worker lo
 has emitted must not be there for the next task, and neither must the counts of an attempt that failed. So a class with
 a ``teardown`` keeps its state only after a task whose ``teardown`` has ended without an element.
 
-All of the state is reset, and not only the part that ``teardown`` reads, because other globals may describe that part.
+All state of the script or the job's file is reset, and not only the part that ``teardown`` reads, because other globals
+may describe that part. Imported modules are reset only if ``teardown`` refers to something that has changed: their
+globals often record a setup that cannot be repeated, such as a table in a database.
+
 The definitions of a script are loaded again. A job's file, imported modules, and the classes of the program itself
 under ``Inline`` cannot be loaded again, so they are restored from a snapshot.
 """
@@ -14,6 +17,7 @@ from __future__ import annotations
 import contextlib
 from typing import Any
 
+from mrcore.engine.udf.job_file import job_modules
 from mrcore.engine.udf.loaded_definitions import LoadedDefinitions
 from mrcore.engine.udf.trial_state import Snapshot
 from mrcore.kernels.python.pull import elements_returned
@@ -31,9 +35,15 @@ class InitialState:
     """The state of a job's class before the tasks that have kept it."""
 
     def __init__(self, teardown: Any) -> None:
-        self.snapshot = Snapshot(teardown, _MEMBERS_MAX, only_mentioned=True)
+        own_modules = ["__main__", *[module.__name__ for module in job_modules()]]
+        self._of_program = Snapshot(teardown, _MEMBERS_MAX, only_mentioned=True, modules=own_modules)
+        self._with_imports = Snapshot(teardown, _MEMBERS_MAX, only_mentioned=True)
         self._teardown = teardown
         self._read_by_teardown = self._snapshot_of_teardown()
+
+    def restore(self) -> None:
+        """Undoes what tasks have stored."""
+        (self._with_imports if self.would_be_emitted() else self._of_program).restore()
 
     def would_be_emitted(self) -> bool:
         """Whether tasks have changed something that ``teardown`` itself refers to."""

@@ -29,7 +29,7 @@ from mrcore.engine.udf.installed import LibraryModules
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator
+    from collections.abc import Callable, Container, Iterable, Iterator
 
 _ATOMS = frozenset({int, float, complex, str, bytes, bool, type(None)})
 _MISSING = object()
@@ -59,9 +59,18 @@ class Snapshot:
     Args:
         members_max: of a container whose members are entered.
         only_mentioned: globals whose names the code does not have stay as they are, as other threads may set them.
+        modules: the names of the user's modules that are entered; None: all.
     """
 
-    def __init__(self, root: object, members_max: int = _MEMBERS_MAX, *, only_mentioned: bool = False) -> None:
+    def __init__(
+        self,
+        root: object,
+        members_max: int = _MEMBERS_MAX,
+        *,
+        only_mentioned: bool = False,
+        modules: Container[object] | None = None,
+    ) -> None:
+        self._modules = modules
         self._members_max = members_max
         self._libraries = LibraryModules()
         self._restorers: list[functools.partial[None]] = []
@@ -113,6 +122,8 @@ class Snapshot:
         self._restorers.append(functools.partial(restorer, *arguments))
 
     def _is_users(self, module_name: object) -> bool:
+        if self._modules is not None:
+            return module_name in self._modules
         # The __main__ of a worker has the file of mrcore's own program.
         return module_name == "__main__" or self._libraries.version(module_name) is None
 

@@ -211,7 +211,7 @@ def _padded_version(name: str, numbers: Sequence[str]) -> str:
     """Returns a value such as 1.10 if the name of its column, or its place after 1.9, shows that it is a version."""
     if any(re.search(r"\.0\d|\.\d{3}|-", text) for text in numbers):
         return ""
-    is_named = re.search(r"(?i)version|release", name) is not None
+    is_named = re.search(r"(?i)(?<!con)(?<!di)(?<!in)version|release(?!d)", name) is not None
     positions = {text: position for position, text in enumerate(numbers)}
     for text, position in positions.items():
         major, _, minor = text.partition(".")

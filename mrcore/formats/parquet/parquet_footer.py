@@ -368,6 +368,10 @@ class Footer:
         """Whether a column has no value, which only its pages tell reliably."""
         raise NeedsArrow
 
+    def has_only_markers(self, path: tuple[str, ...]) -> bool:
+        """Whether a column has no values but texts such as ``NA``, which only its pages tell."""
+        raise NeedsArrow
+
     def magnitudes(self, path: tuple[str, ...]) -> Iterator[tuple[int, int]]:
         """Yields the :meth:`magnitude` of each row group."""
         for group in self.row_groups:

@@ -51,6 +51,8 @@ def range_of(found: Statistics, leaf: Leaf, kind: str) -> Range:
     """
     has_nulls, has_values, has_nan = found.nulls != 0, found.nulls != found.values, kind == "float"
     stored = leaf.type.kind if leaf.type else ""
+    if stored == "string" and kind in ("int", "float"):  # markers such as NA, which are read as null
+        return Range()
     is_number = stored == "int" or stored in DECIMALS
     is_same = kind == stored or (kind in DECIMALS and stored in DECIMALS) or {kind, stored} == {"string", "binary"}
     try:  # ints that are read as text, for one, have another order

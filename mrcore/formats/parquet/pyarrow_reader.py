@@ -25,8 +25,9 @@ from mrcore.formats.parquet.parquet_intervals import interval_bytes, interval_te
 from mrcore.formats.parquet.parquet_schema import BYTE_ARRAY, INT96
 from mrcore.formats.parquet.spark_calendar import Calendar, without_marks
 from mrcore.formats.parquet.time_corrections import CLIP, OUT_OF_RANGE, corrected_times, is_time
-from mrcore.formats.row_form import WIDE_DECIMALS, logical_column
+from mrcore.formats.row_form import NUMBERS, WIDE_DECIMALS, logical_column
 from mrcore.formats.schemas.column_notes import report_missing, report_truncated
+from mrcore.kernels.formats.csv import is_missing
 from mrcore.kernels.values.cell_types import is_cell
 from mrcore.kernels.values.value import DECIMALS
 from mrcore.storage.inputs.remote_files import object_of
@@ -206,6 +207,10 @@ class TableFile:
         """Whether a column has no value, so that it fits every type."""
         return all(one.null_count == len(one) for group in self.row_groups for one in self._arrays(group, path))
 
+    def has_only_markers(self, path: Path) -> bool:
+        """Whether a column has no values but texts such as ``NA``, so that it fits a column of numbers."""
+        return all(_are_markers(array) for group in self.row_groups for array in self._arrays(group, path))
+
     def magnitudes(self, path: Path) -> Iterator[tuple[int, int]]:
         """Yields for parts of a column of ints or decimals how many units its values have at most, and their number."""
         for group in self.row_groups:
@@ -248,6 +253,8 @@ class TableFile:
             known = type_of_array(self._arrow.types, self._type_at(path))
             if self._type_at(path) == interval_type() and column.type in ("string", "binary"):
                 continue
+            if known == "string" and column.type in NUMBERS and self.has_only_markers(path):
+                continue
             if column.type not in (known, *_BECOMES.get(known, ())) and not self.is_null(path):
                 what = f"{shown(self._path)}: {name!r} is {known}, not {column.type}"
                 raise InputError(f"column type mismatch: {what}: state its actual type")
@@ -256,6 +263,9 @@ class TableFile:
         """Returns the arrays of columns as the file has them, or only some of their rows."""
         arrow, paths = self._arrow, map(self.path_of, columns)
         arrays = [array_at(batch, path) if path else arrow.nulls(batch.num_rows) for path in paths]
+        for index, column in enumerate(columns):
+            if column.type in NUMBERS and type_of_array(arrow.types, arrays[index].type) == "string":
+                arrays[index] = arrow.nulls(batch.num_rows)  # check() has found only markers
         if rows is None:
             return arrays
         taken = arrow.array(rows, arrow.int64())
@@ -354,6 +364,14 @@ class TableFile:
             what = f"column type mismatch: {place}: it is {array.type}, not {output_type(logical)}"
             raise InputError(f"{what}: the files have changed since their schema was read: read them again")
         return cells
+
+
+def _are_markers(array: Any) -> bool:
+    if array.null_count == len(array):
+        return True
+    if type_of_array(import_pyarrow().types, array.type) != "string":
+        return False
+    return all(text is None or is_missing(text.encode()) for text in decoded(array).unique().to_pylist())
 
 
 def array_at(batch: Batch, path: Path) -> Any:

@@ -12,7 +12,7 @@ from mrcore.formats.arrow.arrow_library import NeedsArrow
 from mrcore.formats.arrow.arrow_types import DECIMAL_DIGITS, WIDE_DIGITS, common_type, field_type, name_of, narrow_type
 from mrcore.formats.parquet.parquet_footer import expect_footers
 from mrcore.formats.parquet.parquet_schema import plain_name
-from mrcore.formats.row_form import WIDE_DECIMALS, Column
+from mrcore.formats.row_form import NUMBERS, WIDE_DECIMALS, Column
 from mrcore.formats.schemas import text_numbers_metadata
 from mrcore.kernels.values.value import DECIMALS
 from mrcore.storage.inputs.mapped import open_input
@@ -47,6 +47,9 @@ class Described(Protocol):
 
     def is_null(self, path: Path) -> bool:
         """Whether a column has no value."""
+
+    def has_only_markers(self, path: Path) -> bool:
+        """Whether a column has no values but texts such as ``NA``."""
 
     def magnitudes(self, path: Path) -> Iterator[tuple[int, int]]:
         """Yields for parts of a column how many units its values have at most, and their number."""
@@ -180,6 +183,7 @@ class _Look:
         if len({files.fields[path].kind for files in groups}) > 1:
             filled = [files for files in groups if not all(file.is_null(path) for file in self._opened(files))]
             groups = filled or groups[:1]
+            groups = self._without_markers(path, groups)
         kinds = {files.fields[path].kind: files.inputs[0] for files in reversed(groups)}
         kind = _common(list(kinds)) or "json" * is_inner
         if not kind:
@@ -192,6 +196,14 @@ class _Look:
         arrow = _name_of(_common_field(fields), kind)
         is_unified = kind == "json" and _layouts_differ(fields)
         return Column(name, kind, path=path * is_inner, arrow=arrow, optional=optional, is_unified=is_unified)
+
+    def _without_markers(self, path: Path, groups: list[_Files]) -> list[_Files]:
+        """Leaves out files with only markers if the others have numbers, as CSV files do that were converted apart."""
+        numeric = [files for files in groups if files.fields[path].kind in NUMBERS]
+        others = [files for files in groups if files.fields[path].kind not in NUMBERS]
+        if numeric and all(file.has_only_markers(path) for files in others for file in self._opened(files)):
+            return numeric
+        return groups
 
     def stated(self, path: Path, kind: str, groups: list[_Files]) -> Column:
         """Returns a column whose type the user states. In output it keeps that of the files, if it is such a one."""

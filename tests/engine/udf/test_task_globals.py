@@ -134,3 +134,46 @@ def test_a_model_is_loaded_once_if_teardown_gives_nothing(folder):
 def test_the_counts_of_a_combiner_do_not_reach_the_teardown_of_a_reduce_task(folder):
     folder.write("job.py", COMBINER.encode())
     assert b"keys\t2\n" in folder.run("run", "job.py", "in", "-j", "0", "--split", "4KiB", "--reducers", "1").out
+
+
+SETUP_ONCE = """
+import os
+
+is_ready = False
+
+def prepare():
+    global is_ready
+    if not is_ready:
+        os.mkdir(f"scratch-{os.getpid()}")
+        is_ready = True
+"""
+COUNTS_IN_SELF = """
+import sys
+import mrcore as mr
+import imported
+
+class Job(mr.MapReduce):
+    combine = mr.Sum()
+
+    def setup(self, ctx):
+        self.lines = 0
+
+    def map(self, line, ctx):
+        imported.prepare()
+        self.lines += 1
+        return ()
+
+    def teardown(self, ctx):
+        if self.lines:
+            yield "lines", self.lines
+
+executor = mr.Local(1) if sys.argv[1] == "1" else mr.Inline()
+print(dict(mr.run(Job, "in", executor=executor, split="4KiB").read()))
+"""
+
+
+@pytest.mark.parametrize("workers", ["0", "1"])
+def test_the_setup_of_an_imported_module_is_not_repeated_for_counts_in_self(folder, workers):
+    folder.write("imported.py", SETUP_ONCE.encode())
+    folder.write("job.py", COUNTS_IN_SELF.encode())
+    assert run_script(folder, workers).stdout == b"{'lines': 1001}\n"

@@ -28,6 +28,11 @@ def test_ordinary_decimals_are_numbers(texts):
     assert read("price", texts) == [float(text) for text in texts]
 
 
+@each("name", ["conversion_rate", "diversion", "released_kg"])
+def test_a_word_that_only_contains_version_names_no_version(name):
+    assert read(name, ["2.50", "2.7"]) == [2.5, 2.7]
+
+
 @each("name texts", [
     ("price", ["2.50", "2.5"]),
     ("price", ["007", "1.5"]),
