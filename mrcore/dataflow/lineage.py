@@ -10,7 +10,6 @@ from __future__ import annotations
 
 import contextlib
 import contextvars
-import copy
 from typing import Any
 
 from mrcore.errors import MrcoreError
@@ -116,6 +115,8 @@ def call_recorded(function: Callable[..., Any], arguments: Sequence[Any], keywor
         result = call.retry(error)
     if call is not None:
         if _call_of(result) is not None and not _is_series(result):  # an argument, which keeps its own lineage
+            import copy  # which most commands need not load
+
             result = copy.copy(result)
         record(result, call)
     return result
