@@ -35,6 +35,14 @@ WINDOWS = r"\.(over|cum_\w+|shift|diff|rank|rolling_\w+|forward_fill|backward_fi
 
 DELIBERATE = [
     Change(
+        "a job that needs a key of JSON from after the sample starts again with it as a column, where it failed",
+        example="faults-18",
+        program=r"late_key\.jsonl",
+        aspect="^error$",
+        earlier="UserCodeError",
+        today="^None$",
+    ),
+    Change(
         "a join counts the intermediate rows of one side as input beside the other's scan, and a sort decides on these",
         example="functions-14",
         program=r"\.join\(mr\.read_files\('[^']*'\)\.sort\(|\.sort(_by)?\(.*\.join\(",
