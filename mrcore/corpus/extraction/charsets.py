@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import codecs
 import contextlib
+import functools
 import re
 
 from mrcore.config import KIB
@@ -21,6 +22,7 @@ if TYPE_CHECKING:
     from mrcore.corpus.extraction.responses import Page
 
 _PRESCAN_BYTES = 4 * KIB  # browsers look at 1 KiB first, but also heed a later meta tag
+_LABELS_CACHED = 64
 _HINT_BYTES = 64 * KIB
 _REPLACEMENT = "\ufffd"
 _SKIP_PAIR = "mrcore.skip_pair"
@@ -41,7 +43,12 @@ _FIRST_LEAD_BYTES = {
     "cp932": 0x81, "cp949": 0x81, "cp950": 0x81, "big5hkscs": 0x81, "gb18030": 0x81, "euc_jp": 0xA1,
     "euc_jis_2004": 0xA1,
 }  # fmt: skip
-_TAG = re.compile(r"""<!(?=--).*?(?:-->|\Z)|<(/?[a-z][^\s/>]*)((?:[^=>]+|=\s*"[^"]*"|=\s*'[^']*'|=)*+)""", re.DOTALL)
+_ATTRIBUTES = r"""(?:[^=>]+|=\s*"[^"]*"|=\s*'[^']*'|=)*+"""
+# All other markup is passed over within the pattern, because a step in Python for each tag would take 2% of a job.
+_NEXT_META = re.compile(
+    rf"(?:[^<]+|<!(?=--).*?(?:-->|\Z)|<(?!meta(?![^\s/>]))(?:/?[a-z][^\s/>]*{_ATTRIBUTES})?)*+<meta({_ATTRIBUTES})",
+    re.DOTALL,
+)
 _ATTRIBUTE = re.compile(r"""([^\s/=]+)(?:\s*=\s*("[^"]*"|'[^']*'|\S*))?""", re.ASCII)
 _XML_DECLARATION = re.compile(r"""\s*<\?xml[^>]+?encoding\s*=[\s"']*([\w.:-]+)""")
 _HINT = re.compile(rb"""(?i)<(?:meta|\?xml)[^<>]+(?:charset|encoding)\s*=[\s"']*([\w.:-]+)""")
@@ -56,7 +63,7 @@ class PageDecoder:
     """
 
     def __init__(self, codec_for: Callable[[str], str | None], guess: Callable[[bytes], str]) -> None:
-        self._codec_for = codec_for
+        self._codec_for = functools.lru_cache(_LABELS_CACHED)(codec_for)
         self._guess = guess
         codecs.register_error(_SKIP_PAIR, _skip_pair)
 
@@ -95,14 +102,14 @@ class PageDecoder:
 
     def _stated(self, page: Page) -> Iterator[str]:
         head = page.body[:_PRESCAN_BYTES]
-        for mark, charset in _MARKS.items():
-            if head.startswith(mark):
-                yield charset
+        if marked := _MARKS.get(head[:2]) or _MARKS.get(head[:3]):
+            yield marked
         charset = self._charset(page.charset)
         if charset and (b"\0" in head or not charset.startswith("utf-16")):  # markup in UTF-16 has zeros
             yield charset
         text = head.lower().decode("latin-1")
-        meta = next(filter(None, map(self._charset_in_page, _meta_labels(text))), "")
+        labels = _meta_labels(text) if "charset" in text else ()
+        meta = next(filter(None, map(self._charset_in_page, labels)), "")
         declaration = _XML_DECLARATION.match(text)
         declared = self._charset_in_page(declaration[1]) if declaration else ""
         # In HTML the meta tag wins, but other charsets hardly ever pass for UTF-8.
@@ -125,10 +132,12 @@ def check_readable(text: str, charset: str) -> None:
 
 def _meta_labels(head: str) -> Iterator[str]:
     """Yields the charsets of the meta tags in markup of lower case, without those in comments and attributes."""
-    for tag in _TAG.finditer(head) if "charset" in head else ():
-        if tag[1] != "meta" or tag.end() == len(head):  # the label may be cut
+    position = 0
+    while tag := _NEXT_META.match(head, position):
+        position = tag.end()
+        if "charset" not in tag[1] or position == len(head):  # at the end, the label may be cut
             continue
-        attributes = {name: value.strip("\"' ") for name, value in reversed(_ATTRIBUTE.findall(tag[2]))}
+        attributes = {name: value.strip("\"' ") for name, value in reversed(_ATTRIBUTE.findall(tag[1]))}
         if "charset" in attributes:
             yield attributes["charset"].rstrip("/")
         elif attributes.get("http-equiv") == "content-type":
@@ -137,6 +146,9 @@ def _meta_labels(head: str) -> Iterator[str]:
 
 def _decode(body: bytes, codec: str, errors: str) -> str:
     """Leaves out an incomplete last character, because a crawler may cut a page anywhere."""
+    if codec == "utf-8-sig":  # as most pages are, for which an incremental decoder costs more than the decoding
+        with contextlib.suppress(UnicodeError):
+            return body.removeprefix(codecs.BOM_UTF8).decode()
     return codecs.getincrementaldecoder(codec)(errors).decode(body)
 
 

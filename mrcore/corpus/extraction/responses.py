@@ -29,6 +29,7 @@ _SIGNATURES = {
     b"PK\3\4": "application/zip", b"\x89PNG": "image/png", b"\xff\xd8\xff": "image/jpeg", b"GIF87a": "image/gif",
     b"GIF89a": "image/gif",
 }  # fmt: skip
+_SIGNATURE = re.compile(b"|".join(map(re.escape, _SIGNATURES)))
 
 
 class Page(NamedTuple):
@@ -62,9 +63,8 @@ def page_of(record: Record) -> Page:
     if record.is_oversized:
         raise RemovedPage("too_large", limit=CONTENT_MAX)
     body = decoded_body(bytes(content), header)
-    for signature, media_type in _SIGNATURES.items():
-        if body.startswith(signature):
-            raise RemovedPage("not_html", media_type)
+    if signature := _SIGNATURE.match(body):
+        raise RemovedPage("not_html", _SIGNATURES[signature[0]])
     if not media_types and not _HTML_START.match(body):
         raise RemovedPage("not_html")
     if is_binary(body):
