@@ -50,10 +50,13 @@ def postgres_sink(
     if not rows._plan.is_bounded:
         _check_stream(rows._plan, columns)
     _note_overwritten_groups(rows._plan, columns, names)
+    given_types = {column.name: column.type for column in columns}
     plan, columns = with_numbers(rows._plan, columns, keys=names)
     rows = type(rows)(plan)
     schema = schema_of(rows._plan) or NO_COLUMNS
     typed = tuple([_row_column(logical_column(column), schema.logical_type(column.name)) for column in columns])
+    parsed = {column.name for column in columns if column.type != given_types[column.name]}
+    typed = tuple([column._replace(has_markers=column.name in parsed) for column in typed])
     sink = PostgresSink(
         Address(dsn), TableName.parse(table), RowLayout(typed, names), creates=create,
         replaces_invalid_text=invalid_text == "replace",

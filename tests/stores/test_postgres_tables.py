@@ -341,3 +341,14 @@ def test_the_doctor_describes_a_database(database):
     assert "refused the login" in refused.text
     assert PASSWORD not in repr([findings, refused])
     assert tables_in(database) == ["t"]
+
+
+@pytest.mark.parametrize("key", [(), "id"])
+def test_markers_among_numbers_are_null_also_in_a_text_column(database, tmp_path, key):
+    (tmp_path / "a.csv").write_text("id,delay\n1,9\n2,NA\n")
+    rows = mr.read_csv(tmp_path / "a.csv")
+    rows.write_postgres(database.dsn, "t", key=key, create=True)
+    assert column(database, "delay") == [9, None]
+    database.run("create table earlier (id bigint primary key, delay text)")
+    rows.write_postgres(database.dsn, "earlier", key=key)
+    assert column(database, "delay", "earlier") == ["9", None]

@@ -30,6 +30,7 @@ _TYPES = {  # by kind: the type of a new column, and the names of those that fit
     "json": ("jsonb", _JSON),
     "string": ("text", ()),
 }
+_STRINGS = "S"  # the category of text, varchar and the like
 _PARSED_FROM_TEXT = "SEUIGRV"  # categories: strings, enums, uuid and json, addresses, geometry, ranges, bit strings
 
 
@@ -40,12 +41,15 @@ class RowColumn(NamedTuple):
         type: as mrcore names it, or ``time`` or ``duration``.
         unit: ``days`` or ``seconds`` if it is a number that counts these; else empty.
         is_empty: all its values are null, so it fits any type.
+        has_markers: its numbers were text with markers such as ``NA``. It also fits the text column that releases up
+            to 0.11.0 created for it.
     """
 
     name: str
     type: str
     unit: str = ""
     is_empty: bool = False
+    has_markers: bool = False
 
     @property
     def kind(self) -> str:
@@ -62,6 +66,8 @@ def conversion(column: RowColumn, target: TableColumn) -> str | None:
     """Returns SQL that turns the ``created`` type into a table's; empty if ``COPY`` does that; None if nothing does."""
     name = quoted(column.name)
     if column.is_empty or target.type_name in _TYPES[column.kind][1]:
+        return ""
+    if column.has_markers and target.category == _STRINGS:
         return ""
     if column.kind == "string":
         return "" if target.category in _PARSED_FROM_TEXT and target.type_name != "bytea" else None
