@@ -167,6 +167,14 @@ def test_sorts_and_extremes_parse_values_after_the_sample(read):
     assert column(rows.sort_by("day", descending=True).head(2)) == ["NA", "2026-03-02 15:00"]
 
 
+@pytest.mark.parametrize("windows", [mr.Tumbling("1d"), mr.Sessions("1d")])
+def test_the_extremes_of_a_window_go_by_time_and_keep_their_text(read, windows):
+    values = ["2026-03-02T08:00:00", "2026-03-02 15:00"]
+    latest = read(values).with_time("day").window(windows).group_by(all=mr.lit(1)).agg(day=mr.max("day"))
+    assert column(latest) == values[1:]
+    assert column(latest.window(mr.Tumbling("7d")).agg(day=col("day").min())) == values[1:]
+
+
 def test_nanoseconds_count(read):
     values = ["2026-01-15T10:00:00.123456789Z", "2026-01-15T10:00:00.123456001Z"]
     assert column(read(values).where(col("day") == values[0])) == values[:1]

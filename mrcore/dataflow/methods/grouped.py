@@ -141,13 +141,16 @@ class Grouped(Generic[DatasetT]):
 
     def _grouped(self, plan: Node, results: dict[str, Any]) -> Dataset[dict[str, Any]]:
         """Returns the groups of a plan's rows, with a column for each of some objects such as ``mr.sum("v")``."""
+        return self._make(with_original_texts(self._group_node(plan, results)))
+
+    def _group_node(self, plan: Node, results: dict[str, Any]) -> GroupBy:
         tell_of_keys(plan, self._by)
         rows, aggregates = aggregates_of(plan, results)
         if any(aggregate.definition.is_order_sensitive for aggregate in aggregates) and has_event_time(rows):
             from mrcore.plan.keyed import in_time_order
 
             rows = in_time_order(rows, self._by, has_windows=type(self) not in (Grouped, OrderedGroups))
-        return self._make(with_original_texts(GroupBy(rows, self._by, aggregates)))
+        return GroupBy(rows, self._by, aggregates)
 
     def process(
         self, function: KeyedProcess, *, schema: Schema | None = None, ttl: str | Timedelta | None = None,

@@ -160,21 +160,18 @@ class WindowGroups(Grouped[Any]):
         _check_names(results)
         return super()._of_expressions(results)
 
-    def _grouped(self, plan: Node, results: dict[str, Any]) -> Dataset[dict[str, Any]]:
+    def _group_node(self, plan: Node, results: dict[str, Any]) -> GroupBy:
         """Returns a row for each window and group; see :class:`Windowed` and :meth:`Grouped.agg`."""
         windows = self._windows
         _check_names(results)
-        made = super()._grouped(plan, results).plan
-        assert isinstance(made, GroupBy)
+        made = super()._group_node(plan, results)
         if of_bounds := [one for one in made.aggregates if {*one.columns} & {*BOUNDS}]:
             raise UsageError(f"{of_bounds[0]}: window() adds a column of that name: rename yours first with select()")
         if isinstance(windows, Sessions):  # those that end first come first, whenever they began
             rows: Node = InSessions(made.input, made.by, windows.gap, *self._when, name=self._name)
-            return self._make(
-                GroupBy(rows, (*BOUNDS[::-1], *made.by), made.aggregates, shown=(*BOUNDS, *made.by))
-            )  # fmt: skip
+            return GroupBy(rows, (*BOUNDS[::-1], *made.by), made.aggregates, shown=(*BOUNDS, *made.by))
         rows = InWindows(made.input, _step_of(windows, self._when), repr(windows), self._name)
-        return self._make(GroupBy(rows, (*BOUNDS, *made.by), made.aggregates))
+        return GroupBy(rows, (*BOUNDS, *made.by), made.aggregates)
 
     def late(self) -> Dataset[Any]:
         """Returns the rows that arrive too late for the windows of their key; see :meth:`Windowed.late`.
