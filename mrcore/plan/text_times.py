@@ -131,8 +131,9 @@ def sort_key(rows: Node, name: str) -> Expression | None:
         return None
     # One spelling for all times, among which other values keep their places. Parsing drops nanoseconds.
     has_nanoseconds = any(re.search(_NANOSECONDS, spelling) for spelling in sorted(spellings_in(rows, name)))
-    key = sortable_text(rows, name) if has_nanoseconds else Call("to_text", (_parsed(sample, name),))
-    assert key is not None
+    key = sortable_text(rows, name) if has_nanoseconds else None
+    if key is None:
+        key = Call("to_text", (_parsed(sample, name),))
     return Call("choose", (Call("is_null", (key,)), Col(name), key))
 
 
@@ -143,6 +144,8 @@ def sortable_text(rows: Node, name: str) -> Expression | None:
     """
     sample = _sample_of_times(rows, name) if rows.is_bounded else None
     if sample is None or not sample.is_iso:
+        return None
+    if any(table.cut for table, _ in origins_of(rows, name)):  # a view merges these extremes with those of its stream
         return None
     prefix = Call(CONCAT, (Call("to_text", (_parsed(sample, name),)), Lit("\t")))
     return Call(CONCAT, (prefix, Col(name)))

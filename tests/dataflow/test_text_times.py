@@ -175,6 +175,21 @@ def test_the_extremes_of_a_window_go_by_time_and_keep_their_text(read, windows):
     assert column(latest.window(mr.Tumbling("7d")).agg(day=col("day").min())) == values[1:]
 
 
+def test_a_view_merges_the_latest_time_of_a_history_with_that_of_its_stream(tmp_path):
+    (tmp_path / "old.csv").write_text("user,day\nann,2026-03-02T08:00:00\nbob,2026-03-02T09:00:00\n")
+    (tmp_path / "new.csv").write_text("user,day\nann,2026-03-03T08:00:00\n")
+    today = mr.read_csv(tmp_path / "new.csv", follow=True)
+    changes = today.group_by("user").agg(day=mr.max("day")).changes()
+    stream = changes.submit(mr.View("latest"), state=tmp_path / "state", executor=HERE)
+    try:
+        history = mr.read_csv(tmp_path / "old.csv").union(today.upto(cut_behind(stream, 1)))
+        history.group_by("user").agg(day=mr.max("day")).write_view(tmp_path / "view", executor=HERE)
+        view = mr.serve(tmp_path / "view", stream)
+        assert [view.get(user)["day"] for user in ("ann", "bob")] == ["2026-03-03T08:00:00", "2026-03-02T09:00:00"]
+    finally:
+        stream.stop()
+
+
 def test_nanoseconds_count(read):
     values = ["2026-01-15T10:00:00.123456789Z", "2026-01-15T10:00:00.123456001Z"]
     assert column(read(values).where(col("day") == values[0])) == values[:1]

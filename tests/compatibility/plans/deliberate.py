@@ -35,6 +35,12 @@ WINDOWS = r"\.(over|cum_\w+|shift|diff|rank|rolling_\w+|forward_fill|backward_fi
 
 DELIBERATE = [
     Change(
+        "a job is named after its steps, and a step parses the times in text by which it sorts",
+        example="rows-24",
+        program=r"\.(sort|sort_by|top|top_k|bottom_k|min|max)\([^)]*'(time|day)'|'(time|day)'\)\.(min|max)\(",
+        aspect=r"_manifest.json \.job\.name",
+    ),
+    Change(
         "a job that needs a key of JSON from after the sample starts again with it as a column, where it failed",
         example="faults-18",
         program=r"late_key\.jsonl",
