@@ -278,7 +278,7 @@ def _compared_choice(
     if literal.kind not in TIMES:
         return None
     pending: list[Expression] = [choice]
-    samples = []
+    samples: list[ColumnSample | None] = []
     while pending:
         value = pending.pop()
         if isinstance(value, Call) and value.operation == "choose" and len(samples) + len(pending) < _BRANCHES_MAX:
