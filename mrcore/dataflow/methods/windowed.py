@@ -164,14 +164,14 @@ class WindowGroups(Grouped[Any]):
         """Returns a row for each window and group; see :class:`Windowed` and :meth:`Grouped.agg`."""
         windows = self._windows
         _check_names(results)
-        made = super()._group_node(plan, results)
-        if of_bounds := [one for one in made.aggregates if {*one.columns} & {*BOUNDS}]:
+        groups = super()._group_node(plan, results)
+        if of_bounds := [aggregate for aggregate in groups.aggregates if {*aggregate.columns} & {*BOUNDS}]:
             raise UsageError(f"{of_bounds[0]}: window() adds a column of that name: rename yours first with select()")
         if isinstance(windows, Sessions):  # those that end first come first, whenever they began
-            rows: Node = InSessions(made.input, made.by, windows.gap, *self._when, name=self._name)
-            return GroupBy(rows, (*BOUNDS[::-1], *made.by), made.aggregates, shown=(*BOUNDS, *made.by))
-        rows = InWindows(made.input, _step_of(windows, self._when), repr(windows), self._name)
-        return GroupBy(rows, (*BOUNDS, *made.by), made.aggregates)
+            rows: Node = InSessions(groups.input, groups.by, windows.gap, *self._when, name=self._name)
+            return GroupBy(rows, (*BOUNDS[::-1], *groups.by), groups.aggregates, shown=(*BOUNDS, *groups.by))
+        rows = InWindows(groups.input, _step_of(windows, self._when), repr(windows), self._name)
+        return GroupBy(rows, (*BOUNDS, *groups.by), groups.aggregates)
 
     def late(self) -> Dataset[Any]:
         """Returns the rows that arrive too late for the windows of their key; see :meth:`Windowed.late`.

@@ -424,10 +424,10 @@ def read_files(
         )
     if name == "jsonl":
         return read_jsonl(found, schema=schema, infer_schema_length=infer_schema_length, **how)
-    found = _table_paths(found, **how)
-    found.unites_columns = bool(union_by_name)
+    columnar_paths = _table_paths(found, **how)
+    columnar_paths.unites_columns = bool(union_by_name)
     return _columnar(
-        found, name, schema, pandas_index=pandas_index, clip_dates=clip_dates,
+        columnar_paths, name, schema, pandas_index=pandas_index, clip_dates=clip_dates,
         use_statistics=use_statistics, rebase_dates=rebase_dates,
     )  # fmt: skip
 

@@ -97,11 +97,11 @@ def find_table_columns(
         if files.fields.keys().isdisjoint(groups[0].fields):
             names = f"{shown(files.inputs[0].path)} and {shown(groups[0].inputs[0].path)}"
             raise InputError(f"files have different columns: {names} have none in common: read them separately")
-    found = [look.column(path, [one for one in groups if path in one.fields], len(schemas)) for path in paths]
-    found = text_numbers_metadata.with_text_numbers(found, list(look.text_numbers))
-    found = [_as_guessed(column) for column in found]
-    whole = {column.name: column for column in found if not column.path}  # a name with a point comes before a path
-    return (*whole.values(), *[column for column in found if column.name not in whole])
+    columns = [look.column(path, [one for one in groups if path in one.fields], len(schemas)) for path in paths]
+    columns = text_numbers_metadata.with_text_numbers(columns, list(look.text_numbers))
+    columns = [_as_guessed(column) for column in columns]
+    whole = {column.name: column for column in columns if not column.path}  # a name with a point comes before a path
+    return (*whole.values(), *[column for column in columns if column.name not in whole])
 
 
 def _as_guessed(column: Column) -> Column:

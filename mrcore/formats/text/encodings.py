@@ -39,8 +39,8 @@ def check_encoding(name: object) -> None:
     """
     if name is None:
         return
-    found = codec_name(name)
-    if found not in _PLAIN and not is_signed(found) and not _ends_lines_in_0a(found):
+    codec = codec_name(name)
+    if codec not in _PLAIN and not is_signed(codec) and not _ends_lines_in_0a(codec):
         raise UsageError(
             f"an encoding whose lines do not all end in the byte 0A: {name!r}: lines are split there before they are "
             "decoded: convert the text to UTF-8 first, as iconv does; UTF-16 and UTF-32 with a byte order mark are "
