@@ -23,8 +23,8 @@ class Lines:
         self._quote = quoting[1] if quoting else b""
         if quoting:
             between, quote = map(re.escape, quoting)
-            field = b"(?:%b(?:[^%b]++|%b%b)*+%b|[^%b%b]*+)" % (quote, quote, quote, quote, quote, quote, between)
-            self._row = re.compile(b"%b(?:%b%b)*+" % (field, between, field))
+            field = b"(?:%b(?>[^%b]++|%b%b)*+%b|[^%b%b]*+)" % (quote, quote, quote, quote, quote, quote, between)
+            self._row = re.compile(b"%b(?>%b%b)*+" % (field, between, field))
 
     @property
     def has_part(self) -> bool:

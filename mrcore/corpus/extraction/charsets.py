@@ -43,10 +43,10 @@ _FIRST_LEAD_BYTES = {
     "cp932": 0x81, "cp949": 0x81, "cp950": 0x81, "big5hkscs": 0x81, "gb18030": 0x81, "euc_jp": 0xA1,
     "euc_jis_2004": 0xA1,
 }  # fmt: skip
-_ATTRIBUTES = r"""(?:[^=>]+|=\s*"[^"]*"|=\s*'[^']*'|=)*+"""
+_ATTRIBUTES = r"""(?>[^=>]+|=\s*"[^"]*"|=\s*'[^']*'|=)*+"""
 # All other markup is passed over within the pattern, because a step in Python for each tag would take 2% of a job.
 _NEXT_META = re.compile(
-    rf"(?:[^<]+|<!(?=--).*?(?:-->|\Z)|<(?!meta(?![^\s/>]))(?:/?[a-z][^\s/>]*{_ATTRIBUTES})?)*+<meta({_ATTRIBUTES})",
+    rf"(?>[^<]+|<!(?=--).*?(?:-->|\Z)|<(?!meta(?![^\s/>]))(?:/?[a-z][^\s/>]*{_ATTRIBUTES})?)*+<meta({_ATTRIBUTES})",
     re.DOTALL,
 )
 _ATTRIBUTE = re.compile(r"""([^\s/=]+)(?:\s*=\s*("[^"]*"|'[^']*'|\S*))?""", re.ASCII)

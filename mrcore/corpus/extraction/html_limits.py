@@ -19,7 +19,7 @@ _SHORT_TAG = 16_384  # characters
 _QUOTED = r"""=\s*"[^"]*"|=\s*'[^']*'"""
 _MARKUP = re.compile(
     r"<!--.*?(?:-->|\Z)|<(script|style|textarea|title)\b.*?(?:</\1|\Z)"
-    rf"|<(?P<slash>/?)(?P<name>[a-z][^\s/>]*)(?P<attributes>(?:[^=>]+|{_QUOTED}|=)*+)",
+    rf"|<(?P<slash>/?)(?P<name>[a-z][^\s/>]*)(?P<attributes>(?>[^=>]+|{_QUOTED}|=)*+)",
     re.IGNORECASE | re.DOTALL,
 )
 _VOID = {"area", "base", "br", "col", "embed", "hr", "img", "input", "link", "meta", "param", "source", "track", "wbr"}

@@ -34,7 +34,7 @@ OBJECTS_SHARE = 20  # or less, if its values become Python objects: these take u
 SHOWN_BYTES = 60
 _PIECE = 1 << 20
 _DEPTH_MAX = 200
-_STRING = rb'"(?:[^"\\]++|\\.)*+"'
+_STRING = rb'"(?>[^"\\]++|\\.)*+"'
 
 _FAULTS = {
     "structure": "a line that is not a JSON object",

@@ -64,7 +64,7 @@ def literal_of(pattern: bytes, *, is_extended: bool) -> bytes | None:
     if len(pattern.translate(None, special)) == len(pattern):
         return pattern
     members = re.escape(special)
-    if re.fullmatch(rb"(?:[^%s]++|\\[%s])*+" % (members, members), pattern) is None:
+    if re.fullmatch(rb"(?>[^%s]++|\\[%s])*+" % (members, members), pattern) is None:
         return None
     return b"".join(re.split(rb"\\(.)", pattern))
 

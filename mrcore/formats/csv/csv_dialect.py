@@ -33,8 +33,8 @@ _FAULTS_MAX = 200  # after which a trial ends
 _IMPLIED = {b".csv": ",", b".tsv": "\t", b".tab": "\t"}
 _HASH_COMMENTS = {"comment": "#", "keeps_complete_rows": True}
 # A header of TSV whose quotes prove that its writer quotes. A name with both TAB and LF is rather two rows.
-_QUOTED_NAME = rb'(?:"(?:[^"\t]|"")*+"|"(?:[^"\n]|"")*+"|[^"\t\n]*+)'
-_QUOTED_NAMES = rb"%b(?:\t%b)*+" % (_QUOTED_NAME, _QUOTED_NAME)
+_QUOTED_NAME = rb'(?:"(?>[^"\t]|"")*+"|"(?>[^"\n]|"")*+"|[^"\t\n]*+)'
+_QUOTED_NAMES = rb"%b(?>\t%b)*+" % (_QUOTED_NAME, _QUOTED_NAME)
 _QUOTE_FAULTS = ("bare quote", "after quote")
 
 
@@ -187,7 +187,7 @@ def detect_own(form: Csv, options: CsvOptions, texts: Sequence[Text]) -> Csv:
     if options.delimiter is None and _suffix_of(texts[0].path) not in _IMPLIED and form.quote != "\t":
         commas = msgspec.structs.replace(form, is_tolerant=True)  # the wrong delimiter may give equal names
         tabs = msgspec.structs.replace(commas, delimiter="\t")
-        has_tabs = re.match(rb'(?:"[^"]*+"|[^"\t\n])*+\t', texts[0].head) is not None  # in the header, outside quotes
+        has_tabs = re.match(rb'(?>"[^"]*+"|[^"\t\n])*+\t', texts[0].head) is not None  # in the header, outside quotes
         preferred, other = (tabs, commas) if has_tabs else (commas, tabs)
         if (faults := _count_faults(preferred, texts)) and _count_faults(other, texts) < faults:
             preferred = other

@@ -196,7 +196,7 @@ def _ends_lines_in_cr(source: Input, form: Csv) -> bool:
     with open_start(source, len(buffer)) as read, reading(source.path):
         head = bytes(buffer[: read(memoryview(buffer))])
     quote = re.escape(form.quote.encode() or b"\0")
-    return re.match(rb"(?:[^\r\n%b]|%b[^%b]*+%b)*+\r+[^\r\n\0]" % (quote, quote, quote, quote), head) is not None
+    return re.match(rb"(?>[^\r\n%b]|%b[^%b]*+%b)*+\r+[^\r\n\0]" % (quote, quote, quote, quote), head) is not None
 
 
 def _any_names(form: Csv) -> Csv:

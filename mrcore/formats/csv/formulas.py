@@ -11,11 +11,11 @@ import re
 
 _BLANK = rb"[ \n\v\f]|\xc2[\x85\xa0]|\xe2\x80[\x80-\x8b\xa8\xa9\xaf]|\xe3\x80\x80|\xef\xbb\xbf"
 _SIGN = rb"[=+\-@\t\r]|\xef\xbc[\x9d\x8b\x8d\xa0]"
-_FORMULA = re.compile(rb"(?:%s)*+(?:%s)" % (_BLANK, _SIGN))
+_FORMULA = re.compile(rb"(?>%s)*+(?:%s)" % (_BLANK, _SIGN))
 _NUMBER = re.compile(rb"-(?:(?:[0-9]++\.?[0-9]*+|\.[0-9]++)(?:[eE][+-]?[0-9]++)?|inf)")
 _DOUBTFUL = rb"(?<![^%(ends)s])(?:%(quoted)s[ \v\f=+\-@\t\r\"\xc2\xe2\xe3\xef](?<![%(ends)s])[^%(ends)s]*+)"
 """Finds the cells that need a look. Quoted ones are among them, so that the search never begins inside of one."""
-_QUOTED = rb'"[^"]*+(?:""[^"]*+)*+"|'
+_QUOTED = rb'"[^"]*+(?>""[^"]*+)*+"|'
 _CELLS = {
     "csv": _DOUBTFUL % {b"ends": rb",\n", b"quoted": _QUOTED},
     "tabs": _DOUBTFUL % {b"ends": rb"\t\n", b"quoted": _QUOTED},

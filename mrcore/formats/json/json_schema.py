@@ -400,6 +400,6 @@ def _outline(piece: bytes, read: Reading) -> tuple[bytes, bytes | None, bytes]:
         end = rest = b""
     text = next((one for one in outlines.values() if len(one) < SAMPLE_BYTES), None)
     if text is None:
-        members = re.match(rb'\{(?:"(?:[^"\\]++|\\.)*+":(?:"(?:[^"\\]++|\\.)*+"|[^,"]++),)*+', outlines[1])
+        members = re.match(rb'\{(?>"(?>[^"\\]++|\\.)*+":(?:"(?>[^"\\]++|\\.)*+"|[^,"]++),)*+', outlines[1])
         return members[0].rstrip(b",") + b"}" if members else outlines[1], end or None, rest
     return text, end, rest
