@@ -2,7 +2,9 @@
 
 Globals, class attributes and caches last from task to task, so that a worker loads a model once. But what ``teardown``
 has emitted must not be there for the next task, and neither must the counts of an attempt that failed. So a class with
-a ``teardown`` keeps its state only after a task whose ``teardown`` has ended without an element.
+a ``teardown`` keeps its state only after a task whose ``teardown`` has ended without an element. A ``teardown``
+that adds to counters instead mostly takes its numbers from ``self``, so the state is then reset only if that
+``teardown`` refers to something that has changed.
 
 All state of the script or the job's file is reset, and not only the part that ``teardown`` reads, because other globals
 may describe that part. Imported modules are reset only if ``teardown`` refers to something that has changed: their
@@ -64,9 +66,18 @@ class _WatchedTeardown:
         self._teardown = teardown
         self._elements: Iterator[Any] = iter(())
         self._has_elements = False
+        self._ctx: Context | None = None
+        self._counts_before: tuple[tuple[str, int], ...] = ()
         self.has_ended_empty = False
 
+    @property
+    def has_counted(self) -> bool:
+        """Whether a counter of the task has changed since ``teardown`` was called."""
+        return self._ctx is not None and self._ctx.counts() != self._counts_before
+
     def __call__(self, ctx: Context) -> Iterator[Any]:
+        self._ctx = ctx
+        self._counts_before = ctx.counts()
         if (result := self._teardown(ctx)) is not None:
             self._elements = elements_returned(result, "teardown", ctx)
         return self
@@ -96,11 +107,12 @@ def globals_emitted_once(teardown: Any, definitions: LoadedDefinitions | None) -
     owner = type(getattr(teardown, "__self__", None))
     if owner not in definitions.initial_states:
         definitions.initial_states[owner] = InitialState(teardown)
+    initial_state = definitions.initial_states[owner]
     watched = _WatchedTeardown(teardown)
     is_kept = False
     try:
         yield watched
-        is_kept = watched.has_ended_empty
+        is_kept = watched.has_ended_empty and not (watched.has_counted and initial_state.would_be_emitted())
     finally:
         if not is_kept:
             definitions.reset()

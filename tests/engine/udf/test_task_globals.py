@@ -177,3 +177,48 @@ def test_the_setup_of_an_imported_module_is_not_repeated_for_counts_in_self(fold
     folder.write("imported.py", SETUP_ONCE.encode())
     folder.write("job.py", COUNTS_IN_SELF.encode())
     assert run_script(folder, workers).stdout == b"{'lines': 1001}\n"
+
+
+COUNTERS = """
+import functools, sys
+import mrcore as mr
+
+lines = 0
+
+@functools.cache
+def model():
+    with open("loads", "a") as file:
+        print("loaded", file=file)
+
+class InGlobal(mr.MapReduce):
+    def map(self, line, ctx):
+        global lines
+        lines += 1
+        return ()
+
+    def teardown(self, ctx):
+        ctx.counter("lines").add(lines)
+
+class InSelf(mr.MapReduce):
+    def setup(self, ctx):
+        model()
+        self.lines = 0
+
+    def map(self, line, ctx):
+        self.lines += 1
+        return ()
+
+    def teardown(self, ctx):
+        ctx.counter("lines").add(self.lines)
+
+executor = mr.Local(1) if sys.argv[1] == "1" else mr.Inline()
+print(*[mr.run(job, "in", executor=executor, split="4KiB").counters["lines"] for job in (InGlobal, InSelf)])
+"""
+
+
+@pytest.mark.parametrize("workers", ["0", "1"])
+def test_a_global_reaches_a_counter_once_and_counts_in_self_keep_the_model(folder, workers):
+    folder.write("job.py", COUNTERS.encode())
+    assert run_script(folder, workers).stdout == b"1001 1001\n"
+    with open(f"{folder.folder}/loads") as loads:
+        assert loads.read() == "loaded\n"
