@@ -29,6 +29,7 @@ _OF_OUTPUTS = {
 }
 _OF_INPUTS = {
     r"schema=\{'ts': int, 'user': str\}": "--schema 'ts int, user string'",
+    r"(--type .+?)(?: \(types=\{[^{}]*\}\)|, or types=\{[^{}]*\})": r"\1",  # the flag is there already
     r"types=\{'([^']*)': '([^']*)'\}": r"--type \1=\2",
     r"\bpass registry='([^']*)'": r"add --registry \1",
     r"metadata='(\w+)'": r"--metadata-prefix \1",

@@ -93,6 +93,8 @@ def test_urls_and_partitions_are_parsed():
     ("change key=, or run: create index", "change --output-key, or run: create index"),
     ("set format= to 'csv' or 'text', or pass a function as decode=", "set --format to 'csv' or 'text'"),
     ("not UTF-8, which types={'key': 'binary'} reads", "not UTF-8, which --type key=binary reads"),
+    ("--type ms=string (types={'ms': 'string'}) keeps the text", "--type ms=string keeps the text"),
+    ("write --type ms=string, or types={'ms': 'string'}", "write --type ms=string"),
     ("cannot read: data/start=5/key=1/x.csv", None),
     ("waiting for write_kafka('t', key='user')", None),
 ])  # fmt: skip
