@@ -164,12 +164,6 @@ static void to_float(const mr_vector *vector, mr_column *out, const mr_column *a
     }
 }
 
-static int has_leading_zeros(mr_string text)
-{
-    size_t first = text.size && (*text.at == '-' || *text.at == '+');
-    return text.size > first + 1 && text.at[first] == '0' && text.at[first + 1] >= '0' && text.at[first + 1] <= '9';
-}
-
 /* Returns the first row whose text is no number, or `rows`. */
 static size_t parse(mr_column *out, const mr_column *a, size_t rows, int is_strict)
 {
@@ -179,7 +173,7 @@ static size_t parse(mr_column *out, const mr_column *a, size_t rows, int is_stri
         if (a->type == MR_TYPE_JSON && text.size >= 2 && *text.at == '"')
             text = (mr_string){text.at + 1, text.size - 2};
         text = mr_trimmed(text);
-        if (is_strict && has_leading_zeros(text))
+        if (is_strict && mr_has_leading_zeros(text))
             return i;
         int64_t number = 0;
         double made = 0;

@@ -322,16 +322,8 @@ static void add_finding(mr_csv *csv, mr_csv_finding_kind kind, const uint8_t *te
         *finding = (mr_csv_finding){finding->count, at, found.size, column};
 }
 
-/* Whether a number has zeros in front, as post codes do. */
-static inline int has_zeros_first(mr_string text)
-{
-    const uint8_t *at = text.at, *end = at + text.size;
-    at += at < end && (*at == '-' || *at == '+');
-    return end - at > 1 && at[0] == '0' && at[1] >= '0' && at[1] <= '9';
-}
-
 /* Whether a text would lose something as a number. */
-static inline int would_lose(mr_string text) { return (text.size && *text.at == '+') || has_zeros_first(text); }
+static inline int would_lose(mr_string text) { return (text.size && *text.at == '+') || mr_has_leading_zeros(text); }
 
 static int is_digit(uint8_t byte) { return byte >= '0' && byte <= '9'; }
 
@@ -385,7 +377,7 @@ unsigned mr_csv_classify(mr_csv_separators separators, mr_string text)
     mr_string number = plain_number(separators, mr_trimmed(text), room);
     int64_t whole;
     double real;
-    if (has_zeros_first(number))
+    if (mr_has_leading_zeros(number))
         return MR_CSV_IS_TEXT;
     unsigned plus = number.size && *number.at == '+' ? MR_CSV_IS_CODE : 0;
     mr_status status = mr_int64_parse(number.at, number.size, &whole);
@@ -465,7 +457,7 @@ static mr_csv_fault read_number_apart(mr_csv *csv, const row_list *rows, uint32_
     }
     int is_number = kind_of(column->type) != OTHERS || mr_type_is_decimal(column->type);
     mr_string plain = is_number ? plain_number(csv->separators[index], text, room) : text;
-    if (guessed && (guessed & MR_CSV_GAPS ? has_zeros_first(plain) : would_lose(plain)))
+    if (guessed && (guessed & MR_CSV_GAPS ? mr_has_leading_zeros(plain) : would_lose(plain)))
         return MR_CSV_ZEROS_FIRST;
     int64_t value = 0;
     mr_status status = kind_of(column->type) == OTHERS
@@ -513,7 +505,7 @@ static inline __attribute__((always_inline)) size_t read_plain(const mr_csv *csv
         if (kind == INTS ? !MR_INT64_READ(field.at, field.size, &whole)
                          : !MR_FLOAT64_READ(field.at, field.size, &real))
             break;
-        if (guessed && field.at[*field.at == '-'] == '0' && has_zeros_first(field))
+        if (guessed && field.at[*field.at == '-'] == '0' && mr_has_leading_zeros(field))
             break;
         if (kind == FLOATS && guessed & MR_CSV_SHORTEST && may_be_padded(field))
             break;

@@ -1,4 +1,4 @@
-/* The texts that people and programs write in place of a missing number. */
+/* Texts that are no plain numbers: those that stand for a missing one, and codes with leading zeros. */
 #ifndef MR_MISSING_H
 #define MR_MISSING_H
 
@@ -32,6 +32,13 @@ static inline int mr_is_missing(mr_string text)
         if (!memcmp(markers[i], lower, sizeof lower))
             return 1;
     return 0;
+}
+
+/* Whether a number has zeros in front, as post codes do. */
+static inline int mr_has_leading_zeros(mr_string text)
+{
+    size_t first = text.size && (*text.at == '-' || *text.at == '+');
+    return text.size > first + 1 && text.at[first] == '0' && text.at[first + 1] >= '0' && text.at[first + 1] <= '9';
 }
 
 #endif
