@@ -5,6 +5,7 @@
  */
 #include <string.h>
 
+#include "values/mr_missing.h"
 #include "values/mr_time.h"
 
 #define INLINE static inline __attribute__((always_inline))
@@ -400,6 +401,9 @@ INLINE mr_status end_time(const parts *time, int is_date, int64_t *value)
 
 mr_status mr_time_parse_spelled(const uint8_t *at, size_t len, char first, mr_time_kind kind, int64_t *value)
 {
+    mr_string text = mr_trimmed((mr_string){at, len});
+    at = text.at;
+    len = text.size;
     if (len < 6)
         return MR_CORRUPT;
     cursor in = {at, at + len};

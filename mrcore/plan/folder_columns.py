@@ -79,7 +79,7 @@ def find_folder_columns(
         if name in types:
             column = _inferred(name, texts, {name: types[name]})
         elif name in written and _fit(texts, written[name].type):
-            column = written[name]
+            column = _with_markers(written[name], texts)
         else:
             column = _lossless(_inferred(name, texts, {}), texts, options)
         is_guessed = column.type == "string" and name not in types
@@ -180,6 +180,14 @@ def _inferred(name: str, texts: Iterable[str | None], types: Mapping[str, str]) 
     found = Sample((name,), Csv(), types)
     found.read(b"".join([encode_row([text]) for text in texts]), (name,), 0, is_whole=True)
     return found.columns()[0]
+
+
+def _with_markers(column: Column, texts: Iterable[str | None]) -> Column:
+    """Returns a written column as numbers in text if it has ``9, NA, 100``, whose markers the folders have kept."""
+    if column.type != "string":
+        return column
+    inferred = _inferred(column.name, texts, {})
+    return inferred if inferred.output_type in NUMBERS else column
 
 
 def _lossless(column: Column, texts: Iterable[str | None], options: Paths) -> Column:

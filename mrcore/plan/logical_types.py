@@ -13,11 +13,13 @@ from mrcore.engine.expr.expression_types import type_of_leaf, typed_call
 from mrcore.engine.expr.expressions import ANNOTATE, TIMES, Call, Col, Lit, fold
 from mrcore.errors import UsageError
 from mrcore.formats.row_form import Column
+from mrcore.kernels.values.value import read_time
 from mrcore.plan.schemas import (
     DAYS,
     ELEMENTS,
     PLAIN,
     SECONDS,
+    SORT_KEY_END,
     TIMEDELTA,
     Lineage,
     LogicalType,
@@ -230,8 +232,11 @@ def _scaled(operation: str, left: Value, right: Value) -> LogicalType:
 def _lineage_of(operation: str, kind: str, logical: LogicalType, arguments: Sequence[Value]) -> Lineage:
     if logical.unit == TIMEDELTA:
         return TIMEDELTA_LINEAGE
-    if operation == "strip":  # the texts keep their format
+    is_original_text = operation == "split_part" and literal_in(arguments[1]) == SORT_KEY_END
+    if operation == "strip" or is_original_text:  # the texts keep their format
         return arguments[0].lineage.as_computed()
+    if operation == "choose" and kind == "string":
+        return _lineage_of_choice(arguments[1:])
     if operation == "math.float32":
         return Lineage(Origin(Column("", "float", arrow="float")))
     if operation == "math.narrow":
@@ -239,3 +244,17 @@ def _lineage_of(operation: str, kind: str, logical: LogicalType, arguments: Sequ
         bits = 1 << ((most - least).bit_length() - 1).bit_length()  # rounds the 63 bits of uint64 up
         return Lineage(Origin(Column("", "int", arrow=f"int{bits}" if least else f"uint{bits}")))
     return computed_lineage(kind or "json")
+
+
+def _lineage_of_choice(branches: Sequence[Value]) -> Lineage:
+    """Texts of files keep their format if the other branches are only nulls and times, as in ``fill_null``."""
+    lineages = [branch.lineage for branch in branches if not _fits_among_times(branch.expression)]
+    if not lineages or any(lineage.first.source is None for lineage in lineages):
+        return computed_lineage("string")
+    return Lineage(lineages[0].first, tuple(lineages), is_computed=True)
+
+
+def _fits_among_times(value: Expression) -> bool:
+    if not isinstance(value, Lit):
+        return False
+    return value.value is None or read_time("day", str(value.value).encode(errors="replace"), b"") is not None

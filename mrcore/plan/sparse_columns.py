@@ -2,6 +2,8 @@
 
 Such a column is text. Many files have columns that are empty throughout, so the planner reads beyond the sample only
 when a step needs to know: a sort, an aggregate, a test for null or a typed output.
+
+The planner also reads on before it gives numbers with markers a type in a job that could not start again.
 """
 
 from __future__ import annotations
@@ -47,6 +49,33 @@ def with_later_numbers(schema: Schema, names: Iterable[str]) -> dict[str, Column
     return numeric
 
 
+def output_types_of_all_rows(schema: Schema, names: Iterable[str]) -> dict[str, str]:
+    """Returns the ``output_type`` that all rows give some columns of numbers in text; empty if they have other text.
+
+    It leaves out the columns whose files cannot be read ahead.
+    """
+    wanted: dict[Table, dict[str, str]] = {}  # the name in the files, by that in the schema
+    for name in names:
+        lineage = schema.field(name).lineage
+        column, table, *_ = lineage.first
+        if isinstance(table, Table) and _can_read_ahead(table) and not (lineage.merged or column.in_path):
+            wanted.setdefault(table, {})[name] = column.name
+    kinds = {}
+    for table, names_in_files in wanted.items():
+        columns = _infer(table, list(dict.fromkeys(names_in_files.values())), reads_all=True)
+        for name, name_in_files in names_in_files.items():
+            kinds[name] = columns[name_in_files].output_type if name_in_files in columns else ""
+    return kinds
+
+
+def _can_read_ahead(table: Table) -> bool:
+    """Whether a table is of CSV files with rows beyond the sample, which are all there."""
+    is_pipe = table.size is None
+    if not isinstance(table.form, Csv) or is_pipe or not table.is_bounded or table.cut:
+        return False
+    return options_of(table.paths).is_sampled
+
+
 def _is_sparse(column: Column) -> bool:
     has_only_markers = not column.numbers and bool(column.markers) and is_missing(column.markers[0].encode())
     return column.guessed and not column.in_path and (column.unseen or has_only_markers)
@@ -58,14 +87,12 @@ def _inferred_so_far(table: Node) -> dict[str, Column | None]:
     return {}
 
 
-def _infer(table: Table, names: Sequence[str]) -> dict[str, Column]:
-    """Reads on until each column has had values, and returns those that have numbers."""
+def _infer(table: Table, names: Sequence[str], *, reads_all: bool = False) -> dict[str, Column]:
+    """Reads on until each column has had values, or all rows, and returns the columns that have numbers."""
+    if not _can_read_ahead(table):
+        return {}
     form = table.form
-    is_pipe = table.size is None
-    if not isinstance(form, Csv) or is_pipe or not table.is_bounded or table.cut:
-        return {}
-    if not options_of(table.paths).is_sampled:
-        return {}
+    assert isinstance(form, Csv)
     from mrcore.formats.codecs.decompression import open_head
     from mrcore.formats.csv.csv_header import HEADER_BYTES, read_header
     from mrcore.formats.csv.csv_pieces import row_pieces
@@ -84,7 +111,7 @@ def _infer(table: Table, names: Sequence[str]) -> dict[str, Column]:
             for piece in row_pieces(source, form, header) if header.names else ():
                 sample.read(piece or b"", header, 0, is_whole=True)
                 bytes_left -= len(piece or b"")
-                if all(sample.has_numbers(name) or sample.texts_of(name) for name in names):
+                if all(sample.texts_of(name) or (sample.has_numbers(name) and not reads_all) for name in names):
                     bytes_left = 0
                 if bytes_left <= 0:
                     break

@@ -46,7 +46,7 @@ def csv_table(
         UsageError, InputError: see :func:`mrcore.read_csv`.
     """
     from mrcore.formats.csv.csv_dialect import stated_form
-    from mrcore.formats.csv.csv_schema import find_columns, find_dialect
+    from mrcore.formats.csv.csv_schema import find_columns, find_dialect, with_later_decimal_commas
     from mrcore.formats.schemas.time_formats import split_types
 
     types, formats = split_types(types)
@@ -75,6 +75,10 @@ def csv_table(
     folders = _folders(paths, inputs, types, stated)
     own = {name: kind for name, kind in types.items() if name not in folders}
     found = stated or find_columns(inputs, form, own, may_grow=may_grow, infers_all=infers_all, unites=unites)
+    detects_separators = options.detect and options.decimal is None and not form.thousands
+    if infers_all and detects_separators and (later := with_later_decimal_commas(inputs, form, found)) != form:
+        form = later
+        found = find_columns(inputs, form, own, may_grow=may_grow, infers_all=True, unites=unites)
     options_of(paths).is_sampled = not (stated or infers_all or may_grow)
     if unites:
         found = tuple([msgspec.structs.replace(column, optional=True) for column in found])

@@ -35,7 +35,7 @@ from mrcore.kernels.values.value import DECIMALS
 from mrcore.notes import note
 from mrcore.plan.nodes import Select, Table, cached_in_nodes, first_source
 from mrcore.plan.properties import columns_of, schema_of
-from mrcore.plan.schemas import NO_COLUMNS, TIMEDELTA, unused_name
+from mrcore.plan.schemas import NO_COLUMNS, PARSED, SORTABLE, TIMEDELTA, unused_name
 from mrcore.plan.sparse_columns import with_later_numbers
 from mrcore.tuples import NamedTuple
 
@@ -51,9 +51,6 @@ if TYPE_CHECKING:
 
     Order = tuple[tuple[str, bool], ...]
 
-PARSED = f"{HIDDEN}parsed "
-"""Begins the names of the columns that aggregates read in place of text. A plan is shown as if they read the text."""
-_SORTABLE = f"{PARSED}sortable"
 _NUMERIC = (*NUMBERS, *DECIMALS)
 _TRUTHS = ("true", "false")
 _QUOTED = r"-?(0|[1-9]\d{0,14})(\.\d+)?"
@@ -150,7 +147,8 @@ def _tell_of_text(rows: Node, name: str, column: Column | None) -> None:
     """
     if column is not None and column.type != "string":
         return
-    for origin in () if column is None else (schema_of(rows) or NO_COLUMNS).field(name).lineage.origins:
+    origins = [] if column is None else (schema_of(rows) or NO_COLUMNS).field(name).lineage.origins
+    for origin in origins:
         if isinstance(origin.source, Table) and origin.column.name in options_of(origin.source.paths).former_numbers:
             raise UsageError(f"column {name!r} has text among its numbers: state its type, or name that with --null")
     from mrcore.plan.text_samples import first_text
@@ -162,6 +160,10 @@ def _tell_of_text(rows: Node, name: str, column: Column | None) -> None:
             rows,
             f"column {name!r} has numbers in quotes, such as {first!r}, which are compared as text: "
             f"--type {_shell_word(f'{name}=float')} reads them, with --null for texts such as NA",
+        )
+    elif origins and all(origin.column.numbers for origin in origins):
+        note_once(
+            rows, f"column {name!r} has numbers, but is compared as text because a step has made it: add cast(float)"
         )
     elif column is None or not column.guessed:
         read = (schema_of(first_source(rows)) or NO_COLUMNS).get(name)
@@ -343,7 +345,7 @@ def fit_aggregates(rows: Node, aggregates: Sequence[RowAggregate]) -> tuple[Node
             from mrcore.plan.text_times import as_time, sortable_text
 
             if definition.returns == "value" and (texts := sortable_text(rows, name)) is not None:
-                made[new := f"{_SORTABLE}{HIDDEN}{name}"] = texts
+                made[new := f"{SORTABLE}{name}"] = texts
                 return new
             if (times := as_time(rows, name)) is not None:
                 made[new := f"{PARSED}time{HIDDEN}{name}"] = times
@@ -374,7 +376,7 @@ def fit_aggregates(rows: Node, aggregates: Sequence[RowAggregate]) -> tuple[Node
 
 def with_original_texts(groups: GroupBy) -> Node:
     """Returns groups whose extremes of times have their text again, given aggregates of :func:`fit_aggregates`."""
-    names = [aggregate.name for aggregate in groups.aggregates if aggregate.column.startswith(_SORTABLE)]
+    names = [aggregate.name for aggregate in groups.aggregates if aggregate.column.startswith(SORTABLE)]
     if not names:
         return groups
     from mrcore.plan.text_times import original_text

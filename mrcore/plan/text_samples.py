@@ -107,9 +107,10 @@ class ColumnSample(TimeSample):
     def take(self, texts: list[str]) -> None:
         """Looks at the different ones of some values."""
         size = len("25/12/2025") if self.is_enough else None
-        self._count += len(texts)
         different = {text[:size]: text for text in texts}.values()
-        self.add(filter(_is_value, map(str.strip, different)))
+        if values := [*filter(_is_value, map(str.strip, different))]:
+            self._count += len(texts)
+            self.add(values)
 
 
 @cached_in_nodes(lambda node: ())
@@ -133,6 +134,8 @@ def sample_of(origins: Sequence[tuple[Table, Column]]) -> ColumnSample:
                         return sample
                     if sample.is_enough and not sample.is_open:
                         break  # another file may still have another order
+            if not sample.first and not sample.other:  # the statistics of Parquet may still have a value
+                sample.take([first_text_in(*origins[0]) or ""])
     return known[key]
 
 

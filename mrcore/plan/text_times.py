@@ -32,8 +32,10 @@ from mrcore.formats.row_form import Csv, JsonLines
 from mrcore.formats.schemas.time_formats import ORDERS, TIMES, orders_of, type_option
 from mrcore.kernels.values.value import read_time
 from mrcore.notes import note
+from mrcore.plan.logical_types import evaluate
 from mrcore.plan.nodes import Table
 from mrcore.plan.properties import schema_of
+from mrcore.plan.schemas import NO_COLUMNS, SORT_KEY_END
 from mrcore.plan.text_samples import (
     ColumnSample,
     are_uniform,
@@ -46,18 +48,18 @@ from mrcore.plan.text_samples import (
     sorts_as_text,
     spelling_of,
     spellings_in,
+    text_columns,
 )
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Container, Mapping, Sequence
+    from collections.abc import Container, Mapping, Sequence
 
     from mrcore.engine.expr.expressions import Expression
     from mrcore.formats.row_form import Column
     from mrcore.plan.nodes import Node
 
 _NANOSECONDS = r"[.,]\d{7}"
-_BRANCHES_MAX = 16  # of a when that is searched for times
 _FULL_DATE = r"\d{4}(?:[-/.]\d\d?[-/.]\d|\d{4}T\d)"
 _OF_TIME = ("to_date", "to_timestamp", *TIME_PARTS)
 _TO_TIME = (
@@ -147,18 +149,26 @@ def sortable_text(rows: Node, name: str) -> Expression | None:
         return None
     if any(table.cut for table, _ in origins_of(rows, name)):  # a view merges these extremes with those of its stream
         return None
-    prefix = Call(CONCAT, (Call("to_text", (_parsed(sample, name),)), Lit("\t")))
-    return Call(CONCAT, (prefix, Col(name)))
+    if _may_be_codes(sample) and are_uniform(spellings_in(rows, name) - {""}):
+        is_before_digits = Call("less", (Col(name), Lit("0")))
+        begins_with_digit = Call("and", (Call("not", (is_before_digits,)), Call("less", (Col(name), Lit(":")))))
+        key = Call("choose", (begins_with_digit, Col(name), Lit(None)))
+    else:
+        key = Call("to_text", (_parsed(sample, name),))
+    return Call(CONCAT, (Call(CONCAT, (key, Lit(SORT_KEY_END))), Col(name)))
 
 
 def original_text(name: str) -> Expression:
     """Returns the texts of which :func:`sortable_text` has made a column."""
-    return Call("split_part", (Col(name), Lit("\t"), Lit(2)))
+    return Call("split_part", (Col(name), Lit(SORT_KEY_END), Lit(2)))
 
 
 def _sample_of_times(rows: Node, name: str) -> ColumnSample | None:
     """Returns the sample of a text column whose type the user has not stated, if most of its values are times."""
-    origins = origins_of(rows, name)
+    return _sample_of_origins(origins_of(rows, name))
+
+
+def _sample_of_origins(origins: Sequence[tuple[Table, Column]]) -> ColumnSample | None:
     if not origins or not all(column.guessed for _, column in origins):
         return None
     first = first_text_in(*origins[0])
@@ -167,8 +177,15 @@ def _sample_of_times(rows: Node, name: str) -> ColumnSample | None:
     sample = sample_of(origins)
     if sample.common + sample.numeric <= sample.others:
         return None
-    # Seasons such as 2011-12, and codes such as 1234-056, may happen to be times. Any other value rules that out.
-    return None if sample.is_iso and sample.others and not re.match(_FULL_DATE, sample.first) else sample
+    return None if sample.others and _may_be_codes(sample) else sample
+
+
+def _may_be_codes(sample: ColumnSample) -> bool:
+    """Whether values may only happen to be times, as the season 2011-12, the week 2025-01 and the code 1234-056 do.
+
+    Any other value in the sample shows that they are none. A later one, such as 2025-52, must keep its place.
+    """
+    return sample.is_iso and not re.match(_FULL_DATE, sample.first)
 
 
 def _has_order(sample: ColumnSample, name: str) -> bool:
@@ -219,7 +236,9 @@ def fit_times(rows: Node, expression: Expression, strings: Container[str]) -> Ex
         elif call.operation in ("less", "equal") and any(map(is_text, arguments)):
             made = _compared(rows, call.operation, arguments, [is_text(one) for one in arguments])
         elif call.operation in ("less", "equal") and rows.is_bounded:
-            made = _compared_choice(rows, call.operation, arguments, is_text)
+            made = _compared_choice(rows, call.operation, arguments)
+        elif call.operation in ("math.least", "math.greatest") and rows.is_bounded:
+            made = _extreme_of_two(rows, call.operation, *arguments)
         elif call.operation == IS_IN and isinstance(first, Col) and is_text(first):
             made = _looked_up(rows, first, arguments[1])
         if made is not None:
@@ -265,32 +284,40 @@ def _compared(rows: Node, operation: str, sides: Sequence[Expression], are_texts
     return Call("and", (compared, _is_time_or_null(times))) if operation == "equal" and not is_typed else compared
 
 
-def _compared_choice(
-    rows: Node, operation: str, sides: Sequence[Expression], is_text: Callable[[Expression], bool]
-) -> Call | None:
+def _compared_choice(rows: Node, operation: str, sides: Sequence[Expression]) -> Call | None:
     """Does the same for a ``when`` or ``coalesce`` of such columns that is compared with a time."""
     is_first = not isinstance(sides[0], Lit)
     choice, literal = sides if is_first else sides[::-1]
-    if not isinstance(choice, Call) or choice.operation != "choose" or not isinstance(literal, Lit):
+    if not isinstance(choice, Call) or not isinstance(literal, Lit):
         return None
-    if isinstance(literal.value, str) and not literal.kind and is_time(literal.value):
-        literal = _read_literal(literal.value, show(choice), Call("to_timestamp", (choice,)))
-    if literal.kind not in TIMES:
+    is_time_in_text = isinstance(literal.value, str) and not literal.kind and is_time(literal.value)
+    if not (is_time_in_text or literal.kind in TIMES) or (times := _times_of_texts(rows, choice)) is None:
         return None
-    pending: list[Expression] = [choice]
-    samples: list[ColumnSample | None] = []
-    while pending:
-        value = pending.pop()
-        if isinstance(value, Call) and value.operation == "choose" and len(samples) + len(pending) < _BRANCHES_MAX:
-            pending += value.arguments[1:]
-        elif isinstance(value, Col) and is_text(value):
-            samples.append(_sample_of_times(rows, value.name))
-        elif not isinstance(value, Lit) or not (value.value is None or is_time(str(value.value))):
-            return None
-    if not samples or not all(sample is not None and not sample.numeric for sample in samples):
-        return None
-    times = time_of_text(choice, "timestamp", "")
+    if is_time_in_text:
+        literal = _read_literal(str(literal.value), show(choice), times)
     return Call(operation, (times, literal) if is_first else (literal, times))
+
+
+def _extreme_of_two(rows: Node, operation: str, left: Expression, right: Expression) -> Call | None:
+    """Returns the text of the earlier or the later of two times in text; None for other values."""
+    left_times = _times_of_texts(rows, left)
+    right_times = _times_of_texts(rows, right)
+    if left_times is None or right_times is None:
+        return None
+    pair = (left_times, right_times) if operation == "math.greatest" else (right_times, left_times)
+    return Call("choose", (Call("or", (Call("is_null", (left_times,)), Call("less", pair))), right, left))
+
+
+def _times_of_texts(rows: Node, texts: Expression) -> Call | None:
+    """Returns the timestamps in a text column of times, or in a choice among such columns; None for other values."""
+    if not isinstance(texts, Col) and not (isinstance(texts, Call) and texts.operation == "choose"):
+        return None
+    value = evaluate(schema_of(rows) or NO_COLUMNS, texts)
+    origins = text_columns(value.lineage.origins) if value.type == "string" else []
+    sample = _sample_of_origins(origins)
+    if sample is None or _may_be_codes(sample) or not _has_order(sample, origins[0][1].name):
+        return None
+    return time_of_text(texts, "timestamp", sample.order)
 
 
 def _looked_up(rows: Node, column: Col, values: Expression) -> Call | None:
@@ -324,10 +351,11 @@ def _is_typed_time(rows: Node, value: Expression) -> bool:
 
 def _are_alike(rows: Node, operation: str, times: Col, other: Col) -> bool:
     """Whether a text column of times and another text column are compared as they are."""
-    if _sample_of_times(rows, other.name) is None:
+    sample = _sample_of_times(rows, other.name)
+    if sample is None:
         return True
     spellings = (spellings_in(rows, times.name) | spellings_in(rows, other.name)) - {""}
-    return operation == "equal" and are_uniform(spellings)
+    return (operation == "equal" or _may_be_codes(sample)) and are_uniform(spellings)
 
 
 def _times_for_literals(rows: Node, name: str, texts: Sequence[str], *, is_equality: bool) -> Call | None:
@@ -351,7 +379,7 @@ def _times_for_literals(rows: Node, name: str, texts: Sequence[str], *, is_equal
         if all(re.search(_NANOSECONDS, text) and _have_one_form(text, sample.first) for text in texts) and texts:
             return None  # parsing would drop the nanoseconds
         # All names of folders are known, and a store lists fewer objects for a comparison of texts.
-        is_known = all(column.in_path for _, column in origins) or not re.match(_FULL_DATE, sample.first)
+        is_known = all(column.in_path for _, column in origins) or _may_be_codes(sample)
         spellings = spellings_in(rows, name) if is_known else set()
         if spellings and are_uniform(spellings | set(map(spelling_of, texts))):
             return None

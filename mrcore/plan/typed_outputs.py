@@ -9,10 +9,10 @@ from msgspec.structs import replace
 
 from mrcore.engine.expr.expressions import STRICT_PARSES, Call
 from mrcore.formats.row_form import NUMBERS, Column
-from mrcore.plan.nodes import Select
+from mrcore.plan.nodes import Apply, RowBatches, Select, walk
 from mrcore.plan.properties import schema_of
 from mrcore.plan.schemas import NO_COLUMNS
-from mrcore.plan.sparse_columns import with_later_numbers
+from mrcore.plan.sparse_columns import output_types_of_all_rows, with_later_numbers
 from mrcore.plan.text_numbers import note_once, output_type_of, without_separators
 
 TYPE_CHECKING = False
@@ -24,20 +24,28 @@ if TYPE_CHECKING:
 _NAMES_SHOWN = 5
 
 
-def with_numbers(rows: Node, columns: Sequence[Column], keys: Container[str] = ()) -> tuple[Node, tuple[Column, ...]]:
+def with_numbers(
+    rows: Node, columns: Sequence[Column], keys: Container[str] = (), *, is_delivered: bool = False
+) -> tuple[Node, tuple[Column, ...]]:
     """Returns the rows and the columns that a typed output gets. A note names the columns that become numbers.
 
     Args:
         keys: columns that identify rows in the output. They keep their text, because null identifies nothing.
+        is_delivered: the program gets rows while the job runs.
     """
     schema = schema_of(rows) or NO_COLUMNS
     typed_columns = []
     parsed: dict[str, Call] = {}
     sparse = with_later_numbers(schema, [column.name for column in columns])
+    kinds = {column.name: output_type_of(schema, column.name) for column in columns}
+    numeric = [name for name, kind in kinds.items() if kind in NUMBERS and name not in keys]
+    if numeric and (is_delivered or any(isinstance(node, Apply | RowBatches) for node in walk(rows))):
+        # Such a job is not started again after a value that does not fit; see mrcore.runtime.misfits.
+        kinds |= output_types_of_all_rows(schema, numeric)
     for column in columns:
         if column.name in sparse:
             column = replace(sparse[column.name], arrow=column.arrow)
-        kind = output_type_of(schema, column.name)
+        kind = kinds[column.name]
         if kind in NUMBERS and column.name not in keys:
             parsed[column.name] = Call(f"strict_{kind}", (without_separators(column),))
             typed_columns.append(Column(column.name, kind, arrow=column.arrow))

@@ -399,3 +399,78 @@ def test_a_stream_and_the_rows_up_to_its_cut_keep_five_seconds(tmp_path, capsys)
     assert stream.drain().counters["rows_late"] == 1
     assert capsys.readouterr().err.count("too late for their windows: 1 in all") == 1
     assert column(days.upto(cut), "n") == [*by_day(rows.upto(cut)).values()] == [1, 2]
+
+
+@pytest.fixture
+def visits(tmp_path):
+    """Ann's time has the greatest text, and is the earliest."""
+    path = tmp_path / "visits.csv"
+    path.write_text(
+        "user,ts,other\nann,2026-03-02T16:00:00+08:00,2026-03-02 09:00\nbob,2026-03-02T15:00:00Z,2026-03-02 16:00\n"
+    )
+    return mr.read_csv(path)
+
+
+STEPS_THAT_PICK_TIMES = {
+    "min": lambda rows: rows.group_by("user").agg(at=col("ts").min()),
+    "max": lambda rows: rows.group_by("user").agg(at=col("ts").max()),
+    "first": lambda rows: rows.group_by("user").agg(at=col("ts").first()),
+    "last": lambda rows: rows.group_by("user").agg(at=col("ts").last()),
+    "over": lambda rows: rows.with_columns(at=col("ts").max().over("user")),
+    "coalesce": lambda rows: rows.with_columns(at=mr.coalesce(col("ts"), col("other"))),
+    "fill_null": lambda rows: rows.with_columns(at=col("ts").fill_null("2000-01-01")),
+    "when": lambda rows: rows.with_columns(at=mr.when(col("user") != "").then(col("ts"))),
+    "min_horizontal": lambda rows: rows.with_columns(at=mr.min_horizontal(col("other"), col("ts"), col("other"))),
+}
+
+
+@pytest.mark.parametrize("step", STEPS_THAT_PICK_TIMES)
+def test_times_stay_times_after_a_step_that_picks_among_them(visits, step):
+    rows = STEPS_THAT_PICK_TIMES[step](visits)
+    assert column(rows.filter(col("at") >= "2026-03-02 12:00"), "user") == ["bob"]
+    assert column(rows.sort("at"), "user") == ["ann", "bob"]
+    assert column(rows.select(col("at").min()), "at") == ["2026-03-02T16:00:00+08:00"]
+
+
+def test_the_later_of_two_columns_goes_by_time(visits, tmp_path):
+    later = mr.max_horizontal(col("ts"), col("other"))
+    assert column(visits.select(at=later), "at") == ["2026-03-02 09:00", "2026-03-02 16:00"]
+    (tmp_path / "days.csv").write_text("ts,other\n25/12/2025,13/02/2026\nNA,14/01/2026\n30/01/2026,\n,\n")
+    days = mr.read_csv(tmp_path / "days.csv")
+    assert column(days.select(at=later), "at") == ["13/02/2026", "14/01/2026", "30/01/2026", None]
+
+
+def test_a_word_in_place_of_missing_times_makes_plain_text(read):
+    day_or_word = mr.when(col("n") > 0).then(col("day")).otherwise(mr.lit("never"))
+    rows = read(["2026-03-02", "2026-03-04"]).with_columns(day=day_or_word)
+    assert column(rows.select(col("day").max())) == ["never"]
+
+
+def test_weeks_are_not_lost_because_the_first_ones_look_like_months(read):
+    weeks = [f"2025-{week:02}" for week in range(1, 53) for _ in range(200)]
+    rows = read(["NA", *weeks])
+    assert rows.select(low=col("day").min(), high=col("day").max()).collect(HERE) == [
+        {"low": "2025-01", "high": "2025-52"}
+    ]
+    copied = read(weeks).with_columns(same=col("day"))
+    assert copied.filter(col("day") <= col("same")).size(HERE) == len(weeks)
+    assert copied.filter(mr.coalesce(col("day"), col("same")) >= "2025-12").size(HERE) == 41 * 200
+
+
+@pytest.mark.parametrize("padding", ["{} ", " {}", "\t{}  "])
+@pytest.mark.parametrize("days", [("2026-03-02", "2026-01-25"), ("02/03/2026", "25/01/2026")])
+def test_blanks_around_a_time_do_not_count(read, padding, days):
+    rows = read([padding.format(day) for day in days])
+    assert column(rows.filter(col("day") >= "2026-02-01"), "n") == [0]
+    assert str(*column(rows.select(col("day").max()))).strip() == "2026-03-02"
+
+
+@pytest.mark.parametrize(("gap", "count"), [("NA", 2000), ("", 70_000)])
+def test_times_that_begin_late_are_times_in_parquet_too(tmp_path, gap, count):
+    pytest.importorskip("pyarrow")
+    (tmp_path / "a.csv").write_text("n,ts\n" + f"0,{gap}\n" * count + "1,2026-03-02T16:00+08:00\n2,2026-03-02T15:00Z\n")
+    written = mr.read_csv(tmp_path / "a.csv")
+    written.write_parquet(tmp_path / "a.parquet", executor=HERE)
+    for rows in written, mr.read_parquet(tmp_path / "a.parquet"):
+        assert column(rows.filter(col("ts") >= "2026-03-02 12:00"), "n") == [2]
+        assert column(rows.select(col("ts").max()), "ts") == ["2026-03-02T15:00Z"]

@@ -137,3 +137,25 @@ def test_when_gives_numbers_of_such_a_column(trips):
     choices = [mr.when(mr.col("trip") > 0).then(delay), mr.when(delay == "NA").then(None).otherwise(delay)]
     for choice in choices:
         assert values(mr.read_csv(trips).agg(most=choice.max()), "most") == [100]
+
+
+@pytest.mark.parametrize("form", ["parquet", "csv"])
+def test_a_partition_column_keeps_its_numbers_and_markers(trips, tmp_path, form):
+    getattr(mr.read_csv(trips), f"write_{form}")(f"{tmp_path}/out/", partition_by="delay", executor=mr.Inline())
+    rows = getattr(mr, f"read_{form}")(tmp_path / "out")
+    assert values(rows.select(mr.col("delay").max()), "delay") == [100]
+    assert sorted(values(rows.filter(mr.col("delay").is_null()), "trip")) == [2, 4]
+    assert values(rows.filter(mr.col("delay") == "NA"), "trip") == [2]
+
+
+def test_a_note_says_that_a_choice_among_codes_is_compared_as_text(trips, capsys):
+    rows = mr.read_csv(trips).select(code=mr.when(mr.col("trip") > 0).then(mr.col("phone")))
+    assert values(rows.select(mr.col("code").max()), "code") == ["NA"]
+    assert "column 'code' has numbers, but is compared as text" in capsys.readouterr().err
+    assert values(rows.select(mr.col("code").cast(float).max()), "code") == [49]
+
+
+def test_the_remedy_for_a_sum_of_text_in_parquet_is_not_a_refused_option(shell):
+    parquet.write_table(arrow.table({"code": ["007", "12"]}), shell.folder / "a.parquet")
+    done = shell.run("aggregate", "--agg", "sum:code", "a.parquet")
+    assert done.failed(2, "cast(float)") and b"--type" not in done.err

@@ -244,3 +244,22 @@ def test_union_by_name():
 def test_a_column_of_the_union_gets_its_type_from_a_late_file():
     paths = [write(f"{number:02}.csv", "id\n1\n") for number in range(70)] + [write("last.csv", "id,size\n1,2\n")]
     assert mr.read_csv(paths, union_by_name=True).schema == {"id": "int", "size": "int"}
+
+
+def anything(row):
+    return True
+
+
+@pytest.mark.parametrize(("late", "kind"), [("12.5", "double"), ("unknown", "string"), ("7", "int64")])
+def test_a_job_that_cannot_start_again_looks_at_all_numbers_with_markers_first(late, kind):
+    arrow = pytest.importorskip("pyarrow")
+    write("a.csv", "id,price\n0,NA\n" + "".join(f"{n},{late if n == LATE else 1}\n" for n in range(1, ROWS)))
+    for table in mr.read_csv("a.csv").filter(anything).to_arrow(INLINE), arrow.table(mr.read_csv("a.csv")):
+        assert str(table["price"].type).removeprefix("large_") == kind
+        assert str(table["price"][LATE]) == late
+
+
+def test_a_late_fraction_with_a_decimal_comma():
+    write("a.csv", "id;price\n" + "".join(f"{n};{'12,5' if n == LATE else 1}\n" for n in range(ROWS)))
+    for rows in mr.read_csv("a.csv"), mr.read_csv("a.csv", infer_schema_length=None):
+        assert rows.select(price.sum()).collect(INLINE) == [{"price": TOTAL}]

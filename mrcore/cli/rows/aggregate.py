@@ -158,6 +158,8 @@ def _check_numbers(rows: Node, results: dict[str, Any]) -> None:
     import shlex
 
     from mrcore.engine.aggregates.registry import AGGREGATES, identify
+    from mrcore.formats.row_form import Columnar
+    from mrcore.plan.nodes import Table
     from mrcore.plan.properties import schema_of
     from mrcore.plan.schemas import NO_COLUMNS
     from mrcore.plan.text_numbers import why_text
@@ -170,7 +172,11 @@ def _check_numbers(rows: Node, results: dict[str, Any]) -> None:
         for column in [schema[name] for name in names if name in schema]:
             if column.type in _NO_NUMBERS and not (column.numbers or column.unseen):
                 remedy = "choose another column, or an aggregate such as count, distinct, min or max"
-                if column.type == "string" and not column.arrow:
+                source = schema.field(column.name).lineage.first.source
+                is_typed_file = isinstance(source, Table) and isinstance(source.form, Columnar)
+                if column.type == "string" and is_typed_file and not column.in_path:
+                    remedy += f"; in Python, mr.col({column.name!r}).cast(float) reads it as numbers"
+                elif column.type == "string" and not column.arrow:
                     remedy += f"; --type {shlex.quote(f'{column.name}=float')} reads it as numbers"
                 why = why_text(column)
                 what = f"{function} needs a numeric column, but {column.name!r} has type {column.type}"

@@ -17,6 +17,7 @@ from mrcore.plan.json_keys import without_others
 from mrcore.plan.physical.lower import graph_of
 from mrcore.plan.properties import columns_of
 from mrcore.plan.text_rows import as_rows
+from mrcore.plan.typed_outputs import with_numbers
 from mrcore.runtime.sinks.table import BatchSink, table_end
 
 TYPE_CHECKING = False
@@ -39,7 +40,10 @@ def reader_of(dataset: Dataset[Any]) -> Any:
     if not rows.is_bounded:
         raise UsageError("a dataset that follows files has no end: remove follow=True to read the current contents")
     columns = columns_of(rows)
-    end = None if columns is None else table_end(without_others(rows, columns), columns, plain_types=False)
+    if columns is None:
+        return dataset.to_arrow().to_reader()
+    rows, columns = with_numbers(without_others(rows, columns), columns, is_delivered=True)
+    end = table_end(rows, columns, plain_types=False)
     if end is None:
         return dataset.to_arrow().to_reader()
     return arrow.RecordBatchReader.from_batches(output_schema(end.columns), _batches(end))

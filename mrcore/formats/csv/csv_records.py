@@ -260,7 +260,18 @@ def is_sentence(record: Record, below: Sequence[Record], delimiter: str) -> bool
         return False
     if any(field[:1].strip() for field in record.text.split(delimiter)[1:]):  # prose has a space after a comma
         return is_above_header and word_counts[0] > 2
+    if not is_above_header and record.cells[0].lstrip("# ").islower() and _is_cased_like(header, rows):
+        return False  # as in "# country code, name of the country" above "DE,Germany"
     return sum([is_above_header, max(word_counts) > 2, word_counts[0] > 3, f"{delimiter} " not in header.text]) > 1
+
+
+def _is_cased_like(record: Record, rows: Sequence[Record]) -> bool:
+    """Whether a record has capitals, and each of its cells has the letter case of the one below it."""
+
+    def case_of(cell: str) -> tuple[bool, bool]:
+        return cell.isupper(), cell.islower()
+
+    return bool(rows) and not record.text.islower() and [*map(case_of, record.cells)] == [*map(case_of, rows[0].cells)]
 
 
 def first_table(records: Sequence[Record]) -> int | None:

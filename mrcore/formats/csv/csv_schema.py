@@ -28,7 +28,14 @@ from mrcore.formats.csv.csv_dialect import (
 )
 from mrcore.formats.csv.csv_header import HEADER_BYTES, Header, delimiter_option, header_in, hint, read_header
 from mrcore.formats.csv.csv_sample import Sample
-from mrcore.formats.csv.csv_separators import Separators, find_addresses, find_separators, show_names, show_separators
+from mrcore.formats.csv.csv_separators import (
+    Separators,
+    find_addresses,
+    find_separators,
+    number_option,
+    show_names,
+    show_separators,
+)
 from mrcore.formats.discovery.epoch_folders import epochs_of
 from mrcore.formats.discovery.inputs import OUTPUT_MANIFEST, sampled
 from mrcore.formats.row_form import BOM, Column
@@ -109,6 +116,24 @@ def _find_dialect(
     for remark in (*_decisions(detection, options, separators), *_doubts(detection, options)):
         note(f"{place}: {remark}")
     return with_detected(form, separators=tuple((separators.of_numbers | separators.of_others).items()))
+
+
+def with_later_decimal_commas(inputs: Sequence[Input], form: Csv, columns: Sequence[Column]) -> Csv:
+    """Returns a form with a decimal comma for the columns that only a value such as ``12,5`` has made text.
+
+    Separators are detected in the first rows, which may have only ints. ``columns`` are those of all rows.
+    """
+    known = dict(form.separators)
+    names = [
+        column.name
+        for column in columns
+        if column.type == "string" and column.markers and number_option(column.markers[0]) == "--decimal ','"
+    ]
+    later = {name: "," for name in names if name not in known}
+    if not later or form.delimiter == "," or _are_own_parts([source.path for source in inputs]):
+        return form
+    note(f"{show_input(inputs[0].path)}: detected {show_separators(later)}: --no-detect turns that off")
+    return with_detected(form, separators=tuple((known | later).items()))
 
 
 def _decisions(detection: Detection, options: CsvOptions, separators: Separators) -> Iterator[str]:

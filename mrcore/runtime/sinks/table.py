@@ -18,7 +18,6 @@ from mrcore.plan.nodes import Select, Write
 from mrcore.plan.properties import schema_of
 from mrcore.plan.rewrite.output_types import with_output_types
 from mrcore.plan.schemas import NO_COLUMNS, TIMEDELTA
-from mrcore.plan.typed_outputs import with_numbers
 from mrcore.runtime.sinks.base import Unresumed
 from mrcore.runtime.sinks.spelling import PYTHON
 from mrcore.runtime.stages import runner
@@ -40,9 +39,9 @@ if TYPE_CHECKING:
 def table_end(rows: Node, columns: Sequence[Column], *, plain_types: bool) -> Write | None:
     """Returns the end that writes rows for a :class:`TableSink`; None if pyarrow must find types for their objects.
 
-    Timestamps are plain, because a zone would make other Python values of them.
+    The rows are those of :func:`mrcore.plan.typed_outputs.with_numbers`. Timestamps are plain, because a zone would
+    make other Python values of them.
     """
-    rows, columns = with_numbers(rows, columns)
     objects = [column for column in columns if column.type not in PLAIN_TYPES or column.unseen or not column.name]
     schema = schema_of(rows) or NO_COLUMNS
     untyped = [one for one in objects if schema.logical_type(one.name).unit != TIMEDELTA and not has_own_type(one)]
