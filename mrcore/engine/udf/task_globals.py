@@ -1,17 +1,14 @@
 """Keeps what a job has counted in its globals from being emitted by the ``teardown`` of several tasks.
 
 Globals, class attributes and caches last from task to task, so that a worker loads a model once. But what ``teardown``
-has emitted must not be there for the next task, and neither must the counts of an attempt that failed. So a class with
-a ``teardown`` keeps its state only after a task whose ``teardown`` has ended without an element. A ``teardown``
-that adds to counters instead mostly takes its numbers from ``self``, so the state is then reset only if that
-``teardown`` refers to something that has changed.
+has emitted must not be there for the next task, and neither must the counts of an attempt that failed.
 
-All state of the script or the job's file is reset, and not only the part that ``teardown`` reads, because other globals
-may describe that part. Imported modules are reset only if ``teardown`` refers to something that has changed: their
-globals often record a setup that cannot be repeated, such as a table in a database.
+The definitions of a script are loaded again after such a task, which resets all their state.
 
-The definitions of a script are loaded again. A job's file, imported modules, and the classes of the program itself
-under ``Inline`` cannot be loaded again, so they are restored from a snapshot.
+A job's file, imported modules, and the classes of the program itself under ``Inline`` cannot be loaded again, so they
+are restored from a snapshot. That cannot undo what has happened to the objects of libraries: a flag would say again
+that a file was not read, or that a table was not created. So they are restored only if ``teardown`` can reach state
+that tasks have changed. Then all their state is restored, because other globals may describe the part that it reads.
 """
 
 from __future__ import annotations
@@ -19,9 +16,9 @@ from __future__ import annotations
 import contextlib
 from typing import Any
 
-from mrcore.engine.udf.job_file import job_modules
+from mrcore.engine.udf.canonical import address_of
 from mrcore.engine.udf.loaded_definitions import LoadedDefinitions
-from mrcore.engine.udf.trial_state import Snapshot
+from mrcore.engine.udf.trial_state import Snapshot, are_equal
 from mrcore.kernels.python.pull import elements_returned
 
 TYPE_CHECKING = False
@@ -34,29 +31,50 @@ _MEMBERS_MAX = 100_000  # of a container whose members are restored too: enterin
 
 
 class InitialState:
-    """The state of a job's class before the tasks that have kept it."""
+    """The state of a job's class before the tasks that have kept it.
+
+    Attributes:
+        teardown: of the object that has run the last task.
+    """
 
     def __init__(self, teardown: Any) -> None:
-        own_modules = ["__main__", *[module.__name__ for module in job_modules()]]
-        self._of_program = Snapshot(teardown, _MEMBERS_MAX, only_mentioned=True, modules=own_modules)
-        self._with_imports = Snapshot(teardown, _MEMBERS_MAX, only_mentioned=True)
-        self._teardown = teardown
-        self._read_by_teardown = self._snapshot_of_teardown()
+        self.teardown = teardown
+        self._snapshot = Snapshot(teardown, _MEMBERS_MAX, only_mentioned=True)
+        self._contents = self._snapshot.contents()
 
     def restore(self) -> None:
-        """Undoes what tasks have stored."""
-        (self._with_imports if self.would_be_emitted() else self._of_program).restore()
+        """Undoes what tasks have stored, if ``teardown`` would find some of it."""
+        if self.would_be_emitted():
+            self._snapshot.restore()
 
     def would_be_emitted(self) -> bool:
-        """Whether tasks have changed something that ``teardown`` itself refers to."""
-        return not self._snapshot_of_teardown().has_content_of(self._read_by_teardown)
+        """Whether ``teardown`` can reach something that tasks have changed, and that outlasts its own object."""
+        # A method may have been pickled by value, with other globals than those of its class.
+        roots = (getattr(self.teardown, "__func__", self.teardown), type(getattr(self.teardown, "__self__", None)))
+        lasting = Snapshot(roots, _MEMBERS_MAX, only_mentioned=True, enters_caches=True).contents()
+        return any(
+            place in lasting and (place not in self._contents or not are_equal(content, self._contents[place]))
+            for place, content in _reached_by(self.teardown).items()
+        )
 
-    def _snapshot_of_teardown(self) -> Snapshot:
-        function = getattr(self._teardown, "__func__", self._teardown)
-        names = getattr(getattr(function, "__code__", None), "co_names", ())
-        bases = type(getattr(self._teardown, "__self__", None)).__mro__
-        attributes = [vars(base)[name] for base in bases for name in names if name in vars(base)]
-        return Snapshot([function, *attributes], _MEMBERS_MAX, only_mentioned=True)
+
+def _reached_by(teardown: Any) -> dict[tuple[int, str], list[object]]:
+    """Returns the state that a method reaches, also through the attributes of ``self`` that it names."""
+    job = getattr(teardown, "__self__", None)
+    holders = [] if job is None else [job, *type(job).__mro__]
+    names: set[str] = set()
+    while True:
+        attributes = {
+            (address_of(holder), name): [value]
+            for holder in holders
+            for name, value in getattr(holder, "__dict__", {}).items()
+            if name in names
+        }
+        roots = (getattr(teardown, "__func__", teardown), *[value for (value,) in attributes.values()])
+        snapshot = Snapshot(roots, _MEMBERS_MAX, only_mentioned=True)
+        if snapshot.names <= names:
+            return snapshot.contents() | attributes
+        names |= snapshot.names
 
 
 class _WatchedTeardown:
@@ -108,10 +126,12 @@ def globals_emitted_once(teardown: Any, definitions: LoadedDefinitions | None) -
     if owner not in definitions.initial_states:
         definitions.initial_states[owner] = InitialState(teardown)
     initial_state = definitions.initial_states[owner]
+    initial_state.teardown = teardown
     watched = _WatchedTeardown(teardown)
     is_kept = False
     try:
         yield watched
+        # Counters mostly get their numbers from self, which is no reason to load a script's model again.
         is_kept = watched.has_ended_empty and not (watched.has_counted and initial_state.would_be_emitted())
     finally:
         if not is_kept:

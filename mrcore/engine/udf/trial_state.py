@@ -18,7 +18,7 @@ import array
 import collections
 import contextlib
 import functools
-import itertools
+import gc
 import operator
 import types
 from typing import Any
@@ -29,9 +29,12 @@ from mrcore.engine.udf.installed import LibraryModules
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Container, Iterable, Iterator
+    from collections.abc import Callable, Iterable, Iterator
 
 _ATOMS = frozenset({int, float, complex, str, bytes, bool, type(None)})
+# These objects of libraries keep all their state in their attributes.
+_PLAIN_OBJECTS = (types.SimpleNamespace, collections.ChainMap, collections.UserDict, collections.UserList)
+_PLAIN_PACKAGES = ("argparse", "sortedcontainers")
 _MISSING = object()
 _MEMBERS_MAX = 1000  # a larger container is a table of data: it is restored, but its members are not entered
 _ARRAY_BYTES_MAX = 64 << 20  # a larger array is taken for the weights of a model, and is not copied
@@ -59,7 +62,10 @@ class Snapshot:
     Args:
         members_max: of a container whose members are entered.
         only_mentioned: globals whose names the code does not have stay as they are, as other threads may set them.
-        modules: the names of the user's modules that are entered; None: all.
+        enters_caches: the results in a ``functools.cache`` are followed too. Such a snapshot must not be restored.
+
+    Attributes:
+        names: all that the code mentions.
     """
 
     def __init__(
@@ -68,15 +74,15 @@ class Snapshot:
         members_max: int = _MEMBERS_MAX,
         *,
         only_mentioned: bool = False,
-        modules: Container[object] | None = None,
+        enters_caches: bool = False,
     ) -> None:
-        self._modules = modules
+        self._enters_caches = enters_caches
         self._members_max = members_max
         self._libraries = LibraryModules()
         self._restorers: list[functools.partial[None]] = []
         self._visited: dict[int, object] = {}  # the values are held, so that no other gets one of their addresses
         self._pending: list[object] = [root]
-        self._names: set[str] = set()  # all that the code met so far mentions
+        self.names: set[str] = set()
         self._namespaces: dict[int, dict[str, Any]] = {}  # globals, of which only those names are followed
         while self._pending:
             while self._pending:
@@ -85,8 +91,8 @@ class Snapshot:
                     self._visited[address_of(value)] = value
                     self._visit(value)
             for namespace in self._namespaces.values():
-                self._follow([value for name, value in namespace.items() if name in self._names])
-        names = self._names if only_mentioned and "globals" not in self._names else None
+                self._follow([value for name, value in namespace.items() if name in self.names])
+        names = self.names if only_mentioned and "globals" not in self.names else None
         for namespace in self._namespaces.values():
             before = {name: value for name, value in namespace.items() if names is None or name in names}
             self._keep(_restore_globals, namespace, names, before)
@@ -96,22 +102,18 @@ class Snapshot:
         for restorer in self._restorers:
             restorer()
 
-    def has_content_of(self, earlier: Snapshot) -> bool:
-        """Whether the values were the same when another snapshot was taken from the same function."""
-        for now, before in itertools.zip_longest(self._contents(), earlier._contents(), fillvalue=_MISSING):
-            if now is not before and not (type(now) is type(before) and type(now) in _ATOMS and now == before):
-                return False
-        return True
-
-    def _contents(self) -> Iterator[object]:
+    def contents(self) -> dict[tuple[int, str], list[object]]:
+        """Returns what each mutable value had, by its address. Globals and class attributes count one by one."""
+        contents: dict[tuple[int, str], list[object]] = {}
         for restorer in self._restorers:
-            content = restorer.args[-1]
-            if type(content) is dict:
-                yield from content.values()
-            elif type(content) is list:
-                yield from content
+            holder, content = restorer.args[0], restorer.args[-1]
+            if restorer.func in (_restore_globals, _restore_class):
+                contents |= {(address_of(holder), name): [value] for name, value in content.items()}
+            elif restorer.func is _restore_slot:
+                contents[address_of(holder), restorer.args[1].__name__] = [content]
             else:
-                yield content
+                contents[address_of(holder), ""] = content if type(content) is list else [content]
+        return contents
 
     def _follow(self, values: Iterable[object]) -> None:
         self._pending += [
@@ -119,11 +121,10 @@ class Snapshot:
         ]
 
     def _keep(self, restorer: Callable[..., None], *arguments: object) -> None:
+        """The first argument is the mutable value, and the last one its content."""
         self._restorers.append(functools.partial(restorer, *arguments))
 
     def _is_users(self, module_name: object) -> bool:
-        if self._modules is not None:
-            return module_name in self._modules
         # The __main__ of a worker has the file of mrcore's own program.
         return module_name == "__main__" or self._libraries.version(module_name) is None
 
@@ -132,7 +133,7 @@ class Snapshot:
         if kind is types.FunctionType:
             self._visit_function(value)
         elif kind is types.CodeType:
-            self._names.update(value.co_names)
+            self.names.update(value.co_names)
             self._follow(value.co_consts)
         elif kind is types.CellType:
             content = _content_of(value)
@@ -158,7 +159,8 @@ class Snapshot:
             self._visit_array(value)
         else:
             self._visit_container(value)
-            if kind is types.SimpleNamespace or kind.__module__ == "argparse" or self._is_users(kind.__module__):
+            is_plain = kind in _PLAIN_OBJECTS or kind.__module__.partition(".")[0] in _PLAIN_PACKAGES
+            if is_plain or self._is_users(kind.__module__):
                 self._visit_object(value)
 
     def _visit_function(self, function: types.FunctionType) -> None:
@@ -170,7 +172,7 @@ class Snapshot:
     def _visit_cached(self, wrapper: Any) -> None:
         if self._is_users(wrapper.__module__):
             self._keep(_restore_cache, wrapper, wrapper.cache_info().misses)
-            self._follow([wrapper.__wrapped__])
+            self._follow(gc.get_referents(wrapper) if self._enters_caches else [wrapper.__wrapped__])
 
     def _visit_globals(self, namespace: dict[str, Any]) -> None:
         if address_of(namespace) not in self._namespaces and self._is_users(namespace.get("__name__")):
@@ -197,13 +199,13 @@ class Snapshot:
             if issubclass(kind, base):
                 keys = list(base.keys(value))
                 values = list(base.values(value))
-                self._keep(_restore_mapping, base, value, keys, values)
+                self._keep(_restore_mapping, value, base, keys, values)
                 self._follow_members(values)
                 return
         for collection in (list, set, collections.deque):
             if issubclass(kind, collection):
                 members = list(collection.__iter__(value))
-                self._keep(_restore_collection, collection, value, members)
+                self._keep(_restore_collection, value, collection, members)
                 self._follow_members(members)
 
     def _visit_array(self, value: Any) -> None:
@@ -222,8 +224,16 @@ class Snapshot:
             for slot in vars(base).values() if "__slots__" in vars(base) else ():
                 if type(slot) is types.MemberDescriptorType:
                     content = _slot_content(slot, value)
-                    self._keep(_restore_slot, slot, value, content)
+                    self._keep(_restore_slot, value, slot, content)
                     self._follow([content])
+
+
+def are_equal(now: list[object], before: list[object]) -> bool:
+    """Whether two values of :meth:`Snapshot.contents` have the same objects, or equal numbers and texts."""
+    return len(now) == len(before) and all(
+        new is old or (type(new) is type(old) and type(new) in _ATOMS and new == old)
+        for new, old in zip(now, before, strict=True)
+    )
 
 
 def _content_of(cell: types.CellType) -> object:
@@ -268,7 +278,7 @@ def _restore_cell(cell: types.CellType, content: object) -> None:
         del cell.cell_contents
 
 
-def _restore_slot(slot: types.MemberDescriptorType, owner: object, content: object) -> None:
+def _restore_slot(owner: object, slot: types.MemberDescriptorType, content: object) -> None:
     if content is not _MISSING:
         slot.__set__(owner, content)
     elif _slot_content(slot, owner) is not _MISSING:
@@ -292,14 +302,14 @@ def _restore_cache(wrapper: Any, misses: int) -> None:
         wrapper.cache_clear()
 
 
-def _restore_mapping(base: Any, mapping: object, keys: list[object], values: list[object]) -> None:
+def _restore_mapping(mapping: object, base: Any, keys: list[object], values: list[object]) -> None:
     if not (_are_same(base.keys(mapping), keys) and _are_same(base.values(mapping), values)):
         base.clear(mapping)
         for key, value in zip(keys, values, strict=True):
             base.__setitem__(mapping, key, value)
 
 
-def _restore_collection(base: Any, collection: object, members: list[object]) -> None:
+def _restore_collection(collection: object, base: Any, members: list[object]) -> None:
     if not _are_same(base.__iter__(collection), members):
         base.clear(collection)
         refill: Any = set.update if base is set else base.extend

@@ -222,3 +222,82 @@ def test_a_global_reaches_a_counter_once_and_counts_in_self_keep_the_model(folde
     assert run_script(folder, workers).stdout == b"1001 1001\n"
     with open(f"{folder.folder}/loads") as loads:
         assert loads.read() == "loaded\n"
+
+
+JOB_FILE = """
+import collections, functools, sqlite3
+import mrcore as mr
+
+{state}
+
+class Job(mr.MapReduce):
+    encoding = "utf-8"
+    combine = mr.Sum()
+
+    def setup(self, ctx):
+        self.counts = {counts}
+        self.stop_words = {stop_words}
+
+    def map(self, line, ctx):
+        for word in line.split():
+            if word not in self.stop_words:
+                self.add(word)
+        return ()
+
+    def add(self, word):
+        self.table()[word] = self.table().get(word, 0) + 1
+
+    def table(self):
+        return {table}
+
+    def pairs(self):
+        return self.table().items()
+
+    def teardown(self, ctx):
+        return self.pairs()
+"""
+READ_ONCE = """
+source = open("stop")
+words = None
+
+def stop_words():
+    global words
+    if words is None:
+        words = source.read().split()
+    return words
+"""
+CREATED_ONCE = """
+database = sqlite3.connect(":memory:")
+
+@functools.cache
+def stop_words():
+    database.execute("create table stop as select 'green' union select 'bad'")
+    return [word for (word,) in database.execute("select * from stop")]
+"""
+MADE_ON_FIRST_USE = """
+shared = None
+
+def counts():
+    global shared
+    shared = {} if shared is None else shared
+    return shared
+"""
+JOB_FILES = {
+    "a file that is read once": {"state": READ_ONCE, "stop_words": "stop_words()"},
+    "a table that is created once": {"state": CREATED_ONCE, "stop_words": "stop_words()"},
+    "a global behind two methods": {"state": "shared = {}", "table": "shared"},
+    "a global in self": {"state": "shared = {}", "counts": "shared"},
+    "a global inside a value of self": {"state": "shared = {}", "counts": "[shared]", "table": "self.counts[0]"},
+    "a new global in self": {"state": MADE_ON_FIRST_USE, "counts": "counts()"},
+    "a cached value in self": {"state": "counts = functools.lru_cache(1)(lambda: {})", "counts": "counts()"},
+    "a UserDict": {"state": "shared = collections.UserDict()", "table": "shared"},
+    "a ChainMap": {"state": "shared = collections.ChainMap()", "table": "shared"},
+}
+
+
+@pytest.mark.parametrize("case", JOB_FILES)
+def test_the_file_of_a_job_is_reset_only_if_teardown_reads_its_changed_state(folder, case):
+    parts = {"counts": "{}", "stop_words": "['green', 'bad']", "table": "self.counts"} | JOB_FILES[case]
+    folder.write("job.py", JOB_FILE.format(**parts).encode())
+    folder.write("stop", b"green bad\n")
+    assert folder.run("run", "job.py", "in", "-j", "1", "--split", "4KiB").out == b"red\t2000\n"
