@@ -1,7 +1,8 @@
 """Lists the data files of an output for Hugging Face's ``load_dataset``, which would take the reports for data too.
 
 The list is the ``configs`` key of a dataset card, in the file that the library reads beside ``README.md``. It turns off
-the library's own search, so it has the splits that the search would find (Datasets, "Structure your repository").
+the library's own search, so it has the splits that the search would find (Datasets, "Structure your repository"). The
+search would leave out the files that belong to none of them; here they are the split ``other``.
 """
 
 from __future__ import annotations
@@ -14,6 +15,7 @@ if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
 _SHARD = r"data/(\w+(?:\.\w+)*)-\d{5}-of-\d{5}[^/]*"
+_PARTITION_FOLDER = r"(?<![^/])[^/=]*=[^/]*/"  # topic=web_dev is no split for validation
 _KEYWORDS = {
     "train": "train|training",
     "validation": "validation|valid|dev|val",
@@ -46,9 +48,13 @@ def _splits_of(names: Sequence[str]) -> dict[str, list[str]]:
         if splits:
             break
         for split, keywords in _KEYWORDS.items():
-            if matching := list(filter(re.compile(template.format(keywords)).search, names)):
+            pattern = re.compile(template.format(keywords))
+            if matching := [name for name in names if pattern.search(re.sub(_PARTITION_FOLDER, "", name))]:
                 splits[split] = matching
-    return splits or {"train": list(names)}
+    listed = {name for files in splits.values() for name in files}
+    if others := [name for name in names if name not in listed]:
+        splits.setdefault("other" if splits else "train", []).extend(others)
+    return splits
 
 
 def _quoted(text: str) -> str:

@@ -18,6 +18,7 @@ from mrcore.corpus.extraction.removals import CONTENT_MAX
 pytestmark = pytest.mark.usefixtures("here")
 FRENCH = "Le pont est fermé jusqu'à la fin de l'été."
 RUSSIAN = "Сад лежит за домом, и дети поливают цветы каждое утро."
+CHINESE = "河流穿过古老的城镇磨坊多年来一直矗立在河岸上"
 HTML = "Content-Type: text/html"
 NOISE = random.Random(1).randbytes(60_000)
 
@@ -97,15 +98,19 @@ def test_chunks():
 def test_charsets():
     utf8 = [f"{HTML}; charset=utf-8"]
     stray = b"<!-- \xa9 -->"
+    latin1 = "<meta charset=latin1>"
     koi8 = '<meta charset="koi8-r">'
     pragma = "<META CONTENT='text/html; charset=koi8-r' HTTP-EQUIV=Content-Type>"
     check_pages({
         "stray byte": (page() + stray, utf8, FRENCH),
         "stray byte, nothing stated": (page() + stray, [HTML], FRENCH),
-        "stray byte, wrong meta": (page(head="<meta charset=latin1>") + stray, utf8, FRENCH),
+        "stray byte, wrong meta": (page(head=latin1) + stray, utf8, FRENCH),
         "stray byte in the text": (b"<p>caf\xe9 au lait</p>", utf8, "caf\ufffd au lait"),
         "unknown pair": (page("川@水車のある村", codec="euc_jp").replace(b"@", b"\xa4\xfe"),
                          [f"{HTML}; charset=euc-jp"], "川\ufffd水車のある村"),
+        "stray byte in Chinese": (page(CHINESE, latin1, "gbk") + stray, [f"{HTML}; charset=gb2312"], CHINESE),
+        "stray bytes, wrong meta": (page("a café", latin1) + 3 * stray, utf8, "a café"),
+        "Chinese header, right meta": (page(FRENCH, latin1, "cp1252"), [f"{HTML}; charset=gb2312"], FRENCH),
         "wrong header, right meta": (page(RUSSIAN, koi8, "koi8-r"), utf8, RUSSIAN),
         "wrong header": (page(RUSSIAN, codec="cp1251"), utf8, ("wrong_charset", "utf-8")),
         "header before meta": (page(RUSSIAN, koi8, "cp1251"), [f'{HTML}; Charset="CP1251"'], RUSSIAN),
@@ -133,6 +138,7 @@ def test_pages_that_cannot_be_used_are_removed(monkeypatch):
     attributes = b" ".join([b"a%d" % number for number in range(9000)])
     check_pages({
         "PDF": (b"%PDF-1.4\n1 0 obj", [HTML], ("not_html", "application/pdf")),
+        "PDF behind a blank line": (b"\xef\xbb\xbf\r\n%PDF-1.4\n1 0 obj", [HTML], ("not_html", "application/pdf")),
         "compressed PDF": (gzip.compress(b"%PDF-1.4\n"), [HTML], ("not_html", "application/pdf")),
         "noise": (NOISE, [f"{HTML}; charset=latin1"], ("not_html", "application/octet-stream")),
         "zeros before a page": (bytes(100) + page(), [HTML], FRENCH),
@@ -146,6 +152,12 @@ def test_pages_that_cannot_be_used_are_removed(monkeypatch):
         "tags": (b"<br>" * 50_001, [HTML], ("too_many_tags", 50_001, 50_000)),
         "attributes": (b"<p " + attributes + b">text", [HTML], ("too_many_attributes", 4096)),
     })  # fmt: skip
+
+
+def test_a_url_may_be_longer_than_a_usual_header():
+    pytest.importorskip("resiliparse")
+    urls = ["before", "a" * 200_000, "after"]
+    assert extracted([response(page(), url, headers=[HTML]) for url in urls]) == dict.fromkeys(urls, FRENCH)
 
 
 def test_malformed_http_headers():

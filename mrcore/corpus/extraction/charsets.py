@@ -24,6 +24,7 @@ if TYPE_CHECKING:
 _PRESCAN_BYTES = 4 * KIB  # browsers look at 1 KiB first, but also heed a later meta tag
 _LABELS_CACHED = 64
 _HINT_BYTES = 64 * KIB
+_CHARACTERS_PER_FAULT = 20  # that are not ASCII, in a page that is taken for Chinese, Japanese or Korean all the same
 _REPLACEMENT = "\ufffd"
 _SKIP_PAIR = "mrcore.skip_pair"
 _MARKS = {
@@ -69,8 +70,12 @@ class PageDecoder:
 
     def decode(self, page: Page) -> tuple[str, str]:
         """Returns the HTML; and its charset if U+FFFD stands for bytes that do not fit that, else an empty string."""
-        charsets = []
+        charsets: list[str] = []
         for charset in self._charsets(page):
+            # Any bytes fit a charset of single bytes, so that is no reason to give up one that nearly fits.
+            is_weak_rival = bool(charsets) and _is_single_byte(charset) and any(self._stated(page))
+            if is_weak_rival and (html := _nearly_fitting(page.body, charsets[0], charset)):
+                return html, charsets[0]
             charsets.append(charset)
             for codec in _WEB_CODECS.get(charset, [charset]):
                 # Python's Windows code pages lack a few bytes of the web's.
@@ -81,8 +86,7 @@ class PageDecoder:
                 return html, charset
         is_guessed = not next(self._stated(page), "")
         charset = charsets[-1] if is_guessed else charsets[0]
-        texts = [page.body.decode(codec, _SKIP_PAIR) for codec in _WEB_CODECS.get(charset, [charset])]
-        return min(texts, key=lambda text: text.count(_REPLACEMENT)), charset
+        return _with_replacements(page.body, charset), charset
 
     def _charsets(self, page: Page) -> Iterator[str]:
         """Yields the charsets to try. Most pages fit the first, so the others are not looked for."""
@@ -154,7 +158,31 @@ def _decode(body: bytes, codec: str, errors: str) -> str:
 
 def _has_few_faults(html: str) -> bool:
     """Whether at least half of what is not ASCII in a page was UTF-8. Far less of other charsets passes for that."""
-    return 2 * html.count(_REPLACEMENT) <= len(html) - len(html.encode("ascii", "ignore"))
+    return 2 * html.count(_REPLACEMENT) <= _count_not_ascii(html)
+
+
+def _count_not_ascii(html: str) -> int:
+    return len(html) - len(html.encode("ascii", "ignore"))
+
+
+def _is_single_byte(charset: str) -> bool:
+    return charset.startswith(("cp125", "cp874", "cp866", "iso8859", "koi8", "mac"))
+
+
+def _nearly_fitting(body: bytes, charset: str, rival: str) -> str:
+    """Returns a page with U+FFFD for its stray bytes, if it is more likely in a charset than in a single-byte rival."""
+    html = _with_replacements(body, charset)
+    faults = html.count(_REPLACEMENT)
+    if charset == "utf-8":  # Western text is never UTF-8 by chance, but Cyrillic text sometimes is
+        fits = rival == "cp1252" and faults < _count_not_ascii(html)
+    else:  # many pairs of bytes of any text are characters of GBK or Shift_JIS
+        fits = _CHARACTERS_PER_FAULT * faults <= _count_not_ascii(html)
+    return html if fits else ""
+
+
+def _with_replacements(body: bytes, charset: str) -> str:
+    texts = [body.decode(codec, _SKIP_PAIR) for codec in _WEB_CODECS.get(charset, [charset])]
+    return min(texts, key=lambda text: text.count(_REPLACEMENT))
 
 
 def _skip_pair(error: UnicodeError) -> tuple[str, int]:

@@ -29,7 +29,8 @@ _SIGNATURES = {
     b"PK\3\4": "application/zip", b"\x89PNG": "image/png", b"\xff\xd8\xff": "image/jpeg", b"GIF87a": "image/gif",
     b"GIF89a": "image/gif",
 }  # fmt: skip
-_SIGNATURE = re.compile(b"|".join(map(re.escape, _SIGNATURES)))
+# A script that sends a file often prints a byte order mark or a blank line of its own first.
+_SIGNATURE = re.compile(rb"(?:\xef\xbb\xbf)?\s*+(%b)" % b"|".join(map(re.escape, _SIGNATURES)))
 
 
 class Page(NamedTuple):
@@ -64,7 +65,7 @@ def page_of(record: Record) -> Page:
         raise RemovedPage("too_large", limit=CONTENT_MAX)
     body = decoded_body(bytes(content), header)
     if signature := _SIGNATURE.match(body):
-        raise RemovedPage("not_html", _SIGNATURES[signature[0]])
+        raise RemovedPage("not_html", _SIGNATURES[signature[1]])
     if not media_types and not _HTML_START.match(body):
         raise RemovedPage("not_html")
     if is_binary(body):

@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 import sys
 
-from mrcore.config import KIB
+from mrcore.config import KIB, MIB
 from mrcore.corpus.extraction.removals import CONTENT_MAX
 from mrcore.corpus.warc import is_arc
 from mrcore.kernels.corpus.warc import parse_header
@@ -22,7 +22,8 @@ if TYPE_CHECKING:
     from mrcore.formats.codecs.decompression import Reading
     from mrcore.kernels.corpus.documents import Arena
 
-HEADER_MAX = 64 * KIB
+HEADER_BYTES = 64 * KIB  # that are read ahead; only a header with a huge URL needs more
+HEADER_MAX = MIB
 READ_BYTES = 256 * KIB
 PEEKED_BYTES = 64 * KIB  # of a longer content, which has the HTTP header
 _LOOKAHEAD = 64  # bytes behind a content, for the line ends and the next version
@@ -103,6 +104,9 @@ class WarcRecords:
     def __iter__(self) -> Iterator[Record]:
         while view := self._at_record():
             header = parse_header(view[:HEADER_MAX])
+            if isinstance(header, int) and header not in _FAULTS and len(view) < HEADER_MAX:  # it is incomplete
+                view = self._peek(HEADER_MAX)
+                header = parse_header(view[:HEADER_MAX])
             if isinstance(header, int):
                 fault = _FAULTS.get(header) or (TRUNCATED if len(view) < HEADER_MAX else _FAULTS[3])
                 self._skip(_ARC if is_arc(bytes(view[:_LOOKAHEAD])) else fault)
@@ -126,11 +130,11 @@ class WarcRecords:
     def _at_record(self) -> memoryview:
         """Consumes line ends, and returns the bytes from the next record on; none at the end of the file."""
         while True:
-            view = self._peek(HEADER_MAX)
+            view = self._peek(HEADER_BYTES)
             blanks = _BLANKS.match(view)
             assert blanks is not None
             self._start += blanks.end()
-            if self._is_at_end or len(view) - blanks.end() >= HEADER_MAX:
+            if self._is_at_end or len(view) - blanks.end() >= HEADER_BYTES:
                 return view[blanks.end() :]
 
     def _peek(self, size: int) -> memoryview:
