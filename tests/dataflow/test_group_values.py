@@ -95,6 +95,7 @@ def test_a_group_that_is_passed_on_after_next_is_refused_and_the_remedy_works():
         groups.map_values(lambda values: (next(values), values)[1]).map_values(list).collect(INLINE)
     rests = groups.map_values(lambda values: (next(values), iter(values))[1]).map_values(list)
     assert rests.collect(INLINE) == [(key, values[1:]) for key, values in WHOLE]
+    assert groups.map_values(lambda values: (next(values), iter(values))[1]).collect(INLINE) == rests.collect(INLINE)
 
 
 @pytest.mark.parametrize("head", [lambda values: [next(values)], lambda values: list(islice(values, 1))])

@@ -33,7 +33,7 @@ from mrcore.kernels.base.memory cimport Scratch, room_for
 from mrcore.kernels.python.chain cimport Sink
 from mrcore.kernels.python.chain import YieldError
 from mrcore.kernels.python.codec cimport ValueCodec, is_none_key, utf8_of, value_end
-from mrcore.kernels.python.groups cimport Values
+from mrcore.kernels.python.groups cimport Values, ValuesIterator
 from mrcore.kernels.shuffle._c cimport MR_RECORD_OVERHEAD, mr_record_decode_bytes, mr_varint_put
 from mrcore.kernels.values._c cimport MR_INT64_CHARS, mr_int64_format
 
@@ -95,8 +95,10 @@ cdef class Output(Sink):
     cdef int take(self, object element) except -1:
         if self.records == self.limit:
             raise self.enough
-        if type(element) is tuple and len(element) == 2 and type((<tuple>element)[1]) is Values:
-            element = ((<tuple>element)[0], list((<tuple>element)[1]))
+        if type(element) is tuple and len(element) == 2:
+            value = (<tuple>element)[1]
+            if type(value) is Values or type(value) is ValuesIterator:
+                element = ((<tuple>element)[0], list(value))
         if self.text:
             self.put_line(element)
         else:
