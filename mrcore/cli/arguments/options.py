@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 import os
 
-from mrcore.cli.arguments.encoding_options import add_encoding
+from mrcore.cli.arguments.encoding_options import add_encoding, decoding_in
 from mrcore.cli.arguments.input_options import (
     add_all_files,
     add_columnar,
@@ -192,7 +192,9 @@ def keys_of(arguments: argparse.Namespace) -> KeyExtraction:
 
         stop_words = read_words(arguments.stop_words)
     lower = KEEP_DOTTED_I if arguments.lower and arguments.keep_dotted_i else arguments.lower
-    return word_keys(arguments.tokenizer, lower, stop_words, is_bytes=arguments.field is None)
+    # UTF-8 is the default of --encoding, with which a pattern matches bytes.
+    is_decoded = decoding_in(arguments).partition(":")[0] not in ("", "utf-8")
+    return word_keys(arguments.tokenizer, lower, stop_words, is_bytes=arguments.field is None and not is_decoded)
 
 
 def options_of(arguments: argparse.Namespace) -> Options:

@@ -87,3 +87,9 @@ def test_large_files_and_pipes_are_decoded(line, encoding, tmp_path):
     expected = output_of(data=text.encode())
     assert output_of("--encoding", encoding, tmp_path / "in") == expected
     assert output_of("--encoding", encoding, data=text.encode(encoding)) == expected
+
+
+@pytest.mark.parametrize("encoding", ["cp1251", "utf-16"])
+def test_a_pattern_matches_the_characters_of_another_encoding(command, encoding):
+    line = f"wordcount -j0 --lower --tokenizer regex:\\w+ --encoding {encoding}"
+    assert command(line, "a.txt", "Река, река\n".encode(encoding)) == (0, "река\t2\n".encode(), "")
