@@ -581,10 +581,12 @@ def not_a_number(expression: Call, text: str) -> str:
             f"not a number of type {kind}: column {name}: {text!r}: its leading zeros would be lost: to keep the text, "
             f"write --type {name}=string, or types={{{name!r}: 'string'}}"
         )
-    other = "float" if kind == "int" and _to_float(text.strip()) is not None else "string"
+    what = f"not a number of type {kind}: column {name}: {text!r}"
+    if kind == "int" and _to_float(text.strip()) is not None:
+        return f"{what}: write --type {name}=float, or types={{{name!r}: 'float'}}, and name any markers with --null"
     return (
-        f"not a number of type {kind}: column {name}: {text!r}: if it stands for a missing value, write --null "
-        f"{text!r}, or nulls=[{text!r}]; else write --type {name}={other}, or types={{{name!r}: {other!r}}}"
+        f"{what}: if it stands for a missing value, write --null {text!r}, or nulls=[{text!r}]; "
+        f"else write --type {name}=string, or types={{{name!r}: 'string'}}"
     )
 
 
