@@ -9,7 +9,7 @@ from __future__ import annotations
 import contextlib
 from typing import Any
 
-from mrcore.engine.expr.expression_types import type_of_leaf, typed_call
+from mrcore.engine.expr.expression_types import CONCAT, type_of_leaf, typed_call
 from mrcore.engine.expr.expressions import ANNOTATE, TIMES, Call, Col, Lit, fold
 from mrcore.errors import UsageError
 from mrcore.formats.row_form import Column
@@ -235,6 +235,8 @@ def _lineage_of(operation: str, kind: str, logical: LogicalType, arguments: Sequ
     is_original_text = operation == "split_part" and literal_in(arguments[1]) == SORT_KEY_END
     if operation == "strip" or is_original_text:  # the texts keep their format
         return arguments[0].lineage.as_computed()
+    if operation == CONCAT and _is_sort_key(arguments[0].expression):
+        return arguments[1].lineage.as_computed()
     if operation == "choose" and kind == "string":
         return _lineage_of_choice(arguments[1:])
     if operation == "math.float32":
@@ -244,6 +246,11 @@ def _lineage_of(operation: str, kind: str, logical: LogicalType, arguments: Sequ
         bits = 1 << ((most - least).bit_length() - 1).bit_length()  # rounds the 63 bits of uint64 up
         return Lineage(Origin(Column("", "int", arrow=f"int{bits}" if least else f"uint{bits}")))
     return computed_lineage(kind or "json")
+
+
+def _is_sort_key(value: Expression) -> bool:
+    """Whether a value is the first part of :func:`mrcore.plan.text_times.sortable_text`."""
+    return isinstance(value, Call) and value.operation == CONCAT and value.arguments[1] == Lit(SORT_KEY_END)
 
 
 def _lineage_of_choice(branches: Sequence[Value]) -> Lineage:

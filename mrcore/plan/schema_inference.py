@@ -29,7 +29,6 @@ from mrcore.plan.schemas import (
     ELEMENTS,
     NO_COLUMNS,
     PLAIN,
-    SORTABLE,
     TIMEDELTA,
     Field,
     Lineage,
@@ -179,8 +178,6 @@ def _selected_fields(given: Schema, named: Sequence[tuple[str, Expression]]) -> 
         value = evaluate(given, expression)
         if column.name == TIMES[0]:  # the time of a window's row, which keeps the zone for the next windows
             fields.append(computed_field(column, given.logical_type(BOUNDS[1])))
-        elif column.name.startswith(SORTABLE) and (original := column.name.removeprefix(SORTABLE)) in given:
-            fields.append(Field(column, PLAIN, given.field(original).lineage.as_computed()))
         elif isinstance(expression, Call) and column.arrow:  # native code makes lists, and the column says of what
             fields.append(Field(column, value.logical, Lineage(Origin(column))))
         elif column.type == "json" and isinstance(expression, Lit) and expression.value is None:

@@ -19,7 +19,6 @@ from collections.abc import Mapping
 
 import msgspec
 
-from mrcore.engine.column_names import HIDDEN
 from mrcore.formats.row_form import Column
 from mrcore.tuples import NamedTuple
 
@@ -34,14 +33,8 @@ DAYS = "days"
 SECONDS = "seconds"
 TIMEDELTA = "timedelta"
 ELEMENTS = None  # in the path of an origin: the elements of a list
-PARSED = f"{HIDDEN}parsed "
-"""Begins the names of the columns that aggregates read in place of text. A plan is shown as if they read the text."""
-SORTABLE = f"{PARSED}sortable{HIDDEN}"
-"""Precedes the name of a text column of times in that of a copy for ``min`` and ``max``, which has its lineage.
-
-Each value of the copy is a sort key, :data:`SORT_KEY_END`, and the original text.
-"""
-SORT_KEY_END = "\x1f"
+SORT_KEY_END = "\x1f\x1e"
+"""Stands between a sort key and the time in text that follows it, which keeps its lineage. No ordinary text has it."""
 
 
 class LogicalType(NamedTuple):

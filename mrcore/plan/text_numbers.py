@@ -35,7 +35,7 @@ from mrcore.kernels.values.value import DECIMALS
 from mrcore.notes import note
 from mrcore.plan.nodes import Select, Table, cached_in_nodes, first_source
 from mrcore.plan.properties import columns_of, schema_of
-from mrcore.plan.schemas import NO_COLUMNS, PARSED, SORTABLE, TIMEDELTA, unused_name
+from mrcore.plan.schemas import NO_COLUMNS, TIMEDELTA, unused_name
 from mrcore.plan.sparse_columns import with_later_numbers
 from mrcore.tuples import NamedTuple
 
@@ -51,6 +51,9 @@ if TYPE_CHECKING:
 
     Order = tuple[tuple[str, bool], ...]
 
+PARSED = f"{HIDDEN}parsed "
+"""Begins the names of the columns that aggregates read in place of text. A plan is shown as if they read the text."""
+_SORTABLE = f"{PARSED}sortable"
 _NUMERIC = (*NUMBERS, *DECIMALS)
 _TRUTHS = ("true", "false")
 _QUOTED = r"-?(0|[1-9]\d{0,14})(\.\d+)?"
@@ -345,7 +348,7 @@ def fit_aggregates(rows: Node, aggregates: Sequence[RowAggregate]) -> tuple[Node
             from mrcore.plan.text_times import as_time, sortable_text
 
             if definition.returns == "value" and (texts := sortable_text(rows, name)) is not None:
-                made[new := f"{SORTABLE}{name}"] = texts
+                made[new := f"{_SORTABLE}{HIDDEN}{name}"] = texts
                 return new
             if (times := as_time(rows, name)) is not None:
                 made[new := f"{PARSED}time{HIDDEN}{name}"] = times
@@ -376,12 +379,12 @@ def fit_aggregates(rows: Node, aggregates: Sequence[RowAggregate]) -> tuple[Node
 
 def with_original_texts(groups: GroupBy) -> Node:
     """Returns groups whose extremes of times have their text again, given aggregates of :func:`fit_aggregates`."""
-    names = [aggregate.name for aggregate in groups.aggregates if aggregate.column.startswith(SORTABLE)]
+    names = [aggregate.name for aggregate in groups.aggregates if aggregate.column.startswith(_SORTABLE)]
     if not names:
         return groups
     from mrcore.plan.text_times import original_text
 
-    return Select(groups, tuple([(name, original_text(name)) for name in names]), keeps=True)
+    return Select(groups, tuple([(name, original_text(Col(name))) for name in names]), keeps=True)
 
 
 def sort_key_of(rows: Node, name: str) -> Expression:

@@ -33,7 +33,7 @@ if TYPE_CHECKING:
     FileForm = Csv | JsonLines | ColumnarForm
 
 SAMPLE_BYTES, FILES_MAX = 1 << 20, 64  # of each file, as for the types of columns
-SEARCH_BYTES = 64 << 20  # of all files together, while the order of day and month is open
+SEARCH_BYTES = 64 << 20  # of all files together, while they have no value, or leave the order of day and month open
 VALUES_ENOUGH = 1000  # say whether a column has times
 FIRST_VALUES = 8  # among which one must be a time
 FIRST_BYTES = 16 << 10  # in which they are looked for
@@ -79,6 +79,7 @@ class ColumnSample(TimeSample):
         self._name = origins[0][1].name if origins else ""
         self._is_columnar = any(isinstance(table.form, Columnar) and not column.in_path for table, column in origins)
         self._count = 0
+        self._has_rows = False
 
     @property
     def is_iso(self) -> bool:
@@ -104,8 +105,14 @@ class ColumnSample(TimeSample):
         """Whether so many values were taken that only new dates can say more."""
         return self._count >= VALUES_ENOUGH
 
+    @property
+    def needs_more(self) -> bool:
+        """Whether the rows so far have no value, or leave the order of day and month open."""
+        return self.is_open or (self._has_rows and not self._count)
+
     def take(self, texts: list[str]) -> None:
         """Looks at the different ones of some values."""
+        self._has_rows = True
         size = len("25/12/2025") if self.is_enough else None
         different = {text[:size]: text for text in texts}.values()
         if values := [*filter(_is_value, map(str.strip, different))]:
@@ -120,7 +127,7 @@ def _samples_of(table: Node) -> dict[object, ColumnSample]:
 
 
 def sample_of(origins: Sequence[tuple[Table, Column]]) -> ColumnSample:
-    """Returns what the first values of some columns show, and further ones while the order of day and month is open."""
+    """Returns what the first values of some columns show, and further ones while these are not enough."""
     if not origins:
         return ColumnSample()
     known, key = _samples_of(origins[0][0]), tuple([(table.digest, column.name) for table, column in origins])
@@ -172,7 +179,7 @@ def first_texts_of_files(table: Table, column: Column) -> Iterator[str]:
 
 
 def _files(origins: Sequence[tuple[Table, Column]], sample: ColumnSample) -> Iterator[Iterator[list[list[str]]]]:
-    """Yields the values at the beginning of each file, and then more of each while the order is open."""
+    """Yields the values at the beginning of each file, and then more of each while the sample needs more."""
     for table, column in origins:
         if column.in_path:
             yield iter([[_folder_texts(table, column.name)]])
@@ -181,7 +188,7 @@ def _files(origins: Sequence[tuple[Table, Column]], sample: ColumnSample) -> Ite
         yield _texts_of(*file, SAMPLE_BYTES)
     left = SEARCH_BYTES
     for source, form, columns in files:
-        if sample.is_open and left > 0 and not source.is_stream:
+        if sample.needs_more and left > 0 and not source.is_stream:
             yield _texts_of(source, form, columns, left)
             left -= max(source.bytes, SEARCH_BYTES // 4096)
 

@@ -61,6 +61,8 @@ if TYPE_CHECKING:
 
 _NANOSECONDS = r"[.,]\d{7}"
 _FULL_DATE = r"\d{4}(?:[-/.]\d\d?[-/.]\d|\d{4}T\d)"
+_ISO_DATE = r"\d{4}-\d\d-\d\d"
+_YEAR_OF_NO_DATE = r"[12]\d{3}(?!-\d\d-(?!00)\d\d$)"  # 2026-02-30 is a wrong date, but 1994-00-00 a partial one
 _OF_TIME = ("to_date", "to_timestamp", *TIME_PARTS)
 _TO_TIME = (
     "dt.to_datetime", "dt.truncate", "dt.round", "dt.offset_by", "dt.month_start", "dt.month_end", "dt.from_epoch"
@@ -139,13 +141,16 @@ def sort_key(rows: Node, name: str) -> Expression | None:
     return Call("choose", (Call("is_null", (key,)), Col(name), key))
 
 
-def sortable_text(rows: Node, name: str) -> Expression | None:
+def sortable_text(rows: Node, name: str, *, in_any_spelling: bool = False) -> Expression | None:
     """Returns texts that sort as the times of a column in ISO 8601 do, and end with its own; None for other columns.
 
     The extremes of such a column are texts, whatever its spellings are. A value that is no time gives null.
+
+    Args:
+        in_any_spelling: also take a column of other times, if the order of day and month is known.
     """
     sample = _sample_of_times(rows, name) if rows.is_bounded else None
-    if sample is None or not sample.is_iso:
+    if sample is None or not (sample.is_iso or (in_any_spelling and _has_order(sample, name))):
         return None
     if any(table.cut for table, _ in origins_of(rows, name)):  # a view merges these extremes with those of its stream
         return None
@@ -158,9 +163,9 @@ def sortable_text(rows: Node, name: str) -> Expression | None:
     return Call(CONCAT, (Call(CONCAT, (key, Lit(SORT_KEY_END))), Col(name)))
 
 
-def original_text(name: str) -> Expression:
-    """Returns the texts of which :func:`sortable_text` has made a column."""
-    return Call("split_part", (Col(name), Lit(SORT_KEY_END), Lit(2)))
+def original_text(sortable: Expression) -> Expression:
+    """Returns the texts of which :func:`sortable_text` has made some values."""
+    return Call("split_part", (sortable, Lit(SORT_KEY_END), Lit(2)))
 
 
 def _sample_of_times(rows: Node, name: str) -> ColumnSample | None:
@@ -177,7 +182,11 @@ def _sample_of_origins(origins: Sequence[tuple[Table, Column]]) -> ColumnSample 
     sample = sample_of(origins)
     if sample.common + sample.numeric <= sample.others:
         return None
-    return None if sample.others and _may_be_codes(sample) else sample
+    if sample.others and _may_be_codes(sample):
+        return None
+    # Bare years among dates, and versions such as 2024.01.15.1, have their right places only in the order of text.
+    are_timestamps = sample.has_clock and re.match(_ISO_DATE, sample.first)
+    return None if sample.is_iso and not are_timestamps and re.match(_YEAR_OF_NO_DATE, sample.other) else sample
 
 
 def _may_be_codes(sample: ColumnSample) -> bool:
@@ -279,7 +288,10 @@ def _compared(rows: Node, operation: str, sides: Sequence[Expression], are_texts
             return None
         times = _parsed(sample, column.name)
         if isinstance(other, Col) and not is_typed:
-            other = time_of_text(other, "timestamp", detected_format(rows, other.name))
+            other_times = time_of_text(other, "timestamp", detected_format(rows, other.name))
+            if operation == "equal":  # so equal markers are equal, and differ from times
+                return Call("choose", (Call("equal", (times, other_times)), Lit(True), Call("equal", (column, other))))
+            return _is_earlier(rows, (column, times), (other, other_times))
     compared = Call(operation, (times, other) if are_texts[0] else (other, times))
     return Call("and", (compared, _is_time_or_null(times))) if operation == "equal" and not is_typed else compared
 
@@ -300,20 +312,44 @@ def _compared_choice(rows: Node, operation: str, sides: Sequence[Expression]) ->
 
 def _extreme_of_two(rows: Node, operation: str, left: Expression, right: Expression) -> Call | None:
     """Returns the text of the earlier or the later of two times in text; None for other values."""
+    if isinstance(left, Lit):
+        left, right = right, left
     left_times = _times_of_texts(rows, left)
     right_times = _times_of_texts(rows, right)
+    if left_times is not None and isinstance(right, Lit) and not right.kind and is_time(str(right.value)):
+        right_times = time_of_text(right, "timestamp", _order_of_literal(str(right.value), left_times))
     if left_times is None or right_times is None:
         return None
-    pair = (left_times, right_times) if operation == "math.greatest" else (right_times, left_times)
-    return Call("choose", (Call("or", (Call("is_null", (left_times,)), Call("less", pair))), right, left))
+    pairs = [(left, left_times), (right, right_times)]
+    takes_right = _is_earlier(rows, *(pairs if operation == "math.greatest" else pairs[::-1]))
+    return Call("choose", (Call("or", (Call("is_null", (left_times,)), takes_right)), right, left))
+
+
+def _is_earlier(rows: Node, left: tuple[Expression, Expression], right: tuple[Expression, Expression]) -> Call:
+    """Returns whether one time is before another, given the text and the parsed time of each."""
+    texts, times = zip(left, right, strict=True)
+    is_earlier = Call("less", times)
+    if not _have_nanoseconds(rows, *texts):
+        return is_earlier
+    return Call("choose", (Call("equal", times), Call("less", texts), is_earlier))
+
+
+def _have_nanoseconds(rows: Node, left: Expression, right: Expression) -> bool:
+    """Whether two values have digits that parsing drops, and are spelled so alike that their texts tell these apart."""
+    left_time, right_time = [sample_of(_origins_of_texts(rows, texts)).first for texts in (left, right)]
+    return re.search(_NANOSECONDS, left_time) is not None and _have_one_form(left_time, right_time)
+
+
+def _origins_of_texts(rows: Node, texts: Expression) -> list[tuple[Table, Column]]:
+    value = evaluate(schema_of(rows) or NO_COLUMNS, texts)
+    return text_columns(value.lineage.origins) if value.type == "string" else []
 
 
 def _times_of_texts(rows: Node, texts: Expression) -> Call | None:
     """Returns the timestamps in a text column of times, or in a choice among such columns; None for other values."""
     if not isinstance(texts, Col) and not (isinstance(texts, Call) and texts.operation == "choose"):
         return None
-    value = evaluate(schema_of(rows) or NO_COLUMNS, texts)
-    origins = text_columns(value.lineage.origins) if value.type == "string" else []
+    origins = _origins_of_texts(rows, texts)
     sample = _sample_of_origins(origins)
     if sample is None or _may_be_codes(sample) or not _has_order(sample, origins[0][1].name):
         return None
@@ -352,7 +388,7 @@ def _is_typed_time(rows: Node, value: Expression) -> bool:
 def _are_alike(rows: Node, operation: str, times: Col, other: Col) -> bool:
     """Whether a text column of times and another text column are compared as they are."""
     sample = _sample_of_times(rows, other.name)
-    if sample is None:
+    if sample is None or (operation == "equal" and _have_nanoseconds(rows, times, other)):
         return True
     spellings = (spellings_in(rows, times.name) | spellings_in(rows, other.name)) - {""}
     return (operation == "equal" or _may_be_codes(sample)) and are_uniform(spellings)
@@ -372,7 +408,8 @@ def _times_for_literals(rows: Node, name: str, texts: Sequence[str], *, is_equal
             return time_of_text(Col(name), "timestamp", "")
         if are_iso and re.match(_FULL_DATE, first := first_text(rows, name)):
             remedy = f"col({name!r}).timestamp(format=...) reads them"
-            text = f"column {name!r} is compared as text, because {first!r} is no time in a known spelling: {remedy}"
+            other = sample_of(origins).other or first
+            text = f"column {name!r} is compared as text, because {other!r} is no time in a known spelling: {remedy}"
             _tell(sample_of(origins), text)
         return None
     if sample.is_iso:
@@ -447,6 +484,8 @@ def as_compared_before(expression: Expression, steps: str) -> Expression:
         plain: Expression = rebuilt
         if call.operation in ("less", "equal", IS_IN):
             plain = Call(call.operation, tuple(map(text_of, arguments)))
+        elif call.operation == "choose" and arguments[1:] == [Lit(True), arguments[0]]:  # an equality of two columns
+            plain = arguments[0]
         elif call.operation == "and" and isinstance(test := call.arguments[0], Call):
             guards = [_is_time_or_null(side) for side in test.arguments if isinstance(side, Call)]
             if call.arguments[1] in guards:

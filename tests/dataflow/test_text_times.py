@@ -474,3 +474,60 @@ def test_times_that_begin_late_are_times_in_parquet_too(tmp_path, gap, count):
     for rows in written, mr.read_parquet(tmp_path / "a.parquet"):
         assert column(rows.filter(col("ts") >= "2026-03-02 12:00"), "n") == [2]
         assert column(rows.select(col("ts").max()), "ts") == ["2026-03-02T15:00Z"]
+
+
+def two_columns(tmp_path, *lines):
+    (tmp_path / "two.csv").write_text("n,a,b\n" + "".join(f"{n},{line}\n" for n, line in enumerate(lines)))
+    return mr.read_csv(tmp_path / "two.csv")
+
+
+def test_equal_markers_in_two_columns_of_times_are_equal(tmp_path):
+    rows = two_columns(
+        tmp_path, "2026-03-02T09:00+01:00,2026-03-02T08:00Z", "NA,NA", "NA,2026-03-02T08:00Z", ",2026-03-02T08:00Z"
+    )
+    assert column(rows.select(same=col("a") == col("b")), "same") == [True, True, False, None]
+
+
+def test_two_columns_of_times_keep_their_nanoseconds(tmp_path):
+    early = "2026-03-02T09:00:00.1234561+01:00"
+    late = "2026-03-02T09:00:00.1234569+01:00"
+    rows = two_columns(tmp_path, f"{early},{late}", f"{late},{early}", f"{late},{late}")
+    assert column(rows.filter(col("a") < col("b")), "n") == [0]
+    assert column(rows.filter(col("a") == col("b")), "n") == [2]
+    assert column(rows.select(a=mr.max_horizontal(col("a"), col("b"))), "a") == [late] * 3
+
+
+@pytest.mark.parametrize(("values", "bound"), [
+    (["1958", "1975-11-21", "1994-00-00", "1999-05-01", "2004", "2010-06-01", "2011-06-01"], "1990-01-01"),
+    (["2024.01.15", "2024.01.15.1", "2024.02.20"], "2024.01.15"),
+    ([f"20260302T{number:06}" for number in range(1, 200)], "20260302T000050"),
+])  # fmt: skip
+def test_partial_dates_versions_and_ids_keep_the_order_of_their_text(read, values, bound):
+    rows = read(values[1:] + values[:1])
+    assert column(rows.sort("day")) == values
+    assert rows.select(low=col("day").min(), high=col("day").max()).collect(HERE) == [
+        {"low": values[0], "high": values[-1]}
+    ]
+    assert rows.filter(col("day") >= bound).size(HERE) == sum(value >= bound for value in values)
+
+
+@pytest.mark.parametrize("times", [("25/12/2025", "13/01/2026"), ("2026-03-02T13:00+05:00", "2026-03-02T09:00Z")])
+def test_running_extremes_go_by_time(read, times):
+    early, late = times
+    rows = read([early, late, early])
+    assert column(rows.select(col("day").cum_max())) == [early, late, late]
+    assert column(rows.select(col("day").rolling_min(2))) == [None, early, early]
+    assert column(rows.select(col("day").cum_max()).sort("day", descending=True)) == [late, late, early]
+    assert column(rows.select(day=mr.max_horizontal(col("day"), mr.lit(late)))) == [late] * 3
+
+
+@pytest.mark.parametrize("is_json", [False, True])
+def test_times_are_looked_for_after_a_sample_without_values(tmp_path, monkeypatch, is_json):
+    monkeypatch.setattr(text_samples, "SAMPLE_BYTES", 1000)
+    monkeypatch.setattr(text_samples, "FIRST_BYTES", 1000)
+    days = [None] * 20_000 + ["25/12/2025", "13/01/2026"]
+    lines = [json.dumps({"n": 1, "day": day}) if is_json else f"1,{day or ''}" for day in days]
+    (tmp_path / "a").write_text("n,day\n" * (not is_json) + "\n".join(lines) + "\n")
+    rows = (mr.read_jsonl if is_json else mr.read_csv)(tmp_path / "a")
+    assert column(rows.select(col("day").max())) == [datetime.date(2026, 1, 13)]
+    assert column(rows.filter(col("day") >= "2026-01-01")) == ["13/01/2026"]

@@ -159,3 +159,13 @@ def test_the_remedy_for_a_sum_of_text_in_parquet_is_not_a_refused_option(shell):
     parquet.write_table(arrow.table({"code": ["007", "12"]}), shell.folder / "a.parquet")
     done = shell.run("aggregate", "--agg", "sum:code", "a.parquet")
     assert done.failed(2, "cast(float)") and b"--type" not in done.err
+
+
+def test_running_extremes_of_numbers_with_markers_go_by_number(trips):
+    assert values(mr.read_csv(trips).select(mr.col("delay").cum_max()), "delay") == [9, None, 100, None, 100]
+
+
+@pytest.mark.parametrize("name", ["price", "co2_release"])
+def test_numbers_with_a_decimal_comma_are_no_versions(name):
+    rows = mr.read_csv(io.StringIO(f"{name};n\n1,9;1\n3,25;1\n1,10;1\n"))
+    assert values(rows, name) == [1.9, 3.25, 1.1]

@@ -24,8 +24,7 @@ from mrcore.kernels.values.value import DECIMALS
 from mrcore.plan.clocks import has_event_time
 from mrcore.plan.nodes import GroupBy
 from mrcore.plan.properties import columns_of, schema_of
-from mrcore.plan.schemas import PARSED
-from mrcore.plan.text_numbers import fit_aggregates, fit_order, tell_of_keys, why_text_in, with_original_texts
+from mrcore.plan.text_numbers import PARSED, fit_aggregates, fit_order, tell_of_keys, why_text_in, with_original_texts
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -165,6 +165,12 @@ class _Windows:
             function = replace(function, order=self._sort_keys(window.order))
         else:
             function = self._with_time_frame(function, window)
+        if method.endswith(("min", "max")) and operands.field(argument).column.type == "string":
+            from mrcore.plan.text_times import original_text, sortable_text
+
+            if (texts := sortable_text(operands.rows.plan, argument, in_any_spelling=True)) is not None:
+                extremes = self._add(keys, replace(function, argument=operands.of(Expr(texts), is_planned=True)))
+                return Expr(original_text(extremes.unresolved))
         is_timedelta = self._is_timedelta(argument)
         values = self._as_number(argument)
         if method.endswith(("sum", "mean")):

@@ -260,8 +260,10 @@ def is_sentence(record: Record, below: Sequence[Record], delimiter: str) -> bool
         return False
     if any(field[:1].strip() for field in record.text.split(delimiter)[1:]):  # prose has a space after a comma
         return is_above_header and word_counts[0] > 2
-    if not is_above_header and record.cells[0].lstrip("# ").islower() and _is_cased_like(header, rows):
-        return False  # as in "# country code, name of the country" above "DE,Germany"
+    # A sentence has a capital only at its beginning, unlike "# Country code, Name of the country" above "DE,Germany".
+    has_alike_initials = len({cell.lstrip("# ")[:1].isupper() for cell in record.cells}) == 1
+    if not is_above_header and has_alike_initials and _is_cased_like(header, rows):
+        return False
     return sum([is_above_header, max(word_counts) > 2, word_counts[0] > 3, f"{delimiter} " not in header.text]) > 1
 
 

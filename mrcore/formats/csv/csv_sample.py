@@ -184,7 +184,8 @@ class Sample:
             return f"a float would lose digits of {amount}"
         if pair := _equal_numbers(numbers):
             return f"{pair[0]} and {pair[1]} would be the same number"
-        if bits & IS_PADDED and (version := _padded_version(name, numbers)):
+        may_be_version = bits & IS_PADDED and self._separators[name].startswith(".")  # none has a decimal comma
+        if may_be_version and (version := _padded_version(name, numbers)):
             return f"{version} may be a version"
         return ""
 

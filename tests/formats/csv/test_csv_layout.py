@@ -38,6 +38,7 @@ WITH_HEADER = [
     ("", "# name of the host,owner\nalpha,ann\nbeta,bob\n"),
     ("", "# gene symbol, name of the gene\nTP53,tumor protein\nEGFR,receptor\n"),
     ("", "# country code, name of the country\nDE,Germany\nFR,France\n"),
+    ("", "# Country code, Name of the country\nDE,Germany\nFR,France\n"),
     ("# generated today, do not edit\n", "name,city\nAnn,Rome\n"),
     ("# Generated today, do not edit\n", "Name,City\nAnn,Rome\n"),
     ("", "# first name, last name\nAda,Lovelace\nBob,Smith\n"),
