@@ -19,6 +19,7 @@ pytestmark = pytest.mark.usefixtures("here")
 FRENCH = "Le pont est fermé jusqu'à la fin de l'été."
 RUSSIAN = "Сад лежит за домом, и дети поливают цветы каждое утро."
 CHINESE = "河流穿过古老的城镇磨坊多年来一直矗立在河岸上"
+GERMAN = "Die Mühle ist „groß“, und die Brücke ist älter."
 HTML = "Content-Type: text/html"
 NOISE = random.Random(1).randbytes(60_000)
 
@@ -109,7 +110,8 @@ def test_charsets():
         "unknown pair": (page("川@水車のある村", codec="euc_jp").replace(b"@", b"\xa4\xfe"),
                          [f"{HTML}; charset=euc-jp"], "川\ufffd水車のある村"),
         "stray byte in Chinese": (page(CHINESE, latin1, "gbk") + stray, [f"{HTML}; charset=gb2312"], CHINESE),
-        "stray bytes, wrong meta": (page("a café", latin1) + 3 * stray, utf8, "a café"),
+        "UTF-8 by chance, right meta": (page(GERMAN, latin1, "cp1252"), utf8, GERMAN),
+        "stray byte, right meta": (page(CHINESE, "<meta charset=gbk>", "gbk") + stray, utf8, CHINESE),
         "Chinese header, right meta": (page(FRENCH, latin1, "cp1252"), [f"{HTML}; charset=gb2312"], FRENCH),
         "wrong header, right meta": (page(RUSSIAN, koi8, "koi8-r"), utf8, RUSSIAN),
         "wrong header": (page(RUSSIAN, codec="cp1251"), utf8, ("wrong_charset", "utf-8")),

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 _PRESCAN_BYTES = 4 * KIB  # browsers look at 1 KiB first, but also heed a later meta tag
 _LABELS_CACHED = 64
 _HINT_BYTES = 64 * KIB
-_CHARACTERS_PER_FAULT = 20  # that are not ASCII, in a page that is taken for Chinese, Japanese or Korean all the same
+_CHARACTERS_PER_FAULT = 20  # that are not ASCII, in a page that nearly fits a charset
 _REPLACEMENT = "\ufffd"
 _SKIP_PAIR = "mrcore.skip_pair"
 _MARKS = {
@@ -73,8 +73,7 @@ class PageDecoder:
         charsets: list[str] = []
         for charset in self._charsets(page):
             # Any bytes fit a charset of single bytes, so that is no reason to give up one that nearly fits.
-            is_weak_rival = bool(charsets) and _is_single_byte(charset) and any(self._stated(page))
-            if is_weak_rival and (html := _nearly_fitting(page.body, charsets[0], charset)):
+            if charsets and _is_single_byte(charset) and (html := _nearly_fitting(page.body, charsets[0])):
                 return html, charsets[0]
             charsets.append(charset)
             for codec in _WEB_CODECS.get(charset, [charset]):
@@ -83,6 +82,9 @@ class PageDecoder:
                 with contextlib.suppress(UnicodeError):
                     return _decode(page.body, codec, errors), ""
             if charset == "utf-8" and _has_few_faults(html := _decode(page.body, "utf-8-sig", "replace")):
+                return html, charset
+        for charset in charsets:
+            if html := _nearly_fitting(page.body, charset):
                 return html, charset
         is_guessed = not next(self._stated(page), "")
         charset = charsets[-1] if is_guessed else charsets[0]
@@ -169,15 +171,13 @@ def _is_single_byte(charset: str) -> bool:
     return charset.startswith(("cp125", "cp874", "cp866", "iso8859", "koi8", "mac"))
 
 
-def _nearly_fitting(body: bytes, charset: str, rival: str) -> str:
-    """Returns a page with U+FFFD for its stray bytes, if it is more likely in a charset than in a single-byte rival."""
+def _nearly_fitting(body: bytes, charset: str) -> str:
+    """Returns a page with U+FFFD for its stray bytes if these are very few, and otherwise an empty string.
+
+    Many pairs of bytes of any text are characters of GBK or Shift_JIS, so a majority of valid ones says nothing.
+    """
     html = _with_replacements(body, charset)
-    faults = html.count(_REPLACEMENT)
-    if charset == "utf-8":  # Western text is never UTF-8 by chance, but Cyrillic text sometimes is
-        fits = rival == "cp1252" and faults < _count_not_ascii(html)
-    else:  # many pairs of bytes of any text are characters of GBK or Shift_JIS
-        fits = _CHARACTERS_PER_FAULT * faults <= _count_not_ascii(html)
-    return html if fits else ""
+    return html if _CHARACTERS_PER_FAULT * html.count(_REPLACEMENT) <= _count_not_ascii(html) else ""
 
 
 def _with_replacements(body: bytes, charset: str) -> str:
