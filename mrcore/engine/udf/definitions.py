@@ -136,6 +136,8 @@ class _ProgramPickler(ValuePickler):
             return definition_at, (number,)
         if _needs_stub(value) and (stub := self._stubs.get(_stub_key(value))) is not None:
             return _function_parts(value, stub)
+        if type(value) is types.MethodType and _is_looked_up(value):
+            return getattr, (value.__self__, value.__name__)
         return super().reducer_override(value)
 
 
@@ -173,6 +175,25 @@ def _uses_self(function: object) -> bool:
 def _belongs_to_task(value: object) -> bool:
     """Whether this is a job, or another object whose class derives from one of mrcore's."""
     return any(str(base.__module__).startswith("mrcore.") for base in type(value).__mro__)
+
+
+def _is_looked_up(method: types.MethodType) -> bool:
+    """Whether a task must take a method from its class: that of a job with a ``teardown`` and with further methods.
+
+    Under ``Inline`` the class is the program's own, so a copy of ``map`` would have other globals than the methods that
+    it calls, and ``teardown`` would not find what they have counted.
+    """
+    job = method.__self__
+    if isinstance(job, type) or not _belongs_to_task(job) or getattr(job, method.__name__, None) != method:
+        return False
+    own_names: set[str] = set()
+    hook_names = {"__dict__", "__init__", "__weakref__"}
+    for base in type(job).__mro__[:-1]:
+        if str(base.__module__).startswith("mrcore."):
+            hook_names.update(vars(base))
+        else:
+            own_names.update([name for name, value in vars(base).items() if hasattr(value, "__get__")])
+    return "teardown" in own_names and not own_names <= hook_names
 
 
 def _has_identity(value: object) -> bool:

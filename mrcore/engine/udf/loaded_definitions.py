@@ -55,7 +55,11 @@ class LoadedDefinitions:
         """Undoes what tasks have stored in the globals; see :mod:`mrcore.engine.udf.task_globals`."""
         while self.initial_states:
             self.initial_states.popitem()[1].restore()  # the oldest last
-        self.digest = b""  # so the next task loads the definitions again
+        self.load_again()
+
+    def load_again(self) -> None:
+        """Has the next task load the definitions again, which resets the globals of a script, but of no module."""
+        self.digest = b""
 
     def forget(self) -> None:
         """Drops the definitions, with all that functions have stored in them."""

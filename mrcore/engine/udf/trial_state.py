@@ -62,21 +62,12 @@ class Snapshot:
     Args:
         members_max: of a container whose members are entered.
         only_mentioned: globals whose names the code does not have stay as they are, as other threads may set them.
-        enters_caches: the results in a ``functools.cache`` are followed too. Such a snapshot must not be restored.
 
     Attributes:
         names: all that the code mentions.
     """
 
-    def __init__(
-        self,
-        root: object,
-        members_max: int = _MEMBERS_MAX,
-        *,
-        only_mentioned: bool = False,
-        enters_caches: bool = False,
-    ) -> None:
-        self._enters_caches = enters_caches
+    def __init__(self, root: object, members_max: int = _MEMBERS_MAX, *, only_mentioned: bool = False) -> None:
         self._members_max = members_max
         self._libraries = LibraryModules()
         self._restorers: list[functools.partial[None]] = []
@@ -111,7 +102,7 @@ class Snapshot:
                 contents |= {(address_of(holder), name): [value] for name, value in content.items()}
             elif restorer.func is _restore_slot:
                 contents[address_of(holder), restorer.args[1].__name__] = [content]
-            else:
+            elif restorer.func is not _restore_cache:
                 contents[address_of(holder), ""] = content if type(content) is list else [content]
         return contents
 
@@ -141,13 +132,15 @@ class Snapshot:
             self._follow([content])
         elif kind is types.MethodType:
             self._follow([value.__func__, value.__self__])
+        elif kind is types.BuiltinMethodType:  # such as counts.update
+            self._follow([value.__self__])
         elif kind is functools.partial:
             self._follow([value.func, value.args, value.keywords])
         elif kind is functools._lru_cache_wrapper:
             self._visit_cached(value)
         elif kind in (staticmethod, classmethod):
             self._follow([value.__func__])
-        elif kind is functools.cached_property:
+        elif kind in (functools.cached_property, functools.singledispatchmethod):
             self._follow([value.func])
         elif kind is property:
             self._follow([value.fget, value.fset])
@@ -159,7 +152,7 @@ class Snapshot:
             self._visit_array(value)
         else:
             self._visit_container(value)
-            is_plain = kind in _PLAIN_OBJECTS or kind.__module__.partition(".")[0] in _PLAIN_PACKAGES
+            is_plain = kind in _PLAIN_OBJECTS or str(kind.__module__).partition(".")[0] in _PLAIN_PACKAGES
             if is_plain or self._is_users(kind.__module__):
                 self._visit_object(value)
 
@@ -172,7 +165,8 @@ class Snapshot:
     def _visit_cached(self, wrapper: Any) -> None:
         if self._is_users(wrapper.__module__):
             self._keep(_restore_cache, wrapper, wrapper.cache_info().misses)
-            self._follow(gc.get_referents(wrapper) if self._enters_caches else [wrapper.__wrapped__])
+            self._follow([wrapper.__wrapped__])
+            self._follow_members(_cached_results(wrapper))
 
     def _visit_globals(self, namespace: dict[str, Any]) -> None:
         if address_of(namespace) not in self._namespaces and self._is_users(namespace.get("__name__")):
@@ -228,12 +222,15 @@ class Snapshot:
                     self._follow([content])
 
 
-def are_equal(now: list[object], before: list[object]) -> bool:
-    """Whether two values of :meth:`Snapshot.contents` have the same objects, or equal numbers and texts."""
-    return len(now) == len(before) and all(
-        new is old or (type(new) is type(old) and type(new) in _ATOMS and new == old)
-        for new, old in zip(now, before, strict=True)
-    )
+def _cached_results(wrapper: Any) -> list[object]:
+    """Returns the results in a cache, which only the garbage collector can list, but not the cache's own table."""
+    referents = gc.get_referents(wrapper)
+    tables = [value for value in referents if type(value) is dict]
+    if wrapper.cache_info().maxsize is None:
+        return [result for table in tables for result in table.values()]
+    # A bounded cache refers to its results itself, and its table has the links of a list.
+    own = [table for table in tables if all(type(link).__module__ == "functools" for link in table.values())]
+    return [value for value in referents if not any(value is table for table in own)]
 
 
 def _content_of(cell: types.CellType) -> object:

@@ -253,9 +253,13 @@ class Job(mr.MapReduce):
     def pairs(self):
         return self.table().items()
 
+    def __iter__(self):
+        return iter(self.pairs())
+
     def teardown(self, ctx):
-        return self.pairs()
+        return {emitted}
 """
+USUAL_PARTS = {"counts": "{}", "stop_words": "['green', 'bad']", "table": "self.counts", "emitted": "self.pairs()"}
 READ_ONCE = """
 source = open("stop")
 words = None
@@ -282,7 +286,54 @@ def counts():
     shared = {} if shared is None else shared
     return shared
 """
+REGISTERED_ONCE = """
+import imported
+
+def stop_words():
+    import plugin
+    return ["green", "bad"]
+"""
+OPENED_AGAIN = """
+database = sqlite3.connect(":memory:")
+
+def stop_words():
+    global database
+    database = database or sqlite3.connect(":memory:")
+    return [word for (word,) in database.execute("select 'green' union select 'bad'")]
+
+def closing(pairs):
+    global database
+    database.close()
+    database = None
+    return pairs
+"""
+PROXY = """
+class Proxy:
+    __module__ = property(lambda self: "elsewhere")
+
+proxy = Proxy()
+"""
 JOB_FILES = {
+    "a registry that an import fills": {
+        "state": REGISTERED_ONCE,
+        "stop_words": "stop_words()",
+        "emitted": "imported.steps[0](self.pairs())",
+    },
+    "a connection that teardown closes": {
+        "state": OPENED_AGAIN,
+        "stop_words": "stop_words()",
+        "emitted": "closing(self.pairs())",
+    },
+    "a cached function in teardown": {
+        "state": READ_ONCE + "lower = functools.cache(lambda word: word.lower())",
+        "stop_words": "stop_words()",
+        "emitted": "[(lower(word), count) for word, count in self.pairs()]",
+    },
+    "a proxy": {"state": PROXY, "emitted": "proxy and self.pairs()"},
+    "a cached value of the import": {"state": "get = functools.cache(lambda: {})\nget()", "table": "get()"},
+    "a method of a global": {"state": "shared = {}\nitems = shared.items", "counts": "shared", "emitted": "items()"},
+    "a job that is iterated": {"state": "shared = {}", "table": "shared", "emitted": "list(self)"},
+    "a method by its name": {"state": "shared = {}", "table": "shared", "emitted": "getattr(self, 'pairs')()"},
     "a file that is read once": {"state": READ_ONCE, "stop_words": "stop_words()"},
     "a table that is created once": {"state": CREATED_ONCE, "stop_words": "stop_words()"},
     "a global behind two methods": {"state": "shared = {}", "table": "shared"},
@@ -297,7 +348,39 @@ JOB_FILES = {
 
 @pytest.mark.parametrize("case", JOB_FILES)
 def test_the_file_of_a_job_is_reset_only_if_teardown_reads_its_changed_state(folder, case):
-    parts = {"counts": "{}", "stop_words": "['green', 'bad']", "table": "self.counts"} | JOB_FILES[case]
-    folder.write("job.py", JOB_FILE.format(**parts).encode())
+    folder.write("job.py", JOB_FILE.format(**USUAL_PARTS | JOB_FILES[case]).encode())
+    folder.write("imported.py", b"steps = []\n")
+    folder.write("plugin.py", b"import imported\nimported.steps.append(list)\n")
     folder.write("stop", b"green bad\n")
     assert folder.run("run", "job.py", "in", "-j", "1", "--split", "4KiB").out == b"red\t2000\n"
+
+
+@pytest.mark.parametrize("executor", ["Inline()", "Local(1)"])
+def test_all_methods_of_a_script_have_the_same_globals(folder, executor):
+    parts = USUAL_PARTS | {"state": "shared = {}", "table": "shared", "emitted": "shared.items()"}
+    run = f"print(list(mr.run(Job, 'in', executor=mr.{executor}, split='4KiB').read()), shared)"
+    folder.write("job.py", (JOB_FILE.format(**parts) + run).encode())
+    assert run_script(folder).stdout == b"[('red', 2000)] {}\n"
+
+
+SIDE_FILES = """
+import mrcore as mr
+
+saved = 0
+
+class Job(mr.MapReduce):
+    def map(self, line, ctx):
+        return ()
+
+    def teardown(self, ctx):
+        global saved
+        saved += 1
+        open(f"side-{saved}", "x").close()
+        ctx.counter("files").add(1)
+"""
+
+
+def test_a_counter_alone_does_not_reset_the_file_of_a_job(folder):
+    folder.write("job.py", SIDE_FILES.encode())
+    folder.run("run", "job.py", "in", "-j", "1", "--split", "4KiB")
+    assert (folder.folder / "side-4").exists()
