@@ -37,7 +37,7 @@ DELIBERATE = [
     Change(
         "a job is named after its steps, and a step parses the times in text by which it sorts",
         example="rows-24",
-        program=r"\.(sort|sort_by|top|top_k|bottom_k|min|max)\([^)]*'(time|day)'|'(time|day)'\)\.(min|max)\(",
+        program=r"\.(sort|sort_by|top|top_k|bottom_k|min|max)\([^)]*'(time|day)\w*'|'(time|day)'\)\.(min|max)\(",
         aspect=r"_manifest.json \.job\.name",
     ),
     Change(
