@@ -41,11 +41,11 @@ DELIBERATE = [
         aspect=r"_manifest.json \.job\.name",
     ),
     Change(
-        "a job that needs a key of JSON from after the sample starts again with it as a column, where it failed",
+        "a job starts again for a key or a type of JSON from after the sample, where it failed",
         example="faults-18",
-        program=r"late_key\.jsonl",
+        program=r"late_(key|type)\.jsonl",
         aspect="^error$",
-        earlier="UserCodeError",
+        earlier="UserCodeError|BadRecordError",
         today="^None$",
     ),
     Change(
