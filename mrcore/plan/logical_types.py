@@ -239,6 +239,8 @@ def _lineage_of(operation: str, kind: str, logical: LogicalType, arguments: Sequ
         return arguments[1].lineage.as_computed()
     if operation == "choose" and kind == "string":
         return _lineage_of_choice(arguments[1:])
+    if operation in ("math.least", "math.greatest") and kind == "string":
+        return _lineage_of_choice(arguments)
     if operation == "math.float32":
         return Lineage(Origin(Column("", "float", arrow="float")))
     if operation == "math.narrow":
@@ -262,6 +264,8 @@ def _lineage_of_choice(branches: Sequence[Value]) -> Lineage:
 
 
 def _fits_among_times(value: Expression) -> bool:
+    if isinstance(value, Call) and value.operation == CONCAT and _is_sort_key(value.arguments[0]):
+        value = value.arguments[1]
     if not isinstance(value, Lit):
         return False
     return value.value is None or read_time("day", str(value.value).encode(errors="replace"), b"") is not None

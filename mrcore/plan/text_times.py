@@ -160,10 +160,14 @@ def sortable_text(rows: Node, name: str, *, in_any_spelling: bool = False) -> Ex
         key = Call("choose", (begins_with_digit, Col(name), Lit(None)))
     else:
         key = Call("to_text", (_parsed(sample, name),))
-    return Call(CONCAT, (Call(CONCAT, (key, Lit(SORT_KEY_END))), Col(name)))
+    return _with_sort_key(Col(name), key)
 
 
-def original_text(sortable: Expression) -> Expression:
+def _with_sort_key(text: Expression, key: Expression) -> Call:
+    return Call(CONCAT, (Call(CONCAT, (key, Lit(SORT_KEY_END))), text))
+
+
+def original_text(sortable: Expression) -> Call:
     """Returns the texts of which :func:`sortable_text` has made some values."""
     return Call("split_part", (sortable, Lit(SORT_KEY_END), Lit(2)))
 
@@ -288,12 +292,25 @@ def _compared(rows: Node, operation: str, sides: Sequence[Expression], are_texts
             return None
         times = _parsed(sample, column.name)
         if isinstance(other, Col) and not is_typed:
-            other_times = time_of_text(other, "timestamp", detected_format(rows, other.name))
-            if operation == "equal":  # so equal markers are equal, and differ from times
-                return Call("choose", (Call("equal", (times, other_times)), Lit(True), Call("equal", (column, other))))
-            return _is_earlier(rows, (column, times), (other, other_times))
+            return _compared_columns(rows, operation, column, times, other)
     compared = Call(operation, (times, other) if are_texts[0] else (other, times))
     return Call("and", (compared, _is_time_or_null(times))) if operation == "equal" and not is_typed else compared
+
+
+def _compared_columns(rows: Node, operation: str, left: Col, left_times: Call, right: Col) -> Call:
+    """Returns a comparison of two text columns of times. Their texts decide what parsing cannot."""
+    times = (left_times, time_of_text(right, "timestamp", detected_format(rows, right.name)))
+    if operation == "equal":  # so equal markers are equal, and differ from times
+        return Call("choose", (Call("equal", times), Lit(True), Call("equal", (left, right))))
+    if _have_nanoseconds(rows, left.name, right.name):
+        return Call("choose", (Call("equal", times), Call("less", (left, right)), Call("less", times)))
+    return Call("less", times)
+
+
+def _have_nanoseconds(rows: Node, left: str, right: str) -> bool:
+    """Whether two columns have digits that parsing drops, and are spelled so alike that their texts show these."""
+    left_time, right_time = [sample_of(origins_of(rows, name)).first for name in (left, right)]
+    return re.search(_NANOSECONDS, left_time) is not None and _have_one_form(left_time, right_time)
 
 
 def _compared_choice(rows: Node, operation: str, sides: Sequence[Expression]) -> Call | None:
@@ -312,44 +329,29 @@ def _compared_choice(rows: Node, operation: str, sides: Sequence[Expression]) ->
 
 def _extreme_of_two(rows: Node, operation: str, left: Expression, right: Expression) -> Call | None:
     """Returns the text of the earlier or the later of two times in text; None for other values."""
-    if isinstance(left, Lit):
-        left, right = right, left
-    left_times = _times_of_texts(rows, left)
-    right_times = _times_of_texts(rows, right)
-    if left_times is not None and isinstance(right, Lit) and not right.kind and is_time(str(right.value)):
-        right_times = time_of_text(right, "timestamp", _order_of_literal(str(right.value), left_times))
-    if left_times is None or right_times is None:
+    # The left value may be the extreme of many columns, so it is looked at last, and keeps its sort key.
+    right_key = _sortable_value(rows, right, beside=left)
+    left_key = None if right_key is None else _sortable_value(rows, left, beside=right)
+    if left_key is None or right_key is None:
         return None
-    pairs = [(left, left_times), (right, right_times)]
-    takes_right = _is_earlier(rows, *(pairs if operation == "math.greatest" else pairs[::-1]))
-    return Call("choose", (Call("or", (Call("is_null", (left_times,)), takes_right)), right, left))
+    return original_text(Call(operation, (left_key, right_key)))
 
 
-def _is_earlier(rows: Node, left: tuple[Expression, Expression], right: tuple[Expression, Expression]) -> Call:
-    """Returns whether one time is before another, given the text and the parsed time of each."""
-    texts, times = zip(left, right, strict=True)
-    is_earlier = Call("less", times)
-    if not _have_nanoseconds(rows, *texts):
-        return is_earlier
-    return Call("choose", (Call("equal", times), Call("less", texts), is_earlier))
-
-
-def _have_nanoseconds(rows: Node, left: Expression, right: Expression) -> bool:
-    """Whether two values have digits that parsing drops, and are spelled so alike that their texts tell these apart."""
-    left_time, right_time = [sample_of(_origins_of_texts(rows, texts)).first for texts in (left, right)]
-    return re.search(_NANOSECONDS, left_time) is not None and _have_one_form(left_time, right_time)
-
-
-def _origins_of_texts(rows: Node, texts: Expression) -> list[tuple[Table, Column]]:
-    value = evaluate(schema_of(rows) or NO_COLUMNS, texts)
-    return text_columns(value.lineage.origins) if value.type == "string" else []
+def _sortable_value(rows: Node, value: Expression, beside: Expression) -> Expression | None:
+    """Does what :func:`sortable_text` does for an expression. A literal needs a column of times beside it."""
+    if isinstance(value, Call) and value.operation == "split_part" and value.arguments[1] == Lit(SORT_KEY_END):
+        return value.arguments[0]
+    times = _times_of_texts(rows, value)
+    is_time_in_text = isinstance(value, Lit) and not value.kind and is_time(str(value.value))
+    if isinstance(value, Lit) and is_time_in_text and (other_times := _times_of_texts(rows, beside)) is not None:
+        times = time_of_text(value, "timestamp", _order_of_literal(str(value.value), other_times))
+    return None if times is None else _with_sort_key(value, Call("to_text", (times,)))
 
 
 def _times_of_texts(rows: Node, texts: Expression) -> Call | None:
     """Returns the timestamps in a text column of times, or in a choice among such columns; None for other values."""
-    if not isinstance(texts, Col) and not (isinstance(texts, Call) and texts.operation == "choose"):
-        return None
-    origins = _origins_of_texts(rows, texts)
+    value = evaluate(schema_of(rows) or NO_COLUMNS, texts)
+    origins = text_columns(value.lineage.origins) if value.type == "string" else []
     sample = _sample_of_origins(origins)
     if sample is None or _may_be_codes(sample) or not _has_order(sample, origins[0][1].name):
         return None
@@ -388,7 +390,7 @@ def _is_typed_time(rows: Node, value: Expression) -> bool:
 def _are_alike(rows: Node, operation: str, times: Col, other: Col) -> bool:
     """Whether a text column of times and another text column are compared as they are."""
     sample = _sample_of_times(rows, other.name)
-    if sample is None or (operation == "equal" and _have_nanoseconds(rows, times, other)):
+    if sample is None or (operation == "equal" and _have_nanoseconds(rows, times.name, other.name)):
         return True
     spellings = (spellings_in(rows, times.name) | spellings_in(rows, other.name)) - {""}
     return (operation == "equal" or _may_be_codes(sample)) and are_uniform(spellings)
@@ -484,8 +486,10 @@ def as_compared_before(expression: Expression, steps: str) -> Expression:
         plain: Expression = rebuilt
         if call.operation in ("less", "equal", IS_IN):
             plain = Call(call.operation, tuple(map(text_of, arguments)))
-        elif call.operation == "choose" and arguments[1:] == [Lit(True), arguments[0]]:  # an equality of two columns
+        elif call.operation == "choose" and arguments[1:] == [Lit(True), arguments[0]]:  # see _compared_columns()
             plain = arguments[0]
+        elif call.operation == "choose" and arguments[1] == arguments[2]:  # the same, with nanoseconds
+            plain = arguments[1]
         elif call.operation == "and" and isinstance(test := call.arguments[0], Call):
             guards = [_is_time_or_null(side) for side in test.arguments if isinstance(side, Call)]
             if call.arguments[1] in guards:

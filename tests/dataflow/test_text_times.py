@@ -531,3 +531,12 @@ def test_times_are_looked_for_after_a_sample_without_values(tmp_path, monkeypatc
     rows = (mr.read_jsonl if is_json else mr.read_csv)(tmp_path / "a")
     assert column(rows.select(col("day").max())) == [datetime.date(2026, 1, 13)]
     assert column(rows.filter(col("day") >= "2026-01-01")) == ["13/01/2026"]
+
+
+def test_the_plan_of_the_latest_of_many_columns_grows_with_their_number(tmp_path):
+    """A plan that repeated the extreme of the earlier columns would never be finished."""
+    names = [f"c{number}" for number in range(60)]
+    times = [f"{1990 + number}-03-02T08:00Z" for number in range(60)]
+    (tmp_path / "a.csv").write_text(f"{','.join(names)}\n{','.join(times)}\n")
+    latest = mr.read_csv(tmp_path / "a.csv").select(at=mr.max_horizontal(*map(col, names), mr.lit("2000-01-01")))
+    assert column(latest.filter(col("at") == "2049-03-02 08:00"), "at") == times[-1:]
