@@ -49,7 +49,8 @@ def test_other_content_is_skipped(content):
 
 
 def test_faults_are_named():
-    _, dictionary, frames = trained("mill")
+    text, dictionary, frames = trained("mill")
+    assert text_of(skippable(dictionary) + frames) == text  # without the extra, this error skips the test
     with pytest.raises(mr.InputError, match=r"needs a dictionary from another file: a\.zst.*zstd -d -D"):
         text_of(frames)
     with pytest.raises(mr.InputError, match="truncated zstd data"):
