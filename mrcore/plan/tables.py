@@ -74,17 +74,17 @@ def csv_table(
         form = msgspec.structs.replace(form, names=())
     folders = _folders(paths, inputs, types, stated)
     own = {name: kind for name, kind in types.items() if name not in folders}
-    found = stated or find_columns(inputs, form, own, may_grow=may_grow, infers_all=infers_all, unites=unites)
+    file_columns = stated or find_columns(inputs, form, own, may_grow=may_grow, infers_all=infers_all, unites=unites)
     detects_separators = options.detect and options.decimal is None and not form.thousands
-    if infers_all and detects_separators and (later := with_later_decimal_commas(inputs, form, found)) != form:
+    if infers_all and detects_separators and (later := with_later_decimal_commas(inputs, form, file_columns)) != form:
         form = later
-        found = find_columns(inputs, form, own, may_grow=may_grow, infers_all=True, unites=unites)
+        file_columns = find_columns(inputs, form, own, may_grow=may_grow, infers_all=True, unites=unites)
     options_of(paths).is_sampled = not (stated or infers_all or may_grow)
     if unites:
-        found = tuple([msgspec.structs.replace(column, optional=True) for column in found])
+        file_columns = tuple([msgspec.structs.replace(column, optional=True) for column in file_columns])
     elif not stated and not infers_all and len(sampled(inputs)) < len(inputs):
-        _have_checked(paths, [[column.name for column in found]])
-    columns = _beside_folders(folders, found)
+        _have_checked(paths, [[column.name for column in file_columns]])
+    columns = _beside_folders(folders, file_columns)
     if encoding and (binary := [column.name for column in columns if column.type == "binary"]):
         raise UsageError(f"binary column {binary[0]!r} in {encoding} text, which is decoded: state it as string")
     return _with_formats(Table(paths, form, columns, raw, size=_text_bytes(inputs)), formats, given)

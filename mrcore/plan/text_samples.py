@@ -297,8 +297,8 @@ def is_time(text: str) -> bool:
 
 def offset_of(text: str) -> str:
     """Returns the offset from UTC at the end of a time, such as ``+0100``; an empty text if it has none."""
-    found = re.search(r":\d\d[\d.,]* ?(Z|[-+][\d:]+)$", text)
-    return "" if found is None else found[1].replace(":", "").replace("Z", "+00").ljust(5, "0")
+    offset = re.search(r":\d\d[\d.,]* ?(Z|[-+][\d:]+)$", text)
+    return "" if offset is None else offset[1].replace(":", "").replace("Z", "+00").ljust(5, "0")
 
 
 def sorts_as_text(text: str) -> bool:

@@ -239,27 +239,28 @@ def fit_times(rows: Node, expression: Expression, strings: Container[str]) -> Ex
         return isinstance(one, Col) and one.name in strings
 
     def of_call(call: Call, arguments: list[Expression]) -> Expression:
-        first, made = arguments[0], None
+        first = arguments[0]
+        replacement = None
         if call.operation in _OF_TIME and isinstance(first, Col) and is_text(first):
             if form := detected_format(rows, first.name):
-                made = time_of_text(first, "date" if call.operation == "to_date" else "timestamp", form)
-                made = Call(call.operation, (made,)) if call.operation in TIME_PARTS else made
+                replacement = time_of_text(first, "date" if call.operation == "to_date" else "timestamp", form)
+                replacement = Call(call.operation, (replacement,)) if call.operation in TIME_PARTS else replacement
         elif call.operation.startswith("dt.") and isinstance(first, Col) and is_text(first):
-            made = _with_order(rows, call.operation, first, arguments[1:])
+            replacement = _with_order(rows, call.operation, first, arguments[1:])
         elif call.operation in ("less", "equal") and any(map(is_text, arguments)):
-            made = _compared(rows, call.operation, arguments, [is_text(one) for one in arguments])
+            replacement = _compared(rows, call.operation, arguments, [is_text(one) for one in arguments])
         elif call.operation in ("less", "equal") and rows.is_bounded:
-            made = _compared_choice(rows, call.operation, arguments)
+            replacement = _compared_choice(rows, call.operation, arguments)
         elif call.operation in ("math.least", "math.greatest") and rows.is_bounded:
-            made = _extreme_of_two(rows, call.operation, *arguments)
+            replacement = _extreme_of_two(rows, call.operation, *arguments)
         elif call.operation == IS_IN and isinstance(first, Col) and is_text(first):
-            made = _looked_up(rows, first, arguments[1])
-        if made is not None:
-            changed.append(made)
-        return made or Call(call.operation, tuple(arguments))
+            replacement = _looked_up(rows, first, arguments[1])
+        if replacement is not None:
+            changed.append(replacement)
+        return replacement or Call(call.operation, tuple(arguments))
 
-    made = fold(expression, lambda leaf: leaf, of_call)
-    return compact(made) if changed else expression
+    fitted = fold(expression, lambda leaf: leaf, of_call)
+    return compact(fitted) if changed else expression
 
 
 def _with_order(rows: Node, operation: str, text: Col, options: Sequence[Expression]) -> Call | None:

@@ -270,22 +270,22 @@ def _compared(operation: str, a: Range, b: Range) -> Results:
     if float in map(type, (a.least, b.least)):  # the nearest float of an int is compared
         a, b = [one._replace(least=float(one.least), most=float(one.most)) for one in (a, b)]
     less, equal = OPERATIONS["less"].compute, OPERATIONS["equal"].compute
-    found = set[bool | None]()
+    outcomes = set[bool | None]()
     if a.has_nulls or b.has_nulls:  # a conversion may have failed
-        found.add(None)
+        outcomes.add(None)
     if operation == "less":
         if less(a.least, b.most) or _goes_on(b, a.least):
-            found.add(True)
+            outcomes.add(True)
         if not less(a.most, b.least) or _goes_on(a, b.least):
-            found.add(False)
-        return frozenset(found)
+            outcomes.add(False)
+        return frozenset(outcomes)
     if not (less(a.most, b.least) and not _goes_on(a, b.least)) and not (
         less(b.most, a.least) and not _goes_on(b, a.least)
     ):
-        found.add(True)
+        outcomes.add(True)
     if not (equal(a.least, a.most) and equal(b.least, b.most) and equal(a.least, b.least)) or a.is_cut or b.is_cut:
-        found.add(False)
-    return frozenset(found)
+        outcomes.add(False)
+    return frozenset(outcomes)
 
 
 def _goes_on(known: Range, value: Any) -> bool:

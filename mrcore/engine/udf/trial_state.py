@@ -97,7 +97,8 @@ class Snapshot:
         """Returns what each mutable value had, by its address. Globals and class attributes count one by one."""
         contents: dict[tuple[int, str], list[object]] = {}
         for restorer in self._restorers:
-            holder, content = restorer.args[0], restorer.args[-1]
+            holder = restorer.args[0]
+            content = restorer.args[-1]
             if restorer.func in (_restore_globals, _restore_class):
                 contents |= {(address_of(holder), name): [value] for name, value in content.items()}
             elif restorer.func is _restore_slot:
