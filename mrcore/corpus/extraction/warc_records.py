@@ -12,7 +12,7 @@ import sys
 from mrcore.config import KIB, MIB
 from mrcore.corpus.extraction.removals import CONTENT_MAX
 from mrcore.corpus.warc import is_arc
-from mrcore.kernels.corpus.warc import parse_header
+from mrcore.kernels.corpus.warc import INCOMPLETE, parse_header
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
@@ -104,7 +104,7 @@ class WarcRecords:
     def __iter__(self) -> Iterator[Record]:
         while view := self._at_record():
             header = parse_header(view[:HEADER_MAX])
-            if isinstance(header, int) and header not in _FAULTS and len(view) < HEADER_MAX:  # it is incomplete
+            if header == INCOMPLETE and len(view) < HEADER_MAX:
                 view = self._peek(HEADER_MAX)
                 header = parse_header(view[:HEADER_MAX])
             if isinstance(header, int):
