@@ -8,6 +8,7 @@ limit that they cannot read counts as no limit.
 from __future__ import annotations
 
 import os
+import time
 
 from mrcore.tuples import NamedTuple
 
@@ -25,6 +26,9 @@ _NETWORK = (
     "nfs", "nfs4", "cifs", "smb3", "smbfs", "9p", "virtiofs", "vboxsf", "afs", "ceph", "lustre", "gpfs", "beegfs",
     "panfs", "wekafs", "pvfs2", "gfs2", "ocfs2", "fuse", "fuseblk",
 )  # fmt: skip
+_ENVIRONMENT_BYTES = 64 << 10
+_EXEC_PAUSE_S = 0.0002
+_EXEC_READS_MAX = 1000
 _UNSYNC = 0x40  # STA_UNSYNC of <linux/timex.h>
 
 
@@ -174,11 +178,34 @@ def processes_with(entry: str) -> list[int]:
 
     Cost: some 20 microseconds for each process of the machine, because it reads a file of each.
     """
-    return [
-        int(name)
-        for name in os.listdir("/proc")
-        if name.isdecimal() and entry in _read(f"/proc/{name}/environ").split("\0")
-    ]
+    wanted = os.fsencode(entry)
+    return [int(name) for name in os.listdir("/proc") if name.isdecimal() and wanted in _environment_of(name)]
+
+
+def _environment_of(pid: str) -> list[bytes]:
+    """Returns the entries in the environment of a process; none if it has ended or belongs to another user.
+
+    Linux shows an empty environment during execve(2), so that is read again. proc(5) numbers the fields of ``stat``.
+    """
+    try:
+        for _ in range(_EXEC_READS_MAX):
+            with open(f"/proc/{pid}/environ", "rb", buffering=0) as file:
+                # One call, because a second one would find nothing if the process started a program in between.
+                environment = file.read(_ENVIRONMENT_BYTES)
+                if len(environment) == _ENVIRONMENT_BYTES:
+                    environment += file.readall()
+            if environment:
+                return environment.split(b"\0")
+            with open(f"/proc/{pid}/stat", "rb", buffering=0) as file:
+                fields = dict(enumerate(file.readall().rpartition(b")")[2].split(), start=3))
+            has_memory = fields.get(23, b"0") != b"0"  # vsize, which kernel threads and zombies lack
+            is_loaded = fields.get(26) != b"0"  # startcode
+            if not has_memory or (is_loaded and fields.get(50) == fields.get(51)):  # env_start and env_end
+                break
+            time.sleep(_EXEC_PAUSE_S)
+    except OSError:  # it has ended, or may not be read
+        pass
+    return []
 
 
 class KernelClock(NamedTuple):

@@ -5,6 +5,7 @@ import errno
 import os
 import resource
 import struct
+import subprocess
 
 import pytest
 
@@ -201,3 +202,14 @@ def test_the_clock_is_as_right_as_the_kernel_says(monkeypatch):
 def test_this_kernel_says_something():
     error_ns, is_synchronised = resources.kernel_clock()
     assert 0 <= error_ns <= 16_000_000_000 and is_synchronised in (True, False)
+
+
+def test_a_process_is_found_while_it_starts_another_program():
+    entry = f"TEST_MARK={os.urandom(8).hex()}"
+    script = 'exec /bin/sh -c "$0" "$0"'  # which starts itself again and again
+    process = subprocess.Popen(["/bin/sh", "-c", script, script], env=dict([entry.split("=")]))
+    try:
+        assert [resources.processes_with(entry) for _ in range(200)] == [[process.pid]] * 200
+    finally:
+        process.kill()
+        process.wait()
