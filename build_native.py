@@ -241,10 +241,16 @@ def identify_tools(compiler: list[str]) -> str:
     version = subprocess.run([*compiler, "-v"], capture_output=True, check=False).stderr
     python = [sysconfig.get_config_h_filename(), f"{sysconfig.get_path('include')}/patchlevel.h"]
     return digest(
-        path, stat.st_size, stat.st_mtime_ns, version, os.confstr("CS_GNU_LIBC_VERSION"),
+        path,
+        stat.st_size,
+        stat.st_mtime_ns,
+        version,
+        os.confstr("CS_GNU_LIBC_VERSION"),
         [(name, os.environ.get(name)) for name in SEARCHED],
-        sys.version, sysconfig.get_config_var("EXT_SUFFIX"), digest_files(python),
-    )  # fmt: skip
+        sys.version,
+        sysconfig.get_config_var("EXT_SUFFIX"),
+        digest_files(python),
+    )
 
 
 def build_all(units: list[Unit], recipe: Recipe) -> Product:

@@ -4,6 +4,7 @@ Switches, as environment variables: ``MRCORE_DEBUG=1`` builds for a debugger, wi
 optimisation; ``MRCORE_SANITIZE=address,undefined`` adds those sanitizers (preload their
 run-time libraries to use the result).
 """
+
 import os
 import sys
 from glob import glob

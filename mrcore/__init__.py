@@ -32,7 +32,7 @@ _DEFINED_IN = {
     "from_items": "mrcore.dataflow.readers.sources",
     **dict.fromkeys(
         ("DataFrame", "from_arrow", "from_dict", "from_dicts", "from_pandas", "from_polars"),
-        "mrcore.dataflow.readers.frames"
+        "mrcore.dataflow.readers.frames",
     ),
     **dict.fromkeys(("mix", "read_documents", "read_warc"), "mrcore.dataflow.readers.corpora"),
     "read_whole_files": "mrcore.dataflow.readers.records",
@@ -55,7 +55,7 @@ _DEFINED_IN = {
     ),
     **dict.fromkeys(
         ("read_json", "read_ndjson", "scan_csv", "scan_ipc", "scan_ndjson", "scan_parquet"),
-        "mrcore.dataflow.readers.sources"
+        "mrcore.dataflow.readers.sources",
     ),
     **dict.fromkeys(("duration", "from_epoch"), "mrcore.dataflow.expr.time_functions"),
     **dict.fromkeys(
@@ -72,21 +72,48 @@ _DEFINED_IN = {
     **dict.fromkeys(("Distinct", "Quantile"), "mrcore.engine.aggregates.value_aggregates"),
     **dict.fromkeys(
         (
-            "collect", "corr", "count", "distinct", "first", "last", "max", "mean", "median", "min", "quantile", "std",
-            "sum", "top_k", "var",
+            "collect",
+            "corr",
+            "count",
+            "distinct",
+            "first",
+            "last",
+            "max",
+            "mean",
+            "median",
+            "min",
+            "quantile",
+            "std",
+            "sum",
+            "top_k",
+            "var",
         ),
         "mrcore.engine.aggregates.column_aggregates",
     ),
     **dict.fromkeys(
         (
-            "MrcoreError", "UsageError", "InputError", "BadRecordError", "OutputExistsError", "BudgetError",
-            "DiskFullError", "UserCodeError", "SerializationError", "CorruptionError", "WorkerLostError",
-            "JobCancelledError", "ProtocolError", "AuthenticationError", "StoreUnavailableError",
-            "InputUnavailableError", "OutputUnavailableError", "Unavailable",
+            "MrcoreError",
+            "UsageError",
+            "InputError",
+            "BadRecordError",
+            "OutputExistsError",
+            "BudgetError",
+            "DiskFullError",
+            "UserCodeError",
+            "SerializationError",
+            "CorruptionError",
+            "WorkerLostError",
+            "JobCancelledError",
+            "ProtocolError",
+            "AuthenticationError",
+            "StoreUnavailableError",
+            "InputUnavailableError",
+            "OutputUnavailableError",
+            "Unavailable",
         ),
         "mrcore.errors",
     ),
-}  # fmt: skip
+}
 
 __all__ = sorted(_DEFINED_IN)
 
@@ -94,7 +121,7 @@ _UNLISTED = {  # not in __all__, so that `import *` leaves Python's own names al
     "all": ("mrcore.dataflow.expr.expressions", "all_columns"),
     "len": ("mrcore.dataflow.expr.expressions", "row_count"),
     **{name: ("mrcore.dataflow.expr.time_functions", name) for name in ("date", "datetime")},
-}  # fmt: skip
+}
 
 
 class DataType(str):

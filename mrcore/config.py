@@ -7,12 +7,21 @@ from mrcore.errors import UsageError
 KIB, MIB, GIB = 1 << 10, 1 << 20, 1 << 30
 
 _UNITS = {
-    "": 1, "B": 1,
-    "K": KIB, "KIB": KIB, "KB": 10**3,
-    "M": MIB, "MIB": MIB, "MB": 10**6,
-    "G": GIB, "GIB": GIB, "GB": 10**9,
-    "T": 1 << 40, "TIB": 1 << 40, "TB": 10**12,
-}  # fmt: skip
+    "": 1,
+    "B": 1,
+    "K": KIB,
+    "KIB": KIB,
+    "KB": 10**3,
+    "M": MIB,
+    "MIB": MIB,
+    "MB": 10**6,
+    "G": GIB,
+    "GIB": GIB,
+    "GB": 10**9,
+    "T": 1 << 40,
+    "TIB": 1 << 40,
+    "TB": 10**12,
+}
 
 SPLIT_MIN, SPLIT_MAX, SPLITS_AIM = 64 * MIB, 512 * MIB, 8
 EQUAL_SPLIT_MIN = 4 * MIB  # a smaller split combines little, and takes about as long as it takes to schedule

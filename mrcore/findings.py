@@ -106,12 +106,16 @@ class Findings:
         if not self._counts:
             return ()
         counts, examples, self._counts, self._examples = self._counts, self._examples, {}, {}
-        return tuple([
-            Finding(
-                Kind(kind.counter, _cut(kind.what), _cut(kind.advice), kind.is_told), counts[kind], _cut(examples[kind])
-            )
-            for kind in sorted(counts)
-        ])  # fmt: skip
+        return tuple(
+            [
+                Finding(
+                    Kind(kind.counter, _cut(kind.what), _cut(kind.advice), kind.is_told),
+                    counts[kind],
+                    _cut(examples[kind]),
+                )
+                for kind in sorted(counts)
+            ]
+        )
 
 
 _CURRENT = ContextVar[Findings | None]("findings", default=None)

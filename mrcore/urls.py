@@ -42,7 +42,8 @@ class StoredObject(NamedTuple):
         return self.url.endswith("/")
 
     def reference(self) -> bytes:
-        """Returns a path under which any process can open this version with :mod:`mrcore.storage.inputs.remote_files`.
+        """Returns a path under which any process can open this version with
+        :mod:`mrcore.storage.inputs.remote_files`.
         """
         return OBJECT + f"{self.size}\0{self.url}\0{self.version}".encode()
 

@@ -141,7 +141,8 @@ class Done(NamedTuple):
 
 
 def _without_closing_line(err: bytes) -> bytes:
-    """On a busy machine any job may be long, and end with a line; ``tests/cli/jobs/test_foreground.py`` is about that.
+    """On a busy machine any job may be long, and end with a line; ``tests/cli/jobs/test_foreground.py`` is about
+    that.
     """
     return re.sub(rb"^mrcore: .*: [0-9,]+ records?, [0-9,]+ bytes, in [0-9 .mins]+\n", b"", err, flags=re.MULTILINE)
 
@@ -169,9 +170,13 @@ class Shell:
         )
 
     def run(
-        self, *args: str | bytes, stdin_bytes: bytes | None = None, timeout: float = 60,
-        real: bool = False, **how: object,
-    ) -> Done:  # fmt: skip
+        self,
+        *args: str | bytes,
+        stdin_bytes: bytes | None = None,
+        timeout: float = 60,
+        real: bool = False,
+        **how: object,
+    ) -> Done:
         """Runs ``mrcore ARGS`` to its end: as a fork of the warm process, see :mod:`warm_command`.
 
         A process of its own interpreter, as :meth:`start` starts it, costs fifty times as much. ``real`` asks for one;
@@ -204,9 +209,14 @@ class Shell:
         start = time.monotonic()
         define = 'mrcore() { "$PYTHON" -P -m mrcore "$@"; }\n'
         done = subprocess.run(
-            ["bash", "-c", define + script], cwd=self.folder, env={**self.env, "PYTHON": sys.executable},
-            stdin=subprocess.DEVNULL, capture_output=True, timeout=timeout, check=False,
-        )  # fmt: skip
+            ["bash", "-c", define + script],
+            cwd=self.folder,
+            env={**self.env, "PYTHON": sys.executable},
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            timeout=timeout,
+            check=False,
+        )
         return Done(done.returncode, done.stdout, _without_closing_line(done.stderr), time.monotonic() - start)
 
     def write(self, name: str | bytes, content: bytes) -> str | bytes:
@@ -273,9 +283,12 @@ def small_disk(tmp_path: Path) -> Iterator[Path]:
     """A file system of 2 MiB; skips where mounting is not allowed."""
     disk = tmp_path / "disk"
     disk.mkdir()
-    if os.geteuid() or subprocess.run(
-        ["mount", "-t", "tmpfs", "-o", "size=2m", "tmpfs", disk], capture_output=True, check=False
-    ).returncode:
+    if (
+        os.geteuid()
+        or subprocess.run(
+            ["mount", "-t", "tmpfs", "-o", "size=2m", "tmpfs", disk], capture_output=True, check=False
+        ).returncode
+    ):
         pytest.skip("mounting needs root")
     yield disk
     subprocess.run(["umount", "-l", disk], check=True)

@@ -32,11 +32,20 @@ def test_callers_may_catch_a_usage_error_as_a_value_error():
     assert issubclass(errors.UsageError, ValueError)
 
 
-@each(("path", "text"), [
-    (b"plain", "plain"), (b"a b", "a b"), ("été".encode(), "été"),
-    (b"a\nb\tc", "a\\nb\\tc"), (b"\xff\xfe", "\\xff\\xfe"),
-    ("\udcff", "\\udcff"), ("line\u2028end", "line\\u2028end"), (b"\x1b[31m", "\\x1b[31m"), ("\x00", "\\x00"),
-])  # fmt: skip
+@each(
+    ("path", "text"),
+    [
+        (b"plain", "plain"),
+        (b"a b", "a b"),
+        ("été".encode(), "été"),
+        (b"a\nb\tc", "a\\nb\\tc"),
+        (b"\xff\xfe", "\\xff\\xfe"),
+        ("\udcff", "\\udcff"),
+        ("line\u2028end", "line\\u2028end"),
+        (b"\x1b[31m", "\\x1b[31m"),
+        ("\x00", "\\x00"),
+    ],
+)
 def test_a_path_is_shown_as_one_printable_line(path, text):
     assert errors.shown(path) == text
     assert text.isprintable()

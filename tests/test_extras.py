@@ -23,9 +23,10 @@ REQUIREMENTS = """pip install 'isal>=1.6' 'backports.zstd>=1.0; python_version <
 def advice(site, direct_url):
     """Returns the advice of a copy of the module that is installed in a folder, with a record of its origin."""
     for name, text in {
-        "mrcore/__init__.py": "", "mrcore-0.11.0.dist-info/METADATA": METADATA,
+        "mrcore/__init__.py": "",
+        "mrcore-0.11.0.dist-info/METADATA": METADATA,
         "mrcore-0.11.0.dist-info/direct_url.json": direct_url,
-    }.items():  # fmt: skip
+    }.items():
         (site / name).parent.mkdir(parents=True, exist_ok=True)
         if text is not None:
             (site / name).write_text(text)
@@ -34,13 +35,16 @@ def advice(site, direct_url):
     return subprocess.run([sys.executable, "-S", "-c", code], cwd=site, capture_output=True, text=True).stdout
 
 
-@pytest.mark.parametrize("direct_url", [
-    '{"url": "file:///downloads/mrcore-0.11.0-cp311-cp311-linux_x86_64.whl", "archive_info": {}}',
-    '{"url": "https://ann:secret@example.org/mrcore.git", "vcs_info": {"vcs": "git", "commit_id": "0a"}}',
-    '{"url": "file:///a/checkout/that/is/gone", "dir_info": {}}',
-    "damaged",
-    None,
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "direct_url",
+    [
+        '{"url": "file:///downloads/mrcore-0.11.0-cp311-cp311-linux_x86_64.whl", "archive_info": {}}',
+        '{"url": "https://ann:secret@example.org/mrcore.git", "vcs_info": {"vcs": "git", "commit_id": "0a"}}',
+        '{"url": "file:///a/checkout/that/is/gone", "dir_info": {}}',
+        "damaged",
+        None,
+    ],
+)
 def test_without_a_checkout_it_names_the_requirements(direct_url, tmp_path):
     assert advice(tmp_path, direct_url) == REQUIREMENTS
 

@@ -32,9 +32,19 @@ def test_an_attempt_has_one_spelling(attempt):
 
 def test_what_names_no_attempt_is_refused():
     for text in (
-        "", "job", "job.1.2", "job.1.2.3.4", "job.01.2.3", "job.1.2.-3", "job.1.2.3\n", "job.1.2.\u0663", ".1.2.3",
-        "job.1.2.2147483648", "j" * 91 + ".1.2.3", "a/b.1.2.3",
-    ):  # fmt: skip
+        "",
+        "job",
+        "job.1.2",
+        "job.1.2.3.4",
+        "job.01.2.3",
+        "job.1.2.-3",
+        "job.1.2.3\n",
+        "job.1.2.\u0663",
+        ".1.2.3",
+        "job.1.2.2147483648",
+        "j" * 91 + ".1.2.3",
+        "a/b.1.2.3",
+    ):
         with pytest.raises(ValueError, match="is not an attempt ID"):
             parse_attempt(text)
 
@@ -47,9 +57,17 @@ def test_a_steps_name_says_its_number_and_how_often_it_was_run_before(step, repe
 
 def test_the_name_of_a_file_says_what_is_in_it():
     kinds = {
-        b"p0.1.17": FileKind.FINAL, b"p12r3.0.4": FileKind.FINAL, b"i0.0.1": FileKind.FINAL,
-        b"p0.1.17.2": FileKind.PASSING, b"p0r1.1.17.2.merge-3": FileKind.PASSING, b"i0.0.1.merge-0": FileKind.PASSING,
-        JOURNAL.encode(): FileKind.JOURNAL, b"journal-p7r2": FileKind.JOURNAL,
-        b"p0.1": FileKind.OTHER, b"p0.1.2.tmp": FileKind.OTHER, b"q0.1.2": FileKind.OTHER, b"disk": FileKind.OTHER,
-    }  # fmt: skip
+        b"p0.1.17": FileKind.FINAL,
+        b"p12r3.0.4": FileKind.FINAL,
+        b"i0.0.1": FileKind.FINAL,
+        b"p0.1.17.2": FileKind.PASSING,
+        b"p0r1.1.17.2.merge-3": FileKind.PASSING,
+        b"i0.0.1.merge-0": FileKind.PASSING,
+        JOURNAL.encode(): FileKind.JOURNAL,
+        b"journal-p7r2": FileKind.JOURNAL,
+        b"p0.1": FileKind.OTHER,
+        b"p0.1.2.tmp": FileKind.OTHER,
+        b"q0.1.2": FileKind.OTHER,
+        b"disk": FileKind.OTHER,
+    }
     assert {name: kind_of_file(name) for name in kinds} == kinds

@@ -51,26 +51,39 @@ class TestVersion2:
         "level", ["system.slice/a b.service/inner", "system.slice/a b.service", "system.slice", "."]
     )
     def test_a_limit_at_any_level_binds(self, machine, level):
-        machine({f"{level}/memory.max": 3 * GIB, f"{level}/memory.current": GIB, f"{level}/cpu.max": "250000 100000"},
-                self.OWN)  # fmt: skip
+        machine(
+            {f"{level}/memory.max": 3 * GIB, f"{level}/memory.current": GIB, f"{level}/cpu.max": "250000 100000"},
+            self.OWN,
+        )
         assert (resources.cores(), resources.available_memory()) == (3, 2 * GIB)
 
     def test_the_tightest_level_binds(self, machine):
-        for level, (size, used) in {"system.slice": (9, 1), "system.slice/a b.service": (5, 4),
-                                    "system.slice/a b.service/inner": (4, 1)}.items():  # fmt: skip
+        for level, (size, used) in {
+            "system.slice": (9, 1),
+            "system.slice/a b.service": (5, 4),
+            "system.slice/a b.service/inner": (4, 1),
+        }.items():
             machine({f"{level}/memory.max": size * GIB, f"{level}/memory.current": used * GIB}, self.OWN)
         assert resources.available_memory() == GIB, "what others in the service took is gone"
 
     def test_page_cache_that_can_be_dropped_is_available(self, machine):
         stat = f"anon 7\nfile {GIB}\nshmem {GIB // 2}\ninactive_file {GIB // 4}\nactive_file {GIB // 4}"
-        machine({"system.slice/memory.max": 2 * GIB, "system.slice/memory.current": 2 * GIB,
-                 "system.slice/memory.stat": stat}, self.OWN)  # fmt: skip
+        machine(
+            {
+                "system.slice/memory.max": 2 * GIB,
+                "system.slice/memory.current": 2 * GIB,
+                "system.slice/memory.stat": stat,
+            },
+            self.OWN,
+        )
         assert resources.available_memory() == GIB // 2
 
     @pytest.mark.parametrize(("high", "most"), [(3 * GIB, "max"), (3 * GIB, 5 * GIB), (5 * GIB, 3 * GIB)])
     def test_memory_high_is_a_limit(self, machine, high, most):
-        machine({"system.slice/memory.high": high, "system.slice/memory.max": most, "system.slice/memory.current": GIB},
-                self.OWN)  # fmt: skip
+        machine(
+            {"system.slice/memory.high": high, "system.slice/memory.max": most, "system.slice/memory.current": GIB},
+            self.OWN,
+        )
         assert resources.available_memory() == 2 * GIB
 
     def test_a_group_above_its_limit_has_nothing(self, machine):
@@ -78,15 +91,33 @@ class TestVersion2:
         assert resources.available_memory() == 0
 
     def test_max_is_no_limit(self, machine):
-        machine({"system.slice/memory.max": "max", "system.slice/memory.current": GIB, "system.slice/cpu.max":
-                 "max 100000"}, self.OWN)  # fmt: skip
+        machine(
+            {
+                "system.slice/memory.max": "max",
+                "system.slice/memory.current": GIB,
+                "system.slice/cpu.max": "max 100000",
+            },
+            self.OWN,
+        )
         assert (resources.cores(), resources.available_memory()) == (8, 64 * GIB)
 
-    @pytest.mark.parametrize(("quota", "cores"), [
-        ("100000 100000", 1), ("100001 100000", 2), ("1000 100000", 1), ("0 100000", 1), ("800000 100000", 8),
-        ("9900000 100000", 8), ("150000 50000", 3), ("100000 0", 8), ("100000", 8), ("", 8), ("-1 100000", 8),
-        ("many few", 8),
-    ])  # fmt: skip
+    @pytest.mark.parametrize(
+        ("quota", "cores"),
+        [
+            ("100000 100000", 1),
+            ("100001 100000", 2),
+            ("1000 100000", 1),
+            ("0 100000", 1),
+            ("800000 100000", 8),
+            ("9900000 100000", 8),
+            ("150000 50000", 3),
+            ("100000 0", 8),
+            ("100000", 8),
+            ("", 8),
+            ("-1 100000", 8),
+            ("many few", 8),
+        ],
+    )
     def test_quotas(self, machine, quota, cores):
         machine({"system.slice/cpu.max": quota}, self.OWN)
         assert resources.cores() == cores
@@ -101,27 +132,51 @@ class TestVersion1:
     OWN = "5:cpu,cpuacct:/docker/abc\n4:memory:/docker/abc\n3:cpuset:/\n1:name=systemd:/docker/abc\n"
 
     def test_limits_of_the_own_group(self, machine):
-        machine({"memory/docker/abc/memory.limit_in_bytes": 3 * GIB, "memory/docker/abc/memory.usage_in_bytes": GIB,
-                 "cpu,cpuacct/docker/abc/cpu.cfs_quota_us": 300_000,
-                 "cpu,cpuacct/docker/abc/cpu.cfs_period_us": 100_000}, self.OWN)  # fmt: skip
+        machine(
+            {
+                "memory/docker/abc/memory.limit_in_bytes": 3 * GIB,
+                "memory/docker/abc/memory.usage_in_bytes": GIB,
+                "cpu,cpuacct/docker/abc/cpu.cfs_quota_us": 300_000,
+                "cpu,cpuacct/docker/abc/cpu.cfs_period_us": 100_000,
+            },
+            self.OWN,
+        )
         assert (resources.cores(), resources.available_memory()) == (3, 2 * GIB)
 
     def test_inside_a_container_the_group_is_the_mounts_root(self, machine):
-        machine({"memory/memory.limit_in_bytes": GIB, "memory/memory.usage_in_bytes": GIB,
-                 "memory/memory.stat": f"cache 5\ntotal_inactive_file {GIB // 4}",
-                 "cpu,cpuacct/cpu.cfs_quota_us": 50_000, "cpu,cpuacct/cpu.cfs_period_us": 100_000},
-                 self.OWN)  # fmt: skip
+        machine(
+            {
+                "memory/memory.limit_in_bytes": GIB,
+                "memory/memory.usage_in_bytes": GIB,
+                "memory/memory.stat": f"cache 5\ntotal_inactive_file {GIB // 4}",
+                "cpu,cpuacct/cpu.cfs_quota_us": 50_000,
+                "cpu,cpuacct/cpu.cfs_period_us": 100_000,
+            },
+            self.OWN,
+        )
         assert (resources.cores(), resources.available_memory()) == (1, GIB // 4)
 
     def test_page_cache_of_the_groups_below_is_available(self, machine):
         stat = f"inactive_file 0\nactive_file 0\ntotal_inactive_file {4 * GIB}\ntotal_active_file {3 * GIB}"
-        machine({"memory/docker/memory.limit_in_bytes": 8 * GIB, "memory/docker/memory.usage_in_bytes": 8 * GIB,
-                 "memory/docker/memory.stat": stat}, self.OWN)  # fmt: skip
+        machine(
+            {
+                "memory/docker/memory.limit_in_bytes": 8 * GIB,
+                "memory/docker/memory.usage_in_bytes": 8 * GIB,
+                "memory/docker/memory.stat": stat,
+            },
+            self.OWN,
+        )
         assert resources.available_memory() == 7 * GIB
 
     def test_a_limit_above_the_root_that_a_container_sees(self, machine):
-        machine({"memory/memory.limit_in_bytes": (1 << 63) - 4096, "memory/memory.usage_in_bytes": GIB,
-                 "memory/memory.stat": f"hierarchical_memory_limit {3 * GIB}"}, self.OWN)  # fmt: skip
+        machine(
+            {
+                "memory/memory.limit_in_bytes": (1 << 63) - 4096,
+                "memory/memory.usage_in_bytes": GIB,
+                "memory/memory.stat": f"hierarchical_memory_limit {3 * GIB}",
+            },
+            self.OWN,
+        )
         assert resources.available_memory() == 2 * GIB
 
     def test_controllers_that_are_mounted_in_another_order(self, machine):
@@ -129,20 +184,32 @@ class TestVersion1:
         assert resources.cores() == 2
 
     def test_no_limit_is_minus_one_or_a_huge_number(self, machine):
-        machine({"memory/docker/abc/memory.limit_in_bytes": (1 << 63) - 4096,
-                 "memory/docker/abc/memory.usage_in_bytes": GIB, "cpu,cpuacct/docker/abc/cpu.cfs_quota_us": -1,
-                 "cpu,cpuacct/docker/abc/cpu.cfs_period_us": 100_000}, self.OWN)  # fmt: skip
+        machine(
+            {
+                "memory/docker/abc/memory.limit_in_bytes": (1 << 63) - 4096,
+                "memory/docker/abc/memory.usage_in_bytes": GIB,
+                "cpu,cpuacct/docker/abc/cpu.cfs_quota_us": -1,
+                "cpu,cpuacct/docker/abc/cpu.cfs_period_us": 100_000,
+            },
+            self.OWN,
+        )
         assert (resources.cores(), resources.available_memory()) == (8, 64 * GIB)
 
     def test_both_versions_at_once(self, machine):
-        machine({"memory/docker/abc/memory.limit_in_bytes": 3 * GIB, "memory/docker/abc/memory.usage_in_bytes": 0,
-                 "docker/abc/cpu.max": "200000 100000"}, self.OWN + "0::/docker/abc\n")  # fmt: skip
+        machine(
+            {
+                "memory/docker/abc/memory.limit_in_bytes": 3 * GIB,
+                "memory/docker/abc/memory.usage_in_bytes": 0,
+                "docker/abc/cpu.max": "200000 100000",
+            },
+            self.OWN + "0::/docker/abc\n",
+        )
         assert (resources.cores(), resources.available_memory()) == (2, 3 * GIB)
 
 
-@pytest.mark.parametrize("nonsense", [
-    b"", b"\n\n", b"\xff\xfe", b"12 34 56", b"0x10", b"-5", b"1e9", b"lots", b"\0" * 9,
-], ids=ascii)  # fmt: skip
+@pytest.mark.parametrize(
+    "nonsense", [b"", b"\n\n", b"\xff\xfe", b"12 34 56", b"0x10", b"-5", b"1e9", b"lots", b"\0" * 9], ids=ascii
+)
 def test_what_cannot_be_read_limits_nothing(machine, nonsense):
     names = ("cpu.max", "memory.max", "memory.current", "memory.limit_in_bytes", "memory.usage_in_bytes",
              "cpu.cfs_quota_us", "cpu.cfs_period_us")  # fmt: skip

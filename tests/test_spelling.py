@@ -5,22 +5,56 @@ import pytest
 from mrcore.spelling import likely_meant
 
 
-@pytest.mark.parametrize(("typed", "meant"), [
-    ("wordcuont", "wordcount"), ("srot", "sort"), ("osrt", "sort"), ("lst", "list"), ("gofer", "gopher"),
-    ("agregat", "aggregate"), ("WordCount", "wordcount"), ("--min_count", "--min-count"), ("-json", "--json"),
-    ("--out", "--output"), ("desc", "describe"), ("sorted", "sort"), ("unit", "time_unit"), ("vv", "v"),
-    ("readtext", "read_text"), ("unit price", "unit_price"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("typed", "meant"),
+    [
+        ("wordcuont", "wordcount"),
+        ("srot", "sort"),
+        ("osrt", "sort"),
+        ("lst", "list"),
+        ("gofer", "gopher"),
+        ("agregat", "aggregate"),
+        ("WordCount", "wordcount"),
+        ("--min_count", "--min-count"),
+        ("-json", "--json"),
+        ("--out", "--output"),
+        ("desc", "describe"),
+        ("sorted", "sort"),
+        ("unit", "time_unit"),
+        ("vv", "v"),
+        ("readtext", "read_text"),
+        ("unit price", "unit_price"),
+    ],
+)
 def test_slips(typed, meant):
     assert likely_meant(typed, ["other", meant, "--"]) == meant
 
 
-@pytest.mark.parametrize(("typed", "other"), [
-    ("cut", "cluster"), ("filter", "cluster"), ("select", "inspect"), ("--sum", "--resume"), ("--count", "--comment"),
-    ("--columns", "--comment"), ("--limit", "--delimiter"), ("--limit", "--tmp-limit"), ("--max", "--max-attempts"),
-    ("--desc", "--detach"), ("version", "verify"), ("markdown", "arrow"), ("stop", "top"), ("read", "head"),
-    ("--rename", "--resume"), ("write_orc", "write_ipc"), ("x", "y"), ("", "a"), ("a" * 10**6, "a" * 10**6 + "b"),
-], ids=lambda text: text[:12])  # fmt: skip
+@pytest.mark.parametrize(
+    ("typed", "other"),
+    [
+        ("cut", "cluster"),
+        ("filter", "cluster"),
+        ("select", "inspect"),
+        ("--sum", "--resume"),
+        ("--count", "--comment"),
+        ("--columns", "--comment"),
+        ("--limit", "--delimiter"),
+        ("--limit", "--tmp-limit"),
+        ("--max", "--max-attempts"),
+        ("--desc", "--detach"),
+        ("version", "verify"),
+        ("markdown", "arrow"),
+        ("stop", "top"),
+        ("read", "head"),
+        ("--rename", "--resume"),
+        ("write_orc", "write_ipc"),
+        ("x", "y"),
+        ("", "a"),
+        ("a" * 10**6, "a" * 10**6 + "b"),
+    ],
+    ids=lambda text: text[:12],
+)
 def test_unrelated_names(typed, other):
     assert likely_meant(typed, [other]) is None
 

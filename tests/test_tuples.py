@@ -40,10 +40,19 @@ def observed(kind):
     copies = [pickle.loads(pickle.dumps(one)), copy.deepcopy(one), one._replace(x=2), kind._make([3, ()]), kind(4)]
     copies.append(msgspec.msgpack.decode(msgspec.msgpack.encode([5]), type=kind))
     return (
-        [(tuple(made), type(made) is kind, hash(made)) for made in copies], repr(one).removeprefix(kind.__name__),
-        one._asdict(), one.twice, one.tags, kind._fields, kind._field_defaults, kind.__match_args__, kind.__doc__,
-        list(inspect.signature(kind).parameters), typing.get_type_hints(kind), hasattr(one, "__dict__"),
-    )  # fmt: skip
+        [(tuple(made), type(made) is kind, hash(made)) for made in copies],
+        repr(one).removeprefix(kind.__name__),
+        one._asdict(),
+        one.twice,
+        one.tags,
+        kind._fields,
+        kind._field_defaults,
+        kind.__match_args__,
+        kind.__doc__,
+        list(inspect.signature(kind).parameters),
+        typing.get_type_hints(kind),
+        hasattr(one, "__dict__"),
+    )
 
 
 def test_it_equals_the_standard_one():

@@ -1,7 +1,7 @@
 """Times corpus jobs beside their peers, in processor seconds less those for an input of one tiny document.
 
-    pip install orjson 'xxhash<4' daft datatrove spacy regex gigatoken     # for --python
-    python benchmarks/corpus/bench_corpus.py DIR/long [JOB ...]            # DIR is that of make.py
+pip install orjson 'xxhash<4' daft datatrove spacy regex gigatoken     # for --python
+python benchmarks/corpus/bench_corpus.py DIR/long [JOB ...]            # DIR is that of make.py
 """
 
 import argparse

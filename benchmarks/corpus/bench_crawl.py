@@ -116,9 +116,7 @@ class Bench:
 
     def classify(self):
         ours = self.mrcore("jsonl", "classify", "--model", self.model, "--keep", "en", "--min", "0.65")
-        self.record(
-            "classify", self.text_bytes, self.time([ours, self.peer("classify", "jsonl", self.model)], "jsonl")
-        )
+        self.record("classify", self.text_bytes, self.time([ours, self.peer("classify", "jsonl", self.model)], "jsonl"))
         print_detail(f"both kept the same {self.check_same_output().lines:,} of {self.documents:,} documents")
 
     def tokenize(self):
@@ -188,9 +186,12 @@ class Bench:
         prepare(files_in(self.work / source), self.arguments.touch_mib * MIB)
         with output.with_suffix(".out").open("wb") as stdout, output.with_suffix(".err").open("wb") as stderr:
             usage = measure(
-                command, cwd=self.work, env=environment(self.work), stderr=stderr,
+                command,
+                cwd=self.work,
+                env=environment(self.work),
+                stderr=stderr,
                 stdout=stdout if side.has_stdout else subprocess.DEVNULL,
-            )  # fmt: skip
+            )
         if usage.status:
             raise CheckFailed(f"{side.name} ended with status {usage.status}: {tail_of(output.with_suffix('.err'))}")
         return usage
@@ -214,9 +215,13 @@ class Bench:
 
 
 JOBS = {
-    "whole": Bench.whole, "classify": Bench.classify, "tokenize": Bench.tokenize,
-    "wet": Bench.wet, "wet-read": Bench.wet_read, "html": Bench.html,
-}  # fmt: skip
+    "whole": Bench.whole,
+    "classify": Bench.classify,
+    "tokenize": Bench.tokenize,
+    "wet": Bench.wet,
+    "wet-read": Bench.wet_read,
+    "html": Bench.html,
+}
 
 
 def check_similar(what, first, second):
@@ -274,10 +279,13 @@ def write_json_lines(folder, documents):
 def warc_record(kind, name, url, content):
     """Returns a record as one gzip member."""
     headers = {
-        "WARC-Type": kind, "WARC-Record-ID": f"<urn:page:{name}>", "WARC-Target-URI": url,
-        "WARC-Date": "2023-06-10T00:00:00Z", "Content-Length": len(content),
+        "WARC-Type": kind,
+        "WARC-Record-ID": f"<urn:page:{name}>",
+        "WARC-Target-URI": url,
+        "WARC-Date": "2023-06-10T00:00:00Z",
+        "Content-Length": len(content),
         "Content-Type": "application/http; msgtype=response" if kind == "response" else "text/plain",
-    }  # fmt: skip
+    }
     head = "WARC/1.0\r\n" + "".join(f"{key}: {value}\r\n" for key, value in headers.items()) + "\r\n"
     return gzip.compress(head.encode() + content + b"\r\n\r\n", 1, mtime=0)
 

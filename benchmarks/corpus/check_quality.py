@@ -28,13 +28,31 @@ sys.path.insert(0, str(Path(__file__).parents[2] / "tests/sharing"))
 import quality_reference as reference
 
 REASONS = [  # datatrove's names for the rules, in mrcore's order
-    "empty", "dup_para_frac", "dup_para_char_frac", "dup_line_frac", "dup_line_char_frac",
-    *(f"top_{n}_gram" for n in range(2, 5)), *(f"duplicated_{n}_n_grams" for n in range(5, 11)),
-    "gopher_short_doc", "gopher_long_doc", "gopher_below_avg_threshold", "gopher_above_avg_threshold",
-    "gopher_too_many_hashes", "gopher_too_many_ellipsis", "gopher_too_many_bullets", "gopher_too_many_end_ellipsis",
-    "gopher_below_alpha_threshold", "gopher_enough_stop_words", "lorem_ipsum", "curly_bracket", "too_few_sentences",
-    "line_punct_ratio", "short_line_ratio", "char_dup_ratio", "list_ratio",
-]  # fmt: skip
+    "empty",
+    "dup_para_frac",
+    "dup_para_char_frac",
+    "dup_line_frac",
+    "dup_line_char_frac",
+    *(f"top_{n}_gram" for n in range(2, 5)),
+    *(f"duplicated_{n}_n_grams" for n in range(5, 11)),
+    "gopher_short_doc",
+    "gopher_long_doc",
+    "gopher_below_avg_threshold",
+    "gopher_above_avg_threshold",
+    "gopher_too_many_hashes",
+    "gopher_too_many_ellipsis",
+    "gopher_too_many_bullets",
+    "gopher_too_many_end_ellipsis",
+    "gopher_below_alpha_threshold",
+    "gopher_enough_stop_words",
+    "lorem_ipsum",
+    "curly_bracket",
+    "too_few_sentences",
+    "line_punct_ratio",
+    "short_line_ratio",
+    "char_dup_ratio",
+    "list_ratio",
+]
 RULES = dict(zip(REASONS, dict(quality_rules(["fineweb"], {}, None, None).limits), strict=True))
 
 

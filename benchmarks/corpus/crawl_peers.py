@@ -51,13 +51,21 @@ def whole(source, target, model, tokenizer):
     language.model = LocalModel(["en"])
     good, signatures, pairs, duplicates = (str(target / name) for name in ("good", "signatures", "pairs", "duplicates"))
     filtering = [
-        WarcReader(str(source)), counted_as("read"), language, counted_as("english"), filters.GopherRepetitionFilter(),
-        filters.GopherQualityFilter(), JsonlWriter(good, compression=None), minhash.MinhashDedupSignature(signatures),
-    ]  # fmt: skip
+        WarcReader(str(source)),
+        counted_as("read"),
+        language,
+        counted_as("english"),
+        filters.GopherRepetitionFilter(),
+        filters.GopherQualityFilter(),
+        JsonlWriter(good, compression=None),
+        minhash.MinhashDedupSignature(signatures),
+    ]
     tokenizing = [
-        JsonlReader(good), minhash.MinhashDedupFilter(duplicates), counted_as("kept"),
+        JsonlReader(good),
+        minhash.MinhashDedupFilter(duplicates),
+        counted_as("kept"),
         DocumentTokenizer(str(target / "shards"), f"{tokenizer}/tokenizer.json", eos_token=END_TOKEN, seed=1),
-    ]  # fmt: skip
+    ]
     stages = [
         (filtering, 1),
         ([minhash.MinhashDedupBuckets(signatures, pairs)], minhash.MinhashConfig().num_buckets),

@@ -22,12 +22,18 @@ from warcio.statusandheaders import StatusAndHeaders
 from warcio.warcwriter import WARCWriter
 
 PACKAGES = [
-    "apache2-doc", "debian-faq", "debian-handbook", "installation-guide-amd64", "linux-doc-6.1", "maint-guide",
-    "postgresql-doc-15", "python3.11-doc",
+    "apache2-doc",
+    "debian-faq",
+    "debian-handbook",
+    "installation-guide-amd64",
+    "linux-doc-6.1",
+    "maint-guide",
+    "postgresql-doc-15",
+    "python3.11-doc",
     *[f"debian-reference-{language}" for language in ("de", "en", "es", "fr", "it", "ja", "pt", "zh-cn")],
     *[f"gimp-help-{language}" for language in ("de", "en", "ja")],
     *[f"libreoffice-help-{language}" for language in ("de", "en-us", "fr", "ru")],
-]  # fmt: skip
+]
 FILES = 8
 DATE = "2023-06-10T00:00:00Z"
 

@@ -46,7 +46,7 @@ JOBS = {  # an output directory has fewer parts than the native jobs have worker
 MAPS = 40
 PAUSE_SHARES = (0.05, 0.6)  # between two kills, of the time of an undisturbed run
 PAUSE_S_MAX = 1.5
-JOB = '''
+JOB = """
 import os, time
 import mrcore as mr
 
@@ -63,7 +63,7 @@ class Job(mr.MapReduce):
     def teardown(self, ctx):
         time.sleep(self.pause)
         return ()
-'''
+"""
 
 Task = tuple[int, int, int]  # the numbers of its step, its stage and itself
 

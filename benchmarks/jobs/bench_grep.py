@@ -104,9 +104,12 @@ def time_commands(commands: dict[str, list[str]], files: Sequence[Path], rounds:
         for name in ["mrcore", *interleaved(list(commands), rounds)]:
             with out.open("wb") as file:
                 usage = measure(
-                    [*commands[name], *files], timeout_s=TIMEOUT_S, env=environment(Path(folder)) | {"LC_ALL": "C"},
-                    stdin=subprocess.DEVNULL, stdout=file,
-                )  # fmt: skip
+                    [*commands[name], *files],
+                    timeout_s=TIMEOUT_S,
+                    env=environment(Path(folder)) | {"LC_ALL": "C"},
+                    stdin=subprocess.DEVNULL,
+                    stdout=file,
+                )
             # ripgrep prints several files in the order in which it finishes them.
             answer = out.read_bytes() if len(files) == 1 else b"".join(sorted(out.read_bytes().splitlines(True)))
             os.unlink(out)

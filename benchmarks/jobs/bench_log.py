@@ -40,17 +40,25 @@ def write_log(path: Path, lines: int) -> None:
 
     systems = ["Windows NT 10.0; Win64; x64", "Macintosh; Intel Mac OS X 10_15_7", "X11; Linux x86_64"]
     agents = [
-        f"{word()}bot/{rng.randint(1, 9)}.0 (+https://{word()}.example/bot)" if rng.random() < 0.2 else
-        f"Mozilla/5.0 ({rng.choice(systems)}) AppleWebKit/537.36 (KHTML, like Gecko) Chrome/{rng.randint(90, 140)}.0."
-        f"{rng.randint(1000, 7000)}.{rng.randint(0, 200)} Safari/537.36" for _ in range(2000)
-    ]  # fmt: skip
+        f"{word()}bot/{rng.randint(1, 9)}.0 (+https://{word()}.example/bot)"
+        if rng.random() < 0.2
+        else f"Mozilla/5.0 ({rng.choice(systems)}) AppleWebKit/537.36 (KHTML, like Gecko) "
+        f"Chrome/{rng.randint(90, 140)}.0."
+        f"{rng.randint(1000, 7000)}.{rng.randint(0, 200)} Safari/537.36"
+        for _ in range(2000)
+    ]
     endings = ["", "/", ".html", ".js", ".png", "?page=2", "/café"]
     pages = ["/" + "/".join([word() for _ in range(rng.randint(1, 4))]) + rng.choice(endings) for _ in range(20_000)]
     clients = [".".join([str(rng.randint(1, 254)) for _ in range(4)]) for _ in range(50_000)]
     parts = zip(
-        draws(clients), draws(["GET"] * 6 + ["POST", "HEAD"]), draws(pages), draws(["200"] * 4 + ["304", "404", "500"]),
-        draws(["-", *[f"https://www.example.com{page}" for page in pages]]), draws(agents), strict=True,
-    )  # fmt: skip
+        draws(clients),
+        draws(["GET"] * 6 + ["POST", "HEAD"]),
+        draws(pages),
+        draws(["200"] * 4 + ["304", "404", "500"]),
+        draws(["-", *[f"https://www.example.com{page}" for page in pages]]),
+        draws(agents),
+        strict=True,
+    )
     now = datetime.datetime(2026, 3, 1, tzinfo=datetime.timezone(datetime.timedelta(hours=1)))
     stamp = now.strftime(FORMAT)
     with path.open("w", encoding="utf-8") as file:

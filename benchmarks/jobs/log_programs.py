@@ -31,14 +31,21 @@ def by_duckdb(path: str, pattern: str, by: tuple[str, ...], cores: int) -> list[
     pattern = re.sub(r"\(\?P<(\w+)>", lambda found: "(" if found[1] in names else "(?:", pattern)
     keys = "".join([f"part.{name}, " for name in by])
     stamp = f"make_timestamp(epoch_us(try_strptime({'part.time' if by else 'part'}, '{FORMAT}')))"
-    return duckdb.connect(config={"threads": cores}).execute(f"""
+    return (
+        duckdb.connect(config={"threads": cores})
+        .execute(
+            f"""
         SELECT * FROM (
             SELECT {keys} date_trunc('minute', {stamp}) AS m, count(*)
             FROM (
                 SELECT regexp_extract(line, '{pattern}', {names if by else 1}) AS part
                 FROM read_csv(?, columns={{'line': 'VARCHAR'}}, delim='\x01', quote='', header=false, auto_detect=false)
             ) GROUP BY ALL
-        ) WHERE m IS NOT NULL""", [path]).fetchall()  # fmt: skip
+        ) WHERE m IS NOT NULL""",
+            [path],
+        )
+        .fetchall()
+    )
 
 
 ENGINES = {"mrcore": by_mrcore, "DuckDB": by_duckdb}

@@ -2,6 +2,7 @@
 
 Run: pytest -o addopts= --import-mode=importlib -s benchmarks/kernels/bench_arrow.py
 """
+
 import numpy as np
 import pytest
 import xxhash
@@ -27,8 +28,11 @@ def test_take(benchmark, report, has_nulls: bool) -> None:
     starts, text = np.arange(ROWS + 1, dtype=np.int32) * 5, np.frombuffer(b"words" * ROWS, np.uint8)
     valid = np.packbits(numbers % 7 > 0, bitorder="little")
     null = valid.ctypes.data if has_nulls else 0
-    arrays = [(0, null, numbers.ctypes.data, 0), (0, null, floats.ctypes.data, 0),
-              (0, null, starts.ctypes.data, text.ctypes.data)]  # fmt: skip
+    arrays = [
+        (0, null, numbers.ctypes.data, 0),
+        (0, null, floats.ctypes.data, 0),
+        (0, null, starts.ctypes.data, text.ctypes.data),
+    ]
     columns = Columns(("int", "float", "string"))
     reader, owner = ArrowReader(columns), [numbers, floats, starts, text, valid]
     assert benchmark.pedantic(read, (reader, arrays, owner), rounds=9, warmup_rounds=1) == ROWS

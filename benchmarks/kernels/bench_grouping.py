@@ -3,6 +3,7 @@ of a series, whose values are counted in a table, or go to the sort buffer at on
 
 Run: pytest -o addopts= --import-mode=importlib -s benchmarks/kernels/bench_grouping.py
 """
+
 import random
 
 import pytest

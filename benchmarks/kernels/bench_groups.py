@@ -2,6 +2,7 @@
 
 Run: pytest -o addopts= --import-mode=importlib -s benchmarks/kernels/bench_groups.py
 """
+
 import reference
 
 from mrcore.kernels.python.codec import encode_values

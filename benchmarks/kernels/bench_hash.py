@@ -5,6 +5,7 @@ the short sizes show what a Python caller pays, not what the native loops pay.
 
 Run: pytest -o addopts= --import-mode=importlib benchmarks/kernels/bench_hash.py
 """
+
 import random
 
 import pytest
@@ -38,6 +39,7 @@ def test_hash(benchmark, length, name):
 
     best_ns = benchmark.stats.stats.min * 1e9 / calls if benchmark.stats else 0.0
     digest = xxhash.xxh3_64_hexdigest(b"".join(function(key).to_bytes(8, "little") for key in keys))
-    benchmark.extra_info.update(digest=digest, ns_per_call=round(best_ns, 1),
-                                gb_per_s=round(length / best_ns, 2) if best_ns else None)
+    benchmark.extra_info.update(
+        digest=digest, ns_per_call=round(best_ns, 1), gb_per_s=round(length / best_ns, 2) if best_ns else None
+    )
     print(f"{name:>8} {length:>6} bytes: {best_ns:10.1f} ns a call, digest {digest}")

@@ -5,6 +5,7 @@ foretell, and numbers of six digits. The digest is that of the registers, the sa
 
 Run: pytest -o addopts= --import-mode=importlib -s benchmarks/kernels/bench_hyperloglog.py
 """
+
 import random
 
 import pytest
@@ -63,7 +64,7 @@ def test_feed(benchmark, text: bytes, precision: int, lower: bool, level: str) -
 def test_merge(benchmark, precision: int) -> None:
     benchmark.group = f"merge precision {precision}"
     text = make_numbers()
-    sketch, others = fed(text[:TEXT_BYTES // 2], precision, False), fed(text, precision, False).registers
+    sketch, others = fed(text[: TEXT_BYTES // 2], precision, False), fed(text, precision, False).registers
     benchmark.pedantic(sketch.merge, (others,), rounds=20, warmup_rounds=1)
     report(benchmark, xxhash.xxh3_64_hexdigest(sketch.registers))
 

@@ -4,6 +4,7 @@ A merge of one stream computes every key, and does little else.
 
 Run: pytest -o addopts= --import-mode=importlib -s benchmarks/kernels/bench_line_merge.py
 """
+
 import random
 
 import pytest

@@ -4,6 +4,7 @@ Runs share a part of their keys, as those of map tasks do, and come in blocks of
 
 Run: pytest -o addopts= --import-mode=importlib -s benchmarks/kernels/bench_merge.py
 """
+
 import random
 
 import pytest
@@ -26,7 +27,7 @@ def runs_of(lengths: range, shared: bool) -> list[list[bytes]]:
     vocabulary = [bytes(draw.choices(LETTERS, k=draw.choice(lengths))) for _ in range(size)]
     for _ in range(RUNS):
         run = [(key, draw.randrange(1, 1000)) for key in sorted(draw.sample(vocabulary, RECORDS))]
-        made.append([reference.encode_records(run[at:at + BLOCK_RECORDS]) for at in range(0, RECORDS, BLOCK_RECORDS)])
+        made.append([reference.encode_records(run[at : at + BLOCK_RECORDS]) for at in range(0, RECORDS, BLOCK_RECORDS)])
     return made
 
 
@@ -57,12 +58,17 @@ def lists_of(values: range) -> list[list[bytes]]:
     draw, made = random.Random(542), []
     vocabulary = [bytes(draw.choices(LETTERS, k=draw.randrange(1, 13))) for _ in range(2 * RECORDS)]
     for run in range(RUNS):
-        lists = [[(document, 1) for document in range(1000 * run, 1000 * run + draw.choice(values))]
-                 for _ in range(RECORDS)]
+        lists = [
+            [(document, 1) for document in range(1000 * run, 1000 * run + draw.choice(values))] for _ in range(RECORDS)
+        ]
         keys = sorted(set(draw.sample(vocabulary, RECORDS)))
         block = [(key, reference.encode_postings(pairs)) for key, pairs in zip(keys, lists, strict=False)]
-        made.append([reference.encode_bytes_records(block[at:at + BLOCK_RECORDS])
-                     for at in range(0, len(block), BLOCK_RECORDS)])
+        made.append(
+            [
+                reference.encode_bytes_records(block[at : at + BLOCK_RECORDS])
+                for at in range(0, len(block), BLOCK_RECORDS)
+            ]
+        )
     return made
 
 

@@ -5,6 +5,7 @@ digest is that of the parsed values. Writing one number is a call from Python, w
 
 Run: pytest -o addopts= --import-mode=importlib -s benchmarks/kernels/bench_number.py
 """
+
 import itertools
 import random
 from array import array

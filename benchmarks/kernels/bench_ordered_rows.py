@@ -2,6 +2,7 @@
 
 Run: pytest -o addopts= --import-mode=importlib -s benchmarks/kernels/bench_ordered_rows.py
 """
+
 import xxhash
 
 from mrcore.kernels.formats.csv import CsvReader

@@ -2,6 +2,7 @@
 
 Run: pytest -o addopts= --import-mode=importlib -s benchmarks/kernels/bench_output.py
 """
+
 import pytest
 import xxhash
 

@@ -5,6 +5,7 @@ the index of a source tree; the combiner gets groups of one posting, as a map ta
 
 Run: pytest -o addopts= --import-mode=importlib -s benchmarks/kernels/bench_postings.py
 """
+
 import random
 
 import pytest
@@ -20,10 +21,14 @@ BLOCK_BYTES = 1 << 16
 
 def paths() -> list[bytes]:
     draw = random.Random(35)
-    folders = [b"drivers/%s/%s/" % (draw.randbytes(draw.randrange(2, 5)).hex().encode(),
-                                    draw.randbytes(draw.randrange(1, 4)).hex().encode()) for _ in range(900)]
-    return sorted(draw.choice(folders) + draw.randbytes(draw.randrange(3, 8)).hex().encode() + b".c"
-                  for _ in range(DOCUMENTS))
+    folders = [
+        b"drivers/%s/%s/"
+        % (draw.randbytes(draw.randrange(2, 5)).hex().encode(), draw.randbytes(draw.randrange(1, 4)).hex().encode())
+        for _ in range(900)
+    ]
+    return sorted(
+        draw.choice(folders) + draw.randbytes(draw.randrange(3, 8)).hex().encode() + b".c" for _ in range(DOCUMENTS)
+    )
 
 
 def blocks_of(words: int, postings_max: int) -> list[bytes]:

@@ -6,6 +6,7 @@ The digest is that of all blocks, the same on every path.
 
 Run: pytest -o addopts= --import-mode=importlib -s benchmarks/kernels/bench_radix.py
 """
+
 import random
 
 import pytest

@@ -5,6 +5,7 @@ lines; the text is the same in every run, and the digest the same on every path.
 
 Run: pytest -o addopts= --import-mode=importlib -s benchmarks/kernels/bench_table.py
 """
+
 import itertools
 import random
 
@@ -23,8 +24,10 @@ VOCABULARY = 30_000
 @pytest.fixture(scope="module")
 def text() -> bytes:
     draw = random.Random(1949)
-    words = [bytes(draw.choices(b"etaoinshrdlucmfwypvbgk", k=min(1 + draw.randrange(1 + rank.bit_length()), 12)))
-             for rank in range(VOCABULARY)]
+    words = [
+        bytes(draw.choices(b"etaoinshrdlucmfwypvbgk", k=min(1 + draw.randrange(1 + rank.bit_length()), 12)))
+        for rank in range(VOCABULARY)
+    ]
     weights = list(itertools.accumulate(1 / rank for rank in range(1, VOCABULARY + 1)))
     lines = [b" ".join(draw.choices(words, cum_weights=weights, k=10)) for _ in range(TEXT_BYTES // 40)]
     return b"\n".join(lines)[:TEXT_BYTES]

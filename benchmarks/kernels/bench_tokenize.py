@@ -4,6 +4,7 @@ Run with ``pytest benchmarks/kernels/bench_tokenize.py --benchmark-only``; the t
 synthetic and the same each time. A text of your own: ``MRCORE_BENCH_TEXT=FILE``, of which
 the first 64 MiB are read.
 """
+
 import os
 import random
 
@@ -27,7 +28,7 @@ def text() -> bytes:
     draw = random.Random(2019)
     words = [bytes(draw.choices(b"etaoinshrdlu", k=1 + min(rank, draw.randrange(12)))) for rank in range(1000)]
     drawn = [words[int(1000 ** draw.random()) - 1] for _ in range(1 << 16)]
-    page = b"\n".join(b" ".join(drawn[at:at + WORDS_A_LINE]) for at in range(0, len(drawn), WORDS_A_LINE)) + b"\n"
+    page = b"\n".join(b" ".join(drawn[at : at + WORDS_A_LINE]) for at in range(0, len(drawn), WORDS_A_LINE)) + b"\n"
     return (page * (SYNTHETIC_BYTES // len(page) + 1))[:SYNTHETIC_BYTES]
 
 

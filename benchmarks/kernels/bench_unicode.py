@@ -5,6 +5,7 @@ mixture; the text is the same in every run.
 
 Run: pytest -o addopts= --import-mode=importlib -s benchmarks/kernels/bench_unicode.py
 """
+
 import random
 
 import pytest

@@ -8,6 +8,7 @@ The digest is that of the values.
 
 Run: pytest -o addopts= --import-mode=importlib -s benchmarks/kernels/bench_value.py
 """
+
 import base64
 import datetime
 import random

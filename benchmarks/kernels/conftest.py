@@ -1,4 +1,5 @@
 """What the small benchmarks share."""
+
 import pytest
 
 

@@ -62,13 +62,18 @@ def main() -> None:
     job, formulation, source, target, workers = sys.argv[1:]
     os.environ["SPARK_LOCAL_IP"] = "127.0.0.1"
     os.environ["PYSPARK_PYTHON"] = sys.executable
-    conf = SparkConf().setMaster(f"local[{workers}]").setAppName(job).setAll(
-        [
-            ("spark.driver.memory", DRIVER_MEMORY),
-            ("spark.python.worker.memory", WORKER_MEMORY),
-            ("spark.local.dir", os.environ.get("TMPDIR", "/tmp")),
-            ("spark.ui.enabled", "false"),
-        ]
+    conf = (
+        SparkConf()
+        .setMaster(f"local[{workers}]")
+        .setAppName(job)
+        .setAll(
+            [
+                ("spark.driver.memory", DRIVER_MEMORY),
+                ("spark.python.worker.memory", WORKER_MEMORY),
+                ("spark.local.dir", os.environ.get("TMPDIR", "/tmp")),
+                ("spark.ui.enabled", "false"),
+            ]
+        )
     )
     with SparkContext(conf=conf) as context:
         FORMULATIONS[formulation](JOBS[job])(context, source, int(workers)).saveAsTextFile(target)

@@ -84,9 +84,18 @@ def main() -> int:
     options = parse_options()
     print(f"- machine: {machine.describe()}\n")
     print_header(
-        "workload", "MiB", "workers", "tasks by phase", "seconds", "CPU s", "driver, CPU s", "phases of one task, s",
-        "serial share", "CPU / that of the first workers", "seconds / those of the first size",
-    )  # fmt: skip
+        "workload",
+        "MiB",
+        "workers",
+        "tasks by phase",
+        "seconds",
+        "CPU s",
+        "driver, CPU s",
+        "phases of one task, s",
+        "serial share",
+        "CPU / that of the first workers",
+        "seconds / those of the first size",
+    )
     profiles = {name: play(name, options) for name in options.workloads or WORKLOADS}
     if options.json:
         options.json.write_text(json.dumps([entry for name in profiles for entry in figures_of(name, profiles[name])]))
@@ -126,12 +135,15 @@ def play(name: str, options: argparse.Namespace) -> Profiles:
                 runs = [profile(workload, options, source, workers) for _ in range(options.runs)]
                 run = found[mib, workers] = sorted(runs, key=lambda run: run.seconds)[len(runs) // 2]
                 print_row(
-                    name, f"{mib}", f"{workers}", ", ".join(f"{phase} {tasks}" for phase, tasks in run.phases),
+                    name,
+                    f"{mib}",
+                    f"{workers}",
+                    ", ".join(f"{phase} {tasks}" for phase, tasks in run.phases),
                     *(f"{value:.2f}" for value in (run.seconds, run.cpu_s, run.driver_cpu_s, run.one_task_phases_s)),
                     f"{(run.driver_cpu_s + run.one_task_phases_s) / run.cpu_s:.1%}",
                     f"{run.cpu_s / found[mib, options.workers[0]].cpu_s:.2f}",
                     f"{run.seconds / found[options.mib[0], workers].seconds:.2f}",
-                )  # fmt: skip
+                )
     return found
 
 

@@ -23,10 +23,21 @@ CORPORA = made_by("corpora", PYTHON, BENCHMARKS / "corpora/make.py", *_CORPUS_NA
 DOCUMENTS = made_by("documents", PYTHON, BENCHMARKS / "corpus/make.py")
 CRAWL = made_by("crawl", PYTHON, BENCHMARKS / "corpus/make_crawl.py")
 HADOOP = made_by("hadoop", ROOT / "tests/hadoop/install") / "hadoop-streaming"
-RIPGREP = made_by(
-    "ripgrep", "micromamba", "create", "--quiet", "--yes", "--override-channels", "--channel", "conda-forge", "ripgrep",
-    "--prefix",
-) / "bin/rg"  # fmt: skip
+RIPGREP = (
+    made_by(
+        "ripgrep",
+        "micromamba",
+        "create",
+        "--quiet",
+        "--yes",
+        "--override-channels",
+        "--channel",
+        "conda-forge",
+        "ripgrep",
+        "--prefix",
+    )
+    / "bin/rg"
+)
 
 # datatrove needs older releases of tokenizers and xxhash than mrcore has.
 CORPUS_PEERS = environment(
@@ -86,15 +97,19 @@ STARTUP = alone("startup")
 MEMORY = alone("memory")
 
 GREP = Measurement(
-    "grep", "jobs/bench_grep.py", [CORPORA / "linux-1g.txt", "--rg", RIPGREP, "--rounds", "3"],
+    "grep",
+    "jobs/bench_grep.py",
+    [CORPORA / "linux-1g.txt", "--rg", RIPGREP, "--rounds", "3"],
     programs={"GNU grep": ["grep", "--version"], "ripgrep": [RIPGREP, "--version"]},
-)  # fmt: skip
+)
 LOG = Measurement("log", "jobs/bench_log.py")
 PAIRS = Measurement("pairs", "jobs/bench_pairs.py", ["--mib", "32", "--libraries", "mrcore", "multiprocessing"])
 STREAMING = Measurement(
-    "hadoop", "jobs/bench_streaming.py", ["--hadoop", HADOOP],
+    "hadoop",
+    "jobs/bench_streaming.py",
+    ["--hadoop", HADOOP],
     programs={"Hadoop": ["find", HADOOP, "-name", "hadoop-streaming-*.jar", "-printf", "%f"]},
-)  # fmt: skip
+)
 SCALING = Measurement("scaling", "peers/scaling.py", ["zipf", "sort", "groups", "--touch", "4"])
 METHODS = Measurement("methods", "tables/bench_tables.py")
 

@@ -38,22 +38,30 @@ TABLES: dict[str, list[Row]] = {
     "coordinators": [
         Figure("pause of a job when the leader is killed", REPLICAS, "failover", "Raft {raft_s}, PBFT {pbft_s}"),
         Figure(
-            "scheduler, a million tasks on 10,000 simulated workers", SCHEDULER, "job",
+            "scheduler, a million tasks on 10,000 simulated workers",
+            SCHEDULER,
+            "job",
             "{cpu_s} of CPU time, {memory_bytes}",
         ),
         Figure("driver, near dedup of 10 TB, simulated", DRIVER, "near-dedup", "{seconds}, {memory_bytes}"),
         Figure("driver, join of 10 TB, simulated", DRIVER, "join", "{seconds}, {memory_bytes}"),
         Figure(
-            "service, durable submissions a second", SERVICE, "submissions",
+            "service, durable submissions a second",
+            SERVICE,
+            "submissions",
             "{one_client_per_s} from one client, {eight_clients_per_s} from eight",
         ),
         Figure(
-            "service, requests about a job of a million tasks", SERVICE, "dashboard",
+            "service, requests about a job of a million tasks",
+            SERVICE,
+            "dashboard",
             "median {median_s}, 99th percentile {p99_s}, after {first_load_s} for the first",
         ),
         Figure(
-            "lookups a second in a view of 10 million keys", VIEWS, "lookups",
+            "lookups a second in a view of 10 million keys",
+            VIEWS,
+            "lookups",
             "{python_per_s} in Python, {http_per_s} over HTTP",
         ),
     ],
-}  # fmt: skip
+}

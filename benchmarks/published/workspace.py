@@ -107,10 +107,22 @@ _EXTRAS = "arrow,fast,tokens,html,hub,stores,kafka,postgres,service,cluster"
 
 PYTHON = environment(
     "main",
-    ["chdb", "duckdb", "polars", "dask", "pyspark", "fasttext-wheel", "fastwarc", "resiliparse", "tokenizers",
-     "obstore", "confluent-kafka", "psycopg"],
+    [
+        "chdb",
+        "duckdb",
+        "polars",
+        "dask",
+        "pyspark",
+        "fasttext-wheel",
+        "fastwarc",
+        "resiliparse",
+        "tokenizers",
+        "obstore",
+        "confluent-kafka",
+        "psycopg",
+    ],
     [f"{ROOT}[{_EXTRAS}]", "dask[bag]", "numpy", "tpchgen-cli", "warcio", "matplotlib", "pytest"],
-)  # fmt: skip
+)
 """Runs the scripts. It has mrcore as users install it, and the peers that can share an environment with it."""
 
 SERVERS = made_by("servers", ROOT / "tests/stores/install")

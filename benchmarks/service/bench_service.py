@@ -95,10 +95,19 @@ def write_tasks(record: ServedRecord, tasks: int) -> None:
     for task in range(tasks + WORKERS):
         if task >= WORKERS:
             record.say(
-                "end", at=1 << 56, attempt=f"p0.0.{task - WORKERS}.0", worker=f"w{task % WORKERS}",
-                outcome="committed" if task % 5000 else "failed", bytes_in=rng.randrange(1 << 26), bytes_out=8120,
-                records_in=900_000, records_out=31_100, memory=1 << 25, spills=0, log=[0, 0],
-            )  # fmt: skip
+                "end",
+                at=1 << 56,
+                attempt=f"p0.0.{task - WORKERS}.0",
+                worker=f"w{task % WORKERS}",
+                outcome="committed" if task % 5000 else "failed",
+                bytes_in=rng.randrange(1 << 26),
+                bytes_out=8120,
+                records_in=900_000,
+                records_out=31_100,
+                memory=1 << 25,
+                spills=0,
+                log=[0, 0],
+            )
         if task < tasks:
             record.say("start", at=1 << 56, attempt=f"p0.0.{task}.0", worker=f"w{task % WORKERS}", speculative=False)
 

@@ -20,10 +20,15 @@ def stream(source: Path, folder: Path, brokers: str, topic: str) -> None:
 def loop(source: Path, folder: Path, brokers: str, topic: str) -> None:
     from confluent_kafka import Producer
 
-    producer = Producer({
-        "bootstrap.servers": brokers, "transactional.id": topic, "partitioner": "murmur2_random",
-        "linger.ms": 100, "queue.buffering.max.messages": 2 * TRANSACTION_ROWS,
-    })  # fmt: skip
+    producer = Producer(
+        {
+            "bootstrap.servers": brokers,
+            "transactional.id": topic,
+            "partitioner": "murmur2_random",
+            "linger.ms": 100,
+            "queue.buffering.max.messages": 2 * TRANSACTION_ROWS,
+        }
+    )
     producer.init_transactions()
     produce = producer.produce
     with (source / "rows.jsonl").open("rb") as values, (source / "keys.txt").open("rb") as keys:

@@ -16,15 +16,29 @@ from pathlib import Path
 
 COLUMNS = {
     "persons": {
-        "id": int, "name": str, "email_address": str, "credit_card": str, "city": str, "state": str, "date_time": int,
+        "id": int,
+        "name": str,
+        "email_address": str,
+        "credit_card": str,
+        "city": str,
+        "state": str,
+        "date_time": int,
         "extra": str,
     },
     "auctions": {
-        "id": int, "item_name": str, "description": str, "initial_bid": int, "reserve": int, "date_time": int,
-        "expires": int, "seller": int, "category": int, "extra": str,
+        "id": int,
+        "item_name": str,
+        "description": str,
+        "initial_bid": int,
+        "reserve": int,
+        "date_time": int,
+        "expires": int,
+        "seller": int,
+        "category": int,
+        "extra": str,
     },
     "bids": {"auction": int, "bidder": int, "price": int, "date_time": int, "extra": str},
-}  # fmt: skip
+}
 DISORDER_S = 4  # The events are in order, but the suite's watermark lags by this much.
 EVENTS_PER_S = 10_000
 FIRST_TIME_MS = 1_700_000_000_000

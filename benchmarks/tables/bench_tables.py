@@ -151,10 +151,14 @@ def main() -> int:
                         continue
                     ours, theirs, differs = measure(case, inputs[make_columns], carried, arguments)
                     differences.append(differs)
-                    comparisons.append({
-                        "case": f"{variant}/{group}/{name}", "peer": "Polars", "ours": [{"seconds": ours}],
-                        "theirs": [{"seconds": theirs}],
-                    })  # fmt: skip
+                    comparisons.append(
+                        {
+                            "case": f"{variant}/{group}/{name}",
+                            "peer": "Polars",
+                            "ours": [{"seconds": ours}],
+                            "theirs": [{"seconds": theirs}],
+                        }
+                    )
                     remark = f" DIFFERS: {differs}" if differs else " slow" if ours > SLOW_RATIO * theirs else ""
                     print(f"{name:32} {variant:7} {ours:7.3f} {theirs:7.3f} {ours / theirs:6.2f}{remark}", flush=True)
     if arguments.json:

@@ -17,10 +17,11 @@ def columns(rows: int, rng: Any) -> pl.DataFrame:
 
     latin = "aaeeiiootnrshdlcumwfgypbAET"
     made = {
-        "text": drawn(latin, 20_000, 3), "unicode": drawn(f"{latin}éüßΣσαжД日", 20_000, 3),
+        "text": drawn(latin, 20_000, 3),
+        "unicode": drawn(f"{latin}éüßΣσαжД日", 20_000, 3),
         "word": drawn(latin, 1000, 1),
         "digits": pl.lit(pl.Series(rng.integers(-(10**6), 10**8, rows))).cast(pl.String),
-    }  # fmt: skip
+    }
     return pl.select(**{name: pl.when(pl.Series(rng.random(rows) > 0.02)).then(one) for name, one in made.items()})
 
 

@@ -17,9 +17,13 @@ def columns(rows: int, rng: Any) -> pl.DataFrame:
     made = pl.select(**{name: one.cast(pl.Datetime("us")) for name, one in drawn.items()})
     t, log = pl.col("t"), pl.from_epoch(pl.int_range(rows) // 20 + 17 * 10**8)
     return made.with_columns(
-        d=t.dt.date(), n=t.dt.epoch("s"), iso=t.dt.to_string("%F %T%.6f"), day=t.dt.to_string("%d/%m/%Y"),
-        nginx=t.dt.to_string(NGINX.replace("%z", "-0700")), log=log.dt.to_string(NGINX.replace("%z", "+0100")),
-    )  # fmt: skip
+        d=t.dt.date(),
+        n=t.dt.epoch("s"),
+        iso=t.dt.to_string("%F %T%.6f"),
+        day=t.dt.to_string("%d/%m/%Y"),
+        nginx=t.dt.to_string(NGINX.replace("%z", "-0700")),
+        log=log.dt.to_string(NGINX.replace("%z", "+0100")),
+    )
 
 
 def method(name: str, *arguments: Any, column: str = "t") -> Any:

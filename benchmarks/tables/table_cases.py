@@ -215,9 +215,7 @@ WINDOWS: dict[str, Expression] = {
     "backward_fill": method("text", "backward_fill"),
     **{name: method("n", name) for name in ("is_duplicated", "is_unique", "is_first_distinct", "is_last_distinct")},
     "pct_change": method("y", "pct_change"),
-    **{
-        f"rolling_{name}_by": method("y", f"rolling_{name}_by", "at", "1h") for name in ("sum", "mean", "min", "max")
-    },
+    **{f"rolling_{name}_by": method("y", f"rolling_{name}_by", "at", "1h") for name in ("sum", "mean", "min", "max")},
     "share-of-all": lambda m: m.col("x") / m.col("x").sum(),
     "share-of-group": lambda m: m.col("x") / m.col("x").sum().over("k"),
     "share-of-user": lambda m: m.col("x") / m.col("x").sum().over("user"),
@@ -278,9 +276,11 @@ ROWS = {
     "reverse-rows": Case(lambda m, t: t("id text").reverse()),
     "unpivot": unordered(lambda m, t: t("id x y").unpivot(["x", "y"], index="id"), carries=False),
     "pivot": unordered(
-        lambda m, t: eager(m, t("k flag y").with_columns(flag=m.col("flag").cast(int))).pivot(
-            "flag", index="k", values="y", aggregate_function="max"
-        ).select("k", "0", "1"),
+        lambda m, t: (
+            eager(m, t("k flag y").with_columns(flag=m.col("flag").cast(int)))
+            .pivot("flag", index="k", values="y", aggregate_function="max")
+            .select("k", "0", "1")
+        ),
         carries=False,
     ),
     "describe": Case(lambda m, t: t("x n").describe(), carries=False, has_same_values=False),

@@ -4,6 +4,7 @@
 
 reads the same file as generate_unicode_tables.py, which says where it is published, and writes beside itself.
 """
+
 from __future__ import annotations
 
 import sys

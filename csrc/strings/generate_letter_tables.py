@@ -6,6 +6,7 @@
 That release of the package has the properties of Unicode 16.0. The special case mappings are those of Python: they are
 the same in all versions of Unicode from 11.0 to 16.0. mr_letter_tables.h says what the numbers mean.
 """
+
 from __future__ import annotations
 
 from importlib.metadata import version

@@ -6,6 +6,7 @@
 mr_normalize_tables.h says what the numbers mean. The tables are our own, and not those of Python's ``unicodedata``, so
 that a result does not depend on the Python that a worker has.
 """
+
 from __future__ import annotations
 
 from pathlib import Path

@@ -10,6 +10,7 @@ digests in tests/kernels/text/test_unicode.py.
 Both facts are two-stage tables: code points are cut into blocks, equal blocks are kept once, and an
 index of one byte a block says which it is.
 """
+
 from __future__ import annotations
 
 import hashlib
@@ -76,7 +77,7 @@ def tokens_of(unicode_data: Iterable[str]) -> bytearray:
         if not name.endswith(", Last>"):  # two lines stand for a range, the others for themselves
             first = last
         if category[0] in "LMN":
-            token[first:last + 1] = b"\1" * (last + 1 - first)
+            token[first : last + 1] = b"\1" * (last + 1 - first)
     return token
 
 
@@ -93,7 +94,7 @@ def folds_of(case_folding: Iterable[str]) -> list[int]:
 def two_stage(values: Sequence[int], size: int) -> tuple[list[int], list[int]]:
     """An index of blocks of ``size`` values, cut off after the last that is not all zero, and the blocks."""
     blocks: dict[tuple[int, ...], int] = {(0,) * size: 0}
-    index = [blocks.setdefault(tuple(values[at:at + size]), len(blocks)) for at in range(0, len(values), size)]
+    index = [blocks.setdefault(tuple(values[at : at + size]), len(blocks)) for at in range(0, len(values), size)]
     while index[-1] == 0:
         index.pop()
     if len(blocks) > 256:
@@ -120,7 +121,9 @@ def array(declaration: str, numbers: Sequence[int], form: str = "{}") -> list[st
 def write(unicode_data: list[str], case_folding: list[str], folder: Path) -> None:
     """Writes both files."""
     token, step = tokens_of(unicode_data), folds_of(case_folding)
-    words = [int(token[at:at + 64][::-1].translate(bytes.maketrans(b"\0\1", b"01")), 2) for at in range(0, POINTS, 64)]
+    words = [
+        int(token[at : at + 64][::-1].translate(bytes.maketrans(b"\0\1", b"01")), 2) for at in range(0, POINTS, 64)
+    ]
     steps = sorted(set(step), key=lambda size: (abs(size), size))
     kind_of = {size: kind for kind, size in enumerate(steps)}
     token_index, token_bits = two_stage(words, TOKEN_BLOCK // 64)
@@ -136,8 +139,9 @@ def write(unicode_data: list[str], case_folding: list[str], folder: Path) -> Non
         *array("uint8_t mr_unicode_fold_kind[]", fold_kind),
         *array("int32_t mr_unicode_fold_step[]", steps),
     ]
-    header = HEADER.format(version=VERSION, token_end=len(token_index) * TOKEN_BLOCK,
-                           fold_end=len(fold_index) * FOLD_BLOCK)
+    header = HEADER.format(
+        version=VERSION, token_end=len(token_index) * TOKEN_BLOCK, fold_end=len(fold_index) * FOLD_BLOCK
+    )
     (folder / "mr_unicode_tables.c").write_text("\n".join(lines) + "\n", encoding="ascii")
     (folder / "mr_unicode_tables.h").write_text(header, encoding="ascii")
 
@@ -145,5 +149,8 @@ def write(unicode_data: list[str], case_folding: list[str], folder: Path) -> Non
 if __name__ == "__main__":
     if len(sys.argv) != 3:
         raise SystemExit(__doc__)
-    write(read_checked(Path(sys.argv[1]), "UnicodeData.txt"), read_checked(Path(sys.argv[2]), "CaseFolding.txt"),
-          Path(__file__).parent)
+    write(
+        read_checked(Path(sys.argv[1]), "UnicodeData.txt"),
+        read_checked(Path(sys.argv[2]), "CaseFolding.txt"),
+        Path(__file__).parent,
+    )

@@ -5,6 +5,7 @@ multiply.
 
 writes beside itself, and needs nothing but Python's integers. The bounds say which powers the two files need.
 """
+
 from __future__ import annotations
 
 from pathlib import Path

@@ -27,7 +27,7 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[2]))
 from tests.service.browser.chromium import go, launched, sign_in
 from tests.service.running_service import RunningService, wait_for
 
-VISITS = b'''\
+VISITS = b"""\
 import os
 import time
 
@@ -50,7 +50,7 @@ def seconds_of(line):
 def totals(inputs):
     seconds = mr.read_text(inputs, encoding="utf-8").map(seconds_of).reduce_by_key(mr.Sum())
     return seconds.map(lambda pair: (pair[0].split("/")[1], pair[1])).reduce_by_key(mr.Sum())
-'''
+"""
 REVENUE = b"""\
 import mrcore as mr
 
@@ -88,9 +88,12 @@ class Camera:
     def __init__(self, page, service: RunningService, folder: Path | None) -> None:
         self.page, self.service, self._folder = page, service, folder
         self._names = [
-            [str(service.data), "/data"], [str(service.folder), "/srv"], [sys.prefix, "/usr"],
-            [str(Path(__file__).resolve().parents[2]), "/usr/lib"], [socket.gethostname(), "a-host"],
-        ]  # fmt: skip
+            [str(service.data), "/data"],
+            [str(service.folder), "/srv"],
+            [sys.prefix, "/usr"],
+            [str(Path(__file__).resolve().parents[2]), "/usr/lib"],
+            [socket.gethostname(), "a-host"],
+        ]
 
     def take(self, name: str, place: str = "", shows: str = "h1") -> None:
         if place:
@@ -134,9 +137,16 @@ def jobs(camera: Camera) -> None:
 
     def visits(token: str, month: str) -> str:
         return service.submit(
-            token, verb="run", file="visits.py:totals", bundle=bundle, inputs=[month], output=f"totals-{month}",
-            name=f"Seconds by section, {month.title()}", resources={"workers": 4}, options={"split": "file"},
-        )  # fmt: skip
+            token,
+            verb="run",
+            file="visits.py:totals",
+            bundle=bundle,
+            inputs=[month],
+            output=f"totals-{month}",
+            name=f"Seconds by section, {month.title()}",
+            resources={"workers": 4},
+            options={"split": "file"},
+        )
 
     service.ended(service.submit(bob, inputs=["march"], output="words"))
     good, bad = [service.ended(visits(ann, month))["id"] for month in ("march", "april")]
@@ -225,8 +235,10 @@ def _cluster_in(folder: Path) -> Iterator[list[str]]:
     with socket.create_server(("127.0.0.1", 0)) as free:
         address = f"127.0.0.1:{free.getsockname()[1]}"
     lines = [["coordinator", "--listen", address, "--state", folder / "coordinator"]]
-    lines += [["worker", "--coordinator", address, "--host", host, "--dir", folder / host, "--memory", "2GiB"]
-              for host in (f"node-{number + 1}" for number in range(HOSTS))]  # fmt: skip
+    lines += [
+        ["worker", "--coordinator", address, "--host", host, "--dir", folder / host, "--memory", "2GiB"]
+        for host in (f"node-{number + 1}" for number in range(HOSTS))
+    ]
     with contextlib.ExitStack() as stack:
         for words in lines:
             stack.callback(stack.enter_context(subprocess.Popen([*command, *words, *token])).kill)

@@ -188,7 +188,7 @@ AGGREGATES = Page(
         "Your own aggregate": "Aggregate",
     },
     introduction=(
-        "An aggregate combines the values of a group. With a column, as in `mr.sum(\"amount\")`, it goes into "
+        'An aggregate combines the values of a group. With a column, as in `mr.sum("amount")`, it goes into '
         "[`agg()`](grouped.md#groupedagg), and ignores nulls as in SQL. Without one, as in `mr.Sum()`, it goes into "
         "[`reduce_by_key()`](dataset.md#datasetreduce_by_key), or is the `combine` of a [`MapReduce`](mapreduce.md) "
         "class. Both spellings name the same class."

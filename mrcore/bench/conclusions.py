@@ -34,9 +34,11 @@ def partner_of(report: Report, theirs: Result) -> Result:
     """Returns mrcore's result on a peer's input, with the largest budget and as many workers, or the most."""
     peer = theirs.setting
     *_, ours = [
-        one for one in _own(report) if peer.workers in (None, one.setting.workers)
+        one
+        for one in _own(report)
+        if peer.workers in (None, one.setting.workers)
         and (one.setting.fraction, one.setting.cache) == (peer.fraction, peer.cache)
-    ]  # fmt: skip
+    ]
     return ours
 
 

@@ -39,11 +39,19 @@ with open(report, "w") as file:
 
 
 def bench_function(
-    job: Callable[[str, int, int | None], JobResult], inputs: Iterable[str | bytes], path: str | os.PathLike[str], *,
-    name: str = "dataset", workers: int | Iterable[int] = (), memory: int | str | Iterable[int | str] = (),
-    cache: str | Iterable[str] = "warm", repeat: int = 5, peers: Mapping[str, str] | None = None,
-    baseline: str | os.PathLike[str] | None = None, overwrite: bool = False,
-) -> dict[str, Any]:  # fmt: skip
+    job: Callable[[str, int, int | None], JobResult],
+    inputs: Iterable[str | bytes],
+    path: str | os.PathLike[str],
+    *,
+    name: str = "dataset",
+    workers: int | Iterable[int] = (),
+    memory: int | str | Iterable[int | str] = (),
+    cache: str | Iterable[str] = "warm",
+    repeat: int = 5,
+    peers: Mapping[str, str] | None = None,
+    baseline: str | os.PathLike[str] | None = None,
+    overwrite: bool = False,
+) -> dict[str, Any]:
     """Times ``job(output_dir, workers, memory)``, and writes the reports into the folder ``path``.
 
     The job reads ``inputs``, and gets its budget in bytes, or None. The options are those of ``mrcore bench``.
@@ -68,9 +76,16 @@ def bench_function(
             return [sys.executable, "-P", "-c", _PROGRAM, json.dumps(request, default=str)]
 
         report = run_sweep(
-            {shown(name): command}, peers or {}, Corpus(copied_paths(inputs)), options, output=os.fsdecode(path),
-            overwrite=overwrite, baseline=None if baseline is None else os.fsdecode(baseline), tmp=None, progress=note,
-        )  # fmt: skip
+            {shown(name): command},
+            peers or {},
+            Corpus(copied_paths(inputs)),
+            options,
+            output=os.fsdecode(path),
+            overwrite=overwrite,
+            baseline=None if baseline is None else os.fsdecode(baseline),
+            tmp=None,
+            progress=note,
+        )
     for text in (*report.warnings, *report.failures):
         note(text)
     return dict(msgspec.to_builtins(report))

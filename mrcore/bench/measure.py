@@ -38,9 +38,14 @@ class Usage:
 
 
 def measure(
-    command: Sequence[str | Path], *, cwd: Path | None = None, timeout_s: float | None = None, sampling: float = 0,
-    folders: Iterable[Path] = (), **popen: Any,
-) -> Usage:  # fmt: skip
+    command: Sequence[str | Path],
+    *,
+    cwd: Path | None = None,
+    timeout_s: float | None = None,
+    sampling: float = 0,
+    folders: Iterable[Path] = (),
+    **popen: Any,
+) -> Usage:
     """Runs a command. None of its processes outlives the call, even if the caller is interrupted or killed.
 
     Args:

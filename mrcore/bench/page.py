@@ -19,11 +19,12 @@ _OUTSIDE = "start-up and exit"
 _AXES: dict[str, tuple[str, str, Callable[[Result], tuple[float, str]]]] = {  # two titles; a result's place and tick
     "workers": ("Speed by workers", "workers", lambda one: (one.setting.workers or 0, str(one.setting.workers))),
     "memory": (
-        "Time by memory budget", "budget (log scale)",
+        "Time by memory budget",
+        "budget (log scale)",
         lambda one: (math.log2(one.setting.memory or 1), show_size(one.setting.memory or 1)),
     ),
     "fraction": ("Time by input size", "MB of input", lambda one: (one.input_bytes, number(one.input_bytes / 1e6))),
-}  # fmt: skip
+}
 
 
 def page_of(report: Report) -> str:

@@ -103,8 +103,9 @@ def line_plot(
             f'<path d="M{x_of(x)} {y_of(spread.min)}h-4h8h-4V{y_of(spread.max)}h-4h8" stroke="{colour}"/>'
             f'<circle cx="{x_of(x)}" cy="{y_of(spread.median)}" r="3.5" fill="{colour}">'
             f"<title>{escape(f'{name}: {spread} {y_title}')}</title></circle>"
-            for x, spread in points if name in colours
-        ]  # fmt: skip
+            for x, spread in points
+            if name in colours
+        ]
     svg = f'<svg viewBox="0 0 350 232" role="img" aria-label="{y_title} by {x_title}">{"".join(parts)}</svg>'
     return svg + legend(series, colours)
 

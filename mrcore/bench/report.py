@@ -43,9 +43,11 @@ class Setting(Struct, frozen=True):
     def flags(self) -> str:
         """Returns the point of the sweep, without defaults."""
         parts = (
-            self.workers and f"-j {self.workers}", self.memory and show_size(self.memory),
-            self.fraction != 1 and f"fraction {self.fraction:g}", self.cache == "cold" and "cold",
-        )  # fmt: skip
+            self.workers and f"-j {self.workers}",
+            self.memory and show_size(self.memory),
+            self.fraction != 1 and f"fraction {self.fraction:g}",
+            self.cache == "cold" and "cold",
+        )
         return ", ".join(str(part) for part in parts if part)
 
 

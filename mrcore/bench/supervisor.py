@@ -52,10 +52,16 @@ def supervise(
     usage = resource.getrusage(resource.RUSAGE_CHILDREN)
     cpu_s = usage.ru_utime + usage.ru_stime
     return {
-        "status": status, "seconds": seconds, "cpu_s": cpu_s, "root_cpu_s": root_ticks * _TICK_S,
-        "other_cpu_s": max(0.0, _busy_s() - busy_s - cpu_s), "rss_bytes": usage.ru_maxrss << 10,
-        "memory_bytes": memory[0], "processes": memory[1], "folder_bytes": disk[0],
-    }  # fmt: skip
+        "status": status,
+        "seconds": seconds,
+        "cpu_s": cpu_s,
+        "root_cpu_s": root_ticks * _TICK_S,
+        "other_cpu_s": max(0.0, _busy_s() - busy_s - cpu_s),
+        "rss_bytes": usage.ru_maxrss << 10,
+        "memory_bytes": memory[0],
+        "processes": memory[1],
+        "folder_bytes": disk[0],
+    }
 
 
 def _busy_s() -> float:

@@ -35,9 +35,13 @@ _FILES = ("bench.json", "bench.html")
 
 
 def checked_options(
-    workers: Sequence[int], memory: Sequence[int | str], fraction: Sequence[float], cache: Sequence[str], repeat: int,
+    workers: Sequence[int],
+    memory: Sequence[int | str],
+    fraction: Sequence[float],
+    cache: Sequence[str],
+    repeat: int,
     touch: str = "0",
-) -> Options:  # fmt: skip
+) -> Options:
     """Returns the options with each sweep in ascending order; an empty one has its default. Raises UsageError."""
     budgets = sorted({parse_size(str(size)) for size in memory})
     for name, wrong, remedy in (
@@ -50,15 +54,27 @@ def checked_options(
         if wrong:
             raise UsageError(f"invalid {name}: {wrong[0]!r}: write {remedy}")
     return Options(
-        sorted({*workers}) or [resources.cores()], [*budgets] or [None], sorted({*fraction}) or [1.0],
-        sorted({*cache}) or ["warm"], repeat, touchable(parse_size(touch)),
-    )  # fmt: skip
+        sorted({*workers}) or [resources.cores()],
+        [*budgets] or [None],
+        sorted({*fraction}) or [1.0],
+        sorted({*cache}) or ["warm"],
+        repeat,
+        touchable(parse_size(touch)),
+    )
 
 
 def run_sweep(
-    jobs: Mapping[str, Job], peers: Mapping[str, str], corpus: Corpus, options: Options, *, output: str | None,
-    overwrite: bool, baseline: str | None, tmp: str | None, progress: Callable[[str], None],
-) -> Report:  # fmt: skip
+    jobs: Mapping[str, Job],
+    peers: Mapping[str, str],
+    corpus: Corpus,
+    options: Options,
+    *,
+    output: str | None,
+    overwrite: bool,
+    baseline: str | None,
+    tmp: str | None,
+    progress: Callable[[str], None],
+) -> Report:
     """Returns the report, which is also written to the folder ``output``.
 
     Args:
@@ -121,10 +137,17 @@ def _check_folder(what: str, folder: str, corpus: Corpus) -> None:
 
 def _empty_report(corpus: Corpus, content: Content, options: Options) -> Report:
     return Report(
-        "mrcore-bench", 1, time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime()), machine.describe(),
-        {"mrcore": __version__, "python": platform.python_version()}, options,
-        CorpusFacts([*map(shown, corpus.paths)], len(corpus.files), content.size, content.digest), [], [], [],
-    )  # fmt: skip
+        "mrcore-bench",
+        1,
+        time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime()),
+        machine.describe(),
+        {"mrcore": __version__, "python": platform.python_version()},
+        options,
+        CorpusFacts([*map(shown, corpus.paths)], len(corpus.files), content.size, content.digest),
+        [],
+        [],
+        [],
+    )
 
 
 def _fractions(corpus: Corpus, whole: Content, shares: list[float], work: Path) -> dict[float, tuple[Corpus, Content]]:

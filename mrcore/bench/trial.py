@@ -46,9 +46,14 @@ class Trial(NamedTuple):
         history = {} if self.setting.peer else {"XDG_STATE_HOME": str(folder)}  # the user's own would be flooded
         with printed.open("wb") as stdout, errors.open("wb") as stderr:
             used = measure(
-                self.command(folder), sampling=_SAMPLING, folders=[tmp, output / os.fsdecode(OUTPUT_WORK)],
-                stdin=subprocess.DEVNULL, stdout=stdout, stderr=stderr, env=environment(tmp) | history,
-            )  # fmt: skip
+                self.command(folder),
+                sampling=_SAMPLING,
+                folders=[tmp, output / os.fsdecode(OUTPUT_WORK)],
+                stdin=subprocess.DEVNULL,
+                stdout=stdout,
+                stderr=stderr,
+                env=environment(tmp) | history,
+            )
         if used.status:
             raise self._failure(used.status, tail_of(errors))
         told = {} if self.setting.peer else self._report_in(printed)
@@ -59,14 +64,20 @@ class Trial(NamedTuple):
         is_plain = self.corpus.inputs and all(map(self.corpus.is_plain, self.corpus.inputs))
         documents = counters.get("records_in") or (self.content.lines if is_plain else None)
         return Run(
-            used.seconds, used.cpu_s, used.other_cpu_s, used.memory_bytes,
-            max(used.folder_bytes, told.get("tmp", {}).get("peak", 0)), self.content.size / 1e6 / used.seconds,
-            documents, documents and documents / used.seconds,
+            used.seconds,
+            used.cpu_s,
+            used.other_cpu_s,
+            used.memory_bytes,
+            max(used.folder_bytes, told.get("tmp", {}).get("peak", 0)),
+            self.content.size / 1e6 / used.seconds,
+            documents,
+            documents and documents / used.seconds,
             {name: seconds for name, seconds in told.get("seconds", {}).items() if name != "total"},
-            written.size, written.digest,
+            written.size,
+            written.digest,
             None if self.uncompressed_bytes is None else self.uncompressed_bytes / 1e6 / used.seconds,
             None if "result" in told else counters.get("records_out"),
-        )  # fmt: skip
+        )
 
     def output_files(self, folder: Path) -> list[Path]:
         """Returns the files of the result that a run has left in a folder, without bookkeeping."""

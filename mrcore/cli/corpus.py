@@ -222,9 +222,20 @@ def _add(
     kinds = "WET or WARC files" if verb == "extract" else "JSON Lines, Parquet, Arrow, text, WET or WARC files"
     parser.add_argument("paths", nargs="*", metavar="PATH=WEIGHT" if verb == "mix" else "PATH", default=[], help=kinds)
     parser.set_defaults(
-        run=run, output=None, field=None, mark=None, by=None, reducers=None, against=None, against_field=None,
-        report=None, partition_by=None, html=False, tokenizer=None, to=None,
-    )  # fmt: skip
+        run=run,
+        output=None,
+        field=None,
+        mark=None,
+        by=None,
+        reducers=None,
+        against=None,
+        against_field=None,
+        report=None,
+        partition_by=None,
+        html=False,
+        tokenizer=None,
+        to=None,
+    )
     return parser
 
 

@@ -98,21 +98,37 @@ def _plan_of(arguments: argparse.Namespace, stdout: int) -> tuple[CorpusEnd, Sin
     reports = None
     if arguments.report is not None:
         reports = sources.report_sink(
-            os.fsencode(arguments.report), arguments.target, COMMAND._replace(output="--report"),
-            overwrite=arguments.overwrite, resume=arguments.resume,
-        )  # fmt: skip
+            os.fsencode(arguments.report),
+            arguments.target,
+            COMMAND._replace(output="--report"),
+            overwrite=arguments.overwrite,
+            resume=arguments.resume,
+        )
     write = sources.write_step(
-        arguments.target, arguments.output_compression, arguments.by, mark=arguments.mark, reducers=arguments.reducers,
-        partition_by=arguments.partition_by, has_report_folder=reports is not None, html=arguments.html,
+        arguments.target,
+        arguments.output_compression,
+        arguments.by,
+        mark=arguments.mark,
+        reducers=arguments.reducers,
+        partition_by=arguments.partition_by,
+        has_report_folder=reports is not None,
+        html=arguments.html,
         tokenizer=None if arguments.verb in ("tokenize", "mix") else arguments.tokenizer,
-    )  # fmt: skip
+    )
     if arguments.writes_tokens:
         from mrcore.corpus.tokens.options import tokens_plan
 
         documents, write = tokens_plan(
-            documents, write, arguments.tokenizer, field, None if arguments.verb == "mix" else arguments.seed,
-            arguments.to, arguments.dtype, (arguments.bos, arguments.eos), arguments.shard_tokens,
-        )  # fmt: skip
+            documents,
+            write,
+            arguments.tokenizer,
+            field,
+            None if arguments.verb == "mix" else arguments.seed,
+            arguments.to,
+            arguments.dtype,
+            (arguments.bos, arguments.eos),
+            arguments.shard_tokens,
+        )
     return ended(documents, write), sink, reports
 
 
@@ -158,9 +174,16 @@ def _step_of(given: argparse.Namespace, field: str) -> steps.Verb:
             fields = steps.against_fields(given.against_field, field) if given.against else ()
             minhash = {name: getattr(given, name) for name in ("ngram", "bands", "rows", "seed", "clusters")}
             return steps.dedup_step(
-                field, given.of, given.near, given.normalize, given.keep, given.within, fields, given.unicode_form,
+                field,
+                given.of,
+                given.near,
+                given.normalize,
+                given.keep,
+                given.within,
+                fields,
+                given.unicode_form,
                 **minhash,
-            )  # fmt: skip
+            )
         case "decontaminate":
             fields = steps.against_fields(field if given.against_field is None else given.against_field, field)
             return steps.Decontaminate(field, fields, given.n, given.ignore_common)
@@ -176,9 +199,15 @@ def _step_of(given: argparse.Namespace, field: str) -> steps.Verb:
             from mrcore.corpus.scoring import is_model, score_step
 
             return score_step(
-                load_definition(given, is_model), given.job_arguments, field, given.column, (given.min, given.max),
-                given.model_version, given.batch_size, given.model_memory,
-            )  # fmt: skip
+                load_definition(given, is_model),
+                given.job_arguments,
+                field,
+                given.column,
+                (given.min, given.max),
+                given.model_version,
+                given.batch_size,
+                given.model_memory,
+            )
         case "block":
             from mrcore.corpus.blocklist import block_step
 
@@ -218,9 +247,13 @@ def _corpus_of(arguments: argparse.Namespace, paths: Sequence[str]) -> Node:
 
 def _files_of(arguments: argparse.Namespace, paths: Sequence[str], form: str | None, field: str | None) -> Node:
     files = sources.documents_in(
-        paths, form, field, all_files=arguments.all_files, raw=arguments.compression == "none",
+        paths,
+        form,
+        field,
+        all_files=arguments.all_files,
+        raw=arguments.compression == "none",
         keeps_last=arguments.duplicates == "last",
-    )  # fmt: skip
+    )
     if isinstance(files, Table) and isinstance(files.form, Columnar):
         return replace(files, form=columnar_form_of(arguments, file_format(files.form).name))
     return files

@@ -37,9 +37,11 @@ S = TypeVar("S", bound=Service)
 
 
 def serve(
-    arguments: argparse.Namespace, make: Callable[[Callable[[str], None]], S],
-    finish: Callable[[S], None] = lambda service: None, is_done: Callable[[S], bool] = lambda service: False,
-) -> int:  # fmt: skip
+    arguments: argparse.Namespace,
+    make: Callable[[Callable[[str], None]], S],
+    finish: Callable[[S], None] = lambda service: None,
+    is_done: Callable[[S], bool] = lambda service: False,
+) -> int:
     """Runs a service until a signal asks this process to end; returns the exit status.
 
     Args:

@@ -61,10 +61,12 @@ class Parser(argparse.ArgumentParser):
         import textwrap
 
         def fill(text: str | None) -> str:  # a paragraph with indented lines is a table, and keeps its layout
-            return "\n\n".join([
-                part if "\n " in part else textwrap.fill(part, WIDTH, break_on_hyphens=False)
-                for part in (text or "").strip().split("\n\n")
-            ])  # fmt: skip
+            return "\n\n".join(
+                [
+                    part if "\n " in part else textwrap.fill(part, WIDTH, break_on_hyphens=False)
+                    for part in (text or "").strip().split("\n\n")
+                ]
+            )
 
         examples = self.examples or "\n".join([one.examples.partition("\n")[0] for one in below(self).values()])
         texts = self.description, self.epilog
@@ -95,9 +97,16 @@ class Parser(argparse.ArgumentParser):
 
 
 def add_command(
-    under: Commands, usage: str, summary: str, examples: str = "", notes: str = "", *, about: str = "",
-    is_grouped: bool = False, help_flags: Sequence[str] = _HELP,
-) -> Parser:  # fmt: skip
+    under: Commands,
+    usage: str,
+    summary: str,
+    examples: str = "",
+    notes: str = "",
+    *,
+    about: str = "",
+    is_grouped: bool = False,
+    help_flags: Sequence[str] = _HELP,
+) -> Parser:
     """Adds a subcommand and returns its parser.
 
     Args:
@@ -109,9 +118,14 @@ def add_command(
     """
     name, _, operands = usage.partition(" ")
     parser = under.add_parser(
-        name, help=summary, usage=f"%(prog)s {operands}", description=about or f"{summary[0].upper()}{summary[1:]}.",
-        epilog=notes, is_grouped=is_grouped, help_flags=help_flags,
-    )  # fmt: skip
+        name,
+        help=summary,
+        usage=f"%(prog)s {operands}",
+        description=about or f"{summary[0].upper()}{summary[1:]}.",
+        epilog=notes,
+        is_grouped=is_grouped,
+        help_flags=help_flags,
+    )
     parser.summary, parser.examples = summary, examples
     return parser
 

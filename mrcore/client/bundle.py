@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 BYTES_MAX = 64 << 20
 DATA_FOLDER = "data-files"
 OBJECT_FILE = "submitted_object.py:job"
-_LOADER = b'''\
+_LOADER = b"""\
 import os
 import pickle
 
@@ -34,7 +34,7 @@ def job(inputs):
     with open(os.path.join(os.path.dirname(__file__), "submitted_object.pickle"), "rb") as file:
         pickle.load(file).adopt()
         return pickle.load(file)
-'''
+"""
 
 
 def bundle_of_file(given: str, data_files: Mapping[str, str] = {}) -> tuple[bytes, str]:

@@ -62,12 +62,25 @@ class Client:
         return self._requests.is_local
 
     def submit(
-        self, job: object, inputs: Path | Sequence[Path] = (), output: Path | None = None, *,
-        options: Mapping[str, object] = {}, arguments: Sequence[str] = (), reducers: int | None = None,
-        combiner: bool = True, priority: int = 0, workers: int | None = None, memory: str | None = None, name: str = "",
-        on_server: bool = False, key: str | None = None, env: Mapping[str, str] | Sequence[str] | None = None,
-        files: Sequence[Path] | None = None, verb: str = "run",
-    ) -> ServedHandle:  # fmt: skip
+        self,
+        job: object,
+        inputs: Path | Sequence[Path] = (),
+        output: Path | None = None,
+        *,
+        options: Mapping[str, object] = {},
+        arguments: Sequence[str] = (),
+        reducers: int | None = None,
+        combiner: bool = True,
+        priority: int = 0,
+        workers: int | None = None,
+        memory: str | None = None,
+        name: str = "",
+        on_server: bool = False,
+        key: str | None = None,
+        env: Mapping[str, str] | Sequence[str] | None = None,
+        files: Sequence[Path] | None = None,
+        verb: str = "run",
+    ) -> ServedHandle:
         """Submits a job, and returns its handle once the service has stored it. It then runs exactly once.
 
         Args:
@@ -114,11 +127,22 @@ class Client:
         paths = [inputs] if isinstance(inputs, str | bytes | os.PathLike) else inputs
         name = name or (getattr(job, "__name__", type(job).__name__) if file == OBJECT_FILE else "")
         submission = Submission(
-            verb, [self._path(one) for one in paths], None if output is None else self._path(output),
-            dict(options), file, bundle, list(arguments), reducers, combiner, priority,  # type: ignore[arg-type]
-            Resources(workers, memory), name, os.getcwd() if file and bundle and self.is_local else None, variables,
+            verb,
+            [self._path(one) for one in paths],
+            None if output is None else self._path(output),
+            dict(options),
+            file,
+            bundle,
+            list(arguments),
+            reducers,
+            combiner,
+            priority,  # type: ignore[arg-type]
+            Resources(workers, memory),
+            name,
+            os.getcwd() if file and bundle and self.is_local else None,
+            variables,
             [f"{DATA_FOLDER}/{name}" for name in data_files],
-        )  # fmt: skip
+        )
         try:
             body = msgspec.json.encode(submission, enc_hook=unfolded)
         except (TypeError, ValueError) as error:

@@ -251,9 +251,20 @@ def progress_of(job: Job) -> Progress:
     phase = next((one for one in job.phases if one.name == job.phase), None)
     share, done, tasks = (0.0, 0, 0) if phase is None else (phase.percent / 100, phase.done, phase.tasks)
     return Progress(
-        job.phase, job.stage, job.stages, share, done, tasks, job.bytes_in, job.input_bytes, job.seconds, job.workers,
-        job.failed_attempts, job.pending_reason or job.status, operators=job.operators,
-    )  # fmt: skip
+        job.phase,
+        job.stage,
+        job.stages,
+        share,
+        done,
+        tasks,
+        job.bytes_in,
+        job.input_bytes,
+        job.seconds,
+        job.workers,
+        job.failed_attempts,
+        job.pending_reason or job.status,
+        operators=job.operators,
+    )
 
 
 def error_of(job: JobDetail) -> MrcoreError:

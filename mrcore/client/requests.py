@@ -41,10 +41,15 @@ _CLOSED = (ConnectionError, ssl.SSLEOFError)
 _TOKEN = re.compile(rb"^\s*(mrcore-api-[A-Za-z0-9_-]{43})\s*(?:#.*)?$", re.MULTILINE)
 _LOST = (OSError, http.client.HTTPException)
 _KINDS: dict[int | str, type[MrcoreError]] = {
-    401: AuthenticationError, "scope": AuthenticationError, "not_owner": AuthenticationError,
-    "output_exists": errors.OutputExistsError, "not_allowed": InputError, 410: InputError, 507: errors.DiskFullError,
+    401: AuthenticationError,
+    "scope": AuthenticationError,
+    "not_owner": AuthenticationError,
+    "output_exists": errors.OutputExistsError,
+    "not_allowed": InputError,
+    410: InputError,
+    507: errors.DiskFullError,
     **dict.fromkeys((400, 403, 404, 409, 413, 422), UsageError),
-}  # fmt: skip
+}
 
 
 class Requests:
@@ -156,9 +161,7 @@ class Requests:
             self._last_error = _unreachable(f"cannot reach {self.url}: {why}")
 
     @contextlib.contextmanager
-    def _open(
-        self, method: str, path: str, body: bytes | None, headers: Mapping[str, str]
-    ) -> Iterator[Any]:
+    def _open(self, method: str, path: str, body: bytes | None, headers: Mapping[str, str]) -> Iterator[Any]:
         connection = (
             http.client.HTTPConnection(self._host, self._port, timeout=10)
             if self._tls is None

@@ -43,7 +43,7 @@ _DEFINED_IN = {
     "PbftClient": "mrcore.cluster.pbft.client",
     "PbftConfig": "mrcore.cluster.pbft.config",
     "PbftReplica": "mrcore.cluster.pbft.replica",
-}  # fmt: skip
+}
 
 __all__ = sorted(_DEFINED_IN)
 

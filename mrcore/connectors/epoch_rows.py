@@ -192,9 +192,9 @@ class EpochRows:
         names = None if file.has_header else tuple([column.name for column in self.columns])
         form = Csv(names=names) if self._form == "csv" else JsonLines()
         # The columns also say how the input had them, which does not hold for the staged files.
-        columns = tuple([
-            Column(one.name, "string" if one.name in as_text else one.type, path=(one.name,)) for one in self.columns
-        ])  # fmt: skip
+        columns = tuple(
+            [Column(one.name, "string" if one.name in as_text else one.type, path=(one.name,)) for one in self.columns]
+        )
         reader = RowReader(RowSource((), form, columns, certain=True), MEMORY)
         size = os.path.getsize(file.path)
         for batch in reader.batches(Span(file.path, 0, size, size, raw=True)):

@@ -34,9 +34,8 @@ _PREFIX = "__label__"
 
 
 def classify_step(
-    model: object, field: object, keep: str | Iterable[str] | None, least: object, label: str | None,
-    column: str | None,
-) -> Classify:  # fmt: skip
+    model: object, field: object, keep: str | Iterable[str] | None, least: object, label: str | None, column: str | None
+) -> Classify:
     """Returns the step for the arguments of :meth:`mrcore.Dataset.classify`.
 
     Raises:

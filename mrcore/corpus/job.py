@@ -223,9 +223,12 @@ class CorpusJob(MultiPass, frozen=True):
             inputs = list(group)
             can_enter = kind_of(inputs[0].packing) in READABLE and not form.encoding
             planned = plan_splits(
-                inputs, size, per_file=split == 0, whole=not large,
+                inputs,
+                size,
+                per_file=split == 0,
+                whole=not large,
                 entries_of=find_entries if can_enter else lambda source: (),
-            )  # fmt: skip
+            )
             tasks += filter(None, [tuple(_aligned(spans, first)) for spans in planned])
             first += len(inputs)
         return found._replace(tasks=tasks, split_bytes=0 if split == 0 else size, is_equal=split is None)
@@ -245,10 +248,11 @@ class CorpusJob(MultiPass, frozen=True):
         documents, lines = _estimate_counts(found, self.form) if dedups else (0, 0)
         is_divided = self.end in steps and (isinstance(self.end, Tokenize) or bool(self.partition_by))
         return (self.shuffle in steps or is_divided) * found.text_bytes + sum(
-            documents * (16 + step.bands * (18 + 2 * step.rows)) if step.near
+            documents * (16 + step.bands * (18 + 2 * step.rows))
+            if step.near
             else 32 * (lines if step.of == "lines" else documents)
             for step in dedups
-        )  # fmt: skip
+        )
 
 
 def _aligned(spans: Sequence[Span], first: int) -> Iterator[Span]:

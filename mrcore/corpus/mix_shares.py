@@ -37,15 +37,21 @@ def plan_epochs(passes: Passes, step: Mix, tokenizer: Read) -> tuple[Results, tu
     reads = [[read_of("runs", counted, FIRST + number)] for number in range(len(rests))]
     filled = [result.sizes for result in passes.reduce("fill", reads, PartWrite(), numbers=rests)]
     taken = [whole * tokens + rest[2] for whole, tokens, rest in zip(epochs, available, filled, strict=True)]
-    passes.report.add_section("mix", [
-        {
-            "source": name, "weight": step.weights[number], "available_tokens": available[number],
-            "documents": epochs[number] * documents[number] + filled[number][1], "tokens": taken[number],
-            "share": round(taken[number] / max(1, sum(taken)), 6),
-            "epochs": round(taken[number] / available[number], 6),
-        }
-        for number, name in enumerate(step.sources)
-    ])  # fmt: skip
+    passes.report.add_section(
+        "mix",
+        [
+            {
+                "source": name,
+                "weight": step.weights[number],
+                "available_tokens": available[number],
+                "documents": epochs[number] * documents[number] + filled[number][1],
+                "tokens": taken[number],
+                "share": round(taken[number] / max(1, sum(taken)), 6),
+                "epochs": round(taken[number] / available[number], 6),
+            }
+            for number, name in enumerate(step.sources)
+        ],
+    )
     return counted, tuple([number for whole, rest in zip(epochs, filled, strict=True) for number in (whole, rest[0])])
 
 

@@ -36,9 +36,14 @@ NOT_TAKEN = b',"rule":"mix"'
 
 
 def mix_step(
-    names: Sequence[str], weights: Sequence[Any], tokens: object, tokenizer: object, max_epochs: Any, seed: int,
+    names: Sequence[str],
+    weights: Sequence[Any],
+    tokens: object,
+    tokenizer: object,
+    max_epochs: Any,
+    seed: int,
     field: object,
-) -> Mix:  # fmt: skip
+) -> Mix:
     """Returns the step for the arguments of :func:`mrcore.mix`, or raises ``UsageError``."""
     if not 0 < len(names) <= SOURCES_MAX:
         raise UsageError(f"a mix takes 1 to {SOURCES_MAX:,} sources, got {len(names):,}: name them with their weights")

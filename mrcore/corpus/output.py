@@ -62,9 +62,15 @@ class Output:
     """
 
     def __init__(
-        self, job: CorpusJob, report: Report, steps: StageSteps, index: int, corpus: CorpusFiles,
-        layout_of: Callable[[int], Layout], stack: contextlib.ExitStack,
-    ) -> None:  # fmt: skip
+        self,
+        job: CorpusJob,
+        report: Report,
+        steps: StageSteps,
+        index: int,
+        corpus: CorpusFiles,
+        layout_of: Callable[[int], Layout],
+        stack: contextlib.ExitStack,
+    ) -> None:
         splits = corpus.splits
         inputs = splits.inputs
         self.job = job

@@ -120,10 +120,17 @@ class _Page:
         for step, name in self._names.items():
             rules = self._attribution.rules.get(step) or {"": [0, 0, 0]}
             for rule, counts in sorted(rules.items(), key=lambda item: (-item[1][_DOCUMENTS], item[0])):
-                rows.append([
-                    name, rule, counts[_DOCUMENTS], _share(counts[_DOCUMENTS], self._input[_DOCUMENTS]),
-                    counts[_CHANGED], counts[_TOKENS], _share(counts[_TOKENS], self._input[_TOKENS]),
-                ])  # fmt: skip
+                rows.append(
+                    [
+                        name,
+                        rule,
+                        counts[_DOCUMENTS],
+                        _share(counts[_DOCUMENTS], self._input[_DOCUMENTS]),
+                        counts[_CHANGED],
+                        counts[_TOKENS],
+                        _share(counts[_TOKENS], self._input[_TOKENS]),
+                    ]
+                )
         return _table(("step", "rule", "documents", "of input", "only changed", self._unit, "of input"), rows)
 
     def _groups(self, dimension: str) -> Iterator[str]:

@@ -304,9 +304,15 @@ class Passes(StageTasks):
         return files.splits.tasks[task][:1] if files.ids else files.splits.tasks[task]
 
     def _spec(
-        self, name: str, task: int, source: Any, reads: list[Read], target: Any, arguments: bytes,
+        self,
+        name: str,
+        task: int,
+        source: Any,
+        reads: list[Read],
+        target: Any,
+        arguments: bytes,
         code: Code | None = None,
-    ) -> TaskSpec:  # fmt: skip
+    ) -> TaskSpec:
         operator = CorpusTask(name, arguments, tuple(reads), code)
         # Only final output is synced. A resumed run verifies intermediate files, and rewrites damaged ones.
         is_synced = getattr(target, "is_result", False)
@@ -325,9 +331,15 @@ class Passes(StageTasks):
         return results
 
     def reduce(
-        self, name: str, reads: Sequence[list[Read]], target: Any, *, is_interim: bool = False,
-        take: Callable[[TaskResult], None] | None = None, **more: Any,
-    ) -> Results:  # fmt: skip
+        self,
+        name: str,
+        reads: Sequence[list[Read]],
+        target: Any,
+        *,
+        is_interim: bool = False,
+        take: Callable[[TaskResult], None] | None = None,
+        **more: Any,
+    ) -> Results:
         """Runs a task for each list of inputs."""
         arguments = self.arguments(**more)  # shared by all tasks, because they may list every input file
         specs = [self._spec(name, task, _NOTHING, some, target, arguments) for task, some in enumerate(reads)]
@@ -348,9 +360,17 @@ class Passes(StageTasks):
         return _partitions_of("runs", results, range(first, first + self._partitions))
 
     def scan(
-        self, name: str, target: Any, columns: Sequence[str] = (), reads: Sequence[Read] = (), *, source: int = 0,
-        take: Callable[[TaskResult], None] | None = None, code: Code | None = None, **more: Any,
-    ) -> Results:  # fmt: skip
+        self,
+        name: str,
+        target: Any,
+        columns: Sequence[str] = (),
+        reads: Sequence[Read] = (),
+        *,
+        source: int = 0,
+        take: Callable[[TaskResult], None] | None = None,
+        code: Code | None = None,
+        **more: Any,
+    ) -> Results:
         """Runs a pass: one task for each split of a source.
 
         Args:
@@ -457,9 +477,11 @@ class Passes(StageTasks):
         Some filters run again in every pass, so their verdicts are always included.
         """
         reads = [
-            read for number, reads_of in self._verdicts.items() for read in reads_of(task)
+            read
+            for number, reads_of in self._verdicts.items()
+            for read in reads_of(task)
             if number >= self._logged or self.job.repeats(number)
-        ]  # fmt: skip
+        ]
         if reads:  # a verdict names its cause by position, which the places translate to a file and a row
             reads.append(self._places)
         may_have_removed = self._logged or self.job.tokenizer or self.steps.options.retries.skip_bad
@@ -675,10 +697,15 @@ class Passes(StageTasks):
         runs = self.scan(name, self.runs(FIRST + parts * pieces), layout=layout, inputs=inputs)
         is_piece = pieces > 1 or output.is_single
         self.reduce(
-            "write", _partitions_of("runs", runs, range(FIRST, FIRST + parts * pieces)),
-            self._files(are_results=not is_piece), take=lambda result: output.take(result, are_pieces=is_piece),
-            numbers=(pieces,), outputs=((output.compressions[0], is_piece),), layout=layout, inputs=inputs,
-        )  # fmt: skip
+            "write",
+            _partitions_of("runs", runs, range(FIRST, FIRST + parts * pieces)),
+            self._files(are_results=not is_piece),
+            take=lambda result: output.take(result, are_pieces=is_piece),
+            numbers=(pieces,),
+            outputs=((output.compressions[0], is_piece),),
+            layout=layout,
+            inputs=inputs,
+        )
 
     def _partition(self) -> None:
         """Writes the documents into the folders of their values: a pass sends them to the tasks that do."""

@@ -134,7 +134,9 @@ def _summary(totals: Totals) -> dict[str, Any]:
 
     kept, removed = [key for key in totals if not key[0]], sorted([key for key in totals if not key[1]])
     return {
-        "input": summed(kept + removed), "kept": summed(kept), "removed": summed(removed),
+        "input": summed(kept + removed),
+        "kept": summed(kept),
+        "removed": summed(removed),
         "rules": {key[0].decode(): summed([key]) for key in removed},
         "changed": {key[0].decode(): summed([key]) for key in sorted(totals) if all(key)},
-    }  # fmt: skip
+    }

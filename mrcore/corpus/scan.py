@@ -94,9 +94,12 @@ class Scan:
             held += self._step.reserved_bytes
         task.memory = max(TASK_LEAST // 2, task.memory - held)
         self.batch = Documents(
-            task.allocate, map(str.encode, self.names), isinstance(form, JsonLines),
-            getattr(form, "keeps_last", False), task.arguments.first_task + task.spec.task,
-        )  # fmt: skip
+            task.allocate,
+            map(str.encode, self.names),
+            isinstance(form, JsonLines),
+            getattr(form, "keeps_last", False),
+            task.arguments.first_task + task.spec.task,
+        )
         self.span: Span
         self.reader: Any
         self.languages: list[bytes | None] | None = None

@@ -58,16 +58,26 @@ def is_model(value: object) -> bool:
     """Whether a value of a file may be its model: a class whose objects can be called, or else a public function."""
     if isinstance(value, type):
         return "__call__" in dir(value)
-    return isinstance(value, types.FunctionType) and not value.__name__.startswith("_") and not any(
-        isinstance(other, type) and other.__module__ == value.__module__ and is_model(other)
-        for other in value.__globals__.values()
+    return (
+        isinstance(value, types.FunctionType)
+        and not value.__name__.startswith("_")
+        and not any(
+            isinstance(other, type) and other.__module__ == value.__module__ and is_model(other)
+            for other in value.__globals__.values()
+        )
     )
 
 
 def score_step(
-    model: object, arguments: object, field: object, column: str | None, limits: tuple[object, object],
-    version: object, batch_size: int, memory: int | str | None,
-) -> Score:  # fmt: skip
+    model: object,
+    arguments: object,
+    field: object,
+    column: str | None,
+    limits: tuple[object, object],
+    version: object,
+    batch_size: int,
+    memory: int | str | None,
+) -> Score:
     """Returns the step for the arguments of :meth:`mrcore.Dataset.score`, or raises ``UsageError``."""
     if not callable(model):
         raise UsageError(f"score() needs a class or a function, got {type(model).__name__}: fastText has classify()")
@@ -88,10 +98,17 @@ def score_step(
     check_number("memory", reserved, 0, 1 << 62)
     paths = [os.fsdecode(value) for value in arguments if isinstance(value, str | os.PathLike)]
     return Score(
-        UserModel(model, tuple(arguments)), field_of(field), column, least, most,
-        "" if version is None else str(version), batch_size, reserved,
-        tuple([file_digest(path) for path in paths if os.path.isfile(path)]), _returns_floats(model),
-    )  # fmt: skip
+        UserModel(model, tuple(arguments)),
+        field_of(field),
+        column,
+        least,
+        most,
+        "" if version is None else str(version),
+        batch_size,
+        reserved,
+        tuple([file_digest(path) for path in paths if os.path.isfile(path)]),
+        _returns_floats(model),
+    )
 
 
 def _returns_floats(model: Callable[..., Any]) -> bool:

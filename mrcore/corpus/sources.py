@@ -53,9 +53,14 @@ def extracted(
 
 
 def documents_in(
-    given: Sequence[str | bytes], form: str | None, field: object, *, all_files: bool = False, raw: bool = False,
+    given: Sequence[str | bytes],
+    form: str | None,
+    field: object,
+    *,
+    all_files: bool = False,
+    raw: bool = False,
     keeps_last: bool = False,
-) -> Scan | Table | Curate:  # fmt: skip
+) -> Scan | Table | Curate:
     """Returns the node that reads files of a format, which is detected if it is None.
 
     Args:
@@ -137,9 +142,17 @@ def report_sink(path: bytes, target: Target, spelling: Spelling, *, overwrite: b
 
 
 def write_step(
-    target: Target, compression: str, by: str | None, *, mark: str | None = None, reducers: int | None = None,
-    partition_by: str | None = None, has_report_folder: bool = False, html: bool = False, tokenizer: object = None,
-) -> Write:  # fmt: skip
+    target: Target,
+    compression: str,
+    by: str | None,
+    *,
+    mark: str | None = None,
+    reducers: int | None = None,
+    partition_by: str | None = None,
+    has_report_folder: bool = False,
+    html: bool = False,
+    tokenizer: object = None,
+) -> Write:
     """Returns the end for the arguments of :meth:`mrcore.Dataset.write_like`, or raises ``UsageError``."""
     check_reducers(reducers)
     single = target.single or not target.path
@@ -156,11 +169,18 @@ def write_step(
         counter = tokenizer_name(tokenizer)
         counter_bytes = vocabulary_of(counter).memory
     return Write(
-        name_of("mark", mark, is_optional=True), name_of("by", by, is_optional=True), reducers, single,
-        target.compression if single or compression != "auto" else None, named_format=target.format,
-        has_report_folder=has_report_folder, partition_by=name_of("partition_by", partition_by, is_optional=True),
-        html=bool(html), tokenizer=counter, tokenizer_bytes=counter_bytes,
-    )  # fmt: skip
+        name_of("mark", mark, is_optional=True),
+        name_of("by", by, is_optional=True),
+        reducers,
+        single,
+        target.compression if single or compression != "auto" else None,
+        named_format=target.format,
+        has_report_folder=has_report_folder,
+        partition_by=name_of("partition_by", partition_by, is_optional=True),
+        html=bool(html),
+        tokenizer=counter,
+        tokenizer_bytes=counter_bytes,
+    )
 
 
 def source_name(plan: Node) -> str:

@@ -528,9 +528,16 @@ def share_found(similarity: float, bands: int, rows: int) -> float:
 
 
 def dedup_step(
-    field: object, of: str, near: float | None, normalize: bool, keep: str, within: str | None,
-    against_field: tuple[str, ...], unicode_form: str | None = None, **minhash: Any,
-) -> Dedup:  # fmt: skip
+    field: object,
+    of: str,
+    near: float | None,
+    normalize: bool,
+    keep: str,
+    within: str | None,
+    against_field: tuple[str, ...],
+    unicode_form: str | None = None,
+    **minhash: Any,
+) -> Dedup:
     """Returns the step for the arguments of :meth:`mrcore.Dataset.dedup`, or raises ``UsageError``."""
     check_choice("of", of, ("documents", "paragraphs", "lines"))
     if not (isinstance(keep, str) and keep[:4] in ("max:", "min:") and keep[4:]):

@@ -221,10 +221,16 @@ class Task:
         if self._writer is None:
             spec, target = self.spec, self.spec.target
             assert isinstance(target, ShuffleWrite)
-            self._run = self.stack.enter_context(RunWriter(
-                self.env.output, target.partitions, kind="buckets", sync=spec.sync, disk=self.env.disk,
-                compress=target.compress,
-            ))  # fmt: skip
+            self._run = self.stack.enter_context(
+                RunWriter(
+                    self.env.output,
+                    target.partitions,
+                    kind="buckets",
+                    sync=spec.sync,
+                    disk=self.env.disk,
+                    compress=target.compress,
+                )
+            )
             memory = min(self.memory // _WRITER_SHARE, self.arguments.run_bytes)
             self._writer = self.env.take(BucketWriter, (target.partitions, memory))
             self._writer.begin(self._run)

@@ -185,9 +185,15 @@ def _type_name(kind: Any) -> Any:
 
 
 _TYPES: dict[Any, Any] = {
-    int: "int", float: "float", str: "string", "str": "string", bool: "bool", datetime.date: "date",
-    datetime.datetime: "timestamp", bytes: "binary",
-}  # fmt: skip
+    int: "int",
+    float: "float",
+    str: "string",
+    "str": "string",
+    bool: "bool",
+    datetime.date: "date",
+    datetime.datetime: "timestamp",
+    bytes: "binary",
+}
 
 
 def function_of(name: str, function: Any) -> Any:

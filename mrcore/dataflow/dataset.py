@@ -478,9 +478,13 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         return self._transform(with_partition_function, function)
 
     def pipe_through(
-        self, command: str | Sequence[str], *, env: Mapping[str, str] | None = None, timeout: float | None = 600,
+        self,
+        command: str | Sequence[str],
+        *,
+        env: Mapping[str, str] | None = None,
+        timeout: float | None = 600,
         check: bool = True,
-    ) -> Dataset[Any]:  # fmt: skip
+    ) -> Dataset[Any]:
         """Runs a program on each partition: it reads the elements as lines, and the lines that it writes are kept.
 
         Elements are bytes, str, numbers, or tuples of these, whose fields are joined by TAB. The result is bytes if the
@@ -657,9 +661,14 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     @overload
     def words(self, column: str | None = None, *, by: Names = (), **how: Unpack[Tokenizing]) -> Dataset[Any]: ...
     def words(
-        self, column: str | None = None, *, by: Names = (), tokenizer: str = "whitespace",
-        lower: bool | Literal["keep-dotted-i"] = False, stop_words: Words | None = None,
-    ) -> Dataset[Any]:  # fmt: skip
+        self,
+        column: str | None = None,
+        *,
+        by: Names = (),
+        tokenizer: str = "whitespace",
+        lower: bool | Literal["keep-dotted-i"] = False,
+        stop_words: Words | None = None,
+    ) -> Dataset[Any]:
         r"""Tokenizes each element, which must be text. The words of a str are str, and those of bytes are bytes.
 
         Of rows, it tokenizes one column, and returns a row for each word. :meth:`count`, :meth:`top`, :meth:`index` and
@@ -705,14 +714,27 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     ) -> Dataset[TextT]: ...
     @overload
     def ngrams(
-        self, n: int, n_max: int | None = None, *, column: str | None = None, by: Names = (), cross_lines: bool = False,
-        **how: Unpack[Tokenizing],
-    ) -> Dataset[Any]: ...  # fmt: skip
-    def ngrams(
-        self, n: int, n_max: int | None = None, *, column: str | None = None, by: Names = (),
-        tokenizer: str = "whitespace", lower: bool | Literal["keep-dotted-i"] = False, stop_words: Words | None = None,
+        self,
+        n: int,
+        n_max: int | None = None,
+        *,
+        column: str | None = None,
+        by: Names = (),
         cross_lines: bool = False,
-    ) -> Dataset[Any]:  # fmt: skip
+        **how: Unpack[Tokenizing],
+    ) -> Dataset[Any]: ...
+    def ngrams(
+        self,
+        n: int,
+        n_max: int | None = None,
+        *,
+        column: str | None = None,
+        by: Names = (),
+        tokenizer: str = "whitespace",
+        lower: bool | Literal["keep-dotted-i"] = False,
+        stop_words: Words | None = None,
+        cross_lines: bool = False,
+    ) -> Dataset[Any]:
         """Produces n-grams: sequences of ``n`` words of a line, joined by one space.
 
         Args:
@@ -769,13 +791,27 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         return self._tokens("lines", KeyExtraction("lines", bool(lower)))
 
     def sort(
-        self, *keys: Any, key: Callable[[T_co], Any] | None = None, by: Any = (),
-        descending: bool | Sequence[bool] = False, nulls_last: bool | Sequence[bool] = False,
-        maintain_order: bool = True, separator: str | bytes | None = None, reverse: bool = False,
-        unique: bool = False, stable: bool = False, numeric: bool = False, general_numeric: bool = False,
-        human_numeric: bool = False, month: bool = False, version: bool = False, ignore_case: bool = False,
-        ignore_leading_blanks: bool = False, dictionary_order: bool = False, ignore_nonprinting: bool = False,
-    ) -> Dataset[Any]:  # fmt: skip
+        self,
+        *keys: Any,
+        key: Callable[[T_co], Any] | None = None,
+        by: Any = (),
+        descending: bool | Sequence[bool] = False,
+        nulls_last: bool | Sequence[bool] = False,
+        maintain_order: bool = True,
+        separator: str | bytes | None = None,
+        reverse: bool = False,
+        unique: bool = False,
+        stable: bool = False,
+        numeric: bool = False,
+        general_numeric: bool = False,
+        human_numeric: bool = False,
+        month: bool = False,
+        version: bool = False,
+        ignore_case: bool = False,
+        ignore_leading_blanks: bool = False,
+        dictionary_order: bool = False,
+        ignore_nonprinting: bool = False,
+    ) -> Dataset[Any]:
         """Sorts any elements by a function, rows by columns or expressions, or text as ``mrcore sort`` sorts lines.
 
         **With** ``key``, **and elements other than rows and text**: the result is that of Python's ``sorted()``. The
@@ -837,9 +873,17 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             raise UsageError("a dataset that follows files is unbounded, so it cannot be sorted: remove follow=True")
         keys = (*keys, *(by if isinstance(by, list | tuple) else [by]))
         flags = {
-            "r": reverse, "n": numeric, "g": general_numeric, "h": human_numeric, "M": month, "V": version,
-            "f": ignore_case, "b": ignore_leading_blanks, "d": dictionary_order, "i": ignore_nonprinting,
-        }  # fmt: skip
+            "r": reverse,
+            "n": numeric,
+            "g": general_numeric,
+            "h": human_numeric,
+            "M": month,
+            "V": version,
+            "f": ignore_case,
+            "b": ignore_leading_blanks,
+            "d": dictionary_order,
+            "i": ignore_nonprinting,
+        }
         if key is None and len(keys) == 1 and callable(keys[0]):
             key, keys = keys[0], ()
         is_for_text = unique or separator is not None or any(flags[letter] for letter in flags if letter != "r")
@@ -991,9 +1035,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             self._refuse_rows("bottom", f"write bottom_k({count}, by='column'), or bottom({count}, key=f)")
         return self._first_by_key("bottom", count, key, descending=False)
 
-    def distinct(
-        self, *columns: str, within: str | Timedelta | None = None, approx: bool = False
-    ) -> Dataset[T_co]:
+    def distinct(self, *columns: str, within: str | Timedelta | None = None, approx: bool = False) -> Dataset[T_co]:
         """Keeps each distinct element once, sorted. With ``columns`` and ``within``, de-duplicates events instead.
 
         Args:
@@ -1548,9 +1590,13 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         return pivoted(self._rows(), on, index, values, aggregate_function)
 
     def unpivot(
-        self, on: Names | None = None, *, index: Names | None = None, variable_name: str = "variable",
+        self,
+        on: Names | None = None,
+        *,
+        index: Names | None = None,
+        variable_name: str = "variable",
         value_name: str = "value",
-    ) -> Dataset[dict[str, Any]]:  # fmt: skip
+    ) -> Dataset[dict[str, Any]]:
         """Turns wide rows into long ones, with the columns ``index``, the name of a column of ``on``, and its value.
 
         Numbers of several types become floats, and other values of several types strings.
@@ -1676,11 +1722,21 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
     @waits_for_others
     def join(
-        self, other: Dataset[Any], on: str | Sequence[str] | None = None, how: str = "inner", *,
-        left_on: str | Sequence[str] = (), right_on: str | Sequence[str] = (), suffix: str = "_right",
-        coalesce: bool | None = None, maintain_order: str | bool | None = None, before: str | Timedelta | None = None,
-        after: str | Timedelta | None = None, refresh: str | Timedelta | None = None, name: str | None = None,
-    ) -> Dataset[Any]:  # fmt: skip
+        self,
+        other: Dataset[Any],
+        on: str | Sequence[str] | None = None,
+        how: str = "inner",
+        *,
+        left_on: str | Sequence[str] = (),
+        right_on: str | Sequence[str] = (),
+        suffix: str = "_right",
+        coalesce: bool | None = None,
+        maintain_order: str | bool | None = None,
+        before: str | Timedelta | None = None,
+        after: str | Timedelta | None = None,
+        refresh: str | Timedelta | None = None,
+        name: str | None = None,
+    ) -> Dataset[Any]:
         """Joins two datasets of rows on equal columns, or two datasets of pairs on their keys.
 
         **Rows**: the result has the columns of both sides. The key columns appear once, with their names in this
@@ -1767,8 +1823,15 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         if on is None and not left_on and not right_on:
             from mrcore.dataflow.methods.element_methods import joined_elements
 
-            for_rows = {"suffix": suffix != "_right", "coalesce": coalesce, "maintain_order": maintain_order,
-                        "before": before, "after": after, "refresh": refresh, "name": name}  # fmt: skip
+            for_rows = {
+                "suffix": suffix != "_right",
+                "coalesce": coalesce,
+                "maintain_order": maintain_order,
+                "before": before,
+                "after": after,
+                "refresh": refresh,
+                "name": name,
+            }
             pairs = joined_elements(_dataset_of("join", self).plan, _dataset_of("join", other).plan, how, for_rows)
             if pairs is not None:
                 return Dataset(pairs)
@@ -1824,12 +1887,23 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
     @waits_for_others
     def join_asof(
-        self, other: Dataset[Any], *, on: str | None = None, left_on: str | None = None, right_on: str | None = None,
-        by: str | Sequence[str] | None = None, by_left: str | Sequence[str] | None = None,
-        by_right: str | Sequence[str] | None = None, strategy: str = "backward",
-        tolerance: str | Timedelta | float | None = None, allow_exact_matches: bool = True, suffix: str = "_right",
-        coalesce: bool = True, check_sortedness: bool = True, name: str | None = None,
-    ) -> Dataset[dict[str, Any]]:  # fmt: skip
+        self,
+        other: Dataset[Any],
+        *,
+        on: str | None = None,
+        left_on: str | None = None,
+        right_on: str | None = None,
+        by: str | Sequence[str] | None = None,
+        by_left: str | Sequence[str] | None = None,
+        by_right: str | Sequence[str] | None = None,
+        strategy: str = "backward",
+        tolerance: str | Timedelta | float | None = None,
+        allow_exact_matches: bool = True,
+        suffix: str = "_right",
+        coalesce: bool = True,
+        check_sortedness: bool = True,
+        name: str | None = None,
+    ) -> Dataset[dict[str, Any]]:
         """Gives each row the columns of the row of ``other`` that is closest in time, or nulls if there is none.
 
         Neither side has to be sorted, and the result has the order of this one. A null matches nothing. Columns of CSV
@@ -1868,9 +1942,15 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
         return join_asof(
             [self._rows(needs_types=True), _dataset_of("join_asof", other)._rows(needs_types=True)],
-            key_names(on, left_on, right_on, "on"), key_names(by, by_left, by_right, "by"), strategy=strategy,
-            tolerance=tolerance, allows_equal=allow_exact_matches, suffix=suffix, coalesce=coalesce, name=name,
-        )  # fmt: skip
+            key_names(on, left_on, right_on, "on"),
+            key_names(by, by_left, by_right, "by"),
+            strategy=strategy,
+            tolerance=tolerance,
+            allows_equal=allow_exact_matches,
+            suffix=suffix,
+            coalesce=coalesce,
+            name=name,
+        )
 
     def group_by(self, /, *columns: Any, **computed: Any) -> Grouped[Any]:
         """Groups rows by key columns. :meth:`Grouped.agg` then returns one row per group, sorted by key.
@@ -1954,11 +2034,16 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     # ---- transformations: event time and streams -------------------------------------------------
 
     def with_time(
-        self, column: str, *, unit: str | None = None, disorder: str | Timedelta | None = "auto",
-        future: str | Timedelta | None = "1h", idle: str | Timedelta | None = None,
+        self,
+        column: str,
+        *,
+        unit: str | None = None,
+        disorder: str | Timedelta | None = "auto",
+        future: str | Timedelta | None = "1h",
+        idle: str | Timedelta | None = None,
         format: str | None = None,  # noqa: A002 - the name that Polars and pandas have
         max_ahead: str | Timedelta | None = "15h",
-    ) -> Dataset[T_co]:  # fmt: skip
+    ) -> Dataset[T_co]:
         """Declares the event-time column and the watermark strategy, for windows, ``process()`` and joins by time.
 
         Windows over bounded files count every row, in any order. With a ``disorder``, which streams have by default,
@@ -2042,9 +2127,13 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         return self._transform(nodes.EventTime, clock, unit == "iso" or kind == "string", form, counts)
 
     def window(
-        self, windows: Tumbling | Sliding | Sessions, *, grace: str | Timedelta = "0s",
-        early: str | Timedelta | None = None, name: str | None = None,
-    ) -> Windowed:  # fmt: skip
+        self,
+        windows: Tumbling | Sliding | Sessions,
+        *,
+        grace: str | Timedelta = "0s",
+        early: str | Timedelta | None = None,
+        name: str | None = None,
+    ) -> Windowed:
         """Assigns rows to event-time windows. Continue with :meth:`Windowed.group_by` or :meth:`Windowed.agg`.
 
         Each resulting row has the last microsecond of its window as its event time, so another window may follow.
@@ -2205,9 +2294,12 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         return self._transform(nodes.Cache, CacheCell())
 
     def iterate(
-        self, body: Callable[[Dataset[T_co]], Dataset[T_co]], rounds: int, *,
+        self,
+        body: Callable[[Dataset[T_co]], Dataset[T_co]],
+        rounds: int,
+        *,
         until: Callable[[Dataset[T_co]], object] | None = None,
-    ) -> Dataset[T_co]:  # fmt: skip
+    ) -> Dataset[T_co]:
         """Applies ``body`` repeatedly, first to this dataset and then to the previous round's result.
 
         Returns the result of the last round. All rounds form one job: they share its worker processes, and
@@ -2351,9 +2443,13 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         return found.number
 
     def reduce(
-        self, function: Callable[[Any, Any], Any] | Any, *, default: Any = ..., executor: Executor | None = None,
+        self,
+        function: Callable[[Any, Any], Any] | Any,
+        *,
+        default: Any = ...,
+        executor: Executor | None = None,
         run: bool = True,
-    ) -> Any:  # fmt: skip
+    ) -> Any:
         """Runs the job and combines all elements into one value, as ``functools.reduce`` does with :meth:`collect`.
 
         Each task combines its own elements, and one task then the results. Which elements share a task follows from
@@ -2530,10 +2626,17 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         return explain_end(nodes.Size(self._plan) if is_size else nodes.Collect(self._plan), executor)
 
     def run(
-        self, path: Path | None = None, *, reducers: int | None = None, split: int | str | None = None,
-        single: bool = False, overwrite: bool = False, resume: bool = False, executor: Executor | None = None,
+        self,
+        path: Path | None = None,
+        *,
+        reducers: int | None = None,
+        split: int | str | None = None,
+        single: bool = False,
+        overwrite: bool = False,
+        resume: bool = False,
+        executor: Executor | None = None,
         compression: str = "auto",
-    ) -> JobResult:  # fmt: skip
+    ) -> JobResult:
         """Runs the job and returns its :class:`mrcore.JobResult`. The arguments are those of :meth:`submit`.
 
         Raises:
@@ -2554,13 +2657,24 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
     @overload
     def submit(
-        self, path: Path | None = None, *, reducers: int | None = None, split: int | str | None = None,
-        single: bool = False, overwrite: bool = False, resume: bool = False, executor: Executor | None = None,
+        self,
+        path: Path | None = None,
+        *,
+        reducers: int | None = None,
+        split: int | str | None = None,
+        single: bool = False,
+        overwrite: bool = False,
+        resume: bool = False,
+        executor: Executor | None = None,
         compression: str = "auto",
-    ) -> JobHandle[JobResult]: ...  # fmt: skip
+    ) -> JobHandle[JobResult]: ...
     @overload
     def submit(
-        self, path: Path | View | ForEachEpoch | StreamSink, *, state: Path, executor: Executor | None = None,
+        self,
+        path: Path | View | ForEachEpoch | StreamSink,
+        *,
+        state: Path,
+        executor: Executor | None = None,
         **stream: Unpack[StreamOptions],
     ) -> StreamHandle: ...
     @overload
@@ -2568,10 +2682,19 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         self, path: View | ForEachEpoch | StreamSink, *, run: Literal[False], **stream: Unpack[StreamOptions]
     ) -> Sink: ...
     def submit(
-        self, path: Path | View | ForEachEpoch | StreamSink | None = None, *, reducers: int | None = None,
-        split: int | str | None = None, single: bool = False, overwrite: bool = False, resume: bool = False,
-        executor: Executor | None = None, run: bool = True, compression: str = "auto", **stream: Any,
-    ) -> JobHandle[JobResult] | StreamHandle | Sink:  # fmt: skip
+        self,
+        path: Path | View | ForEachEpoch | StreamSink | None = None,
+        *,
+        reducers: int | None = None,
+        split: int | str | None = None,
+        single: bool = False,
+        overwrite: bool = False,
+        resume: bool = False,
+        executor: Executor | None = None,
+        run: bool = True,
+        compression: str = "auto",
+        **stream: Any,
+    ) -> JobHandle[JobResult] | StreamHandle | Sink:
         """Starts the job in the background and returns a handle; ``handle.wait()`` returns the result.
 
         Args:
@@ -2628,17 +2751,33 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
     @overload
     def write_text(
-        self, path: Path, *, reducers: int | None = None, split: int | str | None = None, single: bool = False,
-        overwrite: bool = False, resume: bool = False, executor: Executor | None = None, run: Literal[True] = True,
+        self,
+        path: Path,
+        *,
+        reducers: int | None = None,
+        split: int | str | None = None,
+        single: bool = False,
+        overwrite: bool = False,
+        resume: bool = False,
+        executor: Executor | None = None,
+        run: Literal[True] = True,
         compression: str = "auto",
-    ) -> Result[T_co]: ...  # fmt: skip
+    ) -> Result[T_co]: ...
     @overload
     def write_text(self, path: Path, *, run: Literal[False], **how: Unpack[Written]) -> Sink: ...
     def write_text(
-        self, path: Path, *, reducers: int | None = None, split: int | str | None = None, single: bool = False,
-        overwrite: bool = False, resume: bool = False, executor: Executor | None = None, run: bool = True,
+        self,
+        path: Path,
+        *,
+        reducers: int | None = None,
+        split: int | str | None = None,
+        single: bool = False,
+        overwrite: bool = False,
+        resume: bool = False,
+        executor: Executor | None = None,
+        run: bool = True,
         compression: str = "auto",
-    ) -> Result[T_co] | Sink:  # fmt: skip
+    ) -> Result[T_co] | Sink:
         r"""Writes each element as a line. Arguments, result and errors are those of :meth:`write_tsv`.
 
         Example:
@@ -2652,24 +2791,51 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
     @overload
     def write_tsv(
-        self, path: Path, *, reducers: int | None = None, split: int | str | None = None, single: bool = False,
-        overwrite: bool = False, resume: bool = False, executor: Executor | None = None, run: Literal[True] = True,
-        compression: str = "auto", escape_formulas: bool = False, partition_by: Names = (),
-    ) -> Result[T_co]: ...  # fmt: skip
+        self,
+        path: Path,
+        *,
+        reducers: int | None = None,
+        split: int | str | None = None,
+        single: bool = False,
+        overwrite: bool = False,
+        resume: bool = False,
+        executor: Executor | None = None,
+        run: Literal[True] = True,
+        compression: str = "auto",
+        escape_formulas: bool = False,
+        partition_by: Names = (),
+    ) -> Result[T_co]: ...
     @overload
     def write_tsv(
         self, path: Path, *, run: Literal[False], partition_by: Names = (), **how: Unpack[WrittenCells]
     ) -> Sink: ...
     @overload
     def write_tsv(
-        self, path: Path, *, state: Path, executor: Executor | None = None, compression: str = "auto",
-        escape_formulas: bool = False, **stream: Unpack[StreamOptions],
-    ) -> StreamResult: ...  # fmt: skip
+        self,
+        path: Path,
+        *,
+        state: Path,
+        executor: Executor | None = None,
+        compression: str = "auto",
+        escape_formulas: bool = False,
+        **stream: Unpack[StreamOptions],
+    ) -> StreamResult: ...
     def write_tsv(
-        self, path: Path, *, reducers: int | None = None, split: int | str | None = None, single: bool = False,
-        overwrite: bool = False, resume: bool = False, executor: Executor | None = None, run: bool = True,
-        compression: str = "auto", escape_formulas: bool = False, partition_by: Names = (), **stream: Any,
-    ) -> Result[T_co] | Sink | StreamResult:  # fmt: skip
+        self,
+        path: Path,
+        *,
+        reducers: int | None = None,
+        split: int | str | None = None,
+        single: bool = False,
+        overwrite: bool = False,
+        resume: bool = False,
+        executor: Executor | None = None,
+        run: bool = True,
+        compression: str = "auto",
+        escape_formulas: bool = False,
+        partition_by: Names = (),
+        **stream: Any,
+    ) -> Result[T_co] | Sink | StreamResult:
         """Writes pairs as ``key TAB value`` lines, or rows as :meth:`write_csv` does but separated by tabs.
 
         The result's ``read()`` returns the pairs or rows. The keys of native text counts are written verbatim. After a
@@ -2711,24 +2877,51 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
     @overload
     def write_csv(
-        self, path: Path, *, reducers: int | None = None, split: int | str | None = None, single: bool = False,
-        partition_by: Names = (), overwrite: bool = False, resume: bool = False, executor: Executor | None = None,
-        run: Literal[True] = True, compression: str = "auto", escape_formulas: bool = False,
-    ) -> Result[T_co]: ...  # fmt: skip
+        self,
+        path: Path,
+        *,
+        reducers: int | None = None,
+        split: int | str | None = None,
+        single: bool = False,
+        partition_by: Names = (),
+        overwrite: bool = False,
+        resume: bool = False,
+        executor: Executor | None = None,
+        run: Literal[True] = True,
+        compression: str = "auto",
+        escape_formulas: bool = False,
+    ) -> Result[T_co]: ...
     @overload
     def write_csv(
         self, path: Path, *, run: Literal[False], partition_by: Names = (), **how: Unpack[WrittenCells]
     ) -> Sink: ...
     @overload
     def write_csv(
-        self, path: Path, *, state: Path, executor: Executor | None = None,
-        compression: str = "auto", escape_formulas: bool = False, **stream: Unpack[StreamOptions],
-    ) -> StreamResult: ...  # fmt: skip
+        self,
+        path: Path,
+        *,
+        state: Path,
+        executor: Executor | None = None,
+        compression: str = "auto",
+        escape_formulas: bool = False,
+        **stream: Unpack[StreamOptions],
+    ) -> StreamResult: ...
     def write_csv(
-        self, path: Path, *, reducers: int | None = None, split: int | str | None = None, single: bool = False,
-        partition_by: Names = (), overwrite: bool = False, resume: bool = False, executor: Executor | None = None,
-        run: bool = True, compression: str = "auto", escape_formulas: bool = False, **stream: Any,
-    ) -> Result[T_co] | Sink | StreamResult:  # fmt: skip
+        self,
+        path: Path,
+        *,
+        reducers: int | None = None,
+        split: int | str | None = None,
+        single: bool = False,
+        partition_by: Names = (),
+        overwrite: bool = False,
+        resume: bool = False,
+        executor: Executor | None = None,
+        run: bool = True,
+        compression: str = "auto",
+        escape_formulas: bool = False,
+        **stream: Any,
+    ) -> Result[T_co] | Sink | StreamResult:
         """Writes rows as CSV. Each file begins with a header line.
 
         Null is an empty field, and the empty string is ``""``. A float is written as the shortest text that
@@ -2761,24 +2954,48 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
     @overload
     def write_jsonl(
-        self, path: Path, *, reducers: int | None = None, split: int | str | None = None, single: bool = False,
-        partition_by: Names = (), overwrite: bool = False, resume: bool = False, executor: Executor | None = None,
-        run: Literal[True] = True, compression: str = "auto",
-    ) -> Result[T_co]: ...  # fmt: skip
+        self,
+        path: Path,
+        *,
+        reducers: int | None = None,
+        split: int | str | None = None,
+        single: bool = False,
+        partition_by: Names = (),
+        overwrite: bool = False,
+        resume: bool = False,
+        executor: Executor | None = None,
+        run: Literal[True] = True,
+        compression: str = "auto",
+    ) -> Result[T_co]: ...
     @overload
     def write_jsonl(
         self, path: Path, *, run: Literal[False], partition_by: Names = (), **how: Unpack[WrittenRows]
     ) -> Sink: ...
     @overload
     def write_jsonl(
-        self, path: Path, *, state: Path, executor: Executor | None = None,
-        compression: str = "auto", **stream: Unpack[StreamOptions],
-    ) -> StreamResult: ...  # fmt: skip
+        self,
+        path: Path,
+        *,
+        state: Path,
+        executor: Executor | None = None,
+        compression: str = "auto",
+        **stream: Unpack[StreamOptions],
+    ) -> StreamResult: ...
     def write_jsonl(
-        self, path: Path, *, reducers: int | None = None, split: int | str | None = None, single: bool = False,
-        partition_by: Names = (), overwrite: bool = False, resume: bool = False, executor: Executor | None = None,
-        run: bool = True, compression: str = "auto", **stream: Any,
-    ) -> Result[T_co] | Sink | StreamResult:  # fmt: skip
+        self,
+        path: Path,
+        *,
+        reducers: int | None = None,
+        split: int | str | None = None,
+        single: bool = False,
+        partition_by: Names = (),
+        overwrite: bool = False,
+        resume: bool = False,
+        executor: Executor | None = None,
+        run: bool = True,
+        compression: str = "auto",
+        **stream: Any,
+    ) -> Result[T_co] | Sink | StreamResult:
         """Writes each element as a line of JSON: a row as an object, a pair as an array.
 
         NaN and infinities, which JSON lacks, become null. Bytes are written as base64 in rows with known columns, and
@@ -2801,26 +3018,58 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
     @overload
     def write_parquet(
-        self, path: Path, *, reducers: int | None = None, split: int | str | None = None, single: bool = False,
-        partition_by: Names = (), overwrite: bool = False, resume: bool = False, executor: Executor | None = None,
-        run: Literal[True] = True, plain_types: bool = False,
-    ) -> Result[T_co]: ...  # fmt: skip
+        self,
+        path: Path,
+        *,
+        reducers: int | None = None,
+        split: int | str | None = None,
+        single: bool = False,
+        partition_by: Names = (),
+        overwrite: bool = False,
+        resume: bool = False,
+        executor: Executor | None = None,
+        run: Literal[True] = True,
+        plain_types: bool = False,
+    ) -> Result[T_co]: ...
     @overload
     def write_parquet(
-        self, path: Path, *, run: Literal[False], reducers: int | None = None, single: bool = False,
-        partition_by: Names = (), overwrite: bool = False, resume: bool = False, plain_types: bool = False,
+        self,
+        path: Path,
+        *,
+        run: Literal[False],
+        reducers: int | None = None,
+        single: bool = False,
+        partition_by: Names = (),
+        overwrite: bool = False,
+        resume: bool = False,
+        plain_types: bool = False,
         **stream: Unpack[StreamOptions],
-    ) -> Sink: ...  # fmt: skip
+    ) -> Sink: ...
     @overload
     def write_parquet(
-        self, path: Path, *, state: Path, executor: Executor | None = None,
-        plain_types: bool = False, **stream: Unpack[StreamOptions],
-    ) -> StreamResult: ...  # fmt: skip
+        self,
+        path: Path,
+        *,
+        state: Path,
+        executor: Executor | None = None,
+        plain_types: bool = False,
+        **stream: Unpack[StreamOptions],
+    ) -> StreamResult: ...
     def write_parquet(
-        self, path: Path, *, reducers: int | None = None, split: int | str | None = None, single: bool = False,
-        partition_by: Names = (), overwrite: bool = False, resume: bool = False, executor: Executor | None = None,
-        run: bool = True, plain_types: bool = False, **stream: Any,
-    ) -> Result[T_co] | Sink | StreamResult:  # fmt: skip
+        self,
+        path: Path,
+        *,
+        reducers: int | None = None,
+        split: int | str | None = None,
+        single: bool = False,
+        partition_by: Names = (),
+        overwrite: bool = False,
+        resume: bool = False,
+        executor: Executor | None = None,
+        run: bool = True,
+        plain_types: bool = False,
+        **stream: Any,
+    ) -> Result[T_co] | Sink | StreamResult:
         """Writes rows as Parquet, to a directory of part files or to one file. It needs the ``arrow`` extra.
 
         Columns keep the types that they have in Parquet or Arrow input, and JSON objects and arrays of a uniform shape
@@ -2858,26 +3107,58 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
     @overload
     def write_ipc(
-        self, path: Path, *, reducers: int | None = None, split: int | str | None = None, single: bool = False,
-        partition_by: Names = (), overwrite: bool = False, resume: bool = False, executor: Executor | None = None,
-        run: Literal[True] = True, plain_types: bool = False,
-    ) -> Result[T_co]: ...  # fmt: skip
+        self,
+        path: Path,
+        *,
+        reducers: int | None = None,
+        split: int | str | None = None,
+        single: bool = False,
+        partition_by: Names = (),
+        overwrite: bool = False,
+        resume: bool = False,
+        executor: Executor | None = None,
+        run: Literal[True] = True,
+        plain_types: bool = False,
+    ) -> Result[T_co]: ...
     @overload
     def write_ipc(
-        self, path: Path, *, run: Literal[False], reducers: int | None = None, single: bool = False,
-        partition_by: Names = (), overwrite: bool = False, resume: bool = False, plain_types: bool = False,
+        self,
+        path: Path,
+        *,
+        run: Literal[False],
+        reducers: int | None = None,
+        single: bool = False,
+        partition_by: Names = (),
+        overwrite: bool = False,
+        resume: bool = False,
+        plain_types: bool = False,
         **stream: Unpack[StreamOptions],
-    ) -> Sink: ...  # fmt: skip
+    ) -> Sink: ...
     @overload
     def write_ipc(
-        self, path: Path, *, state: Path, executor: Executor | None = None,
-        plain_types: bool = False, **stream: Unpack[StreamOptions],
-    ) -> StreamResult: ...  # fmt: skip
+        self,
+        path: Path,
+        *,
+        state: Path,
+        executor: Executor | None = None,
+        plain_types: bool = False,
+        **stream: Unpack[StreamOptions],
+    ) -> StreamResult: ...
     def write_ipc(
-        self, path: Path, *, reducers: int | None = None, split: int | str | None = None, single: bool = False,
-        partition_by: Names = (), overwrite: bool = False, resume: bool = False, executor: Executor | None = None,
-        run: bool = True, plain_types: bool = False, **stream: Any,
-    ) -> Result[T_co] | Sink | StreamResult:  # fmt: skip
+        self,
+        path: Path,
+        *,
+        reducers: int | None = None,
+        split: int | str | None = None,
+        single: bool = False,
+        partition_by: Names = (),
+        overwrite: bool = False,
+        resume: bool = False,
+        executor: Executor | None = None,
+        run: bool = True,
+        plain_types: bool = False,
+        **stream: Any,
+    ) -> Result[T_co] | Sink | StreamResult:
         """Writes rows as Arrow IPC (Feather) files, which other programs can memory-map.
 
         Arguments, result and errors are those of :meth:`write_parquet`.
@@ -2892,11 +3173,21 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         return self._write(self._sink("write_ipc", "arrow", path, how), executor, split, stream, run=run)
 
     def write_files(
-        self, path: Path, *, format: str | None = None, reducers: int | None = None,  # noqa: A002
-        split: int | str | None = None, single: bool = False, partition_by: Names = (), overwrite: bool = False,
-        resume: bool = False, executor: Executor | None = None, run: bool = True, compression: str = "auto",
+        self,
+        path: Path,
+        *,
+        format: str | None = None,  # noqa: A002
+        reducers: int | None = None,
+        split: int | str | None = None,
+        single: bool = False,
+        partition_by: Names = (),
+        overwrite: bool = False,
+        resume: bool = False,
+        executor: Executor | None = None,
+        run: bool = True,
+        compression: str = "auto",
         **stream: Any,
-    ) -> Any:  # fmt: skip
+    ) -> Any:
         """Writes rows in any format of :func:`mrcore.read_files`. Everything else is as in :meth:`write_csv`.
 
         Args:
@@ -2915,9 +3206,14 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         return self._write(sink, executor, split, stream, run=run)
 
     def write_view(
-        self, path: Path, *, name: str | None = None, key: str | Sequence[str] = (), overwrite: bool = False,
+        self,
+        path: Path,
+        *,
+        name: str | None = None,
+        key: str | Sequence[str] = (),
+        overwrite: bool = False,
         executor: Executor | None = None,
-    ) -> ViewResult:  # fmt: skip
+    ) -> ViewResult:
         """Runs the job and publishes its result as the new version of a materialized view for :func:`mrcore.serve`.
 
         After :meth:`upto`, the version also includes everything that the stream's :class:`mrcore.View` receives after
@@ -3095,9 +3391,14 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         return found.elements
 
     def _execute(
-        self, end: nodes.End, executor: Executor | None, split: int | str | None = None,
-        place: Callable[[], Place | None] = in_memory, *, run: bool,
-    ) -> JobResult | Sink:  # fmt: skip
+        self,
+        end: nodes.End,
+        executor: Executor | None,
+        split: int | str | None = None,
+        place: Callable[[], Place | None] = in_memory,
+        *,
+        run: bool,
+    ) -> JobResult | Sink:
         """Runs an action or a sink; or, without ``run``, returns it as a :class:`Sink` for :func:`mrcore.run`."""
         if run:
             _check_bounded(end)
@@ -3156,17 +3457,28 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         if by and how.single:
             raise UsageError("partition_by cannot be combined with single=True: it writes a directory of files")
         target = target_of(
-            output_path(path), PYTHON, single=how.single, resume=how.resume, compression=how.compression,
-            is_partitioned=bool(by), is_stream=not self._plan.is_bounded,
-        )  # fmt: skip
+            output_path(path),
+            PYTHON,
+            single=how.single,
+            resume=how.resume,
+            compression=how.compression,
+            is_partitioned=bool(by),
+            is_stream=not self._plan.is_bounded,
+        )
         if not form and columns is None:
             target.check_pairs("call named() for rows, or write_tsv() for such lines")
         if form in ("", "tsv"):
             form = "tsv" if columns is None else "tabs" if form else target.format or "tabs"
         end = write_of(
-            self._plan, form, columns or (), single=target.single, reducers=how.reducers, by=by,
-            text=target.text_options(form, escape_formulas=how.escape_formulas), plain_types=how.plain_types,
-        )  # fmt: skip
+            self._plan,
+            form,
+            columns or (),
+            single=target.single,
+            reducers=how.reducers,
+            by=by,
+            text=target.text_options(form, escape_formulas=how.escape_formulas),
+            plain_types=how.plain_types,
+        )
         if not self._plan.is_bounded:
             from mrcore.dataflow.streams import note_unused
 

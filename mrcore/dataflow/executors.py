@@ -257,9 +257,13 @@ def _place_of(cluster: Executor | None) -> ClusterPlace | EnginePlace | None:
         raise UsageError(f"not a coordinator: {cluster.coordinator!r}: {how}")
     file = None if cluster.token_file is None else os.fsencode(path_of(cluster.token_file))
     place = ClusterPlace(
-        coordinator, file, cluster.certificate, replicas=cluster.replicas, hedge=cluster.hedge,
+        coordinator,
+        file,
+        cluster.certificate,
+        replicas=cluster.replicas,
+        hedge=cluster.hedge,
         verify_tasks=cluster.verify_tasks,
-    )  # fmt: skip
+    )
     from mrcore.distributed.driver.input_finder import look_through
 
     look_through(place)  # input may be on the disks of its workers

@@ -43,9 +43,14 @@ def sink_for(sink: StreamSink, plan: Node) -> Sink:
 
 
 def write_to(
-    sink: StreamSink, plan: Node, executor: Executor | None, split: int | str | None, how: Mapping[str, Any], *,
+    sink: StreamSink,
+    plan: Node,
+    executor: Executor | None,
+    split: int | str | None,
+    how: Mapping[str, Any],
+    *,
     run: bool,
-) -> JobResult | Sink | StreamResult:  # fmt: skip
+) -> JobResult | Sink | StreamResult:
     """Does what a ``write_`` method does: runs the job or the stream; without ``run``, returns the end."""
     from mrcore.dataflow.starting import run_now
     from mrcore.dataflow.streams import note_unused, stream_to, with_options

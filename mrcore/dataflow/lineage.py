@@ -41,7 +41,10 @@ class Call:
     """
 
     def __init__(
-        self, function: Callable[..., Any], arguments: Sequence[Any], keywords: Mapping[str, Any],
+        self,
+        function: Callable[..., Any],
+        arguments: Sequence[Any],
+        keywords: Mapping[str, Any],
         inference: Inference | None = None,
     ) -> None:
         self.inference = inference

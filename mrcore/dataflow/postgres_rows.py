@@ -58,9 +58,12 @@ def postgres_sink(
     parsed = {column.name for column in columns if column.type != given_types[column.name]}
     typed = tuple([column._replace(has_markers=column.name in parsed) for column in typed])
     sink = PostgresSink(
-        Address(dsn), TableName.parse(table), RowLayout(typed, names), creates=create,
+        Address(dsn),
+        TableName.parse(table),
+        RowLayout(typed, names),
+        creates=create,
         replaces_invalid_text=invalid_text == "replace",
-    )  # fmt: skip
+    )
     encoders = {one.name: _as_hex(one.name) for one in typed if one.type == "binary"}
     # CSV has lists and objects as JSON already, but it does not tell the string "1" from the number.
     encoders |= {

@@ -56,9 +56,7 @@ class RunOptions(TypedDict, total=False):
 
 
 @overload
-def run(
-    job: Sequence[Sink], *, executor: Executor | None = None, split: int | str | None = None
-) -> JobResults: ...
+def run(job: Sequence[Sink], *, executor: Executor | None = None, split: int | str | None = None) -> JobResults: ...
 @overload
 def run(
     job: MapReduce | type[MapReduce],
@@ -83,12 +81,26 @@ def run(
 ) -> JobResult: ...
 @explains_calls()
 def run(
-    job: Any, inputs: Any = None, output: Path | None = None, *, reducers: int | None = None,
-    executor: Executor | None = None, split: int | str | None = None, single: bool = False, overwrite: bool = False,
-    resume: bool = False, verify: bool = False, compression: str = "auto", max_attempts: int | None = None,
-    skip_bad: int | str | None = None, speculation: str | None = None, timeout: float | None = None,
-    resources: Mapping[str, Any] | None = None, output_compression: str = "auto", all_files: bool = False,
-) -> Any:  # fmt: skip
+    job: Any,
+    inputs: Any = None,
+    output: Path | None = None,
+    *,
+    reducers: int | None = None,
+    executor: Executor | None = None,
+    split: int | str | None = None,
+    single: bool = False,
+    overwrite: bool = False,
+    resume: bool = False,
+    verify: bool = False,
+    compression: str = "auto",
+    max_attempts: int | None = None,
+    skip_bad: int | str | None = None,
+    speculation: str | None = None,
+    timeout: float | None = None,
+    resources: Mapping[str, Any] | None = None,
+    output_compression: str = "auto",
+    all_files: bool = False,
+) -> Any:
     """Runs a job to completion: a class with ``map`` and ``reduce``, or several dataset sinks together.
 
     Args:
@@ -160,9 +172,11 @@ def submit(
 ) -> StreamHandle: ...
 @overload
 def submit(
-    job: MapReduce | type[MapReduce], inputs: Path | Iterable[Path], output: Path | None = None,
+    job: MapReduce | type[MapReduce],
+    inputs: Path | Iterable[Path],
+    output: Path | None = None,
     **options: Unpack[RunOptions],
-) -> JobHandle[JobResult]: ...  # fmt: skip
+) -> JobHandle[JobResult]: ...
 @short_tracebacks
 def submit(job: Any, inputs: Any = None, output: Path | None = None, **options: Any) -> Any:
     """Starts a job and returns at once; ``handle.wait()`` returns the result. The arguments are those of :func:`run`.

@@ -140,9 +140,15 @@ def _not_a_stream(how: Mapping[str, object]) -> UsageError:
 
 
 def _plan_of(
-    sinks: Sequence[Sink], executor: Executor | None, given: Sequence[tuple[str, Mapping[str, object]]], state: bytes,
-    outages: Outages, begun: Identity | None, *, is_command: bool,
-) -> StreamPlan:  # fmt: skip
+    sinks: Sequence[Sink],
+    executor: Executor | None,
+    given: Sequence[tuple[str, Mapping[str, object]]],
+    state: bytes,
+    outages: Outages,
+    begun: Identity | None,
+    *,
+    is_command: bool,
+) -> StreamPlan:
     """Returns the plan of a stream, given its options by where they were given, and what its state says."""
     from mrcore.dataflow.unbounded.begun_streams import as_begun, code_of
     from mrcore.streaming.epochs.options import Options, TimedSource
@@ -194,9 +200,21 @@ def _plan_of(
     steps = " and ".join([sink.show_steps(is_whole=True) + _text_steps(sink) for sink in sinks])
     schemas = {number: schema_of([sink.end for sink in sinks], one.leaf.paths) for number, one in code.sources.items()}
     return StreamPlan(
-        code, steps, options, outages, state, ends, memory, settings.sync, workers, settings, is_command, schemas,
-        _tables_of(code, memory), begun,
-    )  # fmt: skip
+        code,
+        steps,
+        options,
+        outages,
+        state,
+        ends,
+        memory,
+        settings.sync,
+        workers,
+        settings,
+        is_command,
+        schemas,
+        _tables_of(code, memory),
+        begun,
+    )
 
 
 def _check_sinks(sinks: Sequence[Sink], state: bytes) -> None:
@@ -246,10 +264,12 @@ def _tables_of(code: StreamCode, memory: int) -> tuple[TableSource, ...]:
 
     copies = sum([2 if table.refresh else 1 for table in code.tables])  # the next one is built beside the last
     share = memory // TABLES_SHARE // copies
-    return tuple([
-        TableSource(functools.partial(write_join_table, table.rows, join, share), table.refresh)
-        for table, join in zip(code.tables, code.program.lookups, strict=True)
-    ])  # fmt: skip
+    return tuple(
+        [
+            TableSource(functools.partial(write_join_table, table.rows, join, share), table.refresh)
+            for table, join in zip(code.tables, code.program.lookups, strict=True)
+        ]
+    )
 
 
 def check_option_names(function: Callable[..., object], how: Mapping[str, object]) -> None:

@@ -35,16 +35,17 @@ RESERVED = frozenset(
 )  # fmt: skip
 """Names of mrcore's own counters, which a result has together with those of the functions."""
 _OTHER_KEY = Kind(
-    "keys_left_out", "a JSON key was dropped: it is not a column, because the first rows lack it",
+    "keys_left_out",
+    "a JSON key was dropped: it is not a column, because the first rows lack it",
     "state its type when the files are read, as in --type KEY=string (types={'KEY': 'string'})",
-)  # fmt: skip
+)
 
 _NO_FILE = Kind(
     "files_unknown",
     "ctx.input has no file and no offset behind a shuffle, limit(), cache(), checkpoint(), a corpus step or a dataset "
     "that is used twice",
     "read it in a function before that step, and keep it in the element",
-)  # fmt: skip
+)
 
 
 def context() -> Context:

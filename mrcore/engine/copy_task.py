@@ -38,9 +38,17 @@ def run_copy(spec: TaskSpec, env: TaskEnv) -> TaskResult:
             part.append_file(path, env.progress, span.start, span.stop)
     size = sum(span.stop - span.start for span in spec.spans)
     return TaskResult(
-        spec.task, env.output, size, part.size, 0, operator.records, part.check, types=types, payload=operator.payload,
+        spec.task,
+        env.output,
+        size,
+        part.size,
+        0,
+        operator.records,
+        part.check,
+        types=types,
+        payload=operator.payload,
         raw_bytes=part.raw_bytes,
-    )  # fmt: skip
+    )
 
 
 def checked_path(name: bytes, expected_size: int, env: TaskEnv) -> bytes:

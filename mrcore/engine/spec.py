@@ -583,9 +583,23 @@ class NumberOnly(msgspec.Struct, frozen=True, array_like=True, tag="number"):
 
 Source = TextSource | ElementSource | RowSource | RunSource
 Operator = (
-    CountKeys | IndexKeys | SortLines | GroupRows | FindSessions | FindRows | RunOperators | CopyText | MergeLines
-    | WriteRows | BuildTable | GroupPartitions | CorpusTask | AnalyticTask | KeyedTask | StreamingTask
-)  # fmt: skip
+    CountKeys
+    | IndexKeys
+    | SortLines
+    | GroupRows
+    | FindSessions
+    | FindRows
+    | RunOperators
+    | CopyText
+    | MergeLines
+    | WriteRows
+    | BuildTable
+    | GroupPartitions
+    | CorpusTask
+    | AnalyticTask
+    | KeyedTask
+    | StreamingTask
+)
 Target = ShuffleWrite | PartWrite | SketchWrite | NumberOnly
 
 

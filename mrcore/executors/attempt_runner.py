@@ -89,9 +89,16 @@ class Runner:
     """
 
     def __init__(
-        self, page: RecordPage | None, folder: bytes, quota: DiskQuota | None = None, slot: int = 0,
-        modules: UserModules | None = None, *, is_apart: bool = False, trace: Trace | None = None,
-    ) -> None:  # fmt: skip
+        self,
+        page: RecordPage | None,
+        folder: bytes,
+        quota: DiskQuota | None = None,
+        slot: int = 0,
+        modules: UserModules | None = None,
+        *,
+        is_apart: bool = False,
+        trace: Trace | None = None,
+    ) -> None:
         self._env = TaskEnv(page=page)
         self._env.folder, self._env.is_apart = folder, is_apart
         if is_apart:

@@ -46,9 +46,14 @@ class Inline:
     workers = 0
 
     def __init__(
-        self, folder: bytes, disk: DiskBudget | None = None, *, skip_bad: int = 0, trace: Trace | None = None,
+        self,
+        folder: bytes,
+        disk: DiskBudget | None = None,
+        *,
+        skip_bad: int = 0,
+        trace: Trace | None = None,
         attachments: Attachments | None = None,
-    ) -> None:  # fmt: skip
+    ) -> None:
         self._variables = {} if attachments is None else attachments.place(folder)
         self._folder, self._disk, self._trace = folder, disk, trace
         self._skips_left = skip_bad

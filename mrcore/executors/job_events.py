@@ -80,9 +80,13 @@ class AttemptEnded(msgspec.Struct, frozen=True):
 def numbers_of(result: TaskResult) -> dict[str, int]:
     """Returns the numbers of a finished task that its event reports."""
     return {
-        "bytes_in": result.bytes_in, "bytes_out": result.written, "records_in": result.records_in,
-        "records_out": result.records_out, "memory": result.memory, "spills": result.spills,
-    }  # fmt: skip
+        "bytes_in": result.bytes_in,
+        "bytes_out": result.written,
+        "records_in": result.records_in,
+        "records_out": result.records_out,
+        "memory": result.memory,
+        "spills": result.spills,
+    }
 
 
 class Consumed(msgspec.Struct, frozen=True):

@@ -17,9 +17,12 @@ if TYPE_CHECKING:
 
 PYARROW = "pyarrow"
 _DECOMPRESSORS = {
-    "gzip": "isal.igzip", "zstd": "compression.zstd" if sys.version_info >= (3, 14) else "backports.zstd",
-    "bzip2": "bz2", "xz": "lzma", "lz4": "lz4.frame",
-}  # fmt: skip
+    "gzip": "isal.igzip",
+    "zstd": "compression.zstd" if sys.version_info >= (3, 14) else "backports.zstd",
+    "bzip2": "bz2",
+    "xz": "lzma",
+    "lz4": "lz4.frame",
+}
 """By compression. All names but these and that of pyarrow are relative to ``mrcore``."""
 EVERY_JOB = ("executors.attempt_runner", "executors.worker_client", "engine.copy_task", "engine.parts.text_part")
 ROWS = (
@@ -35,9 +38,14 @@ FUNCTIONS = (
     "engine.parts.run_part", "engine.python.text_records", "engine.shuffle.collector", "engine.python.literals",
 )  # fmt: skip
 ROW_STAGES = (
-    *FUNCTIONS, "engine.functions.operator_functions", "engine.scan.column_rows", "engine.rows.grouped_merge",
-    "engine.rows.join_tasks", "engine.shuffle.least_keys", "engine.aggregates.column_fallbacks",
-)  # fmt: skip
+    *FUNCTIONS,
+    "engine.functions.operator_functions",
+    "engine.scan.column_rows",
+    "engine.rows.grouped_merge",
+    "engine.rows.join_tasks",
+    "engine.shuffle.least_keys",
+    "engine.aggregates.column_fallbacks",
+)
 STORES = ("engine.store_tasks", "storage.stores.s3")  # which start no thread
 PROGRAMS = ("engine.udf.job_file", "engine.udf.module_files")
 

@@ -187,9 +187,14 @@ class Worker:
         self._log.direct(attach.log)
         quota = None if attach.disk is None else DiskQuota(*attach.disk)
         runner = Runner(
-            self._page, attach.files, quota, attach.disk_slot, self._modules, is_apart=attach.is_apart,
+            self._page,
+            attach.files,
+            quota,
+            attach.disk_slot,
+            self._modules,
+            is_apart=attach.is_apart,
             trace=attach.trace,
-        )  # fmt: skip
+        )
         try:
             peer = connect(attach.folder)
         except (FileNotFoundError, ConnectionRefusedError):  # the job is over already

@@ -123,17 +123,38 @@ class WorkerClient:
         if outcome.failure is None:
             self._send(
                 wire.AttemptFinished(
-                    attempt, generation, outcome.output, outcome.output_bytes, outcome.output_check,
-                    dict(outcome.counters), outcome.result, printed, outcome.output_digest, spans, (), pid,
+                    attempt,
+                    generation,
+                    outcome.output,
+                    outcome.output_bytes,
+                    outcome.output_check,
+                    dict(outcome.counters),
+                    outcome.result,
+                    printed,
+                    outcome.output_digest,
+                    spans,
+                    (),
+                    pid,
                 )
-            )  # fmt: skip
+            )
         else:
             self._send(
                 wire.AttemptFailed(
-                    attempt, generation, outcome.failure, outcome.error, outcome.text, outcome.user_traceback,
-                    outcome.traceback, outcome.record, printed, spans, (), pid, is_local_fault=outcome.is_local_fault,
+                    attempt,
+                    generation,
+                    outcome.failure,
+                    outcome.error,
+                    outcome.text,
+                    outcome.user_traceback,
+                    outcome.traceback,
+                    outcome.record,
+                    printed,
+                    spans,
+                    (),
+                    pid,
+                    is_local_fault=outcome.is_local_fault,
                 )
-            )  # fmt: skip
+            )
 
     def _count(self, count: int) -> None:
         self._consumed += count

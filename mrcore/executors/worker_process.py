@@ -107,9 +107,12 @@ class WorkerProcess:
     """
 
     def __init__(
-        self, *, has_stream: bool = False, clone: tuple[WorkerChannel, int] | None = None,
+        self,
+        *,
+        has_stream: bool = False,
+        clone: tuple[WorkerChannel, int] | None = None,
         variables: Mapping[str, str] | None = None,
-    ) -> None:  # fmt: skip
+    ) -> None:
         self._status: int | None = None
         self._is_killed = False  # by us, together with all that it started
         self.jobs, self.refuses_user_code = 0, False

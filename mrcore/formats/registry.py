@@ -99,14 +99,30 @@ def register(entry: FileFormat) -> None:
 
 register(FileFormat("csv", "CSV", (b".csv", b".tsv"), "csv"))
 register(FileFormat("jsonl", "JSON lines", (b".jsonl", b".ndjson", b".json"), "jsonl"))
-register(FileFormat(
-    "parquet", "Parquet", (b".parquet", b".pq"), "parquet", is_compressed=True, has_statistics=True,
-    magic=(b"PAR1\x15", b"PARE\x15"), trailers=(b"PAR1",),  # byte 15 begins a page header or the footer
-    reader="mrcore.formats.parquet.pyarrow_reader:ParquetFile",
-    writer="mrcore.formats.arrow.table_writer:ParquetWriter",
-))  # fmt: skip
-register(FileFormat(
-    "arrow", "Arrow", (b".arrow", b".feather", b".ipc"), "ipc", complete="mrcore.formats.arrow.arrow_ipc:is_complete",
-    magic=(b"ARROW1\0\0", b"\xff\xff\xff\xff??\0\0?\0\0\0"), trailers=(b"ARROW1", b"\xff\xff\xff\xff\0\0\0\0"),
-    reader="mrcore.formats.arrow.arrow_ipc:ArrowFile", writer="mrcore.formats.arrow.arrow_ipc:ArrowWriter",
-))  # fmt: skip
+register(
+    FileFormat(
+        "parquet",
+        "Parquet",
+        (b".parquet", b".pq"),
+        "parquet",
+        is_compressed=True,
+        has_statistics=True,
+        magic=(b"PAR1\x15", b"PARE\x15"),
+        trailers=(b"PAR1",),  # byte 15 begins a page header or the footer
+        reader="mrcore.formats.parquet.pyarrow_reader:ParquetFile",
+        writer="mrcore.formats.arrow.table_writer:ParquetWriter",
+    )
+)
+register(
+    FileFormat(
+        "arrow",
+        "Arrow",
+        (b".arrow", b".feather", b".ipc"),
+        "ipc",
+        complete="mrcore.formats.arrow.arrow_ipc:is_complete",
+        magic=(b"ARROW1\0\0", b"\xff\xff\xff\xff??\0\0?\0\0\0"),
+        trailers=(b"ARROW1", b"\xff\xff\xff\xff\0\0\0\0"),
+        reader="mrcore.formats.arrow.arrow_ipc:ArrowFile",
+        writer="mrcore.formats.arrow.arrow_ipc:ArrowWriter",
+    )
+)

@@ -271,9 +271,13 @@ RowForm = Csv | JsonLines | ColumnarForm | TableFile | ColumnFiles | TextLines
 
 
 def columnar_form(
-    name: str, *, pandas_index: bool = True, clip_dates: bool = False, use_statistics: bool = True,
+    name: str,
+    *,
+    pandas_index: bool = True,
+    clip_dates: bool = False,
+    use_statistics: bool = True,
     rebase_dates: str = "auto",
-) -> ColumnarForm:  # fmt: skip
+) -> ColumnarForm:
     """Returns the form of a columnar format, with the options that it has.
 
     Two formats have classes of their own, whose names are stored.

@@ -15,13 +15,19 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
 _PARSERS: dict[str, Callable[[str], Any]] = {
-    "date": datetime.date.fromisoformat, "datetime": datetime.datetime.fromisoformat,
-    "time": datetime.time.fromisoformat, "decimal": Decimal,
-}  # fmt: skip
+    "date": datetime.date.fromisoformat,
+    "datetime": datetime.datetime.fromisoformat,
+    "time": datetime.time.fromisoformat,
+    "decimal": Decimal,
+}
 _CLASSES: dict[str, Callable[..., Any]] = {
-    "datetime.date": datetime.date, "datetime.datetime": datetime.datetime, "datetime.time": datetime.time,
-    "datetime.timedelta": datetime.timedelta, "datetime.timezone": datetime.timezone, "Decimal": Decimal,
-}  # fmt: skip
+    "datetime.date": datetime.date,
+    "datetime.datetime": datetime.datetime,
+    "datetime.time": datetime.time,
+    "datetime.timedelta": datetime.timedelta,
+    "datetime.timezone": datetime.timezone,
+    "Decimal": Decimal,
+}
 
 
 def parse_plain(kind: str, text: str) -> Any:

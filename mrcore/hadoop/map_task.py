@@ -66,9 +66,16 @@ class _MapTask:
             self._run_mapper(write)
         self._programs.count("Map output records", joiner.lines)
         return TaskResult(
-            spec.task, self._env.output, self._bytes_in, part.size, self._records_in, joiner.lines, part.check,
-            joiner.lines, counters=self._programs.ctx.counts(),
-        )  # fmt: skip
+            spec.task,
+            self._env.output,
+            self._bytes_in,
+            part.size,
+            self._records_in,
+            joiner.lines,
+            part.check,
+            joiner.lines,
+            counters=self._programs.ctx.counts(),
+        )
 
     def write_runs(self) -> TaskResult:
         spec = self._spec
@@ -80,9 +87,16 @@ class _MapTask:
         buffer_bytes = max(min(BUFFER_BYTES, memory), bytes_min(job.reducers))
         buffer = SortBuffer(buffer_bytes, job.reducers, kind="values")
         with contextlib.ExitStack() as stack:
-            run = mappers_run = stack.enter_context(RunWriter(
-                env.output, job.reducers, kind="values", sync=spec.sync, disk=env.disk, compress=spec.target.compress
-            ))  # fmt: skip
+            run = mappers_run = stack.enter_context(
+                RunWriter(
+                    env.output,
+                    job.reducers,
+                    kind="values",
+                    sync=spec.sync,
+                    disk=env.disk,
+                    compress=spec.target.compress,
+                )
+            )
             with contextlib.ExitStack() as mapping:
                 if job.combiner:
                     path = env.output + b".merge-0"
@@ -99,9 +113,18 @@ class _MapTask:
                 self._combine(path, written, memory // 2)
         self._programs.count("Map output records", mapped.lines)
         return TaskResult(
-            spec.task, env.output, self._bytes_in, run.size, self._records_in, written.lines, run.check, mapped.lines,
-            mapped.spills, memory=buffer.memory_bytes, counters=self._programs.ctx.counts(),
-        )  # fmt: skip
+            spec.task,
+            env.output,
+            self._bytes_in,
+            run.size,
+            self._records_in,
+            written.lines,
+            run.check,
+            mapped.lines,
+            mapped.spills,
+            memory=buffer.memory_bytes,
+            counters=self._programs.ctx.counts(),
+        )
 
     def _run_mapper(self, take: Callable[[memoryview], None]) -> None:
         (span,) = self._source.spans
@@ -161,9 +184,15 @@ class _SortedRuns:
     """
 
     def __init__(
-        self, buffer: SortBuffer, buffer_bytes: int, job: StreamingJob, split: KeySplit, run: RunWriter, *,
+        self,
+        buffer: SortBuffer,
+        buffer_bytes: int,
+        job: StreamingJob,
+        split: KeySplit,
+        run: RunWriter,
+        *,
         has_ranges: bool = False,
-    ) -> None:  # fmt: skip
+    ) -> None:
         self.spills = 0
         self._buffer = buffer
         self._buffer_bytes = buffer_bytes

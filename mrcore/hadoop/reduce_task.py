@@ -59,10 +59,18 @@ def run_streaming_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     programs.count("Reduce input records", counts.records_in)
     programs.count("Reduce output records", counts.records_out)
     return TaskResult(
-        spec.task, env.output, merging.bytes_in, part.size, counts.records_in, counts.records_out, part.check,
-        passes=merging.passes, merged_bytes=merging.merged_bytes, memory=merging.memory_peak,
+        spec.task,
+        env.output,
+        merging.bytes_in,
+        part.size,
+        counts.records_in,
+        counts.records_out,
+        part.check,
+        passes=merging.passes,
+        merged_bytes=merging.merged_bytes,
+        memory=merging.memory_peak,
         counters=programs.ctx.counts(),
-    )  # fmt: skip
+    )
 
 
 def _copy(programs: TaskPrograms, blocks: Iterator[memoryview], write: Write) -> _Counts:

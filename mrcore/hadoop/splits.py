@@ -46,10 +46,20 @@ def spans_of(inputs: Sequence[Input], split_bytes: int) -> list[Span]:
         while split_bytes and not packing and (source.size - borders[-1]) / split_bytes > _SLOP:
             borders.append(borders[-1] + split_bytes)
         for start, stop in zip(borders, [*borders[1:], source.size], strict=True):
-            spans.append(Span(
-                source.path, start + (start > 0), min(stop + 1, source.size), source.size, document,
-                source.raw or not packing, source.state, packing, copy=source.copy, is_growing=source.is_growing,
-            ))  # fmt: skip
+            spans.append(
+                Span(
+                    source.path,
+                    start + (start > 0),
+                    min(stop + 1, source.size),
+                    source.size,
+                    document,
+                    source.raw or not packing,
+                    source.state,
+                    packing,
+                    copy=source.copy,
+                    is_growing=source.is_growing,
+                )
+            )
     return spans
 
 

@@ -84,11 +84,18 @@ class TaskPrograms:
         job = self.job
         shipped = os.path.join(self._folder, words[0])
         command = Command(
-            f"the {role}", words, _REMEDIES, self._line_bytes_max,
-            executable=shipped if os.path.isfile(shipped) else None, folder=self._folder, variables=self._variables,
-            timeout_s=job.timeout_s, log_bytes_max=LOG_BYTES_MAX if job.limits_log else None,
-            checks_status=job.checks_status, cr_ends_line=True,
-        )  # fmt: skip
+            f"the {role}",
+            words,
+            _REMEDIES,
+            self._line_bytes_max,
+            executable=shipped if os.path.isfile(shipped) else None,
+            folder=self._folder,
+            variables=self._variables,
+            timeout_s=job.timeout_s,
+            log_bytes_max=LOG_BYTES_MAX if job.limits_log else None,
+            checks_status=job.checks_status,
+            cr_ends_line=True,
+        )
         log = ProgramLog(ctx or self.ctx, job.reporter_prefix)
         with Program(command, log, self._place, lambda: self._env.progress(0)) as program:
             yield program

@@ -29,9 +29,23 @@ NAME = b"tls.pem"
 _SUBJECT = "mrcore"
 _DAYS = 36_500  # nobody asks whether it is still valid
 _OPENSSL = (
-    "openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-keyout", "-",
-    "-days", str(_DAYS), "-subj", f"/CN={_SUBJECT}", "-config", "/dev/stdin",
-)  # fmt: skip
+    "openssl",
+    "req",
+    "-x509",
+    "-newkey",
+    "ec",
+    "-pkeyopt",
+    "ec_paramgen_curve:P-256",
+    "-nodes",
+    "-keyout",
+    "-",
+    "-days",
+    str(_DAYS),
+    "-subj",
+    f"/CN={_SUBJECT}",
+    "-config",
+    "/dev/stdin",
+)
 _OPENSSL_CONFIG = b"[req]\ndistinguished_name = name\n[name]\n"  # the system's own file may be missing
 _CERTIFICATE = re.compile(r"-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE-----", re.DOTALL)
 

@@ -72,10 +72,18 @@ class Dialler:
     """
 
     def __init__(
-        self, endpoints: Sequence[Endpoint], begin: Callable[[bytes, int], Exchange], watch: Callable[..., None],
-        connected: Callable[[Known], None], failed: Callable[[MrcoreError], None], *, pin: bytes | None = None,
-        is_plain: bool = False, lease_s: float = LEASE_S, in_small_packets: bool = False,
-    ) -> None:  # fmt: skip
+        self,
+        endpoints: Sequence[Endpoint],
+        begin: Callable[[bytes, int], Exchange],
+        watch: Callable[..., None],
+        connected: Callable[[Known], None],
+        failed: Callable[[MrcoreError], None],
+        *,
+        pin: bytes | None = None,
+        is_plain: bool = False,
+        lease_s: float = LEASE_S,
+        in_small_packets: bool = False,
+    ) -> None:
         assert endpoints
         self._context = None if is_plain else dialler_context()
         self._left, self._begin, self._pin, self._lease_s = list(endpoints), begin, pin, lease_s

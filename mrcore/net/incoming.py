@@ -34,9 +34,12 @@ class IncomingConnection:
     """
 
     def __init__(
-        self, known: Known, message_bytes_max: int, on_message: Callable[[IncomingConnection, memoryview], None],
+        self,
+        known: Known,
+        message_bytes_max: int,
+        on_message: Callable[[IncomingConnection, memoryview], None],
         on_end: Callable[[IncomingConnection, MrcoreError | None], None],
-    ) -> None:  # fmt: skip
+    ) -> None:
         self.connection = known.connection
         self.peer = known.peer
         self.name = ""

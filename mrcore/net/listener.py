@@ -93,10 +93,18 @@ class Listener:
     """
 
     def __init__(
-        self, addresses: Sequence[Address], certificate: Certificate | None, begin: Callable[[bytes, int], Exchange],
-        watch: Callable[..., None], admit: Callable[[Known], None], note: Callable[[str], None], *,
-        unauthenticated_max: int = UNAUTHENTICATED_MAX, lease_s: float = LEASE_S, or_next: bool | None = None,
-    ) -> None:  # fmt: skip
+        self,
+        addresses: Sequence[Address],
+        certificate: Certificate | None,
+        begin: Callable[[bytes, int], Exchange],
+        watch: Callable[..., None],
+        admit: Callable[[Known], None],
+        note: Callable[[str], None],
+        *,
+        unauthenticated_max: int = UNAUTHENTICATED_MAX,
+        lease_s: float = LEASE_S,
+        or_next: bool | None = None,
+    ) -> None:
         self._certificate = certificate
         self._begin, self._watch, self._admit, self._note = begin, watch, admit, note
         self._unauthenticated_max, self._lease_s = unauthenticated_max, lease_s

@@ -52,9 +52,12 @@ class ReconnectingConnection(abc.ABC):
     """
 
     def __init__(
-        self, loop: EventLoop, dial: Dial, message_bytes_max: int,
+        self,
+        loop: EventLoop,
+        dial: Dial,
+        message_bytes_max: int,
         on_timestamp: Callable[[int, int], None] = lambda stamp, ahead_ms: None,
-    ) -> None:  # fmt: skip
+    ) -> None:
         self._loop = loop
         self.connection: PeerConnection | None = None
         self._new_frames = functools.partial(StampedFrames, process_clock(), message_bytes_max, on_timestamp)

@@ -71,9 +71,15 @@ class Redialler:
     """
 
     def __init__(
-        self, loop: EventLoop, addresses: Sequence[Address], me: tuple[Role, str], tokens: TokenSource,
-        connected: Callable[[Known], None], failed: Callable[[MrcoreError], None], pin: bytes | None = None,
-    ) -> None:  # fmt: skip
+        self,
+        loop: EventLoop,
+        addresses: Sequence[Address],
+        me: tuple[Role, str],
+        tokens: TokenSource,
+        connected: Callable[[Known], None],
+        failed: Callable[[MrcoreError], None],
+        pin: bytes | None = None,
+    ) -> None:
         self._loop, self._addresses, self._me, self._tokens, self._pin = loop, addresses, me, tokens, pin
         self._tell_connected, self._tell_failed = connected, failed
         self._dialler: Dialler | None = None
@@ -142,9 +148,14 @@ class Redialler:
         try:
             begin = dialler_greeting(*self._me, self._tokens)
             self._dialler = Dialler(
-                endpoints, begin, self._loop.watch, self._connected, self._fail, pin=self._pin,
+                endpoints,
+                begin,
+                self._loop.watch,
+                self._connected,
+                self._fail,
+                pin=self._pin,
                 in_small_packets=self._has_connected,
-            )  # fmt: skip
+            )
         except MrcoreError as error:  # somebody has spoilt the file of tokens, or there are too many open files
             self._fail(error)
 

@@ -60,9 +60,14 @@ class Tokens:
     """Tokens by their kind, the newest of each kind first."""
 
     def __init__(
-        self, join: tuple[bytes, ...] = (), submit: tuple[bytes, ...] = (), peer: tuple[bytes, ...] = (),
-        sign: tuple[bytes, ...] = (), group: tuple[bytes, ...] = (), state: tuple[bytes, ...] = (),
-    ) -> None:  # fmt: skip
+        self,
+        join: tuple[bytes, ...] = (),
+        submit: tuple[bytes, ...] = (),
+        peer: tuple[bytes, ...] = (),
+        sign: tuple[bytes, ...] = (),
+        group: tuple[bytes, ...] = (),
+        state: tuple[bytes, ...] = (),
+    ) -> None:
         self._by_kind = {JOIN: join, SUBMIT: submit, PEER: peer, SIGN: sign, GROUP: group, STATE: state}
 
     def __repr__(self) -> str:

@@ -30,9 +30,14 @@ class WriteThread(Generic[W]):
     """
 
     def __init__(
-        self, loop: EventLoop, write: Callable[[Sequence[W]], None], done: Callable[[W, Exception | None], None], *,
-        name: str, stop_on_error: bool,
-    ) -> None:  # fmt: skip
+        self,
+        loop: EventLoop,
+        write: Callable[[Sequence[W]], None],
+        done: Callable[[W, Exception | None], None],
+        *,
+        name: str,
+        stop_on_error: bool,
+    ) -> None:
         self._loop, self._write, self._done, self._stop_on_error = loop, write, done, stop_on_error
         self._queue: queue.SimpleQueue[W | None] = queue.SimpleQueue()
         self._results: collections.deque[tuple[list[W], Exception | None, int]] = collections.deque()

@@ -34,9 +34,14 @@ STEPS_SHOWN = 12
 DEPTH_MAX = 30  # nodes below this depth are not indented further
 
 _TimeNode = (
-    nodes.Changes | nodes.EventTime | nodes.Clocked | nodes.InWindows | nodes.InSessions | nodes.LateForDays
+    nodes.Changes
+    | nodes.EventTime
+    | nodes.Clocked
+    | nodes.InWindows
+    | nodes.InSessions
+    | nodes.LateForDays
     | nodes.LateForSessions
-)  # fmt: skip
+)
 _DISORDER, _FUTURE = 5 * UNITS["s"], UNITS["h"]  # the defaults of with_time()
 _LATER_OPTIONS = (
     "fills", "skip_lines", "escape", "comment", "lazy_quotes", "skip_spaces", "decimal", "thousands", "drop_empty_rows"

@@ -19,7 +19,7 @@ KEEP_DOTTED_I = "keep-dotted-i"  # a value of `lower` that folds as mrcore 0.11.
 
 def word_keys(
     tokenizer: str, lower: object, stop_words: Iterable[str | bytes] | str | None = None, *, is_bytes: bool
-) -> KeyExtraction:  # fmt: skip
+) -> KeyExtraction:
     """Returns the keys of ``words()``.
 
     Args:

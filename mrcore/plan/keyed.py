@@ -29,9 +29,14 @@ if TYPE_CHECKING:
 
 
 def keyed_node(
-    method: str, sides: Sequence[tuple[Node, Sequence[str]]], make: Callable[..., AnyKeyedStep], *, name: str = "",
-    code: Any = None, right_first: bool = False,
-) -> Keyed:  # fmt: skip
+    method: str,
+    sides: Sequence[tuple[Node, Sequence[str]]],
+    make: Callable[..., AnyKeyedStep],
+    *,
+    name: str = "",
+    code: Any = None,
+    right_first: bool = False,
+) -> Keyed:
     """Returns a keyed operator.
 
     Args:

@@ -40,9 +40,14 @@ FIELDS_MAX = 1000  # of an object, because keys may be data
 DEPTH_MAX = 16  # of lists and objects in each other, below which values have the type json
 ITEMS_SEEN = 10_000  # of objects in memory
 _TYPES: dict[type, str] = {
-    str: "string", bool: "bool", int: "int", float: "float", bytes: "binary", datetime.date: "date",
+    str: "string",
+    bool: "bool",
+    int: "int",
+    float: "float",
+    bytes: "binary",
+    datetime.date: "date",
     datetime.datetime: "timestamp",
-}  # fmt: skip
+}
 
 
 # ---- types in Arrow

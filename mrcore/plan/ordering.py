@@ -124,9 +124,17 @@ def shows_arrival_order(node: Node) -> bool:
 
 
 _IN_INPUT_ORDER = (
-    nodes.Scan, nodes.Table, nodes.Items, nodes.Tokens, nodes.Apply, nodes.Operate, nodes.Where, nodes.Select,
-    nodes.Explode, nodes.Union,
-)  # fmt: skip
+    nodes.Scan,
+    nodes.Table,
+    nodes.Items,
+    nodes.Tokens,
+    nodes.Apply,
+    nodes.Operate,
+    nodes.Where,
+    nodes.Select,
+    nodes.Explode,
+    nodes.Union,
+)
 
 
 def in_logical_order(elements: Node) -> Node:
@@ -170,9 +178,16 @@ class Ordering(NamedTuple):
 
 
 _ELEMENT_WISE = (
-    nodes.Where, nodes.Select, nodes.Explode, nodes.Apply, nodes.RowBatches, nodes.Sample, nodes.Checkpoint,
-    nodes.Verify, nodes.Union,
-)  # fmt: skip
+    nodes.Where,
+    nodes.Select,
+    nodes.Explode,
+    nodes.Apply,
+    nodes.RowBatches,
+    nodes.Sample,
+    nodes.Checkpoint,
+    nodes.Verify,
+    nodes.Union,
+)
 """The nodes that keep the order of their input without requiring it."""
 
 

@@ -22,15 +22,36 @@ if TYPE_CHECKING:
     from mrcore.plan.schemas import Schema
 
 _SAME = (  # nodes that leave elements as they are
-    nodes.Verify, nodes.Checkpoint, nodes.Cache, nodes.Collect, nodes.Where, nodes.Order, nodes.Best, nodes.Limit,
-    nodes.Sample, nodes.EventTime, nodes.Changes, nodes.LateForDays, nodes.Curate, nodes.Slice, nodes.SortBy,
-)  # fmt: skip
+    nodes.Verify,
+    nodes.Checkpoint,
+    nodes.Cache,
+    nodes.Collect,
+    nodes.Where,
+    nodes.Order,
+    nodes.Best,
+    nodes.Limit,
+    nodes.Sample,
+    nodes.EventTime,
+    nodes.Changes,
+    nodes.LateForDays,
+    nodes.Curate,
+    nodes.Slice,
+    nodes.SortBy,
+)
 _KEEPS_TYPE = nodes.Distinct | nodes.SortLines
 _TIMED = nodes.Clocked | nodes.InWindows | nodes.InSessions
 _OF_ROWS = (  # rows from rows
-    nodes.RowIndex | nodes.Select | nodes.Explode | nodes.GroupBy | nodes.Join | nodes.Union | _TIMED
-    | nodes.LateForSessions | nodes.Over | nodes.Keyed
-)  # fmt: skip
+    nodes.RowIndex
+    | nodes.Select
+    | nodes.Explode
+    | nodes.GroupBy
+    | nodes.Join
+    | nodes.Union
+    | _TIMED
+    | nodes.LateForSessions
+    | nodes.Over
+    | nodes.Keyed
+)
 NATIVE_ENCODINGS = ("utf-8", "ascii")  # sorting and writing the bytes of such text gives the same as decoding it
 
 

@@ -32,9 +32,14 @@ DUPLICATES = ("error", "last")
 
 
 def csv_table(
-    paths: tuple[str | bytes, ...], options: CsvOptions, types: Mapping[str, str], raw: bool,
-    schema: Given | None = None, *, may_grow: bool = False,
-) -> Table:  # fmt: skip
+    paths: tuple[str | bytes, ...],
+    options: CsvOptions,
+    types: Mapping[str, str],
+    raw: bool,
+    schema: Given | None = None,
+    *,
+    may_grow: bool = False,
+) -> Table:
     """Returns the rows of CSV files.
 
     Args:
@@ -141,9 +146,12 @@ def _find(paths: tuple[str | bytes, ...], *, raw: bool, may_grow: bool) -> list[
 
 
 def _folders(
-    paths: tuple[str | bytes, ...], inputs: Sequence[Input], types: Mapping[str, str], stated: Sequence[Column],
+    paths: tuple[str | bytes, ...],
+    inputs: Sequence[Input],
+    types: Mapping[str, str],
+    stated: Sequence[Column],
     inside: Iterable[Column] = (),
-) -> dict[str, Column]:  # fmt: skip
+) -> dict[str, Column]:
     """Returns the columns that folders stand for. With a schema, only those that it states, if the folders exist.
 
     Args:
@@ -195,9 +203,15 @@ def _without_paths(columns: Sequence[Column]) -> tuple[Column, ...]:
 
 
 def json_table(
-    paths: tuple[str | bytes, ...], types: Mapping[str, str], raw: bool, schema: Given | None = None, *,
-    may_grow: bool = False, duplicates: str = "error", nulls: Sequence[str] = (),
-) -> Table:  # fmt: skip
+    paths: tuple[str | bytes, ...],
+    types: Mapping[str, str],
+    raw: bool,
+    schema: Given | None = None,
+    *,
+    may_grow: bool = False,
+    duplicates: str = "error",
+    nulls: Sequence[str] = (),
+) -> Table:
     """Returns the rows of JSON; see :func:`mrcore.read_jsonl`."""
     from mrcore.formats.json.json_schema import find_json_columns, names_documents, stated_json_columns
     from mrcore.formats.schemas.time_formats import split_types
@@ -226,9 +240,14 @@ def json_table(
 
 
 def columnar_table(
-    paths: tuple[str | bytes, ...], form: ColumnarForm, find: FindColumns, schema: Given | None = None, *,
-    may_grow: bool = False, types: Mapping[str, str] | None = None,
-) -> Table:  # fmt: skip
+    paths: tuple[str | bytes, ...],
+    form: ColumnarForm,
+    find: FindColumns,
+    schema: Given | None = None,
+    *,
+    may_grow: bool = False,
+    types: Mapping[str, str] | None = None,
+) -> Table:
     """Returns the rows of columnar files; see :func:`mrcore.read_parquet`.
 
     Args:

@@ -65,9 +65,10 @@ def as_number(rows: Node, column: Column) -> Expression:
         marker = column.markers[0]
         others = f" (and {', '.join(map(repr, column.markers[1:4]))})" * (len(column.markers) > 1)
         note_once(
-            rows, f"column {column.name!r} is used as numbers, and {marker!r}{others} as a missing value: "
+            rows,
+            f"column {column.name!r} is used as numbers, and {marker!r}{others} as a missing value: "
             f"--null={_shell_word(marker)} (nulls=[{marker!r}]) makes that null in all steps",
-        )  # fmt: skip
+        )
     return Call(f"parse_{column.numbers or 'float'}", (without_separators(column),))
 
 
@@ -369,11 +370,12 @@ def fit_aggregates(rows: Node, aggregates: Sequence[RowAggregate]) -> tuple[Node
 
     fitted = [
         msgspec.structs.replace(
-            one, column=column_for(one, one.column),
+            one,
+            column=column_for(one, one.column),
             argument=column_for(one, one.argument) if one.definition.takes_two_columns else one.argument,
         )
         for one in aggregates
-    ]  # fmt: skip
+    ]
     return Select(rows, tuple(made.items()), True) if made else rows, tuple(fitted)
 
 

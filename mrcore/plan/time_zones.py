@@ -28,9 +28,15 @@ if TYPE_CHECKING:
     from mrcore.plan.nodes import Node
 
 _READS_CLOCK = (
-    *TIME_PARTS, *[f"dt.{name}" for name in PARTS], "to_date", "to_text", "dt.to_date", "dt.to_string", "dt.to_utc",
+    *TIME_PARTS,
+    *[f"dt.{name}" for name in PARTS],
+    "to_date",
+    "to_text",
+    "dt.to_date",
+    "dt.to_string",
+    "dt.to_utc",
     "dt.local_time",
-)  # fmt: skip
+)
 _SAME_IN_ALL_ZONES = ("second", "dt.millisecond", "dt.microsecond", "dt.nanosecond")
 _MOVES_CLOCK = ("dt.truncate", "dt.round", "dt.offset_by", "dt.month_start", "dt.month_end")
 _OFFSET_STEP = 15 * UNITS["m"]  # today's offsets from UTC are multiples of it

@@ -16,9 +16,16 @@ if TYPE_CHECKING:
 
 
 def write_of(
-    elements: Node, form: str, columns: tuple[Column, ...] = (), *, single: bool, reducers: int | None,
-    by: tuple[str, ...] = (), text: TextOptions | None = None, plain_types: bool = False,
-) -> Write:  # fmt: skip
+    elements: Node,
+    form: str,
+    columns: tuple[Column, ...] = (),
+    *,
+    single: bool,
+    reducers: int | None,
+    by: tuple[str, ...] = (),
+    text: TextOptions | None = None,
+    plain_types: bool = False,
+) -> Write:
     """Returns the end.
 
     Args:

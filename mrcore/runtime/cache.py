@@ -59,9 +59,13 @@ class CacheCell:
         return self._stored
 
     def fill(
-        self, parts: Sequence[LeftPart], parser: ParseLines | None, found: Sequence[Found], tmp: bytes,
+        self,
+        parts: Sequence[LeftPart],
+        parser: ParseLines | None,
+        found: Sequence[Found],
+        tmp: bytes,
         columns: tuple[Column, ...] = (),
-    ) -> None:  # fmt: skip
+    ) -> None:
         """Takes over the files of a job that is done. Does nothing if there is no room for them.
 
         Args:
@@ -80,11 +84,15 @@ class CacheCell:
             try:
                 kept = tuple(
                     StoredPart(
-                        _moved(part.path, folder.file(f"part-{number}")), part.size, part.payload, part.partitions,
-                        part.raw_bytes, part.rows,
+                        _moved(part.path, folder.file(f"part-{number}")),
+                        part.size,
+                        part.payload,
+                        part.partitions,
+                        part.raw_bytes,
+                        part.rows,
                     )
                     for number, part in enumerate(parts)
-                )  # fmt: skip
+                )
             except MrcoreError:
                 folder.remove()
                 return

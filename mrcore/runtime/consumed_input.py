@@ -13,7 +13,8 @@ if TYPE_CHECKING:
 
 
 def consume_standard_input(inputs: Iterable[Input]) -> None:
-    """Calls :func:`mrcore.storage.inputs.standard_input.consume` if standard input is among the inputs that were read.
+    """Calls :func:`mrcore.storage.inputs.standard_input.consume` if standard input is among the inputs that were
+    read.
     """
     whole_file = standard_input.name_for_all()
     for source in inputs:

@@ -63,9 +63,13 @@ class Rerun(JobCancelledError):
 
 
 def run_graph(
-    graph: StageGraph, options: Options, sink: Sink | None = None, control: JobControl | None = None, *,
+    graph: StageGraph,
+    options: Options,
+    sink: Sink | None = None,
+    control: JobControl | None = None,
+    *,
     report_sink: Sink | None = None,
-) -> JobResult:  # fmt: skip
+) -> JobResult:
     """Runs a graph with one end; see :func:`run_ends`."""
     (result,) = run_ends(graph, options, (sink,) if report_sink is None else (sink, report_sink), control)
     return result
@@ -133,9 +137,16 @@ def _with_skips_of_cuts(graph: StageGraph, options: Options) -> Options:
 
 
 def _run_ends(
-    graph: StageGraph, options: Options, sinks: Sequence[Sink | None], control: JobControl, more: Sink | None,
-    snapshots: Snapshots, slots: int | None = None, *, may_rerun: bool = False,
-) -> JobResults:  # fmt: skip
+    graph: StageGraph,
+    options: Options,
+    sinks: Sequence[Sink | None],
+    control: JobControl,
+    more: Sink | None,
+    snapshots: Snapshots,
+    slots: int | None = None,
+    *,
+    may_rerun: bool = False,
+) -> JobResults:
     """Does what :func:`run_ends` says, beside another sink that the job must not read from.
 
     Args:
@@ -200,8 +211,7 @@ def _run_ends(
             if finding.kind.is_told:
                 note(finding.text())
         jobs = [
-            describe(graph) | {"reducers": part_counts[end]} | describe_folders(graph.stages[end])
-            for end in graph.ends
+            describe(graph) | {"reducers": part_counts[end]} | describe_folders(graph.stages[end]) for end in graph.ends
         ]
         skipped = skipped_of(steps.counters.left_out, counters[0].get("records_skipped", 0))
         if steps.report_sink is None:
@@ -211,19 +221,28 @@ def _run_ends(
         _fill_caches(steps)  # before the scope ends, because that removes the files
         used = {"memory_peak": steps.counters.memory_peak, "tmp_peak": execution.disk.peak}
         used |= getattr(steps.executor, "network_bytes", {})
-        execution.done(steps.counters.counted(
-            sum(delivery.records for delivery in steps.deliveries.values()),
-            sum(delivery.bytes for delivery in steps.deliveries.values()),
-        ))  # fmt: skip
+        execution.done(
+            steps.counters.counted(
+                sum(delivery.records for delivery in steps.deliveries.values()),
+                sum(delivery.bytes for delivery in steps.deliveries.values()),
+            )
+        )
     clock.lap("commit")
     return JobResults(
         JobResult(
-            tuple(os.fsdecode(path) for path in paths), counted, clock.seconds(), used, steps.sizing,
-            readers_of(graph.stages[end], delivery.types or [()] * len(paths))[: len(paths)], execution.id,
-            elements=delivery.elements, number=delivery.number, skipped=skipped.rows,
+            tuple(os.fsdecode(path) for path in paths),
+            counted,
+            clock.seconds(),
+            used,
+            steps.sizing,
+            readers_of(graph.stages[end], delivery.types or [()] * len(paths))[: len(paths)],
+            execution.id,
+            elements=delivery.elements,
+            number=delivery.number,
+            skipped=skipped.rows,
         )
         for (end, delivery), paths, counted in zip(steps.deliveries.items(), outputs, counters, strict=True)
-    )  # fmt: skip
+    )
 
 
 def _word_inputs(graph: StageGraph, sizing: Sizing) -> list[Input]:
@@ -267,10 +286,16 @@ def _run_stages(steps: StageSteps, runner: StageRunner) -> list[int]:
         places = None if runner.plan_files is None else runner.plan_files.places
         # Later stages have as many tasks as the output of earlier ones calls for.
         tasks_most = runner.tasks(0).tasks_most() if len(graph.stages) == 1 else 1 << 20
-        steps.enter(steps.execution.executor(
-            sizing.workers, tasks_most, streams=sizing.has_streams, places=places, graph=graph,
-            needs_pyarrow=sizing.needs_pyarrow,
-        ))  # fmt: skip
+        steps.enter(
+            steps.execution.executor(
+                sizing.workers,
+                tasks_most,
+                streams=sizing.has_streams,
+                places=places,
+                graph=graph,
+                needs_pyarrow=sizing.needs_pyarrow,
+            )
+        )
     steps.clock.lap("plan")
     if steps.execution.is_resumed:
         steps.read = _read_later(steps)
@@ -322,29 +347,42 @@ def _can_rerun(steps: StageSteps, sinks: Sequence[Sink | None]) -> bool:
 def _about(graph: StageGraph, sizing: Sizing) -> dict[str, object]:
     """Returns what the history says of a job."""
     return describe(graph) | {
-        "inputs": len(sizing.inputs), "input_bytes": sizing.input_bytes, "memory": sizing.memory,
+        "inputs": len(sizing.inputs),
+        "input_bytes": sizing.input_bytes,
+        "memory": sizing.memory,
         "paths": describe_inputs(graph.inputs),
-    }  # fmt: skip
+    }
 
 
 def _known(
-    graph: StageGraph, options: Options, sizing: Sizing, finished: Sequence[Finished | None],
-    sinks: Sequence[Sink | None], control: JobControl, clock: Clock,
-) -> JobResults:  # fmt: skip
+    graph: StageGraph,
+    options: Options,
+    sizing: Sizing,
+    finished: Sequence[Finished | None],
+    sinks: Sequence[Sink | None],
+    control: JobControl,
+    clock: Clock,
+) -> JobResults:
     """Returns the results of a job that an earlier run has completed. Those outside of directories are made again."""
     clock.lap("plan")
     missing = [end for end, output in zip(graph.ends, finished, strict=True) if output is None]
     left = [sink for sink, output in zip(sinks, finished, strict=True) if output is None]
     rerun = iter(_run_ends(graph.only(missing), options, left, control, None, Snapshots()) if missing else ())
     return JobResults(
-        next(rerun) if output is None else JobResult(
-            tuple(os.path.join(os.fsdecode(output.path), part.file) for part in output.parts), output.counters,
-            clock.seconds(), {"memory_peak": 0, "tmp_peak": 0}, sizing,
-            readers_of(graph.stages[end], [part.types for part in output.parts]), was_complete=True,
+        next(rerun)
+        if output is None
+        else JobResult(
+            tuple(os.path.join(os.fsdecode(output.path), part.file) for part in output.parts),
+            output.counters,
+            clock.seconds(),
+            {"memory_peak": 0, "tmp_peak": 0},
+            sizing,
+            readers_of(graph.stages[end], [part.types for part in output.parts]),
+            was_complete=True,
             skipped=read_skipped(output.path),
         )
         for end, output in zip(graph.ends, finished, strict=True)
-    )  # fmt: skip
+    )
 
 
 def _fill_caches(steps: StageSteps) -> None:

@@ -60,9 +60,10 @@ def find_finished(
         known = main if sink is sinks.main else None if sink is None else _find(sink, identity, graph)
         if known is None and sink is not None and sink.is_resumable:
             raise cannot_resume(
-                sinks.main.path or b"", "it is complete, but another output of the job is missing",
+                sinks.main.path or b"",
+                "it is complete, but another output of the job is missing",
                 sinks.main.spelling.overwrite,
-            )  # fmt: skip
+            )
         if getattr(sink, "is_external", False):
             raise OutputExistsError(
                 f"cannot resume: {shown(main.path)}: it is complete, and another sink of the job may have its rows "

@@ -329,11 +329,12 @@ def difference(old: Identity, new: Identity) -> str | None:
         both = {state.path for state in old.inputs} & {state.path for state in new.inputs}
         old, new = [
             msgspec.structs.replace(
-                one, job={name: one.job[name] for name in options},
+                one,
+                job={name: one.job[name] for name in options},
                 inputs=tuple([state for state in one.inputs if state.path in both or state.size == STREAM]),
             )
             for one in (old, new)
-        ]  # fmt: skip
+        ]
     changed = _changed_job(old.job, new.job) or _changed_inputs(old.inputs, new.inputs)
     return changed or _changed_partitions(old.partitions, new.partitions)
 
@@ -402,9 +403,7 @@ def _changed_job(old: dict[str, Any], new: dict[str, Any]) -> str | None:
             return f"the data file {min(changed)[0]} was added, removed or changed"
         if name == "reducers" and isinstance(before, list) and isinstance(now, list) and len(before) != len(now):
             return f"the job has {len(now)} results, had {len(before)}"
-        what = {"verb": "the job", "name": "the job", "n": "-n"}.get(
-            name, f"--{name.replace('_', '-')}"
-        )
+        what = {"verb": "the job", "name": "the job", "n": "-n"}.get(name, f"--{name.replace('_', '-')}")
         if name in ("digest", "digests"):
             return f"the model, list or tokenizer of {new.get('verb')} changed"
         before, now = _value(name, before), _value(name, now)

@@ -78,9 +78,16 @@ class JobScope:
     """
 
     def __init__(
-        self, about: Mapping[str, object], options: Options, sinks: SinkGroup, inputs: Sequence[Input],
-        snapshots: Snapshots, identity: Callable[[], Identity], control: JobControl, graph: StageGraph,
-    ) -> None:  # fmt: skip
+        self,
+        about: Mapping[str, object],
+        options: Options,
+        sinks: SinkGroup,
+        inputs: Sequence[Input],
+        snapshots: Snapshots,
+        identity: Callable[[], Identity],
+        control: JobControl,
+        graph: StageGraph,
+    ) -> None:
         self._about, self._options, self._sinks, self._inputs = about, options, sinks, inputs
         self._snapshots, self._make_identity, self.control = snapshots, identity, control
         self._graph = graph
@@ -242,9 +249,15 @@ class JobScope:
         return self.work.size()
 
     def executor(
-        self, workers: int, tasks: int, *, streams: bool = False, places: tuple[bytes, ...] | None = None,
-        graph: StageGraph | None = None, needs_pyarrow: bool = False,
-    ) -> Executor:  # fmt: skip
+        self,
+        workers: int,
+        tasks: int,
+        *,
+        streams: bool = False,
+        places: tuple[bytes, ...] | None = None,
+        graph: StageGraph | None = None,
+        needs_pyarrow: bool = False,
+    ) -> Executor:
         """Returns a local executor with at most ``workers`` processes, and no more than there are tasks.
 
         Args:
@@ -262,10 +275,15 @@ class JobScope:
             if self.control.record is not None:
                 self._begin_record(0)
                 self.control.add(lambda event: self._look_after_record())
-            return self._stack.enter_context(Inline(
-                self.work.path, self.disk, skip_bad=options.retries.skip_bad, trace=self._follow(),
-                attachments=options.attachments,
-            ))  # fmt: skip
+            return self._stack.enter_context(
+                Inline(
+                    self.work.path,
+                    self.disk,
+                    skip_bad=options.retries.skip_bad,
+                    trace=self._follow(),
+                    attachments=options.attachments,
+                )
+            )
         if (remote := next((one.path for one in self._inputs if find_remote(one.path) is not None), None)) is not None:
             raise InputError(f"input on another machine: {shown(remote)}: run the job there with --executor cluster")
         from mrcore.executors.worker_process import check_not_worker
@@ -281,10 +299,8 @@ class JobScope:
         place = self._place(workers, streams=streams)
         task = options.task
         return self._stack.enter_context(
-            LocalExecutor(
-                processes, place, options.retries, self._history, memory_bytes=task.memory or 0, cpu=task.cpu,
-            )
-        )  # fmt: skip
+            LocalExecutor(processes, place, options.retries, self._history, memory_bytes=task.memory or 0, cpu=task.cpu)
+        )
 
     def _start_workers(
         self, processes: int, places: tuple[bytes, ...] | None, graph: StageGraph | None, needs_pyarrow: bool
@@ -326,9 +342,15 @@ class JobScope:
             raise UsageError(f"{what}: write its rows to files first, with another executor")
         place, task = self._place(0, streams=False), self._options.task
         executor = ClusterExecutor(
-            reached, place, self._options.retries, self._history, memory_bytes=task.memory or 0,
-            cpu=task.cpu, detaches=cluster.detaches, opener=self.control,
-        )  # fmt: skip
+            reached,
+            place,
+            self._options.retries,
+            self._history,
+            memory_bytes=task.memory or 0,
+            cpu=task.cpu,
+            detaches=cluster.detaches,
+            opener=self.control,
+        )
         begun = self._stack.enter_context(executor)
         self._proofs = executor.proofs
         if self._replaced:

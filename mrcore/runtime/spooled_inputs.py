@@ -104,10 +104,11 @@ def _with_sort_copies(graph: StageGraph, options: Options) -> Iterator[tuple[Sta
     pipes = [source.path for source in found if source.is_stream]
     with Spool(options.tmp, PYTHON.tmp, MIB, options.tmp_limit) as spool:
         stages = [
-            stage if stage.line_order is None or not stage.sources[0].reads_input
+            stage
+            if stage.line_order is None or not stage.sources[0].reads_input
             else replace(stage, sources=(Source(replace(stage.text, paths=spool.replace(stage.text.paths, pipes))),))
             for stage in graph.stages
-        ]  # fmt: skip
+        ]
         limit = None if options.tmp_limit is None else options.tmp_limit - spool.disk_bytes
         yield replace(graph, stages=tuple(stages)), options._replace(tmp_limit=limit)
 
@@ -115,10 +116,12 @@ def _with_sort_copies(graph: StageGraph, options: Options) -> Iterator[tuple[Sta
 def as_pipes(inputs: Sequence[Input]) -> tuple[Input, ...]:
     """Returns the inputs with each copy as a stream again, so that a cache does not take its removal for a change."""
     copies = b"/proc/%d/fd/" % os.getpid()
-    return tuple([
-        Input(source.path, None) if source.path.startswith(copies) or source.path.endswith(PIPE_COPY) else source
-        for source in inputs
-    ])  # fmt: skip
+    return tuple(
+        [
+            Input(source.path, None) if source.path.startswith(copies) or source.path.endswith(PIPE_COPY) else source
+            for source in inputs
+        ]
+    )
 
 
 def _is_file_or_pipe(path: bytes) -> bool:

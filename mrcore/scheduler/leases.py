@@ -111,9 +111,7 @@ def _drop_unlisted(core: Core, worker: Worker) -> None:
             core.release(attempt)
             if ran:  # the message to start it may still be under way: this one comes after it
                 core.put_back(attempt)
-                core.actions.append(
-                    CancelAttempt(worker.name, worker.generation, attempt.id, CancelReason.UNKNOWN)
-                )
+                core.actions.append(CancelAttempt(worker.name, worker.generation, attempt.id, CancelReason.UNKNOWN))
 
 
 def drain(core: Core, event: WorkerDrained) -> None:

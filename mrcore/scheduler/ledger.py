@@ -305,17 +305,30 @@ def encode_ledger(ledger: Ledger, only: str = "") -> bytes:
     """Returns a snapshot, of all or of one job; equal ledgers give equal bytes."""
     jobs = tuple(
         _JobImage(
-            job.name, job.specs, job.options, job.payload,
+            job.name,
+            job.specs,
+            job.options,
+            job.payload,
             tuple((name, total if abs(total) < 1 << 63 else str(total)) for name, total in job.counters.items()),
-            job.skipped, job.outcome, job.error, tuple(map(_stage_image, job.stages)),
+            job.skipped,
+            job.outcome,
+            job.error,
+            tuple(map(_stage_image, job.stages)),
         )
         for job in ledger.jobs.values()
         if only in ("", job.name)
-    )  # fmt: skip
-    loose = () if only else (
-        tuple(ledger.datasets.values()), tuple(ledger.waiting), tuple(ledger.past), tuple(ledger.evicted.values()),
-        ledger.lot,
-    )  # fmt: skip
+    )
+    loose = (
+        ()
+        if only
+        else (
+            tuple(ledger.datasets.values()),
+            tuple(ledger.waiting),
+            tuple(ledger.past),
+            tuple(ledger.evicted.values()),
+            ledger.lot,
+        )
+    )
     return msgspec.msgpack.encode(_Image(ledger.life, tuple(ledger.holders), jobs, *loose))
 
 
@@ -347,7 +360,10 @@ def decode_ledger(snapshot: bytes) -> Ledger:
 def _stage_image(stage: StageLedger) -> _StageImage:
     return _StageImage(
         (
-            _packed(stage.attempts), _packed(stage.holders), _packed(stage.sizes), _packed(stage.checks),
+            _packed(stage.attempts),
+            _packed(stage.holders),
+            _packed(stage.sizes),
+            _packed(stage.checks),
             _packed(stage.failures),
         ),
         tuple((name, _packed(column)) for name, column in stage.counters.items()),
@@ -357,7 +373,7 @@ def _stage_image(stage: StageLedger) -> _StageImage:
         tuple((task, tuple(attempts)) for task, attempts in stage.spent.items()),
         tuple([answer for answers in stage.answers.values() for answer in answers]),
         tuple(stage.digests.items()),
-    )  # fmt: skip
+    )
 
 
 def _stage_of(image: _StageImage) -> StageLedger:

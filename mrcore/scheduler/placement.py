@@ -246,10 +246,13 @@ def is_barred(core: Core, stage: Stage, task: int, worker: Worker) -> bool:
         return False
     memory, build = stage.spec.memory_bytes, stage.job.ledger.options.build
     return any(
-        other.state == workers_of.LIVE and other.memory_bytes >= memory and failed_on.get(name, 0) <= core.now_ns
-        and (not build or build == other.build) and not _is_excluded(core, stage, name)
+        other.state == workers_of.LIVE
+        and other.memory_bytes >= memory
+        and failed_on.get(name, 0) <= core.now_ns
+        and (not build or build == other.build)
+        and not _is_excluded(core, stage, name)
         for name, other in core.workers.items()
-    )  # fmt: skip
+    )
 
 
 def start(core: Core, stage: Stage, task: int, worker: Worker, is_speculative: bool) -> None:

@@ -35,9 +35,7 @@ def move(core: Core, old: Worker, worker: Worker, event: WorkerRegistered) -> No
     It must go on from the old generation, or from the one before that if it never heard of the old one. If it has less
     room than before, it begins anew.
     """
-    is_smaller = (
-        worker.slots < old.slots or worker.memory_bytes < old.memory_bytes or worker.cpu_milli < old.cpu_milli
-    )
+    is_smaller = worker.slots < old.slots or worker.memory_bytes < old.memory_bytes or worker.cpu_milli < old.cpu_milli
     if not event.resumes or event.resumes not in (old.generation, old.resumed) or is_smaller:
         return
     silent_ns = core.now_ns - (old.expires_ns - core.config.lease_ns)

@@ -290,10 +290,18 @@ def _commit(core: Core, attempt: Attempt, event: of.AttemptFinished) -> None:
     counters = {} if too_many else event.counters
     core.journal(
         AttemptCommitted(
-            name, index, task, number, holder, event.output_bytes, event.output_check, counters, event.result,
+            name,
+            index,
+            task,
+            number,
+            holder,
+            event.output_bytes,
+            event.output_check,
+            counters,
+            event.result,
             event.output_digest,
         )
-    )  # fmt: skip
+    )
     stage.tasks[task] = core.task.step(stage.tasks[task], COMMIT)
     twins = stage.running.pop(task)
     if len(twins) > 1:

@@ -41,10 +41,15 @@ CLOSED, FETCHING, OPEN, COMPLETE = map(TABLE.state, ("closed", "fetching", "open
 INPUTS_NEAR, INPUTS_COMPLETE, RESTORED, INPUT_LOST, ALL_COMMITTED, OUTPUT_LOST, BOTH_LOST = map(
     TABLE.event,
     (
-        "inputs near", "inputs complete", "restored", "input lost", "all committed", "output lost",
+        "inputs near",
+        "inputs complete",
+        "restored",
+        "input lost",
+        "all committed",
+        "output lost",
         "output and input lost",
     ),
-)  # fmt: skip
+)
 
 DURATIONS_MAX = 255
 """How many durations of a stage are remembered. An attempt is compared with their median."""

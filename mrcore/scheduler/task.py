@@ -32,7 +32,15 @@ PENDING, RUNNING, WAITING, COMMITTED, VANISHED = map(
 STARTED, DOUBLED, LEFT, PUT_BACK, PAUSED, COMMIT, RELEASED, LOST, LOST_UNREAD, WANTED = map(
     TABLE.event,
     (
-        "started", "speculated", "one attempt left", "requeued", "paused", "committed", "released", "output lost",
-        "output lost unread", "wanted",
+        "started",
+        "speculated",
+        "one attempt left",
+        "requeued",
+        "paused",
+        "committed",
+        "released",
+        "output lost",
+        "output lost unread",
+        "wanted",
     ),
-)  # fmt: skip
+)

@@ -101,13 +101,27 @@ def attempts_of(table: AttemptTable, rows: list[int]) -> list[Attempt]:
     found = []
     for row, line in zip(rows, lines, strict=True):
         stage = table.stages[table.stage[row]]
-        found.append(Attempt(
-            line.attempt, f"{stage.id}.{table.task[row]}", stage.phase, table.workers[table.worker[row]].name,
-            OUTCOMES[table.outcome[row]], round(table.start[row], 6), round(table.seconds[row], 6),
-            bool(table.flags[row] & SPECULATIVE), line.error or None, line.bytes_in, line.bytes_out, line.records_in,
-            line.records_out, line.memory, line.spills, _why_slow(table, row, line, usual[stage.number]),
-            stage.operators,
-        ))  # fmt: skip
+        found.append(
+            Attempt(
+                line.attempt,
+                f"{stage.id}.{table.task[row]}",
+                stage.phase,
+                table.workers[table.worker[row]].name,
+                OUTCOMES[table.outcome[row]],
+                round(table.start[row], 6),
+                round(table.seconds[row], 6),
+                bool(table.flags[row] & SPECULATIVE),
+                line.error or None,
+                line.bytes_in,
+                line.bytes_out,
+                line.records_in,
+                line.records_out,
+                line.memory,
+                line.spills,
+                _why_slow(table, row, line, usual[stage.number]),
+                stage.operators,
+            )
+        )
     return found
 
 
@@ -165,10 +179,20 @@ def stage_of(table: AttemptTable, stage: StageRows) -> Stage:
     groups = (standing[start:stop] for start, stop in itertools.pairwise(edges))
     partitions = [int(sizes[rows[rows > 0] - 1].max(initial=0)) for rows in groups]
     return Stage(
-        stage.id, stage.phase, stage.tasks, stage.done, dict(zip(OUTCOMES, stage.outcomes, strict=True)), stage.start_s,
-        stage.end_s, round(usual.seconds, 6), int(usual.bytes_in), partitions,
-        round(max(partitions) / usual.bytes_in, 2) if usual.bytes_in else 0.0, stage.operators, stage.plan_stage,
-    )  # fmt: skip
+        stage.id,
+        stage.phase,
+        stage.tasks,
+        stage.done,
+        dict(zip(OUTCOMES, stage.outcomes, strict=True)),
+        stage.start_s,
+        stage.end_s,
+        round(usual.seconds, 6),
+        int(usual.bytes_in),
+        partitions,
+        round(max(partitions) / usual.bytes_in, 2) if usual.bytes_in else 0.0,
+        stage.operators,
+        stage.plan_stage,
+    )
 
 
 def samples_of(table: AttemptTable) -> list[Sample]:
@@ -214,10 +238,16 @@ def timeline_of(table: AttemptTable, window: Window) -> Timeline:
     is_crowded = total > BARS_MAX
     cells = steps.reshape(lanes, columns + 1).cumsum(axis=1)[:, :columns].tolist() if is_crowded else []
     return Timeline(
-        first, last, table.end_s, _lane_names(table, lanes), total,
-        [_bar(table, row, lanes) for row in (marks[:MARKS_MAX] if is_crowded else rows)], cells,
-        _phases(table, first, last, columns) if is_crowded else [], table.read,
-    )  # fmt: skip
+        first,
+        last,
+        table.end_s,
+        _lane_names(table, lanes),
+        total,
+        [_bar(table, row, lanes) for row in (marks[:MARKS_MAX] if is_crowded else rows)],
+        cells,
+        _phases(table, first, last, columns) if is_crowded else [],
+        table.read,
+    )
 
 
 def _place(times: Column, first: float, scale: float, columns: int) -> Column:
@@ -239,7 +269,12 @@ def _lane_names(table: AttemptTable, lanes: int) -> list[str]:
 def _bar(table: AttemptTable, row: int, lanes: int) -> Bar:
     stage = table.stages[table.stage[row]]
     return Bar(
-        f"{stage.id}.{table.task[row]}", stage.phase, table.worker[row] % lanes, round(table.start[row], 6),
-        round(table.seconds[row], 6), OUTCOMES[table.outcome[row]], bool(table.flags[row] & SPECULATIVE),
+        f"{stage.id}.{table.task[row]}",
+        stage.phase,
+        table.worker[row] % lanes,
+        round(table.start[row], 6),
+        round(table.seconds[row], 6),
+        OUTCOMES[table.outcome[row]],
+        bool(table.flags[row] & SPECULATIVE),
         stage.operators,
-    )  # fmt: skip
+    )

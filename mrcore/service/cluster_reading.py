@@ -38,11 +38,18 @@ async def machine_of(service: Service) -> Machine:
     disks, free = await asyncio.to_thread(lambda: (list(map(_disk_of, paths)), available_memory()))
     reserved, python = service.watch.reserved(), ".".join(platform.python_version_tuple()[:2])
     return Machine(
-        host=platform.node(), build=f"mrcore {__version__}, Python {python}, {platform.machine()}", cores=cores(),
-        load=round(os.getloadavg()[0], 2), memory_bytes=settings.memory, memory_reserved_bytes=sum(reserved),
-        memory_free_bytes=free, running=len(reserved), running_max=settings.running_max,
-        queued=len(service.watch.queue), disks=disks,
-    )  # fmt: skip
+        host=platform.node(),
+        build=f"mrcore {__version__}, Python {python}, {platform.machine()}",
+        cores=cores(),
+        load=round(os.getloadavg()[0], 2),
+        memory_bytes=settings.memory,
+        memory_reserved_bytes=sum(reserved),
+        memory_free_bytes=free,
+        running=len(reserved),
+        running_max=settings.running_max,
+        queued=len(service.watch.queue),
+        disks=disks,
+    )
 
 
 def cluster_of(look: Look, machine: Machine, coordinator: str) -> Cluster:
@@ -59,10 +66,18 @@ def cluster_of(look: Look, machine: Machine, coordinator: str) -> Cluster:
         for one in look.datasets
     ]
     return Cluster(
-        at=time_text(look.at), machine=machine, coordinator=coordinator, jobs=look.jobs,
-        hosts=[_host_of(name, hosts[name]) for name in sorted(hosts)], coordinators=look.coordinators, log=look.log,
-        members=members, ring=look.ring and _with_shares(look.ring), datasets=datasets, missing=look.missing,
-    )  # fmt: skip
+        at=time_text(look.at),
+        machine=machine,
+        coordinator=coordinator,
+        jobs=look.jobs,
+        hosts=[_host_of(name, hosts[name]) for name in sorted(hosts)],
+        coordinators=look.coordinators,
+        log=look.log,
+        members=members,
+        ring=look.ring and _with_shares(look.ring),
+        datasets=datasets,
+        missing=look.missing,
+    )
 
 
 def workers_of(look: Look) -> list[ClusterWorker]:
@@ -70,24 +85,36 @@ def workers_of(look: Look) -> list[ClusterWorker]:
     evidence = {one.worker: one.evidence for one in look.evictions}
     return [
         ClusterWorker(
-            name=one.name, host=one.host, state=one.state, slots=one.slots, busy=one.busy,
-            memory_bytes=one.memory_bytes, build=one.build, disk_used_bytes=one.disk[0] if one.disk else None,
-            disk_free_bytes=one.disk[1] if one.disk else None, addresses=one.addresses,
-            clock_ahead_ms=one.clock_ahead_ms, evidence=evidence.get(one.name),
+            name=one.name,
+            host=one.host,
+            state=one.state,
+            slots=one.slots,
+            busy=one.busy,
+            memory_bytes=one.memory_bytes,
+            build=one.build,
+            disk_used_bytes=one.disk[0] if one.disk else None,
+            disk_free_bytes=one.disk[1] if one.disk else None,
+            addresses=one.addresses,
+            clock_ahead_ms=one.clock_ahead_ms,
+            evidence=evidence.get(one.name),
         )
         for one in look.workers
-    ]  # fmt: skip
+    ]
 
 
 def _host_of(name: str, workers: list[ClusterWorker]) -> ClusterHost:
     used = [one.disk_used_bytes for one in workers if one.disk_used_bytes is not None]
     free = [one.disk_free_bytes for one in workers if one.disk_free_bytes is not None]
     return ClusterHost(
-        name=name, workers=len(workers), slots=sum([one.slots for one in workers]),
-        busy=sum([one.busy for one in workers]), memory_bytes=sum([one.memory_bytes for one in workers]),
-        disk_used_bytes=sum(used) if used else None, disk_free_bytes=min(free, default=None),
+        name=name,
+        workers=len(workers),
+        slots=sum([one.slots for one in workers]),
+        busy=sum([one.busy for one in workers]),
+        memory_bytes=sum([one.memory_bytes for one in workers]),
+        disk_used_bytes=sum(used) if used else None,
+        disk_free_bytes=min(free, default=None),
         builds=sorted({one.build for one in workers}),
-    )  # fmt: skip
+    )
 
 
 def _with_shares(ring: Ring) -> Ring:

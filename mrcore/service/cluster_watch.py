@@ -133,10 +133,19 @@ class ClusterWatch:
     async def _follow(self) -> str:
         """Runs the command until nobody looks any more. Returns why it has ended before; empty: it has not."""
         process = await asyncio.create_subprocess_exec(
-            sys.executable, "-P", "-m", "mrcore", "cluster", "watch", f"--every={int(1000 * EVERY_S)}ms",
-            *self._options, stdin=asyncio.subprocess.DEVNULL, stdout=asyncio.subprocess.PIPE,
-            stderr=asyncio.subprocess.STDOUT, limit=LINE_BYTES_MAX,
-        )  # fmt: skip
+            sys.executable,
+            "-P",
+            "-m",
+            "mrcore",
+            "cluster",
+            "watch",
+            f"--every={int(1000 * EVERY_S)}ms",
+            *self._options,
+            stdin=asyncio.subprocess.DEVNULL,
+            stdout=asyncio.subprocess.PIPE,
+            stderr=asyncio.subprocess.STDOUT,
+            limit=LINE_BYTES_MAX,
+        )
         assert process.stdout is not None
         said = "'mrcore cluster watch' has ended: try again"
         try:

@@ -49,9 +49,13 @@ def start_with_files(
 ) -> subprocess.Popen[bytes]:
     """Does the same with descriptors for its standard input, and for all that it prints."""
     process = subprocess.Popen(
-        [sys.executable, "-P", *words], stdin=given, stdout=log, stderr=log,
-        cwd=folder if os.path.isdir(folder) else "/", start_new_session=True,
-    )  # fmt: skip
+        [sys.executable, "-P", *words],
+        stdin=given,
+        stdout=log,
+        stderr=log,
+        cwd=folder if os.path.isdir(folder) else "/",
+        start_new_session=True,
+    )
     loop, watch = asyncio.get_running_loop(), pidfd_open(process.pid)
 
     def reap() -> None:
@@ -114,9 +118,16 @@ class Commands:
 
 async def _run(words: Sequence[str], out: int, notes: int, seconds: float) -> int:
     process = await asyncio.create_subprocess_exec(
-        sys.executable, "-P", "-m", "mrcore", *words, stdin=subprocess.DEVNULL, stdout=out, stderr=notes,
+        sys.executable,
+        "-P",
+        "-m",
+        "mrcore",
+        *words,
+        stdin=subprocess.DEVNULL,
+        stdout=out,
+        stderr=notes,
         env={name: value for name, value in os.environ.items() if name != "MRCORE_SERVER"},  # which may be this one
-    )  # fmt: skip
+    )
     try:
         async with asyncio.timeout(seconds):
             return await process.wait()

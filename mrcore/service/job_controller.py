@@ -47,9 +47,14 @@ class JobController:
     """Carries out requests about jobs. All calls are made on the event loop."""
 
     def __init__(
-        self, settings: Settings, database: Database, watch: JobWatch, lines: CommandLines, changes: Changes,
+        self,
+        settings: Settings,
+        database: Database,
+        watch: JobWatch,
+        lines: CommandLines,
+        changes: Changes,
         commands: Commands,
-    ) -> None:  # fmt: skip
+    ) -> None:
         self._settings, self._database, self._watch, self._lines = settings, database, watch, lines
         self._changes, self._commands = changes, commands
         self._last_id, self._coming = "", 0  # submissions that are not in the queue yet
@@ -92,9 +97,17 @@ class JobController:
         try:
             words, memory = await asyncio.to_thread(self._lines.of, submission, Submitter(who.name, who.may("admin")))
             order = JobOrder(
-                self._new_id(), who.name, time_text(), public, words, self._settings.roots, memory, resumes,
-                who.traceparent, who.may("admin"),
-            )  # fmt: skip
+                self._new_id(),
+                who.name,
+                time_text(),
+                public,
+                words,
+                self._settings.roots,
+                memory,
+                resumes,
+                who.traceparent,
+                who.may("admin"),
+            )
             if submission.env:
                 order = msgspec.structs.replace(order, variables=variables_path(self._database.folder, order.id))
                 await asyncio.to_thread(save_variables, order.variables, submission.env)

@@ -24,10 +24,17 @@ def queued_job(order: JobOrder) -> Job:
     """Returns a job that has no record yet."""
     job = order.submission
     return Job(
-        id=order.id, state="queued", name=job.name or job.file or job.verb, verb=job.verb, owner=order.owner,
-        priority=job.priority, inputs=job.inputs[:INPUTS_TOLD], output=job.output, submitted=order.submitted,
+        id=order.id,
+        state="queued",
+        name=job.name or job.file or job.verb,
+        verb=job.verb,
+        owner=order.owner,
+        priority=job.priority,
+        inputs=job.inputs[:INPUTS_TOLD],
+        output=job.output,
+        submitted=order.submitted,
         resumes=order.resumes,
-    )  # fmt: skip
+    )
 
 
 def queued_detail(order: JobOrder, job: Job) -> JobDetail:
@@ -72,12 +79,16 @@ def detail_of(record: StoredJob) -> JobDetail:
     slow: list[Any] = _field(status, "slow", list[tuple[str, str, int, float]], []) if job.state == RUNNING else []
     unwritten = _field(status, "history_error", str, "")
     return JobDetail(
-        **msgspec.structs.asdict(job), command=_field(about, "argv", list[str], []),
-        submission=None if order is None else order.submission, plan=_field(about, "plan", list[PlanStage], []),
-        error_type=_field(status, "error_type", str, ""), traceback=_field(status, "traceback", str, ""),
-        counters=_field(status, "counters", dict[str, int], {}), slow_records=[SlowRecord(*one) for one in slow],
+        **msgspec.structs.asdict(job),
+        command=_field(about, "argv", list[str], []),
+        submission=None if order is None else order.submission,
+        plan=_field(about, "plan", list[PlanStage], []),
+        error_type=_field(status, "error_type", str, ""),
+        traceback=_field(status, "traceback", str, ""),
+        counters=_field(status, "counters", dict[str, int], {}),
+        slow_records=[SlowRecord(*one) for one in slow],
         damage=[*record.damage, *([f"the record is incomplete: {unwritten}"] if unwritten else [])],
-    )  # fmt: skip
+    )
 
 
 def output_of(record: StoredJob) -> str | None:
@@ -98,9 +109,13 @@ def _local_job(record: StoredJob, started: str | None) -> Job:
     about = record.about
     verb = _field(about, "verb", str, "")[:TEXT_MAX]
     return Job(
-        id=record.id, state="running", name=_field(about, "name", str, "")[:TEXT_MAX] or verb or "?", verb=verb,
-        output=_field(about, "output", str, None), submitted=started or "1970-01-01T00:00:00.000Z",
-    )  # fmt: skip
+        id=record.id,
+        state="running",
+        name=_field(about, "name", str, "")[:TEXT_MAX] or verb or "?",
+        verb=verb,
+        output=_field(about, "output", str, None),
+        submitted=started or "1970-01-01T00:00:00.000Z",
+    )
 
 
 def _paths(about: dict[str, Any]) -> list[str]:

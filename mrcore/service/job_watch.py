@@ -79,8 +79,12 @@ class JobWatch:
         self, settings: Settings, database: Database, changes: Changes, meters: JobMeters, note: Callable[[str], None]
     ) -> None:
         self._settings, self._database, self._changes, self._meters, self._note = (
-            settings, database, changes, meters, note
-        )  # fmt: skip
+            settings,
+            database,
+            changes,
+            meters,
+            note,
+        )
         self.queue = FairQueue()
         self._followed: dict[str, _Followed] = {}
         self._wake, self._looking = asyncio.Event(), asyncio.Lock()

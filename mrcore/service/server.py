@@ -91,11 +91,23 @@ class HttpService:
     def _start(self, listen_options: ListenOptions, listening: socket.socket) -> None:
         # unauthenticated peers could fill the log with warnings
         logging.getLogger("uvicorn.error").setLevel(logging.ERROR)
-        self._server = uvicorn.Server(uvicorn.Config(
-            make_app(self._service), http=limited_protocol(), ws="none", lifespan="off", interface="asgi3",
-            log_config=None, access_log=False, proxy_headers=False, server_header=False, backlog=BACKLOG,
-            timeout_graceful_shutdown=CLOSE_S, ssl_certfile=listen_options.certificate, ssl_keyfile=listen_options.key,
-        ))  # fmt: skip
+        self._server = uvicorn.Server(
+            uvicorn.Config(
+                make_app(self._service),
+                http=limited_protocol(),
+                ws="none",
+                lifespan="off",
+                interface="asgi3",
+                log_config=None,
+                access_log=False,
+                proxy_headers=False,
+                server_header=False,
+                backlog=BACKLOG,
+                timeout_graceful_shutdown=CLOSE_S,
+                ssl_certfile=listen_options.certificate,
+                ssl_keyfile=listen_options.key,
+            )
+        )
         ready: _Ready = queue.SimpleQueue()
         self._stop = asyncio.Event()
         self._thread = threading.Thread(target=self._run, args=(listening, ready), name="mrcore-http", daemon=True)

@@ -14,9 +14,17 @@ from msgspec import Meta, Struct
 from mrcore.service.messages import Path, Resources, Text, Value
 
 StreamState = Literal[
-    "starting", "running", "stopping", "draining", "stopped", "drained", "failed", "interrupted", "crashed",
+    "starting",
+    "running",
+    "stopping",
+    "draining",
+    "stopped",
+    "drained",
+    "failed",
+    "interrupted",
+    "crashed",
     "restarting",
-]  # fmt: skip
+]
 ALIVE = ("starting", "running", "stopping", "draining")
 
 

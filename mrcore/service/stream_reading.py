@@ -209,9 +209,14 @@ def _metrics_of_operators(streams: list[Stream]) -> list[Metric]:
 
 
 def _stream_of(
-    folder: StreamFolder, order: StreamOrder | None, record: StreamRecord | None, end: StreamEnd | None, *,
-    is_alive: bool, is_wanted: bool,
-) -> StreamDetail | None:  # fmt: skip
+    folder: StreamFolder,
+    order: StreamOrder | None,
+    record: StreamRecord | None,
+    end: StreamEnd | None,
+    *,
+    is_alive: bool,
+    is_wanted: bool,
+) -> StreamDetail | None:
     if order is None:
         return None if record is None else _of_record(folder.id, record)
     new, pid, owner = order.submission, folder.pid, order.owner
@@ -247,10 +252,15 @@ def _stream_of(
 def _of_record(identity: str, record: StreamRecord) -> StreamDetail:
     state, path = record.outcome or record.status, plain_text(state_of(record))
     return StreamDetail(
-        id=identity, state=_STATES.get(state, "failed"), name=os.path.basename(path.rstrip("/")), state_path=path,
-        output=plain_text(record.output), started=time_of_record(record.started),
-        error=plain_text(record.error) or None, pid=record.pid if state == RUNNING else None,
-    )  # fmt: skip
+        id=identity,
+        state=_STATES.get(state, "failed"),
+        name=os.path.basename(path.rstrip("/")),
+        state_path=path,
+        output=plain_text(record.output),
+        started=time_of_record(record.started),
+        error=plain_text(record.error) or None,
+        pid=record.pid if state == RUNNING else None,
+    )
 
 
 def _add_status(stream: StreamDetail, status: _Brief) -> None:

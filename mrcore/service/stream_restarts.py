@@ -78,9 +78,13 @@ class StreamRestarts:
     """
 
     def __init__(
-        self, database: Database, changing: asyncio.Lock, default_max: int,
-        restart: Callable[[StreamFolder, StreamOrder], Awaitable[None]], note: Callable[[str], None],
-    ) -> None:  # fmt: skip
+        self,
+        database: Database,
+        changing: asyncio.Lock,
+        default_max: int,
+        restart: Callable[[StreamFolder, StreamOrder], Awaitable[None]],
+        note: Callable[[str], None],
+    ) -> None:
         self._database, self._changing, self._default_max = database, changing, default_max
         self._restart, self._note = restart, note
         self._watched: dict[str, int] = {}  # by ID: the exit status of its last run, or 0

@@ -51,9 +51,14 @@ class Upkeep:
     """
 
     def __init__(
-        self, settings: Settings, database: Database, watch: JobWatch, changes: Changes, bundles: Bundles,
+        self,
+        settings: Settings,
+        database: Database,
+        watch: JobWatch,
+        changes: Changes,
+        bundles: Bundles,
         note: Callable[[str], None],
-    ) -> None:  # fmt: skip
+    ) -> None:
         self._settings, self._database, self._watch = settings, database, watch
         self._changes, self._bundles, self._note = changes, bundles, note
         self.is_indexed = False
@@ -130,9 +135,11 @@ class Upkeep:
         await self._database.write(forget)
         age_s = max(BUNDLES_LEAST_S, self._settings.keep_s)  # so that a job in the history can be resumed
         unfinished = "SELECT 1 FROM jobs WHERE id = ? AND state != 'succeeded'"
-        await self._database.read(lambda db: sweep_variables(
-            self._database.folder, lambda identity: db.execute(unfinished, (identity,)).fetchone() is not None
-        ))  # fmt: skip
+        await self._database.read(
+            lambda db: sweep_variables(
+                self._database.folder, lambda identity: db.execute(unfinished, (identity,)).fetchone() is not None
+            )
+        )
         await asyncio.to_thread(self._bundles.sweep, age_s, await self._database.read(_needed_bundles))
         await asyncio.to_thread(service_owners().prune)
 

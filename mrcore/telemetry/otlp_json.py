@@ -59,13 +59,15 @@ class JsonRequests:
     def encode_spans(self, spans: Iterable[Span]) -> bytes:
         """Returns spans with commas between them."""
         trace, unix_ns = self._trace, self._unix_ns
-        return ",".join([
-            f'{{"traceId":"{trace}","spanId":"{own}","parentSpanId":"{parent}","name":"{name}","kind":1,'
-            f'"startTimeUnixNano":"{unix_ns + start_ns}","endTimeUnixNano":"{unix_ns + end_ns}",'
-            f'"attributes":[{self._attributes(attributes) if attributes else ""}]'
-            f'{self._rest(error, links, notes) if error or links or notes else ""}}}'
-            for name, own, parent, start_ns, end_ns, attributes, error, links, notes in spans
-        ]).encode()  # fmt: skip
+        return ",".join(
+            [
+                f'{{"traceId":"{trace}","spanId":"{own}","parentSpanId":"{parent}","name":"{name}","kind":1,'
+                f'"startTimeUnixNano":"{unix_ns + start_ns}","endTimeUnixNano":"{unix_ns + end_ns}",'
+                f'"attributes":[{self._attributes(attributes) if attributes else ""}]'
+                f"{self._rest(error, links, notes) if error or links or notes else ''}}}"
+                for name, own, parent, start_ns, end_ns, attributes, error, links, notes in spans
+            ]
+        ).encode()
 
     def _attributes(self, attributes: Attributes) -> str:
         return ",".join(map(self._known.__getitem__, attributes.items()))
@@ -76,10 +78,11 @@ class JsonRequests:
             "links": [{"traceId": self._trace, "spanId": link} for link in links],
             "events": [
                 {
-                    "timeUnixNano": str(self._unix_ns + t_ns), "name": f"mrcore.{kind}",
+                    "timeUnixNano": str(self._unix_ns + t_ns),
+                    "name": f"mrcore.{kind}",
                     "attributes": [{"key": "mrcore.text", "value": {"stringValue": text}}],
                 }
                 for t_ns, kind, text in notes
             ],
-        }  # fmt: skip
+        }
         return "," + msgspec.json.encode({key: value for key, value in rest.items() if value}).decode()[1:-1]

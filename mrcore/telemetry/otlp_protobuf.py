@@ -35,10 +35,15 @@ class ProtobufRequests:
     def _span(self, span: Span) -> bytes:
         unix_ns = self._origin.unix_ns
         fields = [
-            self._trace, bytes_field(2, bytes.fromhex(span.id)), bytes_field(4, bytes.fromhex(span.parent)),
-            text_field(5, span.name), number_field(6, _INTERNAL), fixed_field(7, unix_ns + span.start_ns),
-            fixed_field(8, unix_ns + span.end_ns), _attributes(9, span.attributes),
-        ]  # fmt: skip
+            self._trace,
+            bytes_field(2, bytes.fromhex(span.id)),
+            bytes_field(4, bytes.fromhex(span.parent)),
+            text_field(5, span.name),
+            number_field(6, _INTERNAL),
+            fixed_field(7, unix_ns + span.start_ns),
+            fixed_field(8, unix_ns + span.end_ns),
+            _attributes(9, span.attributes),
+        ]
         for t_ns, kind, text in span.notes:
             note = fixed_field(1, unix_ns + t_ns) + text_field(2, f"mrcore.{kind}")
             fields.append(bytes_field(11, note + _attributes(3, {"mrcore.text": text})))

@@ -99,14 +99,19 @@ def origin_of(job: str, fields: Mapping[str, Any]) -> Origin:
     resource: Attributes = {"service.name": "mrcore"}
     resource |= {text_in(key): text_in(value) for key, value in (named.items() if isinstance(named, dict) else ())}
     about: Attributes = {
-        "mrcore.job.id": job, "mrcore.job.verb": text_in(fields.get("verb")),
-        "mrcore.job.name": text_in(fields.get("name")), "host.name": text_in(fields.get("host")),
+        "mrcore.job.id": job,
+        "mrcore.job.verb": text_in(fields.get("verb")),
+        "mrcore.job.name": text_in(fields.get("name")),
+        "host.name": text_in(fields.get("host")),
         "process.pid": count_in(fields.get("pid")),
-    }  # fmt: skip
+    }
     return Origin(
-        _id_in(fields.get("trace"), 32) or xxh3_128_hexdigest(job.encode()), _id_in(fields.get("parent"), 16),
-        count_in(fields.get("unix_ns")) % TIME_MAX, resource, {key: value for key, value in about.items() if value},
-    )  # fmt: skip
+        _id_in(fields.get("trace"), 32) or xxh3_128_hexdigest(job.encode()),
+        _id_in(fields.get("parent"), 16),
+        count_in(fields.get("unix_ns")) % TIME_MAX,
+        resource,
+        {key: value for key, value in about.items() if value},
+    )
 
 
 def _id_in(value: object, digits: int) -> str:
@@ -143,9 +148,12 @@ class SpanTree:
         own, spans = self._id(""), []
         for stage in timeline.stages.values():
             attributes: Attributes = {
-                "mrcore.phase": stage.name, "mrcore.step": stage.step, "mrcore.step.repeat": stage.repeat,
-                "mrcore.tasks": stage.tasks, "mrcore.tasks_left_out": left_out.get(stage.key, 0),
-            }  # fmt: skip
+                "mrcore.phase": stage.name,
+                "mrcore.step": stage.step,
+                "mrcore.step.repeat": stage.repeat,
+                "mrcore.tasks": stage.tasks,
+                "mrcore.tasks_left_out": left_out.get(stage.key, 0),
+            }
             if stage.operators:
                 attributes["mrcore.operators"] = stage.operators
             spans.append(Span("mrcore.stage", self._id(stage.key), own, stage.start_ns, stage.end_ns, attributes))
@@ -173,11 +181,14 @@ class SpanTree:
     def _attempt(self, attempt: Attempt, task: Task, parent: str) -> Span:
         ending = attempt.ending
         attributes: Attributes = {
-            "mrcore.phase": attempt.stage.name, "mrcore.attempt.name": attempt.key,
-            "mrcore.attempt.number": attempt.number, "mrcore.attempt.speculative": attempt.speculative,
-            "mrcore.attempt.outcome": attempt.outcome, "mrcore.worker": attempt.worker,
+            "mrcore.phase": attempt.stage.name,
+            "mrcore.attempt.name": attempt.key,
+            "mrcore.attempt.number": attempt.number,
+            "mrcore.attempt.speculative": attempt.speculative,
+            "mrcore.attempt.outcome": attempt.outcome,
+            "mrcore.worker": attempt.worker,
             "host.name": attempt.host or self._host,
-        }  # fmt: skip
+        }
         if pid := count_in(ending.get("pid")) or (attempt.pid if attempt.worker else self._pid):
             attributes["process.pid"] = pid
         for name, key in _NUMBERS:

@@ -19,9 +19,15 @@ if TYPE_CHECKING:
 _EPOCH = datetime.datetime(1970, 1, 1)
 _MICROSECOND = datetime.timedelta(microseconds=1)
 _KINDS: dict[str, tuple[type, ...]] = {
-    "int": (int,), "float": (float, int), "string": (str,), "bool": (bool,), "binary": (bytes,),
-    "date": (datetime.date,), "timestamp": (datetime.datetime,), "json": (object,),
-}  # fmt: skip
+    "int": (int,),
+    "float": (float, int),
+    "string": (str,),
+    "bool": (bool,),
+    "binary": (bytes,),
+    "date": (datetime.date,),
+    "timestamp": (datetime.datetime,),
+    "json": (object,),
+}
 
 
 def row_of(value: Any, columns: Sequence[Column]) -> dict[str, Any]:

@@ -46,7 +46,6 @@ if TYPE_CHECKING:
     MakeExecutor = Callable[[bytes], Executor]
 
 
-
 class ExecutorContract:
     """See the module."""
 

@@ -124,9 +124,7 @@ class Work:
         code = write_plan(os.path.join(self._place, b"code"), plan)
         size = len(self.text)
         source = TextSource((Span(self.path, 0, size, size),))
-        return [
-            TaskSpec(task, source, (RunOperators(code),), PartWrite(), MEMORY, sync=False) for task in range(count)
-        ]
+        return [TaskSpec(task, source, (RunOperators(code),), PartWrite(), MEMORY, sync=False) for task in range(count)]
 
 
 def counting(task: int, span: Span, keys: KeyExtraction = WORDS) -> TaskSpec:

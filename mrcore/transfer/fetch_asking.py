@@ -55,9 +55,7 @@ class Asking:
         now_ns: the time.
     """
 
-    def __init__(
-        self, sizes: RequestSizes, hedges: Hedges, holders_max: int, release: Callable[[File], None]
-    ) -> None:
+    def __init__(self, sizes: RequestSizes, hedges: Hedges, holders_max: int, release: Callable[[File], None]) -> None:
         assert 0 < holders_max <= HOLDERS_MAX
         self._sizes, self._hedges, self._holders_max, self._release = sizes, hedges, holders_max, release
         self.holders: dict[str, Holder] = {}

@@ -56,9 +56,15 @@ class FetchConnection:
     """
 
     def __init__(
-        self, address: str, job: str, key: bytes, tls: ssl.SSLContext | None, *, in_small_packets: bool = False,
+        self,
+        address: str,
+        job: str,
+        key: bytes,
+        tls: ssl.SSLContext | None,
+        *,
+        in_small_packets: bool = False,
         proofs: bool = False,
-    ) -> None:  # fmt: skip
+    ) -> None:
         self._address, self._job, self._key = address.removeprefix(PLAIN), job, key
         self._tls, self._in_small_packets = None if address.startswith(PLAIN) else tls, in_small_packets
         self._peer, self._proofs, self.proof = socket.socket(), proofs, b""

@@ -148,9 +148,18 @@ class TimePassed(NamedTuple):
 
 
 Event = (
-    InputsAdded | FilesRemoved | StillWanted | Connected | ConnectionBroke | FileBegan | BytesWritten | FileStored
-    | FileRefused | HolderBusy | TimePassed
-)  # fmt: skip
+    InputsAdded
+    | FilesRemoved
+    | StillWanted
+    | Connected
+    | ConnectionBroke
+    | FileBegan
+    | BytesWritten
+    | FileStored
+    | FileRefused
+    | HolderBusy
+    | TimePassed
+)
 
 
 # ---- actions -----------------------------------------------------------------------------------

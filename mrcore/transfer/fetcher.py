@@ -104,10 +104,20 @@ class Fetcher:
     """
 
     def __init__(
-        self, folder: bytes, job: str, key: bytes, tell: Callable[[Fetched | ReportLost | MrcoreError], None],
-        *, tls: ssl.SSLContext | None = None, disk: DiskBudget | None = None, sync: bool = False, shares: int = 1,
-        hedge: bool = True, proofs: bool = False, counts: TransferCounts | None = None,
-    ) -> None:  # fmt: skip
+        self,
+        folder: bytes,
+        job: str,
+        key: bytes,
+        tell: Callable[[Fetched | ReportLost | MrcoreError], None],
+        *,
+        tls: ssl.SSLContext | None = None,
+        disk: DiskBudget | None = None,
+        sync: bool = False,
+        shares: int = 1,
+        hedge: bool = True,
+        proofs: bool = False,
+        counts: TransferCounts | None = None,
+    ) -> None:
         self._proofs, self._counts = proofs, counts or TransferCounts()
         self._folder, self._job, self._key, self._tell = folder, job, key, tell
         self._tls, self._disk, self._sync = tls, disk, sync
@@ -216,7 +226,7 @@ class Fetcher:
             case Connect(number, address, in_small_packets):
                 connection = FetchConnection(
                     address, self._job, self._key, self._tls, in_small_packets=in_small_packets, proofs=self._proofs
-                )  # fmt: skip
+                )
                 link = self._links[number] = _Link(number, address, connection, self._lock)
                 self._threads = [thread for thread in self._threads if thread.is_alive()]
                 self._threads.append(threading.Thread(target=self._run, args=(link,), name="fetch", daemon=True))

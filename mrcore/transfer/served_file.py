@@ -34,7 +34,6 @@ DIGESTS_MAX = 1 << 20
 """Most digests of partitions that a server remembers: some 80 MiB."""
 
 
-
 class Content(NamedTuple):
     """What a reader gets of a file: its bytes piece by piece."""
 

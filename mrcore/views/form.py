@@ -61,9 +61,11 @@ class Form(msgspec.Struct, frozen=True, omit_defaults=True):
 
     def _has_states(self) -> bool:
         return (
-            len(self.results) == len(self.columns) > 0 and 0 < len(self.states) <= 8 * COLUMNS_MAX
-            and self.states[0][0] == "rows" and all(_is_state(*state) for state in self.states[1:])
-        )  # fmt: skip
+            len(self.results) == len(self.columns) > 0
+            and 0 < len(self.states) <= 8 * COLUMNS_MAX
+            and self.states[0][0] == "rows"
+            and all(_is_state(*state) for state in self.states[1:])
+        )
 
     def _is_result(self, result: tuple[str, int, int, tuple[int, ...]]) -> bool:
         kind, source, nulls, more = result

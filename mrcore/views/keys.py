@@ -18,9 +18,15 @@ if TYPE_CHECKING:
     from mrcore.views.form import Form
 
 _CLASSES = {
-    "int": int, "float": float, "string": str, "bool": bool, "binary": bytes, "date": datetime.date,
-    "timestamp": datetime.datetime, **dict.fromkeys(DECIMALS, Decimal),
-}  # fmt: skip
+    "int": int,
+    "float": float,
+    "string": str,
+    "bool": bool,
+    "binary": bytes,
+    "date": datetime.date,
+    "timestamp": datetime.datetime,
+    **dict.fromkeys(DECIMALS, Decimal),
+}
 _EXACT = Context(prec=40, traps=[InvalidOperation])  # that of the asking thread may have too few digits
 _TEXT, _FLOAT, _ZERO = re.compile(rb"\x41(?:[^\0]|\0\xff)*\0"), 0x30, 0x18
 _NULL = 0x01
@@ -98,8 +104,10 @@ class PairKeys:
         values = self._values(key)
         for value in values:
             if type(value) in (Decimal, datetime.time, datetime.timedelta):
-                raise UsageError(f"a view in a directory cannot have a {type(value).__name__} in its keys: {key!r}: "
-                                 "write str(x) for it")  # fmt: skip
+                raise UsageError(
+                    f"a view in a directory cannot have a {type(value).__name__} in its keys: {key!r}: "
+                    "write str(x) for it"
+                )
         # Otherwise ((None, None), None) would have the bytes of (None, (None, None)).
         if None in values and isinstance(key, tuple) and values.count(None) > key.count(None):
             what = "a view in a directory cannot have None inside an inner tuple of its keys"

@@ -208,7 +208,7 @@ class Moment:
 
     def _best(
         self, files: Sequence[KeyFile], by: str, count: int, start: bytes = b"", stop: bytes | None = None
-    ) -> Scored:  # fmt: skip
+    ) -> Scored:
         """Returns the best keys of files by one pass. Keys ascend, so a later one must beat the last that is kept."""
         best: Scored = []
         floor = None

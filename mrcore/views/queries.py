@@ -181,12 +181,17 @@ def facts_of(moment: Moment) -> ViewFacts:
     pair = {"key": "binary", "value": "int"} if form.kind == "counts" else {"key": "json", "value": "json"}
     switched = datetime.datetime.fromtimestamp(current.made // 1_000_000, datetime.UTC).isoformat()
     return ViewFacts(
-        current.name, _as_of(moment), switched, form.kind, dict(form.columns) or pair,
+        current.name,
+        _as_of(moment),
+        switched,
+        form.kind,
+        dict(form.columns) or pair,
         list(form.key) if form.columns else ["key"],
-        None if batch is None else ViewParts(1, batch.records, batch.size), None if stream is None else live,
+        None if batch is None else ViewParts(1, batch.records, batch.size),
+        None if stream is None else live,
         None if stream is None else "running" if is_running else "stopped",
         {plain_text(path): size for path, size in files},
-    )  # fmt: skip
+    )
 
 
 def _as_of(moment: Moment) -> ViewAsOf:

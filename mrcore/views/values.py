@@ -24,9 +24,11 @@ _COLLECTIONS: dict[type, int] = {tuple: _TUPLE, set: _SET, frozenset: _FROZEN}
 _AS_TEXT: dict[type, int] = {decimal.Decimal: _DECIMAL, datetime.date: _DATE, datetime.datetime: _TIME}
 _GATHERERS: dict[int, Any] = {_TUPLE: tuple, _SET: set, _FROZEN: frozenset, _DICT: dict}
 _MAKERS: dict[int, Any] = {
-    _INT: lambda text: int(text, 16), _DECIMAL: decimal.Decimal, _DATE: datetime.date.fromisoformat,
+    _INT: lambda text: int(text, 16),
+    _DECIMAL: decimal.Decimal,
+    _DATE: datetime.date.fromisoformat,
     _TIME: datetime.datetime.fromisoformat,
-}  # fmt: skip
+}
 
 
 def pack(value: Any) -> bytes:

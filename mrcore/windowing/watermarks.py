@@ -66,9 +66,13 @@ class PartitionClock:
     """
 
     def __init__(
-        self, disorder: int | None, future: int | None = None, floor: int = TIME_MIN, horizon: int = TIME_MAX,
+        self,
+        disorder: int | None,
+        future: int | None = None,
+        floor: int = TIME_MIN,
+        horizon: int = TIME_MAX,
         later: Iterable[tuple[int, int]] = (),
-    ) -> None:  # fmt: skip
+    ) -> None:
         self.greatest: int | None = None
         self._ahead: int | None = None  # the time of the last event, if the next one decides about it
         self._disorder, self._future, self._floor = disorder, future, floor

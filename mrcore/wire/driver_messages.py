@@ -182,13 +182,41 @@ class Refused(_Message, frozen=True, tag="refused"):
 
 
 FromDriver = (
-    OpenJob | SubmitStep | WantOutput | OutputPublished | OutputMissed | EndStep | LeaveJob | BlobPiece | FindInputs
-    | AskView | AskHolders | AskMembers | AskRing | DatasetQuestion
+    OpenJob
+    | SubmitStep
+    | WantOutput
+    | OutputPublished
+    | OutputMissed
+    | EndStep
+    | LeaveJob
+    | BlobPiece
+    | FindInputs
+    | AskView
+    | AskHolders
+    | AskMembers
+    | AskRing
+    | DatasetQuestion
 )
 ToDriver = (
-    JobOpened | StepKnown | RecordWritten | AttemptStarted | WorkerSaid | OutputAt | StepEnded | JobLeft | JobWaits
-    | Refused | LedBy | AskPiece | InputsFound | View | HoldersView | MembersView | RingView | DatasetAnswer
-)  # fmt: skip
+    JobOpened
+    | StepKnown
+    | RecordWritten
+    | AttemptStarted
+    | WorkerSaid
+    | OutputAt
+    | StepEnded
+    | JobLeft
+    | JobWaits
+    | Refused
+    | LedBy
+    | AskPiece
+    | InputsFound
+    | View
+    | HoldersView
+    | MembersView
+    | RingView
+    | DatasetAnswer
+)
 
 FROM_DRIVER: Codec[FromDriver] = Codec(FromDriver, FROM_DRIVER_BYTES_MAX)
 TO_DRIVER: Codec[ToDriver] = Codec(ToDriver, TO_DRIVER_BYTES_MAX)

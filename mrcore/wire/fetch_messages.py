@@ -247,7 +247,9 @@ def nonce_of(greeting: bytes) -> bytes:
         ProtocolError: it is none.
     """
     if greeting[: len(MAGIC)] != MAGIC:
-        raise ProtocolError(f"the peer does not use this version of the data port protocol ({greeting[:len(MAGIC)]!r})")
+        raise ProtocolError(
+            f"the peer does not use this version of the data port protocol ({greeting[: len(MAGIC)]!r})"
+        )
     return greeting[len(MAGIC) :]
 
 
@@ -298,9 +300,15 @@ class ReaderEnd:
         self._seals = Seals(self._nonce, nonce_of(greeting), self._binding)
 
     def ask(
-        self, partition: int, names: Sequence[str], offset: int, bytes_max: int, *, proofs: bool = False,
+        self,
+        partition: int,
+        names: Sequence[str],
+        offset: int,
+        bytes_max: int,
+        *,
+        proofs: bool = False,
         keys: tuple[bytes, bytes | None] | None = None,
-    ) -> bytes:  # fmt: skip
+    ) -> bytes:
         """Returns a request as bytes to send."""
         kind = Prove if proofs else Fetch
         return self._send(kind(self._job, partition, tuple(names), offset, bytes_max, keys))

@@ -142,9 +142,15 @@ class Handshake:
     """
 
     def __init__(
-        self, role: Role, identity: str, token: bytes | Mapping[Role, Sequence[bytes]], nonce: bytes, deadline_ns: int,
-        versions: Versions = SPOKEN, binding: bytes = UNBOUND,
-    ) -> None:  # fmt: skip
+        self,
+        role: Role,
+        identity: str,
+        token: bytes | Mapping[Role, Sequence[bytes]],
+        nonce: bytes,
+        deadline_ns: int,
+        versions: Versions = SPOKEN,
+        binding: bytes = UNBOUND,
+    ) -> None:
         assert len(nonce) == NONCE_BYTES
         self.state = State.CONNECTED if role.dials else State.ACCEPTED
         self._own = Hello(role, identity, versions, nonce)

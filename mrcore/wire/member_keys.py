@@ -1,4 +1,5 @@
-"""How workers get the key with which the members of a cluster speak to each other (:mod:`mrcore.wire.member_messages`).
+"""How workers get the key with which the members of a cluster speak to each other
+(:mod:`mrcore.wire.member_messages`).
 """
 
 from typing import Annotated

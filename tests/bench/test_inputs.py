@@ -67,10 +67,16 @@ def test_only_harmless_paths_go_into_quotes(template):
             peer_command("p", template, [path], "o", 1)
 
 
-@pytest.mark.parametrize(("words", "name"), [
-    ("top 3 3", "top 3"), ("sort 3 -k 3", "sort -k 3"), ("join 3 --on 3 3", "join --on 3"),
-    ("index -- 3", "index --"), ("run job.py 3 -- 3 hunter2", "run job.py -- ... ..."),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("words", "name"),
+    [
+        ("top 3 3", "top 3"),
+        ("sort 3 -k 3", "sort -k 3"),
+        ("join 3 --on 3 3", "join --on 3"),
+        ("index -- 3", "index --"),
+        ("run job.py 3 -- 3 hunter2", "run job.py -- ... ..."),
+    ],
+)
 def test_only_the_inputs_and_the_setting_of_a_command_change(words, name):
     Path("3").write_text("a\n")
     jobs, _ = jobs_of(parse(["bench", "--", *words.split()]))

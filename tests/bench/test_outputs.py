@@ -38,26 +38,29 @@ def bench(words):
     return json.loads(Path("r/bench.json").read_text())
 
 
-@pytest.mark.parametrize(("ours", "theirs", "expected"), [
-    ({"a": b"1\n", "b": b"2\n"}, {"x": b"1\n2\n"}, "same"),
-    ({"a.gz": gzip.compress(b"1\n2\n")}, {"x": lzma.compress(b"1"), "y": b"2", ".y.crc": b"\0"}, "same"),
-    ({"a": b'{"a":1,"b":"\xc3\xa9"}\n'}, {"x": b'{"b": "\\u00e9", "a": 1}\n'}, "same"),
-    ({"a.csv": b"k\n1\n", "b.csv": b"k\n2\n"}, {"x": b"k\n1\n2\n"}, "same"),
-    ({"a": b"1\n2\n"}, {"x": b"2\n1\n"}, "same, in another order"),
-    ({"a": b"1\n1\n2\n2\n"}, {"x": b"3\n3\n2\n2\n"}, "differs: 4 lines each, with other content"),
-    ({"a": b"12\n3\n"}, {"x": b"1\n23\n"}, "differs: 2 lines each, with other content"),
-    ({"a": b'{"a":1}\n'}, {"x": b'{"a":2}\n'}, "differs: 1 line each, with other content"),
-    ({"a": b"1\n", "b": b"1\n"}, {"x": b"1\n"}, "differs: 1 line, against mrcore's 2"),
-    ({"a": b'{"a":1}\n'}, {}, "differs: 0 lines, against mrcore's 1"),
-    ({"a": b'{"a":1}\n'}, {"x": b"a\n1\n"}, "not compared: mrcore wrote JSON lines, and the peer text"),
-    ({"a": b"PAR1\0a"}, {"x": b"PAR1\0a"}, "same"),
-    ({"a": b"PAR1\0a"}, {"x": b"PAR1\0b"}, "not compared: both wrote Parquet, whose records are not read"),
-    ({"a": b"1\n"}, {"x": b"\0"}, "not compared: mrcore wrote text, and the peer binary data"),
-    ({"a": b"1\n"}, {"x": gzip.compress(b"1\n")[:-6]}, "not compared: mrcore wrote text, and the peer damaged"),
-    ({"a.bin": b"1\0", "a.idx": b"\0", "b.bin": b"2\0"}, {"x": b"1\x002\0"}, "same"),
-    ({"a.ds": b"1\0"}, {"x.ds": b"1\x002\0"}, "differs: 4 bytes of token ids, against mrcore's 2"),
-    ({"a.ds": b"1\0"}, {"x.ds": b"2\0"}, "differs: 2 bytes of token ids each, with other ids or in another order"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("ours", "theirs", "expected"),
+    [
+        ({"a": b"1\n", "b": b"2\n"}, {"x": b"1\n2\n"}, "same"),
+        ({"a.gz": gzip.compress(b"1\n2\n")}, {"x": lzma.compress(b"1"), "y": b"2", ".y.crc": b"\0"}, "same"),
+        ({"a": b'{"a":1,"b":"\xc3\xa9"}\n'}, {"x": b'{"b": "\\u00e9", "a": 1}\n'}, "same"),
+        ({"a.csv": b"k\n1\n", "b.csv": b"k\n2\n"}, {"x": b"k\n1\n2\n"}, "same"),
+        ({"a": b"1\n2\n"}, {"x": b"2\n1\n"}, "same, in another order"),
+        ({"a": b"1\n1\n2\n2\n"}, {"x": b"3\n3\n2\n2\n"}, "differs: 4 lines each, with other content"),
+        ({"a": b"12\n3\n"}, {"x": b"1\n23\n"}, "differs: 2 lines each, with other content"),
+        ({"a": b'{"a":1}\n'}, {"x": b'{"a":2}\n'}, "differs: 1 line each, with other content"),
+        ({"a": b"1\n", "b": b"1\n"}, {"x": b"1\n"}, "differs: 1 line, against mrcore's 2"),
+        ({"a": b'{"a":1}\n'}, {}, "differs: 0 lines, against mrcore's 1"),
+        ({"a": b'{"a":1}\n'}, {"x": b"a\n1\n"}, "not compared: mrcore wrote JSON lines, and the peer text"),
+        ({"a": b"PAR1\0a"}, {"x": b"PAR1\0a"}, "same"),
+        ({"a": b"PAR1\0a"}, {"x": b"PAR1\0b"}, "not compared: both wrote Parquet, whose records are not read"),
+        ({"a": b"1\n"}, {"x": b"\0"}, "not compared: mrcore wrote text, and the peer binary data"),
+        ({"a": b"1\n"}, {"x": gzip.compress(b"1\n")[:-6]}, "not compared: mrcore wrote text, and the peer damaged"),
+        ({"a.bin": b"1\0", "a.idx": b"\0", "b.bin": b"2\0"}, {"x": b"1\x002\0"}, "same"),
+        ({"a.ds": b"1\0"}, {"x.ds": b"1\x002\0"}, "differs: 4 bytes of token ids, against mrcore's 2"),
+        ({"a.ds": b"1\0"}, {"x.ds": b"2\0"}, "differs: 2 bytes of token ids each, with other ids or in another order"),
+    ],
+)
 def test_outputs_are_compared_by_their_records(ours, theirs, expected):
     said = str(compare_outputs(fingerprint_in("ours", ours), fingerprint_in("theirs", theirs), is_sorted=False))
     assert said.startswith(expected) if "not compared" in expected else said == expected

@@ -19,9 +19,13 @@ def bench(monkeypatch):
         seconds = iter(seconds)
         cpu_s = iter(cpu_s)
         digests = iter(digests)
-        monkeypatch.setattr(Trial, "run", lambda *_: Run(
-            next(seconds, 1), next(cpu_s, 1), others, 1, 0, 1, 10, 10, {"<u>": 0.5}, 1, next(digests, "a")
-        ))  # fmt: skip
+        monkeypatch.setattr(
+            Trial,
+            "run",
+            lambda *_: Run(
+                next(seconds, 1), next(cpu_s, 1), others, 1, 0, 1, 10, 10, {"<u>": 0.5}, 1, next(digests, "a")
+            ),
+        )
         status = main(["bench", "-o", "r", "--overwrite", "--repeat=3", *options, "--", "sort", "-t<u>", "<u>.txt"])
         return status, json.loads(Path("r/bench.json").read_text())
 
@@ -55,9 +59,10 @@ def test_a_peer_is_paired_with_as_many_workers_or_the_most(bench):
     assert [(one["workers"], summary["ratio"]["median"]) for one, summary in peers] == [(1, 2), (2, 3), (None, 5)]
 
 
-@pytest.mark.parametrize(("option", "digests", "status"), [
-    ("-j1,2", "abbaab", 1), ("-j1", "aab", 1), ("--fraction=0.5,1", "abbaab", 0), ("--peer=p=cat", "abcaad", 0),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("option", "digests", "status"),
+    [("-j1,2", "abbaab", 1), ("-j1", "aab", 1), ("--fraction=0.5,1", "abbaab", 0), ("--peer=p=cat", "abcaad", 0)],
+)
 def test_only_mrcore_must_give_one_output_for_one_input(bench, capsys, option, digests, status):
     assert bench(option, digests=digests)[0] == status == capsys.readouterr().err.count("outputs differ")
 
@@ -83,12 +88,23 @@ def test_a_busy_machine_is_a_warning(bench, capsys):
     assert "note: the machine was busy" in capsys.readouterr().err
 
 
-@pytest.mark.parametrize(("options", "plots"), [
-    ("", ["Time by stage"]),
-    ("-j1,2 --memory=1G,2G --fraction=.5,1 --cache=warm,cold --peer=<u>\udcff={workers}",
-     ["Speed by workers", "Time by memory budget", "Time by input size", "Peers", "Peers by CPU time",
-      "Time by stage"]),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("options", "plots"),
+    [
+        ("", ["Time by stage"]),
+        (
+            "-j1,2 --memory=1G,2G --fraction=.5,1 --cache=warm,cold --peer=<u>\udcff={workers}",
+            [
+                "Speed by workers",
+                "Time by memory budget",
+                "Time by input size",
+                "Peers",
+                "Peers by CPU time",
+                "Time by stage",
+            ],
+        ),
+    ],
+)
 def test_the_page_plots_what_was_swept_and_escapes_names(bench, options, plots):
     bench(*options.split(), digests="b")
     page = Path("r/bench.html").read_text()

@@ -92,32 +92,35 @@ def test_a_function_that_cannot_run():
         bench_function(threading.Lock().acquire, [], "r")
 
 
-@pytest.mark.parametrize(("words", "status", "message"), [
-    ("", 2, "either paths or a command"),
-    ("wordcount in", 2, "put -- before it"),
-    ("--peer p=cat in", 2, "needs one job"),
-    ("-- head in", 2, "no batch job"),
-    ("-- bench in", 2, "no batch job"),
-    ("-- wordcount", 2, "standard input"),
-    ("-- wordcount pipe", 2, "cannot read pipe"),
-    ("-- wordcount gone", 3, "gone"),
-    ("-- sort -o in/a in/a", 2, "cannot have --output"),
-    ("-- wordcount -j0 in", 2, "write -j before --"),
-    ("-j 1,x -- index in", 2, "invalid --workers: '1,x'"),
-    ("--fraction nan -- index in", 2, "invalid fraction: nan"),
-    ("--fraction .5 -- index a.gz", 2, "0.5 and 1 are the same"),
-    ("--repeat 0 -- index in", 2, "invalid repeat: 0"),
-    ("--peer 'sort --key=1' -- index in", 2, "NAME=COMMAND"),
-    ("--peer p=a --peer p=b -- index in", 2, "two peers"),
-    ("-o in/r -- index in", 2, "would change the input"),
-    ("--tmp in -- index in", 2, "would change the input"),
-    ("-o a.gz/r -- index in", 4, "no writable directory"),
-    ("-o . -- index in", 4, "a report exists"),
-    ("--baseline bench.json -- index in", 3, "not a report of version 1"),
-    ("--memory 1MiB -- wordcount in", 5, "wordcount, -j 1, 1MiB failed with status 5"),
-    ("--peer 'p=echo oh >&2; exit 9' -- sort in/a", 1, "peer p failed with status 9: oh"),
-    ("--peer 'p=echo >>{input}' -- sort in/a", 3, "changed"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("words", "status", "message"),
+    [
+        ("", 2, "either paths or a command"),
+        ("wordcount in", 2, "put -- before it"),
+        ("--peer p=cat in", 2, "needs one job"),
+        ("-- head in", 2, "no batch job"),
+        ("-- bench in", 2, "no batch job"),
+        ("-- wordcount", 2, "standard input"),
+        ("-- wordcount pipe", 2, "cannot read pipe"),
+        ("-- wordcount gone", 3, "gone"),
+        ("-- sort -o in/a in/a", 2, "cannot have --output"),
+        ("-- wordcount -j0 in", 2, "write -j before --"),
+        ("-j 1,x -- index in", 2, "invalid --workers: '1,x'"),
+        ("--fraction nan -- index in", 2, "invalid fraction: nan"),
+        ("--fraction .5 -- index a.gz", 2, "0.5 and 1 are the same"),
+        ("--repeat 0 -- index in", 2, "invalid repeat: 0"),
+        ("--peer 'sort --key=1' -- index in", 2, "NAME=COMMAND"),
+        ("--peer p=a --peer p=b -- index in", 2, "two peers"),
+        ("-o in/r -- index in", 2, "would change the input"),
+        ("--tmp in -- index in", 2, "would change the input"),
+        ("-o a.gz/r -- index in", 4, "no writable directory"),
+        ("-o . -- index in", 4, "a report exists"),
+        ("--baseline bench.json -- index in", 3, "not a report of version 1"),
+        ("--memory 1MiB -- wordcount in", 5, "wordcount, -j 1, 1MiB failed with status 5"),
+        ("--peer 'p=echo oh >&2; exit 9' -- sort in/a", 1, "peer p failed with status 9: oh"),
+        ("--peer 'p=echo >>{input}' -- sort in/a", 3, "changed"),
+    ],
+)
 def test_errors(capsys, words, status, message):
     os.mkfifo("pipe")
     Path("a.gz").write_bytes(gzip.compress(b"".join(LINES)))

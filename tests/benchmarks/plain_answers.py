@@ -139,9 +139,7 @@ def labels(tables: Tables) -> Answer:
     return list(of_k.items())
 
 
-ROWS = {
-    "sort": copied, "join": named_sums, "filter": kept, "million": million, "medians": medians, "labels": labels,
-}  # fmt: skip
+ROWS = {"sort": copied, "join": named_sums, "filter": kept, "million": million, "medians": medians, "labels": labels}
 
 
 def pagerank(tables: Tables) -> Answer:

@@ -16,7 +16,7 @@ MODES = ("AIR", "MAIL", "SHIP", "TRUCK")
 PRIORITIES = ("1-URGENT", "2-HIGH", "3-MEDIUM", "5-LOW")
 TYPES = ("PROMO BRUSHED TIN", "STANDARD PLATED TIN", "ECONOMY ANODIZED STEEL", "SMALL PLATED BRASS")
 KINDS = (("Brand#12", "SM BOX"), ("Brand#23", "MED BOX"), ("Brand#45", "LG BOX"))
-REMARKS = ("special packages and requests", "requests that are special", "nothing", "a special case, \"quoted\"")
+REMARKS = ("special packages and requests", "requests that are special", "nothing", 'a special case, "quoted"')
 
 CUSTOMERS = 300
 ORDERS = 2000

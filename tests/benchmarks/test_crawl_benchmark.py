@@ -67,10 +67,11 @@ def test_the_jobs_with_models(bench, capsys):
     vocabulary = {word: number for number, word in enumerate(["?", *ENGLISH.split(), "<|endoftext|>"])}
     end = {"id": len(vocabulary) - 1, "content": "<|endoftext|>", "special": True, "normalized": False}
     definition = {
-        "version": "1.0", "added_tokens": [end | {"single_word": False, "lstrip": False, "rstrip": False}],
+        "version": "1.0",
+        "added_tokens": [end | {"single_word": False, "lstrip": False, "rstrip": False}],
         "pre_tokenizer": {"type": "WhitespaceSplit"},
         "model": {"type": "WordLevel", "vocab": vocabulary, "unk_token": "?"},
-    }  # fmt: skip
+    }
     Path("tokenizer").mkdir()
     Path("tokenizer/tokenizer.json").write_text(json.dumps(definition))
     assert run(bench, "classify", "tokenize", "--model=model.bin", "--tokenizer=tokenizer") == 0

@@ -53,13 +53,17 @@ def test_a_table_shows_the_best_peer_and_marks_a_loss(load, measured):
     tables, _, path = measured
     page = "before\n<!-- table: good -->\nstale\n<!-- end -->\nafter\n"
     assert load("pages").filled(page, tables, load("results").load(path)).splitlines() == [
-        "before", "<!-- table: good -->", "",
+        "before",
+        "<!-- table: good -->",
+        "",
         "| Workload | mrcore | Compared with | Ratio |",
         "|---|---|---|---|",
         "| best | 2.00 s | fast, 1.50 s | **0.75** (0.50-2.0) |",
         "| named | 2.00 s | slow, 9.00 s | 4.5 (2.2-9.0) |",
-        "", "<!-- end -->", "after",
-    ]  # fmt: skip
+        "",
+        "<!-- end -->",
+        "after",
+    ]
     assert json.loads(path.read_text())["comparisons"]["good"][0]["ours"][0] == {"seconds": 1.0}
 
 

@@ -210,9 +210,7 @@ COMPARED: list[tuple[str, str, Callable[[list[str]], list[str]]]] = [
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("said", "keys", "change"), COMPARED)
-def test_other_rows_are_refused(
-    tmp_path: Path, said: str, keys: str, change: Callable[[list[str]], list[str]]
-) -> None:
+def test_other_rows_are_refused(tmp_path: Path, said: str, keys: str, change: Callable[[list[str]], list[str]]) -> None:
     measure = importlib.import_module("measure")
     rows = [f'"name{number}",{number * 10**9},{number / 8}' for number in range(10)]
     for name, lines in (("right.csv", rows), ("found.csv", change(rows))):

@@ -17,11 +17,16 @@ WET = (
     b"WARC-Date: 2020-01-01T00:00:00Z\r\nContent-Type: text/plain\r\nContent-Length: 5\r\n\r\nhello\r\n\r\n"
 )
 FILES = {
-    "sales.csv": b"country,amount\nDE,20\nFR,3\n", "countries.csv": b"country,name\nDE,Germany\n",
-    "book.txt": b"whales\nwhales\n", "a.csv": b"k,n\na,1\nb,20\na,3\n", "b.csv": b"k,m\na,x\n",
-    "a.jsonl": b'{"k":"a","n":1}\n', "t.txt": b"to be\nor, not\nto be\n", "c.wet.gz": gzip.compress(WET),
+    "sales.csv": b"country,amount\nDE,20\nFR,3\n",
+    "countries.csv": b"country,name\nDE,Germany\n",
+    "book.txt": b"whales\nwhales\n",
+    "a.csv": b"k,n\na,1\nb,20\na,3\n",
+    "b.csv": b"k,m\na,x\n",
+    "a.jsonl": b'{"k":"a","n":1}\n',
+    "t.txt": b"to be\nor, not\nto be\n",
+    "c.wet.gz": gzip.compress(WET),
     "count.py": b"import mrcore as mr\n\nclass Count(mr.MapReduce):\n    def map(self, line, ctx): yield line, 1\n",
-}  # fmt: skip
+}
 GUESSES = {
     "cut -f k a.csv": "convert --select k a.csv",
     "cut -d, -f1,2 a.csv": "convert --select country,amount sales.csv",
@@ -108,13 +113,24 @@ GUESSES = {
     "schema c.wet.gz": "extract -o pages/ c.wet.gz",
 }
 MISLEADING = {"sort a.csv": "convert --sort", "distinct a.csv": "convert --unique a.csv", "top 2 a.csv": "head -n"}
-RECIPES = list(dict.fromkeys([
-    recipe
-    for table in (known.COMMANDS, known.SUBCOMMANDS, known.OPTIONS, known.WITH_COLUMN, known.WITH_TABLE,
-                  known.GROUPED, *known.OPTIONS_OF.values())
-    for recipes in table.values()
-    for recipe in recipes
-]))  # fmt: skip
+RECIPES = list(
+    dict.fromkeys(
+        [
+            recipe
+            for table in (
+                known.COMMANDS,
+                known.SUBCOMMANDS,
+                known.OPTIONS,
+                known.WITH_COLUMN,
+                known.WITH_TABLE,
+                known.GROUPED,
+                *known.OPTIONS_OF.values(),
+            )
+            for recipes in table.values()
+            for recipe in recipes
+        ]
+    )
+)
 
 
 @pytest.fixture
@@ -174,12 +190,19 @@ def test_each_other_name_of_an_option_is_replaced(verbs, flags, replacement):
         assert commands_in(str(caught.value)) == [f"{verb} {replacement.format(value)} a.csv"]
 
 
-@pytest.mark.parametrize(("line", "said"), [
-    ("aggregate --by k --agg sum(n) a.csv", "write sum:n"), ("aggregate --agg COUNT(*) a.csv", "write count\n"),
-    ("aggregate --agg avg:n a.csv", "write mean:n"), ("aggregate --by k --sum a.csv", "write --agg sum:COLUMN\n"),
-    ("convert --where $n>1 a.csv", "without $"), ("convert --sort -n a.csv", "--sort amount:desc"),
-    ("join --on k --how full a.csv b.csv", "did you mean 'outer'"), ("jobs kill 1", "did you mean 'cancel'"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("line", "said"),
+    [
+        ("aggregate --by k --agg sum(n) a.csv", "write sum:n"),
+        ("aggregate --agg COUNT(*) a.csv", "write count\n"),
+        ("aggregate --agg avg:n a.csv", "write mean:n"),
+        ("aggregate --by k --sum a.csv", "write --agg sum:COLUMN\n"),
+        ("convert --where $n>1 a.csv", "without $"),
+        ("convert --sort -n a.csv", "--sort amount:desc"),
+        ("join --on k --how full a.csv b.csv", "did you mean 'outer'"),
+        ("jobs kill 1", "did you mean 'cancel'"),
+    ],
+)
 def test_other_spellings_of_values(shell, line, said):
     done = shell.run(*line.split())
     assert done.status == 2 and said in done.err.decode()
@@ -208,67 +231,94 @@ def test_distinct_says_that_it_splits_values(shell):
     assert b"add --of lines" in shell.run("distinct", "--field", "k", "a.csv").err
 
 
-@pytest.mark.parametrize("line", [
-    "sort -t, -k2 a.csv", "sort -q a.csv", "distinct --of lines a.csv", "distinct --of tokens --field k a.csv",
-    "top 1 --field k a.csv", "top 1 --tokenizer ascii a.csv",
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "line",
+    [
+        "sort -t, -k2 a.csv",
+        "sort -q a.csv",
+        "distinct --of lines a.csv",
+        "distinct --of tokens --field k a.csv",
+        "top 1 --field k a.csv",
+        "top 1 --tokenizer ascii a.csv",
+    ],
+)
 def test_no_note_where_an_option_shows_the_intent(shell, line):
     done = shell.run(*line.split())
     assert (done.status, done.err) == (0, b"")
 
 
-@pytest.mark.parametrize(("guess", "printed"), [
-    ("count a.csv --where \"k like 'a%'\"", b"count\n2\n"),
-    ("sum n --where='n > 1' --where \"k = 'a'\" a.csv", b"sum_n\n3\n"),
-    ("filter --where \"k in ('b')\" a.csv", b"k,n\nb,20\n"),
-    ("convert --select k --unique --sort k:desc --limit 2 a.csv", b"k\nb\na\n"),
-    ("limit --ojson 1 a.csv", b'{"k":"a","n":1}\n'),
-    ("top -n 1 -f n --otsv a.csv", b"k\tn\nb\t20\n"),
-    ("head -n 1 --to jsonl --where 'n > 1' a.csv", b'{"k":"b","n":20}\n'),
-    ("--icsv --ojson head -n 1 a.csv", b'{"k":"a","n":1}\n'),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("guess", "printed"),
+    [
+        ("count a.csv --where \"k like 'a%'\"", b"count\n2\n"),
+        ("sum n --where='n > 1' --where \"k = 'a'\" a.csv", b"sum_n\n3\n"),
+        ("filter --where \"k in ('b')\" a.csv", b"k,n\nb,20\n"),
+        ("convert --select k --unique --sort k:desc --limit 2 a.csv", b"k\nb\na\n"),
+        ("limit --ojson 1 a.csv", b'{"k":"a","n":1}\n'),
+        ("top -n 1 -f n --otsv a.csv", b"k\tn\nb\t20\n"),
+        ("head -n 1 --to jsonl --where 'n > 1' a.csv", b'{"k":"b","n":20}\n'),
+        ("--icsv --ojson head -n 1 a.csv", b'{"k":"a","n":1}\n'),
+    ],
+)
 def test_advice_keeps_the_options_that_change_the_result(shell, guess, printed):
     command = commands_in(shell.run(*shlex.split(guess)).err.decode())[0]
     done = shell.sh(f"mrcore {command}") if " | " in command else shell.run(*shlex.split(command))
     assert done.out == printed
 
 
-@pytest.mark.parametrize(("guess", "printed"), [
-    ("groupby k --agg 'avg(n)' a.csv", b"k,mean_n\na,2.0\nb,20.0\n"),
-    ("groupby k --agg 'count(*),max:n' a.csv", b"k,count,max_n\na,2,3\nb,1,20\n"),
-    ("stats1 -a sum,min -f n -g k a.csv", b"k,sum_n,min_n\na,4,1\nb,20,20\n"),
-    ("stats1 -a sum -f n a.csv", b"sum_n\n24\n"),
-    ("sort a.csv --by n --desc --limit 2", b"k,n\nb,20\na,3\n"),
-    ("freq k --limit 1 a.csv", b"k,count\na,2\n"),
-    ("sort -f k -nr n a.csv", b"k,n\na,3\na,1\nb,20\n"),
-    ("filter '$n > 1 && $k == \"a\" || $k == \"$b&&\"' a.csv", b"k,n\na,3\n"),
-    ("wc -l t.txt", b"3\n"),
-    ("count-distinct -f k --icsv a.csv", b"k,count\na,2\nb,1\n"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("guess", "printed"),
+    [
+        ("groupby k --agg 'avg(n)' a.csv", b"k,mean_n\na,2.0\nb,20.0\n"),
+        ("groupby k --agg 'count(*),max:n' a.csv", b"k,count,max_n\na,2,3\nb,1,20\n"),
+        ("stats1 -a sum,min -f n -g k a.csv", b"k,sum_n,min_n\na,4,1\nb,20,20\n"),
+        ("stats1 -a sum -f n a.csv", b"sum_n\n24\n"),
+        ("sort a.csv --by n --desc --limit 2", b"k,n\nb,20\na,3\n"),
+        ("freq k --limit 1 a.csv", b"k,count\na,2\n"),
+        ("sort -f k -nr n a.csv", b"k,n\na,3\na,1\nb,20\n"),
+        ('filter \'$n > 1 && $k == "a" || $k == "$b&&"\' a.csv', b"k,n\na,3\n"),
+        ("wc -l t.txt", b"3\n"),
+        ("count-distinct -f k --icsv a.csv", b"k,count\na,2\nb,1\n"),
+    ],
+)
 def test_advice_answers_the_whole_question(shell, guess, printed):
     message = shell.run(*shlex.split(guess)).err.decode()
     assert "leaves out" not in message.partition("; to ")[0]
     assert shell.run(*shlex.split(commands_in(message)[0])).out == printed
 
 
-@pytest.mark.parametrize(("guess", "omitted"), [
-    ("tail -n 1 -g k a.csv", "-g k"), ("sample -k 1 -g k a.csv", "-g k"), ("tail -n +2 a.csv", "-n +2"),
-    ("uniq -d t.txt", "-d"), ("rg -i be t.txt", "-i"), ("rg -c be t.txt", "-c"), ("cat -n a.csv", "-n"),
-    ("count-distinct -n -f k a.csv", "-n"), ("join --ul -j k -f b.csv a.csv", "--ul"),
-    ("cut -f k -o x.csv a.csv", "-o x.csv"), ("groupby k --agg 'mode(n)' a.csv", "--agg 'mode(n)'"),
-    ("head -c 5 t.txt", "-c"), ("sort --by n --limit 2 --ojson a.csv", "--limit 2"),
-    ("rename n,m --ojson a.csv", "--ojson"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("guess", "omitted"),
+    [
+        ("tail -n 1 -g k a.csv", "-g k"),
+        ("sample -k 1 -g k a.csv", "-g k"),
+        ("tail -n +2 a.csv", "-n +2"),
+        ("uniq -d t.txt", "-d"),
+        ("rg -i be t.txt", "-i"),
+        ("rg -c be t.txt", "-c"),
+        ("cat -n a.csv", "-n"),
+        ("count-distinct -n -f k a.csv", "-n"),
+        ("join --ul -j k -f b.csv a.csv", "--ul"),
+        ("cut -f k -o x.csv a.csv", "-o x.csv"),
+        ("groupby k --agg 'mode(n)' a.csv", "--agg 'mode(n)'"),
+        ("head -c 5 t.txt", "-c"),
+        ("sort --by n --limit 2 --ojson a.csv", "--limit 2"),
+        ("rename n,m --ojson a.csv", "--ojson"),
+    ],
+)
 def test_advice_says_what_it_leaves_out(shell, guess, omitted):
     assert f"(this leaves out {omitted}), run: " in shell.run(*shlex.split(guess)).err.decode()
 
 
-@pytest.mark.parametrize(("guess", "name", "content"), [
-    ("put '$t = ($n + 1) * $n' a.csv", "out.csv", b"k,n,t\na,1,2\nb,20,420\na,3,12\n"),
-    ("mlr rename n,m,k,key a.jsonl", "out.jsonl", b'{"key":"a","m":1}\n'),
-    ("put '$t = toupper($k)' a.csv", "out.csv", b"country,amount,twice\nDE,20,40\nFR,3,6\n"),
-    ("rename -r '^n,m' a.csv", "out.csv", b"country,price\nDE,20\nFR,3\n"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("guess", "name", "content"),
+    [
+        ("put '$t = ($n + 1) * $n' a.csv", "out.csv", b"k,n,t\na,1,2\nb,20,420\na,3,12\n"),
+        ("mlr rename n,m,k,key a.jsonl", "out.jsonl", b'{"key":"a","m":1}\n'),
+        ("put '$t = toupper($k)' a.csv", "out.csv", b"country,amount,twice\nDE,20,40\nFR,3,6\n"),
+        ("rename -r '^n,m' a.csv", "out.csv", b"country,price\nDE,20\nFR,3\n"),
+    ],
+)
 def test_put_and_rename_get_a_line_of_python(shell, guess, name, content):
     message = shell.run(*shlex.split(guess)).err.decode()
     assert ("follow this example" in message) == content.startswith(b"country")

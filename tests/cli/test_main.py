@@ -6,20 +6,30 @@ from each import some, thinned
 import mrcore
 
 
-@pytest.mark.parametrize(("args", "said"), [
-    (("count",), "unknown command 'count': to count rows"), (("wordcount", "--bogus"), "--bogus"),
-    (("wordcount", "--to"), "--to"), (("wordcount", "-j", "two"), "invalid int value: 'two'"),
-    (("wordcount", "--top"), "expected one argument"), (("wordcount", "--new\nline"), "--new\\nline"),
-    (("wordcount", "-R", "0", "x"), "reducers out of range: 0"), (("wordcount", "-R", "-1", "x"), "reducers"),
-    (("wordcount", "-j", "-1", "x"), "workers out of range: -1"),
-    (("wordcount", "--tokenizer", "", "x"), "unknown tokenizer"), (("wordcount", "--top", "0", "x"), "top out of"),
-    (("wordcount", "--min-count", "0", "x"), "minimum count"), (("wordcount", "--min-count", "9" * 30, "x"), "minimum"),
-    (("wordcount", "--tokenizer", "a\nb", "x"), "unknown tokenizer: a\\nb: choose one of whitespace, ascii"),
-    (("wordcount", "--split", "0", "x"), "split size out of range: 0"), (("wordcount", "--split", "1Q", "x"), "'1Q'"),
-    (("wordcount", "--single", "x"), "--single requires an output file"),
-    (("wordcount", "--json", "x"), "add -o PATH, or --top K"),
-    (("wordcount", "-o", "", "x"), "empty output path"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("args", "said"),
+    [
+        (("count",), "unknown command 'count': to count rows"),
+        (("wordcount", "--bogus"), "--bogus"),
+        (("wordcount", "--to"), "--to"),
+        (("wordcount", "-j", "two"), "invalid int value: 'two'"),
+        (("wordcount", "--top"), "expected one argument"),
+        (("wordcount", "--new\nline"), "--new\\nline"),
+        (("wordcount", "-R", "0", "x"), "reducers out of range: 0"),
+        (("wordcount", "-R", "-1", "x"), "reducers"),
+        (("wordcount", "-j", "-1", "x"), "workers out of range: -1"),
+        (("wordcount", "--tokenizer", "", "x"), "unknown tokenizer"),
+        (("wordcount", "--top", "0", "x"), "top out of"),
+        (("wordcount", "--min-count", "0", "x"), "minimum count"),
+        (("wordcount", "--min-count", "9" * 30, "x"), "minimum"),
+        (("wordcount", "--tokenizer", "a\nb", "x"), "unknown tokenizer: a\\nb: choose one of whitespace, ascii"),
+        (("wordcount", "--split", "0", "x"), "split size out of range: 0"),
+        (("wordcount", "--split", "1Q", "x"), "'1Q'"),
+        (("wordcount", "--single", "x"), "--single requires an output file"),
+        (("wordcount", "--json", "x"), "add -o PATH, or --top K"),
+        (("wordcount", "-o", "", "x"), "empty output path"),
+    ],
+)
 def test_nonsense_is_one_line_and_status_2(shell, args, said):
     shell.write("x", b"x")
     assert shell.run(*args).failed(2, said)
@@ -34,18 +44,30 @@ def test_help_and_version_go_to_standard_output(shell):
         assert done.out.startswith(b"usage: mrcore")
 
 
-@pytest.mark.parametrize("command", some([
-    "--help", "wordcount --help", "doctor", "wordcount x", "wordcount --dry-run x", "wordcount --json --top 2 x",
-], 0, 3, rest="slow"))  # fmt: skip
+@pytest.mark.parametrize(
+    "command",
+    some(
+        ["--help", "wordcount --help", "doctor", "wordcount x", "wordcount --dry-run x", "wordcount --json --top 2 x"],
+        0,
+        3,
+        rest="slow",
+    ),
+)
 def test_a_reader_that_has_enough_is_no_error(shell, command):
     shell.write("x", b"a b c " * 50_000)
     done = shell.sh(f"set -o pipefail; mrcore {command} | true")
     assert (done.status, done.err) == (0, b"")
 
 
-@pytest.mark.parametrize("command", some([
-    "wordcount x", "wordcount --dry-run x", "wordcount --json --top 1 x", "doctor", "wordcount --json -o out x",
-], 0, 3, rest="slow"))  # fmt: skip
+@pytest.mark.parametrize(
+    "command",
+    some(
+        ["wordcount x", "wordcount --dry-run x", "wordcount --json --top 1 x", "doctor", "wordcount --json -o out x"],
+        0,
+        3,
+        rest="slow",
+    ),
+)
 def test_a_full_standard_output_is_an_error(shell, command):
     shell.write("x", b"a")
     assert shell.sh(f"mrcore {command} >/dev/full").failed(5, "no space left: standard output")
@@ -90,10 +112,13 @@ def test_a_traceback_of_ours_shows_only_when_asked_for(shell):
     assert done.err.endswith(b"\nmrcore: cannot read: missing: no such file or directory\n")
 
 
-@pytest.mark.parametrize(("error", "said"), [
-    ("IndexError('lost')", "defect: IndexError: lost: run again with -v and report it"),
-    ("OSError(24, '')", "too many open files: raise the limit (ulimit -n), or lower -j"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("error", "said"),
+    [
+        ("IndexError('lost')", "defect: IndexError: lost: run again with -v and report it"),
+        ("OSError(24, '')", "too many open files: raise the limit (ulimit -n), or lower -j"),
+    ],
+)
 def test_a_defect_is_called_one_and_points_to_v_and_few_descriptors_are_none(shell, error, said):
     script = (
         "import mrcore.cli.jobs.graph_run as g, mrcore.cli.main as m, sys\n"

@@ -11,27 +11,36 @@ from mrcore.errors import UsageError, did_you_mean
 VERBS = sorted(below(build_parser()))
 
 
-@pytest.mark.parametrize(("line", "said"), [
-    ("wordcuont x", "unknown command 'wordcuont': did you mean 'wordcount'? See 'mrcore --help'"),
-    ("WordCount x", "did you mean 'wordcount'?"), ("ngram x", "did you mean 'ngrams'?"),
-    ("job list", "did you mean 'jobs'?"), ("qqq", "unknown command 'qqq': choose one of wordcount, top, ngrams"),
-    ("jobs lst", "unknown command 'lst': did you mean 'list'? See 'mrcore jobs --help'"),
-    ("jobs qqq", "unknown command 'qqq': choose one of list, show, logs, cancel"),
-    ("wordcount --toknizer ascii x",
-     "unknown option --toknizer: did you mean '--tokenizer'? See 'mrcore wordcount --"),
-    ("wordcount --min_count=3 x", "unknown option --min_count: did you mean '--min-count'?"),
-    ("run --out o j.py x", "unknown option --out: did you mean '--output'?"),
-    ("jobs show --jsn last", "unknown option --jsn: did you mean '--json'? See 'mrcore jobs show --help'"),
-    ("trace --overwite last", "did you mean '--overwrite'?"),
-    ("simulate --sed 1 --seeds 0:1", "did you mean '--seed'?"),
-    ("wordcount --zzz x", "unknown option --zzz: see 'mrcore wordcount --help'"),
-    ("wordcount -k x", "unknown option -k"),
-    ("--versoin", "did you mean '--version'? See 'mrcore --help'"),
-    ("wordcount --progress onn x", "argument --progress: invalid choice: 'onn': did you mean 'on'?"),
-    ("wordcount --progress 7 x", "invalid choice: '7': choose one of auto, on, off"),
-    ("completion bahs", "did you mean 'bash'?"), ("completion bash now", "unexpected argument: now"),
-    ("jobs show a b", "unexpected argument: b"), ("trace last -- b", "unexpected argument: b"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("line", "said"),
+    [
+        ("wordcuont x", "unknown command 'wordcuont': did you mean 'wordcount'? See 'mrcore --help'"),
+        ("WordCount x", "did you mean 'wordcount'?"),
+        ("ngram x", "did you mean 'ngrams'?"),
+        ("job list", "did you mean 'jobs'?"),
+        ("qqq", "unknown command 'qqq': choose one of wordcount, top, ngrams"),
+        ("jobs lst", "unknown command 'lst': did you mean 'list'? See 'mrcore jobs --help'"),
+        ("jobs qqq", "unknown command 'qqq': choose one of list, show, logs, cancel"),
+        (
+            "wordcount --toknizer ascii x",
+            "unknown option --toknizer: did you mean '--tokenizer'? See 'mrcore wordcount --",
+        ),
+        ("wordcount --min_count=3 x", "unknown option --min_count: did you mean '--min-count'?"),
+        ("run --out o j.py x", "unknown option --out: did you mean '--output'?"),
+        ("jobs show --jsn last", "unknown option --jsn: did you mean '--json'? See 'mrcore jobs show --help'"),
+        ("trace --overwite last", "did you mean '--overwrite'?"),
+        ("simulate --sed 1 --seeds 0:1", "did you mean '--seed'?"),
+        ("wordcount --zzz x", "unknown option --zzz: see 'mrcore wordcount --help'"),
+        ("wordcount -k x", "unknown option -k"),
+        ("--versoin", "did you mean '--version'? See 'mrcore --help'"),
+        ("wordcount --progress onn x", "argument --progress: invalid choice: 'onn': did you mean 'on'?"),
+        ("wordcount --progress 7 x", "invalid choice: '7': choose one of auto, on, off"),
+        ("completion bahs", "did you mean 'bash'?"),
+        ("completion bash now", "unexpected argument: now"),
+        ("jobs show a b", "unexpected argument: b"),
+        ("trace last -- b", "unexpected argument: b"),
+    ],
+)
 def test_what_was_mistyped_and_what_it_may_have_been(line, said):
     with pytest.raises(UsageError) as caught:
         parse(line.split())
@@ -40,12 +49,18 @@ def test_what_was_mistyped_and_what_it_may_have_been(line, said):
 
 
 @pytest.mark.sampled(3)
-@pytest.mark.parametrize(("line", "start", "some"), [
-    ("", "usage: mrcore [", "mrcore wordcount --top 20"), ("help", "usage: mrcore [", "'mrcore help COMMAND'"),
-    ("jobs", "usage: mrcore jobs", "list"), ("help jobs", "usage: mrcore jobs", "cancel"),
-    ("help jobs show", "usage: mrcore jobs show", "--json"), ("help help", "usage: mrcore help", "jobs show"),
-    *((f"help {verb}", f"usage: mrcore {verb}", "--help") for verb in VERBS),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("line", "start", "some"),
+    [
+        ("", "usage: mrcore [", "mrcore wordcount --top 20"),
+        ("help", "usage: mrcore [", "'mrcore help COMMAND'"),
+        ("jobs", "usage: mrcore jobs", "list"),
+        ("help jobs", "usage: mrcore jobs", "cancel"),
+        ("help jobs show", "usage: mrcore jobs show", "--json"),
+        ("help help", "usage: mrcore help", "jobs show"),
+        *((f"help {verb}", f"usage: mrcore {verb}", "--help") for verb in VERBS),
+    ],
+)
 def test_help(capsys, line, start, some):
     arguments = parse(line.split())
     assert arguments.run(arguments, set()) == 0
@@ -55,11 +70,14 @@ def test_help(capsys, line, start, some):
     assert err == ""
 
 
-@pytest.mark.parametrize(("line", "said"), [
-    ("help wordcuont", "unknown command 'wordcuont': did you mean 'wordcount'?"),
-    ("help jobs sho", "unknown command 'sho' of 'mrcore jobs': did you mean 'show'?"),
-    ("help doctor x", "unknown command 'x' of 'mrcore doctor': it has no subcommands"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("line", "said"),
+    [
+        ("help wordcuont", "unknown command 'wordcuont': did you mean 'wordcount'?"),
+        ("help jobs sho", "unknown command 'sho' of 'mrcore jobs': did you mean 'show'?"),
+        ("help doctor x", "unknown command 'x' of 'mrcore doctor': it has no subcommands"),
+    ],
+)
 def test_help_about_what_is_not_there(line, said):
     arguments = parse(line.split())
     with pytest.raises(UsageError) as caught:
@@ -94,9 +112,11 @@ def test_names_of_a_job_file(tmp_path, monkeypatch):
     monkeypatch.setattr("sys.argv", [])
     classes = "import mrcore as mr\nclass VisitCount(mr.MapReduce): ...\ndef pairs(inputs): ...\nx = 1"
     for name, said in (
-        ("visitcount", "it has VisitCount, pairs: did you mean 'VisitCount'?"), ("pair", "did you mean 'pairs'?"),
-        ("zzzzz", "no class or function 'zzzzz'"), ("x", "no class or function 'x'"),
-    ):  # fmt: skip
+        ("visitcount", "it has VisitCount, pairs: did you mean 'VisitCount'?"),
+        ("pair", "did you mean 'pairs'?"),
+        ("zzzzz", "no class or function 'zzzzz'"),
+        ("x", "no class or function 'x'"),
+    ):
         with pytest.raises(UsageError) as caught:
             load(name, classes)
         assert said in str(caught.value)

@@ -20,12 +20,21 @@ class Proxy(http.server.BaseHTTPRequestHandler):
         pass
 
 
-@pytest.mark.parametrize(("status", "size", "exit_code", "said"), [
-    (413, 10, 2, "10 bytes is too large for a proxy"), (413, 32 << 20, 2, "client_max_body_size"),
-    (0, 32 << 20, 7, "closed during an upload of 33,554,432 bytes"), (502, 10, 7, "cannot reach the service"),
-    (503, 10, 7, "cannot reach the service"), (504, 10, 7, "timeout"), (403, 10, 7, "refuses access"),
-    (429, 10, 1, "rate"), (500, 10, 1, "log of the proxy"), (404, 10, 1, "check the URL"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("status", "size", "exit_code", "said"),
+    [
+        (413, 10, 2, "10 bytes is too large for a proxy"),
+        (413, 32 << 20, 2, "client_max_body_size"),
+        (0, 32 << 20, 7, "closed during an upload of 33,554,432 bytes"),
+        (502, 10, 7, "cannot reach the service"),
+        (503, 10, 7, "cannot reach the service"),
+        (504, 10, 7, "timeout"),
+        (403, 10, 7, "refuses access"),
+        (429, 10, 1, "rate"),
+        (500, 10, 1, "log of the proxy"),
+        (404, 10, 1, "check the URL"),
+    ],
+)
 def test_the_error_says_what_the_proxy_has_done(monkeypatch, status, size, exit_code, said):
     monkeypatch.setenv("MRCORE_TOKEN", "mrcore-api-" + "x" * 43)
     monkeypatch.setattr(requests, "FIRST_S", 0)

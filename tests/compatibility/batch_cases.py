@@ -12,7 +12,7 @@ SALES = "shop,day,amount,price\n" + "".join(
     f"{'abc'[number % 3]},2026-03-0{1 + number % 2},{number * 7 % 23},{number / 4}\n" for number in range(12)
 )
 GAPS = {f"gaps/{number}.csv": f"shop,ms\na,{ms}\nb,1{number}\n" for number, ms in enumerate([9, "NA", 100, 25, 30])}
-JOBS = '''\
+JOBS = """\
 import mrcore as mr
 
 
@@ -52,7 +52,7 @@ def two_stages(inputs):
 
 def text_then_rows(inputs):
     return two_stages(inputs).map(as_row).group_by("first").agg(letters=mr.sum("letters")).map(as_pair)
-'''
+"""
 TYPED = [("a\tb\\", 1), ("b", "x"), ("c", {1}), ("d", [1, None]), ("e", 2.5), ("f", b"\xff")]
 """What ``Typed`` yields."""
 
@@ -189,11 +189,13 @@ def datasets():
     totals = sales.where(col("shop").is_in(["a", "b"]) & (col("amount") > 3)).group_by("shop").agg(n=mr.sum("price"))
     days = sales.with_time("day").window(mr.Tumbling("1d"))
     return {
-        "top": words.count().top(3), "functions": words.map(str.upper).key_by(len).reduce_by_key(mr.TopK(2)),
+        "top": words.count().top(3),
+        "functions": words.map(str.upper).key_by(len).reduce_by_key(mr.TopK(2)),
         "join": sales.with_columns(half=col("amount") / 2).join(totals, on="shop").sort_by("amount").limit(3),
-        "windows": days.agg(n=mr.count(), median=mr.median("price")), "items": mr.from_items([1, 1]).distinct(),
+        "windows": days.agg(n=mr.count(), median=mr.median("price")),
+        "items": mr.from_items([1, 1]).distinct(),
         "extracted": mr.read_text("text", encoding="utf-8").extract(r"word(?P<n>\d)", {"n": int}).sample(0.9, 1),
-    }  # fmt: skip
+    }
 
 
 def write_newer_inputs(folder):
@@ -210,9 +212,12 @@ def write_inputs(folder):
 
 NOON = datetime.datetime(2026, 3, 1, 12, tzinfo=datetime.UTC)
 TYPED_KEYS = {
-    "date": [NOON.date(), None], "datetime": [NOON, None], "time": [NOON.time(), None],
-    "decimal": [Decimal("-2.5"), None], "repr": [("a", NOON, None), ("b", None, datetime.timedelta(1)), None],
-}  # fmt: skip
+    "date": [NOON.date(), None],
+    "datetime": [NOON, None],
+    "time": [NOON.time(), None],
+    "decimal": [Decimal("-2.5"), None],
+    "repr": [("a", NOON, None), ("b", None, datetime.timedelta(1)), None],
+}
 """Keys in their order, by the type of their column."""
 
 

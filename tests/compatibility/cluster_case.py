@@ -21,10 +21,15 @@ class Cluster:
     def __init__(self, folder, log, variables=()):
         self._folder, self._log, self._processes = folder, log, []
         self._addresses = [f"127.0.0.1:{reserved_port()}" for _ in range(COORDINATORS[log])]
-        self._variables = os.environ | dict(variables) | {
-            "MRCORE_COORDINATOR": ",".join(self._addresses), "XDG_STATE_HOME": str(folder / "state"),
-            "MRCORE_TOKEN_FILE": "keys/driver.keys" if log == "pbft" else "token",
-        }  # fmt: skip
+        self._variables = (
+            os.environ
+            | dict(variables)
+            | {
+                "MRCORE_COORDINATOR": ",".join(self._addresses),
+                "XDG_STATE_HOME": str(folder / "state"),
+                "MRCORE_TOKEN_FILE": "keys/driver.keys" if log == "pbft" else "token",
+            }
+        )
 
     def __enter__(self):
         with contextlib.ExitStack() as undo:
@@ -41,9 +46,10 @@ class Cluster:
             self.run("token new")
         for number, address in enumerate(self._addresses, 1):
             options = {
-                "file": f"--listen {address}", "raft": f"--peers {peers} --id {number}",
+                "file": f"--listen {address}",
+                "raft": f"--peers {peers} --id {number}",
                 "pbft": f"--token-file keys/coordinator-{number}.keys",
-            }  # fmt: skip
+            }
             self._spawn(f"coordinator --log {self._log} --state coordinator-{number} {options[self._log]}")
         self._spawn("worker --dir worker --host one -j 1" + " --token-file keys/worker.keys" * (self._log == "pbft"))
 

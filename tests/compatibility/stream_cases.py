@@ -32,11 +32,15 @@ def events(part):
     first = sum(map(len, SECONDS[:part]))
     return [
         (
-            f"2026-03-02T10:{second // 60:02}:{second % 60:02}", number - 3 * (number % 4 == 0), USERS[number % 5],
-            number * 7 % 11, number / 4 + 0.125, f"/p/{number % 3}",
+            f"2026-03-02T10:{second // 60:02}:{second % 60:02}",
+            number - 3 * (number % 4 == 0),
+            USERS[number % 5],
+            number * 7 % 11,
+            number / 4 + 0.125,
+            f"/p/{number % 3}",
         )
         for number, second in enumerate(SECONDS[part], first)
-    ]  # fmt: skip
+    ]
 
 
 def lines(part, delimiter=",", header=True):
@@ -96,15 +100,20 @@ def append_part(part):
         for ts, _, user, n, *_ in events(part)
     )  # which later releases read in another way
     texts = {
-        "in.csv": lines(part, header=not part), "other.csv": lines(part, header=not part),
-        "in.ssv": lines(part, ";", header=False), "in.tsv": lines(part, "\t", header=not part),
-        "in.log": lines(part, " ", header=False), f"days/{part}.csv": lines(part),
+        "in.csv": lines(part, header=not part),
+        "other.csv": lines(part, header=not part),
+        "in.ssv": lines(part, ";", header=False),
+        "in.tsv": lines(part, "\t", header=not part),
+        "in.log": lines(part, " ", header=False),
+        f"days/{part}.csv": lines(part),
         "in.jsonl": "".join(json.dumps(dict(zip(COLUMNS, row, strict=True))) + "\n" for row in events(part)),
-        "semicolons.csv": lines(part, ";", header=not part), "odd.csv": "ts,user,version,ms,at\n" * (not part) + odd,
+        "semicolons.csv": lines(part, ";", header=not part),
+        "odd.csv": "ts,user,version,ms,at\n" * (not part) + odd,
         "odd.jsonl": "".join(json.dumps({"user": {"name": row[2]}, "tags": [row[3]]}) + "\n" for row in events(part)),
-        "numbers.csv": numbers(part), "german.csv": german(part),
+        "numbers.csv": numbers(part),
+        "german.csv": german(part),
         "teams.csv": ("user,team\nann,red\nbob,blue\ncy,red\n", "", "dee,green\n")[part],
-    }  # fmt: skip
+    }
     for name, text in (texts | texts_with_corrected_rules(part)).items():
         Path(name).parent.mkdir(parents=True, exist_ok=True)
         with open(name, "a", encoding="utf-8") as file:
@@ -158,17 +167,28 @@ def note_epoch(epoch, elements):
 
 def totals(groups):
     return groups.agg(
-        rows=mr.count(), n=mr.sum("n"), price=mr.sum("price"), mean=mr.mean("price"), least=mr.min("page"),
-        most=mr.max("n"), var=mr.var("price"), corr=mr.corr("n", "price"), first=mr.first("page"), last=mr.last("n"),
+        rows=mr.count(),
+        n=mr.sum("n"),
+        price=mr.sum("price"),
+        mean=mr.mean("price"),
+        least=mr.min("page"),
+        most=mr.max("n"),
+        var=mr.var("price"),
+        corr=mr.corr("n", "price"),
+        first=mr.first("page"),
+        last=mr.last("n"),
         top=mr.top_k("n", 2),
-    )  # fmt: skip
+    )
 
 
 def series(groups):
     return groups.agg(
-        median=mr.median("n"), about=mr.quantile("price", 0.9, approx=True), pages=mr.distinct("page"),
-        ids=mr.distinct("id", approx=True), all=mr.collect("n"),
-    )  # fmt: skip
+        median=mr.median("n"),
+        about=mr.quantile("price", 0.9, approx=True),
+        pages=mr.distinct("page"),
+        ids=mr.distinct("id", approx=True),
+        all=mr.collect("n"),
+    )
 
 
 def odd_series(groups):
@@ -191,15 +211,25 @@ def expressions(source):
     page, n, ts = col("page"), col("n"), col("ts").timestamp()
     kept = source.where(n.is_in(range(40)) & ~col("user").is_in(["eve", "o'hara"]) & (n.between(1, 9) | page.is_null()))
     return kept.with_columns(half=n / 2, rest=(n * 3 - 1) % 4, whole=-n // 2).select(
-        "id", "half", "rest", "whole", size=mr.when(n > 5).then("large").when(n > 2).then("fair").otherwise(None),
-        name=col("user").upper().lower().strip().replace("n", "m").substr(1, 2), length=page.length(),
-        number=page.split_part("/", 3).cast(int), text=n.cast(str),
+        "id",
+        "half",
+        "rest",
+        "whole",
+        size=mr.when(n > 5).then("large").when(n > 2).then("fair").otherwise(None),
+        name=col("user").upper().lower().strip().replace("n", "m").substr(1, 2),
+        length=page.length(),
+        number=page.split_part("/", 3).cast(int),
+        text=n.cast(str),
         found=page.like("/p%") & page.contains("p") & page.starts_with("/") & ~page.ends_with("2"),
-        price=mr.coalesce(col("price").round(1).abs(), mr.lit(0.5)), day=ts.date(), again=ts.cast(str).timestamp(),
+        price=mr.coalesce(col("price").round(1).abs(), mr.lit(0.5)),
+        day=ts.date(),
+        again=ts.cast(str).timestamp(),
         clock=ts.year() + ts.month() + ts.day() + ts.hour() + ts.minute() + ts.second(),
-        is_late=ts >= datetime.datetime(2026, 3, 2, 10, 0, 30), next=ts.date() + 1,
-        is_new=ts.date() != datetime.date(2026, 1, 1), cents=mr.lit(decimal.Decimal("1.50")),
-    )  # fmt: skip
+        is_late=ts >= datetime.datetime(2026, 3, 2, 10, 0, 30),
+        next=ts.date() + 1,
+        is_new=ts.date() != datetime.date(2026, 1, 1),
+        cents=mr.lit(decimal.Decimal("1.50")),
+    )
 
 
 def out(dataset, form="csv", path="out"):
@@ -286,7 +316,7 @@ CASES = {
     ),
     "spool": Case(lambda: listened(spool="spool"), is_sent=True),
     "kept-spool": Case(lambda: listened(keep="kept"), is_sent=True),
-}  # fmt: skip
+}
 
 NEWER_CASES = {
     "detected-rows": Case(lambda: out(rows("german.csv"), "jsonl")),
@@ -457,7 +487,10 @@ RULE_CASES = {
     "dotted-capital-ngrams": Case(lambda: counted(cities().ngrams(2, tokenizer="unicode", lower=True)), 1),
     "dotted-capital-pairs": Case(
         lambda: out(
-            cities(encoding="utf-8").words(tokenizer="unicode", lower=True).map(with_one).reduce_by_key(mr.Sum())
+            cities(encoding="utf-8")
+            .words(tokenizer="unicode", lower=True)
+            .map(with_one)
+            .reduce_by_key(mr.Sum())
             .changes(),
             "tsv",
         ),

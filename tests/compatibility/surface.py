@@ -45,8 +45,17 @@ SPECIAL_METHODS = re.compile(
 )
 """Operators, and the protocols of Python, NumPy and Arrow."""
 VARIABLES = (
-    "COORDINATOR", "DATA_PORT", "KAFKA_CONFIG", "LINK", "RAW_CONTROL_CHARS", "SERVER", "SPLIT_ADVICE", "TOKEN",
-    "TOKEN_FILE", "TRACEBACK", "WORKER_WAIT",
+    "COORDINATOR",
+    "DATA_PORT",
+    "KAFKA_CONFIG",
+    "LINK",
+    "RAW_CONTROL_CHARS",
+    "SERVER",
+    "SPLIT_ADVICE",
+    "TOKEN",
+    "TOKEN_FILE",
+    "TRACEBACK",
+    "WORKER_WAIT",
 )
 """The documented ``MRCORE_...`` variables; the others pass between mrcore's own processes."""
 IS_NEWER = mr.__version__ not in ("0.1.0", "0.9.0")

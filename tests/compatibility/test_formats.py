@@ -57,9 +57,21 @@ WRITTEN = {
 }
 """The versions that today's code writes, by the name that a format has in its files."""
 MODULES = (
-    column_file, database, documents, history, journal_file, key_file, output_owners, receipts, report, runfile, sealed,
-    state_folder, table_file, entries,
-)  # fmt: skip
+    column_file,
+    database,
+    documents,
+    history,
+    journal_file,
+    key_file,
+    output_owners,
+    receipts,
+    report,
+    runfile,
+    sealed,
+    state_folder,
+    table_file,
+    entries,
+)
 """Those whose constant ``VERSION`` is in :data:`WRITTEN`."""
 SQLITE_USER_VERSION = slice(60, 64)  # in the header of a database
 

@@ -209,9 +209,10 @@ def test_history_is_listed_shown_and_traced_and_takes_new_jobs(release, shell):
     listed = shell.run("jobs", "list").out.decode()
     assert len(re.findall(r"\d{8}-\d{6}-\w{6}", listed)) == 4
     for job, state, attempts, told in (
-        (succeeded, "succeeded", 6, "Typed"), (failed, "failed", 1, "invalid literal"),
+        (succeeded, "succeeded", 6, "Typed"),
+        (failed, "failed", 1, "invalid literal"),
         (killed, "crashed", 0 if release == "0.1.0" else 4, "wordcount"),  # 0.1.0 had not written its events yet
-    ):  # fmt: skip
+    ):
         assert re.search(rf"{job}.* {state} ", listed)
         assert told in shell.run("jobs", "show", job).out.decode()
         assert shell.run("trace", job, "-o", f"{job}.json").status == 0
@@ -224,16 +225,31 @@ def test_history_is_listed_shown_and_traced_and_takes_new_jobs(release, shell):
 
 REUSED, SOME, NONE = "its finished tasks are reused", "reused in 1 of 3 stages", "all of it runs again"
 RESUMED = {
-    ("0.9.0", "in-map"): (REUSED, 5), ("0.9.0", "in-reduce"): (REUSED, 2), ("0.9.0", "in-commit"): (REUSED, 0),
-    ("0.9.0", "index"): (REUSED, 5), ("0.9.0", "functions"): (REUSED, 2), ("0.9.0", "text-then-rows"): (SOME, None),
-    ("0.10.0", "in-map"): (REUSED, 5), ("0.10.0", "in-reduce"): (REUSED, 2), ("0.10.0", "in-commit"): (REUSED, 0),
-    ("0.10.0", "index"): (REUSED, 5), ("0.10.0", "functions"): (REUSED, 2), ("0.10.0", "text-then-rows"): (SOME, None),
+    ("0.9.0", "in-map"): (REUSED, 5),
+    ("0.9.0", "in-reduce"): (REUSED, 2),
+    ("0.9.0", "in-commit"): (REUSED, 0),
+    ("0.9.0", "index"): (REUSED, 5),
+    ("0.9.0", "functions"): (REUSED, 2),
+    ("0.9.0", "text-then-rows"): (SOME, None),
+    ("0.10.0", "in-map"): (REUSED, 5),
+    ("0.10.0", "in-reduce"): (REUSED, 2),
+    ("0.10.0", "in-commit"): (REUSED, 0),
+    ("0.10.0", "index"): (REUSED, 5),
+    ("0.10.0", "functions"): (REUSED, 2),
+    ("0.10.0", "text-then-rows"): (SOME, None),
     ("0.10.0", "sort"): (REUSED, 2),
-    ("0.11.0", "in-map"): (REUSED, 5), ("0.11.0", "in-reduce"): (REUSED, 2), ("0.11.0", "in-commit"): (REUSED, 0),
-    ("0.11.0", "index"): (REUSED, 5), ("0.11.0", "functions"): (REUSED, 2), ("0.11.0", "sort"): (REUSED, 2),
-    ("0.11.0", "ngrams"): (REUSED, 2), ("0.11.0", "class"): (REUSED, 2), ("0.11.0", "hadoop-in-map"): (REUSED, 5),
-    ("0.11.0", "hadoop-in-reduce"): (REUSED, 2), ("0.11.0", "text-then-rows"): (SOME, None),
-}  # fmt: skip
+    ("0.11.0", "in-map"): (REUSED, 5),
+    ("0.11.0", "in-reduce"): (REUSED, 2),
+    ("0.11.0", "in-commit"): (REUSED, 0),
+    ("0.11.0", "index"): (REUSED, 5),
+    ("0.11.0", "functions"): (REUSED, 2),
+    ("0.11.0", "sort"): (REUSED, 2),
+    ("0.11.0", "ngrams"): (REUSED, 2),
+    ("0.11.0", "class"): (REUSED, 2),
+    ("0.11.0", "hadoop-in-map"): (REUSED, 5),
+    ("0.11.0", "hadoop-in-reduce"): (REUSED, 2),
+    ("0.11.0", "text-then-rows"): (SOME, None),
+}
 """What the note says, and how many tasks are left. Of all other jobs, no task is reused."""
 EITHER_WAY = ("enum", "near-dedup-of-text", "joined-pairs")
 """Jobs without rows whose results a release may correct. It may reuse their tasks, if the bytes are right."""

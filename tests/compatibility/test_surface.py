@@ -50,19 +50,22 @@ OLD = {
 }  # fmt: skip
 
 
-@pytest.mark.parametrize(("change", "broken"), [
-    ({"g": {}, "g(a)": {"required": True}, "f(c)": {"default": "0"}}, []),
-    ({"f(a)": {"position": 0, "default": "0"}, "f(b)": {"position": 1, "default": "1"}}, []),
-    ({"mrcore v --to": {"values": ["0", "1"], "choices": ["csv", "tsv"]}}, []),
-    ({"f(b)": None}, [("f(b)", "gone")]),
-    ({"f(a)": {"position": 1, "required": True}}, [("f(a)", "position")]),
-    ({"f(a)": {"required": True}}, [("f(a)", "position")]),
-    ({"f(b)": {"default": "2"}}, [("f(b)", "default")]),
-    ({"f(c)": {"required": True}}, [("f(c)", "required")]),
-    ({"mrcore v --by": {"required": True}}, [("mrcore v --by", "required")]),
-    ({"mrcore v --to": {"values": ["1"], "choices": ["tsv"]}}, [("mrcore v --to", "choices")]),
-    ({"mrcore v --to": {"values": ["0"]}}, [("mrcore v --to", "values")]),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("change", "broken"),
+    [
+        ({"g": {}, "g(a)": {"required": True}, "f(c)": {"default": "0"}}, []),
+        ({"f(a)": {"position": 0, "default": "0"}, "f(b)": {"position": 1, "default": "1"}}, []),
+        ({"mrcore v --to": {"values": ["0", "1"], "choices": ["csv", "tsv"]}}, []),
+        ({"f(b)": None}, [("f(b)", "gone")]),
+        ({"f(a)": {"position": 1, "required": True}}, [("f(a)", "position")]),
+        ({"f(a)": {"required": True}}, [("f(a)", "position")]),
+        ({"f(b)": {"default": "2"}}, [("f(b)", "default")]),
+        ({"f(c)": {"required": True}}, [("f(c)", "required")]),
+        ({"mrcore v --by": {"required": True}}, [("mrcore v --by", "required")]),
+        ({"mrcore v --to": {"values": ["1"], "choices": ["tsv"]}}, [("mrcore v --to", "choices")]),
+        ({"mrcore v --to": {"values": ["0"]}}, [("mrcore v --to", "values")]),
+    ],
+)
 def test_additions_pass_and_changes_do_not(change, broken):
     new = {key: facts for key, facts in (OLD | change).items() if facts is not None}
     assert list(surface.breaks(OLD, new)) == broken

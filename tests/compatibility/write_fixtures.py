@@ -332,11 +332,13 @@ def clusters(folder):
         archives.write_input(site / "sitecustomize.py", NEUTRAL_FOLDER)
         with cluster_case.Cluster(folder / log, log, {"PYTHONPATH": str(site)}) as cluster:
             for words in (
-                "cluster put texts text", "cluster put removed text", "cluster rm removed",
+                "cluster put texts text",
+                "cluster put removed text",
+                "cluster rm removed",
                 "wordcount cluster:texts -o cluster:counts --executor cluster",
                 "wordcount cluster:texts -o counts -R 2 --executor cluster",
                 f"{cluster_case.DETACHED['done']} -o done --detach",
-            ):  # fmt: skip
+            ):
                 cluster.run(words)
             time.sleep(2)
             cluster.kill_worker()

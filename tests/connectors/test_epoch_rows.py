@@ -51,13 +51,18 @@ class Forms(mr.StreamSink):
 
 COLUMNS = {
     "plain": {
-        "int": [1, None], "float": [0.5, None], "string": ["", None], "bool": [True, None], "binary": [b"\xff\n", None],
-        "date": [datetime.date(2020, 1, 2), None], "decimal": [decimal.Decimal("1.50"), None],
+        "int": [1, None],
+        "float": [0.5, None],
+        "string": ["", None],
+        "bool": [True, None],
+        "binary": [b"\xff\n", None],
+        "date": [datetime.date(2020, 1, 2), None],
+        "decimal": [decimal.Decimal("1.50"), None],
         "timestamp": [datetime.datetime(2020, 1, 2, 3, 4, 5, 6), None],
     },
     "only null": {"string": [None, "", None]},
     "wide": {"uuid": [uuid.UUID(int=5), None], "decimal": [decimal.Decimal("1" * 30), None]},
-}  # fmt: skip
+}
 
 
 @pytest.mark.parametrize("form", ["csv", "jsonl", "arrow"])

@@ -40,8 +40,9 @@ def test_hosts_their_parents_and_urls_are_blocked(shell):
     entries = {one["id"]: one["value"] for one in listed("out")}
     assert {url: entries.get(number) for number, url in enumerate(BLOCKED)} == BLOCKED
     assert {rule: one["documents"] for rule, one in report("out")["rules"].items()} == {
-        "blocked_domain": 7, "blocked_url": 1
-    }  # fmt: skip
+        "blocked_domain": 7,
+        "blocked_url": 1,
+    }
 
 
 def test_lists_of_the_program_and_other_formats():
@@ -53,14 +54,17 @@ def test_lists_of_the_program_and_other_formats():
     assert pq.read_table("out").to_pylist() == [{"meta": {"link": "b.example"}}]
 
 
-@pytest.mark.parametrize(("words", "status", "said"), [
-    ("", 2, "block needs a list"),
-    ("--domains missing", 3, "missing"),
-    ("--domains urls", 3, "no domain: urls, line 2: https://a.example/b"),
-    ("--urls table", 3, "no URL: table, line 1"),
-    ("--urls urls --url-field link", 3, "no document has the column 'link'"),
-    ("--urls urls --url-field id", 3, "a URL that is no string"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("words", "status", "said"),
+    [
+        ("", 2, "block needs a list"),
+        ("--domains missing", 3, "missing"),
+        ("--domains urls", 3, "no domain: urls, line 2: https://a.example/b"),
+        ("--urls table", 3, "no URL: table, line 1"),
+        ("--urls urls --url-field link", 3, "no document has the column 'link'"),
+        ("--urls urls --url-field id", 3, "a URL that is no string"),
+    ],
+)
 def test_errors_of_block(shell, words, status, said):
     shell.write("urls", b"a.example\nhttps://a.example/b\n")
     shell.write("table", b"a.example/b\tadult\n")

@@ -67,8 +67,11 @@ def test_later_steps_get_the_kept_rows_with_their_partition_columns(documents, f
         pq = pytest.importorskip("pyarrow.parquet")
         for day in range(3):
             Path(f"table/day={day}").mkdir(parents=True)
-            pq.write_table(mr.read_jsonl(f"in/day={day}/docs.jsonl", hive_partitioning=False).to_arrow(HERE),
-                           f"table/day={day}/docs.parquet", row_group_size=40)  # fmt: skip
+            pq.write_table(
+                mr.read_jsonl(f"in/day={day}/docs.jsonl", hive_partitioning=False).to_arrow(HERE),
+                f"table/day={day}/docs.parquet",
+                row_group_size=40,
+            )
         rows = mr.read_parquet("table")
     rows.dedup().filter(col("day") > 0).write_jsonl("out.jsonl", split=split, executor=HERE)
     written = [json.loads(line) for line in Path("out.jsonl").read_text().splitlines()]

@@ -33,9 +33,10 @@ def test_removals_have_the_label_and_its_probability(shell, here, model):
     done = shell.run("classify", "--model", model, "--keep", "en,ru", "--min", "0.9", "a.jsonl", "-o", "out")
     assert b"3 of 4 documents removed" in done.err and (here / "out/a.jsonl").read_bytes() == lines[0]
     assert [(one["rule"], one["label"], one["value"], one["limit"]) for one in listed("out")] == [
-        ("classifier", "de", SURE, 0.9), ("classifier", "en", pytest.approx(0.75, abs=0.001), 0.9),
+        ("classifier", "de", SURE, 0.9),
+        ("classifier", "en", pytest.approx(0.75, abs=0.001), 0.9),
         ("classifier", None, 0, 0.9),
-    ]  # fmt: skip
+    ]
     done = shell.run("classify", "--model", model, "--keep", "en", "--min", "0.9", "--column", "lang", "a.jsonl")
     assert done.out == b'{ "text" : "the\\nhouse", "n": 1e2,"lang":"en","lang_score":%r }\n' % SURE
 
@@ -59,8 +60,10 @@ def test_later_steps_read_the_new_columns(model, form):
     counts = labelled.group_by("lang").agg(n=mr.count()).sort("lang").collect(INLINE)
     assert counts == [{"lang": "de", "n": 6}, {"lang": "en", "n": 12}, {"lang": "ru", "n": 6}]
     assert [(row["lang"], row["documents"]) for row in labelled.stats(by="lang", executor=INLINE).collect()] == [
-        ("de", 6), ("en", 12), ("ru", 6)
-    ]  # fmt: skip
+        ("de", 6),
+        ("en", 12),
+        ("ru", 6),
+    ]
     chain = labelled.where((mr.col("lang") != "de") & (mr.col("lang_score") > 0.5)).dedup(near=0.8, within="lang")
     chain.write_like("out", by="lang", executor=INLINE)
     groups = {group["value"]: group["kept"]["documents"] for group in report("out")["groups"]}
@@ -101,8 +104,9 @@ def test_marks_follow_the_columns(shell, model):
     write_corpus("in", TEXTS[:2], files=1)
     done = shell.run("classify", "--model", model, "--keep", "en", "--column", "lang", "--mark", "why", "in")
     assert [(row["lang"], row["why"]) for row in map(json.loads, done.out.splitlines())] == [
-        ("en", {"keep": True}), ("de", {"keep": False, "rule": "classifier", "label": "de", "value": SURE})
-    ]  # fmt: skip
+        ("en", {"keep": True}),
+        ("de", {"keep": False, "rule": "classifier", "label": "de", "value": SURE}),
+    ]
 
 
 def test_the_model_runs_once(model, monkeypatch):
@@ -130,18 +134,21 @@ def test_labels_are_those_of_fasttext(here):
     ]
 
 
-@pytest.mark.parametrize(("words", "status", "said"), [
-    ("--model languages.bin --keep eng", 2, "no label 'eng': did you mean 'en'"),
-    ("--model languages.bin --min 65", 2, "from 0 to 1"),
-    ("--model languages.bin --keep en --label de", 2, "exclude each other"),
-    ("--model languages.bin --column id", 3, "column 'id' exists already"),
-    ("--model languages.bin --by lang", 3, "no document has the column 'lang'"),
-    ("--model languages.bin --keep en --partition-by lang", 3, "--column (column=) adds that of a model"),
-    ("--model languages.bin --label en --partition-by label", 2, "there would be one partition"),
-    ("--model missing.ftz", 3, "no such file"),
-    ("--model cut.bin", 3, "cut.bin: it is truncated: download it again"),
-    ("--model in/0000.jsonl", 3, "it is no fastText model"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("words", "status", "said"),
+    [
+        ("--model languages.bin --keep eng", 2, "no label 'eng': did you mean 'en'"),
+        ("--model languages.bin --min 65", 2, "from 0 to 1"),
+        ("--model languages.bin --keep en --label de", 2, "exclude each other"),
+        ("--model languages.bin --column id", 3, "column 'id' exists already"),
+        ("--model languages.bin --by lang", 3, "no document has the column 'lang'"),
+        ("--model languages.bin --keep en --partition-by lang", 3, "--column (column=) adds that of a model"),
+        ("--model languages.bin --label en --partition-by label", 2, "there would be one partition"),
+        ("--model missing.ftz", 3, "no such file"),
+        ("--model cut.bin", 3, "cut.bin: it is truncated: download it again"),
+        ("--model in/0000.jsonl", 3, "it is no fastText model"),
+    ],
+)
 def test_errors(shell, model, words, status, said):
     shell.write("cut.bin", Path(model).read_bytes()[:-5])
     done = shell.run("classify", *words.split(), write_corpus("in", TEXTS), "-o", "out")

@@ -44,14 +44,17 @@ def test_another_job_removes_the_list_and_that_of_a_user_stays():
     assert contents("out")[CONFIG] == b"license: mit\n"
 
 
-@pytest.mark.parametrize("splits", [
-    {"train": ["a.jsonl", "contest.jsonl", "devices/b.jsonl", "split=test/c.jsonl"]},
-    {"train": ["my_train.jsonl", "training1.jsonl"], "validation": ["a/dev.jsonl"], "test": ["test-0.jsonl"]},
-    {"train": ["train/test.jsonl"], "test": ["a/eval_set/b.jsonl"]},
-    {"train": ["topic=news/a.jsonl", "topic=web_dev/a.jsonl"]},
-    {"train": ["train.jsonl"], "other": ["holdout.jsonl"]},
-    {"extra": ["data/extra-00000-of-00001.jsonl"], "train": ["data/train-00000-of-00001.jsonl"]},
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "splits",
+    [
+        {"train": ["a.jsonl", "contest.jsonl", "devices/b.jsonl", "split=test/c.jsonl"]},
+        {"train": ["my_train.jsonl", "training1.jsonl"], "validation": ["a/dev.jsonl"], "test": ["test-0.jsonl"]},
+        {"train": ["train/test.jsonl"], "test": ["a/eval_set/b.jsonl"]},
+        {"train": ["topic=news/a.jsonl", "topic=web_dev/a.jsonl"]},
+        {"train": ["train.jsonl"], "other": ["holdout.jsonl"]},
+        {"extra": ["data/extra-00000-of-00001.jsonl"], "train": ["data/train-00000-of-00001.jsonl"]},
+    ],
+)
 def test_the_splits_are_those_that_the_library_finds_and_no_file_is_left_out(splits):
     wanted = "".join(f'  - split: "{split}"\n    path: {json.dumps(names)}\n' for split, names in splits.items())
     assert dataset_config({name: 1 for names in splits.values() for name in names}).decode() == HEAD + wanted

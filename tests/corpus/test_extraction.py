@@ -63,8 +63,9 @@ def test_corpus_commands_read_wet_directly(shell):
     assert b"2 of 6 documents removed" in shell.run("dedup", "in", "-o", "out").err
     assert [row["text"] for row in rows_in("out")] == ["a", "b", "c", "d"]
     assert [(one["file"], one["row"], one["kept"]["row"]) for one in listed("out")] == [
-        ("0001.warc.wet.gz", 1, 1), ("0002.warc.wet.gz", 1, 2)
-    ]  # fmt: skip
+        ("0001.warc.wet.gz", 1, 1),
+        ("0002.warc.wet.gz", 1, 2),
+    ]
     assert json.loads(shell.run("stats", "--json", "in").out)["result"][0]["documents"] == 6
     shell.write("a.jsonl", b'{"text":"c"}\n{"text":"e"}\n')
     assert shell.run("dedup", "--against", "in", "a.jsonl").out == b'{"text":"e"}\n'
@@ -86,16 +87,20 @@ def test_bytes_do_not_depend_on_tasks():
 GOOD = record("conversion", b"good")
 
 
-@pytest.mark.parametrize(("bad", "what"), [
-    (record("conversion", b"short", length=40), "a truncated WARC record"),
-    (record("conversion", b"longer than stated", length=3), "a truncated WARC record"),
-    (record("conversion", b"x", length="-1"), "without a valid Content-Length"),
-    (record("conversion", b"x", length=10**30), "without a valid Content-Length"),
-    (record("conversion", b"x", length=10**12), "a truncated WARC record"),
-    (record("response", b"HTTP/1.1 200 OK\r\nContent-Type: text/html\r\n\r\n", length=10**12), "a truncated"),
-    (record("conversion", b"x" * (CONTENT_MAX + 9), length=CONTENT_MAX + 1), "a truncated WARC record"),
-    (GOOD[:30], "a WARC header with a malformed line|a truncated|without a valid"),
-], ids=range(8))  # fmt: skip
+@pytest.mark.parametrize(
+    ("bad", "what"),
+    [
+        (record("conversion", b"short", length=40), "a truncated WARC record"),
+        (record("conversion", b"longer than stated", length=3), "a truncated WARC record"),
+        (record("conversion", b"x", length="-1"), "without a valid Content-Length"),
+        (record("conversion", b"x", length=10**30), "without a valid Content-Length"),
+        (record("conversion", b"x", length=10**12), "a truncated WARC record"),
+        (record("response", b"HTTP/1.1 200 OK\r\nContent-Type: text/html\r\n\r\n", length=10**12), "a truncated"),
+        (record("conversion", b"x" * (CONTENT_MAX + 9), length=CONTENT_MAX + 1), "a truncated WARC record"),
+        (GOOD[:30], "a WARC header with a malformed line|a truncated|without a valid"),
+    ],
+    ids=range(8),
+)
 def test_a_malformed_record_is_named_or_skipped(shell, bad, what):
     shell.write("a.wet.gz", gzip.compress(GOOD + bad + b"\r\n" + GOOD, 1))
     with pytest.raises(mr.BadRecordError, match=rf"({what}).*a\.wet\.gz, byte {len(GOOD)}: .*--skip-bad"):
@@ -166,17 +171,26 @@ def test_pages_are_extracted_or_removed_with_a_reason(shell, html):
             **dict.fromkeys(["header", "meta", "mark"], russian),
         }
         assert [(one["id"], one["rule"], one.get("value")) for one in listed(name)] == [
-            ("<missing>", "http_status", 404), ("<pdf>", "not_html", "application/pdf"), ("<empty>", "no_text", None)
-        ]  # fmt: skip
+            ("<missing>", "http_status", 404),
+            ("<pdf>", "not_html", "application/pdf"),
+            ("<empty>", "no_text", None),
+        ]
     assert len(mr.read_warc("a.warc").collect(INLINE)) == 8
     assert mr.read_warc("a.warc").stats(executor=INLINE).collect()[0]["documents"] == 8
 
 
-@pytest.mark.parametrize(("charset", "codec", "text"), [
-    ("Shift_JIS", "cp932", "日本語①"), ("euc-jp", "euc_jis_2004", "日本語①"), ("euc-kr", "cp949", "똠방각하"),
-    ("big5", "cp950", "這裏恒"), ("gb2312", "gb18030", "中文𠀀"), ("tis-620", "cp874", "ไทย…"),
-    ("latin1", "cp1252", "é€"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("charset", "codec", "text"),
+    [
+        ("Shift_JIS", "cp932", "日本語①"),
+        ("euc-jp", "euc_jis_2004", "日本語①"),
+        ("euc-kr", "cp949", "똠방각하"),
+        ("big5", "cp950", "這裏恒"),
+        ("gb2312", "gb18030", "中文𠀀"),
+        ("tis-620", "cp874", "ไทย…"),
+        ("latin1", "cp1252", "é€"),
+    ],
+)
 def test_charsets_are_those_of_browsers(shell, html, charset, codec, text):
     shell.write("a.warc", response(page(text).encode(codec), headers=[f"Content-Type: text/html; charset={charset}"]))
     assert mr.read_warc("a.warc").field("text").collect(INLINE) == [text]
@@ -213,10 +227,12 @@ def test_whole_files_are_documents(shell):
         shell.write(f"books/{name}", data)
     shell.write("books/old/d.txt.gz", gzip.compress(b"packed"))
     assert mr.read_documents("books").collect(INLINE) == [
-        {"id": "a.txt", "text": "one\r\ntwo\n"}, {"id": "empty.txt", "text": ""},
-        {"id": "old/b.md", "text": "one\r\ntwo\n"}, {"id": "old/c.json", "text": "{}"},
+        {"id": "a.txt", "text": "one\r\ntwo\n"},
+        {"id": "empty.txt", "text": ""},
+        {"id": "old/b.md", "text": "one\r\ntwo\n"},
+        {"id": "old/c.json", "text": "{}"},
         {"id": "old/d.txt.gz", "text": "packed"},
-    ]  # fmt: skip
+    ]
     assert shell.run("dedup", "--whole-files", "books", "-o", "out").status == 0
     assert causes("out") == {"old/b.md": "a.txt"} and len(rows_in("out")) == 4
     shell.write("a.txt", b"")

@@ -15,30 +15,33 @@ from mrcore.bench.measure import measure
 pytestmark = pytest.mark.usefixtures("here")
 
 
-@pytest.mark.parametrize(("words", "status", "said"), [
-    ("dedup --field txet a", 3, "a/0000.jsonl, line 1, column txet"),
-    ("quality --field txet a", 3, "did you mean 'text'"),
-    ("dedup --field txet --skip-bad 100 a", 3, "no document has a text"),
-    ("dedup --keep max:scroe a", 3, "no document has the column 'scroe'"),
-    ("dedup --within crawl a", 3, "no document has the column 'crawl'"),
-    ("quality --by sorce a", 3, "no document has the column 'sorce'"),
-    ("dedup --against empty.jsonl a", 3, "no document has a text: empty.jsonl"),
-    ("decontaminate --against empty.jsonl a", 3, "no document has a text: empty.jsonl"),
-    ("decontaminate --against b a", 3, "no example has 8 words"),
-    ("decontaminate --against b --against-field text,answer a", 3, "--against-field"),
-    ("dedup --mark id a", 3, "column 'id' exists already"),
-    ("dedup a b", 4, "both be written to 0000.jsonl"),
-    ("dedup cut.jsonl", 3, "not a JSON object: cut.jsonl, line 2"),
-    ("shuffle cut.jsonl", 3, "not a JSON object: cut.jsonl, line 2"),
-    ("dedup cut.jsonl.gz", 3, "cut.jsonl.gz"),
-    ("dedup latin.txt", 3, "not UTF-8: latin.txt, line 1"),
-    ("dedup --field body latin.txt", 2, "no column 'body'"),
-    ("dedup a.csv", 2, "mrcore convert"),
-    ("dedup --near 80 a", 2, "near out of range: 80"),
-    ("dedup --near --of lines a", 2, "whole documents"),
-    ("dedup --bands 9 a", 2, "add --near"),
-    ("quality --set min_wrods=3 a", 2, "min_words"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("words", "status", "said"),
+    [
+        ("dedup --field txet a", 3, "a/0000.jsonl, line 1, column txet"),
+        ("quality --field txet a", 3, "did you mean 'text'"),
+        ("dedup --field txet --skip-bad 100 a", 3, "no document has a text"),
+        ("dedup --keep max:scroe a", 3, "no document has the column 'scroe'"),
+        ("dedup --within crawl a", 3, "no document has the column 'crawl'"),
+        ("quality --by sorce a", 3, "no document has the column 'sorce'"),
+        ("dedup --against empty.jsonl a", 3, "no document has a text: empty.jsonl"),
+        ("decontaminate --against empty.jsonl a", 3, "no document has a text: empty.jsonl"),
+        ("decontaminate --against b a", 3, "no example has 8 words"),
+        ("decontaminate --against b --against-field text,answer a", 3, "--against-field"),
+        ("dedup --mark id a", 3, "column 'id' exists already"),
+        ("dedup a b", 4, "both be written to 0000.jsonl"),
+        ("dedup cut.jsonl", 3, "not a JSON object: cut.jsonl, line 2"),
+        ("shuffle cut.jsonl", 3, "not a JSON object: cut.jsonl, line 2"),
+        ("dedup cut.jsonl.gz", 3, "cut.jsonl.gz"),
+        ("dedup latin.txt", 3, "not UTF-8: latin.txt, line 1"),
+        ("dedup --field body latin.txt", 2, "no column 'body'"),
+        ("dedup a.csv", 2, "mrcore convert"),
+        ("dedup --near 80 a", 2, "near out of range: 80"),
+        ("dedup --near --of lines a", 2, "whole documents"),
+        ("dedup --bands 9 a", 2, "add --near"),
+        ("quality --set min_wrods=3 a", 2, "min_words"),
+    ],
+)
 def test_errors(shell, words, status, said):
     write_corpus("a", ["cat", "dog", "cat"]), write_corpus("b", ["owl"])
     files = {

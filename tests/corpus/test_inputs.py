@@ -13,10 +13,15 @@ pytestmark = pytest.mark.usefixtures("here")
 WET = b"WARC/1.0\r\nWARC-Type: conversion\r\nContent-Length: 4\r\n\r\npage\r\n\r\n" * 2
 
 
-@pytest.mark.parametrize("words", [
-    "quality --format text renamed.txt", "shuffle renamed.jsonl", "dedup --skip-bad 99 renamed.jsonl",
-    "dedup --format text folder",
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "words",
+    [
+        "quality --format text renamed.txt",
+        "shuffle renamed.jsonl",
+        "dedup --skip-bad 99 renamed.jsonl",
+        "dedup --format text folder",
+    ],
+)
 def test_warc_is_never_read_as_lines(shell, words):
     os.mkdir("folder")
     for name, data in {"folder/a.txt": b"WARC/1.0 is a format\n", "renamed.txt": WET, "renamed.jsonl": WET}.items():

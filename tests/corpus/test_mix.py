@@ -85,14 +85,21 @@ def test_each_text_is_tokenized_once(tokenizer, monkeypatch):
     assert texts == WEB + CODE
 
 
-@pytest.mark.parametrize(("words", "status", "said"), [
-    ("web=1 code=1 --tokens 4K", 3, "code has 280 tokens, so its share needs 7.14 epochs, and at most 4 are allowed"),
-    ("web code=1 --tokens 1K", 2, "a source without a weight: web"),
-    ("web=0 code=1 --tokens 1K", 2, "the weight of web must be a positive number"),
-    ("web=1 --tokens many", 2, "500M or 10B"),
-    ("web=1 empty=1 --tokens 1K", 3, "a source of the mix has no tokens: empty"),
-    ("web=1 a.parquet=1 --tokens 1K", 2, "convert them to one format"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("words", "status", "said"),
+    [
+        (
+            "web=1 code=1 --tokens 4K",
+            3,
+            "code has 280 tokens, so its share needs 7.14 epochs, and at most 4 are allowed",
+        ),
+        ("web code=1 --tokens 1K", 2, "a source without a weight: web"),
+        ("web=0 code=1 --tokens 1K", 2, "the weight of web must be a positive number"),
+        ("web=1 --tokens many", 2, "500M or 10B"),
+        ("web=1 empty=1 --tokens 1K", 3, "a source of the mix has no tokens: empty"),
+        ("web=1 a.parquet=1 --tokens 1K", 2, "convert them to one format"),
+    ],
+)
 def test_errors(shell, tokenizer, words, status, said):
     write_corpus("empty", [""], files=1)
     pq.write_table(pa.table({"text": CODE}), "a.parquet")

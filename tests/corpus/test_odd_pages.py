@@ -59,41 +59,52 @@ def check_pages(cases):
     assert extracted(records) == {name: wanted for name, (_, _, wanted) in cases.items()}
 
 
-@pytest.mark.parametrize(("coding", "compress"), [
-    ("gzip", gzip.compress), ("X-GZIP", gzip.compress), ("deflate", zlib.compress), ("br", brotli),
-    ("deflate", lambda body: zlib.compress(body, wbits=-15)), ("zstd", zstandard.compress),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("coding", "compress"),
+    [
+        ("gzip", gzip.compress),
+        ("X-GZIP", gzip.compress),
+        ("deflate", zlib.compress),
+        ("br", brotli),
+        ("deflate", lambda body: zlib.compress(body, wbits=-15)),
+        ("zstd", zstandard.compress),
+    ],
+)
 def test_bodies_are_decoded_whatever_the_header_says(coding, compress):
     stated = [HTML, f"Content-Encoding: {coding}"]
     in_chunks = [*stated, "Transfer-Encoding: chunked"]
     long_page = page() + b"<!--" + NOISE.hex().encode() * 3
-    check_pages({
-        "as stated": (compress(page()), stated, FRENCH),
-        "plain": (page(), stated, FRENCH),
-        "plain text": (b"\r\nHello, mill.", stated, "Hello, mill."),
-        "chunked": (chunked(compress(page())), in_chunks, FRENCH),
-        "not chunked": (compress(page()), in_chunks, FRENCH),
-        "neither": (page(), in_chunks, FRENCH),
-        "really gzip": (gzip.compress(page()), stated, FRENCH),
-        "twice": (gzip.compress(compress(page())), [HTML, f"Content-Encoding: {coding}, gzip"], FRENCH),
-        "line end behind it": (compress(page()) + b"\r\n", stated, FRENCH),
-        "truncated": (compress(long_page)[:-9], stated, FRENCH),
-        "empty": (b"", stated, ("no_text",)),
-    })  # fmt: skip
+    check_pages(
+        {
+            "as stated": (compress(page()), stated, FRENCH),
+            "plain": (page(), stated, FRENCH),
+            "plain text": (b"\r\nHello, mill.", stated, "Hello, mill."),
+            "chunked": (chunked(compress(page())), in_chunks, FRENCH),
+            "not chunked": (compress(page()), in_chunks, FRENCH),
+            "neither": (page(), in_chunks, FRENCH),
+            "really gzip": (gzip.compress(page()), stated, FRENCH),
+            "twice": (gzip.compress(compress(page())), [HTML, f"Content-Encoding: {coding}, gzip"], FRENCH),
+            "line end behind it": (compress(page()) + b"\r\n", stated, FRENCH),
+            "truncated": (compress(long_page)[:-9], stated, FRENCH),
+            "empty": (b"", stated, ("no_text",)),
+        }
+    )
 
 
 def test_chunks():
     stated = [HTML, "transfer-encoding: Chunked"]
     first = b"%x;name=value\r\n%b\r\n" % (60, page()[:60])
-    check_pages({
-        "line feeds": (chunked(page(), line_end=b"\n"), stated, FRENCH),
-        "trailer": (chunked(page())[:-2] + b"Expires: never\r\n\r\n", stated, FRENCH),
-        "not stated": (chunked(page()), [HTML], FRENCH),
-        "cut in a chunk": (b"fff\r\n" + page(), stated, FRENCH),
-        "cut in a size": (b"%x\r\n%b\r\n1f" % (9, b"<p>A mill"), stated, "A mill"),
-        "then plain": (first + page()[60:], stated, FRENCH),
-        "unknown coding": (page(), [HTML, "Content-Encoding: UTF-8"], FRENCH),
-    })  # fmt: skip
+    check_pages(
+        {
+            "line feeds": (chunked(page(), line_end=b"\n"), stated, FRENCH),
+            "trailer": (chunked(page())[:-2] + b"Expires: never\r\n\r\n", stated, FRENCH),
+            "not stated": (chunked(page()), [HTML], FRENCH),
+            "cut in a chunk": (b"fff\r\n" + page(), stated, FRENCH),
+            "cut in a size": (b"%x\r\n%b\r\n1f" % (9, b"<p>A mill"), stated, "A mill"),
+            "then plain": (first + page()[60:], stated, FRENCH),
+            "unknown coding": (page(), [HTML, "Content-Encoding: UTF-8"], FRENCH),
+        }
+    )
 
 
 def test_charsets():
@@ -102,35 +113,48 @@ def test_charsets():
     latin1 = "<meta charset=latin1>"
     koi8 = '<meta charset="koi8-r">'
     pragma = "<META CONTENT='text/html; charset=koi8-r' HTTP-EQUIV=Content-Type>"
-    check_pages({
-        "stray byte": (page() + stray, utf8, FRENCH),
-        "stray byte, nothing stated": (page() + stray, [HTML], FRENCH),
-        "stray byte, wrong meta": (page(head=latin1) + stray, utf8, FRENCH),
-        "stray byte in the text": (b"<p>caf\xe9 au lait</p>", utf8, "caf\ufffd au lait"),
-        "unknown pair": (page("川@水車のある村", codec="euc_jp").replace(b"@", b"\xa4\xfe"),
-                         [f"{HTML}; charset=euc-jp"], "川\ufffd水車のある村"),
-        "stray byte in Chinese": (page(CHINESE, latin1, "gbk") + stray, [f"{HTML}; charset=gb2312"], CHINESE),
-        "UTF-8 by chance, right meta": (page(GERMAN, latin1, "cp1252"), utf8, GERMAN),
-        "stray byte, right meta": (page(CHINESE, "<meta charset=gbk>", "gbk") + stray, utf8, CHINESE),
-        "Chinese header, right meta": (page(FRENCH, latin1, "cp1252"), [f"{HTML}; charset=gb2312"], FRENCH),
-        "wrong header, right meta": (page(RUSSIAN, koi8, "koi8-r"), utf8, RUSSIAN),
-        "wrong header": (page(RUSSIAN, codec="cp1251"), utf8, ("wrong_charset", "utf-8")),
-        "header before meta": (page(RUSSIAN, koi8, "cp1251"), [f'{HTML}; Charset="CP1251"'], RUSSIAN),
-        "mark before header": (codecs.BOM_UTF8 + page(RUSSIAN), [f"{HTML}; charset=koi8-r"], RUSSIAN),
-        "UTF-16 without a mark": (page(codec="utf-16-be"), [HTML], FRENCH),
-        "UTF-16 in the header": (b"\n\0" + page(codec="utf-16-le"), [f"{HTML};charset=utf-16"], FRENCH),
-        "false UTF-16 in the header": (page(), [f"{HTML}; charset=utf-16"], FRENCH),
-        "UTF-16 in meta": (page(head='<meta charset="utf-16">'), [HTML], FRENCH),
-        "x-user-defined": (page("5 €", "<meta charset=x-user-defined>", "cp1252"), [HTML], "5 €"),
-        "unknown labels": (page(RUSSIAN, f"<meta charset=none>{pragma}", "koi8-r"), [f"{HTML}; charset=no"], RUSSIAN),
-        "meta in a comment": (page(head=f"<!-- {koi8} -->"), [HTML], FRENCH),
-        "meta in an attribute": (page(head=f"<link title='{koi8}'>"), [HTML], FRENCH),
-        "meta without pragma": (page(head='<meta name=about content="charset=koi8-r">'), [HTML], FRENCH),
-        "late meta": (page("Сад", " " * 5000 + koi8, "koi8-r"), [HTML], "Сад"),
-        "meta before XML": (b'<?xml version="1.0" encoding="latin1"?>' + page("Сад", koi8, "koi8-r"), [HTML], "Сад"),
-        "XML": (b'<?xml version="1.0" encoding="koi8-r"?>' + page("Сад", codec="koi8-r"), [HTML], "Сад"),
-        "rare label": (page(RUSSIAN, codec="mac-cyrillic"), [f"{HTML}; charset=x-mac-cyrillic"], RUSSIAN),
-    })  # fmt: skip
+    check_pages(
+        {
+            "stray byte": (page() + stray, utf8, FRENCH),
+            "stray byte, nothing stated": (page() + stray, [HTML], FRENCH),
+            "stray byte, wrong meta": (page(head=latin1) + stray, utf8, FRENCH),
+            "stray byte in the text": (b"<p>caf\xe9 au lait</p>", utf8, "caf\ufffd au lait"),
+            "unknown pair": (
+                page("川@水車のある村", codec="euc_jp").replace(b"@", b"\xa4\xfe"),
+                [f"{HTML}; charset=euc-jp"],
+                "川\ufffd水車のある村",
+            ),
+            "stray byte in Chinese": (page(CHINESE, latin1, "gbk") + stray, [f"{HTML}; charset=gb2312"], CHINESE),
+            "UTF-8 by chance, right meta": (page(GERMAN, latin1, "cp1252"), utf8, GERMAN),
+            "stray byte, right meta": (page(CHINESE, "<meta charset=gbk>", "gbk") + stray, utf8, CHINESE),
+            "Chinese header, right meta": (page(FRENCH, latin1, "cp1252"), [f"{HTML}; charset=gb2312"], FRENCH),
+            "wrong header, right meta": (page(RUSSIAN, koi8, "koi8-r"), utf8, RUSSIAN),
+            "wrong header": (page(RUSSIAN, codec="cp1251"), utf8, ("wrong_charset", "utf-8")),
+            "header before meta": (page(RUSSIAN, koi8, "cp1251"), [f'{HTML}; Charset="CP1251"'], RUSSIAN),
+            "mark before header": (codecs.BOM_UTF8 + page(RUSSIAN), [f"{HTML}; charset=koi8-r"], RUSSIAN),
+            "UTF-16 without a mark": (page(codec="utf-16-be"), [HTML], FRENCH),
+            "UTF-16 in the header": (b"\n\0" + page(codec="utf-16-le"), [f"{HTML};charset=utf-16"], FRENCH),
+            "false UTF-16 in the header": (page(), [f"{HTML}; charset=utf-16"], FRENCH),
+            "UTF-16 in meta": (page(head='<meta charset="utf-16">'), [HTML], FRENCH),
+            "x-user-defined": (page("5 €", "<meta charset=x-user-defined>", "cp1252"), [HTML], "5 €"),
+            "unknown labels": (
+                page(RUSSIAN, f"<meta charset=none>{pragma}", "koi8-r"),
+                [f"{HTML}; charset=no"],
+                RUSSIAN,
+            ),
+            "meta in a comment": (page(head=f"<!-- {koi8} -->"), [HTML], FRENCH),
+            "meta in an attribute": (page(head=f"<link title='{koi8}'>"), [HTML], FRENCH),
+            "meta without pragma": (page(head='<meta name=about content="charset=koi8-r">'), [HTML], FRENCH),
+            "late meta": (page("Сад", " " * 5000 + koi8, "koi8-r"), [HTML], "Сад"),
+            "meta before XML": (
+                b'<?xml version="1.0" encoding="latin1"?>' + page("Сад", koi8, "koi8-r"),
+                [HTML],
+                "Сад",
+            ),
+            "XML": (b'<?xml version="1.0" encoding="koi8-r"?>' + page("Сад", codec="koi8-r"), [HTML], "Сад"),
+            "rare label": (page(RUSSIAN, codec="mac-cyrillic"), [f"{HTML}; charset=x-mac-cyrillic"], RUSSIAN),
+        }
+    )
 
 
 def test_pages_that_cannot_be_used_are_removed(monkeypatch):
@@ -138,22 +162,24 @@ def test_pages_that_cannot_be_used_are_removed(monkeypatch):
     damaged = bytearray(gzip.compress(page(NOISE.hex())))
     damaged[500] ^= 1
     attributes = b" ".join([b"a%d" % number for number in range(9000)])
-    check_pages({
-        "PDF": (b"%PDF-1.4\n1 0 obj", [HTML], ("not_html", "application/pdf")),
-        "PDF behind a blank line": (b"\xef\xbb\xbf\r\n%PDF-1.4\n1 0 obj", [HTML], ("not_html", "application/pdf")),
-        "compressed PDF": (gzip.compress(b"%PDF-1.4\n"), [HTML], ("not_html", "application/pdf")),
-        "noise": (NOISE, [f"{HTML}; charset=latin1"], ("not_html", "application/octet-stream")),
-        "zeros before a page": (bytes(100) + page(), [HTML], FRENCH),
-        "damaged": (bytes(damaged), [HTML, "Content-Encoding: gzip"], ("content_encoding", "gzip")),
-        "no Brotli": (b"\x11" + NOISE, [HTML, "Content-Encoding: br"], ("content_encoding", "br")),
-        "bomb": (gzip.compress(b" " * (CONTENT_MAX + 1), 1), [HTML], ("too_large", CONTENT_MAX)),
-        "huge": (b" " * CONTENT_MAX, [HTML], ("too_large", CONTENT_MAX)),
-        "huge archive": (response(page()) + bytes(CONTENT_MAX), ["Content-Type: a/warc"], ("not_html", "a/warc")),
-        "deep": (b"<div>" * 600 + b"deep", [HTML], ("too_deep", 512)),
-        "very deep": (b"<div>" * 50_000 + b"deep", [HTML], ("too_deep", 512)),
-        "tags": (b"<br>" * 50_001, [HTML], ("too_many_tags", 50_001, 50_000)),
-        "attributes": (b"<p " + attributes + b">text", [HTML], ("too_many_attributes", 4096)),
-    })  # fmt: skip
+    check_pages(
+        {
+            "PDF": (b"%PDF-1.4\n1 0 obj", [HTML], ("not_html", "application/pdf")),
+            "PDF behind a blank line": (b"\xef\xbb\xbf\r\n%PDF-1.4\n1 0 obj", [HTML], ("not_html", "application/pdf")),
+            "compressed PDF": (gzip.compress(b"%PDF-1.4\n"), [HTML], ("not_html", "application/pdf")),
+            "noise": (NOISE, [f"{HTML}; charset=latin1"], ("not_html", "application/octet-stream")),
+            "zeros before a page": (bytes(100) + page(), [HTML], FRENCH),
+            "damaged": (bytes(damaged), [HTML, "Content-Encoding: gzip"], ("content_encoding", "gzip")),
+            "no Brotli": (b"\x11" + NOISE, [HTML, "Content-Encoding: br"], ("content_encoding", "br")),
+            "bomb": (gzip.compress(b" " * (CONTENT_MAX + 1), 1), [HTML], ("too_large", CONTENT_MAX)),
+            "huge": (b" " * CONTENT_MAX, [HTML], ("too_large", CONTENT_MAX)),
+            "huge archive": (response(page()) + bytes(CONTENT_MAX), ["Content-Type: a/warc"], ("not_html", "a/warc")),
+            "deep": (b"<div>" * 600 + b"deep", [HTML], ("too_deep", 512)),
+            "very deep": (b"<div>" * 50_000 + b"deep", [HTML], ("too_deep", 512)),
+            "tags": (b"<br>" * 50_001, [HTML], ("too_many_tags", 50_001, 50_000)),
+            "attributes": (b"<p " + attributes + b">text", [HTML], ("too_many_attributes", 4096)),
+        }
+    )
 
 
 def test_a_url_may_be_longer_than_a_usual_header():
@@ -165,11 +191,14 @@ def test_a_url_may_be_longer_than_a_usual_header():
 def test_malformed_http_headers():
     pytest.importorskip("resiliparse")
     headers = [
-        b"HTTP/1.1 200 OK\nContent-Type: text/html\n\n", b"\r\nhttp/1.0  200\r\nno colon\r\n\xff: \xfe\r\n\r\n",
-        b"HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 200OK\r\n\r\n", b"HTTP/2 200\r\ncontent-type :\r\n text/html\r\n\r\n",
-        b"HTTP/1.1 200 OK\r\nContent-Type: text/html, text/html\r\nContent-Length: 1\r\n", b"",
+        b"HTTP/1.1 200 OK\nContent-Type: text/html\n\n",
+        b"\r\nhttp/1.0  200\r\nno colon\r\n\xff: \xfe\r\n\r\n",
+        b"HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 200OK\r\n\r\n",
+        b"HTTP/2 200\r\ncontent-type :\r\n text/html\r\n\r\n",
+        b"HTTP/1.1 200 OK\r\nContent-Type: text/html, text/html\r\nContent-Length: 1\r\n",
+        b"",
         b"HTTP/1.1 200 OK\r\nContent-Type: html\r\nCookie: " + b"a" * 100_000 + b"\r\n\r\n",
-    ]  # fmt: skip
+    ]
     records = [record("Response", header + page(), str(number)) for number, header in enumerate(headers)]
     records += [record("response", b"HTTP/1.1 OK\r\n\r\n" + page(), "no status"), record("response", b"", "empty")]
     wanted = {"no status": ("http_status",), "empty": ("not_html",)}
@@ -195,8 +224,10 @@ def test_damaged_responses_never_end_the_job():
 def test_odd_texts_of_wet_files():
     texts = {"stray": b"caf\xe9 au lait", "other": RUSSIAN.encode("cp1251"), "huge": b"x" * (CONTENT_MAX + 1)}
     assert extracted([record("conversion", text, name) for name, text in texts.items()]) == {
-        "stray": "caf\ufffd au lait", "other": ("wrong_charset", "utf-8"), "huge": ("too_large", CONTENT_MAX),
-    }  # fmt: skip
+        "stray": "caf\ufffd au lait",
+        "other": ("wrong_charset", "utf-8"),
+        "huge": ("too_large", CONTENT_MAX),
+    }
 
 
 def segmented(url, pieces, kind="conversion"):
@@ -232,8 +263,10 @@ def test_records_whose_segments_cannot_be_joined_are_removed(monkeypatch):
     short = segmented("short", [b"a", b"b"])[0] + segmented("short", [b"ab", b"c"])[1]
     huge = segmented("huge", [bytes(CONTENT_MAX // 2 + 1)] * 2)
     assert extracted([first, last, short, *huge]) == {
-        "gap": ("missing_segment",), "short": ("missing_segment",), "huge": ("too_large", CONTENT_MAX),
-    }  # fmt: skip
+        "gap": ("missing_segment",),
+        "short": ("missing_segment",),
+        "huge": ("too_large", CONTENT_MAX),
+    }
     monkeypatch.setattr(segments, "_HELD_MAX", 2000)
     old, new = segmented("old", [b"a", b"b"]), segmented("new", [b"c", b"d"])
     given_up = dict.fromkeys(["old", "old 2"], ("missing_segment",))

@@ -59,9 +59,11 @@ def test_documents_and_tokens_by_step_source_and_language(end):
     sizes = [len(text.encode()) for text in texts]
     steps = {row[0]: (row[1], row[2], row[5]) for row in page.rows if len(row) == 7 and row[0][0] in "123k"}
     assert steps == {
-        "1. classify": ("classifier", "1", str(sizes[3])), "2. quality": ("top_2gram", "1", "10"),
-        "3. dedup": ("duplicate", "1", str(sizes[0])), "kept": ("", "3", f"{sum(sizes[:3]):,}"),
-    }  # fmt: skip
+        "1. classify": ("classifier", "1", str(sizes[3])),
+        "2. quality": ("top_2gram", "1", "10"),
+        "3. dedup": ("duplicate", "1", str(sizes[0])),
+        "kept": ("", "3", f"{sum(sizes[:3]):,}"),
+    }
     tokenized = ["0"] * (end == "write_tokens")
     assert page.rows_of("web") == [
         ["3", "0", "1", "1", *tokenized, "1"],

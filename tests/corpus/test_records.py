@@ -93,11 +93,17 @@ def test_lines_of_text_are_documents(shell):
 @pytest.mark.parametrize("form", ["parquet", "arrow"])
 def test_tables_keep_their_schema(here, form):
     texts = [f"line {at % 50}\nsame" for at in range(120)]
-    table = pa.table({
-        "id": pa.array(range(120), pa.int32()), "page": [{"body": text, "links": [1, None]} for text in texts],
-        "score": pa.array([0.1] * 120, pa.float32()), "lang": pa.array(["de", "en"] * 60).dictionary_encode(),
-        "at": pa.array(range(120), pa.timestamp("ns", "Europe/Paris")), "view": pa.array(texts, pa.string_view()),
-    }, metadata={"by": "test"})  # fmt: skip
+    table = pa.table(
+        {
+            "id": pa.array(range(120), pa.int32()),
+            "page": [{"body": text, "links": [1, None]} for text in texts],
+            "score": pa.array([0.1] * 120, pa.float32()),
+            "lang": pa.array(["de", "en"] * 60).dictionary_encode(),
+            "at": pa.array(range(120), pa.timestamp("ns", "Europe/Paris")),
+            "view": pa.array(texts, pa.string_view()),
+        },
+        metadata={"by": "test"},
+    )
     with (pq.ParquetWriter if form == "parquet" else pa.ipc.new_file)(f"a.{form}", table.schema) as file:
         file.write_table(table, 16)
 
@@ -152,10 +158,17 @@ def test_other_steps_may_precede_and_follow(shell):
     assert mr.read_jsonl("in").quality().collect(inline) == []
 
 
-@pytest.mark.parametrize(("values", "least", "most"), [
-    ([None, 2, -1.5, 10, 10.0, -1.5, float("nan")], 2, 3), ([2**63 + 1, 2**63, 2**63 + 2], 1, 2), ([0, -0.0], 0, 0),
-    (["ab", None, "a", "abc"], 2, 3), ([None, None], 0, 0), ([-2, float("-inf"), -1], 1, 2),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("values", "least", "most"),
+    [
+        ([None, 2, -1.5, 10, 10.0, -1.5, float("nan")], 2, 3),
+        ([2**63 + 1, 2**63, 2**63 + 2], 1, 2),
+        ([0, -0.0], 0, 0),
+        (["ab", None, "a", "abc"], 2, 3),
+        ([None, None], 0, 0),
+        ([-2, float("-inf"), -1], 1, 2),
+    ],
+)
 def test_keep_by_a_column(values, least, most):
     docs = mr.read_jsonl(write_corpus("in", ["same"] * len(values), v=values))
     for keep, near, wanted in ("min:v", None, least), ("max:v", 0.8, most):

@@ -27,10 +27,13 @@ sys.exit(main(sys.argv[3:]))
 """
 
 
-@pytest.mark.parametrize(("table", "phases"), [
-    (1 << 20, ["minhash", "link", "union-find", "gather", "check", "write", "_report.json", "_SUCCESS"]),
-    (1000, ["small-star", "large-star", "label", "check"]),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("table", "phases"),
+    [
+        (1 << 20, ["minhash", "link", "union-find", "gather", "check", "write", "_report.json", "_SUCCESS"]),
+        (1000, ["small-star", "large-star", "label", "check"]),
+    ],
+)
 def test_near_dedup_is_killed_in_each_step(shell, table, phases):
     write_corpus("in", near_copies(600)), write_corpus("in/small", near_copies(30))
     words = "dedup", "--near", "--split", "60K", "in", "-o"

@@ -15,7 +15,7 @@ import mrcore as mr
 
 pytestmark = pytest.mark.usefixtures("here")
 INLINE = mr.Inline()
-MODELS = b'''
+MODELS = b"""
 import os
 
 class Length:
@@ -30,7 +30,7 @@ class Length:
 
 def _helper():
     pass
-'''
+"""
 
 
 def lengths(texts):
@@ -147,15 +147,18 @@ def test_the_model_sees_each_kept_text_once(here):
     assert (here / "log").read_text() == "a b cc\n"
 
 
-@pytest.mark.parametrize(("model", "said"), [
-    (lambda texts: lengths(texts)[1:], "returned 2 scores: the batch of 3 texts from in/0000.jsonl, byte 0: take"),
-    (lambda texts: 0.5, "returned 0.5: the batch of 3 texts"),
-    (lambda texts: texts, "return a number or a dict"),
-    (lambda texts: [float("nan")] * 3, "return a finite number"),
-    (lambda texts: [1, {"score": 1}, 1], "both numbers and dicts"),
-    (lambda texts: [{"toxic": 1}] * 3, "under the key 'score'"),
-    (lambda texts: 1 / 0, "ZeroDivisionError.*the batch of 3 texts"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("model", "said"),
+    [
+        (lambda texts: lengths(texts)[1:], "returned 2 scores: the batch of 3 texts from in/0000.jsonl, byte 0: take"),
+        (lambda texts: 0.5, "returned 0.5: the batch of 3 texts"),
+        (lambda texts: texts, "return a number or a dict"),
+        (lambda texts: [float("nan")] * 3, "return a finite number"),
+        (lambda texts: [1, {"score": 1}, 1], "both numbers and dicts"),
+        (lambda texts: [{"toxic": 1}] * 3, "under the key 'score'"),
+        (lambda texts: 1 / 0, "ZeroDivisionError.*the batch of 3 texts"),
+    ],
+)
 def test_a_model_that_returns_something_else(model, said):
     docs = mr.read_jsonl(write_corpus("in", ["a", "b", "c"], files=1))
     with pytest.raises(mr.UserCodeError, match=f"(?s){said}"):

@@ -28,13 +28,16 @@ def tokenizer(here):
     return write_tokenizer()
 
 
-@pytest.mark.parametrize(("to", "entries", "names"), [
-    ("megatron", 257, {"part-00000.bin": "uint16.bin", "part-00000.idx": "uint16.idx"}),
-    ("megatron", 65_500, {"part-00000.bin": "int32.bin", "part-00000.idx": "int32.idx"}),
-    ("nanotron", 65_536, {"part-00000.ds": "uint16.bin", "part-00000.ds.index": "ds.index"}),
-    ("nanotron", 65_537, {"part-00000.ds": "int32.bin", "part-00000.ds.index": "ds.index"}),
-    ("npy", 65_536, {"part-00000.npy": "uint16.bin"}),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("to", "entries", "names"),
+    [
+        ("megatron", 257, {"part-00000.bin": "uint16.bin", "part-00000.idx": "uint16.idx"}),
+        ("megatron", 65_500, {"part-00000.bin": "int32.bin", "part-00000.idx": "int32.idx"}),
+        ("nanotron", 65_536, {"part-00000.ds": "uint16.bin", "part-00000.ds.index": "ds.index"}),
+        ("nanotron", 65_537, {"part-00000.ds": "int32.bin", "part-00000.ds.index": "ds.index"}),
+        ("npy", 65_536, {"part-00000.npy": "uint16.bin"}),
+    ],
+)
 def test_the_bytes_are_those_of_the_trainers_own_writers(here, to, entries, names):
     """benchmarks/corpus/check_shards.py has made the golden files with Megatron's and datatrove's writers."""
     docs = mr.read_jsonl(write_corpus("in", GOLDEN_TEXTS))
@@ -51,10 +54,13 @@ def test_the_map_names_each_document(shell, tokenizer):
     shell.write("a,b.jsonl", lines_of(rows))
     done = shell.run("tokenize", "--tokenizer", tokenizer, "a,b.jsonl", "-o", "out")
     assert b"7 tokens of 3 documents written, and 1 removed" in done.err
-    assert shards_in("out") == [[
-        ([120, END_ID], 'a,"b"\n', "a,b.jsonl", 1), ([121, 122, END_ID], "", "a,b.jsonl", 3),
-        ([119, END_ID], "é", "a,b.jsonl", 4),
-    ]]  # fmt: skip
+    assert shards_in("out") == [
+        [
+            ([120, END_ID], 'a,"b"\n', "a,b.jsonl", 1),
+            ([121, 122, END_ID], "", "a,b.jsonl", 3),
+            ([119, END_ID], "é", "a,b.jsonl", 4),
+        ]
+    ]
     assert listed("out") == [{"file": "a,b.jsonl", "row": 2, "id": 7, "rule": "no_tokens"}]
     facts = report("out")["tokens"]
     assert (facts["dtype"], facts["eos"], facts["tokens"]) == ("uint16", {"token": END, "id": END_ID}, 7)
@@ -126,17 +132,20 @@ def test_no_document_makes_no_shard(shell, tokenizer):
     assert os.path.exists("out/_SUCCESS")
 
 
-@pytest.mark.parametrize(("words", "status", "said"), [
-    ("--tokenizer wide --dtype uint16", 2, "too small for a tokenizer with 65,537 entries: write --dtype int32"),
-    ("--tokenizer bare", 2, "no end token: {here}/bare/tokenizer.json has none in a tokenizer_config.json"),
-    ("--tokenizer bare", 2, f"--eos '{END}'"),
-    ("--tokenizer tokenizer --eos </s>", 2, f"it has {END}"),
-    ("--tokenizer tokenizer --dtype uint32", 2, "write uint16 or int32"),
-    ("--tokenizer tokenizer --shard-tokens 0", 2, "a positive number of tokens"),
-    ("--tokenizer tokenizer --field txet", 3, "did you mean 'text'"),
-    ("--tokenizer in/0000.jsonl", 3, "cannot load the tokenizer"),
-    ("", 2, "--tokenizer"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("words", "status", "said"),
+    [
+        ("--tokenizer wide --dtype uint16", 2, "too small for a tokenizer with 65,537 entries: write --dtype int32"),
+        ("--tokenizer bare", 2, "no end token: {here}/bare/tokenizer.json has none in a tokenizer_config.json"),
+        ("--tokenizer bare", 2, f"--eos '{END}'"),
+        ("--tokenizer tokenizer --eos </s>", 2, f"it has {END}"),
+        ("--tokenizer tokenizer --dtype uint32", 2, "write uint16 or int32"),
+        ("--tokenizer tokenizer --shard-tokens 0", 2, "a positive number of tokens"),
+        ("--tokenizer tokenizer --field txet", 3, "did you mean 'text'"),
+        ("--tokenizer in/0000.jsonl", 3, "cannot load the tokenizer"),
+        ("", 2, "--tokenizer"),
+    ],
+)
 def test_errors(shell, here, tokenizer, words, status, said):
     write_tokenizer("wide", entries=65_537 if "wide" in words else 257)
     write_tokenizer("bare", eos=None)

@@ -63,71 +63,92 @@ CASES = {  # what the error says: what meets it, what follows the advice, and it
     "convert one, with cast()": (lambda: values(n == s), lambda: values(n.cast(str) == s), [False, False]),
     "date() or timestamp()": (
         lambda: values(day > datetime.date(2026, 1, 31), day="binary"),
-        lambda: values(day.cast(str).date() > datetime.date(2026, 1, 31), day="binary"), [False, True],
+        lambda: values(day.cast(str).date() > datetime.date(2026, 1, 31), day="binary"),
+        [False, True],
     ),
     "convert it with cast(float)": (lambda: values(s + 1), lambda: values(s.cast(float) + 1), [8.0, None]),
     "convert it with cast(int)": (
-        lambda: values(s.substr(n > 0)), lambda: values(s.substr((n > 0).cast(int))), ["7", "x"],
+        lambda: values(s.substr(n > 0)),
+        lambda: values(s.substr((n > 0).cast(int))),
+        ["7", "x"],
     ),
     "convert it with cast(str)": (lambda: values(n.length()), lambda: values(n.cast(str).length()), [1, 1]),
     "such as '2026-01-31'": (lambda: values(day > "Monday"), lambda: values(day > "2026-01-31"), [False, True]),
     "such as '1.50'": (
-        lambda: values(price > "1,5", price="decimal(2)"), lambda: values(price > "1.50", price="decimal(2)"),
+        lambda: values(price > "1,5", price="decimal(2)"),
+        lambda: values(price > "1.50", price="decimal(2)"),
         [False, True],
     ),
     "apply cast(float) to one side": (
         lambda: values(price * price, price="decimal(10)"),
-        lambda: values(price.cast(float) * price, price="decimal(10)"), [2.25, 6.25],
+        lambda: values(price.cast(float) * price, price="decimal(10)"),
+        [2.25, 6.25],
     ),
     "apply cast(float) to an operand": (
-        lambda: values(mr.col("big") * 2), lambda: values(mr.col("big").cast(float) * 2), [2.0**64] * 2,
+        lambda: values(mr.col("big") * 2),
+        lambda: values(mr.col("big").cast(float) * 2),
+        [2.0**64] * 2,
     ),
     "use a float, or a str": (lambda: values(n < 2**64), lambda: values(n < 2.0**64), [True, True]),
     "at most 18 digits": (lambda: values(n < Decimal("1E+2")), lambda: values(n < Decimal(100)), [True, True]),
     "use date() or timestamp()": (
-        lambda: values(day.cast(datetime.time)), lambda: values(day.timestamp().day()), [31, 1],
+        lambda: values(day.cast(datetime.time)),
+        lambda: values(day.timestamp().day()),
+        [31, 1],
     ),
     "use a comparison": (lambda: rows().where(n - 1), lambda: values(n).where(mr.col("v") - 1 != 0), [2]),
     "state the type of the column where it is read": (
-        lambda: objects().select(v=mr.col("o").length()), lambda: objects(o="string").select(v=mr.col("o").length()),
+        lambda: objects().select(v=mr.col("o").length()),
+        lambda: objects(o="string").select(v=mr.col("o").length()),
         [8, 3],
     ),
     "-> int": (lambda: values(without_type), lambda: values(with_type), [1, 2]),
     "mr.col('n').sum()": (
         lambda: rows().group_by(k=n).agg(v=n * mr.len() * 2),
-        lambda: rows().group_by(k=n).agg(v=n.sum() * 2), [2, 4],
+        lambda: rows().group_by(k=n).agg(v=n.sum() * 2),
+        [2, 4],
     ),
     "--type big=float": (
-        lambda: rows().agg(v=mr.sum("big")), lambda: rows(big="float").agg(v=mr.sum("big")), [2.0**64],
+        lambda: rows().agg(v=mr.sum("big")),
+        lambda: rows(big="float").agg(v=mr.sum("big")),
+        [2.0**64],
     ),
     "types={'n': 'string'}": (
         lambda: rows().join(texts().select("n", v=price), on="n"),
-        lambda: rows(n="string").join(texts().select("n", v=price), on="n"), [3],
+        lambda: rows(n="string").join(texts().select("n", v=price), on="n"),
+        [3],
     ),
     "write suffix=": (
         lambda: rows(n="string").join(texts(), on="n"),
-        lambda: rows(n="string").join(texts(), on="n", suffix="_b").select(v=mr.col("price_b")), [3],
+        lambda: rows(n="string").join(texts(), on="n", suffix="_b").select(v=mr.col("price_b")),
+        [3],
     ),
     "make a column of it with select()": (
         lambda: objects().join(rows(), how="outer", left_on="u.n", right_on="n"),
-        lambda: objects().select(v=mr.col("u.n")).join(rows(), how="outer", left_on="v", right_on="n"), [1, 2, 3],
+        lambda: objects().select(v=mr.col("u.n")).join(rows(), how="outer", left_on="v", right_on="n"),
+        [1, 2, 3],
     ),
     "call it before map()": (
         lambda: rows().map(dict).join(prices(), on="n"),
-        lambda: rows().join(prices(), on="n").map(dict).select(v=mr.col("price_right")), [4, 6],
+        lambda: rows().join(prices(), on="n").map(dict).select(v=mr.col("price_right")),
+        [4, 6],
     ),
     "how='semi'": (
         lambda: rows().where(n.is_in(range(1, 10**12, 2))),
-        lambda: values(n).join(prices(), left_on="v", right_on="n", how="semi"), [1],
+        lambda: values(n).join(prices(), left_on="v", right_on="n", how="semi"),
+        [1],
     ),
     "test for many values with is_in()": (
         lambda: values(functools.reduce(operator.or_, [n == 1, *[n == -1] * 500])),
-        lambda: values(n.is_in([1, *[-1] * 500])), [True, False],
+        lambda: values(n.is_in([1, *[-1] * 500])),
+        [True, False],
     ),
     "call checkpoint() between them": (
-        lambda: flat_maps(values(n), 12), lambda: flat_maps(flat_maps(values(n), 6).checkpoint(), 6), [1, 2],
+        lambda: flat_maps(values(n), 12),
+        lambda: flat_maps(flat_maps(values(n), 6).checkpoint(), 6),
+        [1, 2],
     ),
-}  # fmt: skip
+}
 
 
 @pytest.mark.parametrize("advice", CASES)
@@ -158,10 +179,17 @@ def test_the_command_joins_keys_of_two_types_with_the_option_that_it_names(shell
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("made", "wanted"), [
-    (lambda: mr.read_csv("long.csv").agg(v=mr.collect("s")).map(lambda row: len(row["v"])), [3000]),
-    (lambda: mr.from_items([1]).map(lambda key: (key, "x" * (9 << 20))).group_by_key().map(lambda pair: pair[0]), [1]),
-], ids=["list of a group", "record"])  # fmt: skip
+@pytest.mark.parametrize(
+    ("made", "wanted"),
+    [
+        (lambda: mr.read_csv("long.csv").agg(v=mr.collect("s")).map(lambda row: len(row["v"])), [3000]),
+        (
+            lambda: mr.from_items([1]).map(lambda key: (key, "x" * (9 << 20))).group_by_key().map(lambda pair: pair[0]),
+            [1],
+        ),
+    ],
+    ids=["list of a group", "record"],
+)
 def test_more_memory_helps_where_a_task_asks_for_it(made, wanted):
     Path("long.csv").write_text("s\n" + ("x" * 1000 + "\n") * 3000)
     with pytest.raises(mr.MrcoreError, match="raise --memory"):

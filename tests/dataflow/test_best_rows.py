@@ -26,10 +26,14 @@ def rows(tmp_path, monkeypatch):
 
 
 @pytest.mark.sampled(3)
-@pytest.mark.parametrize(("by", "order", "limit"), [
-    (("g",), (("v", True),), 3), (("t", "g"), (("v", False), ("n", True)), 1),
-    (("v",), (("t", True), ("n", False)), 700),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("by", "order", "limit"),
+    [
+        (("g",), (("v", True),), 3),
+        (("t", "g"), (("v", False), ("n", True)), 1),
+        (("v",), (("t", True), ("n", False)), 700),
+    ],
+)
 def test_each_tier_finds_the_same(rows, by, order, limit, monkeypatch):
     names, descending = [name for name, _ in order], [descends for _, descends in order]
     places = [(NAMES.index(name), descends) for name, descends in order]
@@ -56,8 +60,9 @@ def test_native_code_writes_them(rows, monkeypatch):
     latest = mr.read_jsonl("rows.jsonl").group_by("g").top(1, "n").where(mr.col("n") > 0).select("g", m=mr.col("n") + 1)
     result = latest.write_jsonl("out", reducers=2, executor=HERE)
     assert done == [True] * 2
-    assert sorted(row["m"] for row in result.read()) == sorted(max(
-        row[3] + 1 for row in rows if row[0] == group) for group in {row[0] for row in rows})  # fmt: skip
+    assert sorted(row["m"] for row in result.read()) == sorted(
+        max(row[3] + 1 for row in rows if row[0] == group) for group in {row[0] for row in rows}
+    )
 
 
 def test_behind_groups_and_before_them(rows):
@@ -65,17 +70,23 @@ def test_behind_groups_and_before_them(rows):
     most = counts.group_by("g").top(1, "n", "v")
     assert [row["g"] for row in most.collect(HERE)] == [None, "x", "y\0", "é"]
     assert most.group_by("v").agg(groups=mr.count()).collect(HERE) == [
-        {"v": value, "groups": many} for value, many in sorted(
+        {"v": value, "groups": many}
+        for value, many in sorted(
             {row["v"]: [one["v"] for one in most.collect(HERE)].count(row["v"]) for row in most.collect(HERE)}.items(),
-            key=lambda pair: (pair[0] is not None, pair[0] or 0))
-    ]  # fmt: skip
+            key=lambda pair: (pair[0] is not None, pair[0] or 0),
+        )
+    ]
     assert "group_by('g').top(1, -n, -v)" in repr(most)
 
 
-@pytest.mark.parametrize(("arguments", "said"), [
-    ((0, "v"), "integer of at least 1, got 0"), ((3,), r"top\(\) needs at least one column"),
-    ((3, "w"), "no column 'w'"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("arguments", "said"),
+    [
+        ((0, "v"), "integer of at least 1, got 0"),
+        ((3,), r"top\(\) needs at least one column"),
+        ((3, "w"), "no column 'w'"),
+    ],
+)
 def test_what_makes_no_sense_is_refused(rows, arguments, said):
     with pytest.raises(mr.UsageError, match=said):
         mr.read_jsonl("rows.jsonl").group_by("g").top(*arguments)

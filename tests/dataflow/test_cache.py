@@ -62,11 +62,23 @@ def test_the_first_job_makes_it_and_later_ones_read_it(tmp, tmp_path, words, exe
 
 @pytest.mark.sampled(4)
 @BOTH
-@pytest.mark.parametrize("step", some([
-    lambda words: words, lambda words: words.count(), lambda words: words.count().top(5),
-    lambda words: words.map(len).count(), lambda words: words.count().union(words.map(len).count()),
-    lambda words: words.distinct().map(lambda word: (int(word), 1)).partition_by(5),
-], 1, 3, rest="slow"), ids=["text", "native", "top", "python", "union", "parts"])  # fmt: skip
+@pytest.mark.parametrize(
+    "step",
+    some(
+        [
+            lambda words: words,
+            lambda words: words.count(),
+            lambda words: words.count().top(5),
+            lambda words: words.map(len).count(),
+            lambda words: words.count().union(words.map(len).count()),
+            lambda words: words.distinct().map(lambda word: (int(word), 1)).partition_by(5),
+        ],
+        1,
+        3,
+        rest="slow",
+    ),
+    ids=["text", "native", "top", "python", "union", "parts"],
+)
 def test_files_are_the_same_whichever_job_makes_them(tmp, tmp_path, words, executor, step):
     cached, plain = step(words).cache(), step(words)
     write = cached.write_text if step(words) == words else cached.write_tsv
@@ -125,6 +137,7 @@ def test_a_process_that_the_program_forks_removes_nothing(tmp, words):
 @pytest.mark.parametrize("executor", some([HERE, mr.Local(2)], 0, rest="slow"), ids=["inline", "workers"])
 def test_a_loop_ends_when_its_elements_say_so(tmp, executor):
     """Collatz: each round divides or triples; what is 1 stays."""
+
     def step(number):
         return number if number == 1 else number // 2 if number % 2 == 0 else 3 * number + 1
 
@@ -157,7 +170,8 @@ def test_rows_stay_rows(tmp, tmp_path, executor):
         assert cached.group_by("shop").agg(total=mr.sum("amount")).collect(executor) == shops.collect(executor)
         assert (cached.size(executor), again.size(executor)) == (65, 52)
         assert cached.join(shops, on="shop").sort_by("note").collect(executor) == (
-            late.join(shops, on="shop").sort_by("note").collect(executor))
+            late.join(shops, on="shop").sort_by("note").collect(executor)
+        )
     shown = again.group_by("shop").agg(n=mr.count()).explain()
     assert "no tasks: the rows are already available\n  map      cached" in shown and "stage 1    native\n" in shown
     path.write_text("shop,amount,note\n1,4,x\n2,5,y\n")

@@ -195,16 +195,19 @@ def test_windows_are_shown_as_they_can_be_written():
     assert mr.Tumbling("1w") != mr.Tumbling("7d") == mr.Tumbling(timedelta(weeks=1))
 
 
-@pytest.mark.parametrize(("make", "message"), [
-    (lambda: mr.Tumbling("1mo1d"), "no other units beside months"),
-    (lambda: mr.Tumbling("-1mo"), "more than 0"),
-    (lambda: mr.Tumbling("-1w"), "more than 0"),
-    (lambda: mr.Tumbling("1M"), r"size='1M' is not a duration: write it with its unit \(y, q, mo, w"),
-    (lambda: mr.Tumbling("1w", offset="1mo"), "only windows of months move by months"),
-    (lambda: mr.Sliding("1mo", every="1d"), "write both in months, or both in days"),
-    (lambda: mr.Sliding("1q", every="1y"), "events between windows would be dropped"),
-    (lambda: mr.Sessions("1mo"), "months have no fixed length"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("make", "message"),
+    [
+        (lambda: mr.Tumbling("1mo1d"), "no other units beside months"),
+        (lambda: mr.Tumbling("-1mo"), "more than 0"),
+        (lambda: mr.Tumbling("-1w"), "more than 0"),
+        (lambda: mr.Tumbling("1M"), r"size='1M' is not a duration: write it with its unit \(y, q, mo, w"),
+        (lambda: mr.Tumbling("1w", offset="1mo"), "only windows of months move by months"),
+        (lambda: mr.Sliding("1mo", every="1d"), "write both in months, or both in days"),
+        (lambda: mr.Sliding("1q", every="1y"), "events between windows would be dropped"),
+        (lambda: mr.Sessions("1mo"), "months have no fixed length"),
+    ],
+)
 def test_mistakes_say_what_to_write(make, message):
     with pytest.raises(mr.UsageError, match=message):
         make()

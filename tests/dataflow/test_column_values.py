@@ -14,10 +14,11 @@ MAKERS = {
     "string": lambda draw: draw.choice(NAMES),
     "bool": lambda draw: draw.random() < 0.5,
     "date": lambda draw: datetime.date(1969, 12, 30) + datetime.timedelta(draw.randrange(5)),
-    "timestamp": lambda draw: datetime.datetime(1969, 12, 31, 23, 59, 59, 999_999) + datetime.timedelta(
-        microseconds=draw.randrange(4)),
+    "timestamp": lambda draw: (
+        datetime.datetime(1969, 12, 31, 23, 59, 59, 999_999) + datetime.timedelta(microseconds=draw.randrange(4))
+    ),
     "float": lambda draw: draw.choice((0.0, -0.0, -1.5, 2.25)),
-}  # fmt: skip
+}
 
 
 @pytest.fixture(scope="module")

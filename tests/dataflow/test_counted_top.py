@@ -12,12 +12,15 @@ def note_of(elements, capsys):
     return capsys.readouterr().err
 
 
-@pytest.mark.parametrize(("items", "largest"), [
-    ([("ant", 1), ("zebra", 3)], ("zebra", 3)),
-    ([(1, "ant"), (3, "zebra")], (3, "zebra")),
-    ([1, 1, 7], 7),
-    ([1.5, 7.5], 7.5),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("items", "largest"),
+    [
+        ([("ant", 1), ("zebra", 3)], ("zebra", 3)),
+        ([(1, "ant"), (3, "zebra")], (3, "zebra")),
+        ([1, 1, 7], 7),
+        ([1.5, 7.5], 7.5),
+    ],
+)
 def test_the_remedy_gives_the_largest(items, largest, capsys):
     elements = mr.from_items(items).map(lambda element: element)
     (remedy,) = re.findall(r"note: top\(n\) counts equal .* write (.*);", note_of(elements, capsys))

@@ -54,12 +54,18 @@ def test_operations_on_two_durations(path, left):
         a, results = lib.col(left), {}
         for name, b in {**{name: lib.col(name) for name in DURATIONS}, "literal": timedelta(hours=24)}.items():
             results |= {
-                f"plus {name}": minutes(a + b), f"minus {name}": minutes(b - a), f"less {name}": a < b,
-                f"equal {name}": a == b, f"fill {name}": minutes(a.fill_null(b)), f"ratio {name}": a / b > 1.5,
+                f"plus {name}": minutes(a + b),
+                f"minus {name}": minutes(b - a),
+                f"less {name}": a < b,
+                f"equal {name}": a == b,
+                f"fill {name}": minutes(a.fill_null(b)),
+                f"ratio {name}": a / b > 1.5,
                 f"when {name}": minutes(lib.when(lib.col("n") > 2).then(a).otherwise(b)),
-                f"coalesce {name}": minutes(lib.coalesce(a, b)), f"max {name}": minutes(lib.max_horizontal(a, b)),
-                f"scaled {name}": minutes(a * 2 + b), f"half {name}": minutes(-a / 2 + b),
-            }  # fmt: skip
+                f"coalesce {name}": minutes(lib.coalesce(a, b)),
+                f"max {name}": minutes(lib.max_horizontal(a, b)),
+                f"scaled {name}": minutes(a * 2 + b),
+                f"half {name}": minutes(-a / 2 + b),
+            }
         return rows.select(**results, is_in=a.is_in([timedelta(1), timedelta(hours=3)]), size=minutes(a.abs()))
 
     same_as_polars(path, query)
@@ -86,8 +92,9 @@ STEPS = {
     "concat": lambda lib, rows: lib.concat([rows, rows.with_columns(n=lib.col("n") + 5, d=lib.col("seconds"))]),
     "diagonal": lambda lib, rows: lib.concat([rows.drop("d").with_columns(n=-lib.col("n")), rows], how="diagonal"),
     "explode": lambda lib, rows: rows.group_by("k").agg("n", "d", lib.col("seconds").max()).explode("n", "d"),
-    "element": lambda lib, rows: rows.group_by("n").agg("d", lib.col("seconds").max()).with_columns(
-        lib.col("d").list.first()),
+    "element": lambda lib, rows: (
+        rows.group_by("n").agg("d", lib.col("seconds").max()).with_columns(lib.col("d").list.first())
+    ),
     "shift": lambda lib, rows: rows.with_columns(lib.col("d").shift().over("k")),
     "cum_sum": lambda lib, rows: rows.with_columns(lib.col("d").cum_sum()),
     "diff": lambda lib, rows: rows.with_columns(lib.col("d").forward_fill()).with_columns(lib.col("d").diff()),
@@ -96,10 +103,11 @@ STEPS = {
     "all rows": lambda lib, rows: rows.select(lib.col("n", "d", "seconds").sum()),
     **{
         name: lambda lib, rows, name=name: rows.group_by("k").agg(
-            lib.col("n", "seconds").min(), getattr(lib.col("d"), name)())
+            lib.col("n", "seconds").min(), getattr(lib.col("d"), name)()
+        )
         for name in AGGREGATES
     },
-}  # fmt: skip
+}
 
 
 @pytest.mark.sampled(5)
@@ -135,11 +143,19 @@ def test_a_unit_passes_caches_functions_and_event_time(path):
 
 def test_conversions_by_the_program_keep_their_meaning(path):
     days, seconds = col("days"), col("seconds")
-    rows = trips(mr, path).head(1).select(
-        hours=days * 24 + seconds / 3600, seconds=days * 86_400 + seconds, longer=seconds / 60 / 60 / 24 > days,
-        work=days * 8 + seconds // 3600, plain=days.dt.total_days() + seconds.dt.total_seconds(),
-        week=days + timedelta(7), next=days + 1,
-    )  # fmt: skip
+    rows = (
+        trips(mr, path)
+        .head(1)
+        .select(
+            hours=days * 24 + seconds / 3600,
+            seconds=days * 86_400 + seconds,
+            longer=seconds / 60 / 60 / 24 > days,
+            work=days * 8 + seconds // 3600,
+            plain=days.dt.total_days() + seconds.dt.total_seconds(),
+            week=days + timedelta(7),
+            next=days + 1,
+        )
+    )
     expected = {"hours": 51, "seconds": 183_600, "longer": False, "work": 19, "plain": 10_802, "week": 9, "next": 3}
     assert rows.collect(HERE) == [expected]
 
@@ -183,12 +199,15 @@ def test_durations_inside_of_lists_and_structs(tmp_path):
     assert rows.select(total=(col("all") + col("user.idle")).sum()).collect(HERE) == [{"total": 4 * hour}]
 
 
-@pytest.mark.parametrize(("make", "message"), [
-    (lambda rows: rows.select(col("rest") + 1), "write a datetime.timedelta"),
-    (lambda rows: rows.select(col("rest") * col("rest")), "scaled by a number"),
-    (lambda rows: rows.select(col("rest").var()), r"dt.total_seconds\(\) first"),
-    (lambda rows: rows.join(rows, left_on="rest", right_on="n"), "only one is a duration"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("make", "message"),
+    [
+        (lambda rows: rows.select(col("rest") + 1), "write a datetime.timedelta"),
+        (lambda rows: rows.select(col("rest") * col("rest")), "scaled by a number"),
+        (lambda rows: rows.select(col("rest").var()), r"dt.total_seconds\(\) first"),
+        (lambda rows: rows.join(rows, left_on="rest", right_on="n"), "only one is a duration"),
+    ],
+)
 def test_mistakes_say_what_to_write(path, make, message):
     with pytest.raises(mr.UsageError, match=message):
         make(trips(mr, path))

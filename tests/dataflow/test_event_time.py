@@ -42,10 +42,15 @@ def wanted(files, windows, disorder, grace):
     micro = {name: [(1000 * time, key) for time, key in rows] for name, rows in files.items()}
     found = answer(story_of(micro, 1000 * disorder), windows, 1000 * grace)
     rows = [
-        {"window_start": EPOCH + one.start * MS / 1000, "window_end": EPOCH + one.end * MS / 1000, "user": key,
-         "n": len(names), "total": sum(at for _, at in names)}
+        {
+            "window_start": EPOCH + one.start * MS / 1000,
+            "window_end": EPOCH + one.end * MS / 1000,
+            "user": key,
+            "n": len(names),
+            "total": sum(at for _, at in names),
+        }
         for (one, key), names in found.last.items()
-    ]  # fmt: skip
+    ]
     return sorted(rows, key=lambda row: (row["window_end"], row["window_start"], row["user"])), len(found.late)
 
 
@@ -145,8 +150,9 @@ def test_calendar_days(tmp_path):
     rows = mr.read_csv(tmp_path).with_time("ts", unit="s")
     found = rows.window(mr.Tumbling("1d", zone="Europe/Berlin")).agg(n=mr.count()).collect(mr.Inline())
     assert [(str(row["window_start"]), str(row["window_end"]), row["n"]) for row in found] == [
-        ("2026-03-28 23:00:00", "2026-03-29 22:00:00", 2), ("2026-03-29 22:00:00", "2026-03-30 22:00:00", 1)
-    ]  # fmt: skip
+        ("2026-03-28 23:00:00", "2026-03-29 22:00:00", 2),
+        ("2026-03-29 22:00:00", "2026-03-30 22:00:00", 1),
+    ]
 
 
 def test_rows_without_a_time_or_far_in_the_future(tmp_path, capfd):
@@ -160,21 +166,31 @@ def test_rows_without_a_time_or_far_in_the_future(tmp_path, capfd):
     assert "their with_time() column is null or not a time: 1\n" in capfd.readouterr().err
 
 
-@pytest.mark.parametrize(("make", "message"), [
-    (lambda rows: rows.window(mr.Tumbling("1s")), r"call with_time\('column'\) before it"),
-    (lambda rows: rows.with_time("ts"), "use one of s, ms, us, ns"),
-    (lambda rows: rows.with_time("user", unit="days"), "string column 'user': remove the unit"),
-    (lambda rows: rows.with_time("tz", unit="s"), "no column 'tz'"),
-    (lambda rows: rows.with_time("ts", unit="s", disorder=5), "disorder=5 is not a duration"),
-    (lambda rows: rows.with_time("ts", unit="s").window("10s"), "needs mr.Tumbling"),
-    (lambda rows: rows.with_time("ts", unit="s").window(mr.Tumbling("1d", zone="Mars")), "unknown time zone"),
-    (lambda rows: rows.with_time("ts", unit="s").sort_by("v").window(mr.Tumbling("1s")), "no event time behind"),
-    (lambda rows: rows.sort_by("v").with_time("ts", unit="s", disorder="5s").window(mr.Tumbling("1s")), "=None"),
-    (lambda rows: rows.with_time("ts", unit="s").window(mr.Tumbling("1s")).group_by("no"), "no column 'no'"),
-    (lambda rows: rows.with_time("ts", unit="s").window(mr.Tumbling("1s")).agg(window_end=mr.count()), "duplicate"),
-    (lambda rows: rows.select("ts", window_end=mr.col("v")).with_time("ts", unit="s").window(mr.Tumbling("1s")).agg(
-        x=mr.sum("window_end")), "rename yours first"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("make", "message"),
+    [
+        (lambda rows: rows.window(mr.Tumbling("1s")), r"call with_time\('column'\) before it"),
+        (lambda rows: rows.with_time("ts"), "use one of s, ms, us, ns"),
+        (lambda rows: rows.with_time("user", unit="days"), "string column 'user': remove the unit"),
+        (lambda rows: rows.with_time("tz", unit="s"), "no column 'tz'"),
+        (lambda rows: rows.with_time("ts", unit="s", disorder=5), "disorder=5 is not a duration"),
+        (lambda rows: rows.with_time("ts", unit="s").window("10s"), "needs mr.Tumbling"),
+        (lambda rows: rows.with_time("ts", unit="s").window(mr.Tumbling("1d", zone="Mars")), "unknown time zone"),
+        (lambda rows: rows.with_time("ts", unit="s").sort_by("v").window(mr.Tumbling("1s")), "no event time behind"),
+        (lambda rows: rows.sort_by("v").with_time("ts", unit="s", disorder="5s").window(mr.Tumbling("1s")), "=None"),
+        (lambda rows: rows.with_time("ts", unit="s").window(mr.Tumbling("1s")).group_by("no"), "no column 'no'"),
+        (lambda rows: rows.with_time("ts", unit="s").window(mr.Tumbling("1s")).agg(window_end=mr.count()), "duplicate"),
+        (
+            lambda rows: (
+                rows.select("ts", window_end=mr.col("v"))
+                .with_time("ts", unit="s")
+                .window(mr.Tumbling("1s"))
+                .agg(x=mr.sum("window_end"))
+            ),
+            "rename yours first",
+        ),
+    ],
+)
 def test_what_is_refused(events, make, message):
     with pytest.raises(mr.UsageError, match=message):
         make(mr.read_csv(events[0]))
@@ -201,7 +217,7 @@ def test_rows_with_several_readers_know_their_files(events):
     two = [
         some.with_time("ts", unit="ms", disorder=f"{disorder}ms").window(mr.Sessions("6ms")).agg(n=mr.count())
         for disorder in (5, 7)
-    ]  # fmt: skip
+    ]
     found = mr.run([one.collect(run=False) for one in two], executor=mr.Inline())
     assert [one.elements for one in found] == [one.collect(mr.Inline()) for one in two]
 

@@ -38,8 +38,9 @@ def test_functions_stand_beside_expressions_and_see_the_row_as_it_was(rows):
     assert made.take(2, HERE) == [{"a": 10, "b": "x1", "half": None}, {"a": 30, "b": "y3", "half": 1}]
     made = rows.select("b", half=half, next=mr.when(mr.col("a") > 3).then(1).otherwise(0.5))
     assert list(map(repr, made.collect(HERE)[1:])) == [
-        "{'b': 'y', 'half': 1, 'next': 0.5}", "{'b': 'x', 'half': 2, 'next': 1.0}"
-    ]  # fmt: skip
+        "{'b': 'y', 'half': 1, 'next': 0.5}",
+        "{'b': 'x', 'half': 2, 'next': 1.0}",
+    ]
 
 
 def test_what_follows_knows_the_new_columns(rows):
@@ -87,10 +88,18 @@ def a_list(row) -> list[str]: ...
 def others(row, what) -> bytes: ...
 
 
-@pytest.mark.parametrize(("function", "kind"), [
-    (half, "int"), (swapped, "string"), (Adds(), "float"), (a_date, "date"), (a_time, "timestamp"), (a_list, "json"),
-    (functools.partial(others, what=1), "binary"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("function", "kind"),
+    [
+        (half, "int"),
+        (swapped, "string"),
+        (Adds(), "float"),
+        (a_date, "date"),
+        (a_time, "timestamp"),
+        (a_list, "json"),
+        (functools.partial(others, what=1), "binary"),
+    ],
+)
 def test_the_type_is_what_stands_behind_the_arrow(rows, function, kind):
     assert f"\n{kind}\n" in repr(rows.select(c=function))
 
@@ -103,7 +112,7 @@ def nothing(row) -> None: ...
 
 @pytest.mark.parametrize(
     "function", [lambda row: 1, unstated, unknown, several, nothing, int, operator.itemgetter("a")]
-)  # fmt: skip
+)
 def test_a_function_that_does_not_say_its_type_is_refused(rows, function):
     with pytest.raises(mr.UsageError, match=r"^c=.*add a return annotation, as in 'def c\(row\) -> int:'"):
         rows.with_columns(c=function)

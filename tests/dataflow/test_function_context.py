@@ -32,10 +32,13 @@ def test_each_kind_of_function_counts(lines):
         return lambda *arguments: mr.context().counter(name).add() or function(*arguments)
 
     chain = (
-        lines.filter(counting("filter", bool)).flat_map(counting("flat_map", bytes.split))
-        .map_partitions(counting("map_partitions", iter)).map(counting("map", lambda word: (word, 1)))
-        .reduce_by_key(counting("reduce", operator.add)).map(counting("behind", tuple))
-    )  # fmt: skip
+        lines.filter(counting("filter", bool))
+        .flat_map(counting("flat_map", bytes.split))
+        .map_partitions(counting("map_partitions", iter))
+        .map(counting("map", lambda word: (word, 1)))
+        .reduce_by_key(counting("reduce", operator.add))
+        .map(counting("behind", tuple))
+    )
     expected = {"filter": 3, "flat_map": 3, "map_partitions": 1, "map": 4, "reduce": 1, "behind": 3}
     for verified in (chain, chain.verify()):
         with mr.capture_counters() as counters:
@@ -101,10 +104,12 @@ def test_the_trial_call_of_a_function_of_batches_counts_nothing(lines, tmp_path)
 
 
 STORED = {
-    "shuffle": lambda lines: lines.key_by(len).group_by_key(), "native count": lambda lines: lines.count(),
-    "checkpoint": lambda lines: lines.checkpoint(), "corpus step": lambda lines: lines.dedup(),
+    "shuffle": lambda lines: lines.key_by(len).group_by_key(),
+    "native count": lambda lines: lines.count(),
+    "checkpoint": lambda lines: lines.checkpoint(),
+    "corpus step": lambda lines: lines.dedup(),
     "shared": lambda lines: (shared := lines.map(len)).filter(lambda size: False).union(shared),
-}  # fmt: skip
+}
 
 
 @each("name", STORED)

@@ -24,9 +24,16 @@ def run(tmp_path):
 
 @pytest.mark.parametrize(
     ("name", "ours"),
-    [("reducer", "reduce"), ("combiner", "combine"), ("cleanup", "teardown"), ("mapper", "map"),
-     ("mapper_init", "setup"), ("reducer_final", "teardown"), ("getPartition", "partition")],
-)  # fmt: skip
+    [
+        ("reducer", "reduce"),
+        ("combiner", "combine"),
+        ("cleanup", "teardown"),
+        ("mapper", "map"),
+        ("mapper_init", "setup"),
+        ("reducer_final", "teardown"),
+        ("getPartition", "partition"),
+    ],
+)
 def test_a_method_that_nothing_calls_gets_a_warning_with_our_name(run, name, ours):
     job = type("Job", (Words,), {name: lambda self, *arguments: ()})
     with pytest.warns(UserWarning, match=rf"Job\.{name} is never called: rename it to {ours}\b") as caught:

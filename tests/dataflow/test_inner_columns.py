@@ -36,8 +36,9 @@ def test_behind_a_join_by_the_new_names(rows):
     later = rows.with_columns(k=mr.col("k") + 1)
     joined = rows.join(later, on="k", how="left")
     assert joined.select(a=mr.col("u.n"), b=mr.col("u_right.n")).collect(HERE) == [
-        {"a": "a", "b": None}, {"a": "b", "b": "a"},
-    ]  # fmt: skip
+        {"a": "a", "b": None},
+        {"a": "b", "b": "a"},
+    ]
     assert counts(joined.where(mr.col("u.n") == "b"), "u_right.n") == [("a", 1)]
     assert counts(rows.select("k").join(later, on="k"), "u.n") == [("a", 1)]
     assert counts(rows.join(later, on="k", how="anti"), "u.n") == [("a", 1)]

@@ -39,9 +39,10 @@ def groups_of(pairs, fields, descending):
 def test_reduce_gets_each_group_in_the_order_of_its_keys(order):
     fields, descending = order
     job = job_of(
-        grouping_fields=fields, descending_fields=descending,
+        grouping_fields=fields,
+        descending_fields=descending,
         reduce=lambda self, group, values, ctx: [(group, list(values.items()))],
-    )  # fmt: skip
+    )
     pairs = random_pairs(fields)
     assert mr.from_items(pairs).map_reduce(job, reducers=3).collect(INLINE) == groups_of(pairs, fields, descending)
 
@@ -149,12 +150,17 @@ def test_key_ranges_divide_a_partition_between_groups(tmp_path):
     assert list(result.read()) == [(user, (max(of), len(of))) for user, of in sorted(times.items())]
 
 
-@each("case", [
-    ({"grouping_fields": [0]}, "write 1 to group"), ({"grouping_fields": True}, "not a count"),
-    ({"descending_fields": 1}, r"write \[1\]"), ({"descending_fields": (False, True)}, "not a list of indexes"),
-    ({"map_only": True, "combine": mr.Sum()}, "combine needs a shuffle"),
-    ({"map_batches": lambda self, data, offsets: ()}, r"directly behind read_text\(\)"),
-])  # fmt: skip
+@each(
+    "case",
+    [
+        ({"grouping_fields": [0]}, "write 1 to group"),
+        ({"grouping_fields": True}, "not a count"),
+        ({"descending_fields": 1}, r"write \[1\]"),
+        ({"descending_fields": (False, True)}, "not a list of indexes"),
+        ({"map_only": True, "combine": mr.Sum()}, "combine needs a shuffle"),
+        ({"map_batches": lambda self, data, offsets: ()}, r"directly behind read_text\(\)"),
+    ],
+)
 def test_attributes_that_make_no_sense(case):
     with pytest.raises(mr.UsageError, match=case[1]):
         mr.from_items([]).map_reduce(job_of(**case[0]))
@@ -187,9 +193,10 @@ def test_a_class_gets_the_pairs_of_the_one_before_it_with_their_types(tmp_path):
     (tmp_path / "in.txt").write_text("é b é\nc b\n")
     count = job_of(encoding="utf-8", combine=mr.Sum(), map=lambda self, line, ctx: ((w, 1) for w in line.split()))
     invert = job_of(
-        encoding="utf-8", map=lambda self, pair, ctx: [pair[::-1]],
+        encoding="utf-8",
+        map=lambda self, pair, ctx: [pair[::-1]],
         reduce=lambda self, number, words, ctx: [(number, sorted(words))],
-    )  # fmt: skip
+    )
     lines = mr.read_text(tmp_path / "in.txt")
     for given in (lines, lines.filter(bool)):
         assert given.map_reduce(count).map_reduce(invert).collect(INLINE) == [(1, ["c"]), (2, ["b", "é"])]

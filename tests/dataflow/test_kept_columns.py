@@ -49,28 +49,37 @@ def test_each_output_is_as_without_the_function(pages, tmp_path, function):
         assert output_of(mapped, tmp_path / f"mapped.{suffix}") == output_of(pages, tmp_path / f"plain.{suffix}")
 
 
-@pytest.mark.parametrize("step", [
-    lambda rows: rows.select("id", url=col("meta.url"), count=col("lines").list.len()),
-    lambda rows: rows.select("id", "lines").explode("lines").select(col("lines") + 1),
-    lambda rows: rows.group_by("meta.url").agg(size=mr.sum("meta.size")),
-    lambda rows: rows.filter(col("meta.size") > 2).sort("id").unnest("meta"),
-    lambda rows: rows.join(rows.select("id", total=col("lines").list.sum()), on="id"),
-    lambda rows: rows.map_batches(FUNCTIONS["same"]),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "step",
+    [
+        lambda rows: rows.select("id", url=col("meta.url"), count=col("lines").list.len()),
+        lambda rows: rows.select("id", "lines").explode("lines").select(col("lines") + 1),
+        lambda rows: rows.group_by("meta.url").agg(size=mr.sum("meta.size")),
+        lambda rows: rows.filter(col("meta.size") > 2).sort("id").unnest("meta"),
+        lambda rows: rows.join(rows.select("id", total=col("lines").list.sum()), on="id"),
+        lambda rows: rows.map_batches(FUNCTIONS["same"]),
+    ],
+)
 def test_later_steps_take_them_apart(pages, tmp_path, step):
     mapped = step(pages.filter(col("id") > 0).map_batches(FUNCTIONS["filter"]))
     assert output_of(mapped, tmp_path / "mapped.jsonl") == output_of(step(pages), tmp_path / "plain.jsonl")
 
 
-@pytest.mark.parametrize("before", [
-    lambda rows: rows, lambda rows: rows.filter(col("id") > 0), lambda rows: rows.sort("id"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "before", [lambda rows: rows, lambda rows: rows.filter(col("id") > 0), lambda rows: rows.sort("id")]
+)
 def test_values_that_json_does_not_have(tmp_path, before):
     inside = {"at": datetime(2026, 1, 1, tzinfo=UTC), "day": date(2026, 1, 2), "raw": b"\xff", "sum": Decimal("1.50")}
-    table = pa.table({
-        "id": [1, 2], "inside": [inside, None], "clock": [time(1, 2), None], "waits": [[timedelta(-1, 5)], []],
-        "counts": pa.array([[("a", 1)], None], pa.map_(pa.string(), pa.int8())), "wait": [timedelta(2), None],
-    })  # fmt: skip
+    table = pa.table(
+        {
+            "id": [1, 2],
+            "inside": [inside, None],
+            "clock": [time(1, 2), None],
+            "waits": [[timedelta(-1, 5)], []],
+            "counts": pa.array([[("a", 1)], None], pa.map_(pa.string(), pa.int8())),
+            "wait": [timedelta(2), None],
+        }
+    )
     parquet.write_table(table, tmp_path / "a.parquet")
     mapped = before(mr.read_parquet(tmp_path / "a.parquet")).map_batches(FUNCTIONS["same"])
     assert output_of(mapped, tmp_path / "out.parquet") == parquet.read_table(tmp_path / "a.parquet")

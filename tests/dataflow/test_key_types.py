@@ -88,16 +88,22 @@ def test_many_keys_of_several_workers_are_merged_in_order(tmp_path):
     counts = sorted(Counter(map(keys_of, range(400_000))).items(), key=lambda pair: none_last(pair[0]))
     texts = set()
     for executor in mr.Local(workers=2, memory="128MiB"), INLINE:
-        result = mr.read_text(tmp_path / "in.txt").map(keys_of).count().write_tsv(
-            tmp_path / "out.tsv", single=True, overwrite=True, split="300KiB", executor=executor
+        result = (
+            mr.read_text(tmp_path / "in.txt")
+            .map(keys_of)
+            .count()
+            .write_tsv(tmp_path / "out.tsv", single=True, overwrite=True, split="300KiB", executor=executor)
         )
         texts.add((tmp_path / "out.tsv").read_bytes())
     assert len(texts) == 1 and list(result.read()) == counts
 
 
 def test_a_class_with_a_combiner_and_a_partitioner_sees_one_form_of_equal_keys(tmp_path):
-    keys = files_of(tmp_path / "in", [[(NOON.astimezone(zone), Decimal(10**at) / 10**at + Decimal(0).scaleb(-at))]
-                                      for at, zone in enumerate(ZONES)] + [[(None, None)]])  # fmt: skip
+    keys = files_of(
+        tmp_path / "in",
+        [[(NOON.astimezone(zone), Decimal(10**at) / 10**at + Decimal(0).scaleb(-at))] for at, zone in enumerate(ZONES)]
+        + [[(None, None)]],
+    )
 
     class Counting(mr.MapReduce):
         def map(self, record, ctx):
@@ -115,24 +121,32 @@ def test_a_class_with_a_combiner_and_a_partitioner_sees_one_form_of_equal_keys(t
     assert dict(result.read()) == {(NOON, 1): len(ZONES), (None, None): 1}
 
 
-@pytest.mark.parametrize(("keys", "said"), [
-    ([1, True], r"int in map task 1, bool in map task 2: write int\(x\)"),
-    ([date.min, datetime.min], r"date in map task 1, datetime in map task 2: write x.date\(\)"),
-    ([(None, NOON), ("a", datetime.min)], r"tuple\[None, datetime with a zone\] in map task 1, .* a zone"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("keys", "said"),
+    [
+        ([1, True], r"int in map task 1, bool in map task 2: write int\(x\)"),
+        ([date.min, datetime.min], r"date in map task 1, datetime in map task 2: write x.date\(\)"),
+        ([(None, NOON), ("a", datetime.min)], r"tuple\[None, datetime with a zone\] in map task 1, .* a zone"),
+    ],
+)
 def test_types_that_do_not_mix_fail_also_if_no_task_sees_both(tmp_path, keys, said):
     keys = files_of(tmp_path / "in", [[None], *[[key] for key in keys]])
     with pytest.raises(mr.UserCodeError, match=f"keys of two types: {said}"):
         numbered(tmp_path / "in", keys).reduce_by_key(mr.Sum()).write_tsv(tmp_path / "out", **BY_FILE)
 
 
-@pytest.mark.parametrize(("keys", "column", "lines"), [
-    (["a"], "str", ["a", r"\:None"]), ([True], "literal", ["True", "None"]),
-    ([date(2026, 1, 31)], "date", ["2026-01-31", r"\:None"]), ([Decimal("2.50")], "decimal", ["2.5", r"\:None"]),
-    ([NOON.astimezone(ZONES[1])], "datetime", ["2026-03-01T12:00:00+00:00", r"\:None"]),
-    ([("a", None), ("b", date.min)], "repr", ["('a', None)", "('b', datetime.date(1, 1, 1))", "None"]),
-    ([], "literal", ["None"]),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("keys", "column", "lines"),
+    [
+        (["a"], "str", ["a", r"\:None"]),
+        ([True], "literal", ["True", "None"]),
+        ([date(2026, 1, 31)], "date", ["2026-01-31", r"\:None"]),
+        ([Decimal("2.50")], "decimal", ["2.5", r"\:None"]),
+        ([NOON.astimezone(ZONES[1])], "datetime", ["2026-03-01T12:00:00+00:00", r"\:None"]),
+        ([("a", None), ("b", date.min)], "repr", ["('a', None)", "('b', datetime.date(1, 1, 1))", "None"]),
+        ([], "literal", ["None"]),
+    ],
+)
 def test_files_show_keys_as_text_whichever_partition_has_none(tmp_path, keys, column, lines):
     counts = mr.from_items([None, *keys]).count()
     for partitions in range(1, 6):

@@ -22,11 +22,16 @@ def yes(row):
     return True
 
 
-@pytest.mark.parametrize(("step", "is_placed"), [
-    (lambda rows: rows, True), (lambda rows: rows.where(yes), True), (lambda rows: rows.sort_by("a"), False),
-    (lambda rows: rows.with_columns(b=mr.col("a") + 1), True),
-    (lambda rows: rows.with_columns(b=mr.when(mr.col("a") > 0).then(1).otherwise(2)).where(yes), True),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("step", "is_placed"),
+    [
+        (lambda rows: rows, True),
+        (lambda rows: rows.where(yes), True),
+        (lambda rows: rows.sort_by("a"), False),
+        (lambda rows: rows.with_columns(b=mr.col("a") + 1), True),
+        (lambda rows: rows.with_columns(b=mr.when(mr.col("a") > 0).then(1).otherwise(2)).where(yes), True),
+    ],
+)
 def test_the_first_late_key_is_named_once(late, capfd, step, is_placed):
     table = step(mr.read_jsonl(late)).to_arrow(mr.Inline())
     assert table.num_rows == 2 * COUNT + 2 and "late" not in table.column_names
@@ -85,8 +90,9 @@ def test_batches_name_the_late_key_that_they_leave_out(late, capfd):
 def test_a_join_keeps_late_keys_of_its_right_rows(late, tmp_path):
     (tmp_path / "left.csv").write_text("a,later\n2,x\n3,y\n")
     assert mr.read_csv(tmp_path / "left.csv").join(mr.read_jsonl(late), on="a").collect(mr.Inline()) == [
-        {"a": 2, "later": "x", "text": None, "late": 5}, {"a": 3, "later": "y", "text": None, "later_right": 6},
-    ]  # fmt: skip
+        {"a": 2, "later": "x", "text": None, "late": 5},
+        {"a": 3, "later": "y", "text": None, "later_right": 6},
+    ]
     last = mr.read_jsonl(late).where(mr.col("a") == 2)
     (row,) = last.join(last, on="a").collect(mr.Inline())
     assert (row["late"], row["late_right"]) == (5, 5)

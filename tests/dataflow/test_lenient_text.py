@@ -12,8 +12,24 @@ import mrcore as mr
 from mrcore.engine.scan import lenient_text
 
 INLINE = mr.Inline()
-PIECES = [b"a", b"Bc", b" ", b" ", b"\n", b",", "é".encode(), "日".encode(), b"\xff", b"\xc3", b"\xe6\x97", b"\x81",
-          b"\xed\xa0\x80", b"\xf0\x9f", b"0", b"\xa4\xd4"]  # fmt: skip
+PIECES = [
+    b"a",
+    b"Bc",
+    b" ",
+    b" ",
+    b"\n",
+    b",",
+    "é".encode(),
+    "日".encode(),
+    b"\xff",
+    b"\xc3",
+    b"\xe6\x97",
+    b"\x81",
+    b"\xed\xa0\x80",
+    b"\xf0\x9f",
+    b"0",
+    b"\xa4\xd4",
+]
 DATA = b"".join(random.Random(38).choices(PIECES, k=4000)) + b"\n\xff\nend"
 
 JOBS = {
@@ -39,9 +55,9 @@ def folder(tmp_path, monkeypatch):
 
 
 @pytest.mark.parametrize("job", JOBS)
-@pytest.mark.parametrize(("encoding", "errors"), [
-    ("utf-8", "replace"), ("utf-8", "ignore"), ("cp1252", "replace"), ("gb18030", "replace"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("encoding", "errors"), [("utf-8", "replace"), ("utf-8", "ignore"), ("cp1252", "replace"), ("gb18030", "replace")]
+)
 def test_jobs_see_the_decoded_text(folder, job, encoding, errors):
     (folder / "good").write_bytes(DATA.decode(encoding, errors).encode())
     found = JOBS[job](mr.read_text("bad", encoding=encoding, errors=errors)).collect(INLINE)
@@ -91,11 +107,14 @@ def test_a_stream_and_its_cut_count_decoded_words(folder):
     assert counts.upto(cut).collect(INLINE) == [("a\ufffd", 2), ("b", 1)]
 
 
-@pytest.mark.parametrize(("data", "encoding", "expected"), [
-    (b"\xef\xbb\xbfn\xff,b\n\xc3,1\n", "utf-8", {"n\ufffd": "\ufffd", "b": 1}),
-    (b"n,b\r\x81\xe9,1\r", "cp1252", {"n": "\ufffdé", "b": 1}),
-    ("n,b\né,1\n".encode("utf-16"), "utf-8", {"n": "é", "b": 1}),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("data", "encoding", "expected"),
+    [
+        (b"\xef\xbb\xbfn\xff,b\n\xc3,1\n", "utf-8", {"n\ufffd": "\ufffd", "b": 1}),
+        (b"n,b\r\x81\xe9,1\r", "cp1252", {"n": "\ufffdé", "b": 1}),
+        ("n,b\né,1\n".encode("utf-16"), "utf-8", {"n": "é", "b": 1}),
+    ],
+)
 def test_csv(folder, data, encoding, expected):
     (folder / "a.csv").write_bytes(data)
     assert mr.read_csv("a.csv", encoding=encoding, errors="replace").collect(INLINE) == [expected]

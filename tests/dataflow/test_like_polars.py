@@ -131,10 +131,14 @@ def path(tmp_path_factory):
         return [None if rng.random() < 0.2 else rng.choice(choices) for _ in range(200)]
 
     columns = {
-        "k": values(WORDS[:4]), "s": values(WORDS), "i": values(range(-5, 9)), "b": values([True, False]),
-        "f": values([-1.0, 0.25, 2.0, 1e9, math.nan]), "n": rng.sample(range(1000), 200),
+        "k": values(WORDS[:4]),
+        "s": values(WORDS),
+        "i": values(range(-5, 9)),
+        "b": values([True, False]),
+        "f": values([-1.0, 0.25, 2.0, 1e9, math.nan]),
+        "n": rng.sample(range(1000), 200),
         "d": values([datetime.date(2026, 1, day) for day in (1, 9, 31)]),
-    }  # fmt: skip
+    }
     polars.DataFrame(columns).write_parquet(made, row_group_size=64)
     return str(made)
 
@@ -155,12 +159,15 @@ def test_a_line_gives_what_polars_gives(path, line, is_ordered, by_function):
     assert found == wanted if is_ordered else sorted(found, key=repr) == sorted(wanted, key=repr)
 
 
-@pytest.mark.parametrize("line", [
-    'df.shape, df.height, df.width, df.is_empty(), df.n_unique("k")',
-    'df.select(pl.len()).item(), df.head(2).drop("f").rows()',
-    'df["s"].n_unique(), df["i"].sum(), (df["i"] > 0).sum(), df["k"].unique().len(), df.sample(7, seed=1).height',
-    'df["k"].str.to_uppercase().to_list(), df.get_column("i").drop_nulls().unique().sort().to_list()',
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "line",
+    [
+        'df.shape, df.height, df.width, df.is_empty(), df.n_unique("k")',
+        'df.select(pl.len()).item(), df.head(2).drop("f").rows()',
+        'df["s"].n_unique(), df["i"].sum(), (df["i"] > 0).sum(), df["k"].unique().len(), df.sample(7, seed=1).height',
+        'df["k"].str.to_uppercase().to_list(), df.get_column("i").drop_nulls().unique().sort().to_list()',
+    ],
+)
 def test_a_line_has_the_value_that_it_has_in_polars(path, line):
     found, wanted = [eval(line, {"pl": pl, "df": pl.read_parquet(path)}) for pl in (mr, polars)]
     assert found == wanted
@@ -206,15 +213,18 @@ def test_columns_and_schema_are_known_without_a_job(path):
     assert rows.schema == dict(zip(rows.columns, rows.dtypes, strict=True))
 
 
-@pytest.mark.parametrize("line", [
-    'df.select(c("v").drop_nulls().min(), a=c("v").filter(c("k") == "a").max(), b=c("v").shift().max())',
-    'df.select(c("v").cum_max(), a=c("v").rolling_max(2), b=c("v").rank(), c=c("v").shift(-1))',
-    'df.select(c("v").count(), a=c("v").null_count(), b=c("v").filter(c("k") == "a").sum(), c=c("v").diff().min())',
-    'df.bottom_k(2, by="v").select("k").sort("k")',
-    'df.sort("v", nulls_last=True, maintain_order=True).select("k")',
-    'df.pivot("k", index="i", values="v", aggregate_function="max")',
-    'df.select(c("k").alias("self")).with_columns(n=c("self").count()).null_count()',
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "line",
+    [
+        'df.select(c("v").drop_nulls().min(), a=c("v").filter(c("k") == "a").max(), b=c("v").shift().max())',
+        'df.select(c("v").cum_max(), a=c("v").rolling_max(2), b=c("v").rank(), c=c("v").shift(-1))',
+        'df.select(c("v").count(), a=c("v").null_count(), b=c("v").filter(c("k") == "a").sum(), c=c("v").diff().min())',
+        'df.bottom_k(2, by="v").select("k").sort("k")',
+        'df.sort("v", nulls_last=True, maintain_order=True).select("k")',
+        'df.pivot("k", index="i", values="v", aggregate_function="max")',
+        'df.select(c("k").alias("self")).with_columns(n=c("self").count()).null_count()',
+    ],
+)
 def test_numbers_with_markers_are_numbers_with_nulls(tmp_path, line):
     (path := tmp_path / "a.csv").write_text("i,k,v\n1,a,9\n1,b,NA\n1,a,100\n1,c,20\n1,d,\n1,e,9\n1,f,3\n1,a,NA\n")
     found = eval(line, {"c": mr.col, "df": mr.read_csv(path)}).collect(mr.Inline())
@@ -230,12 +240,22 @@ def test_decimals_stay_numbers(tmp_path):
 
 
 @pytest.mark.parametrize("form", ["ndjson", "parquet"])
-@pytest.mark.parametrize("query", [
-    "rows.head(-2)", "rows.tail(-2)", "rows.head(-9)", "rows.select(m.col('n').replace(5, 0))",
-    "rows.select(m.col('n').replace([5, 6], [6, None]))", "rows.select(m.col('key').replace(['a', 'ab'], 'c'))",
-    "rows.group_by('key').first().sort('key')", "rows.group_by('key', maintain_order=True).first()",
-    "rows.group_by('key').last().sort('key')", "rows.filter(m.col('n') > 9)", "rows.filter(m.col('n').is_null())",
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "query",
+    [
+        "rows.head(-2)",
+        "rows.tail(-2)",
+        "rows.head(-9)",
+        "rows.select(m.col('n').replace(5, 0))",
+        "rows.select(m.col('n').replace([5, 6], [6, None]))",
+        "rows.select(m.col('key').replace(['a', 'ab'], 'c'))",
+        "rows.group_by('key').first().sort('key')",
+        "rows.group_by('key', maintain_order=True).first()",
+        "rows.group_by('key').last().sort('key')",
+        "rows.filter(m.col('n') > 9)",
+        "rows.filter(m.col('n').is_null())",
+    ],
+)
 def test_rows_with_lists(tmp_path, form, query):
     pl = pytest.importorskip("polars")
     frame = pl.DataFrame({"n": [5, 6, None, 7], "key": ["b", "ab", None, "b"], "tags": [None, ["é"], [], ["x", None]]})

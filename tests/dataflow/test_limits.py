@@ -45,7 +45,7 @@ DATASETS = {
     "groups of rows": lambda: mr.read_jsonl("rows.jsonl").group_by("t").agg(n=mr.count(), v=mr.sum("v")),
     "sorted": lambda: mr.read_jsonl("rows.jsonl").sort_by("t", "k", descending=[True, False]),
     "limit": lambda: mr.read_jsonl("rows.jsonl").limit(400),
-}  # fmt: skip
+}
 
 
 def shown(element):
@@ -90,9 +90,13 @@ def test_several_ends_of_one_job(folder):
     rows = mr.read_jsonl("rows.jsonl")
     first, all_rows = rows.sort_by("v").limit(3), rows.sort_by("v")
     some, every, sums = mr.run(
-        [first.collect(run=False), all_rows.collect(run=False),
-         first.group_by("k").agg(v=mr.sum("v")).collect(run=False)], executor=HERE
-    )  # fmt: skip
+        [
+            first.collect(run=False),
+            all_rows.collect(run=False),
+            first.group_by("k").agg(v=mr.sum("v")).collect(run=False),
+        ],
+        executor=HERE,
+    )
     assert some.elements == every.elements[:3]
     assert sum(row["v"] for row in sums.elements) == pytest.approx(sum(row["v"] for row in some.elements))
 

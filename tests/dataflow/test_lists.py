@@ -106,10 +106,15 @@ AFTER = {
     "distinct": lambda rows: rows.select("v").distinct(),
     "again": lambda rows: rows.with_columns(v=col("v").str.split("")).explode("v"),
     "after a sort": lambda rows: rows.sort_by("id", "v").select(c=col("v").str.split("")).explode("c"),
-    "join": lambda rows: rows.join(rows.group_by("v").agg(n=mr.count()), on="v").select(c=col("v").str.split(""))
-    .explode("c").group_by("c").agg(n=mr.count()),
+    "join": lambda rows: (
+        rows.join(rows.group_by("v").agg(n=mr.count()), on="v")
+        .select(c=col("v").str.split(""))
+        .explode("c")
+        .group_by("c")
+        .agg(n=mr.count())
+    ),
     "collected": lambda rows: rows.group_by("id").agg(v=mr.collect("v")).where(col("v").list.len() > 1).explode("v"),
-}  # fmt: skip
+}
 
 
 @pytest.mark.parametrize("name", AFTER)
@@ -152,9 +157,11 @@ def test_ints_in_a_field_of_floats_are_keys_like_these(tmp_path: Path, is_explod
     rows = written(tmp_path, [{"u": [{"p": p}] if is_exploded else {"p": p}} for p in (2, 1.5, 4, 2.0)])
     rows, other = rows.explode("u") if is_exploded else rows, written(tmp_path, [{"p": 2.0}], "other.jsonl")
     for made, expected in [
-        (rows.sort_by("u.p"), [1.5, 2, 2, 4]), (rows.sort_by("u.p").limit(1), [1.5]),
-        (rows.group_by("u.p").top(1, "u.p"), [1.5, 2, 4]), (rows.join(other, left_on="u.p", right_on="p"), [2, 2]),
-    ]:  # fmt: skip
+        (rows.sort_by("u.p"), [1.5, 2, 2, 4]),
+        (rows.sort_by("u.p").limit(1), [1.5]),
+        (rows.group_by("u.p").top(1, "u.p"), [1.5, 2, 4]),
+        (rows.join(other, left_on="u.p", right_on="p"), [2, 2]),
+    ]:
         assert [row["u"]["p"] for row in made.collect(HERE)] == expected
 
 
@@ -162,9 +169,14 @@ def test_elements_of_parquet_keep_their_types(tmp_path: Path) -> None:
     pa, pq = pytest.importorskip("pyarrow"), pytest.importorskip("pyarrow.parquet")
     day, time = datetime.date(2026, 1, 31), datetime.datetime(2026, 1, 31, 1, 2, 3, 4)
     values = {
-        pa.date32(): day, pa.timestamp("ns", "Asia/Tokyo"): time, pa.decimal128(12, 8): Decimal("0.00000010"),
-        pa.binary(): b"\xff\0", pa.int8(): -3, pa.float32(): 0.5, pa.dictionary(pa.int32(), pa.string()): "é",
-    }  # fmt: skip
+        pa.date32(): day,
+        pa.timestamp("ns", "Asia/Tokyo"): time,
+        pa.decimal128(12, 8): Decimal("0.00000010"),
+        pa.binary(): b"\xff\0",
+        pa.int8(): -3,
+        pa.float32(): 0.5,
+        pa.dictionary(pa.int32(), pa.string()): "é",
+    }
     for kind, value in values.items():
         pq.write_table(pa.table({"v": pa.array([[value, None, value]], pa.list_(kind))}), tmp_path / "in.parquet")
         rows = mr.read_parquet(tmp_path / "in.parquet")
@@ -220,9 +232,11 @@ def test_types_of_elements_are_traced_through_steps(tmp_path: Path) -> None:
     ints, floats = written(tmp_path, [{"k": 1, "v": [[1, 2]]}]), written(tmp_path, [{"k": 1, "v": [[0.5]]}], "b.jsonl")
     total = col("v").list.first().list.sum()
     for rows, expected in [
-        (ints.union(floats), [3.0, 0.5]), (floats.join(ints, on="k").select(v=col("v_right")), [3]),
-        (mr.from_items([{"v": [[1, 2]]}]), [3]), (mr.from_items([(1, [[1, 2]])]).named(k=int, v="json"), [3]),
-    ]:  # fmt: skip
+        (ints.union(floats), [3.0, 0.5]),
+        (floats.join(ints, on="k").select(v=col("v_right")), [3]),
+        (mr.from_items([{"v": [[1, 2]]}]), [3]),
+        (mr.from_items([(1, [[1, 2]])]).named(k=int, v="json"), [3]),
+    ]:
         assert repr([row["s"] for row in rows.select(s=total).collect(HERE)]) == repr(expected)
 
 
@@ -252,14 +266,18 @@ STREAMS = {
     "windows": lambda rows: windows(rows.explode("v").with_time("t", unit="s")).agg(n=mr.count()),
     "behind the time": lambda rows: windows(rows.with_time("t", unit="s").explode("v")).agg(n=mr.count()),
     "order": lambda rows: windows(rows.explode("v").with_time("t", unit="s"), "k").agg(a=mr.first("v"), b=mr.last("v")),
-    "results": lambda rows: windows(rows.with_time("t", unit="s"), "s").agg(n=mr.count())
-    .with_columns(s=col("s").str.split(" ")).explode("s"),
+    "results": lambda rows: (
+        windows(rows.with_time("t", unit="s"), "s")
+        .agg(n=mr.count())
+        .with_columns(s=col("s").str.split(" "))
+        .explode("s")
+    ),
     "fields": lambda rows: windows(rows.with_time("t", unit="s").explode("o"), "o.a").agg(n=mr.count()),
-}  # fmt: skip
+}
 EVENTS = [
     {"t": at // 10, "k": at % 2, "s": f"a {at % 3}", "v": [*range(at % 7, at % 40)], "o": [{"a": at % 2}]}
     for at in range(1500)
-]  # fmt: skip
+]
 
 
 def windows(rows: Any, key: str = "v") -> Any:
@@ -284,21 +302,30 @@ def test_changes_of_exploded_rows(tmp_path: Path, aggregate: Any) -> None:
     assert {row["k"]: row["x"] for row in lines_in(tmp_path / "out")} == {row["k"]: row["x"] for row in expected}
 
 
-@pytest.mark.parametrize(("mistake", "said"), [
-    (lambda rows: rows.explode("s"), r"column 's' is string: split it first"),
-    (lambda rows: rows.explode("tgs"), "did you mean 'tags'"), (lambda rows: rows.explode([]), "one or more"),
-    (lambda rows: rows.explode("tags", "tags"), "different"), (lambda rows: rows.explode("o"), "'o.a'"),
-    (lambda rows: rows.select(x=col("s").list.len()), r"s.list.len\(\): not defined for string: split text"),
-    (lambda rows: rows.select(x=col("id").str.split(",")), r"id.str.split\(\): not defined for int"),
-    (lambda rows: rows.select(x=col("tags").list.sum()), r"type string: convert them with cast\(list\[float\]\)"),
-    (lambda rows: rows.select(x=col("tags").list.contains(1)), "cannot look for int"),
-    (lambda rows: rows.select(x=col("items").list.sort()), "one scalar type"),
-    (lambda rows: rows.select(x=col("tags").list.get("s")), "got string for an argument of type int"),
-    (lambda rows: col("tags").list.get(1.5), "pass an int"), (lambda rows: col("tags").list[1:], "list.slice"),
-    (lambda rows: list(col("tags").list), "explode"), (lambda rows: col("s").str.split(None), "separator"),
-    (lambda rows: col("s").str.splitn(",", 2), "list.get"), (lambda rows: col("s").str.split_exact(",", 2), "list.get"),
-    (lambda rows: col("tags").cast(list), r"use list\[str\]"),
-], ids=itertools.count())  # fmt: skip
+@pytest.mark.parametrize(
+    ("mistake", "said"),
+    [
+        (lambda rows: rows.explode("s"), r"column 's' is string: split it first"),
+        (lambda rows: rows.explode("tgs"), "did you mean 'tags'"),
+        (lambda rows: rows.explode([]), "one or more"),
+        (lambda rows: rows.explode("tags", "tags"), "different"),
+        (lambda rows: rows.explode("o"), "'o.a'"),
+        (lambda rows: rows.select(x=col("s").list.len()), r"s.list.len\(\): not defined for string: split text"),
+        (lambda rows: rows.select(x=col("id").str.split(",")), r"id.str.split\(\): not defined for int"),
+        (lambda rows: rows.select(x=col("tags").list.sum()), r"type string: convert them with cast\(list\[float\]\)"),
+        (lambda rows: rows.select(x=col("tags").list.contains(1)), "cannot look for int"),
+        (lambda rows: rows.select(x=col("items").list.sort()), "one scalar type"),
+        (lambda rows: rows.select(x=col("tags").list.get("s")), "got string for an argument of type int"),
+        (lambda rows: col("tags").list.get(1.5), "pass an int"),
+        (lambda rows: col("tags").list[1:], "list.slice"),
+        (lambda rows: list(col("tags").list), "explode"),
+        (lambda rows: col("s").str.split(None), "separator"),
+        (lambda rows: col("s").str.splitn(",", 2), "list.get"),
+        (lambda rows: col("s").str.split_exact(",", 2), "list.get"),
+        (lambda rows: col("tags").cast(list), r"use list\[str\]"),
+    ],
+    ids=itertools.count(),
+)
 def test_mistakes_are_explained(tmp_path: Path, mistake: Any, said: str) -> None:
     with pytest.raises(mr.UsageError, match=said):
         mistake(written(tmp_path, [{**row, "s": "a", "o": {"a": 1}} for row in ORDERS]))

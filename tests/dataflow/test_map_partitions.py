@@ -202,12 +202,17 @@ def test_partitions_do_not_depend_on_the_workers(tmp_path):
     text = mr.read_text(tmp_path / "in.csv")
     rows = mr.read_csv(tmp_path / "in.csv")
     chains = {
-        "text": text, "packed": mr.read_text(tmp_path / "in.gz"), "rows": rows.where(mr.col("k") > 5),
-        "count": text.words(tokenizer="ascii").count(), "groups": rows.group_by("k").agg(n=mr.count()),
+        "text": text,
+        "packed": mr.read_text(tmp_path / "in.gz"),
+        "rows": rows.where(mr.col("k") > 5),
+        "count": text.words(tokenizer="ascii").count(),
+        "groups": rows.group_by("k").agg(n=mr.count()),
         "pairs": text.map(lambda line: (line.partition(b",")[0], 1)).reduce_by_key(mr.Sum()),
-        "sort": rows.sort_by("k"), "sort by key": text.sort(key=len), "join": rows.join(rows, on="n"),
+        "sort": rows.sort_by("k"),
+        "sort by key": text.sort(key=len),
+        "join": rows.join(rows, on="n"),
         "shared": text.map(len).checkpoint(),
-    }  # fmt: skip
+    }
 
     def summary(elements):
         first = next(elements, None)

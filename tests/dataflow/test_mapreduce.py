@@ -127,15 +127,20 @@ def test_output_is_not_replaced_unless_it_is_asked_for(source, tmp_path):
             mr.run(Words, source, path, single=single, executor=mr.Inline())
 
 
-@each(("job", "said"), [
-    (5, "not a job: 5"), (int, "not a job: int: derive it"), (mr.MapReduce, r"no map\(\): MapReduce"),
-    (type("Bad", (Words,), {"map": 5}), "map is not a method: Bad: 5"),
-    (type("Bad", (Words,), {"reduce": mr.Sum()}), "pass an aggregate as combine"),
-    (type("Bad", (Words,), {"combine": mr.Sum}), "expected an aggregate, got its class"),
-    (type("Bad", (Words,), {"combine": Sides.combine}), r"combine\(\) without reduce\(\): Bad: .*reduce = combine"),
-    (type("Bad", (Words,), {"encoding": "none"}), "not a text encoding: 'none'"),
-    (type("Bad", (Words,), {"encoding": 5}), "not a text encoding: 5"),
-])  # fmt: skip
+@each(
+    ("job", "said"),
+    [
+        (5, "not a job: 5"),
+        (int, "not a job: int: derive it"),
+        (mr.MapReduce, r"no map\(\): MapReduce"),
+        (type("Bad", (Words,), {"map": 5}), "map is not a method: Bad: 5"),
+        (type("Bad", (Words,), {"reduce": mr.Sum()}), "pass an aggregate as combine"),
+        (type("Bad", (Words,), {"combine": mr.Sum}), "expected an aggregate, got its class"),
+        (type("Bad", (Words,), {"combine": Sides.combine}), r"combine\(\) without reduce\(\): Bad: .*reduce = combine"),
+        (type("Bad", (Words,), {"encoding": "none"}), "not a text encoding: 'none'"),
+        (type("Bad", (Words,), {"encoding": 5}), "not a text encoding: 5"),
+    ],
+)
 def test_what_is_no_job_is_refused_before_anything_is_read(job, said):
     with pytest.raises(mr.UsageError, match=said):
         mr.run(job, "/missing")

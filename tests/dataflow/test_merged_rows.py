@@ -57,9 +57,9 @@ def check(rows, folder, monkeypatch, merged, writers=("write_csv", "write_jsonl"
 
 
 @pytest.mark.sampled(3)
-@pytest.mark.parametrize(("columns", "descending"), [
-    (("amount",), True), (("shop", "note", "id"), (False, True, False)), (("note",), False),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("columns", "descending"), [(("amount",), True), (("shop", "note", "id"), (False, True, False)), (("note",), False)]
+)
 def test_sorted_rows(tmp_path, monkeypatch, merged, tables, columns, descending):
     check(tables[0].sort_by(*columns, descending=descending), tmp_path, monkeypatch, merged)
 

@@ -23,10 +23,11 @@ def log_lines(count: int) -> list[str]:
     rng = random.Random(count)
     odd = ["", "no match", 'é [soon] "" -', '\ufeffb [01/Mar/2026:00:00:00 +0100] "/\t,\\" 1 x\r']
     return [
-        rng.choice(odd) if rng.random() < 0.1 else
-        f'{rng.choice("abc")} [01/Mar/2026:00:{at // 60 % 60:02}:{at % 60:02} +0000] "/{rng.choice("xé中")}" {at}'
+        rng.choice(odd)
+        if rng.random() < 0.1
+        else f'{rng.choice("abc")} [01/Mar/2026:00:{at // 60 % 60:02}:{at % 60:02} +0000] "/{rng.choice("xé中")}" {at}'
         for at in range(count)
-    ]  # fmt: skip
+    ]
 
 
 def both(path: Any, pattern: str = LOG, types: Any = TYPES, **options: Any) -> list[Any]:
@@ -45,9 +46,12 @@ def test_the_rows_are_those_of_re(tmp_path: Path, name: str) -> None:
     minute = mr.col("time").dt.truncate("1m")
     for query in (
         lambda rows: rows.where(mr.col("size") > 9).group_by("client", minute).agg(n=mr.count()),
-        lambda rows: rows.sort_by("path", "size").limit(5), lambda rows: rows.map(lambda row: row["rest"]),
-        lambda rows: rows.field("path").count(), lambda rows: rows.sample(0.1, seed=1), lambda rows: rows.union(rows),
-    ):  # fmt: skip
+        lambda rows: rows.sort_by("path", "size").limit(5),
+        lambda rows: rows.map(lambda row: row["rest"]),
+        lambda rows: rows.field("path").count(),
+        lambda rows: rows.sample(0.1, seed=1),
+        lambda rows: rows.union(rows),
+    ):
         assert query(native).collect(HERE) == query(python).collect(HERE)
     assert native.size(HERE) == python.size(HERE)
     for at, rows in enumerate((native, python)):

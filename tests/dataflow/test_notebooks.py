@@ -33,16 +33,22 @@ def table(dataset):
     return plain, html.unescape(re.split("<.*?>", remarks)[1])
 
 
-@pytest.mark.parametrize(("make", "rows"), [
-    (lambda: mr.read_text("x.txt"), ["line bytes", "b a", "b"]),
-    (lambda: mr.read_text("x.txt", encoding="utf-8").words().count(), ["word str count int", "a 1", "b 2"]),
-    (lambda: mr.from_items([("a", 1), ("a", 2)]).reduce_by_key(mr.Sum()), ["key str value int", "a 3"]),
-    (lambda: mr.from_items([{"a": 1}, {"b": None}]), ["a int b", "1 null", "null null"]),
-    (lambda: mr.from_items([1, "x", (1, 2, 3)]), ["value int | str | tuple", "1", "x", "(1, 2, 3)"]),
-    (lambda: mr.read_csv("x.csv").group_by("k").agg(v=mr.sum("v")), ["k string v int", "a 4", "b null"]),
-    (lambda: mr.read_csv("x.csv").join(mr.read_csv("x.csv").limit(1), on="v", how="semi"), ["k string v int", "a 1"]),
-    (lambda: mr.read_csv("x.csv", follow=True).select("k"), ["k string", "a", "b", "a"]),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("make", "rows"),
+    [
+        (lambda: mr.read_text("x.txt"), ["line bytes", "b a", "b"]),
+        (lambda: mr.read_text("x.txt", encoding="utf-8").words().count(), ["word str count int", "a 1", "b 2"]),
+        (lambda: mr.from_items([("a", 1), ("a", 2)]).reduce_by_key(mr.Sum()), ["key str value int", "a 3"]),
+        (lambda: mr.from_items([{"a": 1}, {"b": None}]), ["a int b", "1 null", "null null"]),
+        (lambda: mr.from_items([1, "x", (1, 2, 3)]), ["value int | str | tuple", "1", "x", "(1, 2, 3)"]),
+        (lambda: mr.read_csv("x.csv").group_by("k").agg(v=mr.sum("v")), ["k string v int", "a 4", "b null"]),
+        (
+            lambda: mr.read_csv("x.csv").join(mr.read_csv("x.csv").limit(1), on="v", how="semi"),
+            ["k string v int", "a 1"],
+        ),
+        (lambda: mr.read_csv("x.csv", follow=True).select("k"), ["k string", "a", "b", "a"]),
+    ],
+)
 def test_cheap_datasets_show_their_rows(make, rows):
     assert table(make())[0] == rows
 
@@ -122,12 +128,19 @@ def files_in(error):
     return {frame.filename for frame in traceback.extract_tb(error.__traceback__)}
 
 
-@pytest.mark.parametrize("call", [
-    lambda rows: rows.select("other"), lambda rows: rows.map(fail).collect(mr.Inline()),
-    lambda rows: rows.map(fail).submit(executor=mr.Inline()).wait(), lambda rows: rows.group_by("k").agg(n=1),
-    lambda rows: rows.iterate(lambda inner: inner.select("other"), 1), lambda rows: rows.iterate(interrupt, 1),
-    lambda rows: mr.read_csv("other.csv"), lambda rows: mr.run([rows.map(fail).size(run=False)], executor=mr.Inline()),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "call",
+    [
+        lambda rows: rows.select("other"),
+        lambda rows: rows.map(fail).collect(mr.Inline()),
+        lambda rows: rows.map(fail).submit(executor=mr.Inline()).wait(),
+        lambda rows: rows.group_by("k").agg(n=1),
+        lambda rows: rows.iterate(lambda inner: inner.select("other"), 1),
+        lambda rows: rows.iterate(interrupt, 1),
+        lambda rows: mr.read_csv("other.csv"),
+        lambda rows: mr.run([rows.map(fail).size(run=False)], executor=mr.Inline()),
+    ],
+)
 def test_a_traceback_has_only_the_frames_of_the_user(call, monkeypatch):
     with pytest.raises((mr.MrcoreError, KeyboardInterrupt)) as raised:
         call(mr.read_csv("x.csv"))

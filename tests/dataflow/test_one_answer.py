@@ -66,14 +66,16 @@ def written_file(draw):
             "paid": draw.random() < 0.5,
         }
         rows.append(row)
-        writer.writerow([
-            number,
-            marker if row["delay"] is None else row["delay"],
-            marker if row["price"] is None else f"{row['price']:.2f}".replace(".", point),
-            format(row["size"], draw.choice(["g", ".3f" if point == "." else "g", ".2f"])).replace(".", point),
-            draw.choice(spellings)(row["ts"]),
-            str(row["paid"]).lower(),
-        ])
+        writer.writerow(
+            [
+                number,
+                marker if row["delay"] is None else row["delay"],
+                marker if row["price"] is None else f"{row['price']:.2f}".replace(".", point),
+                format(row["size"], draw.choice(["g", ".3f" if point == "." else "g", ".2f"])).replace(".", point),
+                draw.choice(spellings)(row["ts"]),
+                str(row["paid"]).lower(),
+            ]
+        )
     return text.getvalue().encode(), rows
 
 

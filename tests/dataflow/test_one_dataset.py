@@ -76,10 +76,20 @@ def test_an_index_goes_on(words, source):
 
 def test_size_is_an_int_of_any_dataset(words, source):
     chains = {
-        words: 9, mr.read_text(source): 3, words.count(): 6, words.count(min_count=2): 2, words.distinct(): 6,
-        words.top(4): 4, words.map(len): 9, words.map(len).distinct(): 2, mr.from_items([]): 0, words.index(): 6,
-        mr.from_items([1, 1]): 2, words.distinct(approx=True): 6, words.map(len).distinct(approx=True): 2,
-    }  # fmt: skip
+        words: 9,
+        mr.read_text(source): 3,
+        words.count(): 6,
+        words.count(min_count=2): 2,
+        words.distinct(): 6,
+        words.top(4): 4,
+        words.map(len): 9,
+        words.map(len).distinct(): 2,
+        mr.from_items([]): 0,
+        words.index(): 6,
+        mr.from_items([1, 1]): 2,
+        words.distinct(approx=True): 6,
+        words.map(len).distinct(approx=True): 2,
+    }
     assert {chain: chain.size(HERE) for chain in chains} == chains
 
 
@@ -161,13 +171,16 @@ def test_a_chain_that_is_done_is_known_again(words, tmp_path):
             chain.filter(bool).write_tsv(tmp_path / "out", executor=HERE, resume=True)
 
 
-@each(("step", "said"), [
-    (lambda words: words.reduce_by_key(mr.Sum()), r"reduce_by_key\(\) needs .* pairs, got bytes"),
-    (lambda words: words.group_by_key(), r"group_by_key\(\) needs .* pairs, got bytes"),
-    (lambda words: words.distinct().write_tsv("out"), r"write_tsv\(\) needs .* pairs, got bytes"),
-    (lambda words: words.count().words(), r"words\(\) needs text, got pairs"),
-    (lambda words: words.distinct(approx=True).map(len), r"call size\(\)"),
-])  # fmt: skip
+@each(
+    ("step", "said"),
+    [
+        (lambda words: words.reduce_by_key(mr.Sum()), r"reduce_by_key\(\) needs .* pairs, got bytes"),
+        (lambda words: words.group_by_key(), r"group_by_key\(\) needs .* pairs, got bytes"),
+        (lambda words: words.distinct().write_tsv("out"), r"write_tsv\(\) needs .* pairs, got bytes"),
+        (lambda words: words.count().words(), r"words\(\) needs text, got pairs"),
+        (lambda words: words.distinct(approx=True).map(len), r"call size\(\)"),
+    ],
+)
 def test_a_step_that_cannot_be_is_refused_when_it_is_named(words, step, said):
     with pytest.raises(mr.UsageError, match=said):
         step(words)

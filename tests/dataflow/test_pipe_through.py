@@ -82,16 +82,19 @@ def test_a_resumed_job_notices_an_edited_script(tmp_path):
         run()
 
 
-@pytest.mark.parametrize(("script", "options", "message"), [
-    ("echo oops >&2; exit 3", {}, "failed: sh -c .*: exit status 3"),
-    ("exit 1", {}, "exit status 1: .* pass check=False"),
-    ("printf half; kill -9 $$", {"check": False}, "died in the middle of a line: .* killed by signal 9"),
-    ("sleep 600 & sleep 600", {"timeout": 0.2}, "has neither read nor written for 0.2 s: .* raise timeout="),
-    ("sleep 600 &", {}, "left child processes behind: .* exit status 0"),
-    ("setsid sleep 600 <&- >&- 2>&- &", {}, "left child processes behind"),
-    ("yes >&2", {}, "wrote more than 64MiB to standard error"),
-    (r"printf '\377\n'", {}, "not UTF-8: .*xff: give it bytes"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("script", "options", "message"),
+    [
+        ("echo oops >&2; exit 3", {}, "failed: sh -c .*: exit status 3"),
+        ("exit 1", {}, "exit status 1: .* pass check=False"),
+        ("printf half; kill -9 $$", {"check": False}, "died in the middle of a line: .* killed by signal 9"),
+        ("sleep 600 & sleep 600", {"timeout": 0.2}, "has neither read nor written for 0.2 s: .* raise timeout="),
+        ("sleep 600 &", {}, "left child processes behind: .* exit status 0"),
+        ("setsid sleep 600 <&- >&- 2>&- &", {}, "left child processes behind"),
+        ("yes >&2", {}, "wrote more than 64MiB to standard error"),
+        (r"printf '\377\n'", {}, "not UTF-8: .*xff: give it bytes"),
+    ],
+)
 def test_a_failure_names_the_command_and_leaves_no_process(script, options, message, mark, monkeypatch):
     monkeypatch.setattr(program, "CHILDREN_GRACE_S", 0.1)
     with pytest.raises(mr.UserCodeError, match=message) as caught:
@@ -103,24 +106,30 @@ def test_a_status_may_be_accepted():
     assert piped(["a"], "grep b", check=False).collect(executor=HERE) == []
 
 
-@pytest.mark.parametrize(("element", "command", "message"), [
-    ("a", "no-such-program", "cannot be started: no-such-program, map task 0: no such program"),
-    ("a\nb", "cat", "more than one line: 'a.nb'"),
-    ({"a": 1}, "cat", "got dict: .* map.json.dumps."),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("element", "command", "message"),
+    [
+        ("a", "no-such-program", "cannot be started: no-such-program, map task 0: no such program"),
+        ("a\nb", "cat", "more than one line: 'a.nb'"),
+        ({"a": 1}, "cat", "got dict: .* map.json.dumps."),
+    ],
+)
 def test_what_cannot_run_is_said(element, command, message):
     with pytest.raises(mr.UserCodeError, match=message):
         piped([element], command).collect(executor=HERE)
 
 
-@pytest.mark.parametrize(("command", "options", "message"), [
-    ("sort | uniq", {}, r"uses no shell, so \| would be an argument: pass \['sh', '-c', 'sort \| uniq'\]"),
-    ("echo 'a", {}, "no closing quotation"),
-    ("", {}, "needs the name of a program"),
-    (len, {}, "call map_partitions"),
-    ("cat", {"env": {"A": 1}}, "env of pipe_through"),
-    ("cat", {"timeout": -1}, "timeout of pipe_through"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("command", "options", "message"),
+    [
+        ("sort | uniq", {}, r"uses no shell, so \| would be an argument: pass \['sh', '-c', 'sort \| uniq'\]"),
+        ("echo 'a", {}, "no closing quotation"),
+        ("", {}, "needs the name of a program"),
+        (len, {}, "call map_partitions"),
+        ("cat", {"env": {"A": 1}}, "env of pipe_through"),
+        ("cat", {"timeout": -1}, "timeout of pipe_through"),
+    ],
+)
 def test_invalid_arguments_are_refused_at_the_call(command, options, message):
     with pytest.raises(mr.UsageError, match=message):
         piped(["a"], command, **options)

@@ -49,11 +49,37 @@ def test_random_patterns(monkeypatch: pytest.MonkeyPatch, library: str, count: i
             check(pattern, texts)
 
 
-@pytest.mark.parametrize("pattern", [
-    "", "a{ 1, 2 }", "a{1}{2}", "a++", "}]", "[a-]", "[--a]", "[a-c-e]", r"[\w~~[a-c]]", "[^[:^digit:]a]", r"(?i)[^k]",
-    r"(?i)\P{Lu}", "(?i)ς", "(?i)\u1e9e", "(?x) a [ b c ] # d\n | \\ ", r"\ \-\/\_", r"\p{Greek}+", r"\p{sc=Cyrillic}",
-    r"\p{Letter}", "(?<n>a)(?P<m>b)?", "a(?i)b|c", "(?U)a+?", "[[:space:]]", r"[\t-\r]", "[:a]", "[a&b]",
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "pattern",
+    [
+        "",
+        "a{ 1, 2 }",
+        "a{1}{2}",
+        "a++",
+        "}]",
+        "[a-]",
+        "[--a]",
+        "[a-c-e]",
+        r"[\w~~[a-c]]",
+        "[^[:^digit:]a]",
+        r"(?i)[^k]",
+        r"(?i)\P{Lu}",
+        "(?i)ς",
+        "(?i)\u1e9e",
+        "(?x) a [ b c ] # d\n | \\ ",
+        r"\ \-\/\_",
+        r"\p{Greek}+",
+        r"\p{sc=Cyrillic}",
+        r"\p{Letter}",
+        "(?<n>a)(?P<m>b)?",
+        "a(?i)b|c",
+        "(?U)a+?",
+        "[[:space:]]",
+        r"[\t-\r]",
+        "[:a]",
+        "[a&b]",
+    ],
+)
 def test_rare_spellings(pattern: str) -> None:
     check(pattern, ["aaab}] -/_", "Kk\u212a1d-e", "Σσς\u00df\u1e9e я", "aB C\x0b&:", ""])
 
@@ -70,20 +96,29 @@ def test_the_classes_have_the_same_characters() -> None:
 def test_literals(pattern: str) -> None:
     literal = {"literal": True}
     calls = [
-        ("contains", (), literal), ("find", (), literal), ("count_matches", (), literal), ("replace", ("$0",), literal),
-        ("replace_all", ("$0",), literal), *[("replace", ("_",), {**literal, "n": n}) for n in (-1, 0, 2)],
-    ]  # fmt: skip
+        ("contains", (), literal),
+        ("find", (), literal),
+        ("count_matches", (), literal),
+        ("replace", ("$0",), literal),
+        ("replace_all", ("$0",), literal),
+        *[("replace", ("_",), {**literal, "n": n}) for n in (-1, 0, 2)],
+    ]
     check(pattern, ["aé.a.a$1(é", ""], calls)
 
 
 def queries(library: Any) -> dict[str, Any]:
     text = library.col("s").str
     return {
-        "has": text.contains(r"\w\s"), "at": text.find(r"\d"), "n": text.count_matches(r"\b\w"),
-        "group": text.extract(r"(a+)|(\S)", 2), "new": text.replace_all(r"(?<x>\d+)(.)", "$2${x}"),
-        "first": text.replace("(?i)k", ""), "all": text.extract_all(r"\S+"),
-        "groups": text.extract_groups(r"(?<w>\w)(\d)?"), "invalid": text.contains("(", strict=False),
-    }  # fmt: skip
+        "has": text.contains(r"\w\s"),
+        "at": text.find(r"\d"),
+        "n": text.count_matches(r"\b\w"),
+        "group": text.extract(r"(a+)|(\S)", 2),
+        "new": text.replace_all(r"(?<x>\d+)(.)", "$2${x}"),
+        "first": text.replace("(?i)k", ""),
+        "all": text.extract_all(r"\S+"),
+        "groups": text.extract_groups(r"(?<w>\w)(\d)?"),
+        "invalid": text.contains("(", strict=False),
+    }
 
 
 @pytest.mark.parametrize("form", ["csv", "jsonl", "parquet"])
@@ -121,21 +156,38 @@ def test_a_missing_group_is_null_with_a_warning() -> None:
         assert in_python(mr.col("s").str.extract(r"\d+"), ["1"]) == [None]
 
 
-@pytest.mark.parametrize(("method", "arguments", "message"), [
-    ("contains", ["a(?=b)"], r"look-around and backreferences.*col\(...\).extract\(pattern\)"),
-    ("extract", [r"(a)\1"], "look-around and backreferences"), ("contains", ["("], "literal=True"),
-    ("contains", ["*.txt"], r"write \\\* for the character"), ("find", [r"a\Z"], r"write \\z"),
-    ("find", ["a)"], "without"),
-    ("find", ["[a"], "without a ]"), ("find", [r"[\d-z]"], "range"), ("find", ["a{2,1}"], "from 2 down to 1"),
-    ("find", ["a{,2}"], "repeats nothing"), ("find", ["(a*)*"], r"as in \(a\+\)\*"),
-    ("find", [r"\p{Elvish}"], "scripts"),
-    ("find", ["(?-u)a"], "not supported"), ("find", [r"\<a"], r"but \\b is"), ("find", ["(" * 99], "nesting"),
-    ("find", ["[" * 99], "nesting"), ("find", ["a" + "{1}" * 99], "nesting"), ("find", ["\ud800"], "surrogate"),
-    ("find", [r"\x{110000}"], "no character"), ("find", ["a\\"], "escape"), ("find", ["(?<a>a)(?<a>b)"], "two groups"),
-    ("contains", [mr.col("p")], "literal=True"), ("count_matches", [1], "constant str"), ("replace", ["a", None], "''"),
-    ("extract", ["(a)(?<n>b)", "n"], "such as 2"), ("extract_groups", ["a"], "no group"),
-    ("replace", ["a", "\ud800"], "surrogate"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("method", "arguments", "message"),
+    [
+        ("contains", ["a(?=b)"], r"look-around and backreferences.*col\(...\).extract\(pattern\)"),
+        ("extract", [r"(a)\1"], "look-around and backreferences"),
+        ("contains", ["("], "literal=True"),
+        ("contains", ["*.txt"], r"write \\\* for the character"),
+        ("find", [r"a\Z"], r"write \\z"),
+        ("find", ["a)"], "without"),
+        ("find", ["[a"], "without a ]"),
+        ("find", [r"[\d-z]"], "range"),
+        ("find", ["a{2,1}"], "from 2 down to 1"),
+        ("find", ["a{,2}"], "repeats nothing"),
+        ("find", ["(a*)*"], r"as in \(a\+\)\*"),
+        ("find", [r"\p{Elvish}"], "scripts"),
+        ("find", ["(?-u)a"], "not supported"),
+        ("find", [r"\<a"], r"but \\b is"),
+        ("find", ["(" * 99], "nesting"),
+        ("find", ["[" * 99], "nesting"),
+        ("find", ["a" + "{1}" * 99], "nesting"),
+        ("find", ["\ud800"], "surrogate"),
+        ("find", [r"\x{110000}"], "no character"),
+        ("find", ["a\\"], "escape"),
+        ("find", ["(?<a>a)(?<a>b)"], "two groups"),
+        ("contains", [mr.col("p")], "literal=True"),
+        ("count_matches", [1], "constant str"),
+        ("replace", ["a", None], "''"),
+        ("extract", ["(a)(?<n>b)", "n"], "such as 2"),
+        ("extract_groups", ["a"], "no group"),
+        ("replace", ["a", "\ud800"], "surrogate"),
+    ],
+)
 def test_mistakes_are_explained(method: str, arguments: list[Any], message: str) -> None:
     with pytest.raises(mr.UsageError, match=message):
         getattr(mr.col("s").str, method)(*arguments)

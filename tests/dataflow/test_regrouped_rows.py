@@ -6,9 +6,15 @@ import mrcore as mr
 from mrcore.plan import properties
 
 ALL = {
-    "n": mr.count(), "values": mr.count("v"), "total": mr.sum("v"), "mean": mr.mean("v"), "least": mr.min("t"),
-    "most": mr.max("v"), "first": mr.first("t"), "last": mr.last("v"),
-}  # fmt: skip
+    "n": mr.count(),
+    "values": mr.count("v"),
+    "total": mr.sum("v"),
+    "mean": mr.mean("v"),
+    "least": mr.min("t"),
+    "most": mr.max("v"),
+    "first": mr.first("t"),
+    "last": mr.last("v"),
+}
 
 
 @pytest.fixture(scope="module")

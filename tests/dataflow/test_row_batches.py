@@ -32,8 +32,10 @@ def doubled_one(row):
 @pytest.fixture(autouse=True)
 def folder(tmp_path, monkeypatch):
     draw = random.Random(8)
-    rows = [{"k": draw.randrange(9), "v": draw.choice([None, 0.5, 2.25]), "t": draw.choice(["", "é, y", None])}
-            for _ in range(3000)]  # fmt: skip
+    rows = [
+        {"k": draw.randrange(9), "v": draw.choice([None, 0.5, 2.25]), "t": draw.choice(["", "é, y", None])}
+        for _ in range(3000)
+    ]
     monkeypatch.chdir(tmp_path)
     (tmp_path / "rows.jsonl").write_text("".join(json.dumps(row) + "\n" for row in rows))
     read = mr.read_jsonl("rows.jsonl")
@@ -43,16 +45,18 @@ def folder(tmp_path, monkeypatch):
 
 
 SOURCES = {
-    "csv": lambda: mr.read_csv("rows.csv"), "jsonl": lambda: mr.read_jsonl("rows.jsonl"),
+    "csv": lambda: mr.read_csv("rows.csv"),
+    "jsonl": lambda: mr.read_jsonl("rows.jsonl"),
     "parquet": lambda: mr.read_parquet("parquet"),
     "steps": lambda: mr.read_parquet("parquet").where(mr.col("k") > 2).select("v", key=mr.col("k") + 1),
-    "sample": lambda: mr.read_csv("rows.csv").sample(0.3), "limit": lambda: mr.read_csv("rows.csv").limit(70),
+    "sample": lambda: mr.read_csv("rows.csv").sample(0.3),
+    "limit": lambda: mr.read_csv("rows.csv").limit(70),
     "functions": lambda: mr.read_csv("rows.csv").map(dict).named(v=float, t=str),
     "groups": lambda: mr.read_csv("rows.csv").group_by("k").agg(v=mr.sum("v")),
     "sorted": lambda: mr.read_csv("rows.csv").sort_by("v", "t"),
     "union": lambda: mr.read_csv("rows.csv").union(mr.read_parquet("parquet")),
     "batches": lambda: mr.read_csv("rows.csv").map_batches(lambda batch: batch.select(["v", "k"])),
-}  # fmt: skip
+}
 
 
 @pytest.mark.sampled(3)
@@ -72,16 +76,19 @@ def test_native_code_takes_what_comes_out(executor, monkeypatch, folder):
     rows = mr.read_parquet("parquet").map_batches(doubled)
     plain = mr.read_parquet("parquet").map(doubled_one).named(k=int, v=float, t=str, w=float)
     for step in (
-        lambda rows: rows.group_by("t").agg(n=mr.count(), w=mr.sum("w")), lambda rows: rows.sort_by("w", "k").limit(9),
+        lambda rows: rows.group_by("t").agg(n=mr.count(), w=mr.sum("w")),
+        lambda rows: rows.sort_by("w", "k").limit(9),
         lambda rows: rows.where(mr.col("w") > 1).join(rows.select("k", n=mr.lit(1)).limit(5), on="k"),
         lambda rows: rows.group_by("k").top(2, "w"),
-    ):  # fmt: skip
+    ):
         assert step(rows).collect(executor) == step(plain).collect(HERE)
     if executor is HERE:
         assert set(taken) == {True}
     for writer in ("write_csv", "write_jsonl", "write_parquet"):
-        parts = [getattr(one, writer)(folder / name, executor=HERE).outputs for one, name in (
-            (rows, f"a{writer}"), (plain, f"b{writer}"))]  # fmt: skip
+        parts = [
+            getattr(one, writer)(folder / name, executor=HERE).outputs
+            for one, name in ((rows, f"a{writer}"), (plain, f"b{writer}"))
+        ]
         texts = [[Path(path).read_bytes() for path in each] for each in parts]
         assert texts[0] == texts[1]
 
@@ -90,10 +97,11 @@ def test_what_a_function_may_return():
     rows = mr.read_csv("rows.csv")
     first = rows.take(1, HERE)[0]["k"]
     for function in (
-        lambda batch: pa.table({"k": batch["k"]}), lambda batch: {"k": batch["k"]},
+        lambda batch: pa.table({"k": batch["k"]}),
+        lambda batch: {"k": batch["k"]},
         lambda batch: {"k": batch["k"].to_numpy(zero_copy_only=False)},
         lambda batch: {"k": np.asarray(batch["k"], np.int8)},
-    ):  # fmt: skip
+    ):
         made = rows.map_batches(function)
         assert made.take(1, HERE) == [{"k": first}]
         assert made.size(HERE) == 3000
@@ -124,8 +132,9 @@ def test_a_schema_says_what_comes():
     for schema in ({"v": float, "t": str}, pa.schema([("v", pa.float32()), ("t", pa.string())])):
         assert rows.map_batches(best, schema=schema).collect(HERE) == [{"v": 8.0, "t": "x"}]
     for schema, said in (
-        ({"v": int, "u": str}, "the columns v, t, not v, u"), ({"v": int, "t": int}, "fit type int of column"),
-    ):  # fmt: skip
+        ({"v": int, "u": str}, "the columns v, t, not v, u"),
+        ({"v": int, "t": int}, "fit type int of column"),
+    ):
         with pytest.raises(mr.UserCodeError, match=said):
             rows.map_batches(best, schema=schema).collect(HERE)
 
@@ -151,16 +160,19 @@ def job(inputs):
     assert len(done.out.splitlines()) == 3000 - 1024
 
 
-@pytest.mark.parametrize(("make", "said"), [
-    (lambda rows: rows.map_batches(lambda batch: None), "got NoneType: return a record batch"),
-    (lambda rows: rows.map_batches(lambda batch: {"a": []}), "cannot infer the type of column 'a' without values"),
-    (lambda rows: rows.map_batches(lambda batch: batch, batch_rows=0), "batch_rows must be .* got 0"),
-    (lambda rows: rows.map_batches(lambda batch: batch, schema={"a": "x"}), "unknown type 'x'"),
-    (lambda rows: rows.map_batches(lambda batch: batch, schema=["a"]), "write a dict of types"),
-    (lambda rows: rows.map_batches(lambda batch: batch.select([])), "give each a unique name"),
-    (lambda rows: rows.map(len).map_batches(lambda batch: batch), "take rows whose columns are known"),
-    (lambda rows: mr.read_text("x").map_batches(lambda batch: batch, batch_rows=5), "batch_rows and schema only"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("make", "said"),
+    [
+        (lambda rows: rows.map_batches(lambda batch: None), "got NoneType: return a record batch"),
+        (lambda rows: rows.map_batches(lambda batch: {"a": []}), "cannot infer the type of column 'a' without values"),
+        (lambda rows: rows.map_batches(lambda batch: batch, batch_rows=0), "batch_rows must be .* got 0"),
+        (lambda rows: rows.map_batches(lambda batch: batch, schema={"a": "x"}), "unknown type 'x'"),
+        (lambda rows: rows.map_batches(lambda batch: batch, schema=["a"]), "write a dict of types"),
+        (lambda rows: rows.map_batches(lambda batch: batch.select([])), "give each a unique name"),
+        (lambda rows: rows.map(len).map_batches(lambda batch: batch), "take rows whose columns are known"),
+        (lambda rows: mr.read_text("x").map_batches(lambda batch: batch, batch_rows=5), "batch_rows and schema only"),
+    ],
+)
 def test_what_makes_no_sense_is_refused(make, said):
     with pytest.raises(mr.UsageError, match=said):
         make(mr.read_csv("rows.csv"))

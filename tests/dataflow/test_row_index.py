@@ -21,7 +21,7 @@ def folder(tmp_path_factory):
     texts = {"é": "é", "a,b": '"a,b"', "日本": "日本", None: ""}
     rows = [{"id": at, "key": chance.randrange(1500), "text": chance.choice([*texts])} for at in range(4000)]
     for name, some in ("a", rows[:2500]), ("b", []), ("c", rows[2500:]):
-        lines = [f'{row["id"]},{row["key"]},{texts[row["text"]]}' for row in some]
+        lines = [f"{row['id']},{row['key']},{texts[row['text']]}" for row in some]
         (folder / f"{name}.csv").write_text("\n".join(["id,key,text", *lines, ""]))
     (folder / "rows.jsonl").write_text("".join(json.dumps(row) + "\n" for row in rows))
     return folder
@@ -112,9 +112,11 @@ def test_json_lines_are_native_and_keep_keys_outside_the_schema(tmp_path, step):
     assert "Python objects" not in found.write_jsonl("out", run=False).explain()
     keys = read.group_by("a").agg().where(mr.col("a") == 0)
     for made, wanted in (
-        (found, expected), (found.sort_by("a"), sorted(expected, key=lambda row: row["a"])),
-        (found.join(keys, on="a"), expected[::7]), (found.where(mr.col("a") == 0).map(dict), expected[::7]),
-    ):  # fmt: skip
+        (found, expected),
+        (found.sort_by("a"), sorted(expected, key=lambda row: row["a"])),
+        (found.join(keys, on="a"), expected[::7]),
+        (found.where(mr.col("a") == 0).map(dict), expected[::7]),
+    ):
         made.write_jsonl(tmp_path / "out.jsonl", overwrite=True, executor=INLINE)
         assert list(map(json.loads, (tmp_path / "out.jsonl").read_text().splitlines())) == wanted
         assert made.collect(INLINE) == wanted
@@ -131,10 +133,13 @@ def test_selected_keys_of_json_are_numbered_natively(folder):
 
 def test_arrow_output_keeps_nested_types(tmp_path):
     pa, pq = pytest.importorskip("pyarrow"), pytest.importorskip("pyarrow.parquet")
-    table = pa.table({
-        "tags": pa.array([[1, 2], None, []], pa.list_(pa.int8())), "small": pa.array([1, None, 3], pa.int16()),
-        "span": pa.array([datetime.timedelta(1), None, datetime.timedelta(0)]),
-    })  # fmt: skip
+    table = pa.table(
+        {
+            "tags": pa.array([[1, 2], None, []], pa.list_(pa.int8())),
+            "small": pa.array([1, None, 3], pa.int16()),
+            "span": pa.array([datetime.timedelta(1), None, datetime.timedelta(0)]),
+        }
+    )
     pq.write_table(table, tmp_path / "a.parquet")
     rows = mr.read_parquet(tmp_path / "a.parquet").with_row_index()
     assert rows.to_arrow(INLINE) == table.add_column(0, "index", pa.array([0, 1, 2]))
@@ -148,12 +153,15 @@ def test_equals_polars(folder):
     assert rows.to_polars(INLINE).equals(expected)
 
 
-@pytest.mark.parametrize(("call", "message"), [
-    (lambda rows: rows.with_row_index("id"), "the column 'id' exists"),
-    (lambda rows: rows.with_row_index(1), "needs the name of a column"),
-    (lambda rows: rows.with_row_index(offset=-1), "must be an integer from 0"),
-    (lambda rows: rows.map(dict).with_row_index(), "columns are known"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("call", "message"),
+    [
+        (lambda rows: rows.with_row_index("id"), "the column 'id' exists"),
+        (lambda rows: rows.with_row_index(1), "needs the name of a column"),
+        (lambda rows: rows.with_row_index(offset=-1), "must be an integer from 0"),
+        (lambda rows: rows.map(dict).with_row_index(), "columns are known"),
+    ],
+)
 def test_wrong_calls_say_what_to_do(folder, call, message):
     with pytest.raises(mr.UsageError, match=message):
         call(mr.read_csv(folder / "a.csv"))

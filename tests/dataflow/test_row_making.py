@@ -28,20 +28,22 @@ def log(tmp_path):
 def test_a_row_of_each_line_that_matches(log, tmp_path):
     rows = log.extract(PATTERN, types={"size": int, "status": "int"})
     found = rows.collect(HERE)
-    assert found[0] == {
-        "client": "1.2.3.4", "hour": "01/Mar:00", "path": "/a", "status": 200, "size": 17, "more": None
-    }  # fmt: skip
+    assert found[0] == {"client": "1.2.3.4", "hour": "01/Mar:00", "path": "/a", "status": 200, "size": 17, "more": None}
     assert [(row["path"], row["size"], row["more"]) for row in found] == [
-        ("/a", 17, None), ("/b", None, None), ("/a", 25, "rest")
-    ]  # fmt: skip
+        ("/a", 17, None),
+        ("/b", None, None),
+        ("/a", 25, "rest"),
+    ]
     clients = rows.group_by("client").agg(n=mr.count(), size=mr.sum("size"))
     assert clients.collect(mr.Local(2)) == [
-        {"client": "1.2.3.4", "n": 2, "size": 42}, {"client": "5.6.7.8", "n": 1, "size": None}
-    ]  # fmt: skip
+        {"client": "1.2.3.4", "n": 2, "size": 42},
+        {"client": "5.6.7.8", "n": 1, "size": None},
+    ]
     assert "▸ extract(" in clients.explain()
     assert list(rows.select("path").write_csv(tmp_path / "o.csv", single=True).read())[1:] == [
-        {"path": "/b"}, {"path": "/a"}
-    ]  # fmt: skip
+        {"path": "/b"},
+        {"path": "/a"},
+    ]
 
 
 def test_text_of_any_sort_is_taken(log, tmp_path):
@@ -62,8 +64,9 @@ def test_values_of_other_types(log):
         r"(?P<day>\d\S+) at (?P<price>.*)", types={"day": datetime.date, "price": "decimal(2)"}
     )
     assert rows.collect(HERE) == [
-        {"day": datetime.date(2026, 1, 31), "price": Decimal("1.50")}, {"day": None, "price": None}
-    ]  # fmt: skip
+        {"day": datetime.date(2026, 1, 31), "price": Decimal("1.50")},
+        {"day": None, "price": None},
+    ]
     assert mr.from_items(["é"]).extract("(?P<x>.)", types={"x": bytes}).collect(HERE) == [{"x": "é".encode()}]
 
 
@@ -74,12 +77,16 @@ def test_a_number_beyond_its_range_is_an_error():
             numbers.collect(HERE)
 
 
-@pytest.mark.parametrize(("arguments", "said"), [
-    (("(",), "invalid regular expression"), ((b"(?P<a>.)",), "the pattern must be a str"),
-    ((r"(\d)",), "no group has a name: write"),
-    ((r"(?P<size>.)", {"sise": int}), "unknown group: 'sise': did you mean 'size'"),
-    ((r"(?P<a>.)", {"a": "date2"}), "unknown type 'date2': write int, float"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("arguments", "said"),
+    [
+        (("(",), "invalid regular expression"),
+        ((b"(?P<a>.)",), "the pattern must be a str"),
+        ((r"(\d)",), "no group has a name: write"),
+        ((r"(?P<size>.)", {"sise": int}), "unknown group: 'sise': did you mean 'size'"),
+        ((r"(?P<a>.)", {"a": "date2"}), "unknown type 'date2': write int, float"),
+    ],
+)
 def test_patterns_that_make_no_sense(log, arguments, said):
     with pytest.raises(mr.UsageError, match=said):
         log.extract(*arguments)
@@ -96,9 +103,9 @@ def test_rows_and_pairs_are_no_text(log):
 
 def test_counts_are_rows_with_known_types(log):
     counts = log.words().count().named("word", "n")
-    assert counts.where(mr.col("n") > 2).collect(HERE) == [{"word": "\"GET", "n": 3}, {"word": "HTTP/1.1\"", "n": 3}]
+    assert counts.where(mr.col("n") > 2).collect(HERE) == [{"word": '"GET', "n": 3}, {"word": 'HTTP/1.1"', "n": 3}]
     assert counts.sort_by("n", descending=True).take(1, HERE)[0]["n"] == 3
-    assert log.words().top(1).named("word", "n").collect(HERE) == [{"word": "\"GET", "n": 3}]
+    assert log.words().top(1).named("word", "n").collect(HERE) == [{"word": '"GET', "n": 3}]
     assert log.named("line").select(size=mr.col("line").length()).take(1, HERE) == [{"size": 44}]
 
 
@@ -115,8 +122,10 @@ def test_what_functions_return_has_the_types_that_are_stated():
     pairs = mr.from_items([("a", 1), (b"b", np.int64(2)), ("c", None)]).map(tuple)
     rows = pairs.named(k=str, v=int)
     assert rows.group_by("k").agg(v=mr.sum("v")).collect(HERE) == [
-        {"k": "a", "v": 1}, {"k": "b", "v": 2}, {"k": "c", "v": None}
-    ]  # fmt: skip
+        {"k": "a", "v": 1},
+        {"k": "b", "v": 2},
+        {"k": "c", "v": None},
+    ]
     assert pairs.map(lambda pair: (str(pair[0]), 1)).reduce_by_key(mr.Count()).named(k=str, n=int).size(HERE) == 3
     mixed = mr.from_items([(1, np.float32(0.5), np.bool_(True), [1])]).named(a=float, b=float, c=bool, d="json")
     assert repr(mixed.collect(HERE)) == repr([{"a": 1.0, "b": 0.5, "c": True, "d": [1]}])
@@ -133,24 +142,37 @@ def test_what_functions_return_has_the_types_that_are_stated():
     assert dicts.collect(HERE) == [{"a": "x", "b": 1}]
 
 
-@pytest.mark.parametrize(("element", "said"), [
-    (("a", 1.5), "'v' must be int, got float: 1.5"), (("a", "1"), "got str: '1'"), (("a", True), "got bool"),
-    ((1, 1), "'k' must be string"), ((b"\xff", 1), "'k' must be string, got bytes"), (("a",), "different length"),
-    (("a", 1 << 63), "out of int64 range"), (("a", datetime.date(2026, 1, 1)), "got date"),
-    ("ab", "different length: str: 'ab'"), ({"k": "a"}, r"KeyError: .*has no key 'v'.*{'k': 'a'}.*rename\(\)"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("element", "said"),
+    [
+        (("a", 1.5), "'v' must be int, got float: 1.5"),
+        (("a", "1"), "got str: '1'"),
+        (("a", True), "got bool"),
+        ((1, 1), "'k' must be string"),
+        ((b"\xff", 1), "'k' must be string, got bytes"),
+        (("a",), "different length"),
+        (("a", 1 << 63), "out of int64 range"),
+        (("a", datetime.date(2026, 1, 1)), "got date"),
+        ("ab", "different length: str: 'ab'"),
+        ({"k": "a"}, r"KeyError: .*has no key 'v'.*{'k': 'a'}.*rename\(\)"),
+    ],
+)
 def test_other_elements_are_errors_that_name_the_column(element, said):
     with pytest.raises(mr.UserCodeError, match=said):
         mr.from_items([element]).named(k=str, v=int).collect(HERE)
 
 
-@pytest.mark.parametrize(("make", "said"), [
-    (lambda: mr.read_text("x").named("a", "b"), "got 2 names for elements with 1"),
-    (lambda: mr.read_text("x").words().count().named("a"), "got 1 names for elements with 2"),
-    (lambda: mr.from_items([1]).named("a"), "is unknown: declare it, as in named.a=int"),
-    (lambda: mr.from_items([1]).named(), "a distinct str"), (lambda: mr.from_items([1]).named(a=set), "unknown type"),
-    (lambda: mr.read_text("x").words().count().named("a", "a"), "a distinct str"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("make", "said"),
+    [
+        (lambda: mr.read_text("x").named("a", "b"), "got 2 names for elements with 1"),
+        (lambda: mr.read_text("x").words().count().named("a"), "got 1 names for elements with 2"),
+        (lambda: mr.from_items([1]).named("a"), "is unknown: declare it, as in named.a=int"),
+        (lambda: mr.from_items([1]).named(), "a distinct str"),
+        (lambda: mr.from_items([1]).named(a=set), "unknown type"),
+        (lambda: mr.read_text("x").words().count().named("a", "a"), "a distinct str"),
+    ],
+)
 def test_names_that_do_not_fit(make, said):
     with pytest.raises(mr.UsageError, match=said):
         make()
@@ -162,11 +184,14 @@ def test_names_that_do_not_fit(make, said):
 def test_what_a_pattern_finds_in_a_column(tmp_path):
     (tmp_path / "x.csv").write_text("t,n\nin 12 ms,1\nnever,2\n,3\n")
     rows = mr.read_csv(tmp_path / "x.csv")
-    made = rows.select(a=mr.col("t").extract(r"(\d+) ms"), b=mr.col("t").extract("n.?"), c=mr.col("t").extract(
-        "(?P<x>i)(?P<y>n)", "y"))  # fmt: skip
+    made = rows.select(
+        a=mr.col("t").extract(r"(\d+) ms"), b=mr.col("t").extract("n.?"), c=mr.col("t").extract("(?P<x>i)(?P<y>n)", "y")
+    )
     assert [tuple(row.values()) for row in made.collect(HERE)] == [
-        ("12", "n ", "n"), (None, "ne", None), (None, None, None)
-    ]  # fmt: skip
+        ("12", "n ", "n"),
+        (None, "ne", None),
+        (None, None, None),
+    ]
     groups = rows.with_columns(ms=mr.col("t").extract(r"\d+")).group_by("ms").agg(n=mr.sum("n"))
     assert groups.collect(HERE) == [{"ms": None, "n": 5}, {"ms": "12", "n": 1}]
     assert len(made.write_csv(tmp_path / "o.csv", single=True, executor=HERE).outputs) == 1

@@ -140,11 +140,15 @@ def test_only_the_number_of_rows_is_wanted(rows):
 
 
 @pytest.mark.sampled(2)
-@pytest.mark.parametrize("steps", [
-    lambda rows: rows, lambda rows: rows.where(col("k") < 7),
-    pytest.param(lambda rows: rows.with_columns(w=col("k") * 2**61), marks=pytest.mark.slow),
-    pytest.param(lambda rows: rows.where(col("k") * 2**61 >= 0), marks=pytest.mark.slow),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "steps",
+    [
+        lambda rows: rows,
+        lambda rows: rows.where(col("k") < 7),
+        pytest.param(lambda rows: rows.with_columns(w=col("k") * 2**61), marks=pytest.mark.slow),
+        pytest.param(lambda rows: rows.where(col("k") * 2**61 >= 0), marks=pytest.mark.slow),
+    ],
+)
 def test_faulty_rows_count_as_those_of_collect(tmp_path, steps):
     """They end the job, or are left out, even if nobody needs their values."""
     lines = [f"{number % 4},{number}" for number in range(150_000)]
@@ -160,10 +164,15 @@ def test_faulty_rows_count_as_those_of_collect(tmp_path, steps):
 # ---- conditions behind joins, groups and sorts ---------------------------------------------------
 
 CONDITIONS = {
-    "left": col("a") > 3, "key": col("k") == 2, "right": col("b") > 3, "null": col("b").is_null(),
-    "both": (col("a") < 7) & (col("b") < 7), "mixed": (col("a") < col("b")) & (col("k") < 3),
-    "renamed": col("t_right") == "x", "fails": col("a") * 2 > 3,
-}  # fmt: skip
+    "left": col("a") > 3,
+    "key": col("k") == 2,
+    "right": col("b") > 3,
+    "null": col("b").is_null(),
+    "both": (col("a") < 7) & (col("b") < 7),
+    "mixed": (col("a") < col("b")) & (col("k") < 3),
+    "renamed": col("t_right") == "x",
+    "fails": col("a") * 2 > 3,
+}
 EARLY = {"inner": 6, "left": 2, "semi": 2, "anti": 2, "right": 3, "outer": 0}
 """For each join, how many of the conditions are wholly in front of it."""
 

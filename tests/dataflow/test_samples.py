@@ -52,7 +52,7 @@ DATASETS = {
     "groups": lambda: mr.from_items(range(3000)).key_by(str).group_by_key(),
     "kept": lambda: mr.from_items(range(3000)).map(lambda n: (n, 1 << n % 99, {"a": [n]})).checkpoint(),
     "union": lambda: mr.read_text("a.txt").union(mr.from_items(range(900))),
-}  # fmt: skip
+}
 
 
 @pytest.mark.sampled(4)
@@ -105,10 +105,16 @@ def test_what_else_the_job_does_makes_no_difference():
     assert {alone.count(word) for word in set(alone)} and len(set(shuffled.collect(HERE))) * 5 == shuffled.size(HERE)
 
 
-@pytest.mark.parametrize(("arguments", "said"), [
-    ((2.0,), "a fraction from 0 to 1, .* got 2"), ((True,), "got True"), (("a",), "got 'a'"),
-    ((float("nan"),), "got nan"), ((0.1, "x"), "seed .* must be an integer, got 'x'"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("arguments", "said"),
+    [
+        ((2.0,), "a fraction from 0 to 1, .* got 2"),
+        ((True,), "got True"),
+        (("a",), "got 'a'"),
+        ((float("nan"),), "got nan"),
+        ((0.1, "x"), "seed .* must be an integer, got 'x'"),
+    ],
+)
 def test_what_is_no_fraction_is_refused(arguments, said):
     with pytest.raises(mr.UsageError, match=said):
         mr.from_items([1]).sample(*arguments)

@@ -63,7 +63,7 @@ MIXES = {
         lambda path, **how: words.map(len).count().map(doubled).write_tsv(path, reducers=5, **how),
         lambda path, **how: words.map(len).size(**how),
     ],
-}  # fmt: skip
+}
 
 
 @pytest.mark.sampled(4)
@@ -108,8 +108,10 @@ def test_a_function_is_called_once_for_all_ends_but_for_part_files_and_a_result_
 
 
 def test_a_stream_is_read_once_or_refused(tmp_path, words):
-    script = "import mrcore as mr; words = mr.read_text('-').words(); counts = words.count(); " \
-        "print([found.elements or found.number for found in mr.run([{}], executor=mr.Inline())])"  # fmt: skip
+    script = (
+        "import mrcore as mr; words = mr.read_text('-').words(); counts = words.count(); "
+        "print([found.elements or found.number for found in mr.run([{}], executor=mr.Inline())])"
+    )
     shared = "counts.top(1).collect(run=False), counts.collect(run=False), words.size(run=False)"
     apart = "counts.size(run=False), words.map(len).collect(run=False)"
     kept = "counts.size(run=False), words.checkpoint().map(len).collect(run=False)"
@@ -272,16 +274,22 @@ def test_a_resumed_job_makes_the_end_that_was_edited_again(tmp_path, words):
 # ---- what is refused ------------------------------------------------------------------------------
 
 
-@each(("ends", "said"), [
-    (lambda words: [words.collect()], "not a job: .*created with run=False"),
-    (lambda words: [], "not a job"),
-    (lambda words: words, r"not a job: .* call its own run\(\)"),
-    (lambda words: words.size(run=False), "expected a list of sinks"),
-    (lambda words: [words.write_text("", overwrite=True, run=False)], "empty output path"),
-    (lambda words: [words.write_text("a", run=False), words.write_text("a", run=False)], "two outputs overlap"),
-    (lambda words: [words.write_text("a", run=False), words.write_text("a/b", single=True, run=False)], "two outputs"),
-    (lambda words: [words.size(HERE, run=False)], "pass them to mr.run"),
-])  # fmt: skip
+@each(
+    ("ends", "said"),
+    [
+        (lambda words: [words.collect()], "not a job: .*created with run=False"),
+        (lambda words: [], "not a job"),
+        (lambda words: words, r"not a job: .* call its own run\(\)"),
+        (lambda words: words.size(run=False), "expected a list of sinks"),
+        (lambda words: [words.write_text("", overwrite=True, run=False)], "empty output path"),
+        (lambda words: [words.write_text("a", run=False), words.write_text("a", run=False)], "two outputs overlap"),
+        (
+            lambda words: [words.write_text("a", run=False), words.write_text("a/b", single=True, run=False)],
+            "two outputs",
+        ),
+        (lambda words: [words.size(HERE, run=False)], "pass them to mr.run"),
+    ],
+)
 def test_ends_that_cannot_be_one_job(words, ends, said, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     with pytest.raises((mr.UsageError, mr.OutputExistsError), match=said):

@@ -58,12 +58,16 @@ def test_one_job_writes_a_file_ordered_parts_and_counts(tmp_path):
     (tmp_path / "in").write_bytes(b"\n".join(lines))
     text = mr.read_text(tmp_path / "in")
     ordered = text.sort(numeric=True)
-    *written, counts = mr.run([
-        ordered.write_text(tmp_path / "one.txt.gz", run=False),
-        ordered.write_text(tmp_path / "parts", reducers=3, run=False),
-        ordered.map(bytes.strip).write_text(tmp_path / "mapped", reducers=2, run=False),
-        text.count().collect(run=False),
-    ], executor=HERE, split="16KiB")  # fmt: skip
+    *written, counts = mr.run(
+        [
+            ordered.write_text(tmp_path / "one.txt.gz", run=False),
+            ordered.write_text(tmp_path / "parts", reducers=3, run=False),
+            ordered.map(bytes.strip).write_text(tmp_path / "mapped", reducers=2, run=False),
+            text.count().collect(run=False),
+        ],
+        executor=HERE,
+        split="16KiB",
+    )
     assert [len(result.outputs) for result in written] == [1, 3, 2]
     assert all(list(result.read()) == sorted(lines, key=int) for result in written)
     assert sum(count for _, count in counts.elements) == len(lines)
@@ -78,14 +82,17 @@ def test_a_pipe_is_sorted_and_cached():
     assert (done.stdout, done.stderr) == (b"[b'a', b'b'] [b'a', b'b']\n", b"")
 
 
-@pytest.mark.parametrize(("make", "said"), [
-    (lambda path: mr.read_text(path).sort(2), "must be a str such as '2,2n'"),
-    (lambda path: mr.read_text(path).sort(separator=9), "must be one character"),
-    (lambda path: mr.read_text(path).sort(numeric=True, month=True), "incompatible"),
-    (lambda path: mr.read_text(path).count().sort(numeric=True), "the others are for text"),
-    (lambda path: mr.read_text(path).extract("(?P<a>.)").sort(), "needs columns"),
-    (lambda path: mr.read_text(path, follow=True).sort(), "unbounded"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("make", "said"),
+    [
+        (lambda path: mr.read_text(path).sort(2), "must be a str such as '2,2n'"),
+        (lambda path: mr.read_text(path).sort(separator=9), "must be one character"),
+        (lambda path: mr.read_text(path).sort(numeric=True, month=True), "incompatible"),
+        (lambda path: mr.read_text(path).count().sort(numeric=True), "the others are for text"),
+        (lambda path: mr.read_text(path).extract("(?P<a>.)").sort(), "needs columns"),
+        (lambda path: mr.read_text(path, follow=True).sort(), "unbounded"),
+    ],
+)
 def test_what_cannot_be_sorted_is_refused_at_once(path, make, said):
     with pytest.raises(UsageError, match=said):
         make(path)

@@ -16,16 +16,19 @@ def rows(tmp_path_factory):
 
 
 @pytest.mark.parametrize("executor", [mr.Inline(memory="1GiB"), pytest.param(mr.Local(2), marks=pytest.mark.slow)])
-@pytest.mark.parametrize(("query", "wanted"), [
-    (lambda rows: rows.sort("v").unique("k", keep="first"), [2, 1]),
-    (lambda rows: rows.sort_by("v").agg(v=mr.last("v")), [ROWS]),
-    (lambda rows: rows.sort("v").filter(v > 2).group_by("k").head(2), [4, 6, 3, 5]),
-    (lambda rows: rows.sort("v").sort("k").head(3), [2, 4, 6]),
-    (lambda rows: rows.sort("v").map(dict).named(k=int, v=int).group_by("k").last(), [ROWS, ROWS - 1]),
-    (lambda rows: rows.with_columns(mr.col("text").str.split(" ")).sort("v").unique("k", keep="first"), [2, 1]),
-    (lambda rows: rows.with_columns(w=v.shift()).group_by("k").agg(v.first()), [ROWS, ROWS - 1]),
-    (lambda rows: rows.select(v=(v.rank("ordinal") - v).abs().max()), [0]),
-    (lambda rows: rows.select(v=(v.shift(-1) - v).n_unique()), [2]),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("query", "wanted"),
+    [
+        (lambda rows: rows.sort("v").unique("k", keep="first"), [2, 1]),
+        (lambda rows: rows.sort_by("v").agg(v=mr.last("v")), [ROWS]),
+        (lambda rows: rows.sort("v").filter(v > 2).group_by("k").head(2), [4, 6, 3, 5]),
+        (lambda rows: rows.sort("v").sort("k").head(3), [2, 4, 6]),
+        (lambda rows: rows.sort("v").map(dict).named(k=int, v=int).group_by("k").last(), [ROWS, ROWS - 1]),
+        (lambda rows: rows.with_columns(mr.col("text").str.split(" ")).sort("v").unique("k", keep="first"), [2, 1]),
+        (lambda rows: rows.with_columns(w=v.shift()).group_by("k").agg(v.first()), [ROWS, ROWS - 1]),
+        (lambda rows: rows.select(v=(v.rank("ordinal") - v).abs().max()), [0]),
+        (lambda rows: rows.select(v=(v.shift(-1) - v).n_unique()), [2]),
+    ],
+)
 def test_the_order_of_a_sort_reaches_the_next_shuffle(rows, query, wanted, executor):
     assert [row["v"] for row in query(rows).collect(executor)] == wanted

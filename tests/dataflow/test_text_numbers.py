@@ -108,9 +108,9 @@ def test_other_text_behind_the_sample_is_an_error(read):
         read(f"k,v\n{FILL}a,soon\n").sort("v").collect(INLINE)
 
 
-@pytest.mark.parametrize(("value", "options", "total"), [
-    ("soon", {"nulls": ["soon"]}, 9), ('"1,200"', {"thousands": ","}, 1209),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("value", "options", "total"), [("soon", {"nulls": ["soon"]}, 9), ('"1,200"', {"thousands": ","}, 1209)]
+)
 def test_text_that_looks_like_numbers_is_named(read, capsys, value, options, total):
     text, option = f"k,v\na,9\nb,{value}\n", "--" + next(iter(options)).removesuffix("s")
     read(text).agg(v=mr.min("v"))
@@ -122,10 +122,16 @@ def test_text_that_looks_like_numbers_is_named(read, capsys, value, options, tot
     assert column(read(text, **options).agg(v=mr.sum("v"))) == [total]
 
 
-@pytest.mark.parametrize("keys", [
-    ["3.1", "3.10", "3.9"], ["12345678901234567890", "12345678901234567891"], ["0.5", "9007199254740993"],
-    ["12000", "12E3"], ["1700000000.123456789", "1700000000.123456790"],
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "keys",
+    [
+        ["3.1", "3.10", "3.9"],
+        ["12345678901234567890", "12345678901234567891"],
+        ["0.5", "9007199254740993"],
+        ["12000", "12E3"],
+        ["1700000000.123456789", "1700000000.123456790"],
+    ],
+)
 def test_keys_that_parsing_would_merge_stay_apart(read, capsys, keys):
     text = "k,v\n" + "".join([f"a,{key}\n" for key in keys])
     assert column(read(text)) == column(read(text).group_by("v").agg(n=mr.count())) == keys

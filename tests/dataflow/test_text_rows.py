@@ -84,10 +84,12 @@ def test_counts_filter_sort_and_join_on_either_side(corpus, tmp_path):
         (counts.join(kinds, on="word").sort_by("word"), joined),
         (kinds.join(counts, on="word").select("word", "count", "kind").sort_by("word"), joined),
         (counts.where(count > 50).sort_by("count", "word"), frequent),
-        (counts.join(corpus[0].words().top(2), on="word", how="anti").group_by(one=mr.lit(1)).agg(n=mr.count()),
-         [(1, len(wanted) - 2)]),
+        (
+            counts.join(corpus[0].words().top(2), on="word", how="anti").group_by(one=mr.lit(1)).agg(n=mr.count()),
+            [(1, len(wanted) - 2)],
+        ),
         (corpus[0].words().where(word != "w1").count(), [pair for pair in wanted.items() if pair[0] != "w1"]),
-    ):  # fmt: skip
+    ):
         assert values(rows) == expected
         assert_native(rows, tmp_path)
     assert values(counts.union(counts, counts.union(counts)).where(word == "w1")) == [("w1", wanted["w1"])] * 4

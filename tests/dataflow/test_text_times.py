@@ -63,9 +63,20 @@ def test_a_type_has_a_format_that_other_stages_do_not_apply_again(read, tmp_path
     assert [row["day"] for row in rows.write_csv(tmp_path / "out", executor=HERE).read()] == wanted[::-1]
 
 
-@pytest.mark.parametrize("values", some([
-    ["25/12/2025", "03/02/2026"], ["12-25-2025", "2-3-2026"], ["25.12.2025", "2026-02-03"], ["12/25/25", "2/3/26"]
-], 0, 1, rest="slow"))  # fmt: skip
+@pytest.mark.parametrize(
+    "values",
+    some(
+        [
+            ["25/12/2025", "03/02/2026"],
+            ["12-25-2025", "2-3-2026"],
+            ["25.12.2025", "2026-02-03"],
+            ["12/25/25", "2/3/26"],
+        ],
+        0,
+        1,
+        rest="slow",
+    ),
+)
 def test_the_values_decide_the_order_once(read, tier, capsys, values):
     assert column(read(values, types={"day": "date"})) == [CHRISTMAS, FEBRUARY]
     assert capsys.readouterr().err.count(f"first ({'DMY' if values[0] > '2' else 'MDY'}), as {values[0]!r} shows") == 1
@@ -104,10 +115,20 @@ def test_orders_that_contradict_each_other_are_asked_for(read):
 
 
 @pytest.mark.sampled(4)
-@pytest.mark.parametrize("values", some([
-    ["25/12/2025", "03/02/2026"], ["25/Dec/2025:00:00:00 +0000", "03/Feb/2026:00:00:00 +0000"],
-    ["Thu, 25 Dec 2025", "Tue, 03 Feb 2026"], ["25.12.2025", "03.02.2026 00:00"],
-], 0, 2, rest="slow"))  # fmt: skip
+@pytest.mark.parametrize(
+    "values",
+    some(
+        [
+            ["25/12/2025", "03/02/2026"],
+            ["25/Dec/2025:00:00:00 +0000", "03/Feb/2026:00:00:00 +0000"],
+            ["Thu, 25 Dec 2025", "Tue, 03 Feb 2026"],
+            ["25.12.2025", "03.02.2026 00:00"],
+        ],
+        0,
+        2,
+        rest="slow",
+    ),
+)
 def test_text_that_has_times_is_compared_as_times(read, tier, capsys, values):
     early, late = values
     rows = tier(read([late, early]))
@@ -271,14 +292,21 @@ def test_a_stream_reads_the_order_of_day_and_month(tmp_path, capsys):
     assert [start[:10] for start in starts] == ["2025-12-25", "2026-02-03"]
 
 
-@pytest.mark.parametrize(("made", "counter", "what"), [
-    (col("day").cast(int), "values_not_converted", "are not ints"),
-    (col("day").cast(float), "values_not_converted", "are not numbers"),
-    (col("day").timestamp(), "values_not_converted", "are not dates or times"),
-    (mr.coalesce(col("day").year() + col("day").date().month(), 0), "values_not_converted", "are not dates or times"),
-    (col("day").date(format="%Y%m%d"), "values_not_converted", "are not dates or times in the format '%Y%m%d'"),
-    (col("day").extract("[0-9]"), "values_not_matched", "do not match '[0-9]'"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("made", "counter", "what"),
+    [
+        (col("day").cast(int), "values_not_converted", "are not ints"),
+        (col("day").cast(float), "values_not_converted", "are not numbers"),
+        (col("day").timestamp(), "values_not_converted", "are not dates or times"),
+        (
+            mr.coalesce(col("day").year() + col("day").date().month(), 0),
+            "values_not_converted",
+            "are not dates or times",
+        ),
+        (col("day").date(format="%Y%m%d"), "values_not_converted", "are not dates or times in the format '%Y%m%d'"),
+        (col("day").extract("[0-9]"), "values_not_matched", "do not match '[0-9]'"),
+    ],
+)
 def test_a_conversion_says_how_many_values_failed_and_shows_the_first(tmp_path, tier, capsys, made, counter, what):
     (tmp_path / "a.csv").write_text("n,day\n" + "1,20260203\n1,\n" * 700 + "1,soon\n" + "1,later\n1,20260203\n" * 700)
     rows = tier(mr.read_csv(tmp_path / "a.csv")).select("n", made=made)
@@ -298,9 +326,9 @@ def test_extract_tells_of_lines_and_values_and_takes_formats(tmp_path, capsys):
     assert "type int became null: 1, which is '-' in " in values
 
 
-@pytest.mark.parametrize(("value", "option"), [
-    ("1770112800", "unit"), ("1770112800000", "unit"), ("03/02/2026", "format")
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("value", "option"), [("1770112800", "unit"), ("1770112800000", "unit"), ("03/02/2026", "format")]
+)
 def test_no_time_at_all_is_an_error_whose_advice_works(tmp_path, value, option):
     (tmp_path / "a.log").write_text(f"at {value}\n")
     rows = mr.read_text(tmp_path / "a.log").extract(r"at (?P<day>.*)")
@@ -339,10 +367,15 @@ def test_rows_without_a_time_are_told(read, tier, capsys):
     assert "1, which is 'soon' in " in values and rows.endswith("not a time: 1")
 
 
-@pytest.mark.parametrize(("kind", "late"), [
-    ("date", "03/02/2026"), ("date", "2026-02-03 10:00"), ("date", "03/02/2026 10:00"),
-    ("timestamp(%Y%m%d)", "2026-02-03"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("kind", "late"),
+    [
+        ("date", "03/02/2026"),
+        ("date", "2026-02-03 10:00"),
+        ("date", "03/02/2026 10:00"),
+        ("timestamp(%Y%m%d)", "2026-02-03"),
+    ],
+)
 def test_the_advice_for_a_value_that_a_type_refuses_works(read, kind, late):
     values = ["20251225", "20251225", late]
     with pytest.raises(mr.BadRecordError, match=re.escape(late)) as error:
@@ -353,8 +386,11 @@ def test_the_advice_for_a_value_that_a_type_refuses_works(read, kind, late):
 def test_a_schema_has_formats_with_blanks_and_commas():
     columns = read_schema("my id int, at timestamp(%b %d, %Y (%H)), day date(dmy), price decimal(2)")
     assert [(one.name, one.type, one.format) for one in columns] == [
-        ("my id", "int", ""), ("at", "timestamp", "%b %d, %Y (%H)"), ("day", "date", "DMY"), ("price", "decimal(2)", "")
-    ]  # fmt: skip
+        ("my id", "int", ""),
+        ("at", "timestamp", "%b %d, %Y (%H)"),
+        ("day", "date", "DMY"),
+        ("price", "decimal(2)", ""),
+    ]
 
 
 def test_formats_pass_through_the_command_schema_and_a_pipe(shell):
@@ -497,11 +533,14 @@ def test_two_columns_of_times_keep_their_nanoseconds(tmp_path):
     assert column(rows.select(a=mr.max_horizontal(col("a"), col("b"))), "a") == [late] * 3
 
 
-@pytest.mark.parametrize(("values", "bound"), [
-    (["1958", "1975-11-21", "1994-00-00", "1999-05-01", "2004", "2010-06-01", "2011-06-01"], "1990-01-01"),
-    (["2024.01.15", "2024.01.15.1", "2024.02.20"], "2024.01.15"),
-    ([f"20260302T{number:06}" for number in range(1, 200)], "20260302T000050"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("values", "bound"),
+    [
+        (["1958", "1975-11-21", "1994-00-00", "1999-05-01", "2004", "2010-06-01", "2011-06-01"], "1990-01-01"),
+        (["2024.01.15", "2024.01.15.1", "2024.02.20"], "2024.01.15"),
+        ([f"20260302T{number:06}" for number in range(1, 200)], "20260302T000050"),
+    ],
+)
 def test_partial_dates_versions_and_ids_keep_the_order_of_their_text(read, values, bound):
     rows = read(values[1:] + values[:1])
     assert column(rows.sort("day")) == values

@@ -60,14 +60,21 @@ def expressions(lib):
     made |= {f"from {unit}": lib.from_epoch(t.dt.epoch(unit), unit) for unit in ("ns", "us", "ms", "s", "d")}
     local = t.dt.replace_time_zone("UTC").dt.convert_time_zone("America/New_York")
     return made | {
-        "clock": t.dt.to_string(OF_CLOCKS), "longer": u - t > timedelta(9), "shorter": e - d <= timedelta(hours=-36),
+        "clock": t.dt.to_string(OF_CLOCKS),
+        "longer": u - t > timedelta(9),
+        "shorter": e - d <= timedelta(hours=-36),
         "offsets": t.dt.replace_time_zone("UTC").dt.to_string("%z %:z %::z %:::z %Z %+"),
-        "local hour": local.dt.hour(), "local date": local.dt.date(), "local": local.dt.replace_time_zone(None),
-        "built": lib.date(2026, 2, d.dt.weekday()), "recent": t > lib.datetime(1990, 5, 6, 7, 8, 9, 10),
-        "old": d < lib.date(1990, 5, 6), "soon": t + lib.duration(weeks=1, hours=-2, milliseconds=3),
+        "local hour": local.dt.hour(),
+        "local date": local.dt.date(),
+        "local": local.dt.replace_time_zone(None),
+        "built": lib.date(2026, 2, d.dt.weekday()),
+        "recent": t > lib.datetime(1990, 5, 6, 7, 8, 9, 10),
+        "old": d < lib.date(1990, 5, 6),
+        "soon": t + lib.duration(weeks=1, hours=-2, milliseconds=3),
         "of parts": lib.datetime(t.dt.year(), t.dt.month(), 1, t.dt.hour(), 5, microsecond=t.dt.millisecond()),
-        "local text": local.dt.strftime("%F %T"), "local epoch": local.dt.epoch(),
-    }  # fmt: skip
+        "local text": local.dt.strftime("%F %T"),
+        "local epoch": local.dt.epoch(),
+    }
 
 
 def written(frame, path, **types):
@@ -104,9 +111,11 @@ def test_formats_read_what_polars_reads(tmp_path, suffix):
     pl = pytest.importorskip("polars")
     times = pl.Series([*drawn()["t"], datetime(2069, 5, 6)]).dt.replace_time_zone("UTC")
     bad = pl.Series(["x", "2026-13-01 00:00:00", "31/Feb/2026:00:00:00 +0000", "ü", "2026-01-31 25:00:00"])
-    local = times.filter(times.dt.year() >= 1970).dt.convert_time_zone("Asia/Kolkata").append(
-        pl.Series([None], dtype=pl.Datetime("us", "Asia/Kolkata"))
-    )  # fmt: skip
+    local = (
+        times.filter(times.dt.year() >= 1970)
+        .dt.convert_time_zone("Asia/Kolkata")
+        .append(pl.Series([None], dtype=pl.Datetime("us", "Asia/Kolkata")))
+    )
     texts = {f"s{at}": pl.concat([local.dt.to_string(form), bad] * 30) for at, form in enumerate(FORMATS)}
     frame = pl.DataFrame(texts).with_row_index("n")
 
@@ -206,34 +215,37 @@ def test_a_stream_parses_filters_and_groups_by_times(tmp_path):
     assert found == [("2026-01-01", "Fri", "4"), ("2026-01-01", "Sat", "4"), ("2026-02-01", "Mon", "4")]
 
 
-@pytest.mark.parametrize(("make", "message"), [
-    (lambda x: x.dt.truncate("1H"), "every='1H' is not a duration: write it with its unit"),
-    (lambda x: x.dt.truncate("0d"), "more than 0"),
-    (lambda x: x.dt.truncate("-1mo"), "more than 0"),
-    (lambda x: x.dt.round("1mo1d"), "do not mix"),
-    (lambda x: x.dt.truncate("1w1d"), "write 8d"),
-    (lambda x: x.dt.truncate(x), "must be the same for all rows"),
-    (lambda x: x.dt.offset_by(3), "by=3 is not a duration"),
-    (lambda x: x.dt.offset_by("99999y"), "less than 36,000 years"),
-    (lambda x: x.dt.strftime("%Q"), "unknown directive %Q"),
-    (lambda x: x.dt.strftime("100%"), "unknown directive %"),
-    (lambda x: x.dt.strftime(7), "invalid time format: 7"),
-    (lambda x: x.dt.epoch("h"), "time_unit='h': use one of"),
-    (lambda x: x.dt.total_days(), "not defined for string: it takes the difference"),
-    (lambda x: col("n").dt.weekday(), "not defined for int: .*from_epoch"),
-    (lambda x: mr.date(2026, 2, 30), r"date\(2026, 2, 30\): day is out of range"),
-    (lambda x: mr.duration(days=col("n")), "must be the same for all rows: add an int column to a date"),
-    (lambda x: x * timedelta(1), "not defined for"),
-    (lambda x: x.dt.convert_time_zone("Mars"), "unknown time zone 'Mars'"),
-    (lambda x: x.dt.convert_time_zone("Asia/Tokyo").dt.strftime("%T%z"), "cannot write the offset"),
-    (lambda x: x.str.to_date("yyyy-MM-dd"), "invalid time format"),
-    (lambda x: x.str.to_date("%Y-%M-%d"), "%m is the month"),
-    (lambda x: x.str.to_datetime("%F %I:%M"), "needs both %I and %p"),
-    (lambda x: x.str.to_date("%Y-%W"), "incomplete week date"),
-    (lambda x: x.str.to_date("%F", exact=False), "str.extract"),
-    (lambda x: x.str.to_datetime(time_zone="Asia/Tokyo"), "needs a format"),
-    (lambda x: x.str.strptime("%F"), r"write str.to_datetime\(format\)"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("make", "message"),
+    [
+        (lambda x: x.dt.truncate("1H"), "every='1H' is not a duration: write it with its unit"),
+        (lambda x: x.dt.truncate("0d"), "more than 0"),
+        (lambda x: x.dt.truncate("-1mo"), "more than 0"),
+        (lambda x: x.dt.round("1mo1d"), "do not mix"),
+        (lambda x: x.dt.truncate("1w1d"), "write 8d"),
+        (lambda x: x.dt.truncate(x), "must be the same for all rows"),
+        (lambda x: x.dt.offset_by(3), "by=3 is not a duration"),
+        (lambda x: x.dt.offset_by("99999y"), "less than 36,000 years"),
+        (lambda x: x.dt.strftime("%Q"), "unknown directive %Q"),
+        (lambda x: x.dt.strftime("100%"), "unknown directive %"),
+        (lambda x: x.dt.strftime(7), "invalid time format: 7"),
+        (lambda x: x.dt.epoch("h"), "time_unit='h': use one of"),
+        (lambda x: x.dt.total_days(), "not defined for string: it takes the difference"),
+        (lambda x: col("n").dt.weekday(), "not defined for int: .*from_epoch"),
+        (lambda x: mr.date(2026, 2, 30), r"date\(2026, 2, 30\): day is out of range"),
+        (lambda x: mr.duration(days=col("n")), "must be the same for all rows: add an int column to a date"),
+        (lambda x: x * timedelta(1), "not defined for"),
+        (lambda x: x.dt.convert_time_zone("Mars"), "unknown time zone 'Mars'"),
+        (lambda x: x.dt.convert_time_zone("Asia/Tokyo").dt.strftime("%T%z"), "cannot write the offset"),
+        (lambda x: x.str.to_date("yyyy-MM-dd"), "invalid time format"),
+        (lambda x: x.str.to_date("%Y-%M-%d"), "%m is the month"),
+        (lambda x: x.str.to_datetime("%F %I:%M"), "needs both %I and %p"),
+        (lambda x: x.str.to_date("%Y-%W"), "incomplete week date"),
+        (lambda x: x.str.to_date("%F", exact=False), "str.extract"),
+        (lambda x: x.str.to_datetime(time_zone="Asia/Tokyo"), "needs a format"),
+        (lambda x: x.str.strptime("%F"), r"write str.to_datetime\(format\)"),
+    ],
+)
 def test_mistakes_say_what_to_write(tmp_path, make, message):
     with pytest.raises(mr.UsageError, match=message):
         csv_of(tmp_path, "2026-01-31").select(y=make(col("x")))

@@ -13,17 +13,29 @@ pa, parquet = pytest.importorskip("pyarrow"), pytest.importorskip("pyarrow.parqu
 
 HERE, ZONE = mr.Inline(), "Europe/Berlin"
 MOMENTS = [  # around midnight and both changes of the clocks
-    datetime(2025, 12, 31, 23, 30), datetime(2026, 3, 28, 23, 10), datetime(2026, 3, 29, 12),
-    datetime(2026, 10, 25, 0, 30), datetime(2026, 10, 25, 1, 30), datetime(2026, 10, 24, 22, 30), None,
-]  # fmt: skip
+    datetime(2025, 12, 31, 23, 30),
+    datetime(2026, 3, 28, 23, 10),
+    datetime(2026, 3, 29, 12),
+    datetime(2026, 10, 25, 0, 30),
+    datetime(2026, 10, 25, 1, 30),
+    datetime(2026, 10, 24, 22, 30),
+    None,
+]
 USES = {
-    "year": lambda ts: ts.dt.year(), "hour": lambda ts: ts.dt.hour(), "weekday": lambda ts: ts.dt.weekday(),
-    "date": lambda ts: ts.dt.date(), "text": lambda ts: ts.dt.strftime("%F %T"),
-    "day": lambda ts: ts.dt.truncate("1d").dt.epoch(), "month": lambda ts: ts.dt.truncate("1mo").dt.epoch(),
-    "full hour": lambda ts: ts.dt.truncate("1h").dt.epoch(), "first": lambda ts: ts.dt.month_start().dt.epoch(),
-    "next day": lambda ts: ts.dt.offset_by("1d").dt.epoch(), "clock": lambda ts: ts.dt.replace_time_zone(None),
-    "later": lambda ts: (ts + timedelta(1)).dt.hour(), "filled": lambda ts: ts.fill_null(ts.max()).dt.day(),
-}  # fmt: skip
+    "year": lambda ts: ts.dt.year(),
+    "hour": lambda ts: ts.dt.hour(),
+    "weekday": lambda ts: ts.dt.weekday(),
+    "date": lambda ts: ts.dt.date(),
+    "text": lambda ts: ts.dt.strftime("%F %T"),
+    "day": lambda ts: ts.dt.truncate("1d").dt.epoch(),
+    "month": lambda ts: ts.dt.truncate("1mo").dt.epoch(),
+    "full hour": lambda ts: ts.dt.truncate("1h").dt.epoch(),
+    "first": lambda ts: ts.dt.month_start().dt.epoch(),
+    "next day": lambda ts: ts.dt.offset_by("1d").dt.epoch(),
+    "clock": lambda ts: ts.dt.replace_time_zone(None),
+    "later": lambda ts: (ts + timedelta(1)).dt.hour(),
+    "filled": lambda ts: ts.fill_null(ts.max()).dt.day(),
+}
 
 
 def stored(folder, zone=ZONE):

@@ -57,12 +57,15 @@ def test_a_union_has_the_elements_of_its_branches_one_after_the_other(words, exe
     assert words.count().union(words.map(len).count()).collect(executor)[3:] == [(b"to", 2), (2, 5), (3, 1)]
 
 
-@each(("step", "said"), [
-    (lambda words: words.union([b"be"]), r"union\(\) needs a dataset, .* got"),
-    (lambda words: words.union(words.distinct(approx=True)), r"call size\(\)"),
-    (lambda words: words.iterate(lambda it: None, 2), "must return a dataset, got NoneType"),
-    (lambda words: words.iterate(lambda it: it, -1), "rounds must be .* got -1"),
-])  # fmt: skip
+@each(
+    ("step", "said"),
+    [
+        (lambda words: words.union([b"be"]), r"union\(\) needs a dataset, .* got"),
+        (lambda words: words.union(words.distinct(approx=True)), r"call size\(\)"),
+        (lambda words: words.iterate(lambda it: None, 2), "must return a dataset, got NoneType"),
+        (lambda words: words.iterate(lambda it: it, -1), "rounds must be .* got -1"),
+    ],
+)
 def test_what_makes_no_dataset_is_refused(words, step, said):
     with pytest.raises(mr.UsageError, match=said):
         step(words)

@@ -66,9 +66,15 @@ def test_stop_words_are_native_in_every_kind_of_job_and_for_any_split(read, tmp_
 
 @pytest.mark.parametrize(
     ("given", "message"),
-    [("the", "pass a list"), ("german", "'english'"), (3, "pass a list"), ([None], "str or bytes"),
-     (["\udc80"], "pass its bytes"), (map(str, range(50_001)), "how='anti'")],
-)  # fmt: skip
+    [
+        ("the", "pass a list"),
+        ("german", "'english'"),
+        (3, "pass a list"),
+        ([None], "str or bytes"),
+        (["\udc80"], "pass its bytes"),
+        (map(str, range(50_001)), "how='anti'"),
+    ],
+)
 def test_other_stop_lists_are_refused(read, given, message):
     with pytest.raises(mr.UsageError, match=message):
         read("a").words(stop_words=given)

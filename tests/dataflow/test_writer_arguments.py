@@ -28,19 +28,22 @@ def test_counts_are_partitioned_as_rows(rows, tmp_path):
     assert parts_in(tmp_path / "out") == {"count=1/part-00000.tsv": "k\na\nb\n"}
 
 
-@pytest.mark.parametrize(("code", "said"), [
-    ('rows.write_csv("out", separator=";")', "write_tsv() tabs"),
-    ('rows.write_jsonl("out", overwrit=True, run=False)', "did you mean 'overwrite'"),
-    ('rows.write_parquet("out", compression="zstd")', "leave it out"),
-    ('rows.write_ipc("out", foo=1)', "write_ipc() has no argument 'foo'"),
-    ('rows.write_files("out.csv", foo=1)', "write_files() has no argument 'foo'"),
-    ('rows.write_text("out", partition_by="k")', "make rows with named()"),
-    ('rows.write_tsv("out", partition_by=mr.col("k"))', "needs names of columns"),
-    ('rows.submit("out", partition_by="k")', "such as write_csv()"),
-    ('rows.submit("out", state="state")', "only for a stream"),
-    ('mr.run([rows.write_csv("out", run=False)], executer=None)', "did you mean 'executor'"),
-    ('mr.submit([rows.write_csv("out", run=False)], executer=None)', "did you mean 'executor'"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("code", "said"),
+    [
+        ('rows.write_csv("out", separator=";")', "write_tsv() tabs"),
+        ('rows.write_jsonl("out", overwrit=True, run=False)', "did you mean 'overwrite'"),
+        ('rows.write_parquet("out", compression="zstd")', "leave it out"),
+        ('rows.write_ipc("out", foo=1)', "write_ipc() has no argument 'foo'"),
+        ('rows.write_files("out.csv", foo=1)', "write_files() has no argument 'foo'"),
+        ('rows.write_text("out", partition_by="k")', "make rows with named()"),
+        ('rows.write_tsv("out", partition_by=mr.col("k"))', "needs names of columns"),
+        ('rows.submit("out", partition_by="k")', "such as write_csv()"),
+        ('rows.submit("out", state="state")', "only for a stream"),
+        ('mr.run([rows.write_csv("out", run=False)], executer=None)', "did you mean 'executor'"),
+        ('mr.submit([rows.write_csv("out", run=False)], executer=None)', "did you mean 'executor'"),
+    ],
+)
 def test_a_wrong_argument_is_explained_and_still_a_type_error(rows, code, said):
     with pytest.raises(mr.UsageError) as error:
         eval(code, {"rows": rows, "mr": mr})

@@ -72,15 +72,18 @@ def test_a_compressed_file_without_lines_is_valid(ending):
     assert content(f"out.{ending}") and PLAIN[ending](content(f"out.{ending}")) == b""
 
 
-@pytest.mark.parametrize(("write", "text"), [
-    (lambda **how: rows().write_jsonl(**how), b'{"k":"a","v":1}\n{"k":"b","v":2}\n'),
-    (lambda **how: rows().write_tsv(**how), b"k\tv\na\t1\nb\t2\n"),
-    (lambda **how: rows().group_by("k").agg(v=mr.sum("v")).write_csv(**how), CSV),
-    (lambda **how: rows().sort_by("k").write_csv(**how), CSV),
-    (lambda **how: mr.read_text("in.csv").write_text(**how), CSV),
-    (lambda **how: mr.read_text("in.csv").count().write_tsv(**how), b"a,1\t1\nb,2\t1\nk,v\t1\n"),
-    (lambda **how: mr.read_text("in.csv").count().top(1).write_tsv(**how), b"a,1\t1\n"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("write", "text"),
+    [
+        (lambda **how: rows().write_jsonl(**how), b'{"k":"a","v":1}\n{"k":"b","v":2}\n'),
+        (lambda **how: rows().write_tsv(**how), b"k\tv\na\t1\nb\t2\n"),
+        (lambda **how: rows().group_by("k").agg(v=mr.sum("v")).write_csv(**how), CSV),
+        (lambda **how: rows().sort_by("k").write_csv(**how), CSV),
+        (lambda **how: mr.read_text("in.csv").write_text(**how), CSV),
+        (lambda **how: mr.read_text("in.csv").count().write_tsv(**how), b"a,1\t1\nb,2\t1\nk,v\t1\n"),
+        (lambda **how: mr.read_text("in.csv").count().top(1).write_tsv(**how), b"a,1\t1\n"),
+    ],
+)
 def test_each_kind_of_job_compresses_a_file_and_parts(write, text):
     plain = list(write(path="plain", **HERE).read())
     assert list(write(path="out.gz", **HERE).read()) == plain
@@ -142,14 +145,24 @@ def test_compressed_parts_are_listed_resumed_replaced_and_read():
 
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize("method", ["write_parquet", "write_ipc"])
-@pytest.mark.parametrize("make", some([
-    lambda many: many,
-    lambda many: many.filter(lambda row: row["id"] % 5),
-    lambda many: many.group_by("word").agg(x=mr.max("x"), ids=mr.collect("id")),
-    lambda many: many.group_by("word").agg(ids=mr.collect("id")).sort_by("word"),
-    lambda many: many.sort_by("word"),
-    lambda many: many.where(mr.col("id") < 0),
-], 0, 2, 5, rest="slow"), ids=["copy", "function", "groups", "sorted lists", "sorted", "empty"])  # fmt: skip
+@pytest.mark.parametrize(
+    "make",
+    some(
+        [
+            lambda many: many,
+            lambda many: many.filter(lambda row: row["id"] % 5),
+            lambda many: many.group_by("word").agg(x=mr.max("x"), ids=mr.collect("id")),
+            lambda many: many.group_by("word").agg(ids=mr.collect("id")).sort_by("word"),
+            lambda many: many.sort_by("word"),
+            lambda many: many.where(mr.col("id") < 0),
+        ],
+        0,
+        2,
+        5,
+        rest="slow",
+    ),
+    ids=["copy", "function", "groups", "sorted lists", "sorted", "empty"],
+)
 def test_one_table_has_the_same_bytes_for_any_split(method, make):
     made = make(many_rows(3000))
     result = getattr(made, method)("one", single=True, **HERE)
@@ -213,23 +226,29 @@ def test_zstd_without_its_library_is_refused_before_the_job(monkeypatch):
         rows().write_csv("out.csv.zst", run=False)
 
 
-@pytest.mark.parametrize("call", [
-    lambda url: rows().collect(mr.Local(workers=0, tmp=url)),
-    lambda url: mr.read_csv("in.csv", follow=True).write_csv(url, state="state"),
-    lambda url: mr.read_text("in.csv").count().write_view(url),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "call",
+    [
+        lambda url: rows().collect(mr.Local(workers=0, tmp=url)),
+        lambda url: mr.read_csv("in.csv", follow=True).write_csv(url, state="state"),
+        lambda url: mr.read_text("in.csv").count().write_view(url),
+    ],
+)
 def test_a_url_for_a_local_place_is_refused_before_anything_is_made(call):
     with pytest.raises(UsageError, match="cannot be a URL: s3://bucket/x: "):
         call("s3://bucket/x")
     assert os.listdir() == ["in.csv"]
 
 
-@pytest.mark.parametrize("call", [
-    lambda url: rows().write_csv(url, **HERE),
-    lambda url: rows().write_parquet(pathlib.Path(url), **HERE),
-    lambda url: mr.run(Words, "in.csv", url, **HERE),
-    lambda url: rows().collect(mr.Local(workers=0, skipped=url)),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "call",
+    [
+        lambda url: rows().write_csv(url, **HERE),
+        lambda url: rows().write_parquet(pathlib.Path(url), **HERE),
+        lambda url: mr.run(Words, "in.csv", url, **HERE),
+        lambda url: rows().collect(mr.Local(workers=0, skipped=url)),
+    ],
+)
 def test_an_invalid_url_is_refused_before_anything_is_made(call):
     with pytest.raises(UsageError, match=r"invalid output URL: s3://bucket/\.\./x: "):
         call("s3://bucket/../x")
@@ -237,11 +256,15 @@ def test_an_invalid_url_is_refused_before_anything_is_made(call):
 
 
 @pytest.mark.parametrize("how", [{"single": True}, {}, {"single": True, "compression": "gzip"}])
-@pytest.mark.parametrize("make", [
-    lambda found: found,
-    lambda found: found.filter(lambda row: True),
-    lambda found: found.group_by("=k").agg(v=mr.sum("v")),
-], ids=["native", "function", "groups"])  # fmt: skip
+@pytest.mark.parametrize(
+    "make",
+    [
+        lambda found: found,
+        lambda found: found.filter(lambda row: True),
+        lambda found: found.group_by("=k").agg(v=mr.sum("v")),
+    ],
+    ids=["native", "function", "groups"],
+)
 def test_formulas_are_escaped_only_if_that_is_asked_for(make, how):
     pathlib.Path("in.csv").write_bytes(text := b'=k,v\n"=a,b",-1\n@c,2\n')
     plain = gzip.decompress if "compression" in how else bytes
@@ -258,7 +281,7 @@ def test_each_end_of_a_stream_has_its_own_escaping_and_compression():
         found.write_csv("exact", compression="gzip", run=False),
         found.write_csv("csv", escape_formulas=True, run=False),
         found.write_tsv("tsv", escape_formulas=True, run=False),
-    ]  # fmt: skip
+    ]
     mr.submit(ends, state="state").drain()
     exact, safe, tabs = (next(pathlib.Path(name).glob("epoch-*/part-*")) for name in ("exact", "csv", "tsv"))
     assert exact.name == "part-00000.csv.gz" and gzip.decompress(content(exact)) == text

@@ -112,11 +112,14 @@ def test_columns_that_no_step_looks_at_are_not_parsed(tmp_path):
     assert mr.read_csv(path).select("k").map(lambda row: row["k"]).collect(mr.Inline())[-1] == 3
 
 
-@pytest.mark.parametrize(("rows", "native_batches"), [
-    (lambda path: mr.read_jsonl(path), [True]),
-    (lambda path: mr.read_jsonl(path).where(mr.col("u.n") == 2), []),
-    (lambda path: mr.read_jsonl(path).select("k", n=mr.col("u.n")), [True]),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("rows", "native_batches"),
+    [
+        (lambda path: mr.read_jsonl(path), [True]),
+        (lambda path: mr.read_jsonl(path).where(mr.col("u.n") == 2), []),
+        (lambda path: mr.read_jsonl(path).select("k", n=mr.col("u.n")), [True]),
+    ],
+)
 def test_objects_and_values_inside_them_are_written(tmp_path, batches, rows, native_batches):
     path = tmp_path / "x.jsonl"
     path.write_text('{"k":1,"u":{"n":1}}\n{"k":2,"u":{"n": 2}}\n')

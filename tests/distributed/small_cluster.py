@@ -49,7 +49,7 @@ class SmallCluster:
         """Starts the coordinator; after a stop, where it was before."""
         how = ServerOptions(
             self._in(b"state"), addresses or self.addresses, self.tokens, self.notes.append, has_members=self.has_hosts
-        )  # fmt: skip
+        )
         self.server = ClusterServer(how)
         self.addresses = parse_addresses(self.server.addresses[0], 0)
 
@@ -61,8 +61,8 @@ class SmallCluster:
         os.makedirs(folder, exist_ok=True)
         certificate = own_certificate(folder)
         listener = socket.create_server(("127.0.0.1", 0))
-        server = SegmentServer(listener) if is_plain else SegmentServer(
-            listener, certificate.context, certificate.binding
+        server = (
+            SegmentServer(listener) if is_plain else SegmentServer(listener, certificate.context, certificate.binding)
         )
         address = address or f"{PLAIN * is_plain}127.0.0.1:{listener.getsockname()[1]}"
         options = WorkerOptions(folder, 1, 256 << 20, None, (address,), self.notes.append)

@@ -79,9 +79,10 @@ def test_it_goes_on_where_the_connection_broke(way):
 
 
 @pytest.mark.parametrize(
-    "piece", [b"", BLOBS[2][:-1], b"x" * PIECE_BYTES],
+    "piece",
+    [b"", BLOBS[2][:-1], b"x" * PIECE_BYTES],
     ids=["the peer has lost it", "the peer has less of it", "the peer sends something else"],
-)  # fmt: skip
+)
 def test_a_blob_that_cannot_come_is_an_error_and_the_next_one_comes(way, piece):
     bad, good = way.want(BLOBS[2]), way.want(BLOBS[1])
     way.puller.take(BlobPiece(bad, way.asked.pop(0).offset, piece))

@@ -58,8 +58,9 @@ def test_a_job_that_was_left_to_the_cluster_can_be_cancelled(cluster, detach, sh
 
 def test_a_cluster_shows_its_workers_and_jobs_and_ends_one_whose_record_is_gone(cluster, detach, shell):
     shell.env |= {
-        "MRCORE_COORDINATOR": cluster.server.addresses[0], "MRCORE_TOKEN_FILE": os.fsdecode(cluster.folder + b"/token")
-    }  # fmt: skip
+        "MRCORE_COORDINATOR": cluster.server.addresses[0],
+        "MRCORE_TOKEN_FILE": os.fsdecode(cluster.folder + b"/token"),
+    }
     name = detach()
     wait_for(lambda: all(cluster.server.steps_of(name).values()))
     shown = json.loads(shell.run("cluster", "show", "--json").out)

@@ -116,9 +116,11 @@ def test_input_there_is_refused_in_words(cluster, tmp_path, disk, monkeypatch):
 @pytest.mark.slow
 def test_a_folder_there_is_read_by_the_rules_of_one_here(cluster, tmp_path, capsys):
     files = {
-        "k=a/rows.csv": "v\n1\n".encode("utf-16"), "README.md": b"# x\n", "_old/rows.zip": b"PK\3\4\x14\0",
+        "k=a/rows.csv": "v\n1\n".encode("utf-16"),
+        "README.md": b"# x\n",
+        "_old/rows.zip": b"PK\3\4\x14\0",
         "../page.csv": b"<!DOCTYPE html>\n<p>\n",
-    }  # fmt: skip
+    }
     for name, data in files.items():
         (tmp_path / "disk" / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / "disk" / name).write_bytes(data)

@@ -40,8 +40,10 @@ def sent(project, tmp_path):
 
     modules = [module for module in modules_of([project], blob_of) if module.place == project]
     assert [module.name for module in modules] == [
-        b"helper_of_mine.py", b"tools_of_mine/__init__.py", b"tools_of_mine/hammer.py"
-    ]  # fmt: skip
+        b"helper_of_mine.py",
+        b"tools_of_mine/__init__.py",
+        b"tools_of_mine/hammer.py",
+    ]
     return modules, store
 
 

@@ -91,11 +91,17 @@ def test_a_changed_data_file_is_another_job(tmp_path, rates):
         run()
 
 
-@pytest.mark.parametrize(("sent", "said"), [
-    ({"env": [f"API_KEY={SECRET}"]}, "export API_KEY"), ({"env": ["NEVER_SET"]}, "NEVER_SET is not set"),
-    ({"env": {"API_KEY": SECRET.encode()}}, "must be a str"), ({"env": {"MRCORE_TOKEN": SECRET}}, "invalid variable"),
-    ({"files": ["."]}, "not a regular file"), ({"files": [__file__]}, "more than 100 data files, or"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("sent", "said"),
+    [
+        ({"env": [f"API_KEY={SECRET}"]}, "export API_KEY"),
+        ({"env": ["NEVER_SET"]}, "NEVER_SET is not set"),
+        ({"env": {"API_KEY": SECRET.encode()}}, "must be a str"),
+        ({"env": {"MRCORE_TOKEN": SECRET}}, "invalid variable"),
+        ({"files": ["."]}, "not a regular file"),
+        ({"files": [__file__]}, "more than 100 data files, or"),
+    ],
+)
 def test_what_cannot_be_sent_is_refused_without_its_value(monkeypatch, sent, said):
     monkeypatch.setattr(attachments, "FILES_BYTES_MAX", 100)
     with pytest.raises(mr.MrcoreError, match=said) as raised:

@@ -44,11 +44,13 @@ def test_workers_and_drivers_with_wrong_clocks_are_named_and_heard(cluster, shel
     driver.say(told.OpenJob("j1", ""), *[told.EndStep("j1-p0")] * 3)
     wait_for(lambda: any("the driver of j1 is 3,600.0 s ahead of ours" in note for note in cluster.notes))
     assert [note.partition(" of ours")[0] for note in cluster.notes if "the clock of worker" in note] == [
-        "the clock of worker fast is 3,600.0 s ahead", "the clock of worker slow is 3,600.0 s behind"
-    ]  # fmt: skip
+        "the clock of worker fast is 3,600.0 s ahead",
+        "the clock of worker slow is 3,600.0 s behind",
+    ]
     shell.env |= {
-        "MRCORE_COORDINATOR": cluster.server.addresses[0], "MRCORE_TOKEN_FILE": os.fsdecode(cluster.folder + b"/token")
-    }  # fmt: skip
+        "MRCORE_COORDINATOR": cluster.server.addresses[0],
+        "MRCORE_TOKEN_FILE": os.fsdecode(cluster.folder + b"/token"),
+    }
     fast, good, slow = [
         one["clock_ahead_ms"] for one in json.loads(shell.run("cluster", "show", "--json").out)["workers"]
     ]

@@ -30,9 +30,10 @@ def folder(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     Path("a.csv").write_text(ROWS)
     for name, rows in {
-        "a": mr.read_csv("a.csv"), "other": mr.from_dict({"key": ["a", "b"], "name": ["first", "second"]}),
+        "a": mr.read_csv("a.csv"),
+        "other": mr.from_dict({"key": ["a", "b"], "name": ["first", "second"]}),
         "events": mr.from_dict({"ts": TIMES}),
-    }.items():  # fmt: skip
+    }.items():
         rows.write_parquet(f"{name}.parquet", executor=mr.Inline())
 
 
@@ -67,19 +68,22 @@ def test_mrcore_has_an_answer_and_polars_the_same(task, folder):
         assert found == answer(cell(task, 0), polars.read_parquet, polars.DataFrame.rows, mr=polars, col=polars.col)
 
 
-@pytest.mark.parametrize(("code", "in_mrcore", "in_polars"), [
-    ('df.filter(col("v") > 9).select(mr.sum("v"))', {"v": [None]}, {"v": [0]}),
-    ('df.filter(col("k") == "a").select(mr.sum("v"))', {"v": [None]}, {"v": [0]}),
-    ('df.filter(col("v") > 9).select(col("v").sum())', {"v": [0]}, None),
-    ('df.select(mr.first("v"))', {"v": [1]}, {"v": [None]}),
-    ('df.select(mr.last("v"))', {"v": [2]}, {"v": [None]}),
-    ('df.select(a=col("v").first(), b=col("v").last())', {"a": [None], "b": [None]}, None),
-    ('df.select(col("v").is_in([1, None]))', {"v": [None, True, None, None]}, {"v": [None, True, False, None]}),
-    ('df.filter(~col("v").is_in([1, None])).select(mr.len())', {"len": [0]}, {"len": [1]}),
-    ('df.select(col("v").is_in([1]))', {"v": [None, True, False, None]}, None),
-    ('df.join(other, left_on="k", right_on="j", how="right")', {"k": ["b"], "v": [1]}, {"v": [1], "j": ["b"]}),
-    ("df.select(mr.lit(1))", {"literal": [1] * 4}, {"literal": [1]}),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("code", "in_mrcore", "in_polars"),
+    [
+        ('df.filter(col("v") > 9).select(mr.sum("v"))', {"v": [None]}, {"v": [0]}),
+        ('df.filter(col("k") == "a").select(mr.sum("v"))', {"v": [None]}, {"v": [0]}),
+        ('df.filter(col("v") > 9).select(col("v").sum())', {"v": [0]}, None),
+        ('df.select(mr.first("v"))', {"v": [1]}, {"v": [None]}),
+        ('df.select(mr.last("v"))', {"v": [2]}, {"v": [None]}),
+        ('df.select(a=col("v").first(), b=col("v").last())', {"a": [None], "b": [None]}, None),
+        ('df.select(col("v").is_in([1, None]))', {"v": [None, True, None, None]}, {"v": [None, True, False, None]}),
+        ('df.filter(~col("v").is_in([1, None])).select(mr.len())', {"len": [0]}, {"len": [1]}),
+        ('df.select(col("v").is_in([1]))', {"v": [None, True, False, None]}, None),
+        ('df.join(other, left_on="k", right_on="j", how="right")', {"k": ["b"], "v": [1]}, {"v": [1], "j": ["b"]}),
+        ("df.select(mr.lit(1))", {"literal": [1] * 4}, {"literal": [1]}),
+    ],
+)
 def test_what_differs_from_polars(code, in_mrcore, in_polars):
     def result(library):
         df = library.from_dict({"k": ["a", "b", "c", "d"], "v": [None, 1, 2, None]})

@@ -87,7 +87,11 @@ def test_units_for_systemd(tmp_path, unit):
         pytest.skip("there is no systemd-analyze")
     (tmp_path / unit.name).write_text(text.replace(program, sys.executable))
     done = subprocess.run(
-        ["systemd-analyze", "verify", tmp_path / unit.name], env=os.environ | {"SYSTEMD_COLORS": "0"},
-        stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False,
-    )  # fmt: skip
+        ["systemd-analyze", "verify", tmp_path / unit.name],
+        env=os.environ | {"SYSTEMD_COLORS": "0"},
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+        check=False,
+    )
     assert (done.returncode, done.stdout) == (0, "")

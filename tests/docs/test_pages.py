@@ -84,10 +84,13 @@ class Reader:
             (programs / name).write_text(f'#!/bin/sh\nexec "{sys.executable}" {what} "$@"\n')
             (programs / name).chmod(0o755)
         self.env = os.environ | {
-            "PATH": f"{programs}:{os.environ['PATH']}", "PYTHONPATH": str(Path(mrcore.__file__).parents[1]),
-            "PYTHONDONTWRITEBYTECODE": "1", "PYTEST_DEBUG_TEMPROOT": str(folder),
-            "XDG_STATE_HOME": str(folder / "state"), "TMPDIR": str(folder / "tmp"),
-        }  # fmt: skip
+            "PATH": f"{programs}:{os.environ['PATH']}",
+            "PYTHONPATH": str(Path(mrcore.__file__).parents[1]),
+            "PYTHONDONTWRITEBYTECODE": "1",
+            "PYTEST_DEBUG_TEMPROOT": str(folder),
+            "XDG_STATE_HOME": str(folder / "state"),
+            "TMPDIR": str(folder / "tmp"),
+        }
         self._prepare()
 
     def _prepare(self) -> None:
@@ -104,9 +107,16 @@ class Reader:
     def run(self, *command: str, status: int = 0) -> str:
         """What it prints, to standard output and standard error."""
         done = subprocess.run(
-            command, cwd=self.here, env=self.env, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT, text=True, timeout=120, check=False,
-        )  # fmt: skip
+            command,
+            cwd=self.here,
+            env=self.env,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            timeout=120,
+            check=False,
+        )
         assert done.returncode == status, (command, done.stdout)
         return re.sub(
             r"(?m)^mrcore: .*: [0-9,]+ records?, [0-9,]+ bytes, in .*\n", "", done.stdout

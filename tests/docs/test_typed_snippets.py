@@ -13,7 +13,7 @@ ROOT = Path(__file__).parents[2]
 NOT_STRICT = ["--allow-untyped-defs", "--allow-untyped-calls", "--allow-incomplete-defs", "--allow-any-generics"]
 """What readers leave out: annotations of their own functions."""
 
-TYPES = '''
+TYPES = """
 from collections.abc import Iterable
 from typing import assert_type
 
@@ -51,7 +51,7 @@ def send_until_it_arrives(state: Lattice) -> None: ...
 send_until_it_arrives(GCounter())
 send_until_it_arrives(mr.Sum())  # type: ignore[arg-type]
 assert_type(ORMap(ORSet()).update("key", ORSet.add, Replica(1, "a"), "x"), ORMap[ORSet])
-'''
+"""
 
 
 def snippets() -> dict[str, str]:
@@ -74,6 +74,10 @@ def test_snippets_and_types_pass_a_strict_checker(tmp_path: Path) -> None:
     command = [sys.executable, "-P", "-m", "mypy", "--strict", *NOT_STRICT, "--follow-imports=silent"]
     done = subprocess.run(
         [*command, "--config-file=", f"--cache-dir={ROOT / '.mypy_cache' / 'snippets'}", "."],
-        cwd=tmp_path, env={"MYPYPATH": str(ROOT)}, capture_output=True, text=True, check=False,
-    )  # fmt: skip
+        cwd=tmp_path,
+        env={"MYPYPATH": str(ROOT)},
+        capture_output=True,
+        text=True,
+        check=False,
+    )
     assert done.returncode == 0, done.stdout + done.stderr

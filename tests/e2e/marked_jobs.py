@@ -12,7 +12,7 @@ from tests.sharing.committed_tasks import committed_tasks
 FILES, REDUCERS = 5, 3
 MAPS = tuple((0, task) for task in range(FILES))
 PATIENCE_S = 30
-JOB = '''
+JOB = """
 import os, time
 import mrcore as mr
 
@@ -43,7 +43,7 @@ def show(pair):
 
 def pipeline(inputs):
     return mr.read_text(inputs).map(count).reduce_by_key(mr.Sum()).map(swap).partition_by(2).map(show)
-'''
+"""
 ARGS = ("in", "--split", "file", "-R", str(REDUCERS), "-j", "2", "--speculation", "off", "-q")
 
 

@@ -173,9 +173,14 @@ def _best(values: list[bytes]) -> list[Any]:
 
 
 JOBS: dict[type[mr.MapReduce], Callable[[list[Any]], list[Any]]] = {  # what becomes of a key's values
-    Words: _flat(sum), Grouped: _flat(digest), Combined: _flat(_combined), Gathered: _flat(list), Best: _best,
-    Average: _flat(_mean), Sorted: list,
-}  # fmt: skip
+    Words: _flat(sum),
+    Grouped: _flat(digest),
+    Combined: _flat(_combined),
+    Gathered: _flat(list),
+    Best: _best,
+    Average: _flat(_mean),
+    Sorted: list,
+}
 
 
 def lines(text: bytes) -> Iterator[tuple[int, bytes]]:

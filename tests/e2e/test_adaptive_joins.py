@@ -58,7 +58,7 @@ CASES = {  # with the number of joins that are broadcast
     "sorted": (1, lambda sales, few: sales.join(few, on="id").select("day", "paid").sort_by("paid", "day")),
     "loop": (6, looped),
     "union": (2, lambda sales, few: by_day(sales.join(few, "id", how="semi").union(sales.join(few, "id", how="anti")))),
-}  # fmt: skip
+}
 LIMITS = {
     "private": {}, "mapped": {"PRIVATE_BYTES": -1}, "shuffled": {"TABLE_BYTES": 0}, "tight": {"TABLE_BYTES": 4000},
 }  # fmt: skip
@@ -110,13 +110,17 @@ def test_workers_map_the_tables_of_a_chain(tables, monkeypatch):
     assert (text, counters["adaptive_broadcasts"]) == (written(rows, monkeypatch, "shuffled", "b")[0], 2)
 
 
-@pytest.mark.parametrize("rows", [
-    lambda sales, few: sales.join(few, on="id"),
-    lambda sales, few: sales.join(few, on="id").sort_by("day"),
-    lambda sales, few: sales.join(few, on="id").group_by("day").agg(first=mr.first("amount")),
-    lambda sales, few: by_day(sales.join(few, on="id", how="outer")),
-    lambda sales, few: by_day(sales.join(few, left_on="id", right_on="amount")),
-], ids=["rows", "ties", "first", "outer", "ints with floats"])  # fmt: skip
+@pytest.mark.parametrize(
+    "rows",
+    [
+        lambda sales, few: sales.join(few, on="id"),
+        lambda sales, few: sales.join(few, on="id").sort_by("day"),
+        lambda sales, few: sales.join(few, on="id").group_by("day").agg(first=mr.first("amount")),
+        lambda sales, few: by_day(sales.join(few, on="id", how="outer")),
+        lambda sales, few: by_day(sales.join(few, left_on="id", right_on="amount")),
+    ],
+    ids=["rows", "ties", "first", "outer", "ints with floats"],
+)
 def test_joins_that_need_a_shuffle(tables, rows):
     sales, customers = tables
     assert "broadcast" not in rows(sales, customers.where(mr.col("paid") < 60)).explain()

@@ -78,9 +78,15 @@ def test_python_gives_the_same_rows_in_both_tiers(shell, table, monkeypatch):
     monkeypatch.chdir(shell.folder)
     rows = mr.read_csv("x.csv")
     aggregates = {
-        "n": mr.count(), "c": mr.count("price"), "s": mr.sum("price"), "m": mr.mean("pieces"), "a": mr.min("note"),
-        "z": mr.max("price"), "f": mr.first("note"), "l": mr.last("pieces"),
-    }  # fmt: skip
+        "n": mr.count(),
+        "c": mr.count("price"),
+        "s": mr.sum("price"),
+        "m": mr.mean("pieces"),
+        "a": mr.min("note"),
+        "z": mr.max("price"),
+        "f": mr.first("note"),
+        "l": mr.last("pieces"),
+    }
     native = rows.group_by("city", "kind").agg(**aggregates)
     assert "native" in native.explain()
     found = native.collect(mr.Inline())
@@ -117,17 +123,20 @@ def test_a_faulty_row_ends_the_job_or_is_left_out(shell, way):
     assert b"mrcore: 300,010 records, 1 lines" in done.err
 
 
-@pytest.mark.parametrize(("arguments", "status", "message"), [
-    (("--by", "k"), 2, "aggregate requires --agg: write --agg count"),
-    (("--by", "k", "--agg", "x=sum:v,x=count"), 2, "duplicate result name 'x'"),
-    (("--by", "k", "--agg", "cuont"), 2, "no aggregate 'cuont': did you mean 'count'"),
-    (("--by", "kk", "--agg", "count"), 2, "no column 'kk': did you mean 'k'? The columns are k, v"),
-    (("--by", "k", "--agg", "sum:s"), 2, "no column 's'"),
-    (("--by", "k", "--agg", "sum:v", "--type", "v=string"), 2, "needs a numeric column, but"),
-    (("--by", "k", "--agg", "sum"), 2, "needs a column: write sum:COLUMN"),
-    (("--by", "k", "--agg", "count", "--delimiter", ";;"), 2, "delimiter must be one ASCII character"),
-    (("--by", "k", "--agg", "sum:v", "--type", "v"), 2, "--type v: write COLUMN=TYPE"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("arguments", "status", "message"),
+    [
+        (("--by", "k"), 2, "aggregate requires --agg: write --agg count"),
+        (("--by", "k", "--agg", "x=sum:v,x=count"), 2, "duplicate result name 'x'"),
+        (("--by", "k", "--agg", "cuont"), 2, "no aggregate 'cuont': did you mean 'count'"),
+        (("--by", "kk", "--agg", "count"), 2, "no column 'kk': did you mean 'k'? The columns are k, v"),
+        (("--by", "k", "--agg", "sum:s"), 2, "no column 's'"),
+        (("--by", "k", "--agg", "sum:v", "--type", "v=string"), 2, "needs a numeric column, but"),
+        (("--by", "k", "--agg", "sum"), 2, "needs a column: write sum:COLUMN"),
+        (("--by", "k", "--agg", "count", "--delimiter", ";;"), 2, "delimiter must be one ASCII character"),
+        (("--by", "k", "--agg", "sum:v", "--type", "v"), 2, "--type v: write COLUMN=TYPE"),
+    ],
+)
 def test_refusals(shell, arguments, status, message):
     shell.write("x.csv", b"k,v\n1,2\n")
     shell.run("aggregate", *arguments, "x.csv").failed(status, message)
@@ -135,8 +144,22 @@ def test_refusals(shell, arguments, status, message):
 
 def test_other_forms_of_files(shell):
     shell.write("x.tsv", b"1\t2,5\n1\tNA\n")
-    done = shell.run("aggregate", "--header", "k,v", "--delimiter", "tab", "--null", "NA", "--by", "k", "--agg",
-                     "count:v,first:v", "--decimal", ".", "x.tsv")  # fmt: skip
+    done = shell.run(
+        "aggregate",
+        "--header",
+        "k,v",
+        "--delimiter",
+        "tab",
+        "--null",
+        "NA",
+        "--by",
+        "k",
+        "--agg",
+        "count:v,first:v",
+        "--decimal",
+        ".",
+        "x.tsv",
+    )
     assert (done.status, done.out) == (0, b'k,count_v,first_v\n1,1,"2,5"\n')
     shell.write("empty.csv", b"k,v\n")
     assert shell.run("aggregate", "--by", "k", "--agg", "count", "empty.csv").out == b"k,count\n"
@@ -195,7 +218,7 @@ def test_a_killed_job_is_resumed(shell):
 @pytest.mark.slow
 @pytest.mark.parametrize("way", some(map(list, WAYS[:3]), 2))
 def test_a_stray_quote_costs_one_row_wherever_the_file_is_cut(shell, monkeypatch, way):
-    rows = [f'a,{"5" + chr(34) + " pipe" if number in (700, 1500, 1501) else number}\n' for number in range(3000)]
+    rows = [f"a,{'5' + chr(34) + ' pipe' if number in (700, 1500, 1501) else number}\n" for number in range(3000)]
     rows[1600:1610] = [f'a,"{"a,1" + chr(10)}{number}"\n' for number in range(10)]
     for name in ("w.csv", "x.csv"):
         shell.write(name, ("k,v\n" + "".join(rows)).encode())

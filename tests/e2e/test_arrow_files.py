@@ -13,23 +13,45 @@ from pyarrow import feather, ipc
 import mrcore as mr
 from mrcore.formats.arrow import arrow_ipc
 
-SCHEMA = pa.schema([
-    ("city", pa.dictionary(pa.int32(), pa.string())), ("kind", pa.uint8()), ("price", pa.float64()),
-    ("name", pa.string_view()), ("ok", pa.bool_()), ("day", pa.date32()), ("tags", pa.list_(pa.string())),
-    ("raw", pa.binary_view()), ("id", pa.binary(2)), ("hash", pa.large_binary()),
-    ("part", pa.dictionary(pa.int32(), pa.binary())),
-])  # fmt: skip
+SCHEMA = pa.schema(
+    [
+        ("city", pa.dictionary(pa.int32(), pa.string())),
+        ("kind", pa.uint8()),
+        ("price", pa.float64()),
+        ("name", pa.string_view()),
+        ("ok", pa.bool_()),
+        ("day", pa.date32()),
+        ("tags", pa.list_(pa.string())),
+        ("raw", pa.binary_view()),
+        ("id", pa.binary(2)),
+        ("hash", pa.large_binary()),
+        ("part", pa.dictionary(pa.int32(), pa.binary())),
+    ]
+)
 HOWS = ["file", "stream", "lz4", "old"]
 
 
 def table_of(count: int) -> pa.Table:
     draw = random.Random(3)
-    return pa.Table.from_pylist([{
-        "city": draw.choice(["Rome", "Oslo", None]), "kind": draw.randrange(4), "name": f"é{draw.randrange(9)}",
-        "price": draw.choice([None, round(draw.normalvariate(0, 1e6), 2), 0.1]), "ok": draw.choice([True, False, None]),
-        "day": None, "tags": ["a"] * (number % 3), "raw": b"\xff" * draw.randrange(20),
-        "id": draw.choice([b"\0a", None]), "hash": draw.randbytes(3), "part": draw.choice([b"\xfe", b"", None]),
-    } for number in range(count)], SCHEMA)  # fmt: skip
+    return pa.Table.from_pylist(
+        [
+            {
+                "city": draw.choice(["Rome", "Oslo", None]),
+                "kind": draw.randrange(4),
+                "name": f"é{draw.randrange(9)}",
+                "price": draw.choice([None, round(draw.normalvariate(0, 1e6), 2), 0.1]),
+                "ok": draw.choice([True, False, None]),
+                "day": None,
+                "tags": ["a"] * (number % 3),
+                "raw": b"\xff" * draw.randrange(20),
+                "id": draw.choice([b"\0a", None]),
+                "hash": draw.randbytes(3),
+                "part": draw.choice([b"\xfe", b"", None]),
+            }
+            for number in range(count)
+        ],
+        SCHEMA,
+    )
 
 
 def write(path, table: pa.Table, how: str, rows: int = 64) -> None:

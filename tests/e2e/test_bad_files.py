@@ -77,9 +77,7 @@ def test_ten_thousand_members_and_what_is_behind_them(shell):
 @pytest.mark.slow
 @pytest.mark.parametrize("kind", ["csv", "jsonl"])
 def test_a_line_of_100_mb(shell, kind):
-    start, end = {
-        "csv": (b"k,t\n1,a\n2,", b"\n1,b\n"), "jsonl": (b'{"k":1}\n{"k":2,"t":"', b'"}\n{"k":1}\n')
-    }[kind]  # fmt: skip
+    start, end = {"csv": (b"k,t\n1,a\n2,", b"\n1,b\n"), "jsonl": (b'{"k":1}\n{"k":2,"t":"', b'"}\n{"k":1}\n')}[kind]
     shell.write(f"x.{kind}", start + b"x" * 100_000_000 + end)
     what = ("aggregate", "--by", "k", "--agg", "count", "-j", "0", f"x.{kind}")
     assert shell.run(*what, "--memory", "520MiB").out == b"k,count\n1,2\n2,1\n"

@@ -96,8 +96,9 @@ class TestPermissions:
                 assert done.out == b"a\t2\nb\t1\n"
 
     @pytest.mark.sampled(4)
-    @pytest.mark.parametrize("args", [("-o", "ro"), ("-o", "ro/a"), ("-o", "ro/a/b"), ("--single", "-o", "ro/a"),
-                                      ("--tmp", "ro")], ids=str)  # fmt: skip
+    @pytest.mark.parametrize(
+        "args", [("-o", "ro"), ("-o", "ro/a"), ("-o", "ro/a/b"), ("--single", "-o", "ro/a"), ("--tmp", "ro")], ids=str
+    )
     def test_output(self, shell, unprivileged, args):
         shell.write("x", b"a")
         (shell.folder / "ro").mkdir(mode=0o555)

@@ -81,9 +81,12 @@ def test_functions_make_rows_before_and_behind(tables, kind, monkeypatch):
     sales, countries, _ = tables
     lines = mr.read_text("sales.csv").extract(r"(?P<country>\w+),(?P<product>\d+),(?P<amount>.*)")
     rows = {
-        "extracted": lines.select("country", "product"), "cached": sales.cache(), "limited": sales.limit(5000),
-        "best": sales.group_by("product").top(3, "amount"), "batches": sales.map_batches(lambda batch: batch),
-    }.get(kind, sales)  # fmt: skip
+        "extracted": lines.select("country", "product"),
+        "cached": sales.cache(),
+        "limited": sales.limit(5000),
+        "best": sales.group_by("product").top(3, "amount"),
+        "batches": sales.map_batches(lambda batch: batch),
+    }.get(kind, sales)
 
     def grouped():
         joined = rows.join(countries, left_on="country", right_on="code")

@@ -91,13 +91,17 @@ class TestMemory:
         assert re.search(rb"^workers    1$", done.out, re.MULTILINE)
 
     @pytest.mark.sampled(4)
-    @pytest.mark.parametrize(("size", "memory"), thinned(
-        [900_000, 1_700_000, 3_000_000, 9_000_000], ["6MiB", "15MiB", "17MiB", "40MiB"]
-    ))  # fmt: skip
+    @pytest.mark.parametrize(
+        ("size", "memory"), thinned([900_000, 1_700_000, 3_000_000, 9_000_000], ["6MiB", "15MiB", "17MiB", "40MiB"])
+    )
     def test_a_token_is_counted_or_named_with_file_and_byte(self, shell, request, size, memory):
         shell.write("x", b"a\nb c\n" + b"g" * size + b" \nd\n")
-        for verb, options in (("wordcount", ()), ("index", ()), ("distinct", ("--of", "lines")),
-                              ("wordcount", ("--tokenizer", "unicode"))):  # fmt: skip
+        for verb, options in (
+            ("wordcount", ()),
+            ("index", ()),
+            ("distinct", ("--of", "lines")),
+            ("wordcount", ("--tokenizer", "unicode")),
+        ):
             for piped in (False, True):
                 paths = {"stdin_bytes": (shell.folder / "x").read_bytes()} if piped else {}
                 done = shell.run(verb, *options, "-j", "0", "--memory", memory, "-" if piped else "x", **paths)
@@ -133,10 +137,18 @@ def answer(path):
 
 class TestTmp:
     @pytest.mark.sampled(4)
-    @pytest.mark.parametrize(("verb", "place"), thinned(VERBS, [
-        ("nowhere", "cannot write: nowhere: no such file"), ("large", "cannot write: large: not a directory"),
-        ("/dev/full", "not a directory"), ("/proc", "cannot write: /proc"),
-    ]))  # fmt: skip
+    @pytest.mark.parametrize(
+        ("verb", "place"),
+        thinned(
+            VERBS,
+            [
+                ("nowhere", "cannot write: nowhere: no such file"),
+                ("large", "cannot write: large: not a directory"),
+                ("/dev/full", "not a directory"),
+                ("/proc", "cannot write: /proc"),
+            ],
+        ),
+    )
     def test_a_place_that_cannot_be_used(self, shell, large, verb, place):
         place, said = place
         for more in ((), ("-o", "one") if verb.startswith(("distinct", "top")) else ("-o", "one", "--single")):
@@ -160,10 +172,14 @@ class TestTmp:
         assert shell.gone()
 
     @pytest.mark.sampled(4)
-    @pytest.mark.parametrize(("verb", "workers", "how"), thinned(
-        ["wordcount", "ngrams", "index", "distinct", "top"], ["0", "1"],
-        [("0",), ("2MB", "-o", "out"), ("2MB",), ("0", "-o", "out")],
-    ))  # fmt: skip
+    @pytest.mark.parametrize(
+        ("verb", "workers", "how"),
+        thinned(
+            ["wordcount", "ngrams", "index", "distinct", "top"],
+            ["0", "1"],
+            [("0",), ("2MB", "-o", "out"), ("2MB",), ("0", "-o", "out")],
+        ),
+    )
     def test_a_limit_that_is_reached_in_the_middle(self, shell, large, verb, workers, how):
         args = command(verb, "-j", workers, "--split", "300K", "--memory", "20MiB", "--tmp-limit", *how)
         done = shell.run(*args, large)
@@ -275,8 +291,18 @@ class TestDescriptors:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("count", [1200, pytest.param(100_000, marks=pytest.mark.skipif(
-    not os.environ.get("MRCORE_TEST_LARGE"), reason="takes a minute: set MRCORE_TEST_LARGE=1"))])  # fmt: skip
+@pytest.mark.parametrize(
+    "count",
+    [
+        1200,
+        pytest.param(
+            100_000,
+            marks=pytest.mark.skipif(
+                not os.environ.get("MRCORE_TEST_LARGE"), reason="takes a minute: set MRCORE_TEST_LARGE=1"
+            ),
+        ),
+    ],
+)
 def test_many_small_files(shell, count):
     (shell.folder / "many").mkdir()
     for index in range(count):

@@ -11,9 +11,13 @@ import mrcore as mr
 
 TYPES = {"day": "date", "at": "timestamp", "price": "decimal(2)", "paid": "bool", "n": "int", "raw": "binary"}
 SUMS = {
-    "rows": mr.count(), "total": mr.sum("price"), "mean": mr.mean("price"), "first": mr.min("day"),
-    "last": mr.max("at"), "least": mr.min("raw"),
-}  # fmt: skip
+    "rows": mr.count(),
+    "total": mr.sum("price"),
+    "mean": mr.mean("price"),
+    "first": mr.min("day"),
+    "last": mr.max("at"),
+    "least": mr.min("raw"),
+}
 
 
 @pytest.fixture
@@ -38,9 +42,10 @@ def sales(tmp_path, monkeypatch):
 
 def sources():
     return {
-        "jsonl": mr.read_jsonl("sales.jsonl", types=TYPES), "csv": mr.read_csv("sales.csv", types=TYPES),
+        "jsonl": mr.read_jsonl("sales.jsonl", types=TYPES),
+        "csv": mr.read_csv("sales.csv", types=TYPES),
         "parquet": mr.read_parquet("sales"),
-    }  # fmt: skip
+    }
 
 
 @pytest.mark.slow
@@ -115,9 +120,10 @@ def test_bytes_in_expressions(sales):
         assert Path(f"{name}.jsonl").read_bytes() == Path("jsonl.jsonl").read_bytes()
         found = {tuple(row.values()) for row in some.collect(mr.Inline())}
         assert found == {
-            (b"\0\xff", 2, None, None, b"\0\xff"), (b"\\N", 2, "\\N", b"\\N", b"\\N"),
+            (b"\0\xff", 2, None, None, b"\0\xff"),
+            (b"\\N", 2, "\\N", b"\\N", b"\\N"),
             (b'a,"b"\r\n', 7, 'a,"b"\r\n', b'a,"b"\r\n', b'a,"b"\r\n'),
-        }  # fmt: skip
+        }
 
 
 @pytest.mark.slow
@@ -132,7 +138,7 @@ def test_where_bytes_have_no_place(sales):
         (lambda: mr.read_csv("in", types={"k": bytes}), "partition column 'k' cannot be binary: state its"),
         (lambda: read.group_by("n").agg(x=mr.sum("raw")), "needs a numeric column"),
         (lambda: read.join(read.select("n", raw=mr.lit("a")), on="raw"), "raw"),
-    ):  # fmt: skip
+    ):
         with pytest.raises(mr.UsageError, match=said):
             make()
     with pytest.raises(mr.UserCodeError, match=r"JSON cannot hold bytes that are not UTF-8: .*: name the columns"):

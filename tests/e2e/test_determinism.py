@@ -22,11 +22,12 @@ JOBS = [
     ("distinct",), ("distinct", "--of", "lines", "-R", "3"), ("distinct", "--approx"),
 ]  # fmt: skip
 PATHS = {  # constants of engine/text/combiner.py that decide which way a token takes
-    "as it comes": {}, "table": {"FIRST_RATIO": 2, "BYPASS_RATIO": 2},
+    "as it comes": {},
+    "table": {"FIRST_RATIO": 2, "BYPASS_RATIO": 2},
     "direct": {"FIRST_TOKENS": 1, "FIRST_RATIO": -1, "BYPASS_RATIO": -1},
     "a small table": {"TABLE_BYTES": 64 << 10},
     "a small buffer": {"BUFFER_BYTES": 1 << 20, "FIRST_TOKENS": 1, "FIRST_RATIO": -1},
-}  # fmt: skip
+}
 
 
 @pytest.fixture

@@ -14,16 +14,16 @@ STEPS = {
     "where": lambda rows: rows.where((a > 3) & ~s.is_null()),
     "computed": lambda rows: rows.with_columns(b=b * 2 + a, k=a % 3).where(mr.col("b") > 5),
     "chosen": lambda rows: rows.select("a", "b", k=mr.when(a > 6).then("x").when(s == "é").then("y").otherwise(s)),
-    "text": lambda rows: (
-        rows.where(s.like("%b_") | s.starts_with("é") | (s.length() == 2)).with_columns(k=s.substr(1, 1))
+    "text": lambda rows: rows.where(s.like("%b_") | s.starts_with("é") | (s.length() == 2)).with_columns(
+        k=s.substr(1, 1)
     ),
-    "cleaned": lambda rows: (
-        rows.with_columns(k=s.upper().strip().replace("B", "x "), b=b.round(1)).where(a.cast(str) < "7")
+    "cleaned": lambda rows: rows.with_columns(k=s.upper().strip().replace("B", "x "), b=b.round(1)).where(
+        a.cast(str) < "7"
     ),
     "cast": lambda rows: rows.with_columns(k=(b * 9).cast(int), b=a.cast(str).cast(float) + (a > 3).cast(int)),
     "nulls": lambda rows: rows.with_columns(k=mr.coalesce(s, "none"), b=b / (a - 4)),
     "none": lambda rows: rows.where(a.is_in([])).with_columns(k=a),
-}  # fmt: skip
+}
 
 
 @pytest.fixture
@@ -78,12 +78,13 @@ def test_groups_of_rows_chosen_by_other_columns(tmp_path):
 def test_what_cannot_be_converted(rows):
     read = mr.read_jsonl("x.jsonl")
     for make, said in (
-        (lambda: a.round(1.5), "round(1.5): use an integer from -22 to 22"), (lambda: a.round(23), "round(23)"),
+        (lambda: a.round(1.5), "round(1.5): use an integer from -22 to 22"),
+        (lambda: a.round(23), "round(23)"),
         (lambda: a.cast(dict), "cast(dict): use int, float, str, bool or bytes"),
         (lambda: read.select(x=a.upper()), "not defined for int"),
         (lambda: read.select(x=s.date().cast(int)), "not defined for date"),
         (lambda: read.select(x=s.round()), "not defined for string"),
-    ):  # fmt: skip
+    ):
         with pytest.raises(mr.UsageError) as error:
             make()
         assert said in str(error.value)
@@ -102,17 +103,20 @@ def test_rows_keep_what_they_have(rows):
     assert next(iter(result.read()))["a"] == rows[0]["a"]
 
 
-@pytest.mark.parametrize(("step", "said"), [
-    (lambda rows: rows.where(a + 1), r"where\(\(a \+ 1\)\): the condition is int, not bool"),
-    (lambda rows: rows.where(mr.col("z") > 1), "no column 'z': the columns are a, b, s"),
-    (lambda rows: rows.select(x=s + 1), r"\(s \+ 1\): not defined for string"),
-    (lambda rows: rows.select("a", a=b), "duplicate column name"),
-    (lambda rows: rows.select(), "needs at least one column"),
-    (lambda rows: rows.where(a > 1 and b > 1), "no truth value before the job runs"),
-    (lambda rows: rows.where(a == [1]), r"\[1\] in an expression"),
-    (lambda rows: rows.select(x=1 << 63), "out of int64 range"),
-    (lambda rows: rows.where("a"), "where.. needs an expression, .* got 'a'"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("step", "said"),
+    [
+        (lambda rows: rows.where(a + 1), r"where\(\(a \+ 1\)\): the condition is int, not bool"),
+        (lambda rows: rows.where(mr.col("z") > 1), "no column 'z': the columns are a, b, s"),
+        (lambda rows: rows.select(x=s + 1), r"\(s \+ 1\): not defined for string"),
+        (lambda rows: rows.select("a", a=b), "duplicate column name"),
+        (lambda rows: rows.select(), "needs at least one column"),
+        (lambda rows: rows.where(a > 1 and b > 1), "no truth value before the job runs"),
+        (lambda rows: rows.where(a == [1]), r"\[1\] in an expression"),
+        (lambda rows: rows.select(x=1 << 63), "out of int64 range"),
+        (lambda rows: rows.where("a"), "where.. needs an expression, .* got 'a'"),
+    ],
+)
 def test_what_makes_no_sense_is_refused_at_once(rows, step, said):
     with pytest.raises(mr.UsageError, match=said):
         step(mr.read_jsonl("x.jsonl"))
@@ -142,9 +146,13 @@ def test_times_in_rows_whose_types_nobody_knows(tmp_path):
     read = mr.read_csv(tmp_path / "x.csv", types={"day": "date", "at": "timestamp"})
     day, at = mr.col("day"), mr.col("at")
     made = {
-        "next": day + 1, "days": day - datetime.date(1999, 12, 30), "seconds": at - at, "same": day == at,
-        "later": at > day, "new": day >= "2000-01-01",
-    }  # fmt: skip
+        "next": day + 1,
+        "days": day - datetime.date(1999, 12, 30),
+        "seconds": at - at,
+        "same": day == at,
+        "later": at > day,
+        "new": day >= "2000-01-01",
+    }
     wanted = read.select(**made).collect(mr.Inline())
     assert [row["days"] for row in wanted] == [9529, 1] and [row["same"] for row in wanted] == [True, False]
     assert read.map(dict).select(**made).collect(mr.Inline()) == wanted

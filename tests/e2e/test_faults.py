@@ -264,8 +264,11 @@ def test_far_too_few_file_descriptors_are_a_clear_error_or_enough(shell, limit):
 
 @pytest.mark.slow
 def test_what_functions_print_is_in_the_log(shell):
-    write_job(shell, "print('from print'); sys.stderr.write('from stderr\\n'); os.system('echo from a shell'); "
-              "first('died') and os._exit(3)")  # fmt: skip
+    write_job(
+        shell,
+        "print('from print'); sys.stderr.write('from stderr\\n'); os.system('echo from a shell'); "
+        "first('died') and os._exit(3)",
+    )
     done = shell.run(*ARGS, "-o", "out")
     assert (done.status, done.out, done.err) == (0, b"", b"")
     logged = shell.run("jobs", "logs", "last").out

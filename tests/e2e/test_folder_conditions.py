@@ -38,11 +38,16 @@ def values(rows):
     return sorted(row["v"] for row in rows.collect(HERE))
 
 
-@pytest.mark.parametrize(("form", "texts", "conditions"), [
-    ("csv", ["true", "false", ""], TRUTHS), ("parquet", ["True", "False", ""], TRUTHS),
-    ("jsonl", ["", "true", "false"], TRUTHS), ("parquet", ["2025-12-25", "2026-01-02", ""], DAYS),
-    ("csv", ["25.12.2025", "02.01.2026"], DAYS),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("form", "texts", "conditions"),
+    [
+        ("csv", ["true", "false", ""], TRUTHS),
+        ("parquet", ["True", "False", ""], TRUTHS),
+        ("jsonl", ["", "true", "false"], TRUTHS),
+        ("parquet", ["2025-12-25", "2026-01-02", ""], DAYS),
+        ("csv", ["25.12.2025", "02.01.2026"], DAYS),
+    ],
+)
 def test_folders_filter_like_a_column_and_are_skipped(form, texts, conditions):
     write(texts, form)
     for condition in conditions:
@@ -51,7 +56,7 @@ def test_folders_filter_like_a_column_and_are_skipped(form, texts, conditions):
     rows = mr.read_files("t").filter(conditions[0])
     (number,) = values(rows)
     for text in texts[:number] + texts[number + 1 :]:
-        Path(f"t/k={text or NULL}/a.{form}").write_text("v\ndamaged,\"\n")
+        Path(f"t/k={text or NULL}/a.{form}").write_text('v\ndamaged,"\n')
     assert values(rows) == [number]
 
 

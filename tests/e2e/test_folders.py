@@ -40,8 +40,9 @@ def tree(path: Path | str) -> dict[str, bytes]:
 def test_the_same_files_however_they_are_made_and_the_same_rows_back(rows, form):
     read = mr.read_jsonl("x.jsonl")
     ways = [
-        read, read.filter(lambda row: True),  # native code, and functions
-    ]  # fmt: skip
+        read,
+        read.filter(lambda row: True),  # native code, and functions
+    ]
     hows = [{}, {"split": 9000, "reducers": 3}, {"executor": mr.Local(workers=2), "reducers": 2}]
     trees = []
     for number, (way, how) in enumerate((way, how) for way in ways for how in hows):
@@ -60,11 +61,11 @@ def test_the_same_files_however_they_are_made_and_the_same_rows_back(rows, form)
     ids = [row["id"] for row in found if (row["place"], row["year"]) == ("DE", 2025)]
     assert ids == sorted(ids)  # in the order of the input
     native = back.group_by("place").agg(n=mr.count(), v=mr.sum("v"), y=mr.max("year"))
-    assert native.collect(mr.Inline()) == back.map(dict).group_by("place").agg(
-        n=mr.count(), v=mr.sum("v"), y=mr.max("year")
-    ).collect(mr.Inline()) == read.group_by("place").agg(
-        n=mr.count(), v=mr.sum("v"), y=mr.max("year")
-    ).collect(mr.Inline())  # fmt: skip
+    assert (
+        native.collect(mr.Inline())
+        == back.map(dict).group_by("place").agg(n=mr.count(), v=mr.sum("v"), y=mr.max("year")).collect(mr.Inline())
+        == read.group_by("place").agg(n=mr.count(), v=mr.sum("v"), y=mr.max("year")).collect(mr.Inline())
+    )
 
 
 def test_others_read_them(rows):
@@ -72,7 +73,7 @@ def test_others_read_them(rows):
     table = ds.dataset("out", partitioning="hive").to_table()
     assert sorted(table.to_pylist(), key=lambda row: row["id"]) == [
         {"id": row["id"], "year": row["year"], "v": row["v"], "place": row["place"]} for row in rows
-    ]  # fmt: skip
+    ]
 
 
 def test_a_condition_on_a_folder_leaves_out_its_files(rows):
@@ -99,13 +100,14 @@ def test_types_of_folders(shell, monkeypatch):
         os.makedirs(f"in/{name}")
         Path(f"in/{name}/x.csv").write_text(text)
     assert mr.read_csv("in").collect(mr.Inline()) == [
-        {"v": 1, "a": 1.5, "b": "007", "c": "true"}, {"v": 2, "a": 2.0, "b": "08", "c": "false"}
-    ]  # fmt: skip
+        {"v": 1, "a": 1.5, "b": "007", "c": "true"},
+        {"v": 2, "a": 2.0, "b": "08", "c": "false"},
+    ]
     stated = [{"v": "1", "b": 7}, {"v": "2", "b": 8}]
     assert mr.read_csv("in", schema={"b": int, "v": str}).collect(mr.Inline()) == stated
     assert mr.read_csv("in", types={"a": str, "v": float}).take(1, mr.Inline()) == [
         {"v": 1.0, "a": "1.5", "b": "007", "c": "true"}
-    ]  # fmt: skip
+    ]
     assert shell.run("aggregate", "--by", "b", "--agg", "count", "in").out == b"b,count\n007,1\n08,1\n"
     assert shell.run("wordcount", "--field", "b", "in").out == b"007\t1\n08\t1\n"
     assert mr.read_csv("in/a=2").collect(mr.Inline()) == [{"v": 2, "b": "08", "c": "false"}]  # below what is named
@@ -155,14 +157,19 @@ def test_groups_joins_and_several_ends(rows, shell):
     done = shell.run(*what, "-o", "same", "x.jsonl")
     assert done.status == 0 and len(tree("same")) == len(ODD)
     joined = read.join(groups, on=["place", "year"])
-    both = mr.run([
-        joined.write_csv("joined", partition_by=["year"], run=False),
-        groups.write_ipc("ipc", partition_by="year", run=False),
-        read.where(mr.col("id") < 0).write_csv("none", partition_by="year", run=False),
-    ], executor=mr.Inline())  # fmt: skip
+    both = mr.run(
+        [
+            joined.write_csv("joined", partition_by=["year"], run=False),
+            groups.write_ipc("ipc", partition_by="year", run=False),
+            read.where(mr.col("id") < 0).write_csv("none", partition_by="year", run=False),
+        ],
+        executor=mr.Inline(),
+    )
     assert [result.counters["records_out"] for result in both] == [
-        sum(row["place"] is not None and row["year"] is not None for row in rows), len(wanted), 0
-    ]  # fmt: skip
+        sum(row["place"] is not None and row["year"] is not None for row in rows),
+        len(wanted),
+        0,
+    ]
     assert len(tree("joined")) == 3 and len(tree("ipc")) == 4 and tree("none") == {}
     assert os.path.exists("none/_SUCCESS")
 

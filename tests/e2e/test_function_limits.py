@@ -54,8 +54,11 @@ class Holds(mr.MapReduce):
 
 @pytest.mark.slow
 def test_a_class_says_it_for_the_program_and_for_the_command(shell, monkeypatch):
-    shell.write("job.py", b"import mrcore as mr\nclass Job(mr.MapReduce):\n    resources = {'memory': '64MiB'}\n"
-                b"    def map(self, record, ctx):\n        yield len(bytearray(int(record) << 20)), 1\n")  # fmt: skip
+    shell.write(
+        "job.py",
+        b"import mrcore as mr\nclass Job(mr.MapReduce):\n    resources = {'memory': '64MiB'}\n"
+        b"    def map(self, record, ctx):\n        yield len(bytearray(int(record) << 20)), 1\n",
+    )
     shell.write("small", b"60\n")
     shell.write("large", b"200\n")
     monkeypatch.chdir(shell.folder)
@@ -93,9 +96,11 @@ BREAKERS = {
 @pytest.mark.slow
 @pytest.mark.parametrize("breaker", BREAKERS)
 def test_a_function_that_breaks_its_workers_connection_fails_as_often_as_may_be(shell, breaker):
-    shell.write("job.py", b"import contextlib, os, socket, time\nimport mrcore as mr\nclass Job(mr.MapReduce):\n"
-                b"    def map(self, record, ctx):" + BREAKERS[breaker].encode()
-                + b"\n        yield record, 1\n")  # fmt: skip
+    shell.write(
+        "job.py",
+        b"import contextlib, os, socket, time\nimport mrcore as mr\nclass Job(mr.MapReduce):\n"
+        b"    def map(self, record, ctx):" + BREAKERS[breaker].encode() + b"\n        yield record, 1\n",
+    )
     shell.write("in", b"a\n")
     shell.env["XDG_STATE_HOME"] = os.fspath(shell.folder / "state")
     done = shell.run("run", "job.py", "in", "-j", "1", "--max-attempts", "2")
@@ -108,7 +113,9 @@ def test_a_function_that_breaks_its_workers_connection_fails_as_often_as_may_be(
 
 @pytest.mark.parametrize("workers", ["0", "1"])
 def test_a_function_may_close_the_standard_descriptors(shell, workers):
-    shell.write("job.py", b"""
+    shell.write(
+        "job.py",
+        b"""
 import os
 import mrcore as mr
 class Job(mr.MapReduce):
@@ -116,7 +123,8 @@ class Job(mr.MapReduce):
         os.closerange(0, 3)
         print("into no file of ours", flush=True)
         yield record, 1
-""")
+""",
+    )
     shell.write("in", b"a\nb\n")
     done = shell.run("run", "job.py", "in", "-j", workers, "-R", "3", "--split", "2")
     assert b"defect" not in done.err
@@ -127,8 +135,11 @@ class Job(mr.MapReduce):
 
 @pytest.mark.parametrize("workers", ["0", "1"])
 def test_an_error_of_a_class_of_ones_own_that_derives_from_ours_is_the_functions(shell, workers):
-    shell.write("job.py", b"import mrcore as mr\nclass Mine(mr.MrcoreError): pass\nclass Job(mr.MapReduce):\n"
-                b"    def map(self, record, ctx):\n        raise Mine('it is so')\n")  # fmt: skip
+    shell.write(
+        "job.py",
+        b"import mrcore as mr\nclass Mine(mr.MrcoreError): pass\nclass Job(mr.MapReduce):\n"
+        b"    def map(self, record, ctx):\n        raise Mine('it is so')\n",
+    )
     shell.write("in", b"a\n")
     done = shell.run("run", "job.py", "in", "-j", workers)
     assert (done.status, done.out) == (1, b"")
@@ -174,8 +185,11 @@ def test_functions_print_whatever_the_place_of_logs_is(shell, state, small_disk)
 @pytest.mark.sampled(3)
 @pytest.mark.parametrize("command", ["wordcount -j 2", "run JOB -j 1", "run JOB -j 0"])
 def test_a_folder_that_is_gone_is_no_reason_to_fail(shell, command):
-    shell.write("job.py", b"import mrcore as mr\nclass Job(mr.MapReduce):\n    combine = mr.Sum()\n"
-                b"    def map(self, record, ctx):\n        yield record, 1\n")  # fmt: skip
+    shell.write(
+        "job.py",
+        b"import mrcore as mr\nclass Job(mr.MapReduce):\n    combine = mr.Sum()\n"
+        b"    def map(self, record, ctx):\n        yield record, 1\n",
+    )
     shell.write("in", b"a\n")
     command = command.replace("JOB", str(shell.folder / "job.py"))
     done = shell.sh(f"mkdir gone; cd gone; rmdir ../gone; mrcore {command} {shell.folder}/in")
@@ -195,4 +209,6 @@ def test_a_stack_that_is_too_small_grows_or_is_refused(shell):
     shell.write("in", b"".join(b"%d\n" % number for number in range(200_000)))
     done = shell.sh("ulimit -s 256; mrcore wordcount -j 0 in | wc -l; exit ${PIPESTATUS[0]}")
     assert (done.status, done.out) == (0, b"200000\n") or done.err.endswith(b"raise the limit (ulimit -s 8192)\n"), done
+
+
 """A system where the hard limit may not be raised refuses it in one line."""

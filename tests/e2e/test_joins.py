@@ -89,13 +89,17 @@ def test_keys_of_ints_and_floats_are_grouped_as_floats(tmp_path, how):
         assert {type(key) for key in keys} == {float}
 
 
-@pytest.mark.parametrize(("join", "said"), [
-    (lambda a, b: a.join(b), "needs a key"), (lambda a, b: a.join(b, "t"), "no column 't'"),
-    (lambda a, b: a.join(b, "k", "both"), "join type 'both': use one of inner"),
-    (lambda a, b: a.join(b, left_on="t", right_on="v"), "declare one type"),
-    (lambda a, b: a.join(b, "k", suffix=""), "duplicate column name in a join: 'v'"),
-    (lambda a, b: a.map(dict).join(b, "k"), "whose columns are known"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("join", "said"),
+    [
+        (lambda a, b: a.join(b), "needs a key"),
+        (lambda a, b: a.join(b, "t"), "no column 't'"),
+        (lambda a, b: a.join(b, "k", "both"), "join type 'both': use one of inner"),
+        (lambda a, b: a.join(b, left_on="t", right_on="v"), "declare one type"),
+        (lambda a, b: a.join(b, "k", suffix=""), "duplicate column name in a join: 'v'"),
+        (lambda a, b: a.map(dict).join(b, "k"), "whose columns are known"),
+    ],
+)
 def test_joins_that_make_no_sense(sides, join, said):
     with pytest.raises(mr.UsageError, match=said):
         join(*sides[2:])

@@ -62,8 +62,10 @@ def test_documents_are_rows(form):
     assert mr.read_jsonl(["x.json", "x.json.gz", write(ROWS)]).collect(HERE) == ROWS * 3
     counts = mr.read_jsonl("x.json", schema="k int").group_by("k").agg(n=mr.count())
     assert list(counts.write_csv("out", split=300, executor=HERE).read()) == [
-        {"k": 0, "n": 14}, {"k": 1, "n": 13}, {"k": 2, "n": 13},
-    ]  # fmt: skip
+        {"k": 0, "n": 14},
+        {"k": 1, "n": 13},
+        {"k": 2, "n": 13},
+    ]
 
 
 @pytest.mark.slow
@@ -193,10 +195,19 @@ def test_a_stream_copies_values_of_several_types_and_reads_no_other_key():
 
 
 UNREAD = [
-    '"z":"text"', '"z":NaN', '"z":1e999', f'"z":{"9" * 5000}', r'"z":"\q"', r'"z":"\ud800"', '"z":"\udcff"',
-    r'"\ud800":1', '"\udcff":1', '"z":1,"z":2', f'"z":{"[" * 3000}{"]" * 3000}',
+    '"z":"text"',
+    '"z":NaN',
+    '"z":1e999',
+    f'"z":{"9" * 5000}',
+    r'"z":"\q"',
+    r'"z":"\ud800"',
+    '"z":"\udcff"',
+    r'"\ud800":1',
+    '"\udcff":1',
+    '"z":1,"z":2',
+    f'"z":{"[" * 3000}{"]" * 3000}',
     '"z":' + '{"z":' * 3000 + "1" + "}" * 3000,
-]  # fmt: skip
+]
 
 
 @pytest.mark.slow
@@ -224,18 +235,24 @@ def total(read):
     return read.agg(v=mr.sum("v"))
 
 
-@pytest.mark.parametrize(("first", "late", "option", "job", "wanted"), [
-    (1, False, "types={'v': 'json'}", lambda read: read, False),
-    (1, "1", "types={'v': 'json'}", lambda read: read.group_by("v").agg(), "1"),
-    (1, "n/a", "nulls=['n/a']", total, 1), (1, "", "nulls=['']", total, 1), (1, False, "nulls=['false']", total, 1),
-    (1, 2.5, "types={'v': 'float'}", total, 3.5), (1, "2.5", "types={'v': 'float'}", total, 3.5),
-    (1, math.inf, "types={'v': 'float'}", total, math.inf),
-    (1, 2**64 + 1, "types={'v': 'json'}", lambda read: read, 2**64 + 1),
-    (0.5, 2**53 + 1, "types={'v': 'json'}", lambda read: read, 2**53 + 1),
-    (0.5, 2**53 + 1, "types={'v': 'float'}", lambda read: read, 2.0**53),
-    ("x", 2.5, "types={'v': 'string'}", lambda read: read.agg(v=mr.min("v")), "2.5"),
-    (True, [1], "types={'v': 'json'}", lambda read: read, [1]),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("first", "late", "option", "job", "wanted"),
+    [
+        (1, False, "types={'v': 'json'}", lambda read: read, False),
+        (1, "1", "types={'v': 'json'}", lambda read: read.group_by("v").agg(), "1"),
+        (1, "n/a", "nulls=['n/a']", total, 1),
+        (1, "", "nulls=['']", total, 1),
+        (1, False, "nulls=['false']", total, 1),
+        (1, 2.5, "types={'v': 'float'}", total, 3.5),
+        (1, "2.5", "types={'v': 'float'}", total, 3.5),
+        (1, math.inf, "types={'v': 'float'}", total, math.inf),
+        (1, 2**64 + 1, "types={'v': 'json'}", lambda read: read, 2**64 + 1),
+        (0.5, 2**53 + 1, "types={'v': 'json'}", lambda read: read, 2**53 + 1),
+        (0.5, 2**53 + 1, "types={'v': 'float'}", lambda read: read, 2.0**53),
+        ("x", 2.5, "types={'v': 'string'}", lambda read: read.agg(v=mr.min("v")), "2.5"),
+        (True, [1], "types={'v': 'json'}", lambda read: read, [1]),
+    ],
+)
 @pytest.mark.usefixtures("short_sample")
 def test_the_advice_for_a_value_behind_the_sample_works(first, late, option, job, wanted):
     Path("x.jsonl").write_text(f"{json.dumps({'v': first}):28}\n{json.dumps({'v': late})}\n")
@@ -276,10 +293,14 @@ def test_numbers_with_gaps(key, capfd):
     assert found == [{"a": 9, "b": 100, "s": 134, "n": 3, "d": 3}]
     assert "'NA' (and '', 'n/a') as a missing value: --null=NA" in capfd.readouterr().err
     for rows, wanted in (
-        (read.where(v > 10), [100, 25]), (read.where(v != "NA"), [9, 100, "", 25, "n/a"]), (read.where(v == 9), [9]),
-        (read.where(v.is_in(["NA", 9])), [9, "NA"]), (read.where(v.contains("a")), ["n/a"]),
-        (read.sort_by(key, descending=True).limit(3), [100, 25, 9]), (read.where(v.cast(float) < 10), [9]),
-    ):  # fmt: skip
+        (read.where(v > 10), [100, 25]),
+        (read.where(v != "NA"), [9, 100, "", 25, "n/a"]),
+        (read.where(v == 9), [9]),
+        (read.where(v.is_in(["NA", 9])), [9, "NA"]),
+        (read.where(v.contains("a")), ["n/a"]),
+        (read.sort_by(key, descending=True).limit(3), [100, 25, 9]),
+        (read.where(v.cast(float) < 10), [9]),
+    ):
         assert exactly([row["v"] for row in rows.collect(HERE)]) == exactly(wanted)
 
 

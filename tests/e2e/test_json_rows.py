@@ -14,11 +14,16 @@ AGGREGATES = "n=count,count:price,sum:price,sum:pieces,mean:price,min:note,last:
 @pytest.fixture(scope="module")
 def rows():
     draw = random.Random(7)
-    return [{
-        "city": draw.choice(["Rome", "Oslo", "Bern, CH"]), "kind": draw.randrange(4),
-        "price": draw.choice([None, round(draw.normalvariate(0, 1e6), 2), 0.1, 1e-9]),
-        "pieces": draw.choice([None, number]), "note": draw.choice(['a "word"', "two\nlines", "", "é", None]),
-    } for number in range(600)]  # fmt: skip
+    return [
+        {
+            "city": draw.choice(["Rome", "Oslo", "Bern, CH"]),
+            "kind": draw.randrange(4),
+            "price": draw.choice([None, round(draw.normalvariate(0, 1e6), 2), 0.1, 1e-9]),
+            "pieces": draw.choice([None, number]),
+            "note": draw.choice(['a "word"', "two\nlines", "", "é", None]),
+        }
+        for number in range(600)
+    ]
 
 
 def lines(rows) -> bytes:
@@ -27,8 +32,11 @@ def lines(rows) -> bytes:
 
 def test_groups_are_those_of_the_same_rows_in_csv(shell, rows):
     shell.write("x.jsonl", lines(rows))
-    fields = ["" if value is None else json.dumps(value, ensure_ascii=False).replace('\\"', '""').replace("\\n", "\n")
-              for row in rows for value in row.values()]  # fmt: skip
+    fields = [
+        "" if value is None else json.dumps(value, ensure_ascii=False).replace('\\"', '""').replace("\\n", "\n")
+        for row in rows
+        for value in row.values()
+    ]
     text = "\n".join([",".join(rows[0]), *[",".join(fields[at : at + 5]) for at in range(0, len(fields), 5)]])
     shell.write("x.csv", f"{text}\n".encode())
     what = ("aggregate", "--by", "city", "--by", "kind", "--agg", AGGREGATES)
@@ -99,13 +107,16 @@ def test_a_faulty_value_inside_a_row_is_named_or_left_out(shell, monkeypatch):
         read.collect(mr.Inline())
 
 
-@pytest.mark.parametrize(("arguments", "message"), [
-    (("--by", "u", "--agg", "count"), "column 'u' is not scalar: use a field, such as 'u.n', or declare a type"),
-    (("--by", "u.m", "--agg", "count"), "no column 'u.m': did you mean 'u.n'"),
-    (("--by", "k", "--agg", "sum:u.n"), "needs a numeric column"),
-    (("--by", "k", "--agg", "count", "--delimiter", ";"), "--delimiter applies only to CSV"),
-    (("--by", "k", "--agg", "count", "y.csv"), "files of several formats: x.jsonl, y.csv: select one format with"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("arguments", "message"),
+    [
+        (("--by", "u", "--agg", "count"), "column 'u' is not scalar: use a field, such as 'u.n', or declare a type"),
+        (("--by", "u.m", "--agg", "count"), "no column 'u.m': did you mean 'u.n'"),
+        (("--by", "k", "--agg", "sum:u.n"), "needs a numeric column"),
+        (("--by", "k", "--agg", "count", "--delimiter", ";"), "--delimiter applies only to CSV"),
+        (("--by", "k", "--agg", "count", "y.csv"), "files of several formats: x.jsonl, y.csv: select one format with"),
+    ],
+)
 def test_refusals(shell, arguments, message):
     shell.write("x.jsonl", b'{"u":{"n":"a"},"k":1}\n')
     shell.write("y.csv", b"k\n1\n")

@@ -15,9 +15,7 @@ from mrcore.runtime.stages import table_steps
 from mrcore.runtime.stages.stage_steps import StageSteps
 
 ROUNDS = 3
-NODES = {
-    "dense": lambda n: n * 97, "negative": lambda n: (n - 150) << 40, "text": lambda n: f"page {n}",
-}  # fmt: skip
+NODES = {"dense": lambda n: n * 97, "negative": lambda n: (n - 150) << 40, "text": lambda n: f"page {n}"}
 
 
 @pytest.fixture

@@ -32,9 +32,9 @@ def check(watched, budget=BUDGET):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("job", "text_kind"), some(
-    itertools.product(JOBS, ["distinct_words", "repeated_words"]), 0, 7, 12
-))  # fmt: skip
+@pytest.mark.parametrize(
+    ("job", "text_kind"), some(itertools.product(JOBS, ["distinct_words", "repeated_words"]), 0, 7, 12)
+)
 def test_every_verb_keeps_it(shell, watch, request, job, text_kind):
     path = request.getfixturevalue(text_kind)
     watched = watch(*JOBS[job], "--memory", "16MiB", "-j", "2", "--split", "8MiB", path)
@@ -44,8 +44,9 @@ def test_every_verb_keeps_it(shell, watch, request, job, text_kind):
 
 @pytest.mark.parametrize("verb", some(["wordcount", "index", "ngrams"], 1))
 def test_it_is_kept_with_few_descriptors(shell, watch, distinct_words, verb):
-    watched = watch(verb, "--memory", "16MiB", "-j", "2", "--split", "1MiB", distinct_words,
-                    prefix=["prlimit", "--nofile=40"])  # fmt: skip
+    watched = watch(
+        verb, "--memory", "16MiB", "-j", "2", "--split", "1MiB", distinct_words, prefix=["prlimit", "--nofile=40"]
+    )
     check(watched)
     assert os.path.getsize(shell.folder / "stdout") > 20_000_000
 
@@ -68,7 +69,8 @@ def test_it_is_kept_for_a_pipe(watch, pipe, workers, verb):
 def test_a_long_top_of_a_pipe_is_refused_since_all_of_it_might_have_to_be_held(watch, pipe):
     watched = watch("wordcount", "--top", "1000000000", "--memory", "16MiB", "-j", "0", stdin=pipe)
     assert (watched.status, watched.err) == (
-        5, b"mrcore: not enough memory for this job: 16MiB: give it 477GiB or more\n"
+        5,
+        b"mrcore: not enough memory for this job: 16MiB: give it 477GiB or more\n",
     )
     check(watch("wordcount", "--top", "10000", "--memory", "16MiB", "-j", "0", stdin=pipe))
 
@@ -112,10 +114,20 @@ def test_it_is_kept_for_a_million_groups(shell, watch, form, memory, workers):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("job", "documents"), some([
-    ("wordcount --field text", 2), ("convert --to jsonl -q -o out/", 2000), ("wordcount --field text", 2000),
-    ("aggregate --by k --agg n=count:text", 2), ("convert --to jsonl -q -o out/", 200),
-], 0, 1))  # fmt: skip
+@pytest.mark.parametrize(
+    ("job", "documents"),
+    some(
+        [
+            ("wordcount --field text", 2),
+            ("convert --to jsonl -q -o out/", 2000),
+            ("wordcount --field text", 2000),
+            ("aggregate --by k --agg n=count:text", 2),
+            ("convert --to jsonl -q -o out/", 200),
+        ],
+        0,
+        1,
+    ),
+)
 def test_it_is_kept_for_a_parquet_page_beyond_the_budget(shell, watch, job, documents):
     import pyarrow as pa
     import pyarrow.parquet as pq
@@ -137,11 +149,16 @@ def test_it_is_kept_for_a_join_with_a_hot_key(shell, watch, odd_row):
         assert sum(1 for _ in file) == 2 * (40_000 + bool(odd_row))
 
 
-@pytest.mark.parametrize("query", [
-    lambda rows: rows.group_by("k").top(2, "v"), lambda rows: rows.sort_by("v"),
-    lambda rows: rows.map(lambda row: (row["k"], row["v"])).group_by_key().map(lambda group: group[0]),
-    lambda rows: rows.map(lambda row: (row["k"], row["v"])).reduce_by_key(max),
-], ids=["top", "sort", "groups", "reduce"])  # fmt: skip
+@pytest.mark.parametrize(
+    "query",
+    [
+        lambda rows: rows.group_by("k").top(2, "v"),
+        lambda rows: rows.sort_by("v"),
+        lambda rows: rows.map(lambda row: (row["k"], row["v"])).group_by_key().map(lambda group: group[0]),
+        lambda rows: rows.map(lambda row: (row["k"], row["v"])).reduce_by_key(max),
+    ],
+    ids=["top", "sort", "groups", "reduce"],
+)
 def test_buffers_of_tasks_are_freed_without_the_garbage_collector(tmp_path, query):
     """Native code creates few objects, so a collection may not run before later tasks have taken their own memory."""
     (tmp_path / "a.csv").write_text("k,v\n1,2\n1,3\n")

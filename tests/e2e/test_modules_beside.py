@@ -21,10 +21,13 @@ class Job(mr.MapReduce):
 def test_a_job_has_its_own(shell, workers):
     (shell.folder / "email").mkdir()
     for name, text in {
-        "job.py": JOB, "in": b"a\n", "queue.py": b"jobs = [1]\nclass Q:\n    pass\n", "email/sub.py": b"Y = 5\n",
+        "job.py": JOB,
+        "in": b"a\n",
+        "queue.py": b"jobs = [1]\nclass Q:\n    pass\n",
+        "email/sub.py": b"Y = 5\n",
         "email/__init__.py": b"from email.sub import Y\n",
         "statistics.py": b"import queue\nfrom email import Y\nR = queue.Q\n",
-    }.items():  # fmt: skip
+    }.items():
         shell.write(name, text)
     done = shell.run("run", "job.py", "in", "-j", workers)
     assert (done.status, done.err, done.out) == (0, b"", b"a\t([1], True, 5, 10, True, '[1]')\n")
@@ -38,17 +41,23 @@ def test_files_that_nobody_imports_do_no_harm(shell, workers):
              "dataclasses", "enum", "weakref", "copyreg", "secrets", "ast", "inspect", "platform", "json")  # fmt: skip
     for name in names:
         shell.write(f"{name}.py", b"1 / 0\n")
-    shell.write("job.py", b"import mrcore as mr\ndef job(inputs):\n"
-                b"    pairs = mr.read_text(inputs).map(lambda line: (line, {1})).group_by_key()\n"
-                b"    return pairs.map(lambda group: (group[0], list(group[1])))\n")  # fmt: skip
+    shell.write(
+        "job.py",
+        b"import mrcore as mr\ndef job(inputs):\n"
+        b"    pairs = mr.read_text(inputs).map(lambda line: (line, {1})).group_by_key()\n"
+        b"    return pairs.map(lambda group: (group[0], list(group[1])))\n",
+    )
     shell.write("in", b"a\n")
     done = shell.run("run", "job.py:job", "in", "-j", workers, "-o", "out")
     assert (done.status, done.err) == (0, b"")
 
 
 def test_a_job_file_may_be_called_as_one_itself(shell):
-    shell.write("random.py", b"import random as itself, mrcore as mr\nclass Job(mr.MapReduce):\n"
-                b"    def map(self, record, ctx):\n        yield record, type(self).__module__\n")  # fmt: skip
+    shell.write(
+        "random.py",
+        b"import random as itself, mrcore as mr\nclass Job(mr.MapReduce):\n"
+        b"    def map(self, record, ctx):\n        yield record, type(self).__module__\n",
+    )
     shell.write("in", b"a\n")
     shell.write("program.py", b"")
     for workers in ("0", "1"):
@@ -56,7 +65,9 @@ def test_a_job_file_may_be_called_as_one_itself(shell):
 
 
 def test_logging_that_the_job_file_sets_up_holds_in_workers(shell):
-    shell.write("job.py", b"""
+    shell.write(
+        "job.py",
+        b"""
 import logging
 import mrcore as mr
 logging.basicConfig(level=logging.INFO, format="%(levelname)s|%(name)s|%(message)s")
@@ -71,10 +82,13 @@ class Job(mr.MapReduce):
         logging.getLogger("reduces").debug("not said")
         logging.getLogger("reduces").error("said")
         yield key, 1
-""")
+""",
+    )
     shell.write("in", b"a\n")
     assert shell.run("run", "job.py", "in", "-j", "1").status == 0
     logged = shell.run("jobs", "logs", "last").out
-    assert [logged.count(line) for line in (b"INFO|root|saw b'a'\n", b"WARNING|apart|too\n", b"ERROR|reduces|said\n",
-                                            b"not said")] == [1, 1, 1, 0]  # fmt: skip
+    assert [
+        logged.count(line)
+        for line in (b"INFO|root|saw b'a'\n", b"WARNING|apart|too\n", b"ERROR|reduces|said\n", b"not said")
+    ] == [1, 1, 1, 0]
     assert (shell.folder / "mine.log").read_text() == "too\n"

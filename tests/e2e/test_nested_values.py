@@ -193,8 +193,8 @@ def test_invalid_json_inside_a_value_is_a_bad_record(tmp_path):
 def test_functions_of_lists_read_cells(table, path, written):
     ints = col("ints").list
     rows = mr.read_parquet(path).select(
-        len=ints.len(), sum=ints.sum(), tail=ints.tail(2), word=col("words").list.last(), sorted=ints.sort(),
-    )  # fmt: skip
+        len=ints.len(), sum=ints.sum(), tail=ints.tail(2), word=col("words").list.last(), sorted=ints.sort()
+    )
     expected = [
         {
             "len": None if values is None else len(values),
@@ -269,17 +269,25 @@ def test_lists_of_groups_keep_their_nulls(values, written):
 
 def test_aggregates_of_wide_decimals_are_exact(table, path, written):
     amount = col("amount")
-    groups = mr.read_parquet(path).group_by("key").agg(
-        sum=amount.sum(), mean=amount.mean(), min=amount.min(), max=amount.max(), values=mr.distinct("amount"),
-    )  # fmt: skip
+    groups = (
+        mr.read_parquet(path)
+        .group_by("key")
+        .agg(sum=amount.sum(), mean=amount.mean(), min=amount.min(), max=amount.max(), values=mr.distinct("amount"))
+    )
     expected = []
     for key in range(KEYS):
         values = [value for value in table["amount"].to_pylist()[key::KEYS] if value is not None]
         total = sum(map(Fraction, values))
-        expected.append({
-            "key": key, "sum": total, "mean": float(total / len(values)), "min": min(values), "max": max(values),
-            "values": len(set(values)),
-        })  # fmt: skip
+        expected.append(
+            {
+                "key": key,
+                "sum": total,
+                "mean": float(total / len(values)),
+                "min": min(values),
+                "max": max(values),
+                "values": len(set(values)),
+            }
+        )
     assert written(groups).to_pylist() == expected
 
 

@@ -96,23 +96,34 @@ def run(folder, text):
 def test_annotations_may_name_what_only_a_type_checker_imports(tmp_path):
     (tmp_path / "in.txt").write_text("1\n2\n")
     (tmp_path / "in.csv").write_text("a\nxy\n")
-    assert run(tmp_path, DEFINED + """
+    assert (
+        run(
+            tmp_path,
+            DEFINED
+            + """
 here = [*facts(b"1"), *facts(b"2")]
 print(mr.read_text("in.txt").flat_map(facts).collect(executor=mr.Local(1)) == here)
 print(mr.read_text("in.txt").map(lambda line: Point(int(line))).collect(executor=mr.Local(1)) == [Point(1), Point(2)])
 print(mr.read_csv("in.csv").select(size=size).collect(executor=mr.Local(1)))
-""") == "True\nTrue\n[{'size': 2}]\n"
+""",
+        )
+        == "True\nTrue\n[{'size': 2}]\n"
+    )
 
 
 def test_so_may_those_of_a_job_file(shell):
     shell.write("in.txt", b"1\n")
-    shell.write("job.py", DEFINED.encode() + b"""
+    shell.write(
+        "job.py",
+        DEFINED.encode()
+        + b"""
 def job(inputs):
     def local(line: Thing) -> Thing:
         return next(facts(line))[:9], 1
     annotationlib.get_annotations(Later)
     return mr.read_text(inputs).map(local)
-""")
+""",
+    )
     assert shell.run("run", "job.py:job", "in.txt", "-j", "2").out == b"[Point(x=\t1\n"
 
 
@@ -126,12 +137,16 @@ def test_the_fingerprint_has_annotations_of_classes_but_neither_lines_nor_whethe
 @pytest.mark.skipif(sys.version_info < (3, 15), reason="these are new in Python 3.15")
 def test_lazy_imports_frozen_dicts_and_sentinels(tmp_path):
     (tmp_path / "in.txt").write_text("2\n")
-    found = run(tmp_path, LAZY_IMPORTS + """
+    found = run(
+        tmp_path,
+        LAZY_IMPORTS
+        + """
 import mrcore as mr
 from mrcore.engine.udf.fingerprint import fingerprint_of
 print(*mr.read_text("in.txt").map(lazily).collect(executor=mr.Local(1)))
 before = fingerprint_of(lazily)
 lazily(b"1")
 print(fingerprint_of(lazily) == before)
-""")
+""",
+    )
     assert found == '["1/2", 1, true]\nTrue\n'

@@ -27,18 +27,31 @@ def folder(shell, monkeypatch):
 
 def rows_of(count: int) -> list[dict]:
     draw = random.Random(9)
-    return [{
-        "city": draw.choice(["Rome", "Oslo", "Bern, CH"]), "kind": draw.randrange(4),
-        "price": draw.choice([None, round(draw.normalvariate(0, 1e6), 2), 0.1]), "pieces": draw.choice([None, number]),
-        "ok": draw.choice([True, False, None]), "day": datetime.date(2026, 1, 1 + number % 28),
-        "tags": ["a"] * (number % 3),
-    } for number in range(count)]  # fmt: skip
+    return [
+        {
+            "city": draw.choice(["Rome", "Oslo", "Bern, CH"]),
+            "kind": draw.randrange(4),
+            "price": draw.choice([None, round(draw.normalvariate(0, 1e6), 2), 0.1]),
+            "pieces": draw.choice([None, number]),
+            "ok": draw.choice([True, False, None]),
+            "day": datetime.date(2026, 1, 1 + number % 28),
+            "tags": ["a"] * (number % 3),
+        }
+        for number in range(count)
+    ]
 
 
-SCHEMA = pa.schema([
-    ("city", pa.dictionary(pa.int32(), pa.string())), ("kind", pa.uint8()), ("price", pa.float64()),
-    ("pieces", pa.int32()), ("ok", pa.bool_()), ("day", pa.date32()), ("tags", pa.list_(pa.string())),
-])  # fmt: skip
+SCHEMA = pa.schema(
+    [
+        ("city", pa.dictionary(pa.int32(), pa.string())),
+        ("kind", pa.uint8()),
+        ("price", pa.float64()),
+        ("pieces", pa.int32()),
+        ("ok", pa.bool_()),
+        ("day", pa.date32()),
+        ("tags", pa.list_(pa.string())),
+    ]
+)
 
 
 @pytest.mark.slow
@@ -116,9 +129,7 @@ def test_strings_that_a_file_has_once(folder, monkeypatch, dictionary):
     pq.write_table(table, "x.parquet", row_group_size=2000, use_dictionary=dictionary, dictionary_pagesize_limit=9000)
     monkeypatch.setattr("mrcore.engine.scan.parquet_rows.leaves_of", lambda *_: "a test")
     coded, repeated = [], ParquetFile._repeated
-    monkeypatch.setattr(
-        ParquetFile, "_repeated", lambda *arguments: coded.append(repeated(*arguments)) or coded[-1]
-    )
+    monkeypatch.setattr(ParquetFile, "_repeated", lambda *arguments: coded.append(repeated(*arguments)) or coded[-1])
     mr.read_parquet("x.parquet").select("few", "many", "n").write_jsonl("x.jsonl", single=True, executor=mr.Inline())
     assert [json.loads(line) for line in (folder / "x.jsonl").read_text().splitlines()] == rows
     assert {name for names in coded for name in names} == ({"few"} if dictionary else set())
@@ -280,9 +291,11 @@ def test_a_folder_may_have_thousands_of_files(tmp_path):
 
 
 @pytest.mark.sampled(3)
-@pytest.mark.parametrize(("before", "executor", "loads"), [
-    (LARGE, "mr.Local(2)", False), ("", "", True), (LARGE + NO_PROCESS, "mr.Inline()", True),
-], ids=["workers", "a small job", "no process can be started"])  # fmt: skip
+@pytest.mark.parametrize(
+    ("before", "executor", "loads"),
+    [(LARGE, "mr.Local(2)", False), ("", "", True), (LARGE + NO_PROCESS, "mr.Inline()", True)],
+    ids=["workers", "a small job", "no process can be started"],
+)
 def test_a_worker_finds_the_columns(tmp_path, before, executor, loads):
     pq.write_table(pa.table({"k": ["a", "b", "a"]}).append_column("nested", [[[1]] * 3]), tmp_path / "x.parquet")
     (tmp_path / "bad.parquet").write_bytes(b"PAR1 and nothing else PAR1")

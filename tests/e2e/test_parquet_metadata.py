@@ -79,11 +79,16 @@ def test_a_range_index_of_arrow(new_writer):
     assert mr.read_ipc("a.arrow", pandas_index=False).take(1, HERE) == [{"v": 10}]
 
 
-@pytest.mark.parametrize(("metadata", "options", "row"), [
-    (index_of("id", range(3, 5)), {"pandas_index": False}, {"v": 7}), (index_of(None, range(3, 5)), {}, {"v": 7}),
-    (index_of("id", range(9)), {}, {"v": 7}),  # of a table from which these rows were taken
-    (index_of("v", range(3, 5)), {}, {"v": 7, "__index_level_0__": 3}), ({"pandas": '"range'}, {}, {"v": 7}),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("metadata", "options", "row"),
+    [
+        (index_of("id", range(3, 5)), {"pandas_index": False}, {"v": 7}),
+        (index_of(None, range(3, 5)), {}, {"v": 7}),
+        (index_of("id", range(9)), {}, {"v": 7}),  # of a table from which these rows were taken
+        (index_of("v", range(3, 5)), {}, {"v": 7, "__index_level_0__": 3}),
+        ({"pandas": '"range'}, {}, {"v": 7}),
+    ],
+)
 def test_indices_that_are_no_column_of_their_name(metadata, options, row):
     write({"v": [7, 8]}, metadata)
     assert mr.read_parquet("a.parquet", **options).take(1, HERE) == [row]
@@ -104,9 +109,13 @@ VERSION = "org.apache.spark.version"
 LEGACY = {VERSION: "3.5.3", "org.apache.spark.legacyDateTime": "", "org.apache.spark.legacyINT96": ""}
 IN_UTC = {**LEGACY, "org.apache.spark.timeZone": "UTC"}
 STORED_DAYS = {
-    datetime.date(1, 1, 1): -719_164, datetime.date(1000, 2, 28): -354_222, datetime.date(1001, 1, 1): -353_914,
-    datetime.date(1582, 10, 4): -141_428, datetime.date(1582, 10, 15): -141_427, datetime.date(2020, 1, 1): 18_262,
-}  # fmt: skip
+    datetime.date(1, 1, 1): -719_164,
+    datetime.date(1000, 2, 28): -354_222,
+    datetime.date(1001, 1, 1): -353_914,
+    datetime.date(1582, 10, 4): -141_428,
+    datetime.date(1582, 10, 15): -141_427,
+    datetime.date(2020, 1, 1): 18_262,
+}
 DATES = list(STORED_DAYS)
 NOONS = [datetime.datetime.combine(date, datetime.time(12)) for date in DATES]
 
@@ -142,10 +151,16 @@ def test_times_are_those_that_spark_meant(is_native, options):
     assert values(rows.filter(col("t") < datetime.datetime(1001, 1, 2)), "d") == DATES[:3]
 
 
-@pytest.mark.parametrize(("metadata", "options", "day"), [
-    ({VERSION: "2.4.8"}, {}, 1), ({VERSION: "3.0.0"}, {}, 7), ({VERSION: "10.0.0"}, {}, 7), (None, {}, 7),
-    (LEGACY, {"rebase_dates": "off"}, 7),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("metadata", "options", "day"),
+    [
+        ({VERSION: "2.4.8"}, {}, 1),
+        ({VERSION: "3.0.0"}, {}, 7),
+        ({VERSION: "10.0.0"}, {}, 7),
+        (None, {}, 7),
+        (LEGACY, {"rebase_dates": "off"}, 7),
+    ],
+)
 def test_which_files_are_rebased(metadata, options, day):
     write({"d": [datetime.date(1001, 1, 7)]}, metadata)
     assert values(mr.read_parquet("a.parquet", **options), "d") == [datetime.date(1001, 1, day)]

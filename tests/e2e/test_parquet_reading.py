@@ -97,14 +97,23 @@ def test_wide_decimals_are_summed_sorted_and_joined():
     assert rows.size(HERE) == 5
 
 
-@pytest.mark.parametrize(("condition", "wanted"), [
-    (col("p") > 50, [LARGE]), (col("p") == Decimal("12.50"), [12.5]), (col("p") < 0.75, [-100, 0.5]),
-    (col("p") == str(LARGE), [LARGE]), (col("p") >= str(LARGE), [LARGE]),
-    (col("p").is_in([-100, Decimal("0.5"), 7]), [-100, 0.5]),
-    (col("p") * 2 + 1 == 26, [12.5]), (col("p") / 2 == -50, [-100]), (col("p").is_null(), [None]),
-    (abs(mr.coalesce(col("p"), 0)) < 1, [None, 0.5]),
-    (col("p").round(0) == 12, [12.5]), (col("p") // 10 == 1, [12.5]),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("condition", "wanted"),
+    [
+        (col("p") > 50, [LARGE]),
+        (col("p") == Decimal("12.50"), [12.5]),
+        (col("p") < 0.75, [-100, 0.5]),
+        (col("p") == str(LARGE), [LARGE]),
+        (col("p") >= str(LARGE), [LARGE]),
+        (col("p").is_in([-100, Decimal("0.5"), 7]), [-100, 0.5]),
+        (col("p") * 2 + 1 == 26, [12.5]),
+        (col("p") / 2 == -50, [-100]),
+        (col("p").is_null(), [None]),
+        (abs(mr.coalesce(col("p"), 0)) < 1, [None, 0.5]),
+        (col("p").round(0) == 12, [12.5]),
+        (col("p") // 10 == 1, [12.5]),
+    ],
+)
 def test_wide_decimals_are_compared(condition, wanted):
     rows = stored({"p": pa.array(PRICES, pa.decimal128(38, 18))}, row_group_size=2).where(condition)
     assert values(rows) == wanted
@@ -112,9 +121,10 @@ def test_wide_decimals_are_compared(condition, wanted):
 
 
 @pytest.mark.parametrize("statistics", [True, False])
-@pytest.mark.parametrize(("numbers", "kind"), [
-    (["1.50", "2.25"], "decimal(2)"), (["9e16", "9e16"], "decimal(38,2)"), (["-1e30", "1"], "decimal(38,2)"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("numbers", "kind"),
+    [(["1.50", "2.25"], "decimal(2)"), (["9e16", "9e16"], "decimal(38,2)"), (["-1e30", "1"], "decimal(38,2)")],
+)
 def test_decimals_are_wide_if_their_sum_may_be(statistics, numbers, kind):
     numbers = list(map(Decimal, numbers))
     rows = stored({"p": pa.array(numbers, pa.decimal128(38, 2))}, write_statistics=statistics)
@@ -207,15 +217,18 @@ def test_files_that_gained_or_lost_a_column(folder, capsys, schema):
         assert some.to_arrow(HERE)["new"].to_pylist() == [None, {"a": 1, "b": None}, {"a": 2, "b": "y"}]
 
 
-@pytest.mark.parametrize(("first", "second", "kind"), [
-    (pa.array([1], pa.int32()), pa.array([1 << 40]), pa.int64()),
-    (pa.array([0.5], pa.float32()), pa.array([0.1]), pa.float64()),
-    (pa.array([Decimal("10.5")]), pa.array([Decimal("0.125")]), pa.decimal128(19, 3)),
-    (pa.array([7]), pa.array([Decimal("0.5")]), pa.decimal128(19, 1)),
-    (pa.array([NOON], pa.timestamp("ms")), pa.array([NOON], pa.timestamp("ns")), pa.timestamp("us")),
-    (pa.array([None], pa.int32()), pa.array(["x"]), pa.string()),
-    (pa.array([None], pa.string()), pa.array([[1]]), pa.list_(pa.int64())),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("first", "second", "kind"),
+    [
+        (pa.array([1], pa.int32()), pa.array([1 << 40]), pa.int64()),
+        (pa.array([0.5], pa.float32()), pa.array([0.1]), pa.float64()),
+        (pa.array([Decimal("10.5")]), pa.array([Decimal("0.125")]), pa.decimal128(19, 3)),
+        (pa.array([7]), pa.array([Decimal("0.5")]), pa.decimal128(19, 1)),
+        (pa.array([NOON], pa.timestamp("ms")), pa.array([NOON], pa.timestamp("ns")), pa.timestamp("us")),
+        (pa.array([None], pa.int32()), pa.array(["x"]), pa.string()),
+        (pa.array([None], pa.string()), pa.array([[1]]), pa.list_(pa.int64())),
+    ],
+)
 def test_files_with_a_wider_type_or_without_values(first, second, kind):
     stored({"v": first, "k": [1]}, "1.parquet")
     stored({"v": second, "k": [2]}, "2.parquet")
@@ -247,15 +260,22 @@ NAN = float("nan")
 CENTS = [Decimal(one) for one in ("-1.28", "-0.01", "0.00", "1.27", "1.28", "2.56")]
 TIMES = [NOON + datetime.timedelta(hours=hours) for hours in (-13, -1, 0, 1, 12)]
 PRUNED = [  # the type in the file, as which it is read, and values
-    (pa.int32(), "string", [-5, 5, 10, 200]), (pa.int64(), "float", [0, 1 << 53, (1 << 53) + 1]),
-    (pa.int64(), "decimal(2)", [-1, 0, 2]), (pa.uint32(), "int", [0, 1, 1 << 31, (1 << 32) - 1]),
-    (pa.float32(), "float", [NAN, -0.0, 0.0, 0.1, float("inf")]), (pa.float64(), "float", [NAN, -1.0, 1.0]),
-    (pa.string(), "string", ["", "a", "az", "é", "z" * 5000]), (pa.string(), "binary", ["a", "é", "z"]),
-    (pa.decimal128(5, 2), "decimal(2)", CENTS), (pa.decimal128(25, 2), "decimal(4)", CENTS),
-    (pa.decimal128(5, 2), "float", CENTS), (pa.bool_(), "bool", [True, False]),
-    (pa.timestamp("ns", "Asia/Tokyo"), "timestamp", TIMES), (pa.timestamp("s"), "timestamp", TIMES),
+    (pa.int32(), "string", [-5, 5, 10, 200]),
+    (pa.int64(), "float", [0, 1 << 53, (1 << 53) + 1]),
+    (pa.int64(), "decimal(2)", [-1, 0, 2]),
+    (pa.uint32(), "int", [0, 1, 1 << 31, (1 << 32) - 1]),
+    (pa.float32(), "float", [NAN, -0.0, 0.0, 0.1, float("inf")]),
+    (pa.float64(), "float", [NAN, -1.0, 1.0]),
+    (pa.string(), "string", ["", "a", "az", "é", "z" * 5000]),
+    (pa.string(), "binary", ["a", "é", "z"]),
+    (pa.decimal128(5, 2), "decimal(2)", CENTS),
+    (pa.decimal128(25, 2), "decimal(4)", CENTS),
+    (pa.decimal128(5, 2), "float", CENTS),
+    (pa.bool_(), "bool", [True, False]),
+    (pa.timestamp("ns", "Asia/Tokyo"), "timestamp", TIMES),
+    (pa.timestamp("s"), "timestamp", TIMES),
     (pa.date32(), "timestamp", [time.date() for time in TIMES]),
-]  # fmt: skip
+]
 
 
 @pytest.mark.slow

@@ -16,10 +16,13 @@ from mrcore.kernels.formats.thrift import BINARY, STRUCTS, read_struct
 HERE = mr.Inline()
 col = mr.col
 COLUMNS = {
-    "int": pa.array([1, 2]), "unsigned": pa.array([1, 2], pa.uint32()), "float": pa.array([1.0, 2.0]),
-    "text": pa.array(["a", "b"]), "coded": pa.array(["a", "b"]).dictionary_encode(),
+    "int": pa.array([1, 2]),
+    "unsigned": pa.array([1, 2], pa.uint32()),
+    "float": pa.array([1.0, 2.0]),
+    "text": pa.array(["a", "b"]),
+    "coded": pa.array(["a", "b"]).dictionary_encode(),
     "decimal": pa.array([Decimal(1), Decimal(2)], pa.decimal128(38, 2)),
-}  # fmt: skip
+}
 ALL = " ".join(COLUMNS)
 
 
@@ -55,18 +58,30 @@ def columns_with_ends():
     return " ".join(name for name, chunk in statistics().items() if chunk.least is not None)
 
 
-@pytest.mark.parametrize(("writer", "trusted"), [
-    (None, ALL), ("parquet-cpp-arrow version 12.0.0", ALL), ("parquet-mr version 1.10.0 (build 031a)", ALL),
-    ("parquet-mr-trino version 435", ALL), ("parquet-rs version 53.0.0", ALL), ("DuckDB", ALL),
-    ("Polars (python) version 2.2.0 (build 08b2)", ALL),
-    ("Polars (python) version 2.0.0 (build 22a1)", "int unsigned text coded decimal"),
-    ("Polars (python) version 2.0.0rc1", "int"), ("Polars", "int"),
-    ("parquet-cpp-arrow version 10.0.1", "int unsigned float text decimal"),
-    ("parquet-cpp version 1.5.1-SNAPSHOT", "int unsigned float text"),
-    ("parquet-mr version 1.8.2 (build c65)", "int"), ("parquet-mr", "int"), ("impala version 3.2.0", "int"),
-    ("fastparquet-python version 2024.5.0 (build 0)", ""),  # pyarrow has used dictionaries, as for categoricals
-    ("parquet-rs version 5.0.0", ""), ("a new program version 99", ""), ("", ""),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("writer", "trusted"),
+    [
+        (None, ALL),
+        ("parquet-cpp-arrow version 12.0.0", ALL),
+        ("parquet-mr version 1.10.0 (build 031a)", ALL),
+        ("parquet-mr-trino version 435", ALL),
+        ("parquet-rs version 53.0.0", ALL),
+        ("DuckDB", ALL),
+        ("Polars (python) version 2.2.0 (build 08b2)", ALL),
+        ("Polars (python) version 2.0.0 (build 22a1)", "int unsigned text coded decimal"),
+        ("Polars (python) version 2.0.0rc1", "int"),
+        ("Polars", "int"),
+        ("parquet-cpp-arrow version 10.0.1", "int unsigned float text decimal"),
+        ("parquet-cpp version 1.5.1-SNAPSHOT", "int unsigned float text"),
+        ("parquet-mr version 1.8.2 (build c65)", "int"),
+        ("parquet-mr", "int"),
+        ("impala version 3.2.0", "int"),
+        ("fastparquet-python version 2024.5.0 (build 0)", ""),  # pyarrow has used dictionaries, as for categoricals
+        ("parquet-rs version 5.0.0", ""),
+        ("a new program version 99", ""),
+        ("", ""),
+    ],
+)
 def test_the_ends_that_count_depend_on_the_writer(writer, trusted):
     write(COLUMNS, writer=writer)
     assert columns_with_ends() == trusted

@@ -194,8 +194,10 @@ def test_nanoseconds_sort():
 def test_a_note_says_that_nanoseconds_are_cut(capsys):
     rows = stored({"t": EXACT["nanos"], "whole": pa.array([1000, None, 0], pa.timestamp("ns"))})
     assert [row["t"] for row in rows.collect(HERE)] == [
-        datetime.datetime(2025, 10, 26, 0, 30), None, datetime.datetime(1969, 12, 31, 23, 59, 59, 999999),
-    ]  # fmt: skip
+        datetime.datetime(2025, 10, 26, 0, 30),
+        None,
+        datetime.datetime(1969, 12, 31, 23, 59, 59, 999999),
+    ]
     said = capsys.readouterr().err
     assert said.count("\n") == 1
     assert "nanoseconds of column 't' are truncated: in.parquet" in said
@@ -205,8 +207,13 @@ def test_plain_types_are_those_of_version_0_9():
     rows = stored({name: COLUMNS[name] for name in ("k", "single", "price", "zoned", "fixed", "vector", "id", "time")})
     table = written(rows, plain_types=True)
     assert table.schema.types == [
-        pa.int64(), pa.float64(), pa.decimal128(19, 2), pa.timestamp("us"), pa.binary(), *[pa.string()] * 3,
-    ]  # fmt: skip
+        pa.int64(),
+        pa.float64(),
+        pa.decimal128(19, 2),
+        pa.timestamp("us"),
+        pa.binary(),
+        *[pa.string()] * 3,
+    ]
     assert [table[name][0].as_py() for name in ("vector", "id", "time")] == ["[1,2]", str(IDS[0]), "00:00:00.001000"]
     assert rows.select("k", "single").to_arrow(HERE, plain_types=True).schema.types == [pa.int64(), pa.float64()]
 
@@ -250,11 +257,15 @@ def streamed(folder, step, *forms, later=None):
     return pa.concat_tables(map(pq.read_table, sorted(folder.glob("parquet/**/[!_.]*.parquet"))))
 
 
-@pytest.mark.parametrize(("step", "forms", "columns"), [
-    (STEPS["where"], (), COLUMNS | EXACT), (STEPS["copy"], ("ipc",), COLUMNS | EXACT),
-    (FUNCTIONS["filter"], (), COLUMNS),
-    (lambda rows: rows.where(~(mr.col("wide") == 7) | (mr.col("k") > 0)), (), COLUMNS),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("step", "forms", "columns"),
+    [
+        (STEPS["where"], (), COLUMNS | EXACT),
+        (STEPS["copy"], ("ipc",), COLUMNS | EXACT),
+        (FUNCTIONS["filter"], (), COLUMNS),
+        (lambda rows: rows.where(~(mr.col("wide") == 7) | (mr.col("k") > 0)), (), COLUMNS),
+    ],
+)
 def test_streams_keep_the_types(folder, step, forms, columns):
     (folder / "in").mkdir()
     columns = {name: array for name, array in columns.items() if name != "nothing"}  # later files may have values
@@ -270,8 +281,13 @@ def test_a_stream_that_also_writes_text_has_json_in_parquet(folder):
     assert table["vector"].to_pylist() == ["[1,2]", "[3,4]", "[5,6]"]
     (part,) = folder.glob("jsonl/**/[!_.]*.jsonl")
     assert json.loads(part.read_text().splitlines()[2]) == {
-        "k": 3, "wide": -12.5, "id": str(IDS[2]), "time": "00:00:00.002000", "long": "0:00:00.000002", "vector": [5, 6],
-    }  # fmt: skip
+        "k": 3,
+        "wide": -12.5,
+        "id": str(IDS[2]),
+        "time": "00:00:00.002000",
+        "long": "0:00:00.000002",
+        "vector": [5, 6],
+    }
 
 
 def test_windows_of_a_stream_keep_the_types_of_keys(folder):
@@ -313,12 +329,18 @@ def lines(values, name="in.jsonl", **how):
     return mr.read_jsonl(name, **how)
 
 
-@pytest.mark.parametrize(("values", "kind"), [
-    ([{"a": 1, "b": ["x"]}, None, {"b": [], "a": None}], pa.struct([("a", pa.int64()), ("b", pa.list_(pa.string()))])),
-    ([[1, None], [0.5]], pa.list_(pa.float64())),
-    ([[1], [(1 << 63) - 1]], pa.list_(pa.int64())),
-    ([[{'"': True}], []], pa.list_(pa.struct([('"', pa.bool_())]))),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("values", "kind"),
+    [
+        (
+            [{"a": 1, "b": ["x"]}, None, {"b": [], "a": None}],
+            pa.struct([("a", pa.int64()), ("b", pa.list_(pa.string()))]),
+        ),
+        ([[1, None], [0.5]], pa.list_(pa.float64())),
+        ([[1], [(1 << 63) - 1]], pa.list_(pa.int64())),
+        ([[{'"': True}], []], pa.list_(pa.struct([('"', pa.bool_())]))),
+    ],
+)
 def test_json_of_one_shape_has_a_type(values, kind):
     column = written(lines(values))["v"]
     assert (column.type, column.to_pylist()) == (kind, values)
@@ -326,10 +348,19 @@ def test_json_of_one_shape_has_a_type(values, kind):
 
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize("name", ["in.jsonl", "in.jsonl.gz"])
-@pytest.mark.parametrize(("usual", "last"), [
-    ({"a": 1}, {"a": 1, "b": 2}), ({"a": 1, "b": 2}, {"a": 1}), ({"a": 1}, {"a": "1"}), ({"a": 1}, {"a": True}),
-    ([0.5], [(1 << 53) + 1]), ([1], [1 << 63]), ([1], "[1]"), ({}, {}),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("usual", "last"),
+    [
+        ({"a": 1}, {"a": 1, "b": 2}),
+        ({"a": 1, "b": 2}, {"a": 1}),
+        ({"a": 1}, {"a": "1"}),
+        ({"a": 1}, {"a": True}),
+        ([0.5], [(1 << 53) + 1]),
+        ([1], [1 << 63]),
+        ([1], "[1]"),
+        ({}, {}),
+    ],
+)
 def test_a_last_row_of_another_shape_leaves_all_as_json(monkeypatch, name, usual, last):
     monkeypatch.setattr(json_shapes, "PIECE_BYTES", 64)
     values = [usual] * 20 + [last]

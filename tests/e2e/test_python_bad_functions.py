@@ -116,9 +116,9 @@ def test_one_record_of_a_million(shell):
 
 
 @pytest.mark.sampled(4)
-@pytest.mark.parametrize(("key", "workers"), thinned(
-    ["float('nan')", "(1, float('nan'))", "'\\udc80'", "deep(101)"], ["0", "2"]
-))  # fmt: skip
+@pytest.mark.parametrize(
+    ("key", "workers"), thinned(["float('nan')", "(1, float('nan'))", "'\\udc80'", "deep(101)"], ["0", "2"])
+)
 def test_keys_without_a_place_in_an_order(shell, key, workers):
     write_job(shell, "pass")
     shell.write("job.py", JOB.replace("{bad}", "pass").replace("int(record), 1", f"{key}, 1").encode())
@@ -175,9 +175,10 @@ ENDLESS = {
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("how", "number"), thinned(
-    [*(("2", bad) for bad in ENDLESS), ("0", "sleep"), ("0", "busy")], [signal.SIGINT, signal.SIGTERM]
-))  # fmt: skip
+@pytest.mark.parametrize(
+    ("how", "number"),
+    thinned([*(("2", bad) for bad in ENDLESS), ("0", "sleep"), ("0", "busy")], [signal.SIGINT, signal.SIGTERM]),
+)
 def test_a_mapper_that_never_ends_is_interrupted_with_all_its_processes(shell, how, number):
     workers, bad = how
     write_job(shell, f"open('begun', 'w').close(); {ENDLESS[bad]}".replace("; while", "\n            while"))

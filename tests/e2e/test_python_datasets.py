@@ -46,11 +46,17 @@ def test_a_chain_of_three_shuffles(shell, text, executor):
     by_count = grouped((count, word) for word, count in counts.items() if len(word) < 100)
     wanted = grouped((len(words) % 3, (count, min(words))) for count, words in by_count)
     dataset = (
-        mr.read_text("in").words().map(lambda word: (word, 1)).reduce_by_key(mr.Sum())
-        .filter(lambda pair: len(pair[0]) < 100).map(lambda pair: (pair[1], pair[0])).group_by_key()
-        .map(lambda pair: (pair[0], list(pair[1]))).map(lambda pair: (len(pair[1]) % 3, (pair[0], min(pair[1]))))
+        mr.read_text("in")
+        .words()
+        .map(lambda word: (word, 1))
+        .reduce_by_key(mr.Sum())
+        .filter(lambda pair: len(pair[0]) < 100)
+        .map(lambda pair: (pair[1], pair[0]))
         .group_by_key()
-    )  # fmt: skip
+        .map(lambda pair: (pair[0], list(pair[1])))
+        .map(lambda pair: (len(pair[1]) % 3, (pair[0], min(pair[1]))))
+        .group_by_key()
+    )
     assert dataset.collect(executor) == wanted
     result = dataset.write_tsv("out", reducers=2, split=5000, executor=executor)
     assert sorted(result.read()) == wanted
@@ -69,19 +75,31 @@ def test_each_kind_of_step(shell, executor):
     assert words.collect(executor) == [("b", 1), ("a", 1), ("c", 1)]
     assert lines.filter(bool).key_by(len).partition_by(4).collect(executor) == [(3, "b 2"), (3, "a 1"), (3, "c 3")]
     assert lines.filter(bool).key_by(lambda x: x[0]).reduce_by_key(max).collect(executor) == [
-        ("a", "a 1"), ("b", "b 2"), ("c", "c 3"),
-    ]  # fmt: skip
+        ("a", "a 1"),
+        ("b", "b 2"),
+        ("c", "c 3"),
+    ]
 
 
 AGGREGATES = {
-    "Sum": (mr.Sum(), sum), "Count": (mr.Count(), len), "Min": (mr.Min(), min), "Max": (mr.Max(), max),
-    "First": (mr.First(), lambda values: values[0]), "Collect": (mr.Collect(), list),
+    "Sum": (mr.Sum(), sum),
+    "Count": (mr.Count(), len),
+    "Min": (mr.Min(), min),
+    "Max": (mr.Max(), max),
+    "First": (mr.First(), lambda values: values[0]),
+    "Collect": (mr.Collect(), list),
     "Mean": (mr.Mean(), lambda values: sum(values) / len(values)),
-    "own": (mr.Aggregate(set, lambda s, v: s | {v}, lambda a, b: a | b, lambda s: sorted(s), commutative=True,
-                         idempotent=True), lambda values: sorted(set(values))),
-    "function": (lambda a, b: a * b % 1_000_003, lambda values: list(itertools.accumulate(
-        values, lambda a, b: a * b % 1_000_003))[-1]),
-}  # fmt: skip
+    "own": (
+        mr.Aggregate(
+            set, lambda s, v: s | {v}, lambda a, b: a | b, lambda s: sorted(s), commutative=True, idempotent=True
+        ),
+        lambda values: sorted(set(values)),
+    ),
+    "function": (
+        lambda a, b: a * b % 1_000_003,
+        lambda values: list(itertools.accumulate(values, lambda a, b: a * b % 1_000_003))[-1],
+    ),
+}
 
 
 @pytest.mark.parametrize(("name", "executor"), thinned(AGGREGATES, EXECUTORS))
@@ -161,11 +179,15 @@ def count_lengths(data, offsets):
 def test_batches_of_lines_and_words(shell, text, executor, split):
     shell.write("in", text[:20_000])
     for source, records in (
-        (mr.read_text("in"), text[:20_000].split(b"\n")), (mr.read_text("in").words(), text[:20_000].split()),
-    ):  # fmt: skip
+        (mr.read_text("in"), text[:20_000].split(b"\n")),
+        (mr.read_text("in").words(), text[:20_000].split()),
+    ):
         wanted = Counter(map(len, records))
-        result = source.map_batches(count_lengths).reduce_by_key(mr.Sum()).write_tsv(
-            "out", split=split, executor=executor, overwrite=True)  # fmt: skip
+        result = (
+            source.map_batches(count_lengths)
+            .reduce_by_key(mr.Sum())
+            .write_tsv("out", split=split, executor=executor, overwrite=True)
+        )
         assert list(result.read()) == [(-1, len(records)), *sorted(wanted.items())]
         assert result.counters["records_in"] == len(records)
 
@@ -174,9 +196,10 @@ def test_batches_of_lines_and_words(shell, text, executor, split):
 
 
 @pytest.mark.sampled(4)
-@pytest.mark.parametrize(("content", "executor"), thinned(
-    [b"", b"\n", b"\n\n", b"a", b"a\n", b"a\n\n", b"\0\n\0", b"\r\n", b"\xff\xfe\n\xc3"], EXECUTORS
-))  # fmt: skip
+@pytest.mark.parametrize(
+    ("content", "executor"),
+    thinned([b"", b"\n", b"\n\n", b"a", b"a\n", b"a\n\n", b"\0\n\0", b"\r\n", b"\xff\xfe\n\xc3"], EXECUTORS),
+)
 def test_what_a_line_is(shell, executor, content):
     shell.write("in", content)
     wanted = content.removesuffix(b"\n").split(b"\n") if content else []

@@ -54,9 +54,12 @@ def digests(folder):
 
 NAMES = ["Words", "Grouped", "Combined", "Gathered", "Best", "Average", "Sorted"]
 WAYS = [  # executor, split
-    (mr.Inline(), None), (mr.Inline(), "file"), (mr.Inline(), 999), (mr.Local(1), "7KiB"),
+    (mr.Inline(), None),
+    (mr.Inline(), "file"),
+    (mr.Inline(), 999),
+    (mr.Local(1), "7KiB"),
     (mr.Local(2, memory="20MiB"), 2000),
-]  # fmt: skip
+]
 
 
 @pytest.mark.sampled(4)
@@ -141,11 +144,47 @@ KEYS = {
     "nested": [((b"", 1.0), ()), ((b"\0", -1.0), ()), ((b"\0\xff", 0.0), ()), ((b"a", float("inf")), ())],
 }
 VALUES = [
-    None, True, False, 0, -1, (1 << 63) - 1, -(1 << 63), 1 << 63, -(1 << 200), 0.0, -0.0, 1e-320, float("inf"), "",
-    "tab\t nl\n back\\ nul\0", "\\:", "\\!", "\ud800", "é\U0001f600", b"", b"\t\n\\\0\xff", b"\\:1", (), (1,),
-    (1, ("a", b"b", None)), [], [1, [2.5, {"a": (b"x",)}]], {}, {"k": [None], 2: b"\n"}, {1}, frozenset({"x"}),
-    range(3), 1 + 2j, bytearray(b"\t"), float("-inf"), [float("inf")], "1", b"1", 10**5000, ("x" * 70_000,),
-]  # fmt: skip
+    None,
+    True,
+    False,
+    0,
+    -1,
+    (1 << 63) - 1,
+    -(1 << 63),
+    1 << 63,
+    -(1 << 200),
+    0.0,
+    -0.0,
+    1e-320,
+    float("inf"),
+    "",
+    "tab\t nl\n back\\ nul\0",
+    "\\:",
+    "\\!",
+    "\ud800",
+    "é\U0001f600",
+    b"",
+    b"\t\n\\\0\xff",
+    b"\\:1",
+    (),
+    (1,),
+    (1, ("a", b"b", None)),
+    [],
+    [1, [2.5, {"a": (b"x",)}]],
+    {},
+    {"k": [None], 2: b"\n"},
+    {1},
+    frozenset({"x"}),
+    range(3),
+    1 + 2j,
+    bytearray(b"\t"),
+    float("-inf"),
+    [float("inf")],
+    "1",
+    b"1",
+    10**5000,
+    ("x" * 70_000,),
+]
 
 
 def typed(value):
@@ -230,10 +269,13 @@ READS = {
 @pytest.mark.parametrize(("how", "workers"), thinned(READS, ["0", "1"]))
 def test_the_values_of_a_group_can_be_read_once(shell, how, workers):
     body, said = READS[how]
-    shell.write("job.py", (
-        "import mrcore as mr\nclass Job(mr.MapReduce):\n    def map(self, record, ctx): yield record, 1\n"
-        f"    def reduce(self, key, values, ctx):\n        {body}\n"
-    ).encode())  # fmt: skip
+    shell.write(
+        "job.py",
+        (
+            "import mrcore as mr\nclass Job(mr.MapReduce):\n    def map(self, record, ctx): yield record, 1\n"
+            f"    def reduce(self, key, values, ctx):\n        {body}\n"
+        ).encode(),
+    )
     shell.write("in", b"a\nb\na\nb\n")
     done = shell.run("run", "job.py", "in", "-j", workers)
     assert (done.status, done.out) == (1, b"")
@@ -267,10 +309,17 @@ def test_counters_are_exact_and_tasks_are_set_up_once(jobs, texts):
         counters = result.counters
         maps, reduces = counters["map_tasks"], counters["reduce_tasks"]
         assert {name: counters[name] for name in counters if name not in RESERVED} == {
-            "lines": len(lines), "bytes": sum(map(len, lines)), "keys": keys, "values": len(lines),
-            "setup map": maps, "teardown map": maps, "seen map": len(lines),
-            "setup reduce": reduces, "teardown reduce": reduces, "seen reduce": keys,
-        }  # fmt: skip
+            "lines": len(lines),
+            "bytes": sum(map(len, lines)),
+            "keys": keys,
+            "values": len(lines),
+            "setup map": maps,
+            "teardown map": maps,
+            "seen map": len(lines),
+            "setup reduce": reduces,
+            "teardown reduce": reduces,
+            "seen reduce": keys,
+        }
         assert (counters["records_in"], counters["map_pairs"], counters["records_out"]) == (len(lines),) * 3
         assert counters["bytes_in"] == sum(map(len, texts.values()))
         assert (maps == 1, reduces) == (split is None, 3)

@@ -1,4 +1,5 @@
 """Jobs within jobs: what a worker may not start, and what a program that a function starts may."""
+
 import pytest
 
 UNGUARDED = b"""

@@ -41,8 +41,16 @@ PRINTED = (
 def python(shell, *args, stdin=""):
     """Runs Python in the shell's folder; what it prints."""
     shell.write("in", TEXT)
-    done = subprocess.run([sys.executable, *args], cwd=shell.folder, env=shell.env, input=stdin, text=True,
-                          capture_output=True, timeout=60, check=False)  # fmt: skip
+    done = subprocess.run(
+        [sys.executable, *args],
+        cwd=shell.folder,
+        env=shell.env,
+        input=stdin,
+        text=True,
+        capture_output=True,
+        timeout=60,
+        check=False,
+    )
     assert (done.returncode, done.stderr) == (0, "")
     return done.stdout
 
@@ -61,8 +69,16 @@ def test_a_program_on_standard_input(shell):
 def test_an_interactive_session_has_no_file(shell):
     assert python(shell, "-c", f"import code; code.InteractiveInterpreter().runcode({SCRIPT!r})") == PRINTED
     typed = SCRIPT.replace("\nclass", "\n\nclass").replace("\ndef", "\n\ndef").replace("\nworkers", "\n\nworkers")
-    done = subprocess.run([sys.executable, "-i", "-q", "-c", ""], cwd=shell.folder, env=shell.env, input=typed,
-                          text=True, capture_output=True, timeout=60, check=False)  # fmt: skip
+    done = subprocess.run(
+        [sys.executable, "-i", "-q", "-c", ""],
+        cwd=shell.folder,
+        env=shell.env,
+        input=typed,
+        text=True,
+        capture_output=True,
+        timeout=60,
+        check=False,
+    )
     assert (done.returncode, done.stdout) == (0, PRINTED)
 
 
@@ -71,8 +87,10 @@ def test_a_module_run_by_its_name(shell):
     (shell.folder / "package").mkdir()
     shell.write("package/__init__.py", b"")
     shell.write("package/beside.py", b"def double(x): return 2 * x\n")
-    shell.write("package/__main__.py", (SCRIPT + "from .beside import double\n"
-                "print(mr.from_items([1, 2]).map(double).collect(workers))\n").encode())  # fmt: skip
+    shell.write(
+        "package/__main__.py",
+        (SCRIPT + "from .beside import double\nprint(mr.from_items([1, 2]).map(double).collect(workers))\n").encode(),
+    )
     assert python(shell, "-m", "package") == PRINTED + "[2, 4]\n"
 
 
@@ -166,9 +184,12 @@ def test_a_job_whose_file_is_no_identifier(folder):
 
 
 def test_what_a_job_prints_is_no_data_and_its_log_is_said(folder):
-    folder.write("loud.py", b"import mrcore as mr\nprint('loaded')\nclass Loud(mr.MapReduce):\n"
-                 b"    def map(self, record, ctx):\n        print('noise')\n        ctx.log('line\\n2')\n"
-                 b"        ctx.status('at it')\n        yield record, 1\n")  # fmt: skip
+    folder.write(
+        "loud.py",
+        b"import mrcore as mr\nprint('loaded')\nclass Loud(mr.MapReduce):\n"
+        b"    def map(self, record, ctx):\n        print('noise')\n        ctx.log('line\\n2')\n"
+        b"        ctx.status('at it')\n        yield record, 1\n",
+    )
     for workers in ("0", "1"):
         done = folder.run("run", "loud.py", "in", "-j", workers)
         assert (done.status, done.out) == (0, b"one two to\t1\nthree one a\t1\ntwo one\t1\n")
@@ -182,8 +203,11 @@ def test_the_manifest_and_json_name_the_job(folder):
     assert about["job"] == {"verb": "run", "name": "Count", "stages": 1}
     assert about["outputs"] == ["out/part-00000"]
     assert {name: about["counters"][name] for name in ("bytes_in", "records_in", "map_pairs", "records_out")} == {
-        "bytes_in": len(TEXT), "records_in": 3, "map_pairs": 8, "records_out": 5,
-    }  # fmt: skip
+        "bytes_in": len(TEXT),
+        "records_in": 3,
+        "map_pairs": 8,
+        "records_out": 5,
+    }
     manifest = json.loads((folder.folder / "out" / "_manifest.json").read_bytes())
     assert manifest["job"] == {"verb": "run", "name": "Count", "stages": 1, "reducers": 1}
     assert manifest["parts"][0]["records"] == 5
@@ -213,5 +237,5 @@ def test_a_job_file_in_a_folder_that_is_called_as_we_are_is_the_users(folder):
     for workers in ("0", "1"):
         done = folder.run("run", "mrcore/job.py", "in", "-j", workers)
         assert (done.status, done.out) == (1, b"")
-        assert b"UnicodeDecodeError" in done.err and b"/mrcore/job.py\", line 6, in map" in done.err
+        assert b"UnicodeDecodeError" in done.err and b'/mrcore/job.py", line 6, in map' in done.err
         assert b"b'\\xff'.decode()" in done.err, "the line itself is in the traceback"

@@ -6,7 +6,7 @@ import signal
 import pytest
 from marked_jobs import wait_for
 
-JOB = '''\
+JOB = """\
 import os, time
 import mrcore as mr
 
@@ -34,16 +34,20 @@ def last(pair):
 def pipeline(inputs):
     firsts = mr.read_text(inputs).map(first).reduce_by_key(mr.Sum())
     return firsts.group_by_key().map(lambda pair: (pair[0], sum(pair[1]))).map(second).group_by_key().map(last)
-'''
+"""
 ARGS = ("run", "job.py:pipeline", "in", "-j", "2", "-o", "out")
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("edit", "again"), [
-    (lambda job: "# a remark\n" + job, ""),
-    (lambda job: job.replace("sorted(pair[1])", "sorted(pair[1], reverse=True)"), "2"),
-    (lambda job: job.replace("line[:1]", "line[1:2]"), "012"),
-], ids=["a comment", "the last function", "what the first one calls"])  # fmt: skip
+@pytest.mark.parametrize(
+    ("edit", "again"),
+    [
+        (lambda job: "# a remark\n" + job, ""),
+        (lambda job: job.replace("sorted(pair[1])", "sorted(pair[1], reverse=True)"), "2"),
+        (lambda job: job.replace("line[:1]", "line[1:2]"), "012"),
+    ],
+    ids=["a comment", "the last function", "what the first one calls"],
+)
 def test_stages_that_do_the_same_are_kept(shell, edit, again):
     shell.write("in", b"".join(b"%c%c\n" % (97 + number % 7, 97 + number % 5) for number in range(40)))
     shell.write("job.py", JOB.encode())
@@ -64,7 +68,7 @@ def test_stages_that_do_the_same_are_kept(shell, edit, again):
     assert resumed == [(shell.folder / "out" / name).read_bytes() for name in ("part-00000",)]
 
 
-ROWS_JOB = '''\
+ROWS_JOB = """\
 import os, time
 import mrcore as mr
 
@@ -77,7 +81,7 @@ def last(row):
 def pipeline(inputs):
     rows = mr.read_csv(inputs)
     return rows.join(rows, on="k").group_by("k").agg(n=mr.count()).map(last)
-'''
+"""
 
 
 @pytest.mark.slow

@@ -24,22 +24,46 @@ import mrcore as mr
 
 TYPES = {"i": "int", "f": "float", "s": "string", "b": "bool", "d": "date", "t": "timestamp", "m": "decimal(2)",
          "x": "binary"}  # fmt: skip
-SCHEMA = pa.schema([
-    ("i", pa.int64()), ("f", pa.float64()), ("s", pa.string()), ("b", pa.bool_()), ("d", pa.date32()),
-    ("t", pa.timestamp("us")), ("m", pa.decimal128(18, 2)), ("x", pa.binary()),
-])  # fmt: skip
+SCHEMA = pa.schema(
+    [
+        ("i", pa.int64()),
+        ("f", pa.float64()),
+        ("s", pa.string()),
+        ("b", pa.bool_()),
+        ("d", pa.date32()),
+        ("t", pa.timestamp("us")),
+        ("m", pa.decimal128(18, 2)),
+        ("x", pa.binary()),
+    ]
+)
 TEXTS = st.text(st.characters(exclude_categories=["Cs"]), max_size=8) | st.sampled_from(["", '"', ",", "\r\n", "null"])
 INTS = st.integers(-(1 << 63), (1 << 63) - 1)
-VALUES = st.tuples(*[st.none() | values for values in (
-    INTS, st.floats(allow_nan=False, allow_infinity=False), TEXTS, st.booleans(), st.dates(), st.datetimes(),
-    st.integers(-(10**18) + 1, 10**18 - 1).map(lambda count: Decimal(count).scaleb(-2)),
-    st.binary(max_size=8) | st.sampled_from([b"", b'"', b",", b"\r\n", b"\xff\0"]),
-)])  # fmt: skip
+VALUES = st.tuples(
+    *[
+        st.none() | values
+        for values in (
+            INTS,
+            st.floats(allow_nan=False, allow_infinity=False),
+            TEXTS,
+            st.booleans(),
+            st.dates(),
+            st.datetimes(),
+            st.integers(-(10**18) + 1, 10**18 - 1).map(lambda count: Decimal(count).scaleb(-2)),
+            st.binary(max_size=8) | st.sampled_from([b"", b'"', b",", b"\r\n", b"\xff\0"]),
+        )
+    ]
+)
 ROWS = st.lists(VALUES.map(lambda values: dict(zip(TYPES, values, strict=True))), min_size=1, max_size=9)
 PARSERS: dict[str, Any] = {
-    "i": int, "f": float, "s": str, "b": "true".__eq__, "d": datetime.date.fromisoformat,
-    "t": datetime.datetime.fromisoformat, "m": Decimal, "x": lambda text: text.encode(errors="surrogateescape"),
-}  # fmt: skip
+    "i": int,
+    "f": float,
+    "s": str,
+    "b": "true".__eq__,
+    "d": datetime.date.fromisoformat,
+    "t": datetime.datetime.fromisoformat,
+    "m": Decimal,
+    "x": lambda text: text.encode(errors="surrogateescape"),
+}
 Rows = list[dict[str, Any]]
 
 
@@ -93,19 +117,25 @@ def write_ipc(path: Path, rows: Rows) -> None:
 
 
 WRITERS = {
-    "csv": write_csv, "ipc": write_ipc, "jsonl": write_jsonl,
+    "csv": write_csv,
+    "ipc": write_ipc,
+    "jsonl": write_jsonl,
     "parquet": lambda path, rows: pq.write_table(pa.Table.from_pylist(rows, SCHEMA), path, row_group_size=4),
-}  # fmt: skip
+}
 READERS = {
-    "csv": read_csv, "ipc": lambda path: ipc.open_file(path.read_bytes()).read_all().to_pylist(), "jsonl": read_jsonl,
+    "csv": read_csv,
+    "ipc": lambda path: ipc.open_file(path.read_bytes()).read_all().to_pylist(),
+    "jsonl": read_jsonl,
     "parquet": lambda path: pq.ParquetFile(path).read().to_pylist(),
-}  # fmt: skip
+}
 
 
 def exact(rows: Rows) -> list[list[object]]:
     """Rows that are equal only if types and signs of zeros are."""
-    return [[(type(value), value, isinstance(value, float) and math.copysign(1, value)) for value in row.values()]
-            for row in rows]  # fmt: skip
+    return [
+        [(type(value), value, isinstance(value, float) and math.copysign(1, value)) for value in row.values()]
+        for row in rows
+    ]
 
 
 @pytest.mark.slow

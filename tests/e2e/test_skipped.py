@@ -12,8 +12,13 @@ import mrcore as mr
 
 ROWS = 4000
 FAULTS = {  # by the number of the row, from 1
-    3: "1", 700: "x,2,t", 1601: '1,2,"a"b', 1602: "1,2,3,4", 2999: '1,2,5" pipe', ROWS: "1,7x,",
-}  # fmt: skip
+    3: "1",
+    700: "x,2,t",
+    1601: '1,2,"a"b',
+    1602: "1,2,3,4",
+    2999: '1,2,5" pipe',
+    ROWS: "1,7x,",
+}
 WAYS = [("-j", "0"), ("-j", "0", "--split", "900"), ("-j", "2", "--split", "5KB")]
 WHAT = ("aggregate", "--by", "k", "--agg", "sum:v", "--type", "k=int", "--type", "v=int", "--no-lazy-quotes")
 
@@ -31,9 +36,11 @@ def said_of(shell, path: str) -> list[dict]:
         error = shell.run(*WHAT, "-j", "0", "--skip-bad", str(skips), path).err.decode()
         said = re.search(rf"mrcore: (.*): {path}, row (\d+), byte (\d+)(?:, column (\w+))?: ", error)
         assert said, error
-        found.append({"file": path, "row": int(said[2]), "byte": int(said[3])} | (
-            {"column": said[4]} if said[4] else {}
-        ) | {"reason": said[1], "text": FAULTS[int(said[2])]})  # fmt: skip
+        found.append(
+            {"file": path, "row": int(said[2]), "byte": int(said[3])}
+            | ({"column": said[4]} if said[4] else {})
+            | {"reason": said[1], "text": FAULTS[int(said[2])]}
+        )
     return found
 
 
@@ -71,14 +78,32 @@ def test_lines_of_json_in_several_files(shell, way):
     shell.write("b.jsonl.gz", gzip.compress("\n".join(lines).encode()))
     wanted = [
         {"file": name, "line": number, "reason": reason, "text": lines[number - 1]}
-        for name in ("a.jsonl", "b.jsonl.gz") for number in range(1, len(lines) + 1)
-        if (reason := {3: "a value that is not of type int", 4: "a line that is not a JSON object",
-                       5: "a line that is not a JSON object"}.get((number - 1) % 6 + 1))
-    ]  # fmt: skip
+        for name in ("a.jsonl", "b.jsonl.gz")
+        for number in range(1, len(lines) + 1)
+        if (
+            reason := {
+                3: "a value that is not of type int",
+                4: "a line that is not a JSON object",
+                5: "a line that is not a JSON object",
+            }.get((number - 1) % 6 + 1)
+        )
+    ]
     done = shell.run(
-        "aggregate", "--by", "k", "--agg", "sum:v", "--type", "v=int", *way, "--skip-bad", "2000", "--skipped",
-        "bad.jsonl", "a.jsonl", "b.jsonl.gz",
-    )  # fmt: skip
+        "aggregate",
+        "--by",
+        "k",
+        "--agg",
+        "sum:v",
+        "--type",
+        "v=int",
+        *way,
+        "--skip-bad",
+        "2000",
+        "--skipped",
+        "bad.jsonl",
+        "a.jsonl",
+        "b.jsonl.gz",
+    )
     assert (done.out, done.err) == (b"k,sum_v\n1,2400\n", b"mrcore: 1,200 records were skipped: see bad.jsonl\n")
     found = listed(shell.folder / "bad.jsonl")
     assert [{name: row[name] for name in ("file", "line", "reason", "text")} for row in found] == wanted
@@ -113,8 +138,10 @@ def test_records_on_which_functions_fail(shell, monkeypatch):
     assert lines.skipped == ({"file": "x.txt", "byte": 4, "reason": "a function failed on it"},)
     rows = mr.read_csv("x.csv", types={"k": int}).map(lambda row: 1 / row["k"]).write_text("rows", executor=executor)
     assert [(row["byte"], row["reason"][:10]) for row in rows.skipped] == [
-        (4, "a function"), (7, "a row with"), (10, "a function")
-    ]  # fmt: skip
+        (4, "a function"),
+        (7, "a row with"),
+        (10, "a function"),
+    ]
 
 
 @pytest.mark.slow

@@ -35,9 +35,9 @@ READERS = {
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("reader", "workers"), [
-    ("subprocess", 1), ("system", 0), ("fork", 0), ("fork", 1), ("spawn", 1), ("itself", 0),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("reader", "workers"), [("subprocess", 1), ("system", 0), ("fork", 0), ("fork", 1), ("spawn", 1), ("itself", 0)]
+)
 def test_a_program_reads_nothing_of_a_streamed_input(shell, reader, workers):
     shell.write("job.py", EATER.replace("START", READERS[reader]).encode())
     lines = b"".join(b"%d\n" % number for number in range(60_000))
@@ -76,14 +76,17 @@ def test_a_function_without_a_stream_has_no_terminal_and_no_pipe_of_ours(shell):
 
 @pytest.mark.slow
 def test_inline_in_a_program_gives_its_input_back(shell):
-    shell.write("script.py", b"""
+    shell.write(
+        "script.py",
+        b"""
 import os, sys
 import mrcore as mr
 def f(line):
     os.system("cat > /dev/null")
     return line
 print(mr.read_text("-").map(f).collect(mr.Inline()), os.readlink("/proc/self/fd/0").startswith("pipe:"))
-""")
+""",
+    )
     done = shell.sh(f"printf '1\\n2\\n' | {sys.executable} script.py")
     assert (done.out, done.err) == (b"[b'1', b'2'] True\n", b"")
 
@@ -156,7 +159,9 @@ def test_what_a_function_starts_ends_by_signals(start):
 @pytest.mark.slow
 @pytest.mark.parametrize(("method", "workers"), [("fork", "0"), ("fork", "1"), ("spawn", "0"), ("spawn", "1")])
 def test_a_pool_in_a_function_ends_and_nothing_is_said(shell, method, workers):
-    shell.write("job.py", b"""
+    shell.write(
+        "job.py",
+        b"""
 import multiprocessing, time
 import mrcore as mr
 class Job(mr.MapReduce):
@@ -165,7 +170,9 @@ class Job(mr.MapReduce):
             for first in pool.imap_unordered(time.sleep, [0, 20]):
                 break
         yield record, 1
-""" % method.encode())
+"""
+        % method.encode(),
+    )
     shell.write("in", b"a\n")
     done = shell.run("run", "job.py", "in", "-j", workers)
     assert (done.status, done.out, done.err) == (0, b"a\t1\n", b"")
@@ -217,9 +224,10 @@ def ended(shell, seconds=5):
 
 
 @pytest.mark.sampled(4)
-@pytest.mark.parametrize(("daemon", "workers"), [
-    ("setsid", "1"), ("no environment", "1"), ("forked twice", "1"), ("forked twice", "0"), ("setsid", "0"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("daemon", "workers"),
+    [("setsid", "1"), ("no environment", "1"), ("forked twice", "1"), ("forked twice", "0"), ("setsid", "0")],
+)
 def test_a_daemon_ends_with_the_job(shell, daemon, workers):
     shell.write("job.py", DAEMON.replace("START", DAEMONS[daemon]).replace("END", "pass").encode())
     shell.write("in", b"a\n")

@@ -47,11 +47,14 @@ def test_lines_of_json_have_the_stated_keys_alone(shell, monkeypatch, executor):
     shell.write("x.jsonl", b'{"id":1,"user":{"name":"Ann","x":1},"more":2}\n{"id":2}\n{"a.b":3,"id":null}\n')
     read = mr.read_jsonl("x.jsonl", schema="id int, user.name string")
     assert read.collect(executor) == [
-        {"id": 1, "user": {"name": "Ann", "x": 1}}, {"id": 2, "user": None}, {"id": None, "user": None}
-    ]  # fmt: skip
+        {"id": 1, "user": {"name": "Ann", "x": 1}},
+        {"id": 2, "user": None},
+        {"id": None, "user": None},
+    ]
     assert read.group_by("user.name").agg(n=mr.count()).collect(executor) == [
-        {"user.name": None, "n": 2}, {"user.name": "Ann", "n": 1}
-    ]  # fmt: skip
+        {"user.name": None, "n": 2},
+        {"user.name": "Ann", "n": 1},
+    ]
     flat = json.dumps({"columns": [{"name": "a.b", "type": "int", "path": ["a.b"]}]})
     assert mr.read_jsonl("x.jsonl", schema=flat).collect(executor) == [{"a.b": None}, {"a.b": None}, {"a.b": 3}]
 

@@ -28,23 +28,44 @@ CASES = [
     *[on("s", f"strip_chars{side}", *some) for side in ("", "_start", "_end") for some in ((), ("aé日",))],
     *[on("s", name, "a") for name in ("starts_with", "ends_with", "strip_prefix", "strip_suffix")],
     *[on("s", name, count) for name in ("head", "tail", "slice") for count in (0, 3, -3, "n")],
-    on("s", "slice", "n", "k"), on("s", "slice", -12, 4), on("s", "pad_start", 9), on("t", "pad_end", 4, "é"),
-    on("digits", "zfill", 6), on("digits", "to_integer", strict=False),
-    on("digits", "to_integer", base=16, strict=False), on("s", "contains_any", ["a.", "日", "(é"]),
+    on("s", "slice", "n", "k"),
+    on("s", "slice", -12, 4),
+    on("s", "pad_start", 9),
+    on("t", "pad_end", 4, "é"),
+    on("digits", "zfill", 6),
+    on("digits", "to_integer", strict=False),
+    on("digits", "to_integer", base=16, strict=False),
+    on("s", "contains_any", ["a.", "日", "(é"]),
     on("s", "contains_any", ["AB", "É"], ascii_case_insensitive=True),
-    lambda m: m.col("s").str.strip_prefix(m.col("t")), lambda m: m.col("s").str.slice(1, m.col("k") + 1),
-    lambda m: "<" + m.col("s") + "-" + m.col("t"), lambda m: m.concat_str("s", "n", m.col("n") > 0, separator=", "),
+    lambda m: m.col("s").str.strip_prefix(m.col("t")),
+    lambda m: m.col("s").str.slice(1, m.col("k") + 1),
+    lambda m: "<" + m.col("s") + "-" + m.col("t"),
+    lambda m: m.concat_str("s", "n", m.col("n") > 0, separator=", "),
     lambda m: m.concat_str(["s", "t", "k"], separator="é", ignore_nulls=True),
     *[on(one, name) for one in "nx" for name in ("sqrt", "exp", "log", "log10", "log1p", "floor", "ceil", "sign")],
     *[on(one, name) for one in "nx" for name in ("is_nan", "is_not_nan")],
     *[on("x", "pow", exponent) for exponent in (2, 3, 0.5, -1, 1.7, "y", "k")],
-    on("n", "pow", "k"), on("n", "pow", 0.5), lambda m: 2 ** m.col("k"), lambda m: 1.5 ** m.col("x"),
-    on("x", "log", 2), on("x", "log", "y"), on("x", "is_finite"), on("x", "is_infinite"), on("x", "fill_nan", 7),
-    on("x", "fill_nan", None), on("x", "clip", -1, 2.5), on("n", "clip", upper_bound="k"), on("n", "cast", bool),
-    on("x", "cast", bool), lambda m: m.min_horizontal("x", "y", "n"), lambda m: m.max_horizontal(["x", "y"]),
-    lambda m: m.max_horizontal("s", "t"), lambda m: m.sum_horizontal("n", "k", m.col("k") > 1),
-    lambda m: m.sum_horizontal("n", "x", ignore_nulls=False), lambda m: m.col("n").cast(m.String) + "!",
-]  # fmt: skip
+    on("n", "pow", "k"),
+    on("n", "pow", 0.5),
+    lambda m: 2 ** m.col("k"),
+    lambda m: 1.5 ** m.col("x"),
+    on("x", "log", 2),
+    on("x", "log", "y"),
+    on("x", "is_finite"),
+    on("x", "is_infinite"),
+    on("x", "fill_nan", 7),
+    on("x", "fill_nan", None),
+    on("x", "clip", -1, 2.5),
+    on("n", "clip", upper_bound="k"),
+    on("n", "cast", bool),
+    on("x", "cast", bool),
+    lambda m: m.min_horizontal("x", "y", "n"),
+    lambda m: m.max_horizontal(["x", "y"]),
+    lambda m: m.max_horizontal("s", "t"),
+    lambda m: m.sum_horizontal("n", "k", m.col("k") > 1),
+    lambda m: m.sum_horizontal("n", "x", ignore_nulls=False),
+    lambda m: m.col("n").cast(m.String) + "!",
+]
 
 
 def generated(count, *, is_finite):
@@ -52,11 +73,13 @@ def generated(count, *, is_finite):
     letters = [*"aabB (.'_1\t", *"éÉßΣσİǆŉ日😀\u0301\u200d\xa0\u3000", "🇩", "\r\n", "\u1112\u1161", "क", "\u094d"]
     floats = [0.0, -0.0, 1.0, -1.5, 1e3, 1e300, 5e-324] + [math.nan, math.inf, -math.inf] * (not is_finite)
     makers = {
-        "s": lambda: "".join(rng.choices(letters, k=rng.randrange(14))), "t": lambda: rng.choice(["", "a", "é", "ab"]),
+        "s": lambda: "".join(rng.choices(letters, k=rng.randrange(14))),
+        "t": lambda: rng.choice(["", "a", "é", "ab"]),
         "digits": lambda: rng.choice(["", "-", "+", "f", " "]) + str(rng.getrandbits(rng.randrange(66))),
-        "n": lambda: rng.randrange(-15, 15), "k": lambda: rng.randrange(9),
+        "n": lambda: rng.randrange(-15, 15),
+        "k": lambda: rng.randrange(9),
         **dict.fromkeys("xy", lambda: rng.choice([*floats, *[rng.gauss(0, 9)] * 9])),
-    }  # fmt: skip
+    }
     return [{name: make() if rng.random() > 0.1 else None for name, make in makers.items()} for _ in range(count)]
 
 
@@ -129,11 +152,20 @@ def test_a_stream_computes_what_a_batch_job_does():
 
 def test_hashes_never_change():
     pinned = {
-        0: 2598789274482403935, 1: 8449514215880780645, -1: 5692743531577857403, 0.5: 2673770120197092747,
-        None: 1841599257155812893, "": 1622210670741801569, "é": 8919947510432695897, b"\xff": 7736751081989139351,
-        datetime.date(2026, 1, 31): 3273775848814001014, datetime.datetime(2026, 1, 31, 12): 6014019983719005618,
-        Decimal("1.25"): 4638633711183811832, 1 << 63: 6501885061499327558, uuid.UUID(int=1): 2648840269412280978,
-    }  # fmt: skip
+        0: 2598789274482403935,
+        1: 8449514215880780645,
+        -1: 5692743531577857403,
+        0.5: 2673770120197092747,
+        None: 1841599257155812893,
+        "": 1622210670741801569,
+        "é": 8919947510432695897,
+        b"\xff": 7736751081989139351,
+        datetime.date(2026, 1, 31): 3273775848814001014,
+        datetime.datetime(2026, 1, 31, 12): 6014019983719005618,
+        Decimal("1.25"): 4638633711183811832,
+        1 << 63: 6501885061499327558,
+        uuid.UUID(int=1): 2648840269412280978,
+    }
     rows = mr.from_items([0]).flat_map(lambda _: [{"a": one} for one in pinned])
     assert values(rows, col("a").hash()) == list(pinned.values())
     assert values(rows, col("a").hash(7))[:7:6] == [4204908386784665312, 76453834837706151]
@@ -200,23 +232,26 @@ def test_types_of_polars_are_known_by_their_names():
     assert values(rows, col("day").cast(pl.Datetime("ms"))) == [day]
 
 
-@pytest.mark.parametrize(("make", "said"), [
-    (lambda: col("n") + "x", r"to join texts, convert the int with cast\(str\)"),
-    (lambda: col("n").str.head(1), r"not defined for int: convert it with cast\(str\)"),
-    (lambda: col("s").sqrt(), r"not defined for string: convert it with cast\(float\)"),
-    (lambda: col("s").cast(bool), "compare it with a text"),
-    (lambda: col("s").str.slice(0, -1), r"str.head\(-1\) drops the end"),
-    (lambda: col("s").str.zfill(col("n")), "must be an int from 0 to 4096"),
-    (lambda: col("s").str.pad_end(3, "ab"), "write one character"),
-    (lambda: col("s").str.strip_chars(["a"]), "as one str"),
-    (lambda: col("s").str.contains_any("a"), "needs a list"),
-    (lambda: col("s").str.contains_any(map(str, range(100_000))), "pass fewer at a time"),
-    (lambda: col("s").str.to_integer(base=1), "from 2 to 36"),
-    (lambda: col("s").str.to_integer(dtype=float), r"apply cast\(\)"),
-    (lambda: col("s").hash(-1), "the seed must be"),
-    (lambda: mr.concat_str([]), "at least one"),
-    (lambda: mr.sum_horizontal("s"), "not defined for string"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("make", "said"),
+    [
+        (lambda: col("n") + "x", r"to join texts, convert the int with cast\(str\)"),
+        (lambda: col("n").str.head(1), r"not defined for int: convert it with cast\(str\)"),
+        (lambda: col("s").sqrt(), r"not defined for string: convert it with cast\(float\)"),
+        (lambda: col("s").cast(bool), "compare it with a text"),
+        (lambda: col("s").str.slice(0, -1), r"str.head\(-1\) drops the end"),
+        (lambda: col("s").str.zfill(col("n")), "must be an int from 0 to 4096"),
+        (lambda: col("s").str.pad_end(3, "ab"), "write one character"),
+        (lambda: col("s").str.strip_chars(["a"]), "as one str"),
+        (lambda: col("s").str.contains_any("a"), "needs a list"),
+        (lambda: col("s").str.contains_any(map(str, range(100_000))), "pass fewer at a time"),
+        (lambda: col("s").str.to_integer(base=1), "from 2 to 36"),
+        (lambda: col("s").str.to_integer(dtype=float), r"apply cast\(\)"),
+        (lambda: col("s").hash(-1), "the seed must be"),
+        (lambda: mr.concat_str([]), "at least one"),
+        (lambda: mr.sum_horizontal("s"), "not defined for string"),
+    ],
+)
 def test_a_mistake_says_what_to_write(make, said):
     with pytest.raises(mr.UsageError, match=said):
         table("n,s\n1,a\n").select(v=make())

@@ -37,11 +37,17 @@ LOG = ["mrcore: log: a line of the log"] * 3
 
 
 @pytest.mark.sampled(4)
-@pytest.mark.parametrize(("command", "rows"), [
-    (("wordcount", "x"), COUNTS), (("top", "2", "x"), ["b       4", "c       3"]), (("distinct", "x"), ["3"]),
-    (("ngrams", "x"), ["a b     1", "b c     3"]), (("index", "x"), ["a       x", "b       x", "c       x"]),
-    (("run", "-j", "0", "job.py:Count", "x"), LOG + COUNTS),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("command", "rows"),
+    [
+        (("wordcount", "x"), COUNTS),
+        (("top", "2", "x"), ["b       4", "c       3"]),
+        (("distinct", "x"), ["3"]),
+        (("ngrams", "x"), ["a b     1", "b c     3"]),
+        (("index", "x"), ["a       x", "b       x", "c       x"]),
+        (("run", "-j", "0", "job.py:Count", "x"), LOG + COUNTS),
+    ],
+)
 def test_results_and_log_stand_alone_whatever_the_width(shell, monkeypatch, command, rows):
     monkeypatch.chdir(shell.folder)
     shell.write("x", TEXT)
@@ -51,7 +57,9 @@ def test_results_and_log_stand_alone_whatever_the_width(shell, monkeypatch, comm
         width = columns or 80
         assert status == 0
         assert seen(text, width).rows == [
-            row[at : at + width].rstrip() for row in rows for at in range(0, len(row), width)  # the log is not cut
+            row[at : at + width].rstrip()
+            for row in rows
+            for at in range(0, len(row), width)  # the log is not cut
         ]
         assert "mrcore: "[: width - 1] in text
         for moment in moments(text, width):
@@ -59,9 +67,9 @@ def test_results_and_log_stand_alone_whatever_the_width(shell, monkeypatch, comm
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("command", [
-    ("wordcount", "-j", "2", "--split", "1", "x"), ("run", "-j", "1", "job.py:Count", "x")
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "command", [("wordcount", "-j", "2", "--split", "1", "x"), ("run", "-j", "1", "job.py:Count", "x")]
+)
 def test_so_they_do_with_workers(shell, command):
     shell.write("x", TEXT)
     shell.write("job.py", JOB)

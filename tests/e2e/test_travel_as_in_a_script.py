@@ -144,8 +144,15 @@ True True 0
 @pytest.mark.slow
 def test_a_program(shell):
     shell.write("program.py", (DEFINED + SCRIPT).encode())
-    done = subprocess.run([sys.executable, "program.py"], cwd=shell.folder, env=shell.env, text=True,
-                          capture_output=True, timeout=120, check=False)  # fmt: skip
+    done = subprocess.run(
+        [sys.executable, "program.py"],
+        cwd=shell.folder,
+        env=shell.env,
+        text=True,
+        capture_output=True,
+        timeout=120,
+        check=False,
+    )
     assert (done.stderr, done.stdout) == ("", PRINTED)
 
 
@@ -196,9 +203,13 @@ class Job(mr.MapReduce):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("names", "status", "said"), [
-    (["job.py"], 0, b""), (["beside.py"], 1, b"mrcore: a module was edited after the job started: %s/beside.py: rerun"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("names", "status", "said"),
+    [
+        (["job.py"], 0, b""),
+        (["beside.py"], 1, b"mrcore: a module was edited after the job started: %s/beside.py: rerun"),
+    ],
+)
 def test_an_edit_during_the_job(shell, names, status, said):
     """The worker dies once, so that another one, which starts after the edit, does its work."""
     shell.write("job.py", ENDS.format(names=names, kill=True).encode())
@@ -212,8 +223,11 @@ def test_an_edit_during_the_job(shell, names, status, said):
 
 @pytest.mark.slow
 def test_a_pipe_as_the_job_file_is_read_once(shell):
-    shell.write("job.py", b"import mrcore as mr\nclass Job(mr.MapReduce):\n    def map(self, record, ctx):\n"
-                b"        yield record, int(record)\n")  # fmt: skip
+    shell.write(
+        "job.py",
+        b"import mrcore as mr\nclass Job(mr.MapReduce):\n    def map(self, record, ctx):\n"
+        b"        yield record, int(record)\n",
+    )
     shell.write("in", b"7\n")
     shell.command = ["bash", "-c", f'exec {sys.executable} -m mrcore run <(cat job.py) "$@"', "bash"]
     for workers in ("0", "1"):

@@ -27,10 +27,15 @@ def visits():
     """Rows with nulls; the last column has numbers that are large and close to each other."""
     rng = random.Random(4)
     return [
-        (rng.choice(["/a", "/b c", "/", None]), rng.random() < 0.5, rng.choice([None, *"abcdefgh"]),
-         rng.choice([None, rng.randrange(900)]), rng.choice([None, 1e9 + rng.randrange(50) / 8]))
+        (
+            rng.choice(["/a", "/b c", "/", None]),
+            rng.random() < 0.5,
+            rng.choice([None, *"abcdefgh"]),
+            rng.choice([None, rng.randrange(900)]),
+            rng.choice([None, 1e9 + rng.randrange(50) / 8]),
+        )
         for _ in range(900)
-    ]  # fmt: skip
+    ]
 
 
 def write(shell, visits):
@@ -57,10 +62,19 @@ def test_the_same_bytes_however_it_runs(shell, visits):
 
 def aggregates():
     return {
-        "n": mr.count(), "m": mr.median("ms"), "q": mr.quantile("user", 0.9), "d": mr.distinct("user"),
-        "a": mr.distinct("ms", approx=True), "t": mr.top_k("cost", 2), "l": mr.top_k("ms", 40), "c": mr.collect("cost"),
-        "v": mr.var("cost"), "s": mr.std("ms"), "r": mr.corr("cost", "ms"), "e": mr.quantile("ms", 0.8, approx=True),
-    }  # fmt: skip
+        "n": mr.count(),
+        "m": mr.median("ms"),
+        "q": mr.quantile("user", 0.9),
+        "d": mr.distinct("user"),
+        "a": mr.distinct("ms", approx=True),
+        "t": mr.top_k("cost", 2),
+        "l": mr.top_k("ms", 40),
+        "c": mr.collect("cost"),
+        "v": mr.var("cost"),
+        "s": mr.std("ms"),
+        "r": mr.corr("cost", "ms"),
+        "e": mr.quantile("ms", 0.8, approx=True),
+    }
 
 
 @pytest.mark.parametrize("by", [("page",), ("new",), ("new", "page")])
@@ -187,17 +201,23 @@ def test_a_list_that_is_too_long_says_so(shell):
     assert len(shell.run(*job).out) > 60_000 * 20
 
 
-@pytest.mark.parametrize(("what", "message"), [
-    ("quantile:v", "quantile needs a column and a fraction: write quantile:COLUMN:0.95"),
-    ("approx_quantile:v", "approx_quantile needs a column and a fraction: write approx_quantile:COLUMN:0.95"),
-    ("approx_quantile:k:0.5", "approx_quantile needs a numeric column, but"),
-    ("quantile:v:95", "Quantile at 95.0: write a number from 0 to 1, such as 0.95"),
-    ("top:v:x", "top needs a column and a count: write top:COLUMN:20"), ("top:v:0", "TopK with k=0: use 1 or more"),
-    ("corr:v", "corr needs a column and a second column: write corr:COLUMN:COLUMN"),
-    ("corr:v:w", "no column 'w': the columns are k, v"), ("median", "needs a column: write median:COLUMN"),
-    ("median:k", "median needs a numeric column"),
-    ("corr:v:k", "corr needs a numeric column, but 'k'"), ("median:vv", "no column 'vv': did you mean 'v'"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("what", "message"),
+    [
+        ("quantile:v", "quantile needs a column and a fraction: write quantile:COLUMN:0.95"),
+        ("approx_quantile:v", "approx_quantile needs a column and a fraction: write approx_quantile:COLUMN:0.95"),
+        ("approx_quantile:k:0.5", "approx_quantile needs a numeric column, but"),
+        ("quantile:v:95", "Quantile at 95.0: write a number from 0 to 1, such as 0.95"),
+        ("top:v:x", "top needs a column and a count: write top:COLUMN:20"),
+        ("top:v:0", "TopK with k=0: use 1 or more"),
+        ("corr:v", "corr needs a column and a second column: write corr:COLUMN:COLUMN"),
+        ("corr:v:w", "no column 'w': the columns are k, v"),
+        ("median", "needs a column: write median:COLUMN"),
+        ("median:k", "median needs a numeric column"),
+        ("corr:v:k", "corr needs a numeric column, but 'k'"),
+        ("median:vv", "no column 'vv': did you mean 'v'"),
+    ],
+)
 def test_refusals(shell, what, message):
     shell.write("x.csv", b"k,v\na,2\n")
     shell.run("aggregate", "--by", "k", "--agg", what, "x.csv").failed(2, message)

@@ -43,11 +43,20 @@ def test_wordcount(shell, corpus, way, keys, lines_of, tokenizer, lower):
 
 
 @pytest.mark.sampled(4)
-@pytest.mark.parametrize(("chosen", "how"), thinned([
-    (("--top", "7"), {"top": 7}), (("--min-count", "3"), {"min_count": 3}),
-    (("--top", "9", "--min-count", "2"), {"top": 9, "min_count": 2}), (("--top", "5000"), {"top": 5000}),
-    (("--min-count", "1000000"), {"min_count": 1_000_000}), (("--top", "5", "--min-count", "1000000"), {"top": 0}),
-], itertools.product(["wordcount", "ngrams"], WAYS.values())))  # fmt: skip
+@pytest.mark.parametrize(
+    ("chosen", "how"),
+    thinned(
+        [
+            (("--top", "7"), {"top": 7}),
+            (("--min-count", "3"), {"min_count": 3}),
+            (("--top", "9", "--min-count", "2"), {"top": 9, "min_count": 2}),
+            (("--top", "5000"), {"top": 5000}),
+            (("--min-count", "1000000"), {"min_count": 1_000_000}),
+            (("--top", "5", "--min-count", "1000000"), {"top": 0}),
+        ],
+        itertools.product(["wordcount", "ngrams"], WAYS.values()),
+    ),
+)
 def test_the_top_and_the_minimum(shell, corpus, keys, lines_of, chosen, how):
     (options, limits), (verb, way) = chosen, how
     wanted = keys(n=(1, 2)) if verb == "ngrams" else keys("unicode", True)
@@ -63,9 +72,12 @@ def test_top(shell, corpus, way, keys, lines_of, top):
 
 
 @pytest.mark.sampled(4)
-@pytest.mark.parametrize(("tokenizer", "n", "cross_lines"), thinned(
-    ["whitespace", "ascii", "unicode", "regex:[a-z]+|[0-9]"], [(1, 1), (1, 3), (3, 8), (64, 64)], [False, True]
-))  # fmt: skip
+@pytest.mark.parametrize(
+    ("tokenizer", "n", "cross_lines"),
+    thinned(
+        ["whitespace", "ascii", "unicode", "regex:[a-z]+|[0-9]"], [(1, 1), (1, 3), (3, 8), (64, 64)], [False, True]
+    ),
+)
 def test_ngrams(shell, corpus, keys, lines_of, tokenizer, n, cross_lines):
     wanted = keys(tokenizer, tokenizer == "ascii", n, cross_lines)
     expected = lines_of(corpus.count(wanted))
@@ -115,10 +127,13 @@ def test_one_file_and_standard_output_are_the_same(shell, corpus, way, verb):
 
 
 @pytest.mark.sampled(4)
-@pytest.mark.parametrize(("verb", "how"), thinned(
-    ["wordcount", "ngrams", "index", "distinct", "top"],
-    itertools.product(WAYS.values(), [["empty"], ["empty", "/dev/null"], ["-"]]),
-))  # fmt: skip
+@pytest.mark.parametrize(
+    ("verb", "how"),
+    thinned(
+        ["wordcount", "ngrams", "index", "distinct", "top"],
+        itertools.product(WAYS.values(), [["empty"], ["empty", "/dev/null"], ["-"]]),
+    ),
+)
 def test_no_input_bytes_at_all(shell, how, verb):
     way, paths = how
     args = ("top", *way, "3") if verb == "top" else (verb, *way)
@@ -146,6 +161,6 @@ def test_json_about_an_output(shell, corpus, verb):
     about = json.loads(printed(shell, corpus, verb, "--json", "-j", "0", "-o", "out"))
     assert about["outputs"] == (["out"] if verb == "distinct" else ["out/part-00000"])
     assert about["job"]["verb"] == verb
-    assert about["counters"]["bytes_in"] == sum(len(text) for _, text in (
-        sorted(dict(corpus.texts).items()) if verb == "index" else corpus.texts
-    ))  # fmt: skip
+    assert about["counters"]["bytes_in"] == sum(
+        len(text) for _, text in (sorted(dict(corpus.texts).items()) if verb == "index" else corpus.texts)
+    )

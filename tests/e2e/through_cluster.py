@@ -69,9 +69,12 @@ _COMMAND = [sys.executable, "-P", "-m", "mrcore"]
 @contextlib.contextmanager
 def _service(log: Path, ready: str, *arguments: str) -> Iterator[str]:
     """Runs a command until the end of the block, which begins when the log says that it is ready."""
-    with log.open("wb") as file, subprocess.Popen(
-        [*_COMMAND, *arguments], stdin=subprocess.DEVNULL, stdout=file, stderr=file, start_new_session=True
-    ) as process:
+    with (
+        log.open("wb") as file,
+        subprocess.Popen(
+            [*_COMMAND, *arguments], stdin=subprocess.DEVNULL, stdout=file, stderr=file, start_new_session=True
+        ) as process,
+    ):
         try:
             while ready not in log.read_text():
                 assert process.poll() is None, log.read_text()

@@ -48,9 +48,12 @@ class WarmCommand:
         self._socket, theirs = socket.socketpair()
         with theirs:
             self._process = subprocess.Popen(
-                [sys.executable, "-P", __file__, str(theirs.fileno())], env={**env, "OPENBLAS_NUM_THREADS": "1"},
-                stdin=subprocess.DEVNULL, pass_fds=[theirs.fileno()], start_new_session=True,
-            )  # fmt: skip
+                [sys.executable, "-P", __file__, str(theirs.fileno())],
+                env={**env, "OPENBLAS_NUM_THREADS": "1"},
+                stdin=subprocess.DEVNULL,
+                pass_fds=[theirs.fileno()],
+                start_new_session=True,
+            )
         self._lock = threading.Lock()
 
     def stands_for(self, env: Mapping[str, str]) -> bool:
@@ -63,9 +66,15 @@ class WarmCommand:
         self._process.wait(30)
 
     def start(
-        self, args: Sequence[str | bytes], cwd: str, env: Mapping[str, str], *,
-        stdin: Stream, stdout: Stream, stderr: Stream,
-    ) -> Command:  # fmt: skip
+        self,
+        args: Sequence[str | bytes],
+        cwd: str,
+        env: Mapping[str, str],
+        *,
+        stdin: Stream,
+        stdout: Stream,
+        stderr: Stream,
+    ) -> Command:
         """Starts ``mrcore ARGS`` in a folder, with variables, and streams as :class:`subprocess.Popen` has them."""
         request = pickle.dumps(([os.fsdecode(arg) for arg in args], cwd, dict(env)))
         ours: list[int | None] = []

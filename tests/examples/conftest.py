@@ -33,8 +33,15 @@ class Way(NamedTuple):
 
 
 WAYS = [
-    Way(0), Way(1), Way(2), Way(0, "4KiB"), Way(1, "file"), Way(2, "4KiB"), Way(0, "1000", True), Way(2, "4KiB", True),
-]  # fmt: skip
+    Way(0),
+    Way(1),
+    Way(2),
+    Way(0, "4KiB"),
+    Way(1, "file"),
+    Way(2, "4KiB"),
+    Way(0, "1000", True),
+    Way(2, "4KiB", True),
+]
 
 
 def digests(folder: Path) -> dict[str, str]:

@@ -41,10 +41,7 @@ def test_pauses_of_each_visitor(examples, visits):
 @pytest.mark.slow
 def test_one_part_has_all_visits_of_a_visitor(examples, visits):
     result = mr.run(examples.load("secondary_sort").Pauses(), INPUTS, "out", reducers=3)
-    of_parts = [
-        {key[0] for key, _ in read(path)}
-        for path, read in zip(result.outputs, result.readers, strict=True)
-    ]
+    of_parts = [{key[0] for key, _ in read(path)} for path, read in zip(result.outputs, result.readers, strict=True)]
     assert sum(map(len, of_parts)) == len(VISITORS) == len(set().union(*of_parts))
 
 

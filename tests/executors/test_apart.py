@@ -48,8 +48,12 @@ PAIRS = {
     "an index": lambda folder: text(folder).words().index(counts=True),
     "the best words, then functions": lambda folder: text(folder).words().top(50).map(lambda pair: (pair[1], pair[0])),
     "two shuffles": lambda folder: (
-        text(folder).flat_map(bytes.split).map(lambda word: (len(word), word)).reduce_by_key(max)
-        .map(lambda pair: (pair[1][:1], 1)).reduce_by_key(lambda one, other: one + other)
+        text(folder)
+        .flat_map(bytes.split)
+        .map(lambda word: (len(word), word))
+        .reduce_by_key(max)
+        .map(lambda pair: (pair[1][:1], 1))
+        .reduce_by_key(lambda one, other: one + other)
     ),
     "functions on rows": lambda folder: (
         mr.read_jsonl(folder / "*.jsonl").map(lambda row: (row["user"], row["at"]["ts"])).reduce_by_key(min)
@@ -57,7 +61,7 @@ PAIRS = {
     "items": lambda folder: (
         mr.from_items(range(500)).map(lambda item: (item % 7, item)).group_by_key().map(lambda pair: (pair[0], 1))
     ),
-}  # fmt: skip
+}
 ROWS = {
     "groups": lambda folder: sales(folder).group_by("user").agg(n=mr.count(), total=mr.sum("amount")),
     "sessions": lambda folder: (
@@ -71,7 +75,7 @@ ROWS = {
         sales(folder).group_by("user").agg(n=mr.count()).join(users(folder).where(mr.col("country") == "DE"), on="user")
     ),
     "the first rows in an order": lambda folder: sales(folder).sort_by("amount", "ts", "user").limit(100),
-}  # fmt: skip
+}
 
 
 def digests(folder):
@@ -101,11 +105,20 @@ def test_a_task_needs_only_what_its_spec_names(inputs, name, monkeypatch):
 def test_only_a_partition_of_a_run_file_travels(inputs, monkeypatch):
     """Each of the reduce tasks gets its own slice of what the map tasks on other machines wrote."""
     used = []
-    monkeypatch.setattr(JobScope, "executor", lambda self, *args, **how: (
-        used.append(apart.Apart(self.work.path, self.disk)) or self._stack.enter_context(used[0])
-    ))  # fmt: skip
+    monkeypatch.setattr(
+        JobScope,
+        "executor",
+        lambda self, *args, **how: (
+            used.append(apart.Apart(self.work.path, self.disk)) or self._stack.enter_context(used[0])
+        ),
+    )
     text(inputs).words().count().write_tsv(inputs / "out", **HOW)
     assert WHOLE not in {partition for _, partition in used[0].carried}
-    assert len(used[0].carried) == len(set(used[0].carried)) == FILES * HOW["reducers"] - sum(
-        (task % apart.MACHINES) == ((FILES + part) % apart.MACHINES) for task in range(FILES) for part in range(3)
+    assert (
+        len(used[0].carried)
+        == len(set(used[0].carried))
+        == FILES * HOW["reducers"]
+        - sum(
+            (task % apart.MACHINES) == ((FILES + part) % apart.MACHINES) for task in range(FILES) for part in range(3)
+        )
     )

@@ -11,8 +11,10 @@ COUNT = st.integers(0, 1 << 62)
 DISK = st.none() | st.tuples(st.binary(), st.none() | COUNT, st.text())
 
 
-@given(st.builds(
-    Attach, st.binary(), st.binary(), st.binary(), st.text(), COUNT, COUNT, DISK, COUNT, st.binary(), st.binary()
-))  # fmt: skip
+@given(
+    st.builds(
+        Attach, st.binary(), st.binary(), st.binary(), st.text(), COUNT, COUNT, DISK, COUNT, st.binary(), st.binary()
+    )
+)
 def test_an_attach_comes_back(attach):
     assert decode_attach(encode_attach(attach)) == attach

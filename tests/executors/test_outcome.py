@@ -135,11 +135,14 @@ def damage(path):
         file.write(bytes([byte[0] ^ 1]))
 
 
-@pytest.mark.parametrize(("harm", "why"), [
-    (os.unlink, LossReason.MISSING),
-    (lambda path: os.truncate(path, 50), LossReason.CORRUPT),
-    (damage, LossReason.CORRUPT),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("harm", "why"),
+    [
+        (os.unlink, LossReason.MISSING),
+        (lambda path: os.truncate(path, 50), LossReason.CORRUPT),
+        (damage, LossReason.CORRUPT),
+    ],
+)
 def test_an_input_that_is_lost_is_named_and_only_that(folder, harm, why):
     outcomes = run_maps(folder, 3)
     harm(os.path.join(folder, b"out", b"p0.0.1.0"))
@@ -160,9 +163,7 @@ def test_an_input_that_vanishes_when_the_task_has_begun_is_lost_and_ends_no_job(
     files = [input_of(folder, outcome) for outcome in run_maps(folder, 1)]
     monkeypatch.setattr("mrcore.executors.attempt_runner.run_task", vanish)
     result = run(folder, start_of(folder, reduce_spec(0, MEMORY), 0, files))
-    assert (result.failure, result.lost_inputs) == (
-        FailureClass.CORRUPT_INPUT, (("p0.0.0.0", LossReason.MISSING),),
-    )  # fmt: skip
+    assert (result.failure, result.lost_inputs) == (FailureClass.CORRUPT_INPUT, (("p0.0.0.0", LossReason.MISSING),))
 
 
 def test_a_defect_of_ours_is_reported_with_its_traceback(folder, monkeypatch):
@@ -210,18 +211,21 @@ def of_record(error):
     return error
 
 
-@each(("error", "kind"), [
-    (errors.UserCodeError(""), FailureClass.USER_CODE),
-    (of_record(errors.BadRecordError("")), FailureClass.USER_CODE),
-    (errors.BadRecordError(""), FailureClass.BAD_INPUT),
-    (errors.InputError(""), FailureClass.BAD_INPUT),
-    (errors.SerializationError(""), FailureClass.BAD_INPUT),
-    (errors.UsageError(""), FailureClass.BAD_INPUT),
-    (errors.BudgetError(""), FailureClass.BAD_INPUT),
-    (caused(errors.BudgetError(""), MemoryError()), FailureClass.OUT_OF_MEMORY),
-    (errors.DiskFullError(""), FailureClass.DISK_FULL),
-    (errors.CorruptionError(""), FailureClass.DEFECT),
-    (errors.MrcoreError(""), FailureClass.DEFECT),
-])  # fmt: skip
+@each(
+    ("error", "kind"),
+    [
+        (errors.UserCodeError(""), FailureClass.USER_CODE),
+        (of_record(errors.BadRecordError("")), FailureClass.USER_CODE),
+        (errors.BadRecordError(""), FailureClass.BAD_INPUT),
+        (errors.InputError(""), FailureClass.BAD_INPUT),
+        (errors.SerializationError(""), FailureClass.BAD_INPUT),
+        (errors.UsageError(""), FailureClass.BAD_INPUT),
+        (errors.BudgetError(""), FailureClass.BAD_INPUT),
+        (caused(errors.BudgetError(""), MemoryError()), FailureClass.OUT_OF_MEMORY),
+        (errors.DiskFullError(""), FailureClass.DISK_FULL),
+        (errors.CorruptionError(""), FailureClass.DEFECT),
+        (errors.MrcoreError(""), FailureClass.DEFECT),
+    ],
+)
 def test_the_class_of_an_error_says_whether_to_try_again(error, kind):
     assert class_of(error) is kind

@@ -124,7 +124,9 @@ def test_the_threads_that_read_an_arrow_schema_do_not_prevent_clones(tmp_path):
 
 
 def test_a_fork_leaves_the_files_handlers_and_objects_of_the_program_alone(tmp_path):
-    program = Program(tmp_path, """
+    program = Program(
+        tmp_path,
+        """
         import atexit, gc, select
 
         class Garbage:
@@ -147,46 +149,56 @@ def test_a_fork_leaves_the_files_handlers_and_objects_of_the_program_alone(tmp_p
         for pid in workers:
             os.kill(pid, signal.SIGUSR1)
         wait_for(lambda: children() == [template])
-    """)
+    """,
+    )
     assert program.starts == ["os.fork"]
     assert (program.out, program.err) == ("buffered\nat exit\n", "finalized\n")
 
 
 @pytest.mark.slow
 def test_replacements_are_clones_until_the_template_is_killed(tmp_path):
-    program = Program(tmp_path, """
+    program = Program(
+        tmp_path,
+        """
         count()
         kill(children()[1:])
         count()
         assert open("events").read().count("os.posix_spawn") == 0
         kill(children())
         count()
-    """)
+    """,
+    )
     assert program.starts == ["os.fork", "os.posix_spawn"]
     assert len(program.workers) == 4
 
 
 @pytest.mark.slow
 def test_the_template_ends_after_its_idle_clones(tmp_path):
-    program = Program(tmp_path, """
+    program = Program(
+        tmp_path,
+        """
         from mrcore.executors.local import pool
 
         pool.IDLE_S = 0.5
         count()
         wait_for(lambda: not children())
-    """)
+    """,
+    )
     assert program.starts == ["os.fork"]
 
 
 @pytest.mark.slow
 def test_user_functions_never_run_in_a_fork(tmp_path):
     """The job's first stage is native, and takes the idle clones of the job before it."""
-    program = Program(tmp_path, """
+    program = Program(
+        tmp_path,
+        """
         count()
         words = mr.read_text("text").words().count()
         seeds = words.map(lambda pair: sys.flags.hash_randomization).collect(mr.Local(2))
         assert seeds == [0, 0, 0], seeds
-    """)
+    """,
+    )
     assert program.starts[0] == "os.fork"
 
 
@@ -199,7 +211,9 @@ REASONS = {
 
 
 def test_only_a_small_program_with_one_thread_can_fork(tmp_path):
-    program = Program(tmp_path, f"""
+    program = Program(
+        tmp_path,
+        f"""
         from mrcore.executors.program_fork import can_fork
 
         for reason in ["", *{list(REASONS.values())!r}]:
@@ -207,7 +221,8 @@ def test_only_a_small_program_with_one_thread_can_fork(tmp_path):
                 exec(reason)
                 os._exit(can_fork())
             print(os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]))
-    """)
+    """,
+    )
     assert program.out.split() == ["1", "0", "0", "0", "0"]
 
 
@@ -218,9 +233,12 @@ def test_a_program_with_threads_spawns_its_workers(tmp_path):
 
 @pytest.mark.slow
 def test_the_progress_line_does_not_prevent_the_fork(tmp_path):
-    program = Program(tmp_path, """
+    program = Program(
+        tmp_path,
+        """
         from mrcore.cli.main import main
 
         assert main(["top", "1", "-j2", "--progress", "on", "text"]) == 0
-    """)
+    """,
+    )
     assert (program.starts, program.out) == (["os.fork"], "be\t2000\n")

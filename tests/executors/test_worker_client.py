@@ -202,6 +202,7 @@ def test_one_that_is_not_wanted_any_more_is_stopped_and_its_file_removed(boss, f
 
 def test_one_that_missed_the_signal_is_interrupted_again(boss, folder):
     """As it is missed by a system call that begins just behind it."""
+
     def deaf_for_a_moment(record, ctx):
         handler = signal.signal(INTERRUPT, signal.SIG_IGN)
         ctx.log("deaf")
@@ -223,8 +224,9 @@ def test_one_that_has_not_begun_is_stopped_too(boss, folder):
     boss.hear(wire.AttemptNoted)
     boss.say(*[wire.CancelAttempt(attempt, 5, CancelReason.TWIN_COMMITTED) for attempt in (waiting, running)])
     assert [(said.attempt, said.failure) for said in (boss.answer(), boss.answer())] == [
-        (running, FailureClass.CANCELLED), (waiting, FailureClass.CANCELLED),
-    ]  # fmt: skip
+        (running, FailureClass.CANCELLED),
+        (waiting, FailureClass.CANCELLED),
+    ]
 
 
 def test_one_waits_until_all_of_its_inputs_are_known(boss, folder):

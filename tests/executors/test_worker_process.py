@@ -73,11 +73,14 @@ def test_one_ends_when_its_parent_lets_go_of_the_socket(process):
     assert process.how_it_ended().startswith("exit status 0")
 
 
-@pytest.mark.parametrize(("number", "said"), [
-    (signal.SIGKILL, "killed by SIGKILL: the system may be out of memory: lower -j"),
-    (signal.SIGSEGV, "killed by SIGSEGV: see the job's log"),
-    (signal.SIGRTMIN + 2, f"killed by signal {signal.SIGRTMIN + 2}: see the job's log"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("number", "said"),
+    [
+        (signal.SIGKILL, "killed by SIGKILL: the system may be out of memory: lower -j"),
+        (signal.SIGSEGV, "killed by SIGSEGV: see the job's log"),
+        (signal.SIGRTMIN + 2, f"killed by signal {signal.SIGRTMIN + 2}: see the job's log"),
+    ],
+)
 def test_the_end_of_one_is_noticed_and_explained(process, number, said):
     wait(lambda: is_ready(process))
     os.kill(process.pid, number)

@@ -21,9 +21,7 @@ register(FileFormat(
 ))
 """
 COLUMNS = [["id", "int64"], ["city", "string"], ["amount", "double"]]
-ROWS = [
-    {"id": n, "city": ("Oslo", "Köln", "a,b")[n % 3], "amount": None if n % 7 == 0 else n / 4} for n in range(450)
-]  # fmt: skip
+ROWS = [{"id": n, "city": ("Oslo", "Köln", "a,b")[n % 3], "amount": None if n % 7 == 0 else n / 4} for n in range(450)]
 LATE = [row for row in ROWS if row["id"] >= 50]
 
 

@@ -18,16 +18,27 @@ from mrcore.kernels.python.chain import Chain, YieldError
 TEXTS = st.text(st.characters(exclude_categories=()), max_size=8)
 ODD = st.text(alphabet="\\\t\n\r:!tn\0\u2028é", max_size=8)
 SCALARS = st.one_of(
-    st.none(), st.booleans(), st.integers(), st.integers(-(1 << 200), 1 << 200), st.floats(allow_nan=False), TEXTS, ODD,
-    st.binary(max_size=8), ODD.map(lambda text: text.encode()), st.complex_numbers(allow_nan=False),
-)  # fmt: skip
+    st.none(),
+    st.booleans(),
+    st.integers(),
+    st.integers(-(1 << 200), 1 << 200),
+    st.floats(allow_nan=False),
+    TEXTS,
+    ODD,
+    st.binary(max_size=8),
+    ODD.map(lambda text: text.encode()),
+    st.complex_numbers(allow_nan=False),
+)
 VALUES = st.recursive(
     SCALARS,
     lambda inner: st.one_of(
-        st.lists(inner, max_size=3), st.lists(inner, max_size=3).map(tuple),
-        st.dictionaries(st.one_of(st.integers(), ODD), inner, max_size=3), st.frozensets(st.integers(), max_size=1),
-    ), max_leaves=6,
-)  # fmt: skip
+        st.lists(inner, max_size=3),
+        st.lists(inner, max_size=3).map(tuple),
+        st.dictionaries(st.one_of(st.integers(), ODD), inner, max_size=3),
+        st.frozensets(st.integers(), max_size=1),
+    ),
+    max_leaves=6,
+)
 
 
 def write(path, elements, columns, types=()):
@@ -71,11 +82,21 @@ def test_values_of_a_column_that_is_of_any_type_come_back(path, elements, kind):
     assert not kind or types[1] == kind or (kind in ("int", "float") and types[1] == "number")
 
 
-@each(("element", "text"), [
-    (("a", 1), b"a\t1"), ((b"\xff\t", 0.1), b"\xff\\t\t0.1"), (("\\\n", -1), b"\\\\\\n\t-1"), (((), None), b"()\tNone"),
-    ((1.0, float("inf")), b"1.0\tinf"), (({}, "é"), "{}\té".encode()), (([1, "\t"], 1), b"[1, '\\\\t']\t1"),
-    ((True, ""), b"True\t"), (("\r", 1e100), b"\r\t1e+100"), (("\udc80", 1), b"\\:'\\\\udc80'\t1"),
-])  # fmt: skip
+@each(
+    ("element", "text"),
+    [
+        (("a", 1), b"a\t1"),
+        ((b"\xff\t", 0.1), b"\xff\\t\t0.1"),
+        (("\\\n", -1), b"\\\\\\n\t-1"),
+        (((), None), b"()\tNone"),
+        ((1.0, float("inf")), b"1.0\tinf"),
+        (({}, "é"), "{}\té".encode()),
+        (([1, "\t"], 1), b"[1, '\\\\t']\t1"),
+        ((True, ""), b"True\t"),
+        (("\r", 1e100), b"\r\t1e+100"),
+        (("\udc80", 1), b"\\:'\\\\udc80'\t1"),
+    ],
+)
 def test_what_a_line_looks_like(path, element, text):
     types = write(path, [element], 2)
     with open(path, "rb") as file:
@@ -116,12 +137,19 @@ def test_text_is_written_as_it_is(path, lines, binary):
     assert types == (("bytes line" if binary else "str line") if lines else None,)
 
 
-@pytest.mark.parametrize(("elements", "said"), [
-    (["a", "a\nb"], r"contains a newline: 'a\\nb': write_text writes one line each"), ([b"\n"], "contains a newline"),
-    (["a", b"a"], "mixed str and bytes elements"), ([b"a", 1], "mixed bytes and int elements"),
-    ([1, "a"], "mixed int and str elements"), ([None, ""], "mixed literal and str"),
-    (["\ud800"], "as UTF-8: '.ud800'"),
-], ids=str)  # fmt: skip
+@pytest.mark.parametrize(
+    ("elements", "said"),
+    [
+        (["a", "a\nb"], r"contains a newline: 'a\\nb': write_text writes one line each"),
+        ([b"\n"], "contains a newline"),
+        (["a", b"a"], "mixed str and bytes elements"),
+        ([b"a", 1], "mixed bytes and int elements"),
+        ([1, "a"], "mixed int and str elements"),
+        ([None, ""], "mixed literal and str"),
+        (["\ud800"], "as UTF-8: '.ud800'"),
+    ],
+    ids=str,
+)
 def test_what_is_no_line_of_the_text_is_refused(path, elements, said):
     with pytest.raises(YieldError, match=said):
         write(path, elements, 1)

@@ -148,9 +148,7 @@ def differing(
     return None
 
 
-def _keyed(
-    rows: list[tuple[Any, ...]], fields: list[Field], in_order: bool
-) -> Iterator[tuple[Any, tuple[Any, ...]]]:  # fmt: skip
+def _keyed(rows: list[tuple[Any, ...]], fields: list[Field], in_order: bool) -> Iterator[tuple[Any, tuple[Any, ...]]]:
     exact = [at for at, field in enumerate(fields) if not field.rough]
     for number, row in enumerate(rows):
         yield number if in_order else tuple([order(row[at]) for at in exact]), row

@@ -20,10 +20,14 @@ import mrcore as mr
 from mrcore import col
 
 ARROW_TYPES = {
-    "int": pa.int64(), "float": pa.float64(), "text": pa.string(), "time": pa.timestamp("us"),
-    "wide": pa.decimal128(38, 18), "list": pa.list_(pa.int64()),
+    "int": pa.int64(),
+    "float": pa.float64(),
+    "text": pa.string(),
+    "time": pa.timestamp("us"),
+    "wide": pa.decimal128(38, 18),
+    "list": pa.list_(pa.int64()),
     "struct": pa.struct([("a", pa.int64()), ("b", pa.string())]),
-}  # fmt: skip
+}
 KINDS = {
     "id": "int", "k": "int", "v": "int", "x": "float", "s": "text", "t": "time", "w": "wide", "tags": "list",
     "pair": "struct",
@@ -143,15 +147,18 @@ def moved_value(rng: random.Random, query: Query, keys: list[str], order: str) -
     kind = query.kinds[name]
     window = f"{partition_by(keys)} ORDER BY {order}"
     distance = rng.choice([1, 1, 2, 1500])
-    return rng.choice([
-        Value(col(name).shift(distance), f"lag({name}, {distance}) OVER ({window})", kind),
-        Value(col(name).shift(-distance), f"lead({name}, {distance}) OVER ({window})", kind),
-        Value(col(name).forward_fill(), f"last_value({name} IGNORE NULLS) OVER ({window})", kind),
-        Value(
-            col(name).backward_fill(),
-            f"first_value({name} IGNORE NULLS) OVER ({window} ROWS BETWEEN CURRENT ROW AND UNBOUNDED FOLLOWING)", kind,
-        ),
-    ])  # fmt: skip
+    return rng.choice(
+        [
+            Value(col(name).shift(distance), f"lag({name}, {distance}) OVER ({window})", kind),
+            Value(col(name).shift(-distance), f"lead({name}, {distance}) OVER ({window})", kind),
+            Value(col(name).forward_fill(), f"last_value({name} IGNORE NULLS) OVER ({window})", kind),
+            Value(
+                col(name).backward_fill(),
+                f"first_value({name} IGNORE NULLS) OVER ({window} ROWS BETWEEN CURRENT ROW AND UNBOUNDED FOLLOWING)",
+                kind,
+            ),
+        ]
+    )
 
 
 def cumulative_value(rng: random.Random, query: Query, keys: list[str], order: str) -> Value:
@@ -191,10 +198,12 @@ def rank_value(rng: random.Random, query: Query, keys: list[str], order: str) ->
     descending = rng.random() < 0.5
     window = f"{partition_by(keys)} ORDER BY {sort_key(name, descending, nulls_last=True)}"
     ranks = {
-        "min": f"rank() OVER ({window})", "max": f"count(*) OVER ({window})", "dense": f"dense_rank() OVER ({window})",
+        "min": f"rank() OVER ({window})",
+        "max": f"count(*) OVER ({window})",
+        "dense": f"dense_rank() OVER ({window})",
         "ordinal": f"row_number() OVER ({window}, {order})",
         "average": f"(rank() OVER ({window}) + count(*) OVER ({window})) / 2",
-    }  # fmt: skip
+    }
     method = rng.choice(list(ranks))
     sql = f"CASE WHEN {name} IS NOT NULL THEN {ranks[method]} END"
     return Value(col(name).rank(method, descending=descending), sql, "float" if method == "average" else "int")
@@ -207,16 +216,18 @@ def group_value(rng: random.Random, query: Query, keys: list[str], order: str) -
     key = rng.choice(query.names(*KEYS))
     over = f"OVER ({partition_by(keys)})"
     inner = partition_by([*keys, key])
-    return rng.choice([
-        Value(col(name).sum(), f"coalesce({total_of(name, kind, over)}, 0)", kind),
-        Value(col(name).max(), f"max({name}) {over}", kind),
-        Value(col(name) - col(name).min(), f"{name} - min({name}) {over}", kind),
-        Value(col(name).count(), f"count({name}) {over}", "int"),
-        Value(col(name).first(), f"first_value({name}) OVER ({partition_by(keys)} ORDER BY {order})", kind),
-        Value(col(name).min().over(key), f"min({name}) OVER ({inner})", kind),
-        Value(col(key).is_duplicated(), f"count(*) OVER ({inner}) > 1", "bool"),
-        Value(col(key).is_first_distinct(), f"row_number() OVER ({inner} ORDER BY {order}) = 1", "bool"),
-    ])  # fmt: skip
+    return rng.choice(
+        [
+            Value(col(name).sum(), f"coalesce({total_of(name, kind, over)}, 0)", kind),
+            Value(col(name).max(), f"max({name}) {over}", kind),
+            Value(col(name) - col(name).min(), f"{name} - min({name}) {over}", kind),
+            Value(col(name).count(), f"count({name}) {over}", "int"),
+            Value(col(name).first(), f"first_value({name}) OVER ({partition_by(keys)} ORDER BY {order})", kind),
+            Value(col(name).min().over(key), f"min({name}) OVER ({inner})", kind),
+            Value(col(key).is_duplicated(), f"count(*) OVER ({inner}) > 1", "bool"),
+            Value(col(key).is_first_distinct(), f"row_number() OVER ({inner} ORDER BY {order}) = 1", "bool"),
+        ]
+    )
 
 
 def window_value(rng: random.Random, query: Query) -> Value:
@@ -267,15 +278,19 @@ def filter_by_window(rng: random.Random, query: Query, _: Query) -> Query:
 def list_function(rng: random.Random, query: Query, _: Query) -> Query:
     name = rng.choice(query.names("list"))
     lists = col(name).list
-    return query.adding(rng.choice([
-        Value(lists.len(), f"len({name})", "int"),
-        Value(lists.get(1, null_on_oob=True), f"{name}[2]", "int"),
-        Value(lists.last(), f"{name}[-1]", "int"),
-        Value(lists.max(), f"list_max({name})", "int"),
-        Value(lists.head(2), f"{name}[1:2]", "list"),
-        Value(lists.reverse(), f"list_reverse({name})", "list"),
-        Value(lists.sort(), f"list_sort({name}, 'ASC', 'NULLS FIRST')", "list"),
-    ]))  # fmt: skip
+    return query.adding(
+        rng.choice(
+            [
+                Value(lists.len(), f"len({name})", "int"),
+                Value(lists.get(1, null_on_oob=True), f"{name}[2]", "int"),
+                Value(lists.last(), f"{name}[-1]", "int"),
+                Value(lists.max(), f"list_max({name})", "int"),
+                Value(lists.head(2), f"{name}[1:2]", "list"),
+                Value(lists.reverse(), f"list_reverse({name})", "list"),
+                Value(lists.sort(), f"list_sort({name}, 'ASC', 'NULLS FIRST')", "list"),
+            ]
+        )
+    )
 
 
 def struct_field(rng: random.Random, query: Query, _: Query) -> Query:
@@ -321,12 +336,14 @@ def cut(rng: random.Random, query: Query, _: Query) -> Query:
     offset = rng.choice([0, 1, 1, 4, 4, 1030])
     length = rng.choice([1, 3, 20, 2500, 50_000])
     position = "row_number() OVER (ORDER BY _n)"
-    rows, condition = rng.choice([
-        (query.rows.head(length), f"{position} <= {length}"),
-        (query.rows.tail(length), f"{position} > count(*) OVER () - {length}"),
-        (query.rows.slice(offset, length), f"{position} BETWEEN {offset + 1} AND {offset + length}"),
-        (query.rows.gather_every(3), f"{position} % 3 = 1"),
-    ])  # fmt: skip
+    rows, condition = rng.choice(
+        [
+            (query.rows.head(length), f"{position} <= {length}"),
+            (query.rows.tail(length), f"{position} > count(*) OVER () - {length}"),
+            (query.rows.slice(offset, length), f"{position} BETWEEN {offset + 1} AND {offset + length}"),
+            (query.rows.gather_every(3), f"{position} % 3 = 1"),
+        ]
+    )
     return Query(rows, f"SELECT * FROM ({query.sql}) QUALIFY {condition}", query.kinds)
 
 
@@ -449,9 +466,14 @@ def join_asof(rng: random.Random, query: Query, other: Query) -> Query:
     strategy, comparison, order = rng.choice([("backward", ">", "_n DESC"), ("forward", "<", "_n")])
     is_exact = rng.random() < 0.7
     rows = query.rows.join_asof(
-        right.rows, left_on=left_on, right_on=right_on, by_left=[name for name, _ in by] or None,
-        by_right=right_keys[1:] or None, strategy=strategy, allow_exact_matches=is_exact,
-    )  # fmt: skip
+        right.rows,
+        left_on=left_on,
+        right_on=right_on,
+        by_left=[name for name, _ in by] or None,
+        by_right=right_keys[1:] or None,
+        strategy=strategy,
+        allow_exact_matches=is_exact,
+    )
     conditions = [f"l.{left_on} {comparison}{'=' * is_exact} r.{right_on}", *[f"l.{a} = r.{b}" for a, b in by]]
     is_chosen_of_ties = f"row_number() OVER ({partition_by(right_keys)} ORDER BY {order}) = 1"
     partners = f"(SELECT * FROM ({right.sql}) QUALIFY {is_chosen_of_ties}) r ON {' AND '.join(conditions)}"
@@ -471,10 +493,25 @@ def cross_join(rng: random.Random, query: Query, other: Query) -> Query:
 
 
 STEPS: dict[Step, float] = {
-    window: 9, time_window: 1.5, filter_by_window: 2, list_function: 2, struct_field: 1, explode: 1, where: 2,
-    select: 1, sort: 2, cut: 2, unique: 1, twice: 0.7, group: 1.5, window_in_group: 1, join_in_order: 2,
-    many_joins: 2.5, join_asof: 2, cross_join: 0.7,
-}  # fmt: skip
+    window: 9,
+    time_window: 1.5,
+    filter_by_window: 2,
+    list_function: 2,
+    struct_field: 1,
+    explode: 1,
+    where: 2,
+    select: 1,
+    sort: 2,
+    cut: 2,
+    unique: 1,
+    twice: 0.7,
+    group: 1.5,
+    window_in_group: 1,
+    join_in_order: 2,
+    many_joins: 2.5,
+    join_asof: 2,
+    cross_join: 0.7,
+}
 """How often each step is chosen."""
 
 

@@ -50,9 +50,10 @@ class Query(NamedTuple):
     def known(self, *kinds: str) -> list[str]:
         """The columns that both programs know exactly and can compare, of these types or of all."""
         return [
-            name for name, field in self.fields.items()
+            name
+            for name, field in self.fields.items()
             if not field.rough and field.kind != "list" and (not kinds or field.kind in kinds)
-        ]  # fmt: skip
+        ]
 
 
 def _names(names: Iterable[str]) -> str:
@@ -112,9 +113,12 @@ def _aggregate(rng: random.Random, query: Query) -> tuple[Any, str, Field] | Non
 
 def _of_all(rng: random.Random, query: Query) -> tuple[Any, str, Field] | None:
     name = rng.choice(list(query.fields))
-    return rng.choice([
-        (mr.count(), "count(*)", Field("int", calm=True)), (mr.count(name), f'count("{name}")', Field("int", calm=True))
-    ])  # fmt: skip
+    return rng.choice(
+        [
+            (mr.count(), "count(*)", Field("int", calm=True)),
+            (mr.count(name), f'count("{name}")', Field("int", calm=True)),
+        ]
+    )
 
 
 def _of_any(rng: random.Random, query: Query) -> tuple[Any, str, Field] | None:
@@ -126,11 +130,12 @@ def _of_any(rng: random.Random, query: Query) -> tuple[Any, str, Field] | None:
     part, k = rng.choice([0, 0.05, 0.25, 0.5, 0.9, 1]), rng.choice([1, 2, 5, 40])
     there = f"FILTER ({column} IS NOT NULL)"
     found = [
-        (mr.min(name), f"min({column})", field), (mr.max(name), f"max({column})", field),
+        (mr.min(name), f"min({column})", field),
+        (mr.max(name), f"max({column})", field),
         (mr.distinct(name), f"count(DISTINCT {column})", Field("int", calm=True)),
         (mr.quantile(name, part), f"quantile_disc({column}, {part})", field),
         (mr.top_k(name, k), f"coalesce(list({column} ORDER BY {column} DESC) {there}, [])[1:{k}]", Field("list")),
-    ]  # fmt: skip
+    ]
     if query.numbered:
         found += [
             (mr.first(name), f"first({column} ORDER BY _n) {there}", field),
@@ -151,8 +156,10 @@ def _of_numbers(rng: random.Random, query: Query) -> tuple[Any, str, Field] | No
         return mr.sum(name), f'CAST(sum("{name}") AS {SQL_TYPES[kind]})', Field(kind)
     name, other = rng.choice(names), rng.choice(names)
     kind, column = query.fields[name].kind, f'CAST("{name}" AS DOUBLE)'
-    x, y = (f'CASE WHEN "{name}" IS NOT NULL AND "{other}" IS NOT NULL THEN CAST("{one}" AS DOUBLE) END'
-            for one in (name, other))  # fmt: skip
+    x, y = (
+        f'CASE WHEN "{name}" IS NOT NULL AND "{other}" IS NOT NULL THEN CAST("{one}" AS DOUBLE) END'
+        for one in (name, other)
+    )
     rough, part = Field("float", rough=True), rng.choice([0, 0.1, 0.5, 0.75, 1])
     found = [
         (mr.sum(name), f'CAST(sum("{name}") AS {SQL_TYPES[kind]})', Field(kind)),
@@ -160,7 +167,7 @@ def _of_numbers(rng: random.Random, query: Query) -> tuple[Any, str, Field] | No
         (mr.var(name), f"spread_of({column}, count({column}), var_samp(finite({column})))", rough),
         (mr.std(name), f"spread_of({column}, count({column}), stddev_samp(finite({column})))", rough),
         (mr.corr(name, other), f"correlation({x}, {y})", rough),
-    ]  # fmt: skip
+    ]
     if query.fields[name].finite:
         found += [
             (mr.median(name), f"median({column})", rough),
@@ -171,9 +178,11 @@ def _of_numbers(rng: random.Random, query: Query) -> tuple[Any, str, Field] | No
 
 def join(rng: random.Random, query: Query, other: Query) -> Query:
     pairs = [
-        (a, b) for a in query.known() for b in other.known()
+        (a, b)
+        for a in query.known()
+        for b in other.known()
         if len(kinds := {query.fields[a].kind, other.fields[b].kind}) == 1 or kinds == {"int", "float"}
-    ]  # fmt: skip
+    ]
     most = max(query.most, 1) * max(other.most, 1)
     if not pairs or most > ROWS_MAX:
         return query
@@ -273,9 +282,17 @@ def by_functions(_: random.Random, query: Query, __: Query) -> Query:
 
 
 STEPS = {
-    where: 5, compute: 5, group: 5, join: 4, sort: 2, best: 1, distinct: 1, union: 1, first_rows: 0.5,
+    where: 5,
+    compute: 5,
+    group: 5,
+    join: 4,
+    sort: 2,
+    best: 1,
+    distinct: 1,
+    union: 1,
+    first_rows: 0.5,
     by_functions: 0.5,
-}  # fmt: skip
+}
 """How often each step is chosen."""
 
 

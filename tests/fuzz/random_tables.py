@@ -31,21 +31,34 @@ EDGES: dict[str, list[Any]] = {
     "bool": [True, False],
     "date": [datetime.date(1, 1, 1), datetime.date(9999, 12, 31), datetime.date(1969, 12, 31), DAY],
     "timestamp": [
-        datetime.datetime(1, 1, 1), datetime.datetime(9999, 12, 31, 23, 59, 59, 999999), MOMENT,
+        datetime.datetime(1, 1, 1),
+        datetime.datetime(9999, 12, 31, 23, 59, 59, 999999),
+        MOMENT,
         datetime.datetime(1969, 12, 31, 23, 59, 59, 1),
     ],
     "decimal(2)": [Decimal("0.00"), Decimal("-0.01"), Decimal("9999999999999999.99"), Decimal("0.50")],
     "decimal(4)": [Decimal("0.0000"), Decimal("-99999999999999.9999"), Decimal("0.5000"), Decimal("7.2500")],
-}  # fmt: skip
+}
 ARROW = {
-    "int": pa.int64(), "float": pa.float64(), "string": pa.string(), "bool": pa.bool_(), "date": pa.date32(),
-    "timestamp": pa.timestamp("us"), "decimal(2)": pa.decimal128(18, 2), "decimal(4)": pa.decimal128(18, 4),
-}  # fmt: skip
+    "int": pa.int64(),
+    "float": pa.float64(),
+    "string": pa.string(),
+    "bool": pa.bool_(),
+    "date": pa.date32(),
+    "timestamp": pa.timestamp("us"),
+    "decimal(2)": pa.decimal128(18, 2),
+    "decimal(4)": pa.decimal128(18, 4),
+}
 OTHER_ARROW = {
-    "int": [pa.int32(), pa.int16()], "float": [pa.float32()], "string": [pa.large_string()], "bool": [],
-    "date": [pa.date64()], "timestamp": [pa.timestamp("ms"), pa.timestamp("ns")], "decimal(2)": [pa.decimal128(7, 2)],
+    "int": [pa.int32(), pa.int16()],
+    "float": [pa.float32()],
+    "string": [pa.large_string()],
+    "bool": [],
+    "date": [pa.date64()],
+    "timestamp": [pa.timestamp("ms"), pa.timestamp("ns")],
+    "decimal(2)": [pa.decimal128(7, 2)],
     "decimal(4)": [pa.decimal128(38, 4)],
-}  # fmt: skip
+}
 """More types of Arrow, which hold calm values."""
 
 
@@ -116,10 +129,13 @@ def make_table(rng: random.Random, *, finite: bool) -> Table:
         calmness = 0.9 if is_special else 1 if calm else 0.4
         fields[name] = Field(kind, calm, not is_special)
         values[name] = [
-            None if rng.random() < nulls else
-            calm_value(rng, kind, spread) if rng.random() < calmness else rng.choice(edges)
+            None
+            if rng.random() < nulls
+            else calm_value(rng, kind, spread)
+            if rng.random() < calmness
+            else rng.choice(edges)
             for _ in range(size)
-        ]  # fmt: skip
+        ]
     return Table(fields, values, size)
 
 
@@ -180,10 +196,12 @@ def _write_json(rng: random.Random, table: Table, path: Path) -> None:
 
 def _arrow_schema(rng: random.Random, table: Table) -> pa.Schema:
     """Types that the values fit in."""
-    return pa.schema([
-        (name, rng.choice([ARROW[field.kind], *(OTHER_ARROW[field.kind] if field.calm else [])]))
-        for name, field in table.fields.items()
-    ])  # fmt: skip
+    return pa.schema(
+        [
+            (name, rng.choice([ARROW[field.kind], *(OTHER_ARROW[field.kind] if field.calm else [])]))
+            for name, field in table.fields.items()
+        ]
+    )
 
 
 def _write_arrow(rng: random.Random, table: pa.Table, path: Path) -> None:
@@ -192,7 +210,10 @@ def _write_arrow(rng: random.Random, table: pa.Table, path: Path) -> None:
         pyarrow.feather.write_feather(table, path, compression, chunksize=rng.choice([10, 1000]))
         return
     pq.write_table(
-        table, path, row_group_size=rng.choice([1, 7, 1000]) if len(table) < 50 else 100,
-        use_dictionary=rng.random() < 0.5, compression=rng.choice(["none", "snappy", "zstd"]),
+        table,
+        path,
+        row_group_size=rng.choice([1, 7, 1000]) if len(table) < 50 else 100,
+        use_dictionary=rng.random() < 0.5,
+        compression=rng.choice(["none", "snappy", "zstd"]),
         data_page_version=rng.choice(["1.0", "2.0"]),
-    )  # fmt: skip
+    )

@@ -18,8 +18,6 @@ CORPUS = FOLDER / "corpus" / "runfile"
 EXPECTED = dict(line.split(": ", 1) for line in (CORPUS / "expected.txt").read_text().splitlines())
 
 
-
-
 def read_completely(path):
     """How many records it has."""
     records = 0

@@ -194,9 +194,11 @@ def test_a_chain_gives_what_its_steps_give_one_after_the_other():
     steps = [
         lambda docs: docs.where(mr.col("id") % 7 > 0),
         lambda docs: docs.quality((), line_min_words=3, max_word_length=7.3),
-        lambda docs: docs.dedup(near=0.8), lambda docs: docs.dedup(of="lines"), lambda docs: docs.decontaminate(evals),
+        lambda docs: docs.dedup(near=0.8),
+        lambda docs: docs.dedup(of="lines"),
+        lambda docs: docs.decontaminate(evals),
         lambda docs: docs.quality((), min_words=15),
-    ]  # fmt: skip
+    ]
     chain = apart = corpus(texts)
     for number, step in enumerate(steps):
         step(apart).write_like(f"{number}/")
@@ -224,8 +226,12 @@ def test_statistics():
     for row, key, some in zip(rows, ("b", None), (texts[::2], texts[1::2]), strict=True):
         lengths = sorted(map(len, some))
         assert row == {
-            "g": key, "documents": 500, "bytes": len("".join(some).encode()), "characters": sum(lengths),
-            "words": len(words(" ".join(some))), "empty": 1,
+            "g": key,
+            "documents": 500,
+            "bytes": len("".join(some).encode()),
+            "characters": sum(lengths),
+            "words": len(words(" ".join(some))),
+            "empty": 1,
             "duplicate_share": pytest.approx(1 - len({*some}) / 500, abs=0.01),
             **{f"length_p{p}": pytest.approx(lengths[5 * p - 1], rel=0.01) for p in (10, 50, 90, 99)},
-        }  # fmt: skip
+        }

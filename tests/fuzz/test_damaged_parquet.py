@@ -49,14 +49,16 @@ def mutated(dice: random.Random, data: bytes) -> bytes:
         near = dice.choice(headers) + dice.randrange(48) if headers and dice.random() < 0.5 else len(made)
         at = near if near < len(made) else dice.randrange(len(made) + 1)
         number, source = dice.choice(NUMBERS), dice.randrange(len(made) + 1)
-        new = dice.choice([
-            bytes([byte ^ 1 << dice.randrange(8) for byte in made[at : at + 1]]),
-            bytes([byte + dice.choice([-2, -1, 1, 2]) & 0xFF for byte in made[at : at + 1]]),
-            dice.randbytes(dice.choice([1, 1, 8])),
-            varint(number),
-            number.to_bytes(8, "little")[: dice.choice([1, 4])],
-            made[source : source + dice.randrange(40)],
-        ])  # fmt: skip
+        new = dice.choice(
+            [
+                bytes([byte ^ 1 << dice.randrange(8) for byte in made[at : at + 1]]),
+                bytes([byte + dice.choice([-2, -1, 1, 2]) & 0xFF for byte in made[at : at + 1]]),
+                dice.randbytes(dice.choice([1, 1, 8])),
+                varint(number),
+                number.to_bytes(8, "little")[: dice.choice([1, 4])],
+                made[source : source + dice.randrange(40)],
+            ]
+        )
         made[at : at + (len(new) if dice.random() < 0.9 else dice.choice([0, 1, 9, len(made)]))] = new
     return bytes(made)
 

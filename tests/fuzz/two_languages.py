@@ -164,9 +164,11 @@ def _add_texts(add: Add) -> None:
         add("string", "string", lambda a, s=start, n=size: a.substr(s, n), f"substr({{}}, {start}, {size})")
     for delimiter, number in ((" ", 1), ("a", 2), ("b", -1), ("é", 3), (",", -2)):
         add(
-            "string", "string", lambda a, d=delimiter, n=number: a.split_part(d, n),
+            "string",
+            "string",
+            lambda a, d=delimiter, n=number: a.split_part(d, n),
             f"split_part({{}}, '{delimiter}', {number})",
-        )  # fmt: skip
+        )
 
 
 def _add_times(add: Add) -> None:

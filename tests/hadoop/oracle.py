@@ -60,16 +60,28 @@ def started_hadoop(scratch: Path) -> Iterator[Hadoop]:
     for name in "work", "tmp":
         (scratch / name).mkdir()
     command = [
-        java, "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData", "-Xmx512m", f"-Djava.io.tmpdir={scratch}/tmp",
-        "--class-path", f"{jars}/*", HERE.resolve() / "Jobs.java", scratch / "tmp",
-    ]  # fmt: skip
+        java,
+        "-XX:TieredStopAtLevel=1",
+        "-XX:-UsePerfData",
+        "-Xmx512m",
+        f"-Djava.io.tmpdir={scratch}/tmp",
+        "--class-path",
+        f"{jars}/*",
+        HERE.resolve() / "Jobs.java",
+        scratch / "tmp",
+    ]
     with (
         open(scratch / "log", "wb") as log,
         subprocess.Popen(
-            command, cwd=scratch / "work", env=os.environ | LOCALE, text=True,
-            stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log,
+            command,
+            cwd=scratch / "work",
+            env=os.environ | LOCALE,
+            text=True,
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=log,
         ) as process,
-    ):  # fmt: skip
+    ):
         try:
             yield Hadoop(process, scratch / "work")
         finally:

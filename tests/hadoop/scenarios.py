@@ -96,15 +96,18 @@ def sorted_by(options: str, lines: str | bytes = DOTTED["in"], separator: str = 
     """A job whose keys are whole lines."""
     return Job(
         f"{COMPARATOR} -D 'mapreduce.partition.keycomparator.options={options}' "
-        f"-D mapreduce.map.output.key.field.separator={separator} {CAT}", {"in": lines}, **how,
-    )  # fmt: skip
+        f"-D mapreduce.map.output.key.field.separator={separator} {CAT}",
+        {"in": lines},
+        **how,
+    )
 
 
 def partitioned_by(options: str, lines: str | bytes = DOTTED["in"], separator: str = ".") -> Job:
     return Job(
         f"-D 'mapreduce.partition.keypartitioner.options={options}' "
-        f"-D mapreduce.map.output.key.field.separator={separator} {PARTITIONER} -numReduceTasks 5 {CAT}", {"in": lines},
-    )  # fmt: skip
+        f"-D mapreduce.map.output.key.field.separator={separator} {PARTITIONER} -numReduceTasks 5 {CAT}",
+        {"in": lines},
+    )
 
 
 def aggregated(lines: str | bytes, options: str = "") -> Job:
@@ -127,36 +130,43 @@ name = os.path.basename(os.environ["mapreduce_map_input_file"])
 for word in sys.stdin.read().split():
     print(word, name, sep="\\t")
 """)
-INDEX = python(GROUPS + """\
+INDEX = python(
+    GROUPS
+    + """\
 for word, group in groups:
     print(word, ",".join(sorted({row[1] for row in group})), sep="\\t")
-""")
-TF_IDF = python(GROUPS + """\
+"""
+)
+TF_IDF = python(
+    GROUPS
+    + """\
 for word, group in groups:
     names = [row[1] for row in group]
     for name in sorted(set(names)):
         print(word, name, "%.3f" % (names.count(name) * math.log(int(os.environ["DOCUMENTS"]) / len(set(names)))))
-""")
+"""
+)
 NEAREST = python("""\
 centres = [tuple(map(float, line.split())) for line in open("centres")]
 for line in sys.stdin:
     point = tuple(map(float, line.split()))
     print(min(range(len(centres)), key=lambda index: math.dist(point, centres[index])), *point, sep="\\t")
 """)
-MEANS = python(GROUPS + """\
+MEANS = python(
+    GROUPS
+    + """\
 for centre, group in groups:
     _, xs, ys = zip(*group)
     print(centre, math.fsum(map(float, xs)) / len(xs), math.fsum(map(float, ys)) / len(ys), sep="\\t")
-""")
+"""
+)
 TAG = sh("""case $map_input_file in *users*) tag=0 ;; *) tag=1 ;; esac
 exec awk -F , -v tag=$tag '{ print $1 "\\t" tag "\\t" $2 }'""")
 JOIN = awk("$2 == 0 { id = $1; name = $3; next } $1 == id { print name, $3 }")
 BY_FIRST_OF_TWO = "-D stream.num.map.output.key.fields=2 -D mapreduce.partition.keypartitioner.options=-k1,1"
 
 CLASSIC = {
-    "word count": Job(
-        "-files bin/words,bin/sum -mapper words -reducer sum", BOOKS | WORD_COUNT, groups=(FRAMEWORK,)
-    ),
+    "word count": Job("-files bin/words,bin/sum -mapper words -reducer sum", BOOKS | WORD_COUNT, groups=(FRAMEWORK,)),
     "word count with a combiner": Job(
         "-files bin/words,bin/sum -mapper words -combiner sum -reducer sum -numReduceTasks 3", BOOKS | WORD_COUNT
     ),
@@ -185,7 +195,7 @@ CLASSIC = {
         {"users": "1,ann\n2,bo\n3,cy\n", "orders": "2,pen\n1,ink\n4,cup\n2,map\n", "bin/tag": TAG, "bin/join": JOIN},
         sort_key=KEY,
     ),
-}  # fmt: skip
+}
 
 # ---- commands and the working directory
 
@@ -217,7 +227,7 @@ COMMANDS = {
         PAIRS | {"lib/lists.zip": zip_of("wanted", b"date\n")},
     ),
     "a shipped file is missing": Job("-files nowhere -mapper cat", PAIRS),
-}  # fmt: skip
+}
 
 # ---- lines
 
@@ -236,7 +246,7 @@ LINES = {
         f"-files bin/show -D 'textinputformat.record.delimiter=;;' -mapper show {MAP_ONLY}",
         {"in": "a;b;;c\rd\ne;;;;f;;"} | SHOW,
     ),
-}  # fmt: skip
+}
 
 # ---- keys and separators
 
@@ -255,7 +265,8 @@ SEPARATORS = {
     ),
     "a key with a tab in it": Job(
         "-files bin/show -D stream.map.output.field.separator=, -D stream.reduce.input.field.separator== "
-        "-mapper cat -reducer show -numReduceTasks 2", {"in": "a\tz,1\na,2\na\tb,3\nb\t,4\na\tc\n"} | SHOW,
+        "-mapper cat -reducer show -numReduceTasks 2",
+        {"in": "a\tz,1\na,2\na\tb,3\nb\t,4\na\tc\n"} | SHOW,
     ),
     "a separator of several bytes": Job(
         "-D stream.map.output.field.separator=:: -D stream.num.map.output.key.fields=2 -mapper cat",
@@ -268,7 +279,8 @@ SEPARATORS = {
     "no key fields mean one": Job("-D stream.num.map.output.key.fields=0 -mapper cat -numReduceTasks 2", PAIRS),
     "the reducer's separator and key fields": Job(
         "-D stream.reduce.input.field.separator=, -D stream.reduce.output.field.separator=, "
-        f"-D stream.num.reduce.output.key.fields=2 {CAT}", {"in": "a\t1,2,3\nb\t1\nc\n"},
+        f"-D stream.num.reduce.output.key.fields=2 {CAT}",
+        {"in": "a\t1,2,3\nb\t1\nc\n"},
     ),
     "the separator of the output": Job(
         f"-D mapreduce.output.textoutputformat.separator=, {CAT}", {"in": "a\t1\t2\nb\n"}
@@ -290,7 +302,8 @@ SEPARATORS = {
     ),
     "a combiner has the reducer's separators": Job(
         "-D stream.map.output.field.separator=, -D stream.reduce.input.field.separator=: "
-        "-D stream.reduce.output.field.separator=: -mapper cat -combiner cat -reducer cat", {"in": "b,1\na,2,3\n"},
+        "-D stream.reduce.output.field.separator=: -mapper cat -combiner cat -reducer cat",
+        {"in": "b,1\na,2,3\n"},
     ),
     "a combiner with a key of two fields": Job(
         f"{BY_FIRST_OF_TWO} {PARTITIONER} -numReduceTasks 2 -mapper cat -combiner uniq -reducer uniq",
@@ -300,16 +313,14 @@ SEPARATORS = {
     "a mapper's output of keys only": Job(
         f"-D stream.map.output=keyonlytext -mapper cat {MAP_ONLY}", {"in": "b\t1\na\n"}
     ),
-}  # fmt: skip
+}
 
 # ---- reducers and partitions
 
 PARTITIONS = {
     "no reducer sorts": Job("-mapper cat", {"in": "b\t2\na\nb\t1\nc\t3\n"}, sort_key=KEY),
     "IdentityReducer": Job(f"-mapper cat -reducer {LIB}.IdentityReducer -numReduceTasks 2", PAIRS),
-    "NONE gives a part for each file": Job(
-        "-mapper cat -reducer NONE -numReduceTasks 2", BOOKS, groups=(FRAMEWORK,)
-    ),
+    "NONE gives a part for each file": Job("-mapper cat -reducer NONE -numReduceTasks 2", BOOKS, groups=(FRAMEWORK,)),
     "without reduce tasks no reducer or combiner runs": Job(
         "-D mapreduce.job.reduces=0 -mapper cat -combiner false -reducer false", PAIRS
     ),
@@ -337,12 +348,13 @@ PARTITIONS = {
     ),
     "num.key.fields.for.partition beats the options": Job(
         f"{dotted_key(3)} -D num.key.fields.for.partition=1 -D mapreduce.partition.keypartitioner.options=-k2,2 "
-        f"{PARTITIONER} -numReduceTasks 3 {CAT}", DOTTED,
+        f"{PARTITIONER} -numReduceTasks 3 {CAT}",
+        DOTTED,
     ),
     "options without their partitioner": Job(
         f"{dotted_key(3)} -D mapreduce.partition.keypartitioner.options=-k1,1 -numReduceTasks 3 {CAT}", DOTTED
     ),
-}  # fmt: skip
+}
 
 # ---- comparators
 
@@ -375,23 +387,27 @@ COMPARATORS = {
     ),
     "the comparator has a separator of its own": Job(
         f"{COMPARATOR} -D stream.map.output.field.separator=. -D stream.num.map.output.key.fields=3 "
-        f"-D mapreduce.partition.keycomparator.options=-k1,1r {CAT}", DOTTED,
+        f"-D mapreduce.partition.keycomparator.options=-k1,1r {CAT}",
+        DOTTED,
     ),
     "the comparator of the new API": Job(
         f"{COMPARATOR.replace(LIB, 'org.apache.hadoop.mapreduce.lib.partition')} "
-        f"-D mapreduce.partition.keycomparator.options=-r {CAT}", PAIRS,
+        f"-D mapreduce.partition.keycomparator.options=-r {CAT}",
+        PAIRS,
     ),
     "a combiner and a comparator": Job(
         f"-files bin/words,bin/sum {COMPARATOR} -D mapreduce.partition.keycomparator.options=-nr "
-        "-mapper words -combiner sum -reducer sum", {"in/a": "9 10 9 2\n", "in/b": "10 33 2\n"} | WORD_COUNT,
+        "-mapper words -combiner sum -reducer sum",
+        {"in/a": "9 10 9 2\n", "in/b": "10 33 2\n"} | WORD_COUNT,
     ),
     "a malformed spec": sorted_by("-k1,1g"),
     "old property names": Job(
         f"-D mapred.output.key.comparator.class={LIB}.KeyFieldBasedComparator -D map.output.key.field.separator=. "
         "-D mapred.text.key.comparator.options=-k3,3nr -D mapred.text.key.partitioner.options=-k1,1 "
-        f"-D mapred.textoutputformat.separator=! -jobconf mapred.reduce.tasks=2 {PARTITIONER} {CAT}", DOTTED,
+        f"-D mapred.textoutputformat.separator=! -jobconf mapred.reduce.tasks=2 {PARTITIONER} {CAT}",
+        DOTTED,
     ),
-}  # fmt: skip
+}
 
 # ---- inputs, splits and outputs
 
@@ -423,9 +439,10 @@ FILES = {
         f"-D mapreduce.input.fileinputformat.input.dir.nonrecursive.ignore.subdirs=true {CAT}", TREE
     ),
     "the output exists": Job(CAT, PAIRS | {"out/kept": "x\n"}),
-    "compressed input": Job(CAT, {
-        "in/a.gz": gzip.compress(b"a\r\n") + gzip.compress(b"b\rc"), "in/b.bz2": bz2.compress(b"d\n"), "in/c": "e\n",
-    }),
+    "compressed input": Job(
+        CAT,
+        {"in/a.gz": gzip.compress(b"a\r\n") + gzip.compress(b"b\rc"), "in/b.bz2": bz2.compress(b"d\n"), "in/c": "e\n"},
+    ),
     "input in Hadoop's own compression": Job(CAT, {"in/part-00000.deflate": zlib.compress(b"a\t1\n")}),
     "input that looks like UTF-16 or Parquet": Job(CAT, {"in/a": "a\n".encode("utf-16"), "in/b": b"PAR1\0\nPAR1"}),
     "files with names that mrcore's other jobs skip": Job(
@@ -464,9 +481,10 @@ FILES = {
     "offsets as keys": Job(f"-D stream.map.input.ignoreKey=false -mapper cat {MAP_ONLY}", {"in": "one\r\ntwo\n\nend"}),
     "NLineInputFormat": Job(
         f"-files bin/span -D mapreduce.input.lineinputformat.linespermap=8 -inputformat {LIB}.NLineInputFormat "
-        "-mapper span", TWENTY_LINES | FIRST_AND_COUNT,
+        "-mapper span",
+        TWENTY_LINES | FIRST_AND_COUNT,
     ),
-}  # fmt: skip
+}
 
 # ---- failures
 
@@ -490,7 +508,7 @@ FAILURES = {
         "-D stream.minRecWrittenToEnableSkip_=0 -mapper 'head -n 1'", MANY_LINES
     ),
     "a mapper fails without reading": Job("-mapper false", MANY_LINES),
-}  # fmt: skip
+}
 
 # ---- standard error and the environment
 
@@ -515,19 +533,29 @@ CONFIGURATION = "<configuration>{}</configuration>".format(
 
 REPORTS = {
     "counters": reporting(
-        "reporter:counter:g,up,2", "reporter:counter:g,up,+3", "reporter:counter:g,down,-4",
-        "reporter:counter:g,zero,0", "reporter:counter:my group,é: a=b,5000000000", "reporter:status:half way",
+        "reporter:counter:g,up,2",
+        "reporter:counter:g,up,+3",
+        "reporter:counter:g,down,-4",
+        "reporter:counter:g,zero,0",
+        "reporter:counter:my group,é: a=b,5000000000",
+        "reporter:status:half way",
         "an ordinary line",
     ),
     "malformed counters": reporting(
-        "reporter:counter:g,good,1", "reporter:counter:g,two", "reporter:counter:g,a,b,1",
-        "reporter:counter:g,blank, 1", " reporter:counter:g,indented,1", "reporter:other:g,c,1",
-        "reporter:counter:g,underscore,1_0", "reporter:counter:g,real,1.5",
+        "reporter:counter:g,good,1",
+        "reporter:counter:g,two",
+        "reporter:counter:g,a,b,1",
+        "reporter:counter:g,blank, 1",
+        " reporter:counter:g,indented,1",
+        "reporter:other:g,c,1",
+        "reporter:counter:g,underscore,1_0",
+        "reporter:counter:g,real,1.5",
     ),
     "blanks around a counter": reporting("reporter:counter: g,trimmed,1 ", "reporter:counter:g,comma,1,"),
     "line ends of standard error": mapped_by(
         r"cat; printf 'reporter:counter:g,c,1\r\n50%%\rreporter:counter:g,c,10\nreporter:counter:g,c,100' >&2",
-        {"in": "a\n"}, groups=("g",),
+        {"in": "a\n"},
+        groups=("g",),
     ),
     "another prefix of reports": reporting(
         "note:counter:g,new,1", "reporter:counter:g,old,1", options="-D stream.stderr.reporter.prefix=note:"
@@ -556,9 +584,10 @@ REPORTS = {
     "-conf": mapped_by(printing("one", "two"), PAIRS | {"job.xml": CONFIGURATION}, "-D two=option -conf job.xml"),
     "properties of a cluster do not matter": Job(
         f"-D mapreduce.job.queuename=q -D mapreduce.map.memory.mb=4096 -D mapreduce.map.speculative=false {CAT} "
-        "-verbose", {"in": "a\n"},
+        "-verbose",
+        {"in": "a\n"},
     ),
-}  # fmt: skip
+}
 
 # ---- aggregate
 
@@ -571,14 +600,27 @@ AGGREGATES = {
     ),
     "aggregates of integers": aggregated(
         typed("LongValueSum", z="1|+2|-10|007", most=f"{LONG_MAX}")
-        + typed("LongValueMax", z="-3|-20") + typed("LongValueMin", z="9|10")
+        + typed("LongValueMax", z="-3|-20")
+        + typed("LongValueMin", z="9|10")
     ),
     "a sum beyond 64 bits": aggregated(typed("LongValueSum", a=f"{LONG_MAX}|1")),
     "aggregates of bytes that are not UTF-8": aggregated(b"UniqValueCount:\xe9\t\xe9\nUniqValueCount:\xe9\t\xe8\n"),
-    "DoubleValueSum": aggregated(typed(
-        "DoubleValueSum", whole="1|2", tenths="0.1|0.2", large="9999999|1", below="9999999.5", small="0.0001234",
-        edge="1e-3", forms=" 1.|.5|2d", huge="1.5e300", zero="-0.0", infinite="-Infinity|1", nan="NaN",
-    )),
+    "DoubleValueSum": aggregated(
+        typed(
+            "DoubleValueSum",
+            whole="1|2",
+            tenths="0.1|0.2",
+            large="9999999|1",
+            below="9999999.5",
+            small="0.0001234",
+            edge="1e-3",
+            forms=" 1.|.5|2d",
+            huge="1.5e300",
+            zero="-0.0",
+            infinite="-Infinity|1",
+            nan="NaN",
+        )
+    ),
     "aggregates of strings": aggregated(
         typed("StringValueMax", a="9|10|", b="x\ty|x", c="\uff5e|😀") + typed("StringValueMin", a="pear|Plum", b="x|")
     ),
@@ -597,8 +639,6 @@ AGGREGATES = {
     "a fraction is no long": aggregated("LongValueSum:a\t1.0\n"),
     "a long has no blanks": aggregated("LongValueSum:a\t1 \n"),
     "a word is no double": aggregated("DoubleValueSum:a\tinf\n"),
-}  # fmt: skip
+}
 
-SCENARIOS = (
-    CLASSIC | COMMANDS | LINES | SEPARATORS | PARTITIONS | COMPARATORS | FILES | FAILURES | REPORTS | AGGREGATES
-)
+SCENARIOS = CLASSIC | COMMANDS | LINES | SEPARATORS | PARTITIONS | COMPARATORS | FILES | FAILURES | REPORTS | AGGREGATES

@@ -81,9 +81,10 @@ def test_a_job_resumes_without_its_finished_tasks(streaming, task, number):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("change", [
-    "task", "data", "unshipped", "in/c", "-D my.option=2", "-cmdenv MODE=2", "-combiner cat", "-numReduceTasks 3"
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "change",
+    ["task", "data", "unshipped", "in/c", "-D my.option=2", "-cmdenv MODE=2", "-combiner cat", "-numReduceTasks 3"],
+)
 def test_a_changed_job_reuses_no_task(streaming, change):
     unshipped = streaming.shell.folder / "unshipped"
     job = noting_job("-D my.option=1 -cmdenv MODE=1", unshipped="1")

@@ -73,9 +73,10 @@ def test_a_child_may_finish_the_output(in_process):
 
 
 @pytest.mark.sampled(2)
-@pytest.mark.parametrize(("content", "reason"), [
-    ("#!/no/such/python\n", "/no/such/python"), ("#!/bin/sh\r\ncat\r\n", "CR LF"), (b"\x7fELF\0\0", "format"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("content", "reason"),
+    [("#!/no/such/python\n", "/no/such/python"), ("#!/bin/sh\r\ncat\r\n", "CR LF"), (b"\x7fELF\0\0", "format")],
+)
 def test_a_program_that_cannot_start_says_why(in_process, content, reason):
     assert reason in in_process.error(Job(f"-files bad {ONE_ATTEMPT} -mapper bad", PAIRS | {"bad": content}))
 
@@ -87,14 +88,17 @@ def test_a_python_program_shows_its_exception(streaming):
 
 
 @pytest.mark.sampled(6)
-@pytest.mark.parametrize(("mapper", "script", "remedy"), [
-    ("m.py", python("import tides"), "ship tides.py with -files tides.py"),
-    ("m.py", python("open('lists/stop.txt')"), "ship lists with -files lists"),
-    ("m.py", sh("grep -f ./tides.py"), "ship tides.py with -files tides.py"),
-    ("m.py", "#!/usr/bin/env python3\r\npass\r\n", "dos2unix"),
-    ("cat | sort", "", "write \"sh -c 'COMMAND'\""),
-    ("m.py", python("open('nowhere.txt')"), "exit status 1"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("mapper", "script", "remedy"),
+    [
+        ("m.py", python("import tides"), "ship tides.py with -files tides.py"),
+        ("m.py", python("open('lists/stop.txt')"), "ship lists with -files lists"),
+        ("m.py", sh("grep -f ./tides.py"), "ship tides.py with -files tides.py"),
+        ("m.py", "#!/usr/bin/env python3\r\npass\r\n", "dos2unix"),
+        ("cat | sort", "", "write \"sh -c 'COMMAND'\""),
+        ("m.py", python("open('nowhere.txt')"), "exit status 1"),
+    ],
+)
 def test_a_common_mistake_gets_its_remedy(in_process, mapper, script, remedy):
     files = PAIRS | {"m.py": script, "tides.py": "", "lists/stop.txt": "", "file": ""}
     assert in_process.error(Job(f"{ONE_ATTEMPT} -mapper '{mapper}'", files)).endswith(f"{remedy}\n")
@@ -196,9 +200,10 @@ WAITING = f"(setsid {HANG} {QUIET} &); echo $PPID >>$NOTES/workers; {HANG}"
 @pytest.mark.slow
 @pytest.mark.parametrize("workers", ["0", "2"])
 @pytest.mark.parametrize("role", ["mapper", "reducer"])
-@pytest.mark.parametrize(("number", "is_for_group"), [
-    (signal.SIGKILL, False), (signal.SIGINT, True), (signal.SIGTERM, False), (signal.SIGHUP, True),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("number", "is_for_group"),
+    [(signal.SIGKILL, False), (signal.SIGINT, True), (signal.SIGTERM, False), (signal.SIGHUP, True)],
+)
 def test_programs_end_with_the_driver(streaming, number, is_for_group, role, workers):
     with streaming.start(bad_job(WAITING, role), "-j", workers) as driver:
         wait_until(lambda: streaming.noted("workers"))

@@ -11,15 +11,18 @@ from mrcore.net.addresses import Endpoint, listen_at, parse_addresses, resolve
 from tests.net.ports import reserved_port
 
 
-@each(("text", "read"), [
-    ("db1", "db1:7461"),
-    ("db1.example.org:80", "db1.example.org:80"),
-    ("10.0.0.7:0", "10.0.0.7:0"),
-    ("[::1]:9", "[::1]:9"),
-    ("[fe80::1%eth0]", "[fe80::1%eth0]:7461"),
-    ("::1", "[::1]:7461"),
-    ("a,b:1, c", "a:7461 b:1 c:7461"),
-])  # fmt: skip
+@each(
+    ("text", "read"),
+    [
+        ("db1", "db1:7461"),
+        ("db1.example.org:80", "db1.example.org:80"),
+        ("10.0.0.7:0", "10.0.0.7:0"),
+        ("[::1]:9", "[::1]:9"),
+        ("[fe80::1%eth0]", "[fe80::1%eth0]:7461"),
+        ("::1", "[::1]:7461"),
+        ("a,b:1, c", "a:7461 b:1 c:7461"),
+    ],
+)
 def test_a_port_may_be_missing_and_there_may_be_several(text, read):
     assert " ".join(map(str, parse_addresses(text, 7461))) == read
 

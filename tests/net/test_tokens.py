@@ -61,14 +61,17 @@ def test_a_secret_may_come_through_a_pipe():
     os.close(reader)
 
 
-@each(("text", "why"), [
-    (b"", "no token: here"),
-    (b"# only a comment", "no token: here"),
-    (b"\nsecret word", "no token: line 2 of here"),
-    (OLD + b" " + NEW, "no token: line 1 of here"),
-    (OLD[:-1], "an incomplete token: line 1 of here"),
-    (b"\n".join([OLD, NEW, new_token(JOIN)]), "too many join tokens: here"),
-])  # fmt: skip
+@each(
+    ("text", "why"),
+    [
+        (b"", "no token: here"),
+        (b"# only a comment", "no token: here"),
+        (b"\nsecret word", "no token: line 2 of here"),
+        (OLD + b" " + NEW, "no token: line 1 of here"),
+        (OLD[:-1], "an incomplete token: line 1 of here"),
+        (b"\n".join([OLD, NEW, new_token(JOIN)]), "too many join tokens: here"),
+    ],
+)
 def test_what_is_no_token_is_refused_and_not_shown(text, why):
     with pytest.raises(InputError, match=f"{why}: ") as caught:
         parse_tokens(text, "here")

@@ -63,8 +63,10 @@ class Room:
         with new_processes():
             self._first = subprocess.Popen(
                 [*new, "sh", "-euc", script + _FIRST, "sh", *words],
-                stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-            )  # fmt: skip
+                stdin=subprocess.PIPE,
+                stdout=subprocess.PIPE,
+                stderr=subprocess.STDOUT,
+            )
         self.pid: int = self._first.pid
         self.root = Path(f"/proc/{self.pid}/root")
         self._await_script()

@@ -27,9 +27,7 @@ def main(address: str, *ports: str) -> None:
             file.write(bytes(FILE_BYTES))
     certificate = own_certificate(folder)
     for port in ports:
-        server = SegmentServer(
-            socket.create_server((address, int(port))), certificate.context, certificate.binding
-        )  # fmt: skip
+        server = SegmentServer(socket.create_server((address, int(port))), certificate.context, certificate.binding)
         server.serve(JOB, KEY, folder)
     print("ready", flush=True)
     sys.stdin.read()

@@ -63,7 +63,7 @@ def main(hedge: str, waves: str, *holders: str) -> None:
     vars(fetcher_module)["Fetching"] = Counting
     with Fetcher(
         folder, JOB, KEY, lambda one: news.put((time.monotonic(), one)), tls=dialler_context(), hedge=hedge == "on"
-    ) as fetcher:  # fmt: skip
+    ) as fetcher:
         want(fetcher, 0)
         take(len(holders))
         print("ready", flush=True)
@@ -72,8 +72,10 @@ def main(hedge: str, waves: str, *holders: str) -> None:
             want(fetcher, wave)
             time.sleep(WAVE_S)
         times = sorted(take((int(waves) - 1) * len(holders)))
-        shares = {name: round(1000 * times[int(len(times) * part)], 1) for name, part in
-                  (("p50", 0.5), ("p99", 0.99), ("p99.9", 0.999))}  # fmt: skip
+        shares = {
+            name: round(1000 * times[int(len(times) * part)], 1)
+            for name, part in (("p50", 0.5), ("p99", 0.99), ("p99.9", 0.999))
+        }
         counted = {"files": len(times), "hedges": fetcher.hedges.sent, "won": fetcher.hedges.won, "busy": Counting.busy}
         print(json.dumps(shares | counted), flush=True)
 

@@ -48,8 +48,9 @@ def test_nothing_that_a_new_leader_shows_is_stamped_in_its_future(lab):
     for machine in others:
         cluster.kill_seat(machine)
     entries = [one for machine in others for one in entries_of(os.fsencode(machine.disk / "state/raft/journal"))]
-    stamps = [(one.term, msgspec.msgpack.decode(one.data, type=Decided).time_ns) for one in entries
-              if one.kind is Kind.DATA]  # fmt: skip
+    stamps = [
+        (one.term, msgspec.msgpack.decode(one.data, type=Decided).time_ns) for one in entries if one.kind is Kind.DATA
+    ]
     old_ns, new_ns = max(ns for of, ns in stamps if of <= term), min(ns for of, ns in stamps if of > term)
     # The client has the clock of the new leader. A stamp is the latest time that it may be, and these are the earliest.
     assert old_ns < int(seen_ns) - WRONG_NS

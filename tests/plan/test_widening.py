@@ -179,9 +179,13 @@ def test_delivered_rows_are_not_delivered_again(tmp_path):
     assert (tmp_path / "printed.csv").read_text() == "a\n1\n"
 
 
-@pytest.mark.parametrize("lose_lineage", [
-    lambda rows: pickle.loads(pickle.dumps(rows)), lambda rows: rows.select(name for name in ["price"]),
-])
+@pytest.mark.parametrize(
+    "lose_lineage",
+    [
+        lambda rows: pickle.loads(pickle.dumps(rows)),
+        lambda rows: rows.select(name for name in ["price"]),
+    ],
+)
 def test_without_lineage_the_error_names_the_argument(lose_lineage):
     with pytest.raises(mr.BadRecordError, match="infer_schema_length=None"):
         lose_lineage(mr.read_csv(prices())).collect(INLINE)

@@ -83,16 +83,23 @@ def path(tmp_path):
 
 @pytest.fixture
 def refused(path):
-    return pytest.raises(InputError, match=f"input changed while it was read: {re.escape(path)}: run the job again|"
-                                           f"cannot read: {re.escape(path)}: no such file")  # fmt: skip
+    return pytest.raises(
+        InputError,
+        match=f"input changed while it was read: {re.escape(path)}: run the job again|"
+        f"cannot read: {re.escape(path)}: no such file",
+    )
 
 
 VERBS = [
-    counts, lambda paths: counts(paths, KeyExtraction(n_min=1, n_max=3)),
+    counts,
+    lambda paths: counts(paths, KeyExtraction(n_min=1, n_max=3)),
     lambda paths: counts(paths, KeyExtraction("unicode")),
-    lambda paths: counts(paths, KeyExtraction("regex:\\w+")), lambda paths: counts(paths, top=3), index, distinct,
+    lambda paths: counts(paths, KeyExtraction("regex:\\w+")),
+    lambda paths: counts(paths, top=3),
+    index,
+    distinct,
     lambda paths: distinct(paths, approx=True),
-]  # fmt: skip
+]
 
 
 @pytest.mark.parametrize("verb", VERBS)

@@ -17,11 +17,17 @@ from mrcore.runtime.driver import run_graph
 HERE = mr.Inline()
 
 
-@each(("found", "agreed"), [
-    ([], ()), ([(None, None)], (None, None)), ([(None, None), ("int", None), ("str", "float")], ("int", "float")),
-    ([("int", "int"), ("float", "str")], ("number", "int")), ([("literal",), ("int",)], ("literal",)),
-    ([("str line",), (None,), ("str line",)], ("str line",)),
-])  # fmt: skip
+@each(
+    ("found", "agreed"),
+    [
+        ([], ()),
+        ([(None, None)], (None, None)),
+        ([(None, None), ("int", None), ("str", "float")], ("int", "float")),
+        ([("int", "int"), ("float", "str")], ("number", "int")),
+        ([("literal",), ("int",)], ("literal",)),
+        ([("str line",), (None,), ("str line",)], ("str line",)),
+    ],
+)
 def test_columns_have_the_types_of_the_first_part_that_has_any(found, agreed):
     assert merged_types(found) == agreed
 

@@ -200,8 +200,9 @@ def test_a_crash_while_the_old_output_is_replaced_leaves_what_can_be_replaced():
 # ---- one file -------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("what", ["link", "dangling", "second name", "folder", "fifo",
-                                  pytest.param("another's", marks=needs_root)])  # fmt: skip
+@pytest.mark.parametrize(
+    "what", ["link", "dangling", "second name", "folder", "fifo", pytest.param("another's", marks=needs_root)]
+)
 def test_a_hidden_name_that_is_taken(here, what):
     (here / "victim").write_bytes(b"important")
     if what == "link":

@@ -27,14 +27,20 @@ FORMS = {  # complete lines, half a line, what follows, the dataset, and its ele
     "log": (b"word\n" * COUNT, b"wo", b"rd\na\n", lambda path: mr.read_text(path).words().count(), [(b"word", COUNT)]),
     "txt": (b"word\n" * COUNT, b"wo", b"rd\nword\n", lambda path: mr.read_text(path).map(len), [4] * COUNT),
     "jsonl": (
-        b"".join(b'{"n": %d}\n' % n for n in range(COUNT)), b'{"n": 1', b'7}\n{"n": 8}\n', mr.read_jsonl,
+        b"".join(b'{"n": %d}\n' % n for n in range(COUNT)),
+        b'{"n": 1',
+        b'7}\n{"n": 8}\n',
+        mr.read_jsonl,
         [{"n": n} for n in range(COUNT)],
     ),
     "csv": (
-        b"n,text\n" + b"".join(b'%d,"a\nb"\n' % n for n in range(COUNT)), b"1", b'7,"c"\n', mr.read_csv,
+        b"n,text\n" + b"".join(b'%d,"a\nb"\n' % n for n in range(COUNT)),
+        b"1",
+        b'7,"c"\n',
+        mr.read_csv,
         [{"n": n, "text": "a\nb"} for n in range(COUNT)],
     ),
-}  # fmt: skip
+}
 
 
 def append(path, data):

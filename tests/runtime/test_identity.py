@@ -29,7 +29,7 @@ from mrcore.runtime.identity import (
     stage_digests,
     upgraded_from,
     write_identity,
-)  # fmt: skip
+)
 from mrcore.storage.filesystem.sealed import read_sealed, write_sealed
 
 PAGE = Path(__file__).parents[2] / "docs" / "reference" / "formats" / "identity.md"
@@ -68,10 +68,17 @@ def mine(line):
     return line, 1
 
 
-@pytest.mark.parametrize("job", [
-    counts(()), counts((), KeyExtraction("regex:\\w+", n_max=3), top=9), index((), counts=True), distinct(()),
-    mr.read_text([]).map(mine).plan,
-], ids=["counts", "top", "index", "distinct", "functions"])  # fmt: skip
+@pytest.mark.parametrize(
+    "job",
+    [
+        counts(()),
+        counts((), KeyExtraction("regex:\\w+", n_max=3), top=9),
+        index((), counts=True),
+        distinct(()),
+        mr.read_text([]).map(mine).plan,
+    ],
+    ids=["counts", "top", "index", "distinct", "functions"],
+)
 def test_what_was_written_is_read_and_is_the_same_job(job, files, path):
     now = identity(job, files, None if job == distinct(()) else 4, split=1 << 20)
     write_identity(path, now)
@@ -149,23 +156,26 @@ def test_what_was_done_to_an_input_is_said(files):
     assert difference(old, identity(job, files)) == f"input changed: {name}: it was replaced by another file"
 
 
-@each(("old", "new", "said"), [
-    ((A, B), (A, B, C), "input was added: dir/c.txt"),
-    ((B, C), (A, B, C), "input was added: dir/a.txt"),
-    ((), (A,), "input was added: dir/a.txt"),
-    ((A, B, C), (A, B), "input was removed: dir/c.txt"),
-    ((A, B, C), (A, C), "input was removed: dir/b.txt"),
-    ((A,), (), "input was removed: dir/a.txt"),
-    ((A, B), (A, C), "input was added: dir/c.txt"),
-    ((A, B), (B, A), "input order changed: dir/b.txt is where dir/a.txt was"),
-    ((A, B), (A, A, B), "input order changed: dir/a.txt is where dir/b.txt was"),
-    ((A,), (A, A), "input was added: dir/a.txt"),
-    ((A, PIPE), (A, PIPE), "input cannot be read again: -: it is a pipe"),
-    ((InputState(b"-", 5, 1, 1),), (PIPE,), "input cannot be read again: -: it is a pipe"),
-    ((InputState(b"a\nb\xff", 5, 1, 1),), (), "input was removed: a\\nb\\xff"),
-    ((A, B), (A, B), None),
-    ((), (), None),
-])  # fmt: skip
+@each(
+    ("old", "new", "said"),
+    [
+        ((A, B), (A, B, C), "input was added: dir/c.txt"),
+        ((B, C), (A, B, C), "input was added: dir/a.txt"),
+        ((), (A,), "input was added: dir/a.txt"),
+        ((A, B, C), (A, B), "input was removed: dir/c.txt"),
+        ((A, B, C), (A, C), "input was removed: dir/b.txt"),
+        ((A,), (), "input was removed: dir/a.txt"),
+        ((A, B), (A, C), "input was added: dir/c.txt"),
+        ((A, B), (B, A), "input order changed: dir/b.txt is where dir/a.txt was"),
+        ((A, B), (A, A, B), "input order changed: dir/a.txt is where dir/b.txt was"),
+        ((A,), (A, A), "input was added: dir/a.txt"),
+        ((A, PIPE), (A, PIPE), "input cannot be read again: -: it is a pipe"),
+        ((InputState(b"-", 5, 1, 1),), (PIPE,), "input cannot be read again: -: it is a pipe"),
+        ((InputState(b"a\nb\xff", 5, 1, 1),), (), "input was removed: a\\nb\\xff"),
+        ((A, B), (A, B), None),
+        ((), (), None),
+    ],
+)
 def test_inputs_that_come_and_go(old, new, said):
     assert difference(of_inputs(*old), of_inputs(*new)) == said
 
@@ -203,31 +213,43 @@ def test_a_redirected_standard_input_is_the_file_behind_it_whichever_process_rea
 # ---- the job --------------------------------------------------------------------------
 
 
-@each(("old", "new", "said"), [
-    (counts(()), index(()), "the job is 'index', was 'wordcount'"),
-    (counts(()), counts((), KeyExtraction(n_min=2, n_max=2)), "the job is 'ngrams', was 'wordcount'"),
-    (counts((), KeyExtraction(n_min=2, n_max=2)), counts((), KeyExtraction(n_min=1, n_max=3)), "-n is 1-3, was 2"),
-    (counts(()), counts((), KeyExtraction("ascii")), "--tokenizer is 'ascii', was 'whitespace'"),
-    (counts((), KeyExtraction(lower=True)), counts(()), "--lower is not given, was given"),
-    (counts(()), counts((), least=2), "--min-count is 2, was 1"),
-    (counts((), top=5), counts(()), "--top is not given, was 5"),
-    (index(()), index((), counts=True), "--counts is given, was not given"),
-    (mr.read_text([]).map(mine).plan, mr.read_text([]).map(mine).map(mine).plan,
-     "the job is 'read_text.map.map', was 'read_text.map'"),
-    (counts((), KeyExtraction("regex:" + "a" * 99)), counts((), KeyExtraction("regex:" + "a" * 98 + "b")),
-     "--tokenizer changed"),
-    (counts(()), counts((b"other",)), None),
-])  # fmt: skip
+@each(
+    ("old", "new", "said"),
+    [
+        (counts(()), index(()), "the job is 'index', was 'wordcount'"),
+        (counts(()), counts((), KeyExtraction(n_min=2, n_max=2)), "the job is 'ngrams', was 'wordcount'"),
+        (counts((), KeyExtraction(n_min=2, n_max=2)), counts((), KeyExtraction(n_min=1, n_max=3)), "-n is 1-3, was 2"),
+        (counts(()), counts((), KeyExtraction("ascii")), "--tokenizer is 'ascii', was 'whitespace'"),
+        (counts((), KeyExtraction(lower=True)), counts(()), "--lower is not given, was given"),
+        (counts(()), counts((), least=2), "--min-count is 2, was 1"),
+        (counts((), top=5), counts(()), "--top is not given, was 5"),
+        (index(()), index((), counts=True), "--counts is given, was not given"),
+        (
+            mr.read_text([]).map(mine).plan,
+            mr.read_text([]).map(mine).map(mine).plan,
+            "the job is 'read_text.map.map', was 'read_text.map'",
+        ),
+        (
+            counts((), KeyExtraction("regex:" + "a" * 99)),
+            counts((), KeyExtraction("regex:" + "a" * 98 + "b")),
+            "--tokenizer changed",
+        ),
+        (counts(()), counts((b"other",)), None),
+    ],
+)
 def test_another_question_is_named(old, new, said):
     assert difference(identity(old), identity(new)) == said
 
 
-@each(("old", "new", "said"), [
-    ({"parts": 8}, {"parts": 4}, "--reducers is 4, was 8"),
-    ({}, {"parts": 4}, "--reducers is 4, was not given"),
-    ({"split": 0}, {"split": 1 << 20}, "--split is 1048576, was file"),
-    ({"split": 5}, {}, "--split is not given, was 5"),
-])  # fmt: skip
+@each(
+    ("old", "new", "said"),
+    [
+        ({"parts": 8}, {"parts": 4}, "--reducers is 4, was 8"),
+        ({}, {"parts": 4}, "--reducers is 4, was not given"),
+        ({"split": 0}, {"split": 1 << 20}, "--split is 1048576, was file"),
+        ({"split": 5}, {}, "--split is not given, was 5"),
+    ],
+)
 def test_another_option_is_named(old, new, said):
     assert difference(identity(counts(()), **old), identity(counts(()), **new)) == said
 
@@ -277,28 +299,29 @@ def in_folder_of_a(tmp_path, monkeypatch):
     (tmp_path / "dir/a.txt").write_text("to be")
 
 
-@pytest.mark.parametrize("content", [
-    "to be".encode("utf-16"), gzip.compress(b"to be", mtime=0), b"PAR1\x15\x04\x15\0",
-])  # fmt: skip
+@pytest.mark.parametrize("content", ["to be".encode("utf-16"), gzip.compress(b"to be", mtime=0), b"PAR1\x15\x04\x15\0"])
 def test_after_an_upgrade_nothing_is_reused_of_input_that_is_not_plain_text(content, in_folder_of_a):
     Path("dir/a.txt").write_bytes(content)
     new = Identity("0.10.0", "3.11", {"verb": "wordcount"}, STAGES, (A,))
     assert (kept_stages(msgspec.structs.replace(new, version="0.9.0"), new), kept_stages(new, new)) == (set(), {0})
 
 
-@pytest.mark.parametrize(("change", "refusal", "kept"), [
-    ({}, None, {0}),
-    ({"version": "0.8.0"}, None, set()),
-    ({"version": "0.11.0rc1"}, None, {0}),
-    ({"python": "3.12"}, None, set()),
-    ({"job": {"verb": "run", "reducers": 1, "skip_bad": 0}}, None, set()),
-    ({"job": {"verb": "wordcount", "reducers": 2}}, "--reducers is 1, was 2", set()),
-    ({"inputs": (InputState(b"dir/README", 1, 1, 1), A)}, None, set()),
-    ({"inputs": (msgspec.structs.replace(A, mtime_ns=1),)}, "input changed: dir/a.txt: it was modified", set()),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("change", "refusal", "kept"),
+    [
+        ({}, None, {0}),
+        ({"version": "0.8.0"}, None, set()),
+        ({"version": "0.11.0rc1"}, None, {0}),
+        ({"python": "3.12"}, None, set()),
+        ({"job": {"verb": "run", "reducers": 1, "skip_bad": 0}}, None, set()),
+        ({"job": {"verb": "wordcount", "reducers": 2}}, "--reducers is 1, was 2", set()),
+        ({"inputs": (InputState(b"dir/README", 1, 1, 1), A)}, None, set()),
+        ({"inputs": (msgspec.structs.replace(A, mtime_ns=1),)}, "input changed: dir/a.txt: it was modified", set()),
+    ],
+)
 def test_after_an_upgrade_changes_of_the_user_are_refused_and_those_of_the_release_run_again(
     change, refusal, kept, in_folder_of_a
-):  # fmt: skip
+):
     new = Identity("0.10.0", "3.11", {"verb": "wordcount", "reducers": 1}, STAGES[:1], (A,))
     old = msgspec.structs.replace(new, **{"version": "0.9.0"} | change)
     assert (difference(old, new), kept_stages(old, new)) == (refusal, kept)

@@ -66,13 +66,16 @@ def content(folder):
     return parts, [(folder / part["file"]).read_bytes() for part in parts]
 
 
-@pytest.mark.parametrize(("method", "how", "names"), [
-    ("write_csv", {}, ["map", "join"]),
-    ("write_jsonl", {}, ["map", "join"]),
-    ("write_csv", {"compression": "gzip"}, ["map", "compress", "join"]),
-    ("write_csv", {"compression": "gzip", "escape_formulas": True}, ["map", "join"]),
-    ("write_parquet", {}, ["map"]),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("method", "how", "names"),
+    [
+        ("write_csv", {}, ["map", "join"]),
+        ("write_jsonl", {}, ["map", "join"]),
+        ("write_csv", {"compression": "gzip"}, ["map", "compress", "join"]),
+        ("write_csv", {"compression": "gzip", "escape_formulas": True}, ["map", "join"]),
+        ("write_parquet", {}, ["map"]),
+    ],
+)
 def test_parts_do_not_depend_on_the_slots(rows, tmp_path, slots, steps, method, how, names):
     write = getattr(mr.read_csv(rows).where(mr.col("id") > 900), method)  # the first piece is empty
     one = write(tmp_path / "one", executor=HERE, **how)
@@ -149,10 +152,15 @@ def joined_rows(rows):
     return mr.read_csv(rows).join(mr.read_csv(rows.with_name("names.csv")), on="id", how="left")
 
 
-@pytest.mark.parametrize(("done", "damaged"), [
-    (2, False), (4, False), pytest.param(3, False, marks=pytest.mark.slow),
-    pytest.param(4, True, marks=pytest.mark.slow),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("done", "damaged"),
+    [
+        (2, False),
+        (4, False),
+        pytest.param(3, False, marks=pytest.mark.slow),
+        pytest.param(4, True, marks=pytest.mark.slow),
+    ],
+)
 def test_a_resumed_job_repeats_no_finished_step(rows, tmp_path, slots, steps, attempts, done, damaged):
     write, workers = joined_rows(rows).write_csv, mr.Local(2)
     slots(4)

@@ -7,9 +7,9 @@ from mrcore.engine.spec import Span
 from mrcore.runtime.stages.left_splits import equal_splits
 
 
-@pytest.mark.parametrize(("sizes", "tasks"), [
-    ([], 0), ([50] * 16, 1), ([40 * MIB], 4), ([MIB, 39 * MIB, 50], 4), ([20 * MIB] * 16, 8),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("sizes", "tasks"), [([], 0), ([50] * 16, 1), ([40 * MIB], 4), ([MIB, 39 * MIB, 50], 4), ([20 * MIB] * 16, 8)]
+)
 def test_every_byte_is_in_one_of_equal_splits(sizes, tasks):
     files = [Span(b"%d" % number, 0, size, size) for number, size in enumerate(sizes)]
     splits = equal_splits(files, sum(sizes), 4, is_native=True)

@@ -40,9 +40,13 @@ def control(now):
     """Of a job with four map tasks and two reduce tasks, whose first map task runs."""
     control = JobControl()
     for event in (
-        Planned(2_000_000, 2), StageBegan("map", "p0", 0, 4), StageBegan("reduce", "p0", 1, 2),
-        WorkerBegan("w1", 7), WorkerBegan("w2", 8), AttemptBegan(attempts(0, 1)[0], "w1"),
-    ):  # fmt: skip
+        Planned(2_000_000, 2),
+        StageBegan("map", "p0", 0, 4),
+        StageBegan("reduce", "p0", 1, 2),
+        WorkerBegan("w1", 7),
+        WorkerBegan("w2", 8),
+        AttemptBegan(attempts(0, 1)[0], "w1"),
+    ):
         control.say(event)
     return control
 

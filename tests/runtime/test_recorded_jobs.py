@@ -38,20 +38,38 @@ def recorded(dataset):
     return job.about["plan"], [f"{one['name']}: {one['operators']}" for one in phases]
 
 
-@pytest.mark.parametrize(("build", "phases"), [
-    (lambda rows: rows.where(col("amount") > 9).with_columns(x=col("amount") * 2).group_by("city").agg(x=mr.sum("x")),
-     ["map: read_csv, filter, with_columns, group_by", "reduce: group_by, collect"]),
-    (lambda rows: mr.read_text("sales.csv").words().count().top(1),
-     ["map: read_text, words, count", "reduce: count, top, collect"]),
-    (lambda rows: rows.map(len).key_by(abs).group_by_key(),
-     ["map: read_csv, map, key_by, group_by_key", "reduce: group_by_key, collect"]),
-    (lambda rows: rows.join(rows.where(col("id") > 1), on="id", how="outer").sort_by("amount"),
-     ["map: read_csv, filter, join", "reduce: join", "map: sort", "reduce: sort", "map: collect"]),
-    (lambda rows: mr.read_text("sales.csv", encoding="utf-8").extract(r"(?P<id>\w+),"),
-     ["map: read_text, extract, collect"]),
-    (lambda rows: rows.with_row_index().with_columns(parts=col("city").str.split(" ")).explode("parts"),
-     ["map: read_csv", "map: with_row_index, with_columns, explode, collect"]),
-], ids=["group_by", "words", "functions", "join", "extract", "explode"])  # fmt: skip
+@pytest.mark.parametrize(
+    ("build", "phases"),
+    [
+        (
+            lambda rows: (
+                rows.where(col("amount") > 9).with_columns(x=col("amount") * 2).group_by("city").agg(x=mr.sum("x"))
+            ),
+            ["map: read_csv, filter, with_columns, group_by", "reduce: group_by, collect"],
+        ),
+        (
+            lambda rows: mr.read_text("sales.csv").words().count().top(1),
+            ["map: read_text, words, count", "reduce: count, top, collect"],
+        ),
+        (
+            lambda rows: rows.map(len).key_by(abs).group_by_key(),
+            ["map: read_csv, map, key_by, group_by_key", "reduce: group_by_key, collect"],
+        ),
+        (
+            lambda rows: rows.join(rows.where(col("id") > 1), on="id", how="outer").sort_by("amount"),
+            ["map: read_csv, filter, join", "reduce: join", "map: sort", "reduce: sort", "map: collect"],
+        ),
+        (
+            lambda rows: mr.read_text("sales.csv", encoding="utf-8").extract(r"(?P<id>\w+),"),
+            ["map: read_text, extract, collect"],
+        ),
+        (
+            lambda rows: rows.with_row_index().with_columns(parts=col("city").str.split(" ")).explode("parts"),
+            ["map: read_csv", "map: with_row_index, with_columns, explode, collect"],
+        ),
+    ],
+    ids=["group_by", "words", "functions", "join", "extract", "explode"],
+)
 def test_phases_have_the_names_of_their_operators(sales, build, phases):
     plan, found = recorded(build(sales))
     assert found == phases

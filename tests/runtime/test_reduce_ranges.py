@@ -30,10 +30,13 @@ def inputs(tmp_path_factory):
     """A third of the rows have one key, and a quoted field has line ends."""
     folder, dice = tmp_path_factory.mktemp("ranges"), random.Random(1)
     keys = [7 if dice.random() < 1 / 3 else dice.randrange(ROWS // 2) for _ in range(ROWS)]
-    (folder / "a.csv").write_text("k,s,v,t,pad\n" + "".join(
-        f"{key},name{key % 500},{dice.random():.3f},{1_700_000_000 + at * 3},{dice.getrandbits(120):030x}\n"
-        for at, key in enumerate(keys)
-    ))  # fmt: skip
+    (folder / "a.csv").write_text(
+        "k,s,v,t,pad\n"
+        + "".join(
+            f"{key},name{key % 500},{dice.random():.3f},{1_700_000_000 + at * 3},{dice.getrandbits(120):030x}\n"
+            for at, key in enumerate(keys)
+        )
+    )
     (folder / "b.csv").write_text("k,w,text\n" + "".join(f'{key},{key % 3001},"a\n1,2,{key}"\n' for key in range(ROWS)))
     for number in range(4):
         (folder / f"{number}.txt").write_text(" ".join(f"w{dice.getrandbits(24):x}" for _ in range(ROWS)))
@@ -111,7 +114,7 @@ JOBS = {
     "grouped join": lambda at: joined(at).group_by("w").agg(first=mr.first("pad"), last=mr.last("text")),
     "functions": lambda at: pairs(at).map(lambda pair: (pair[0], max(pair[1]))),
     "mixed types": lambda at: pairs(at).map(lambda pair: (pair[0], max(pair[1]) if pair[0] < b"3" else "text")),
-}  # fmt: skip
+}
 
 
 def files_of(result):
@@ -136,11 +139,15 @@ def run(inputs, tmp_path, monkeypatch):
 
 
 @pytest.mark.sampled(3)
-@pytest.mark.parametrize(("job", "how"), [
-    *[(job, {}) for job in JOBS],
-    *[(job, {"single": True}) for job in ("series", "sort", "join", "mixed types")],
-    *[(job, {"reducers": 2, "compression": "gzip"}) for job in ("filtered groups", "functions")],
-], ids=str)  # fmt: skip
+@pytest.mark.parametrize(
+    ("job", "how"),
+    [
+        *[(job, {}) for job in JOBS],
+        *[(job, {"single": True}) for job in ("series", "sort", "join", "mixed types")],
+        *[(job, {"reducers": 2, "compression": "gzip"}) for job in ("filtered groups", "functions")],
+    ],
+    ids=str,
+)
 def test_the_bytes_are_the_same_for_any_slots(run, job, how):
     whole, partitions = run(job, 1, **how)
     divided, tasks = run(job, SLOTS, **how)
@@ -187,9 +194,11 @@ def test_collected_elements_and_cached_parts_are_the_same_for_any_slots(inputs, 
         how = {"executor": mr.Inline()}
         cached = groups(inputs).cache()
         return (
-            rows(inputs).sort_by("s").collect(**how), JOBS["functions"](inputs).collect(**how), cached.size(**how),
+            rows(inputs).sort_by("s").collect(**how),
+            JOBS["functions"](inputs).collect(**how),
+            cached.size(**how),
             files_of(cached.write_csv(tmp_path / "out", overwrite=True, **how)),
-        )  # fmt: skip
+        )
 
     assert results(SLOTS) == results(1)
 
@@ -231,9 +240,11 @@ def test_parquet_parts_of_groups_do_not_depend_on_the_splits(tmp_path):
 @pytest.mark.parametrize("job", ["series", "grouped join"])
 def test_tasks_on_other_machines_read_their_ranges_from_slices(run, job, monkeypatch):
     wanted, _ = run(job, 1, reducers=2)
-    monkeypatch.setattr(JobScope, "executor", lambda self, *arguments, **how: (
-        self._stack.enter_context(apart.Apart(self.work.path, self.disk))
-    ))  # fmt: skip
+    monkeypatch.setattr(
+        JobScope,
+        "executor",
+        lambda self, *arguments, **how: self._stack.enter_context(apart.Apart(self.work.path, self.disk)),
+    )
     found, tasks = run(job, SLOTS, reducers=2)
     assert found == wanted and tasks >= SLOTS
 
@@ -321,8 +332,12 @@ def test_a_detached_job_submits_its_reduce_tasks_before_there_are_samples(run, t
     with contextlib.closing(SmallCluster(tmp_path, workers=2)) as cluster:
         executor = executor_of(cluster, 2)
         with monkeypatch.context() as patch, pytest.raises(JobDetached):
-            patch.setattr(driver, "run_ends", lambda graph, options, *others: run_ends(
-                graph, options._replace(cluster=options.cluster._replace(detaches=True)), *others
-            ))  # fmt: skip
+            patch.setattr(
+                driver,
+                "run_ends",
+                lambda graph, options, *others: run_ends(
+                    graph, options._replace(cluster=options.cluster._replace(detaches=True)), *others
+                ),
+            )
             run("functions", 1, "out", executor)
         assert run("functions", 1, "out", executor, resume=True) == run("functions", 1, "here")

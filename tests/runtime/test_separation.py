@@ -34,9 +34,10 @@ def here(tmp_path, monkeypatch):
 
 def tree(folder):
     return {
-        os.path.relpath(os.path.join(where, name), folder) for where, folders, files in os.walk(folder)
+        os.path.relpath(os.path.join(where, name), folder)
+        for where, folders, files in os.walk(folder)
         for name in (*folders, *files)
-    }  # fmt: skip
+    }
 
 
 def refused(sink, *paths, said, job=counts):
@@ -103,11 +104,26 @@ def test_a_descriptor_that_leads_into_the_input(given):
 
 
 @pytest.mark.sampled(4)
-@pytest.mark.parametrize("command", some([
-    ">> c/f mrcore wordcount c", ">> c/f mrcore distinct -j 0 hard", "mrcore wordcount < c/f >> c/f",
-    "(read x; mrcore wordcount) < c/f >> hard", "mrcore wordcount -o - c/f 1<> c/f", ">> c/f mrcore index -j 2 c",
-    "mrcore wordcount --single -o /dev/stdout c >> c/f", "mrcore run job.py c/f >> c/f",
-], 0, 2, 4, 6, rest="slow"))  # fmt: skip
+@pytest.mark.parametrize(
+    "command",
+    some(
+        [
+            ">> c/f mrcore wordcount c",
+            ">> c/f mrcore distinct -j 0 hard",
+            "mrcore wordcount < c/f >> c/f",
+            "(read x; mrcore wordcount) < c/f >> hard",
+            "mrcore wordcount -o - c/f 1<> c/f",
+            ">> c/f mrcore index -j 2 c",
+            "mrcore wordcount --single -o /dev/stdout c >> c/f",
+            "mrcore run job.py c/f >> c/f",
+        ],
+        0,
+        2,
+        4,
+        6,
+        rest="slow",
+    ),
+)
 def test_what_the_shell_redirects(here, command):
     (here / "job.py").write_text("import mrcore as mr\nclass J(mr.MapReduce):\n    def map(self, r, ctx): yield r, 1\n")
     env = os.environ | {"PATH": os.path.dirname(sys.executable) + ":" + os.environ["PATH"]}

@@ -67,12 +67,19 @@ class TestDirectory:
         manifest = json.loads(found.pop(b"_manifest.json"))
         assert found == {b"part-00000": LINES[0], b"part-00001": LINES[1], b"_SUCCESS": b""}
         assert manifest == {
-            "format": "mrcore-output", "version": 4, "job": {"verb": "wordcount"},
+            "format": "mrcore-output",
+            "version": 4,
+            "job": {"verb": "wordcount"},
             "parts": [
-                {"file": f"part-0000{i}", "records": i + 1, "bytes": len(LINES[i]),
-                 "xxh3": xxhash.xxh3_64_hexdigest(LINES[i])} for i in range(2)
+                {
+                    "file": f"part-0000{i}",
+                    "records": i + 1,
+                    "bytes": len(LINES[i]),
+                    "xxh3": xxhash.xxh3_64_hexdigest(LINES[i]),
+                }
+                for i in range(2)
             ],
-        }  # fmt: skip
+        }
 
     @pytest.mark.parametrize("name", [b"new", b"a/b/c", b"slash/", b"a/b//"])
     def test_missing_folders_are_made(self, tmp_path, tmp, name):
@@ -173,10 +180,14 @@ class TestDirectory:
         with pytest.raises(OutputExistsError, match="not a directory"):
             DirectorySink(out, overwrite=True).open(tmp)
 
-    @pytest.mark.parametrize(("name", "said"), [
-        (b"file", "output is not a directory: .*--single --overwrite to write one file"),
-        (b"file/below", "cannot write"), (b"dangling", "cannot write"),
-    ])  # fmt: skip
+    @pytest.mark.parametrize(
+        ("name", "said"),
+        [
+            (b"file", "output is not a directory: .*--single --overwrite to write one file"),
+            (b"file/below", "cannot write"),
+            (b"dangling", "cannot write"),
+        ],
+    )
     def test_a_place_that_cannot_be_a_folder(self, tmp_path, tmp, name, said):
         (tmp_path / "file").write_bytes(b"kept")
         (tmp_path / "dangling").symlink_to("nowhere")

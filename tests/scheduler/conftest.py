@@ -68,9 +68,7 @@ class Told:
         """A worker registers with attempts that it has, from its last generation or another one."""
         resumes = generation or self.workers[name]
         running = tuple((attempt, 0) for attempt in attempts)
-        return self.tell(
-            of.WorkerRegistered(name, slots, 1 << 30, 64_000, "", keeps_outputs, "", resumes, running)
-        )
+        return self.tell(of.WorkerRegistered(name, slots, 1 << 30, 64_000, "", keeps_outputs, "", resumes, running))
 
     def submit(self, *stages, job="j", **options):
         return self.tell(of.JobSubmitted(job, stages, JobOptions(**options)))

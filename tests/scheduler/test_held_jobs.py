@@ -88,9 +88,9 @@ def end_process(told, worker, text=""):
     return told.tell(of.WorkerEnded(worker, generation, of.EndCause.PROCESS_ENDED, b"", text))
 
 
-@pytest.mark.parametrize(("text", "said"), [
-    ("pid 7, killed by SIGKILL", "pid 7, killed by SIGKILL"), ("", "the process of worker w died"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("text", "said"), [("pid 7, killed by SIGKILL", "pid 7, killed by SIGKILL"), ("", "the process of worker w died")]
+)
 def test_how_the_last_process_ended_is_why_the_job_failed(told, text, said):
     told.worker("w")
     told.submit(StageSpec(1), attempts_max=1)

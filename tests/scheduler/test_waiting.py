@@ -44,14 +44,17 @@ def test_a_job_that_waits_for_a_slot_only_has_to_be_patient(told):
     assert told.scheduler.why_waiting("j") == told.scheduler.why_waiting("unknown") == ""
 
 
-@pytest.mark.parametrize("event, why", [
-    (of.WorkerDrained("w", 1 << 32 | 1), "all workers that could take its tasks are about to leave, as w"),
-    (
-        of.WorkerEnded("w", 1 << 32 | 1, of.EndCause.BROKEN),
-        "all workers that could take its tasks have lost their connection, as w",
-    ),
-    (of.WorkerEnded("w", 1 << 32 | 1, of.EndCause.GOODBYE), "there is no worker"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "event, why",
+    [
+        (of.WorkerDrained("w", 1 << 32 | 1), "all workers that could take its tasks are about to leave, as w"),
+        (
+            of.WorkerEnded("w", 1 << 32 | 1, of.EndCause.BROKEN),
+            "all workers that could take its tasks have lost their connection, as w",
+        ),
+        (of.WorkerEnded("w", 1 << 32 | 1, of.EndCause.GOODBYE), "there is no worker"),
+    ],
+)
 def test_workers_that_are_away_are_named(told, event, why):
     told.worker("w")
     told.tell(event)

@@ -101,8 +101,11 @@ class RunningService:
         with open(self.folder / "service.log", "ab") as log:
             self.process = subprocess.Popen(
                 [sys.executable, "-P", "-c", f"{self.code}\nfrom mrcore.cli.entry import entry\nentry()", *words],
-                env=self.env, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=log,
-            )  # fmt: skip
+                env=self.env,
+                stdin=subprocess.DEVNULL,
+                stdout=subprocess.PIPE,
+                stderr=log,
+            )
         with self.process.stdout as out:
             self.link = out.readline().decode().strip()
         assert self.link, self.log
@@ -159,10 +162,14 @@ class RunningService:
         for number, line in enumerate(lines):
             (self.data / marks / str(number)).write_text(f"{line}\n")
         return {
-            "verb": "run", "file": "held.py", "bundle": self.ask("POST", "blobs", HELD).json["blob"], "inputs": [marks],
-            "arguments": [str(self.data / marks)], "resources": {"workers": 1},
+            "verb": "run",
+            "file": "held.py",
+            "bundle": self.ask("POST", "blobs", HELD).json["blob"],
+            "inputs": [marks],
+            "arguments": [str(self.data / marks)],
+            "resources": {"workers": 1},
             "options": {"split": "file", "max-attempts": 1, "speculation": "off"},
-        } | more  # fmt: skip
+        } | more
 
     def marks(self, marks, name):
         path = self.data / f"{marks}.{name}"
@@ -180,8 +187,12 @@ class RunningService:
     def ended(self, identity):
         """Returns a job when lists have its end."""
         find = f"jobs?search={identity}&state="
-        wait_for(lambda: (state := self.get(f"jobs/{identity}")["state"]) not in ("queued", "running")
-                 and self.get(find + state)["total"])  # fmt: skip
+        wait_for(
+            lambda: (
+                (state := self.get(f"jobs/{identity}")["state"]) not in ("queued", "running")
+                and self.get(find + state)["total"]
+            )
+        )
         return self.get(f"jobs/{identity}")
 
     def new_token(self, name, scope):

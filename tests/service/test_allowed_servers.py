@@ -47,27 +47,58 @@ def test_a_job_gets_only_what_the_operator_has_written(words_of):
     assert "--output=postgresql://app@db:5433/crm" in words_of(output="postgresql://db:5433/crm", table="sales.totals")
 
 
-@pytest.mark.parametrize("submission", [
-    *[{place: [url] if place == "inputs" else url} for place in ("inputs", "output") for url in (
-        "kafka://a:9092/clicks2", "kafka://a:9093/clicks", "kafka://a,other/clicks", "kafka://a,open:1/clicks",
-        "kafka://a.other/clicks", "kafka://open:1/__consumer_offsets",
-    )],
-    *[{"output": url, "table": "t"} for url in (
-        "postgresql://app@other/shop", "postgresql://app@db,other/shop", "postgresql://admin@db/shop",
-        "postgresql://app@db/shop2", "postgresql://app@db:1/shop", "postgresql:///shop", "postgresql://app@db",
-        "postgresql://app@db%2Cother/shop", "postgresql://app@db:5433/crm",
-        *[f"{SHOP}?{query}" for query in (
-            "host=other", "hostaddr=192.0.2.1", "service=x", "passfile=/x", "options=-csearch_path%3Dx",
-            "dbname=crm", "sslmode=disable", "sslmode=verify-full&port=1",
-        )],
-    )],
-    *[{"output": SHOP, "table": table} for table in ("mrcore_cursors", "x.mrcore_cursors", "pg_catalog.pg_authid")],
-    {"output": "postgresql://app@db:5433/crm", "table": "totals"},
-    *[{"registry": url} for url in (
-        "http://registry:8081", "https://registry:8082", "https://registry:8081/x", "https://files/pub",
-    )],
-    {"inputs": ["https://registry:8081/subjects"]},
-], ids=str)  # fmt: skip
+@pytest.mark.parametrize(
+    "submission",
+    [
+        *[
+            {place: [url] if place == "inputs" else url}
+            for place in ("inputs", "output")
+            for url in (
+                "kafka://a:9092/clicks2",
+                "kafka://a:9093/clicks",
+                "kafka://a,other/clicks",
+                "kafka://a,open:1/clicks",
+                "kafka://a.other/clicks",
+                "kafka://open:1/__consumer_offsets",
+            )
+        ],
+        *[
+            {"output": url, "table": "t"}
+            for url in (
+                "postgresql://app@other/shop",
+                "postgresql://app@db,other/shop",
+                "postgresql://admin@db/shop",
+                "postgresql://app@db/shop2",
+                "postgresql://app@db:1/shop",
+                "postgresql:///shop",
+                "postgresql://app@db",
+                "postgresql://app@db%2Cother/shop",
+                "postgresql://app@db:5433/crm",
+                *[
+                    f"{SHOP}?{query}"
+                    for query in (
+                        "host=other",
+                        "hostaddr=192.0.2.1",
+                        "service=x",
+                        "passfile=/x",
+                        "options=-csearch_path%3Dx",
+                        "dbname=crm",
+                        "sslmode=disable",
+                        "sslmode=verify-full&port=1",
+                    )
+                ],
+            )
+        ],
+        *[{"output": SHOP, "table": table} for table in ("mrcore_cursors", "x.mrcore_cursors", "pg_catalog.pg_authid")],
+        {"output": "postgresql://app@db:5433/crm", "table": "totals"},
+        *[
+            {"registry": url}
+            for url in ("http://registry:8081", "https://registry:8082", "https://registry:8081/x", "https://files/pub")
+        ],
+        {"inputs": ["https://registry:8081/subjects"]},
+    ],
+    ids=str,
+)
 def test_other_servers_are_not_allowed(words_of, submission):
     with pytest.raises(Refusal) as caught:
         words_of(**submission)
@@ -75,17 +106,26 @@ def test_other_servers_are_not_allowed(words_of, submission):
     assert caught.value.problem.status == (400 if is_stream_of_url else 403)
 
 
-@pytest.mark.parametrize(("submission", "said"), [
-    ({"kafka-config": "/etc/passwd"}, "mrcore serve --kafka-config"), ({"kafka_config": "x"}, "--kafka-config"),
-    ({"schema": TOPIC}, "can only be an input or the output"), ({"inputs": [SHOP]}, "can only be an output"),
-    ({"output": SHOP}, "the option table"), ({"output": SHOP, "table": ["a", "b"]}, "a string"),
-    ({"registry": "https://registry:8081,https://other"}, "invalid URL of a registry"),
-    ({"inputs": ["kafka://hidden@a/clicks"]}, "takes no user"), ({"output": "kafka://a/clicks?x=hidden"}, "settings"),
-    ({"output": "postgresql://app:hid/den@db/shop", "table": "t"}, "password"),
-    ({"registry": "https://u:hidden@registry:8081"}, "password"),
-    ({"format": "avro"}, "the option registry"),
-    ({"partitions": "x"}, "invalid --partitions"), ({"create": True}, "--create applies only"),
-], ids=str)  # fmt: skip
+@pytest.mark.parametrize(
+    ("submission", "said"),
+    [
+        ({"kafka-config": "/etc/passwd"}, "mrcore serve --kafka-config"),
+        ({"kafka_config": "x"}, "--kafka-config"),
+        ({"schema": TOPIC}, "can only be an input or the output"),
+        ({"inputs": [SHOP]}, "can only be an output"),
+        ({"output": SHOP}, "the option table"),
+        ({"output": SHOP, "table": ["a", "b"]}, "a string"),
+        ({"registry": "https://registry:8081,https://other"}, "invalid URL of a registry"),
+        ({"inputs": ["kafka://hidden@a/clicks"]}, "takes no user"),
+        ({"output": "kafka://a/clicks?x=hidden"}, "settings"),
+        ({"output": "postgresql://app:hid/den@db/shop", "table": "t"}, "password"),
+        ({"registry": "https://u:hidden@registry:8081"}, "password"),
+        ({"format": "avro"}, "the option registry"),
+        ({"partitions": "x"}, "invalid --partitions"),
+        ({"create": True}, "--create applies only"),
+    ],
+    ids=str,
+)
 def test_invalid_submissions_are_refused_without_their_secrets(words_of, submission, said):
     with pytest.raises(Refusal, match=said) as caught:
         words_of(**submission)
@@ -118,7 +158,9 @@ def test_a_job_cannot_set_the_variables_of_clients(settings, name):
         lines.of(Submission(file="job.py", env={name: "x"}), WHO)
 
 
-@pytest.mark.parametrize("given", ["kafka://", "kafka://a/x*", "postgresql://db", "postgresql://db/*", "registry+x://a"])
+@pytest.mark.parametrize(
+    "given", ["kafka://", "kafka://a/x*", "postgresql://db", "postgresql://db/*", "registry+x://a"]
+)
 def test_the_operator_allows_no_pattern(given):
     with pytest.raises(UsageError):
         allowed_prefix(given)

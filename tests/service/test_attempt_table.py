@@ -18,8 +18,10 @@ SECOND = 10**9
 
 def record_of(folder, attempts, extra=b""):
     """Returns a record. Each attempt is its name, its worker, start and end in seconds, and more for its end."""
-    events = [{"t": 0, "event": "phase", "name": name, "step": "p0", "stage": stage, "tasks": 1000}
-              for stage, name in enumerate(("map", "reduce"))]  # fmt: skip
+    events = [
+        {"t": 0, "event": "phase", "name": name, "step": "p0", "stage": stage, "tasks": 1000}
+        for stage, name in enumerate(("map", "reduce"))
+    ]
     for name, worker, start, end, more in attempts:
         events.append({"t": int(start * SECOND), "event": "start", "attempt": name, "worker": worker})
         if end is not None:

@@ -37,8 +37,9 @@ def seen(service, find, path="cluster"):
 
 
 def watchers(service):
-    return [pid for pid in processes_with(f"SERVICE_OF_TEST={service.env['SERVICE_OF_TEST']}")
-            if pid != service.process.pid]  # fmt: skip
+    return [
+        pid for pid in processes_with(f"SERVICE_OF_TEST={service.env['SERVICE_OF_TEST']}") if pid != service.process.pid
+    ]
 
 
 def test_without_a_coordinator_it_is_this_machine(start):

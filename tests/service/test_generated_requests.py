@@ -37,10 +37,25 @@ def test_no_request_gets_an_answer_that_the_document_does_not_have(start):
     spare = service.ended(service.submit(service.new_token("spare", "submitter")))["id"]
     (service.data / "schemathesis.toml").write_text(SETTINGS)
     done = service.python(
-        "-c", "from schemathesis.cli import schemathesis; schemathesis()", "run", f"{service.url}/openapi.json",
-        "--url", service.url, "--checks", ",".join(CHECKS), "--max-examples", 15, "--generation-deterministic",
-        "--request-timeout", 120, "--suppress-health-check", "all", "--phases", "coverage,fuzzing", "--no-color",
+        "-c",
+        "from schemathesis.cli import schemathesis; schemathesis()",
+        "run",
+        f"{service.url}/openapi.json",
+        "--url",
+        service.url,
+        "--checks",
+        ",".join(CHECKS),
+        "--max-examples",
+        15,
+        "--generation-deterministic",
+        "--request-timeout",
+        120,
+        "--suppress-health-check",
+        "all",
+        "--phases",
+        "coverage,fuzzing",
+        "--no-color",
         env=service.env | {"TOKEN": service.new_token("generated", "admin"), "JOB": job, "SPARE": spare},
-    )  # fmt: skip
+    )
     assert done.returncode == 0, "\n".join([line[:200] for line in done.stdout.decode().splitlines()])
     assert b'route="/api/v1/jobs/{id}/timeline",method="GET",code="200"' in service.ask("GET", "/metrics").body

@@ -30,9 +30,14 @@ def test_values_reach_the_job_and_its_resumption_and_nothing_else(service, tmp_p
         return [path.parent.name for path in files if SECRET.encode() in path.read_bytes()]
 
     failed = service.submit(
-        verb="run", file="job.py:job", bundle=bundle_of(service), arguments=[str(tmp_path / "gate")],
-        env={"API_KEY": SECRET}, files=["data-files/rates.csv"], resources={"workers": 0},
-    )  # fmt: skip
+        verb="run",
+        file="job.py:job",
+        bundle=bundle_of(service),
+        arguments=[str(tmp_path / "gate")],
+        env={"API_KEY": SECRET},
+        files=["data-files/rates.csv"],
+        resources={"workers": 0},
+    )
     detail = service.ended(failed)
     assert (detail["state"], detail["submission"]["env"]) == ("failed", {"API_KEY": ""})
     assert files_with_secret() == ["variables"]

@@ -34,11 +34,13 @@ def test_a_verb_writes_what_the_command_writes_and_both_list_it(service):
         ({}, COUNTS),
         ({"verb": "top", "options": {"top": 1}}, b"be\t2\n"),
         ({"verb": "ngrams", "options": {"n": 6, "lower": True}}, b"to be or not to be\t1\n"),
-        ({"verb": "aggregate", "options": {"format": "csv", "header": "a", "by": ["a"], "agg": ["count"]}},
-         b"a,count\nto be or not to be,1\n"),
+        (
+            {"verb": "aggregate", "options": {"format": "csv", "header": "a", "by": ["a"], "agg": ["count"]}},
+            b"a,count\nto be or not to be,1\n",
+        ),
     ],
     ids=["wordcount", "top", "ngrams", "aggregate"],
-)  # fmt: skip
+)
 def test_without_an_output_the_service_keeps_what_is_printed(service, job, printed):
     identity = service.submit(**job)
     assert service.ended(identity)["error"] is None
@@ -73,8 +75,10 @@ def test_a_part_has_ranges_and_an_etag(service):
 
     assert service.ask("HEAD", path).headers["ETag"] == tag
     assert [ask(Range=f"bytes={one}") for one in ("3-6", "16-", "-2")] == [
-        (206, COUNTS[3:7]), (206, COUNTS[16:]), (206, COUNTS[-2:])
-    ]  # fmt: skip
+        (206, COUNTS[3:7]),
+        (206, COUNTS[16:]),
+        (206, COUNTS[-2:]),
+    ]
     assert [ask(Range="bytes=3-", If_Range=one)[0] for one in (tag, '"old"')] == [206, 200]
     assert ask(If_None_Match=tag) == (304, b"")
     assert service.ask("GET", path, headers={"Range": "bytes=99-"}).is_problem(416, "no_range")
@@ -267,8 +271,11 @@ def test_metrics_count_jobs_and_attempts_and_name_none(start):
     identity = service.ended(service.submit())["id"]
     service.ask("GET", f"/nowhere/{identity}")
     text = wait_for(lambda: "finished_total{" in (text := service.ask("GET", "/metrics").body.decode()) and text)
-    found = {(one.name, *one.labels.values()): one.value for them in text_string_to_metric_families(text)
-             for one in them.samples}  # fmt: skip
+    found = {
+        (one.name, *one.labels.values()): one.value
+        for them in text_string_to_metric_families(text)
+        for one in them.samples
+    }
     wanted = {
         ("mrcore_jobs", "succeeded"): 1, ("mrcore_jobs_finished_total", "succeeded"): 1,
         ("mrcore_attempts_total", "map", "committed"): 1, ("mrcore_input_bytes_total",): 19,

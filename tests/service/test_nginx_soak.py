@@ -109,9 +109,13 @@ def nginx(folder, logs):
 def submit(service, name, code, **options):
     options |= {"skip-bad": "5%", "snapshot": "2s", "compact": "1MiB", "format": "jsonl"}
     body = STREAMS[name] | {
-        "file": "job.py:hits", "bundle": service.ask("POST", "blobs", code).json["blob"], "output": f"{name}.out",
-        "state": f"{name}.state", "options": options, "resources": {"memory": f"{MEMORY_MIB}MiB"},
-    }  # fmt: skip
+        "file": "job.py:hits",
+        "bundle": service.ask("POST", "blobs", code).json["blob"],
+        "output": f"{name}.out",
+        "state": f"{name}.state",
+        "options": options,
+        "resources": {"memory": f"{MEMORY_MIB}MiB"},
+    }
     answer = service.ask("POST", "streams", body)
     assert answer.status == 202, answer
     return answer.json["id"]
@@ -192,7 +196,10 @@ def test_each_request_is_counted_or_a_dead_letter(start, tmp_path, record_proper
         assert sorted(int(json.loads(one)["text"].split('"id":')[1].split(",")[0]) for one in letters) == visitors.bad
     good, bad = visitors.counts.total(), len(visitors.bad)
     said = [", ".join(f"{number} {what}" for what, number in sorted(one.items())) for one in (events, most)]
-    record_property("soak", f"{good + bad:,} requests: {good:,} counted and {bad:,} dead letters, in each of two "
-                            f"streams; {said[0]}; at most {said[1]}")  # fmt: skip
+    record_property(
+        "soak",
+        f"{good + bad:,} requests: {good:,} counted and {bad:,} dead letters, in each of two "
+        f"streams; {said[0]}; at most {said[1]}",
+    )
     assert most["MiB"] <= MEMORY_MIB and most["descriptors"] <= 50, most
     assert most["files of a state"] <= 30 and most["folders of an output"] <= 40, most

@@ -45,8 +45,10 @@ def test_no_submitter_replaces_or_takes_over_what_another_has_made(start):
     for path, body in [
         *[("jobs", job | {"output": out}) for out in ("link/counts/", "a", "a/x/../counts/part-00000", "a/live/sub")],
         ("jobs", job | {"output": "a/counts", "options": {"resume": True}}),
-        ("streams", stream), ("streams", stream | {"state": "new"}), ("streams", stream | {"output": "new"}),
-    ]:  # fmt: skip
+        ("streams", stream),
+        ("streams", stream | {"state": "new"}),
+        ("streams", stream | {"output": "new"}),
+    ]:
         assert service.ask("POST", path, body, token=bob).is_problem(403, "not_owner", "belongs to ann")
     code = {"verb": "run", "file": "job.py:job", "bundle": service.ask("POST", "blobs", OWN_OUTPUT).json["blob"]}
     in_code = service.submit(bob, **code, arguments=["link/counts"])

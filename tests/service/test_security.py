@@ -51,8 +51,9 @@ def test_a_token_may_do_all_of_its_scope_and_no_more(service, scope):
             query = "?poll=1" if one.path.endswith("/stream") else ""
             status = service.ask(one.method, path_of(one) + query, token=token).status
             assert (status == 403) == (SCOPES.index(one.scope) > SCOPES.index(scope)) and status != 401, one
-    assert all(one.scope != "viewer" or one.path in ("/logout", "/api/v1/codes") for one in OPERATIONS
-               if one.method != "GET")  # fmt: skip
+    assert all(
+        one.scope != "viewer" or one.path in ("/logout", "/api/v1/codes") for one in OPERATIONS if one.method != "GET"
+    )
 
 
 def test_a_submitter_changes_only_its_own_jobs_and_the_log_says_who_did_what(service):
@@ -131,10 +132,14 @@ def test_a_path_outside_the_roots_is_refused_after_its_links(service):
     (service.folder / "secret").write_text("secret\n")
     (service.data / "link").symlink_to(service.folder)
     for wrong in (
-        {"inputs": ["../secret"]}, {"inputs": ["link/secret"]}, {"inputs": [f"{service.data}-beside"]},
-        {"output": "link/new"}, {"output": ".", "options": {"overwrite": True}}, {"options": {"skipped": "../new"}},
+        {"inputs": ["../secret"]},
+        {"inputs": ["link/secret"]},
+        {"inputs": [f"{service.data}-beside"]},
+        {"output": "link/new"},
+        {"output": ".", "options": {"overwrite": True}},
+        {"options": {"skipped": "../new"}},
         {"options": {"tmp": "/"}},
-    ):  # fmt: skip
+    ):
         assert service.ask("POST", "jobs", JOB | wrong).is_problem(403, "not_allowed"), wrong
     (service.data / "folder").mkdir()
     (service.data / "folder" / "inside").symlink_to(service.folder / "secret")

@@ -68,11 +68,17 @@ def test_views_that_are_switched_damaged_doubled_and_removed(served):
     assert keys_of(served.get("views/changing?key=the")) == ["the"]
 
 
-@pytest.mark.parametrize(("path", "status", "code", "said"), [
-    ("views/word", 404, "no_view", "did you mean 'words'"), ("views/../many/words", 404, "no_view", "no view"),
-    ("views/words?key=a&key=b", 400, "usage", "key has 2 values"), ("views/words?top=1001", 400, "usage", "1000"),
-    ("views/words?by=value", 400, "usage", "requires top"), ("views/words?top=1&by=n", 400, "usage", "top by 'n'"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("path", "status", "code", "said"),
+    [
+        ("views/word", 404, "no_view", "did you mean 'words'"),
+        ("views/../many/words", 404, "no_view", "no view"),
+        ("views/words?key=a&key=b", 400, "usage", "key has 2 values"),
+        ("views/words?top=1001", 400, "usage", "1000"),
+        ("views/words?by=value", 400, "usage", "requires top"),
+        ("views/words?top=1&by=n", 400, "usage", "top by 'n'"),
+    ],
+)
 def test_a_question_that_has_no_answer(served, path, status, code, said):
     assert served.ask("GET", path).is_problem(status, code, said)
 

@@ -32,9 +32,13 @@ def test_each_file_that_is_named_is_there_and_each_script_is_named():
 
 @pytest.mark.parametrize(
     "forbidden",
-    [r"innerHTML|InnerHTML|outerHTML|insertAdjacentHTML|document\.write", r'style="', r'(href|src|action)="/',
-     r"https?://(?!www\.w3\.org/2000/svg)"],
+    [
+        r"innerHTML|InnerHTML|outerHTML|insertAdjacentHTML|document\.write",
+        r'style="',
+        r'(href|src|action)="/',
+        r"https?://(?!www\.w3\.org/2000/svg)",
+    ],
     ids=["sets HTML", "a style in a text", "an absolute link", "another host"],
-)  # fmt: skip
+)
 def test_no_file_has(forbidden):
     assert [path.name for path, text in OURS.items() if re.search(forbidden, text)] == []

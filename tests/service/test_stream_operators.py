@@ -28,10 +28,14 @@ def start_join(service):
     (service.data / "shown.csv").write_text("s,user\n1,ann\n41,bob\n100,eve\n")
     (service.data / "clicks.csv").write_text("s,user\n3,ann\n40,eve\n")
     new = {
-        "file": "job.py", "bundle": service.ask("POST", "blobs", JOB).json["blob"], "arguments": [NAME],
-        "inputs": ["shown.csv", "clicks.csv"], "output": "join.out", "state": "join.state",
+        "file": "job.py",
+        "bundle": service.ask("POST", "blobs", JOB).json["blob"],
+        "arguments": [NAME],
+        "inputs": ["shown.csv", "clicks.csv"],
+        "output": "join.out",
+        "state": "join.state",
         "options": {"snapshot": "10ms"},
-    }  # fmt: skip
+    }
     identity = post(service, "streams", new)["id"]
 
     def find():
@@ -45,8 +49,12 @@ def test_the_api_and_the_metrics_give_each_operator_and_its_state_can_be_dropped
     new, stream = start_join(service)
     identity = stream["id"]
     assert [(one["name"], one["rows_in"], one["rows_out"]) for one in stream["graph"]] == [
-        ("source", 3, 3), ("source 2", 2, 2), ("join", 5, 1), (NAME, 1, 0), ("sink", 0, 0),
-    ]  # fmt: skip
+        ("source", 3, 3),
+        ("source 2", 2, 2),
+        ("join", 5, 1),
+        (NAME, 1, 0),
+        ("sink", 0, 0),
+    ]
     assert [one["source"] for one in stream["partitions"]] == ["source 2", "source"]
     metrics = service.ask("GET", "/metrics").body.decode()
     labels = rf'{{stream="{identity}",name="job.py",operator="<b>\"per\"\\user</b>",kind="window"}}'

@@ -108,13 +108,25 @@ def test_the_delay_doubles_up_to_a_limit():
     assert [delay_s(restarts) for restarts in (0, 1, 2, 8, 9, 10**6)] == [1, 2, 4, 256, 300, 300]
 
 
-@pytest.mark.parametrize(("lasted_s", "outcome", "has_snapshot", "is_healthy"), [
-    (61, "failed", False, True), (59, "failed", True, False), (11, "crashed", True, True),
-    (11, "crashed", False, False), (9, "crashed", True, False), (-100, "crashed", True, False),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("lasted_s", "outcome", "has_snapshot", "is_healthy"),
+    [
+        (61, "failed", False, True),
+        (59, "failed", True, False),
+        (11, "crashed", True, True),
+        (11, "crashed", False, False),
+        (9, "crashed", True, False),
+        (-100, "crashed", True, False),
+    ],
+)
 def test_a_long_run_resets_the_count(lasted_s, outcome, has_snapshot, is_healthy):
     stream = StreamDetail(
-        id="", state="restarting", name="", state_path="", started=time_text(1000), updated=time_text(1000 + lasted_s),
+        id="",
+        state="restarting",
+        name="",
+        state_path="",
+        started=time_text(1000),
+        updated=time_text(1000 + lasted_s),
         checkpoint=Checkpoint(1, "", 0) if has_snapshot else None,
-    )  # fmt: skip
+    )
     assert was_healthy(stream, StreamEnd(outcome)) == is_healthy

@@ -189,11 +189,16 @@ def test_a_run_by_hand_on_the_state_of_a_submitter_is_not_hers_to_end(service):
 def test_what_is_wrong_is_refused_before_a_process_starts(service):
     new = {"verb": "wordcount", "inputs": ["text"], "output": "o", "state": "s"}
     for change, status, code in [
-        ({"state": "/tmp"}, 403, "not_allowed"), ({"output": "."}, 403, "not_allowed"),
-        ({"inputs": ["/etc"]}, 403, "not_allowed"), ({"output": None}, 400, "usage"), ({"state": "o/s"}, 400, "usage"),
-        ({"options": {"top": 3}}, 400, "usage"), ({"options": {"state": "/"}}, 400, "usage"),
-        ({"resources": {"memory": "1000TiB"}}, 400, "usage"), ({"verb": "run"}, 400, "usage"),
-    ]:  # fmt: skip
+        ({"state": "/tmp"}, 403, "not_allowed"),
+        ({"output": "."}, 403, "not_allowed"),
+        ({"inputs": ["/etc"]}, 403, "not_allowed"),
+        ({"output": None}, 400, "usage"),
+        ({"state": "o/s"}, 400, "usage"),
+        ({"options": {"top": 3}}, 400, "usage"),
+        ({"options": {"state": "/"}}, 400, "usage"),
+        ({"resources": {"memory": "1000TiB"}}, 400, "usage"),
+        ({"verb": "run"}, 400, "usage"),
+    ]:
         assert service.ask("POST", "streams", new | change).is_problem(status, code)
     assert service.ask("GET", "streams/..").is_problem(404, "no_stream")
     assert "snapshot" in [one["name"] for one in service.get("verbs")["stream_verbs"]["run"]]

@@ -57,29 +57,32 @@ def test_no_option_leads_outside(root):
             words_of(root, verb, options={name: "../outside"})
 
 
-@pytest.mark.parametrize(("verb", "fields", "said"), [
-    ("mix", {"inputs": ["file=1", "../outside=1"]}, "not allowed: ../outside"),
-    ("mix", {"inputs": ["file"]}, "write PATH=WEIGHT"),
-    ("block", {"options": {"domains": ["file", "../outside"]}}, "not allowed"),
-    ("classify", {"options": {"model": "owner/name"}}, "the service fetches no models"),
-    ("stats", {"options": {"tokens": "gpt2"}}, "the service fetches no models"),
-    ("stats", {"output": "out"}, "stats takes no output"),
-    ("dedup", {"reducers": 2}, "dedup takes no reducers"),
-    ("dedup", {"options": {"report": "."}}, "not allowed as output"),
-    ("dedup", {"options": {"report": "file"}}, "output exists"),
-    ("sort", {"output": "file"}, "output exists"),
-    ("sort", {"options": {"files0-from": "file"}}, "no option 'files0-from'"),
-    ("sort", {"options": {"T": "/"}}, "not allowed"),
-    ("sort", {"options": {"k": "1", "key": "2"}}, "k and key are the same option"),
-    ("grep", {"options": {"regexp": []}}, "grep needs a pattern"),
-    ("streaming", {"inputs": ["file,s3://bucket/a"]}, "s3:"),
-    ("streaming", {"inputs": ["file,{outside}"]}, "not allowed"),
-    ("streaming", {"options": {"files": "file,../outside#a"}}, "not allowed"),
-    ("streaming", {"output": "../out"}, "not allowed"),
-    ("streaming", {"options": {"D": "fs.s3a.secret.key=x"}}, "all viewers could read"),
-    ("streaming", {"settings": {"takes_bundles": False}}, "takes no code"),
-    ("score", {"settings": {"takes_bundles": False, "jobs_dir": "/"}, "file": "m.py"}, "takes no code"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("verb", "fields", "said"),
+    [
+        ("mix", {"inputs": ["file=1", "../outside=1"]}, "not allowed: ../outside"),
+        ("mix", {"inputs": ["file"]}, "write PATH=WEIGHT"),
+        ("block", {"options": {"domains": ["file", "../outside"]}}, "not allowed"),
+        ("classify", {"options": {"model": "owner/name"}}, "the service fetches no models"),
+        ("stats", {"options": {"tokens": "gpt2"}}, "the service fetches no models"),
+        ("stats", {"output": "out"}, "stats takes no output"),
+        ("dedup", {"reducers": 2}, "dedup takes no reducers"),
+        ("dedup", {"options": {"report": "."}}, "not allowed as output"),
+        ("dedup", {"options": {"report": "file"}}, "output exists"),
+        ("sort", {"output": "file"}, "output exists"),
+        ("sort", {"options": {"files0-from": "file"}}, "no option 'files0-from'"),
+        ("sort", {"options": {"T": "/"}}, "not allowed"),
+        ("sort", {"options": {"k": "1", "key": "2"}}, "k and key are the same option"),
+        ("grep", {"options": {"regexp": []}}, "grep needs a pattern"),
+        ("streaming", {"inputs": ["file,s3://bucket/a"]}, "s3:"),
+        ("streaming", {"inputs": ["file,{outside}"]}, "not allowed"),
+        ("streaming", {"options": {"files": "file,../outside#a"}}, "not allowed"),
+        ("streaming", {"output": "../out"}, "not allowed"),
+        ("streaming", {"options": {"D": "fs.s3a.secret.key=x"}}, "all viewers could read"),
+        ("streaming", {"settings": {"takes_bundles": False}}, "takes no code"),
+        ("score", {"settings": {"takes_bundles": False, "jobs_dir": "/"}, "file": "m.py"}, "takes no code"),
+    ],
+)
 def test_what_is_refused(root, verb, fields, said):
     if "inputs" in fields:
         fields = fields | {"inputs": [path.format(outside=root.parent / "outside") for path in fields["inputs"]]}
@@ -87,11 +90,23 @@ def test_what_is_refused(root, verb, fields, said):
         words_of(root, verb, **fields)
 
 
-@pytest.mark.parametrize("line", [
-    "sort in/link", "grep a in", "grep a in/*", "grep -f in/link file", "dedup in", "extract in",
-    "decontaminate --against in file", "block --urls in/l* file", "mix in=1 --tokens 1 --tokenizer file",
-    "tokenize --tokenizer in file", "stats --tokens in/tokenizer.json file", "streaming -input in -output o",
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "line",
+    [
+        "sort in/link",
+        "grep a in",
+        "grep a in/*",
+        "grep -f in/link file",
+        "dedup in",
+        "extract in",
+        "decontaminate --against in file",
+        "block --urls in/l* file",
+        "mix in=1 --tokens 1 --tokenizer file",
+        "tokenize --tokenizer in file",
+        "stats --tokens in/tokenizer.json file",
+        "streaming -input in -output o",
+    ],
+)
 def test_a_job_follows_no_link_outside(root, monkeypatch, line):
     monkeypatch.chdir(root)
     (root / "in").mkdir()
@@ -108,13 +123,23 @@ def test_grep_stays_here_on_a_service_with_a_cluster(root):
     assert "--executor=cluster" not in words_of(root, "grep", settings=settings)
 
 
-@pytest.mark.parametrize("line", [
-    "sort -t- -k2,2nr -k1 -fu", "sort -C -V", "grep -e -x -e --help -vhc --include a --exclude b", "grep -ql -- -a",
-    "grep -i --no-ignore-case -H a", "mask --no-email --ip x", "dedup --near",
-    "decontaminate -n 3 --against {root}/file",
-    "tokenize --no-eos --tokenizer {root}/file", "convert --lazy-quotes --no-skip-spaces",
-    "convert --where=-n>1 --select a --unique --sort a:desc --sample 5% --seed 0", "wordcount --stop-words english",
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "line",
+    [
+        "sort -t- -k2,2nr -k1 -fu",
+        "sort -C -V",
+        "grep -e -x -e --help -vhc --include a --exclude b",
+        "grep -ql -- -a",
+        "grep -i --no-ignore-case -H a",
+        "mask --no-email --ip x",
+        "dedup --near",
+        "decontaminate -n 3 --against {root}/file",
+        "tokenize --no-eos --tokenizer {root}/file",
+        "convert --lazy-quotes --no-skip-spaces",
+        "convert --where=-n>1 --select a --unique --sort a:desc --sample 5% --seed 0",
+        "wordcount --stop-words english",
+    ],
+)
 def test_the_job_gets_the_options_that_were_typed(root, line):
     verb, *words = [*line.format(root=root).split(), f"{root}/file"]
     options = _options_of(parse(["submit", "--name", "sort", verb, *words]), is_local=True)
@@ -153,13 +178,28 @@ def corpus(service):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("line", [
-    "sort -t, -k2,2nr t.csv", "grep -n -e -a t.csv", "grep nothing t.csv", "grep -q b t.csv", "grep -chf domains docs",
-    "convert --where n>1 --unique --sort n:desc --sample 2 t.csv", "extract c.wet", "block --domains domains docs",
-    "classify --model languages.bin --keep de docs", "score model.py --min 20 docs -- 1", "quality --mark q docs",
-    "dedup --near docs", "decontaminate -n 2 --against docs docs", "mask docs", "stats --tokens tokenizer docs",
-    "shuffle --seed 2 docs", "mix docs/=1 --tokens 40 --tokenizer tokenizer",
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "line",
+    [
+        "sort -t, -k2,2nr t.csv",
+        "grep -n -e -a t.csv",
+        "grep nothing t.csv",
+        "grep -q b t.csv",
+        "grep -chf domains docs",
+        "convert --where n>1 --unique --sort n:desc --sample 2 t.csv",
+        "extract c.wet",
+        "block --domains domains docs",
+        "classify --model languages.bin --keep de docs",
+        "score model.py --min 20 docs -- 1",
+        "quality --mark q docs",
+        "dedup --near docs",
+        "decontaminate -n 2 --against docs docs",
+        "mask docs",
+        "stats --tokens tokenizer docs",
+        "shuffle --seed 2 docs",
+        "mix docs/=1 --tokens 40 --tokenizer tokenizer",
+    ],
+)
 def test_a_submitted_command_prints_what_it_prints_here(corpus, line):
     here = corpus.command(*line.split())
     there = corpus.command("submit", "--wait", *line.split())
@@ -169,11 +209,16 @@ def test_a_submitted_command_prints_what_it_prints_here(corpus, line):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("line", "names"), [
-    ("dedup docs -o unique --report reports", ["a.jsonl"]), ("sort t.csv -o sorted.txt", ["sorted.txt"]),
-    ("sort t.csv -o sorted/", ["part-00000"]), ("grep b t.csv --output found", ["found"]),
-    ("tokenize --tokenizer tokenizer docs --to npy -o shards", ["part-00000.npy"]),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("line", "names"),
+    [
+        ("dedup docs -o unique --report reports", ["a.jsonl"]),
+        ("sort t.csv -o sorted.txt", ["sorted.txt"]),
+        ("sort t.csv -o sorted/", ["part-00000"]),
+        ("grep b t.csv --output found", ["found"]),
+        ("tokenize --tokenizer tokenizer docs --to npy -o shards", ["part-00000.npy"]),
+    ],
+)
 def test_outputs_can_be_fetched_and_have_an_owner(corpus, tmp_path, line, names):
     done = corpus.command("submit", *line.split())
     assert done.returncode == 0, done.stderr

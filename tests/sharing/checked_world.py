@@ -93,9 +93,7 @@ class World:
 
     def _begin(self) -> None:
         """Starts a coordinator on the journal; all connections are new."""
-        self.scheduler, self.actions = Scheduler.recover(
-            self.config, read_ledger(None, self.journal), self.now_ns
-        )
+        self.scheduler, self.actions = Scheduler.recover(self.config, read_ledger(None, self.journal), self.now_ns)
         self.early = EarlyStarts()
         for peer in self.peers.values():
             peer.is_here = False
@@ -138,9 +136,7 @@ class World:
                 self._count("told to stop")
                 if self.draw.random() < 0.5:  # else it is faster than the word to stop
                     del self.peers[action.worker].running[action.attempt]
-                    said = of.AttemptFailed(
-                        action.worker, action.generation, action.attempt, FailureClass.CANCELLED
-                    )
+                    said = of.AttemptFailed(action.worker, action.generation, action.attempt, FailureClass.CANCELLED)
                     self._tell(said)
             case do.EndJob():
                 self.outcome = f"{action.outcome} {action.error}"
@@ -268,9 +264,11 @@ class World:
     def _check_record(self, record: records.Record) -> None:
         match record:
             case records.AnswerGiven():
-                answer = self.peers[record.worker].said[
-                    AttemptId(record.job, record.stage, record.task, record.attempt)
-                ].result
+                answer = (
+                    self.peers[record.worker]
+                    .said[AttemptId(record.job, record.stage, record.task, record.attempt)]
+                    .result
+                )
                 self._heard.setdefault(record.task, []).append(Heard(record.worker, answer))
                 if answer.startswith(b"lie"):
                     self._count("lie")

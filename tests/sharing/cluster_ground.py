@@ -55,9 +55,13 @@ class Ground:
         )
 
     def dial(
-        self, role: Role = Role.WORKER, tokens: TokenSource | None = None, to: str = "",
-        begin: Callable[[bytes, int], Exchange] | None = None, **options: Any,
-    ) -> Dialler:  # fmt: skip
+        self,
+        role: Role = Role.WORKER,
+        tokens: TokenSource | None = None,
+        to: str = "",
+        begin: Callable[[bytes, int], Exchange] | None = None,
+        **options: Any,
+    ) -> Dialler:
         """Dials the listener, or an address."""
         begin = begin or dialler_greeting(role, "somebody", tokens or self.tokens)
         endpoints = [one for each in parse_addresses(to or self.listener.addresses[0], 1) for one in resolve(each)]

@@ -62,10 +62,16 @@ def write_tokenizer(folder="tokenizer", entries=257, eos=END):
     flags = dict.fromkeys(["single_word", "lstrip", "rstrip", "normalized"], False)
     byte_level = {"type": "ByteLevel", "add_prefix_space": False, "trim_offsets": True, "use_regex": True}
     definition = {
-        "version": "1.0", "truncation": None, "padding": None, "normalizer": None, "post_processor": None,
+        "version": "1.0",
+        "truncation": None,
+        "padding": None,
+        "normalizer": None,
+        "post_processor": None,
         "added_tokens": [{"id": END_ID, "content": END, "special": True, **flags}],
-        "pre_tokenizer": byte_level, "decoder": byte_level, "model": {"type": "BPE", "vocab": vocabulary, "merges": []},
-    }  # fmt: skip
+        "pre_tokenizer": byte_level,
+        "decoder": byte_level,
+        "model": {"type": "BPE", "vocab": vocabulary, "merges": []},
+    }
     Path(folder).mkdir()
     Path(folder, "tokenizer.json").write_text(json.dumps(definition))
     if eos:

@@ -49,8 +49,10 @@ def draw_plan(draw: Random) -> Plan:
     has_ends = draw.random() < 0.4
     return Plan(
         Options(
-            early_us=draw.choice((None, None, 60)), epoch_us=draw.choice((0, 20)),
-            snapshot_us=draw.choice((100, 1000, 3000)), idle_us=draw.choice((None, None, 50)),
+            early_us=draw.choice((None, None, 60)),
+            epoch_us=draw.choice((0, 20)),
+            snapshot_us=draw.choice((100, 1000, 3000)),
+            idle_us=draw.choice((None, None, 50)),
         ),
         draw.choice((Tumbling("8us"), Sliding("12us", "4us"))),
         draw.choice((2, 5)),
@@ -60,7 +62,7 @@ def draw_plan(draw: Random) -> Plan:
         draw.random() < 0.5,
         draw.random() < 0.5,
         draw.choice((0, 1, 3, 6)),
-    )  # fmt: skip
+    )
 
 
 def _draw_rows(draw: Random, count: int) -> Rows:

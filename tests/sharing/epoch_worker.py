@@ -74,10 +74,18 @@ class Reading:
     def take_cut(self) -> PartitionCut:
         """Returns how far it was read."""
         greatest = TIME_MIN if self.clock.greatest is None else self.clock.greatest
-        self.is_changed, self.cut = False, PartitionCut(
-            self.cut.name, self.cut.number, b"%d" % self.at, (greatest, TIME_MIN, self.floor), self.rows, self.state,
-            self.clock.watermark,
-        )  # fmt: skip
+        self.is_changed, self.cut = (
+            False,
+            PartitionCut(
+                self.cut.name,
+                self.cut.number,
+                b"%d" % self.at,
+                (greatest, TIME_MIN, self.floor),
+                self.rows,
+                self.state,
+                self.clock.watermark,
+            ),
+        )
         return self.cut
 
     def raise_floor(self, floor: int) -> None:

@@ -133,9 +133,12 @@ def submit(folder, *, factor=None, workers=1, **options):
 def start(folder, env, **options):
     """Starts :func:`submit` in a process."""
     return subprocess.Popen(
-        [sys.executable, "-P", "-m", __name__, folder, json.dumps(options)], text=True, stdout=subprocess.PIPE,
-        stderr=subprocess.PIPE, env=env | {"PYTHONPATH": os.pathsep.join(filter(None, sys.path))},
-    )  # fmt: skip
+        [sys.executable, "-P", "-m", __name__, folder, json.dumps(options)],
+        text=True,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.PIPE,
+        env=env | {"PYTHONPATH": os.pathsep.join(filter(None, sys.path))},
+    )
 
 
 if __name__ == "__main__":

@@ -61,9 +61,13 @@ class Patterns:
             return rng.choice(LETTERS * 2 + OTHERS)
         if kind < 0.65:
             special = rng.choice(SPECIAL)
-            return special if self.escape and special in b"+?({" else b"[%s]" % special if special in b")|" else (
-                b"\\" + special
-            )  # fmt: skip
+            return (
+                special
+                if self.escape and special in b"+?({"
+                else b"[%s]" % special
+                if special in b")|"
+                else (b"\\" + special)
+            )
         if kind < 0.8:
             return rng.choice([b".", b".", b".", rb"\w", rb"\W", rb"\s", rb"\S"])
         members = [b"a", b"b", b"B", b"K", b" ", b"\\", b"*", b"\xe9", b"a-c", b"0-9", b"A-Z", b" -/", b"\x80-\xfe"]
@@ -186,7 +190,8 @@ def shrink_buffers(monkeypatch, rng):
     monkeypatch.setattr(line_searcher, "RARE_SHARE", rng.choice([0, 2]))
     preference = rng.randrange(1 << 30)
     monkeypatch.setattr(
-        line_searcher.LineSearcher, "_cost_ns",
+        line_searcher.LineSearcher,
+        "_cost_ns",
         lambda searcher, finder, sample: hash((preference, searcher._finders.index(finder), len(sample))),
-    )  # fmt: skip
+    )
     monkeypatch.setattr(dfa, "STEPS_MAX", rng.choice([0, 30_000]))

@@ -143,9 +143,15 @@ def files_of(folder: Path) -> list[mr.Sink]:
 
 
 def start(
-    folder: Path, kill: tuple[str, str, int] | Callable[[], None] | None = None, *, drains: bool = False,
-    workers: int = 1, ends: Callable[[Path], list[mr.Sink]] = files_of, snapshot: str = "10ms", **more: Any,
-) -> int:  # fmt: skip
+    folder: Path,
+    kill: tuple[str, str, int] | Callable[[], None] | None = None,
+    *,
+    drains: bool = False,
+    workers: int = 1,
+    ends: Callable[[Path], list[mr.Sink]] = files_of,
+    snapshot: str = "10ms",
+    **more: Any,
+) -> int:
     """Runs the stream in a process of its own.
 
     Args:

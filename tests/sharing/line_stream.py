@@ -44,9 +44,13 @@ class LineStream:
     """
 
     def __init__(
-        self, *paths: str | Path, open_max: int = 1000, descriptors: int = 1000, snapshots_each: bool = False,
+        self,
+        *paths: str | Path,
+        open_max: int = 1000,
+        descriptors: int = 1000,
+        snapshots_each: bool = False,
         **options: Any,
-    ) -> None:  # fmt: skip
+    ) -> None:
         self._paths = tuple(str(path) for path in paths)
         self._open_max, self._descriptors = open_max, descriptors
         self._snapshots_each, self._options = snapshots_each, options

@@ -24,15 +24,18 @@ OF_ALL = [
 OF_NUMBERS = [*OF_ALL, "sum()", "mean()"]
 CALLS = {
     "string": [*OF_ALL, "contains('é')", "join('-')", "join('', ignore_nulls=False)", "join(col('x'))"],
-    "int": [*OF_NUMBERS, "contains(7)"], "float": [*OF_NUMBERS, "contains(1.0)"], "bool": OF_NUMBERS,
-}  # fmt: skip
+    "int": [*OF_NUMBERS, "contains(7)"],
+    "float": [*OF_NUMBERS, "contains(1.0)"],
+    "bool": OF_NUMBERS,
+}
 """Methods of ``.list``, by the type of the elements, for the rows of :func:`rows_with_lists`."""
 
 SPLITS = [
     f"split({by}{inclusive}){then}"
-    for by in ("','", "'aa'", "''", "'\\t'", "'é'", "col('x')") for inclusive in ("", ", inclusive=True")
+    for by in ("','", "'aa'", "''", "'\\t'", "'é'", "col('x')")
+    for inclusive in ("", ", inclusive=True")
     for then in ("", ".list.len()", ".list.first()", ".list.last()", ".list.get('i', null_on_oob=True)")
-]  # fmt: skip
+]
 """Methods of ``.str``, for the rows of :func:`rows_with_texts`."""
 
 

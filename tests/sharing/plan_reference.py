@@ -267,13 +267,22 @@ def _row_index(node: nodes.RowIndex, inputs: list[Any], _: Texts) -> list[Row]:
 
 
 _MEANINGS: dict[type[nodes.Node], Any] = {
-    nodes.Table: _table, nodes.GroupBy: _group_by, nodes.Best: _best, nodes.Join: _join, nodes.RowIndex: _row_index,
+    nodes.Table: _table,
+    nodes.GroupBy: _group_by,
+    nodes.Best: _best,
+    nodes.Join: _join,
+    nodes.RowIndex: _row_index,
     nodes.Where: lambda node, inputs, texts: _after_step(node, inputs[0]),
     nodes.Select: lambda node, inputs, texts: _after_step(node, inputs[0]),
     nodes.Explode: lambda node, inputs, texts: _after_step(node.step, inputs[0]),
     nodes.Order: lambda node, inputs, texts: _sorted(inputs[0], node.by),
-    nodes.Scan: _scan, nodes.Tokens: _tokens, nodes.Apply: _apply, nodes.Group: _group,
-    nodes.Operate: _operate, nodes.Repartition: _repartition, nodes.Write: _write,
+    nodes.Scan: _scan,
+    nodes.Tokens: _tokens,
+    nodes.Apply: _apply,
+    nodes.Group: _group,
+    nodes.Operate: _operate,
+    nodes.Repartition: _repartition,
+    nodes.Write: _write,
     nodes.Items: lambda node, inputs, texts: list(node.items),
     nodes.Sort: lambda node, inputs, texts: sorted(inputs[0], key=lambda pair: (-pair[1], pair[0]))[: node.limit],
     nodes.Distinct: lambda node, inputs, texts: sorted(set(inputs[0])),
@@ -288,4 +297,4 @@ _MEANINGS: dict[type[nodes.Node], Any] = {
     nodes.Collect: lambda node, inputs, texts: inputs[0][: node.limit],
     nodes.Size: lambda node, inputs, texts: len(inputs[0]),
     nodes.Total: lambda node, inputs, texts: sum(inputs[0]),
-}  # fmt: skip
+}

@@ -14,16 +14,22 @@ from mrcore.runtime.cache import CacheCell
 
 WORDS = ["a", "b", "ab", "B", "c_1", "é", "to", "be"]
 lines = st.lists(st.sampled_from(WORDS), max_size=5).map(" ".join)
-texts = st.fixed_dictionaries({
-    name: st.lists(lines, max_size=6).map(lambda found: "".join(line + "\n" for line in found).encode())
-    for name in ("one", "two")
-})  # fmt: skip
+texts = st.fixed_dictionaries(
+    {
+        name: st.lists(lines, max_size=6).map(lambda found: "".join(line + "\n" for line in found).encode())
+        for name in ("one", "two")
+    }
+)
 KEYS = [
-    KeyExtraction(), KeyExtraction("ascii", True), KeyExtraction("unicode", True), KeyExtraction("lines"),
+    KeyExtraction(),
+    KeyExtraction("ascii", True),
+    KeyExtraction("unicode", True),
+    KeyExtraction("lines"),
     KeyExtraction("regex:[a-z]+"),
-    KeyExtraction("whitespace", n_max=2), KeyExtraction("unicode", n_min=2, n_max=2),
+    KeyExtraction("whitespace", n_max=2),
+    KeyExtraction("unicode", n_min=2, n_max=2),
     KeyExtraction("ascii", n_min=2, n_max=3, cross_lines=True),
-]  # fmt: skip
+]
 
 
 def length(element: Any) -> int:
@@ -60,11 +66,22 @@ def text_plans(draw: Any) -> Node:
     scan = Scan(draw(st.sampled_from([("one",), ("one", "two")])), draw(st.sampled_from([None, "utf-8"])))
     plan: Node = draw(st.sampled_from([scan, *(Tokens(scan, keys) for keys in KEYS)]))
     for _ in range(draw(st.integers(0, 2))):
-        plan = draw(st.sampled_from([
-            Apply(plan, "map", half), Apply(plan, "filter", is_long), Apply(plan, "flat_map", twice), Distinct(plan),
-            Tokens(plan, draw(st.sampled_from(KEYS))), nodes.Verify(plan), nodes.Union((plan, plan)),
-            nodes.Checkpoint(plan), nodes.Cache(plan, CacheCell()), Limit(plan, draw(st.integers(0, 5))),
-        ]))  # fmt: skip
+        plan = draw(
+            st.sampled_from(
+                [
+                    Apply(plan, "map", half),
+                    Apply(plan, "filter", is_long),
+                    Apply(plan, "flat_map", twice),
+                    Distinct(plan),
+                    Tokens(plan, draw(st.sampled_from(KEYS))),
+                    nodes.Verify(plan),
+                    nodes.Union((plan, plan)),
+                    nodes.Checkpoint(plan),
+                    nodes.Cache(plan, CacheCell()),
+                    Limit(plan, draw(st.integers(0, 5))),
+                ]
+            )
+        )
     return plan
 
 
@@ -72,18 +89,34 @@ def text_plans(draw: Any) -> Node:
 def number_plans(draw: Any) -> Node:
     """Pairs of text and its number, or of an int and another."""
     text, aggregate = draw(text_plans()), draw(st.sampled_from([mr.Sum(), mr.Max(), mr.Count()]))
-    plan: Node = draw(st.sampled_from([
-        Group(text, Counting()), Group(text, Counting(2)),
-        Group(Apply(Apply(text, "key_by", length), "map", turned), aggregate),
-        Items((("a", 1), ("b", 2), ("a", 3), ("c", 2))),
-    ]))  # fmt: skip
+    plan: Node = draw(
+        st.sampled_from(
+            [
+                Group(text, Counting()),
+                Group(text, Counting(2)),
+                Group(Apply(Apply(text, "key_by", length), "map", turned), aggregate),
+                Items((("a", 1), ("b", 2), ("a", 3), ("c", 2))),
+            ]
+        )
+    )
     for _ in range(draw(st.integers(0, 3))):
-        plan = draw(st.sampled_from([
-            Apply(plan, "filter", value_is_odd), Sort(plan, draw(st.integers(1, 4))), nodes.Repartition(plan),
-            nodes.Verify(plan), Group(plan, mr.Sum()), Group(plan, mr.Min()), nodes.Checkpoint(plan),
-            nodes.Union((plan, Group(plan, mr.Sum()))), nodes.Union((Sort(plan, 2), plan)),
-            nodes.Cache(plan, CacheCell()), Limit(plan, draw(st.integers(0, 4))),
-        ]))  # fmt: skip
+        plan = draw(
+            st.sampled_from(
+                [
+                    Apply(plan, "filter", value_is_odd),
+                    Sort(plan, draw(st.integers(1, 4))),
+                    nodes.Repartition(plan),
+                    nodes.Verify(plan),
+                    Group(plan, mr.Sum()),
+                    Group(plan, mr.Min()),
+                    nodes.Checkpoint(plan),
+                    nodes.Union((plan, Group(plan, mr.Sum()))),
+                    nodes.Union((Sort(plan, 2), plan)),
+                    nodes.Cache(plan, CacheCell()),
+                    Limit(plan, draw(st.integers(0, 4))),
+                ]
+            )
+        )
     return plan
 
 
@@ -91,14 +124,28 @@ def number_plans(draw: Any) -> Node:
 def plans(draw: Any) -> Node:
     """Whole plans, with an end or several, which share what they can."""
     text, numbers = draw(text_plans()), draw(number_plans())
-    plain = draw(st.sampled_from([
-        text, numbers, Apply(numbers, "map", turned), Group(Apply(numbers, "map", turned)),
-        Apply(numbers, "map", key_of),
-        Group(nodes.Tokens(Scan(("one", "two")), KeyExtraction(), document=True), nodes.Postings(draw(st.booleans()))),
-    ]))  # fmt: skip
+    plain = draw(
+        st.sampled_from(
+            [
+                text,
+                numbers,
+                Apply(numbers, "map", turned),
+                Group(Apply(numbers, "map", turned)),
+                Apply(numbers, "map", key_of),
+                Group(
+                    nodes.Tokens(Scan(("one", "two")), KeyExtraction(), document=True),
+                    nodes.Postings(draw(st.booleans())),
+                ),
+            ]
+        )
+    )
     ends: list[nodes.End] = [
-        Collect(plain), Collect(plain, draw(st.integers(0, 5))), Size(plain), nodes.Write(text, "text", single=True),
-        nodes.Write(numbers, single=True), Size(Distinct(text, approx=True)),
-    ]  # fmt: skip
+        Collect(plain),
+        Collect(plain, draw(st.integers(0, 5))),
+        Size(plain),
+        nodes.Write(text, "text", single=True),
+        nodes.Write(numbers, single=True),
+        Size(Distinct(text, approx=True)),
+    ]
     chosen = draw(st.lists(st.integers(0, len(ends) - 1), min_size=1, max_size=3))  # hypothesis keeps what lists() got
     return nodes.ends_of([ends[index] for index in chosen])

@@ -11,10 +11,25 @@ POLICIES = ("terms of use", "privacy policy", "cookie policy", "uses cookies", "
 CITATIONS = re.compile(r"(\[([0-9]*|edit|citation needed)])+$")
 PROSE = re.split(" ", "the be to of and that have with river carries water from distant mountains toward villages")
 ODD = [
-    *"#-•…._/':@\u2019”\"(){!?。—€😀\0\x7f\u200b\u0301²7aZéя語あ𐐀", "...", ".....", "--", "e.g.", "[1]", "[edit]",
-    "[citation needed]", "x" * 15, "x" * 16, "y" * 130, "=" * 70, "─" * 30, "Lorem IPSUM", "JavaScript", "javascripx",
-    "[x]", *POLICIES,
-]  # fmt: skip
+    *"#-•…._/':@\u2019”\"(){!?。—€😀\0\x7f\u200b\u0301²7aZéя語あ𐐀",
+    "...",
+    ".....",
+    "--",
+    "e.g.",
+    "[1]",
+    "[edit]",
+    "[citation needed]",
+    "x" * 15,
+    "x" * 16,
+    "y" * 130,
+    "=" * 70,
+    "─" * 30,
+    "Lorem IPSUM",
+    "JavaScript",
+    "javascripx",
+    "[x]",
+    *POLICIES,
+]
 SPACES = [*filter(str.isspace, map(chr, range(0x3001))), "\r\n", " " * 70, "\n \n", *["\n", "\n\n", ""] * 12]
 
 

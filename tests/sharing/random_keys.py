@@ -14,17 +14,45 @@ VALUES = {
     "f": [-math.inf, -1.5, -0.0, 0.0, 5e-324, 1.0, 1.7976931348623157e308, math.inf],
     "?": [False, True],
     "d": [date.min, date(1969, 12, 31), date(1970, 1, 1), date(2024, 2, 29), date.max],
-    "t": [datetime.min, datetime(1969, 12, 31, 23, 59, 59, 999999), datetime(1970, 1, 1), datetime(1970, 1, 1, fold=1),
-          datetime.max],
-    "z": [datetime.min.replace(tzinfo=UTC), datetime.max.replace(tzinfo=UTC), *map(NOON.astimezone, ZONES),
-          *[NOON.replace(tzinfo=zone) for zone in ZONES]],
+    "t": [
+        datetime.min,
+        datetime(1969, 12, 31, 23, 59, 59, 999999),
+        datetime(1970, 1, 1),
+        datetime(1970, 1, 1, fold=1),
+        datetime.max,
+    ],
+    "z": [
+        datetime.min.replace(tzinfo=UTC),
+        datetime.max.replace(tzinfo=UTC),
+        *map(NOON.astimezone, ZONES),
+        *[NOON.replace(tzinfo=zone) for zone in ZONES],
+    ],
     "h": [time.min, time(0, 0, 0, 1), time(12), time(12, fold=1), time.max],
     "l": [timedelta.min, -timedelta(0, 0, 1), timedelta(0), timedelta(0, 86399, 999999), timedelta(1), timedelta.max],
-    "m": [Decimal(text) for text in (
-        "-inf", "-1e999999", "-10", "-1.55", "-1.5", "-1.50", "-0.00", "0", "1e-999999", "0.05", "1", "1.000", "1.01",
-        "100", "1e2", "1." + "0" * 50 + "1", "1e41", "inf",
-    )],
-}  # fmt: skip
+    "m": [
+        Decimal(text)
+        for text in (
+            "-inf",
+            "-1e999999",
+            "-10",
+            "-1.55",
+            "-1.5",
+            "-1.50",
+            "-0.00",
+            "0",
+            "1e-999999",
+            "0.05",
+            "1",
+            "1.000",
+            "1.01",
+            "100",
+            "1e2",
+            "1." + "0" * 50 + "1",
+            "1e41",
+            "inf",
+        )
+    ],
+}
 
 
 def random_type(draw, depth=2):

@@ -1,4 +1,5 @@
 """Plain-Python references of the kernels: slow, obvious, and what the kernels are tested against."""
+
 from __future__ import annotations
 
 import bisect
@@ -33,8 +34,10 @@ def partition(key: Buffer, reducers: int) -> int:
 def tokenize(data: bytes, tokenizer: str, lower: bool = False) -> list[bytes]:
     """The tokens of ``data`` in order, ASCII letters in lower case if asked; ``KeyError`` for an unknown tokenizer."""
     split: dict[str, Callable[[bytes], list[bytes]]] = {
-        "whitespace": bytes.split, "ascii": re.compile(rb"[A-Za-z0-9_]+").findall,
-        "lines": lambda text: text.removesuffix(b"\n").split(b"\n") if text else []}
+        "whitespace": bytes.split,
+        "ascii": re.compile(rb"[A-Za-z0-9_]+").findall,
+        "lines": lambda text: text.removesuffix(b"\n").split(b"\n") if text else [],
+    }
     return split[tokenizer](data.lower() if lower else data)
 
 
@@ -44,7 +47,7 @@ def number(text: bytes, kind: type[int] | type[float]) -> float:
     if not re.fullmatch(rb"[+-]?(?:%s)" % (decimal if kind is float else rb"[0-9]+"), text, re.IGNORECASE):
         raise ValueError(text)
     value = kind(text)
-    if not -2**63 <= value < 2**63 if kind is int else math.isinf(value) and b"n" not in text.lower():
+    if not -(2**63) <= value < 2**63 if kind is int else math.isinf(value) and b"n" not in text.lower():
         raise OverflowError(text)
     return value
 
@@ -66,7 +69,8 @@ def hyperloglog(tokens: Iterable[bytes], precision: int) -> list[int]:
 
 
 def hyperloglog_estimate(registers: list[int]) -> float:
-    """The estimate of csrc/aggregates/mr_hyperloglog.h, term by term; the series end where terms vanish beside the sum.
+    """The estimate of csrc/aggregates/mr_hyperloglog.h, term by term; the series end where terms vanish beside the
+    sum.
     """
     m = len(registers)
     q = 64 - (m.bit_length() - 1)
@@ -132,8 +136,8 @@ def decode_records(block: bytes) -> list[tuple[bytes, int]]:
     """The pairs of a block; ``ValueError`` when it does not parse."""
 
     def decode_varint(at: int) -> tuple[int, int]:
-        size = next((i + 1 for i, byte in enumerate(block[at:at + 10]) if byte < 0x80), 0)
-        number = sum((byte & 0x7F) << 7 * i for i, byte in enumerate(block[at:at + size]))
+        size = next((i + 1 for i, byte in enumerate(block[at : at + 10]) if byte < 0x80), 0)
+        number = sum((byte & 0x7F) << 7 * i for i, byte in enumerate(block[at : at + size]))
         if not size or number >= 2**64:
             raise ValueError(f"no number at byte {at}")
         return number, at + size
@@ -144,7 +148,7 @@ def decode_records(block: bytes) -> list[tuple[bytes, int]]:
         if size > len(block) - start:
             raise ValueError(f"no key at byte {start}")
         zigzag, at = decode_varint(start + size)
-        pairs.append((block[start:start + size], zigzag >> 1 if zigzag % 2 == 0 else -(zigzag + 1 >> 1)))
+        pairs.append((block[start : start + size], zigzag >> 1 if zigzag % 2 == 0 else -(zigzag + 1 >> 1)))
     return pairs
 
 
@@ -158,7 +162,7 @@ def decode_bytes_records(block: bytes) -> list[tuple[bytes, bytes]]:
     parts: list[bytes] = []
     at = 0
     while at < len(block):
-        start = at + next((i + 1 for i, byte in enumerate(block[at:at + 10]) if byte < 0x80), 11)
+        start = at + next((i + 1 for i, byte in enumerate(block[at : at + 10]) if byte < 0x80), 11)
         at = start + sum((byte & 0x7F) << 7 * i for i, byte in enumerate(block[at:start]))
         if at > len(block):
             raise ValueError(f"no part at byte {start}")
@@ -178,7 +182,7 @@ def merge(runs: list[list[tuple[bytes, int]]]) -> list[tuple[bytes, int]]:
         total = 0
         for _, value in group:
             total += value
-            if not -2**63 <= total < 2**63:
+            if not -(2**63) <= total < 2**63:
                 raise OverflowError(key)
         combined.append((key, total))
     return combined
@@ -202,8 +206,8 @@ def decode_varints(value: bytes) -> list[int]:
     """The LEB128 numbers that fill ``value``; ``ValueError`` when the last is cut off or one leaves 64 bits."""
     numbers, at = [], 0
     while at < len(value):
-        size = next((i + 1 for i, byte in enumerate(value[at:at + 10]) if byte < 0x80), 0)
-        numbers.append(sum((byte & 0x7F) << 7 * i for i, byte in enumerate(value[at:at + size])))
+        size = next((i + 1 for i, byte in enumerate(value[at : at + 10]) if byte < 0x80), 0)
+        numbers.append(sum((byte & 0x7F) << 7 * i for i, byte in enumerate(value[at : at + size])))
         if not size or numbers[-1] >= 2**64:
             raise ValueError(f"no number at byte {at}")
         at += size
@@ -285,8 +289,13 @@ def ngrams(
             lines.append([])
         lines[-1].append(found[0].lower() if lower else found[0])
         end = found.end()
-    return [b" ".join(line[head:head + n])
-            for line in lines for head in range(len(line)) for n in range(n_min, n_max + 1) if head + n <= len(line)]
+    return [
+        b" ".join(line[head : head + n])
+        for line in lines
+        for head in range(len(line))
+        for n in range(n_min, n_max + 1)
+        if head + n <= len(line)
+    ]
 
 
 def codec(key: object) -> bytes:

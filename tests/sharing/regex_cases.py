@@ -12,9 +12,31 @@ from mrcore.formats.arrow import arrow_regex
 
 CHARACTERS = 'aaabbkKsS011  _-."\n\té\u00c9\u0301\u00df\u017f\u212a\u0663\u00bd\u00a0\x1c\u4e2d\U0001f600'
 _LEAVES = [
-    *"aaabbks01 _-\"é\u4e2d", ".", ".", r"\.", r"\n", r"\d", r"\d", r"\w", r"\w", r"\s", r"\S", r"\S", r"\W",
-    r"\D", "[ab]", "[^a]", "[^ ]", '[^"]', "[a-z]", r"[^\W\d]", r"[\d.-]", "[]a]", r"\x61", r"\u00e9",
-]  # fmt: skip
+    *'aaabbks01 _-"é\u4e2d',
+    ".",
+    ".",
+    r"\.",
+    r"\n",
+    r"\d",
+    r"\d",
+    r"\w",
+    r"\w",
+    r"\s",
+    r"\S",
+    r"\S",
+    r"\W",
+    r"\D",
+    "[ab]",
+    "[^a]",
+    "[^ ]",
+    '[^"]',
+    "[a-z]",
+    r"[^\W\d]",
+    r"[\d.-]",
+    "[]a]",
+    r"\x61",
+    r"\u00e9",
+]
 _ANCHORS = ["^", "$", r"\b", r"\b", r"\B", r"\A"]
 _OF_POLARS = [r"\pL", r"\p{Lu}", r"\P{Ll}", r"\p{Han}", "[[:alpha:]]", r"[\w&&[^a]]", r"[\w--\d]", r"\x{1F600}", "(?i)"]
 _REPEATS = ["*", "*", "+", "+", "+", "?", "*?", "+?", "??", "{2}", "{1,2}", "{2,}", "{0,2}?"]

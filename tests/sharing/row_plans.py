@@ -46,10 +46,26 @@ class RowPlans:
     def chain(self, steps: int):
         rows = self.rng.choice(self.known)
         operators = [
-            self.filter, self.filter, self.with_columns, self.with_columns, self.select, self.rename, self.drop,
-            self.sort, self.concat, self.explode, self.group, self.distinct, self.top, self.join, self.join, self.over,
-            self.unique, self.limit, self.row_index,
-        ]  # fmt: skip
+            self.filter,
+            self.filter,
+            self.with_columns,
+            self.with_columns,
+            self.select,
+            self.rename,
+            self.drop,
+            self.sort,
+            self.concat,
+            self.explode,
+            self.group,
+            self.distinct,
+            self.top,
+            self.join,
+            self.join,
+            self.over,
+            self.unique,
+            self.limit,
+            self.row_index,
+        ]
         for _ in range(steps):
             rows = self.rng.choice(operators)(rows)
             self.known.append(rows)
@@ -81,10 +97,17 @@ class RowPlans:
         value = self.number(rows) if rng.random() < 0.15 else col(self.column(rows, "int", "float"))
         bound = rng.randrange(5)
         other = col(self.column(rows, "int"))
-        return rng.choice([
-            value < bound + 2, value >= bound - 1, value != bound, value.is_null(), value.is_not_null(),
-            other.is_in([1, 2, bound]), value <= other,
-        ])  # fmt: skip
+        return rng.choice(
+            [
+                value < bound + 2,
+                value >= bound - 1,
+                value != bound,
+                value.is_null(),
+                value.is_not_null(),
+                other.is_in([1, 2, bound]),
+                value <= other,
+            ]
+        )
 
     def filter(self, rows):
         return rows.filter(self.predicate(rows))
@@ -159,9 +182,22 @@ class OrderPlans(RowPlans):
         rows = self.rng.choice(self.known)
         on_order = [self.ordered_join, self.ordered_join, self.cross_join, self.cut, self.cut, self.scalars, self.sort]
         others = [
-            self.filter, self.with_columns, self.select, self.rename, self.sort, self.concat, self.explode, self.group,
-            self.distinct, self.top, self.join, self.unique, self.limit, self.row_index, self.over,
-        ]  # fmt: skip
+            self.filter,
+            self.with_columns,
+            self.select,
+            self.rename,
+            self.sort,
+            self.concat,
+            self.explode,
+            self.group,
+            self.distinct,
+            self.top,
+            self.join,
+            self.unique,
+            self.limit,
+            self.row_index,
+            self.over,
+        ]
         for _ in range(steps):
             rows = self.rng.choice(self.rng.choice([on_order, others]))(rows)
             self.known.append(rows)
@@ -181,11 +217,17 @@ class OrderPlans(RowPlans):
 
     def cut(self, rows):
         rng = self.rng
-        return rng.choice([
-            rows.tail(rng.randrange(9)), rows.slice(rng.randrange(-9, 9), rng.choice([None, 0, 3, 8])), rows.reverse(),
-            rows.gather_every(rng.randrange(1, 4), rng.randrange(3)), rows.head(-2), rows.limit(rng.randrange(12)),
-            rows.top_k(4, by=self.column(rows, "int")),
-        ])  # fmt: skip
+        return rng.choice(
+            [
+                rows.tail(rng.randrange(9)),
+                rows.slice(rng.randrange(-9, 9), rng.choice([None, 0, 3, 8])),
+                rows.reverse(),
+                rows.gather_every(rng.randrange(1, 4), rng.randrange(3)),
+                rows.head(-2),
+                rows.limit(rng.randrange(12)),
+                rows.top_k(4, by=self.column(rows, "int")),
+            ]
+        )
 
     def scalars(self, rows):
         values = col(self.column(rows, "int"))

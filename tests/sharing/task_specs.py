@@ -32,10 +32,17 @@ WORDS, LINES = KeyExtraction(), KeyExtraction("lines")
 
 
 def map_spec(
-    spans: tuple[Span, ...], keys: KeyExtraction = WORDS, partitions: int = 1,
-    splitters: tuple[bytes, ...] | None = None, *,
-    task: int = 0, memory: int = MEMORY, index: bool = False, sketch: bool = False, samples: bool = False,
-) -> TaskSpec:  # fmt: skip
+    spans: tuple[Span, ...],
+    keys: KeyExtraction = WORDS,
+    partitions: int = 1,
+    splitters: tuple[bytes, ...] | None = None,
+    *,
+    task: int = 0,
+    memory: int = MEMORY,
+    index: bool = False,
+    sketch: bool = False,
+    samples: bool = False,
+) -> TaskSpec:
     """Counts the keys of some text, or brings them together with their files, or sketches them."""
     operator: Operator = IndexKeys() if index else CountKeys()
     target: Target = SketchWrite() if sketch else ShuffleWrite(partitions, splitters, samples)
@@ -43,9 +50,16 @@ def map_spec(
 
 
 def reduce_spec(
-    task: int = 0, memory: int = MEMORY, *, least: int = 1, top: int | None = None, number: bool = False,
-    documents: bytes = b"", counts: bool = False, is_result: bool = False,
-) -> TaskSpec:  # fmt: skip
+    task: int = 0,
+    memory: int = MEMORY,
+    *,
+    least: int = 1,
+    top: int | None = None,
+    number: bool = False,
+    documents: bytes = b"",
+    counts: bool = False,
+    is_result: bool = False,
+) -> TaskSpec:
     """Merges a partition of counted keys; with ``documents`` one of an index."""
     operator: Operator = IndexKeys(counts, documents) if documents else CountKeys(least)
     target: Target = NumberOnly() if number else PartWrite(top=top, is_result=is_result)
@@ -53,9 +67,17 @@ def reduce_spec(
 
 
 def python_map_spec(
-    code: Code, spans: tuple[Span, ...] = (), *, keys: KeyExtraction = LINES, elements: tuple[Elements, ...] = (),
-    partitions: int | None = None, form: str = "lines", limit: int | None = None, task: int = 0, memory: int = MEMORY,
-) -> TaskSpec:  # fmt: skip
+    code: Code,
+    spans: tuple[Span, ...] = (),
+    *,
+    keys: KeyExtraction = LINES,
+    elements: tuple[Elements, ...] = (),
+    partitions: int | None = None,
+    form: str = "lines",
+    limit: int | None = None,
+    task: int = 0,
+    memory: int = MEMORY,
+) -> TaskSpec:
     """Calls functions on text, or on elements; with ``partitions`` for a shuffle."""
     source: Source = ElementSource(elements) if elements else TextSource(spans, keys)
     target: Target = PartWrite(form, limit=limit) if partitions is None else ShuffleWrite(partitions)
@@ -82,9 +104,13 @@ class Placed(NamedTuple):
 
 
 def run_spec(
-    spec: TaskSpec, output: bytes | str | os.PathLike[str], env: TaskEnv | None = None, *,
-    runs: tuple[bytes, ...] = (), disk: DiskBudget | None = None,
-) -> TaskResult:  # fmt: skip
+    spec: TaskSpec,
+    output: bytes | str | os.PathLike[str],
+    env: TaskEnv | None = None,
+    *,
+    runs: tuple[bytes, ...] = (),
+    disk: DiskBudget | None = None,
+) -> TaskResult:
     """Runs a task here."""
     env = env or TaskEnv()
     env.output, env.runs = os.fsencode(output), runs

@@ -277,9 +277,7 @@ def _missed_by_client(attempt: str, reason: str) -> events.Event:
 
 
 def _finished(worker: str, generation: int, attempt: str, said: str | None) -> events.Event:
-    return events.AttemptFinished(
-        worker, generation, parse_attempt(attempt), 1, output_digest=(said or "").encode()
-    )
+    return events.AttemptFinished(worker, generation, parse_attempt(attempt), 1, output_digest=(said or "").encode())
 
 
 def _failed(worker: str, generation: int, attempt: str, failure: str, record: str | None) -> events.Event:

@@ -80,6 +80,4 @@ def _windows(words: list[str], grace: int, named: dict[str, str]) -> FixedWindow
         return SessionWindows(Sessions(words[1]).gap, grace)
     made = Tumbling(words[1], **named) if words[0] == "tumbling" else Sliding(words[1], **named)
     every = made.every if isinstance(made, Sliding) else made.size
-    return FixedWindows(
-        Lattice(made.size, every, made.offset), grace, early="early" in words, delta="delta" in words
-    )  # fmt: skip
+    return FixedWindows(Lattice(made.size, every, made.offset), grace, early="early" in words, delta="delta" in words)

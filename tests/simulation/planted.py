@@ -50,9 +50,11 @@ def _changes(module: ModuleType, before: CodeType, after: CodeType) -> Iterator[
     if before.co_code != after.co_code or before.co_names != after.co_names or list(old) != list(new):
         raise ValueError(f"{module.__name__}: outside of functions")
     for name, code in new.items():
-        if old[name].co_code == code.co_code and old[name].co_consts == code.co_consts and (
-            old[name].co_names == code.co_names
-        ):  # fmt: skip
+        if (
+            old[name].co_code == code.co_code
+            and old[name].co_consts == code.co_consts
+            and (old[name].co_names == code.co_names)
+        ):
             continue
         found: object = module
         for part in name.split("."):

@@ -50,9 +50,13 @@ def temporary_keys(server):
     import botocore.session
 
     client = botocore.session.Session().create_client(
-        "sts", "us-east-1", endpoint_url=server.endpoint, aws_access_key_id=KEY_ID, aws_secret_access_key=SECRET,
+        "sts",
+        "us-east-1",
+        endpoint_url=server.endpoint,
+        aws_access_key_id=KEY_ID,
+        aws_secret_access_key=SECRET,
         config=botocore.config.Config(proxies={}),
-    )  # fmt: skip
+    )
     found = client.assume_role(RoleArn="arn:aws:iam::000000000000:role/any", RoleSessionName="driver")["Credentials"]
     return dict(zip(KEYS, (found["AccessKeyId"], found["SecretAccessKey"], found["SessionToken"]), strict=True))
 

@@ -78,10 +78,17 @@ class Kafka:
 
     def _java(self, *arguments: str) -> list[str]:
         return [
-            program("java"), "-Xmx512m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData",
-            "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", f"-Djava.io.tmpdir={self._launcher.home}",
-            "--class-path", f"{installed('kafka')}/*", *arguments,
-        ]  # fmt: skip
+            program("java"),
+            "-Xmx512m",
+            "-XX:TieredStopAtLevel=1",
+            "-XX:+UseSerialGC",
+            "-XX:-UsePerfData",
+            "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn",
+            f"-Djava.io.tmpdir={self._launcher.home}",
+            "--class-path",
+            f"{installed('kafka')}/*",
+            *arguments,
+        ]
 
     def prepare(self) -> None:
         """Writes its settings and its certificate, and formats its storage."""
@@ -90,12 +97,29 @@ class Kafka:
         (home / "server.properties").write_text(settings)
         subprocess.run(
             [
-                "openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days",
-                "2", "-subj", "/CN=broker", "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", "key.pem", "-out",
+                "openssl",
+                "req",
+                "-x509",
+                "-newkey",
+                "ec",
+                "-pkeyopt",
+                "ec_paramgen_curve:P-256",
+                "-nodes",
+                "-days",
+                "2",
+                "-subj",
+                "/CN=broker",
+                "-addext",
+                "subjectAltName=IP:127.0.0.1",
+                "-keyout",
+                "key.pem",
+                "-out",
                 "certificate.pem",
             ],
-            cwd=home, check=True, capture_output=True,
-        )  # fmt: skip
+            cwd=home,
+            check=True,
+            capture_output=True,
+        )
         (home / "keystore.pem").write_text((home / "key.pem").read_text() + (home / "certificate.pem").read_text())
         cluster_id = "A" * 21 + "Q"
         self._launcher.run(self._java("kafka.tools.StorageTool", "format", "-t", cluster_id, "-c", "server.properties"))

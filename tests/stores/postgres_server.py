@@ -61,10 +61,17 @@ class Postgres:
         """Makes its files."""
         password_file = self._launcher.home / "password"
         password_file.write_text(PASSWORD)
-        self._launcher.run([
-            postgres_program("initdb"), "--no-sync", "--auth=scram-sha-256", f"--username={USER}",
-            f"--pwfile={password_file}", "--encoding=UTF8", self._launcher.data,
-        ])  # fmt: skip
+        self._launcher.run(
+            [
+                postgres_program("initdb"),
+                "--no-sync",
+                "--auth=scram-sha-256",
+                f"--username={USER}",
+                f"--pwfile={password_file}",
+                "--encoding=UTF8",
+                self._launcher.data,
+            ]
+        )
 
     def start(self) -> None:
         """Starts the server, unless it runs, and waits until it answers."""

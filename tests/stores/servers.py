@@ -99,22 +99,37 @@ class S3(Server):
         import botocore.session
 
         endpoint = f"http://127.0.0.1:{port}"
-        super().__init__(endpoint, f"s3://{BUCKET}", {
-            "AWS_ENDPOINT_URL": endpoint, "AWS_REGION": "us-east-1", "AWS_ACCESS_KEY_ID": KEY_ID,
-            "AWS_SECRET_ACCESS_KEY": SECRET, "AWS_EC2_METADATA_DISABLED": "true",
-        })  # fmt: skip
+        super().__init__(
+            endpoint,
+            f"s3://{BUCKET}",
+            {
+                "AWS_ENDPOINT_URL": endpoint,
+                "AWS_REGION": "us-east-1",
+                "AWS_ACCESS_KEY_ID": KEY_ID,
+                "AWS_SECRET_ACCESS_KEY": SECRET,
+                "AWS_EC2_METADATA_DISABLED": "true",
+            },
+        )
         no_file = (None, None, os.devnull, None)
         session = botocore.session.Session(
             {"profile": (None, None, None, None), "config_file": no_file, "credentials_file": no_file}
         )
         config = botocore.config.Config(
-            s3={"addressing_style": "path"}, proxies={}, retries={"total_max_attempts": 1}, defaults_mode="legacy",
-            request_checksum_calculation="when_required", response_checksum_validation="when_required",
-        )  # fmt: skip
+            s3={"addressing_style": "path"},
+            proxies={},
+            retries={"total_max_attempts": 1},
+            defaults_mode="legacy",
+            request_checksum_calculation="when_required",
+            response_checksum_validation="when_required",
+        )
         self.client = session.create_client(
-            "s3", "us-east-1", endpoint_url=endpoint, aws_access_key_id=KEY_ID, aws_secret_access_key=SECRET,
+            "s3",
+            "us-east-1",
+            endpoint_url=endpoint,
+            aws_access_key_id=KEY_ID,
+            aws_secret_access_key=SECRET,
             config=config,
-        )  # fmt: skip
+        )
 
     def _put(self, key: str, data: bytes) -> None:
         self.client.put_object(Bucket=BUCKET, Key=key, Body=data)
@@ -138,10 +153,15 @@ class Azure(Server):
 
     def __init__(self, port: int) -> None:
         endpoint = f"http://127.0.0.1:{port}/{ACCOUNT}"
-        super().__init__(endpoint, f"az://{BUCKET}", {
-            "AZURE_STORAGE_ACCOUNT_NAME": ACCOUNT, "AZURE_STORAGE_ACCOUNT_KEY": ACCOUNT_KEY,
-            "AZURE_STORAGE_ENDPOINT": endpoint,
-        })  # fmt: skip
+        super().__init__(
+            endpoint,
+            f"az://{BUCKET}",
+            {
+                "AZURE_STORAGE_ACCOUNT_NAME": ACCOUNT,
+                "AZURE_STORAGE_ACCOUNT_KEY": ACCOUNT_KEY,
+                "AZURE_STORAGE_ENDPOINT": endpoint,
+            },
+        )
 
     def request(self, method: str, key: str = "", data: bytes = b"", **query: str) -> bytes:
         """Sends a request about a blob, or without a key about the container, signed with the account's key."""
@@ -152,11 +172,15 @@ class Azure(Server):
             "x-ms-version": "2023-11-03",
         }
         signed = [
-            method, "", "", str(len(data) or ""), *[""] * 8,  # of eleven standard headers, only the length is sent
+            method,
+            "",
+            "",
+            str(len(data) or ""),
+            *[""] * 8,  # of eleven standard headers, only the length is sent
             *(f"{name}:{value}" for name, value in headers.items()),
             f"/{ACCOUNT}{path}",
             *(f"{name}:{value}" for name, value in sorted(query.items())),
-        ]  # fmt: skip
+        ]
         signature = hmac.digest(base64.b64decode(ACCOUNT_KEY), "\n".join(signed).encode(), "sha256")
         headers["Authorization"] = f"SharedKey {ACCOUNT}:{base64.b64encode(signature).decode()}"
         return _http(method, f"{self.endpoint.removesuffix(f'/{ACCOUNT}')}{path}", query, data, headers)
@@ -265,9 +289,12 @@ class Minio(S3):
         launcher = self._launcher
         launcher.start(
             [installed("conda/bin/minio"), "server", "--quiet", "--address", launcher.address, launcher.data],
-            MINIO_ROOT_USER=KEY_ID, MINIO_ROOT_PASSWORD=SECRET, MINIO_UPDATE="off", MINIO_BROWSER="off",
+            MINIO_ROOT_USER=KEY_ID,
+            MINIO_ROOT_PASSWORD=SECRET,
+            MINIO_UPDATE="off",
+            MINIO_BROWSER="off",
             MINIO_CALLHOME_ENABLE="off",
-        )  # fmt: skip
+        )
         launcher.wait_until(self.client.list_buckets)
 
     @contextlib.contextmanager
@@ -300,12 +327,20 @@ def azurite() -> Iterator[Azure]:
         launcher = Launcher(stack)
         launcher.start(
             [
-                program("node"), installed("node_modules/azurite/dist/src/blob/main.js"), "--blobHost", "127.0.0.1",
-                "--blobPort", str(launcher.port), "--location", launcher.data, "--disableTelemetry",
-                "--skipApiVersionCheck", "--silent",
+                program("node"),
+                installed("node_modules/azurite/dist/src/blob/main.js"),
+                "--blobHost",
+                "127.0.0.1",
+                "--blobPort",
+                str(launcher.port),
+                "--location",
+                launcher.data,
+                "--disableTelemetry",
+                "--skipApiVersionCheck",
+                "--silent",
             ],
             AZURITE_ACCOUNTS=f"{ACCOUNT}:{ACCOUNT_KEY}",
-        )  # fmt: skip
+        )
         server = Azure(launcher.port)
         launcher.wait_until(lambda: server.request("PUT", restype="container"))
         yield server
@@ -318,13 +353,21 @@ def hdfs() -> Iterator[Hdfs]:
         launcher, web_port = Launcher(stack), reserved_port()
         launcher.start(
             [
-                program("java"), "-Xmx512m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData",
-                f"-Djava.io.tmpdir={launcher.home}", "--class-path", f"{installed('hdfs')}/*",
-                Path(__file__).absolute().with_name("hdfs") / "Cluster.java", launcher.data, str(launcher.port),
+                program("java"),
+                "-Xmx512m",
+                "-XX:TieredStopAtLevel=1",
+                "-XX:+UseSerialGC",
+                "-XX:-UsePerfData",
+                f"-Djava.io.tmpdir={launcher.home}",
+                "--class-path",
+                f"{installed('hdfs')}/*",
+                Path(__file__).absolute().with_name("hdfs") / "Cluster.java",
+                launcher.data,
+                str(launcher.port),
                 str(web_port),
             ],
             HADOOP_USER_NAME="hdfs",
-        )  # fmt: skip
+        )
         server, superuser = Hdfs(launcher.port, web_port), {"user.name": "hdfs"}
         launcher.wait_until(lambda: server.request("PUT", "", "MKDIRS", **superuser))
         server.request("PUT", "", "SETOWNER", owner=USER, **superuser)

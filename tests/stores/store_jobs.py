@@ -52,9 +52,14 @@ def python(shell, program, *arguments):
     """Runs a program in the shell's folder, and returns what it prints."""
     shell.write("program.py", program.encode())
     done = subprocess.run(
-        [sys.executable, "program.py", *arguments], cwd=shell.folder, env=shell.env, capture_output=True, text=True,
-        timeout=120, check=False,
-    )  # fmt: skip
+        [sys.executable, "program.py", *arguments],
+        cwd=shell.folder,
+        env=shell.env,
+        capture_output=True,
+        text=True,
+        timeout=120,
+        check=False,
+    )
     assert done.returncode == 0, done.stderr
     return done.stdout
 

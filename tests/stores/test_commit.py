@@ -112,10 +112,14 @@ def changes(request):
 # ---- kills --------------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize(("has_old", "is_elsewhere", "first", "stride"), [
-    (True, False, 6, 8), (False, True, 7, 8),
-    *[pytest.param(*case, 0, 1, marks=pytest.mark.soak) for case in itertools.product((False, True), repeat=2)],
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("has_old", "is_elsewhere", "first", "stride"),
+    [
+        (True, False, 6, 8),
+        (False, True, 7, 8),
+        *[pytest.param(*case, 0, 1, marks=pytest.mark.soak) for case in itertools.product((False, True), repeat=2)],
+    ],
+)
 def test_a_driver_that_is_killed_after_any_change_is_resumed(job, has_old, is_elsewhere, first, stride):
     for skip in itertools.count(first, stride):
         job.begin(has_old=has_old)
@@ -298,9 +302,11 @@ def test_a_lease_that_is_renewed_is_not_taken_over(job):
     assert job.output() == job.new
 
 
-@pytest.mark.parametrize("where", [
-    *[pytest.param(where, marks=pytest.mark.soak) for where in (is_upload, puts("manifest.tmp"))], is_copy,
-], ids=["task", "commit", "copy"])  # fmt: skip
+@pytest.mark.parametrize(
+    "where",
+    [*[pytest.param(where, marks=pytest.mark.soak) for where in (is_upload, puts("manifest.tmp"))], is_copy],
+    ids=["task", "commit", "copy"],
+)
 @pytest.mark.usefixtures("inline")
 def test_a_stopped_driver_that_wakes_after_a_takeover_changes_nothing(job, where):
     held = job.proxy.stall(when=where)
@@ -349,10 +355,16 @@ def test_a_store_that_ignores_conditions_is_refused_unless_there_is_one_writer(s
 # ---- interrupts ---------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize(("number", "where"), [
-    pytest.param(signal.SIGINT, None, marks=pytest.mark.soak), (signal.SIGTERM, puts("lease-1")),
-    pytest.param(signal.SIGINT, is_upload, marks=pytest.mark.soak), (signal.SIGTERM, is_copy),
-], ids=["listing", "lease", "task", "commit"])  # fmt: skip
+@pytest.mark.parametrize(
+    ("number", "where"),
+    [
+        pytest.param(signal.SIGINT, None, marks=pytest.mark.soak),
+        (signal.SIGTERM, puts("lease-1")),
+        pytest.param(signal.SIGINT, is_upload, marks=pytest.mark.soak),
+        (signal.SIGTERM, is_copy),
+    ],
+    ids=["listing", "lease", "task", "commit"],
+)
 def test_a_signal_ends_a_stalled_request_and_the_job_is_resumed(job, number, where):
     done = job.signalled(number, "--store", f"{job.url},read_timeout=600", when=where)
     assert done.status == 128 + number and done.err.count(b"\n") == 1, done
@@ -384,9 +396,11 @@ except mr.JobCancelledError as error:
 """
 
 
-@pytest.mark.parametrize("where", [
-    puts("job.tmp"), pytest.param(is_upload, marks=pytest.mark.soak), pytest.param(is_copy, marks=pytest.mark.soak),
-], ids=["open", "task", "commit"])  # fmt: skip
+@pytest.mark.parametrize(
+    "where",
+    [puts("job.tmp"), pytest.param(is_upload, marks=pytest.mark.soak), pytest.param(is_copy, marks=pytest.mark.soak)],
+    ids=["open", "task", "commit"],
+)
 def test_a_job_is_cancelled_in_a_stalled_request(job, where):
     job.proxy.before(lambda _: job.shell.write("stalled", b""), when=where)
     job.proxy.stall(when=where)

@@ -119,10 +119,16 @@ class DeletesByBeginning(FolderStore):
 
 
 BROKEN = {
-    PrefixIsText: "test_a_listing_has", ListsOtherVersions: "test_listings_say", IgnoresVersions: "test_a_version",
-    IncludesTheStop: "test_ranges", DecodesKeys: "test_keys", WritesInPlace: "test_a_put_that_fails",
-    AlwaysCreates: "test_one_of_many", CopyMoves: "test_copy", DeletesByBeginning: "test_delete",
-}  # fmt: skip
+    PrefixIsText: "test_a_listing_has",
+    ListsOtherVersions: "test_listings_say",
+    IgnoresVersions: "test_a_version",
+    IncludesTheStop: "test_ranges",
+    DecodesKeys: "test_keys",
+    WritesInPlace: "test_a_put_that_fails",
+    AlwaysCreates: "test_one_of_many",
+    CopyMoves: "test_copy",
+    DeletesByBeginning: "test_delete",
+}
 
 
 @pytest.mark.parametrize("kind", BROKEN)

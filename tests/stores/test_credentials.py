@@ -134,7 +134,9 @@ def test_an_endpoint_in_the_settings_beats_the_variables(shell, mock, name):
 def test_each_job_has_the_current_variables_and_settings(shell, mock):
     shell.env |= KEYS | {"AWS_REGION": "r"}
     mock.refusal = lambda request: None if f"Credential={request.path[8:]}/" in str(request.headers) else (403, "No")
-    python(shell, """
+    python(
+        shell,
+        """
 def job(key):
     assert mr.read_text(f"s3://bucket/{key}").map(len).collect(mr.Local(workers=1)) == [4]
 job("env")
@@ -142,7 +144,8 @@ os.environ["AWS_ACCESS_KEY_ID"] = "changed"
 job("changed")
 mr.configure_store("s3://bucket", options={"access_key_id": "given", "secret_access_key": "s"})
 job("given")
-""")  # fmt: skip
+""",
+    )
     assert mock.signers == {("env", "r", "env-token"), ("changed", "r", "env-token"), ("given", "r", None)}
 
 
@@ -193,11 +196,13 @@ def test_without_credentials_the_error_names_anonymous(shell, mock):
 @pytest.mark.parametrize(
     ("status", "code", "said"),
     [
-        (403, "AccessDenied", "access denied"), (400, "ExpiredToken", "have expired"),
-        (403, "SignatureDoesNotMatch", "credentials are wrong"), (404, "NoSuchBucket", "no such bucket"),
+        (403, "AccessDenied", "access denied"),
+        (400, "ExpiredToken", "have expired"),
+        (403, "SignatureDoesNotMatch", "credentials are wrong"),
+        (404, "NoSuchBucket", "no such bucket"),
         (301, "PermanentRedirect", "another region"),
     ],
-)  # fmt: skip
+)
 def test_a_refusal_gives_one_line_without_retries(shell, mock, status, code, said):
     shell.env |= KEYS
     mock.refusal = lambda request: (status, code)
@@ -294,9 +299,11 @@ def test_azure_options_do_not_mix_with_the_environment(azure, shell):
     shell.env |= azure.env | {"AZURE_STORAGE_ACCOUNT_KEY": WRONG_KEY, "AZURE_STORAGE_TOKEN": "other"}
     shell.env |= {"AZURE_SKIP_SIGNATURE": "true"}
     given = [
-        {"account_key": servers.ACCOUNT_KEY}, {"azure_storage_access_key": servers.ACCOUNT_KEY},
-        {"sas_token": signature()}, {"connection_string": connection(azure, f"SharedAccessSignature={signature()}")},
-    ]  # fmt: skip
+        {"account_key": servers.ACCOUNT_KEY},
+        {"azure_storage_access_key": servers.ACCOUNT_KEY},
+        {"sas_token": signature()},
+        {"connection_string": connection(azure, f"SharedAccessSignature={signature()}")},
+    ]
     script = f"""
 for options in {given}:
     mr.configure_store("az://", options=options)

@@ -25,14 +25,17 @@ def doctor(shell, *words):
 @pytest.mark.parametrize("key", ["in", "in/*.txt"])
 def test_a_good_store_is_described_and_left_as_it_was(shell, store, key):
     status, said = doctor(shell, f"{store.url}/{key}")
-    assert (status, said) == (0, {
-        "ok settings": "no --store prefix applies, so the environment decides",
-        "ok credentials": "from the environment",
-        "ok store": f"S3 at {store.endpoint}, region us-east-1",
-        "ok list": f"1 object under {store.url}/in/",
-        "ok ranged read": f"byte 1 of {store.url}/in/a.txt",
-        "ok create-only": "the store refuses to create an object twice, so it can take output",
-    })  # fmt: skip
+    assert (status, said) == (
+        0,
+        {
+            "ok settings": "no --store prefix applies, so the environment decides",
+            "ok credentials": "from the environment",
+            "ok store": f"S3 at {store.endpoint}, region us-east-1",
+            "ok list": f"1 object under {store.url}/in/",
+            "ok ranged read": f"byte 1 of {store.url}/in/a.txt",
+            "ok create-only": "the store refuses to create an object twice, so it can take output",
+        },
+    )
     assert store.keys() == ["in/a.txt"]
 
 
@@ -73,11 +76,15 @@ def test_a_wrong_endpoint_and_its_remedy(shell, store):
     assert doctor(shell, store.url, "--store", advice)[0] == 0
 
 
-@pytest.mark.parametrize(("denied", "finding", "text"), [
-    (lambda request: request.method == "PUT", "warn create-only", "jobs cannot write"),
-    (lambda request: "list-type" in request.query, "warn list", "only objects that they name"),
-    (lambda request: request.method == "DELETE" or "delete" in request.query, "warn create-only", "cannot delete"),
-], ids=["put", "list", "delete"])  # fmt: skip
+@pytest.mark.parametrize(
+    ("denied", "finding", "text"),
+    [
+        (lambda request: request.method == "PUT", "warn create-only", "jobs cannot write"),
+        (lambda request: "list-type" in request.query, "warn list", "only objects that they name"),
+        (lambda request: request.method == "DELETE" or "delete" in request.query, "warn create-only", "cannot delete"),
+    ],
+    ids=["put", "list", "delete"],
+)
 def test_limited_rights_are_no_failure(shell, store, proxy, denied, finding, text):
     proxy.answer(403, "AccessDenied", when=denied, times=None)
     status, said = doctor(shell, f"{store.url}/in/a.txt", f"--store={store.url},endpoint={proxy.endpoint}")

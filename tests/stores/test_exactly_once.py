@@ -181,9 +181,13 @@ def survive(kafka, postgres, database, minio, shell, folder, *, kills, seconds, 
     shop = Shop(kafka)
     totals = kafka.new_topic(PARTITIONS)
     settings = {
-        "brokers": kafka.proxied_brokers, "orders": shop.orders, "payments": shop.payments, "totals": totals,
-        "dsn": database.dsn.replace(f":{postgres.env['PGPASSWORD']}", ""), "state": f"{bucket.url}/state/",
-    }  # fmt: skip
+        "brokers": kafka.proxied_brokers,
+        "orders": shop.orders,
+        "payments": shop.payments,
+        "totals": totals,
+        "dsn": database.dsn.replace(f":{postgres.env['PGPASSWORD']}", ""),
+        "state": f"{bucket.url}/state/",
+    }
     faults = [lambda *parts: kill_holder(*parts, draw)] * kills + [delay_commit, suspend_holder] * max(1, kills // 30)
     if restarts:
         faults += [lambda *parts, server=server: restart(server, *parts) for server in (kafka, postgres, minio)]

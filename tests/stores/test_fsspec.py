@@ -175,8 +175,9 @@ def test_the_hub_is_read_at_the_commit_of_the_listing(monkeypatch):
     hub = types.SimpleNamespace(
         HfApi=lambda **how: types.SimpleNamespace(repo_info=repo_info, **how),
         get_session=lambda: types.SimpleNamespace(get=get),
-        hf_hub_url=lambda *_, revision, **how: revision, build_hf_headers=lambda token: {},
-    )  # fmt: skip
+        hf_hub_url=lambda *_, revision, **how: revision,
+        build_hf_headers=lambda token: {},
+    )
     monkeypatch.setitem(sys.modules, "huggingface_hub", hub)
     monkeypatch.setitem(sys.modules, "huggingface_hub.utils", hub)
     monkeypatch.setitem(sys.modules["fsspec.registry"]._registry, "hf", System)

@@ -159,9 +159,10 @@ def test_refusals_are_one_line(shell, server):
     assert shell.run("wordcount", f"{server.url}/in").failed(3, "Permission denied", "private", "HADOOP_USER_NAME")
     assert shell.run("wordcount", f"{server.url}/in/a.txt/b").failed(3, "no such object")
     for output, said in {
-        f"{server.endpoint}/out/": "Permission denied", f"{server.url}/a:b/": "no : in names",
+        f"{server.endpoint}/out/": "Permission denied",
+        f"{server.url}/a:b/": "no : in names",
         f"{server.url}/in/a.txt/out/": "in/a.txt is a file",
-    }.items():  # fmt: skip
+    }.items():
         assert shell.run("wordcount", shell.write("a.txt", b"a"), "-o", output).failed(4, output, said)
     done = shell.run("wordcount", f"{server.url}/in/a.txt", "--single", "-o", f"{server.url}/empty")
     assert done.failed(4, "it is a folder")

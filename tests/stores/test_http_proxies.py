@@ -55,11 +55,28 @@ def tls(shell, tmp_path):
     certificate = tmp_path / "certificate.pem"
     subprocess.run(
         [
-            "openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-keyout", key,
-            "-out", certificate, "-subj", "/CN=site", "-addext", "subjectAltName=IP:127.0.0.1", "-config", os.devnull,
+            "openssl",
+            "req",
+            "-x509",
+            "-newkey",
+            "ec",
+            "-pkeyopt",
+            "ec_paramgen_curve:P-256",
+            "-nodes",
+            "-keyout",
+            key,
+            "-out",
+            certificate,
+            "-subj",
+            "/CN=site",
+            "-addext",
+            "subjectAltName=IP:127.0.0.1",
+            "-config",
+            os.devnull,
         ],
-        check=True, capture_output=True,
-    )  # fmt: skip
+        check=True,
+        capture_output=True,
+    )
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(certificate, key)
     shell.env |= {"SSL_CERT_FILE": os.fspath(certificate), "no_proxy": ""}

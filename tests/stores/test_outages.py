@@ -148,9 +148,16 @@ def test_finished_tasks_stay_through_an_outage(bucket, proxy, shell, fails, stat
     for number in range(6):
         bucket.put(f"in/{number}", b"%d" % number + b"x" * 300_000 + b"\n")
     third_upload = proxy.after(lambda _: None, when=is_upload, skip=2)
-    rule = proxy.answer(status, code, when=lambda request: third_upload.hits and fails(request) and not (
-        is_upload(request) and sum(map(is_upload, proxy.requests)) == 3
-    ), times=None)  # fmt: skip
+    rule = proxy.answer(
+        status,
+        code,
+        when=lambda request: (
+            third_upload.hits
+            and fails(request)
+            and not (is_upload(request) and sum(map(is_upload, proxy.requests)) == 3)
+        ),
+        times=None,
+    )
     said = python(shell, JOB, bucket.url)
     assert said.startswith(f"{exit_code} ") and code in said and "resume=True" in said
     rule.release()

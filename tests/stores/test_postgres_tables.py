@@ -169,17 +169,24 @@ def test_a_null_key_needs_an_index_that_finds_it(database, tmp_path):
     assert database.run("select count(*) from t") == [(2,)]
 
 
-@pytest.mark.parametrize(("statement", "key", "message"), [
-    ("", (), "no such table: t at postgresql://127.*create=True"),
-    ("create table t (id int, body text)", (), "no column 'text'.* rows have 'id', 'text'.* table has 'id', 'body'"),
-    ("create table t (id date, text text)", (), "'id' is int in the rows, but date in the table"),
-    ("create table t (id int, text bytea)", (), "'text' is string in the rows, but bytea"),
-    ("create table t (id int, text text, more int not null)", (), "requires the column 'more'"),
-    ("create table t (id int generated always as (1) stored, text text)", (), "generates the column 'id'"),
-    ("create table t (id int, text text unique)", "id", r"key=\('id'\).* one on \('text'\).*create unique index"),
-    ("create view t as select 1 id, '' as text", (), "not a table"),
-    ("create unlogged table t (id int, text text)", (), "unlogged"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("statement", "key", "message"),
+    [
+        ("", (), "no such table: t at postgresql://127.*create=True"),
+        (
+            "create table t (id int, body text)",
+            (),
+            "no column 'text'.* rows have 'id', 'text'.* table has 'id', 'body'",
+        ),
+        ("create table t (id date, text text)", (), "'id' is int in the rows, but date in the table"),
+        ("create table t (id int, text bytea)", (), "'text' is string in the rows, but bytea"),
+        ("create table t (id int, text text, more int not null)", (), "requires the column 'more'"),
+        ("create table t (id int generated always as (1) stored, text text)", (), "generates the column 'id'"),
+        ("create table t (id int, text text unique)", "id", r"key=\('id'\).* one on \('text'\).*create unique index"),
+        ("create view t as select 1 id, '' as text", (), "not a table"),
+        ("create unlogged table t (id int, text text)", (), "unlogged"),
+    ],
+)
 def test_a_table_that_does_not_fit_is_refused_before_the_stream_begins(database, tmp_path, statement, key, message):
     database.run(statement)
     add_input(tmp_path, range(3))
@@ -216,9 +223,11 @@ def test_a_batch_job_writes_beside_other_sinks(database, tmp_path, executor):
     add_input(tmp_path, range(20_000))
     rows = mr.read_csv(tmp_path / "in")
     ends = {
-        "all": rows, "none": rows.filter(mr.col("id") < 0), "first": rows.sort("id").limit(3),
+        "all": rows,
+        "none": rows.filter(mr.col("id") < 0),
+        "first": rows.sort("id").limit(3),
         "groups": rows.group_by(rest=mr.col("id") % 7).agg(id=mr.count()),
-    }  # fmt: skip
+    }
     sinks = [end.write_postgres(database.dsn, name, create=True, run=False) for name, end in ends.items()]
     mr.run([*sinks, rows.write_csv(tmp_path / "out", run=False)], executor=executor, split="64KiB")
     for name, end in ends.items():
@@ -316,15 +325,23 @@ def test_updated_results_need_a_key(database, tmp_path):
     assert sorted(database.run("select rest, n from t")) == [(0, 4), (1, 4)]
 
 
-@pytest.mark.parametrize(("arguments", "message"), [
-    ({"dsn": f"postgresql://u:x@{PASSWORD}@127.0.0.1/d"}, "invalid PostgreSQL address"),
-    ({"dsn": f"postgresql://u:1/{PASSWORD}@127.0.0.1/d"}, "invalid PostgreSQL address"),
-    ({"dsn": f"postgresql://u:%zz{PASSWORD}@127.0.0.1/d"}, "invalid PostgreSQL address"),
-    ({"dsn": f"password=a {PASSWORD}"}, "invalid PostgreSQL address"),
-    ({"table": "a.b.c"}, "invalid name"), ({"table": ""}, "invalid name"), ({"table": "é" * 32}, "too long"),
-    ({"key": "di"}, "no column 'di'"), ({"key": ["id", "id"]}, "twice"), ({"key": 1}, "names of columns"),
-    ({"invalid_text": "drop"}, "'fail' or 'replace'"), ({"keys": "id"}, "key"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("arguments", "message"),
+    [
+        ({"dsn": f"postgresql://u:x@{PASSWORD}@127.0.0.1/d"}, "invalid PostgreSQL address"),
+        ({"dsn": f"postgresql://u:1/{PASSWORD}@127.0.0.1/d"}, "invalid PostgreSQL address"),
+        ({"dsn": f"postgresql://u:%zz{PASSWORD}@127.0.0.1/d"}, "invalid PostgreSQL address"),
+        ({"dsn": f"password=a {PASSWORD}"}, "invalid PostgreSQL address"),
+        ({"table": "a.b.c"}, "invalid name"),
+        ({"table": ""}, "invalid name"),
+        ({"table": "é" * 32}, "too long"),
+        ({"key": "di"}, "no column 'di'"),
+        ({"key": ["id", "id"]}, "twice"),
+        ({"key": 1}, "names of columns"),
+        ({"invalid_text": "drop"}, "'fail' or 'replace'"),
+        ({"keys": "id"}, "key"),
+    ],
+)
 def test_invalid_arguments_are_explained(database, tmp_path, arguments, message):
     with pytest.raises(mr.UsageError, match=message) as raised:
         parquet(tmp_path, id=[1]).write_postgres(**{"dsn": database.dsn, "table": "t", "run": False} | arguments)

@@ -48,9 +48,11 @@ def test_an_object_changes_in_a_job(shell, bucket, proxy, change, workers):
 
 def test_throttling_and_broken_connections_are_retried(shell, bucket, proxy):
     rules = [
-        proxy.answer(503, "SlowDown", when=is_listing), proxy.drop(when=is_listing, skip=1),
-        proxy.answer(503, "SlowDown", when=is_large), proxy.cut(1000, when=is_large, skip=1),
-    ]  # fmt: skip
+        proxy.answer(503, "SlowDown", when=is_listing),
+        proxy.drop(when=is_listing, skip=1),
+        proxy.answer(503, "SlowDown", when=is_large),
+        proxy.cut(1000, when=is_large, skip=1),
+    ]
     assert count(shell, bucket).out == COUNTS
     assert [rule.hits for rule in rules] == [1] * 4
 

@@ -47,18 +47,28 @@ def samples():
     nested = table.append_column("s", pa.array([{"a": row["id"], "b": [row["k"]]} for row in rows]))
     lines = "".join([json.dumps(row) + "\n" for row in rows]).encode()
     packed = {"gz": gzip.compress, "bz2": bz2.compress, "xz": lzma.compress}
-    packed |= {name: lambda data, kind=kind: pa.compress(data, kind, asbytes=True)
-               for name, kind in {"zst": "zstd", "lz4": "lz4"}.items()}  # fmt: skip
+    packed |= {
+        name: lambda data, kind=kind: pa.compress(data, kind, asbytes=True)
+        for name, kind in {"zst": "zstd", "lz4": "lz4"}.items()
+    }
     return {
-        "a.txt": text, "wide.txt": text.decode().encode("utf-16"), "a.csv": file.getvalue().encode(),
-        "latin.csv": file.getvalue().encode("cp1252"), "a.csv.gz": gzip.compress(file.getvalue().encode(), 1),
-        "a.jsonl": lines, "a.json": json.dumps(rows, indent=1).encode(), "a.jsonl.zst": packed["zst"](lines),
-        "bad.jsonl": lines + b"{bad\n" + lines[: lines.index(b"\n") + 1], "bad.csv": file.getvalue().encode() + b"1\n",
+        "a.txt": text,
+        "wide.txt": text.decode().encode("utf-16"),
+        "a.csv": file.getvalue().encode(),
+        "latin.csv": file.getvalue().encode("cp1252"),
+        "a.csv.gz": gzip.compress(file.getvalue().encode(), 1),
+        "a.jsonl": lines,
+        "a.json": json.dumps(rows, indent=1).encode(),
+        "a.jsonl.zst": packed["zst"](lines),
+        "bad.jsonl": lines + b"{bad\n" + lines[: lines.index(b"\n") + 1],
+        "bad.csv": file.getvalue().encode() + b"1\n",
         "a.parquet": parquet(table, row_group_size=500, compression="none"),
-        "nested.parquet": parquet(nested, row_group_size=500, compression="none"), "a.arrow": arrow(nested),
-        "z.arrow": arrow(table, compression="zstd"), "a.arrows": arrow(table, pa.ipc.new_stream),
+        "nested.parquet": parquet(nested, row_group_size=500, compression="none"),
+        "a.arrow": arrow(nested),
+        "z.arrow": arrow(table, compression="zstd"),
+        "a.arrows": arrow(table, pa.ipc.new_stream),
         **{f"packed/a.{name}": pack(text[:20_000]) for name, pack in packed.items()},
-    }  # fmt: skip
+    }
 
 
 class Twins:
@@ -113,9 +123,12 @@ WAYS = ["-j 0 --split 70K", "-j 2 --split 50K --memory 400M", "-j 2"]
 
 @pytest.mark.parametrize(
     "command",
-    [pytest.param(f"{one} {way}", marks=[SOAK] * (place != (at % 5 == 1)))
-     for at, one in enumerate(COMMANDS) for place, way in enumerate(WAYS)],
-)  # fmt: skip
+    [
+        pytest.param(f"{one} {way}", marks=[SOAK] * (place != (at % 5 == 1)))
+        for at, one in enumerate(COMMANDS)
+        for place, way in enumerate(WAYS)
+    ],
+)
 def test_jobs(filled, shell, command):
     filled.same(shell, command)
 
@@ -208,9 +221,12 @@ ODD_COLUMNS = {
 
 @pytest.mark.parametrize(
     ("write", "case"),
-    [pytest.param(write, case, marks=[SOAK] * (write is arrow or case != "another field"))
-     for write in (parquet, arrow) for case in ODD_COLUMNS],
-)  # fmt: skip
+    [
+        pytest.param(write, case, marks=[SOAK] * (write is arrow or case != "another field"))
+        for write in (parquet, arrow)
+        for case in ODD_COLUMNS
+    ],
+)
 def test_a_columnar_object_outside_the_sample_loses_nothing(twins, shell, write, case):
     usual, odd, schema = ODD_COLUMNS[case]
     twins.put(many(".data", write(usual), write(odd)))
@@ -254,8 +270,10 @@ def test_a_small_object_costs_one_request(twins, shell, proxy):
 
 def test_only_needed_columns_and_row_groups_are_fetched(twins, shell, proxy):
     rng, count = random.Random(1), 80_000
-    noise = {f"c{at}": pa.Array.from_buffers(pa.int64(), count, [None, pa.py_buffer(rng.randbytes(8 * count))])
-             for at in range(8)}  # fmt: skip
+    noise = {
+        f"c{at}": pa.Array.from_buffers(pa.int64(), count, [None, pa.py_buffer(rng.randbytes(8 * count))])
+        for at in range(8)
+    }
     twins.server.put("a.parquet", parquet({"id": range(count), **noise}, row_group_size=20_000, use_dictionary=False))
     script = 'import sys, mrcore as mr\nrows = mr.read_parquet(sys.argv[1]).where(mr.col("id") >= 60_000)\n'
     shell.write("job.py", f'{script}print(rows.agg(m=mr.max("c3")).collect(mr.Inline()))'.encode())

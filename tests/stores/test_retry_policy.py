@@ -87,11 +87,23 @@ def test_nested_loops_do_not_multiply(outage):
 @pytest.mark.parametrize(
     ("status", "code", "is_repeated"),
     [
-        (400, "RequestTimeout", True), (409, "ConditionalRequestConflict", True), (409, "OperationAborted", True),
-        (200, "InternalError", True), (408, "", True), (429, "", True), (500, "", True), (502, "", True),
-        (503, "ServerBusy", True), (400, "InvalidArgument", False), (403, "AccessDenied", False), (404, "", False),
-        (409, "BlobArchived", False), (412, "", False), (501, "NotImplemented", False), (507, "", False),
+        (400, "RequestTimeout", True),
+        (409, "ConditionalRequestConflict", True),
+        (409, "OperationAborted", True),
+        (200, "InternalError", True),
+        (408, "", True),
+        (429, "", True),
+        (500, "", True),
+        (502, "", True),
+        (503, "ServerBusy", True),
+        (400, "InvalidArgument", False),
+        (403, "AccessDenied", False),
+        (404, "", False),
+        (409, "BlobArchived", False),
+        (412, "", False),
+        (501, "NotImplemented", False),
+        (507, "", False),
     ],
-)  # fmt: skip
+)
 def test_which_answers_are_repeated(status, code, is_repeated):
     assert isinstance(error_for(status, code), TransientError) == is_repeated

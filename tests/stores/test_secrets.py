@@ -57,9 +57,13 @@ def session_keys(store):
     import botocore.session
 
     service = botocore.session.Session().create_client(
-        "sts", "us-east-1", endpoint_url=store.endpoint, aws_access_key_id=KEY_ID, aws_secret_access_key=SECRET,
+        "sts",
+        "us-east-1",
+        endpoint_url=store.endpoint,
+        aws_access_key_id=KEY_ID,
+        aws_secret_access_key=SECRET,
         config=botocore.config.Config(proxies={}),
-    )  # fmt: skip
+    )
     keys = service.assume_role(RoleArn="arn:xxx:xxx:xxx:xxxx", RoleSessionName="test")["Credentials"]
     names = {"ACCESS_KEY_ID": "AccessKeyId", "SECRET_ACCESS_KEY": "SecretAccessKey", "SESSION_TOKEN": "SessionToken"}
     return {f"AWS_{name}": keys[key] for name, key in names.items()}
@@ -74,10 +78,15 @@ def account_signature():
     return fields | {"sig": base64.b64encode(signature).decode()}
 
 
-@pytest.mark.parametrize(("server", "kind"), [
-    ("minio", "session"), ("minio", "signed"),
-    *[pytest.param("azurite", kind, marks=pytest.mark.soak) for kind in ("sas", "key")],
-], indirect=["server"])  # fmt: skip
+@pytest.mark.parametrize(
+    ("server", "kind"),
+    [
+        ("minio", "session"),
+        ("minio", "signed"),
+        *[pytest.param("azurite", kind, marks=pytest.mark.soak) for kind in ("sas", "key")],
+    ],
+    indirect=["server"],
+)
 def test_jobs_that_succeed_and_fail(server, shell, tmp_path, kind):
     server.put("good", b"a\nb\n")
     server.put("bad", b"fail\n")
@@ -111,14 +120,24 @@ def test_jobs_that_succeed_and_fail(server, shell, tmp_path, kind):
     assert_nowhere(secrets, places | {f"command {at}": one.out + one.err for at, one in enumerate(said)})
 
 
-@pytest.mark.parametrize("words", [
-    ["wordcount", "--store=s3://b,secret_access_key=hidden"], ["sort", "--store=az://b,sas-token=hidden"],
-    ["wordcount", "--store=s3://b,endpoint=http://me:hidden@127.0.0.1:1"], ["wordcount", "--store=http://h,query=hidden"],
-    ["wordcount", "sftp://me:hidden@127.0.0.1:1/x"], ["wordcount", "http://hidden@127.0.0.1:1/x"],
-    ["wordcount", "az://b/x?sv=1&sig=hidden"], ["wordcount", "-o", "az://b/x?sv=1&sig=hidden"],
-    ["wordcount", "--tmp=http://127.0.0.1:1/x?hidden"], ["inspect", "x", "http://127.0.0.1:1/x?hidden"],
-    ["serve", "--allow=http://127.0.0.1:1/x?hidden"], ["doctor", "--store=s3://b,session_token=hidden", "s3://b"],
-], ids=" ".join)  # fmt: skip
+@pytest.mark.parametrize(
+    "words",
+    [
+        ["wordcount", "--store=s3://b,secret_access_key=hidden"],
+        ["sort", "--store=az://b,sas-token=hidden"],
+        ["wordcount", "--store=s3://b,endpoint=http://me:hidden@127.0.0.1:1"],
+        ["wordcount", "--store=http://h,query=hidden"],
+        ["wordcount", "sftp://me:hidden@127.0.0.1:1/x"],
+        ["wordcount", "http://hidden@127.0.0.1:1/x"],
+        ["wordcount", "az://b/x?sv=1&sig=hidden"],
+        ["wordcount", "-o", "az://b/x?sv=1&sig=hidden"],
+        ["wordcount", "--tmp=http://127.0.0.1:1/x?hidden"],
+        ["inspect", "x", "http://127.0.0.1:1/x?hidden"],
+        ["serve", "--allow=http://127.0.0.1:1/x?hidden"],
+        ["doctor", "--store=s3://b,session_token=hidden", "s3://b"],
+    ],
+    ids=" ".join,
+)
 def test_a_command_with_a_secret_is_refused_without_a_trace_of_it(shell, tmp_path, words):
     shell.env["XDG_STATE_HOME"] = str(tmp_path / "state")
     done = shell.run(*words, *["-v"] * (words[0] not in ("doctor", "sort")))
@@ -139,8 +158,10 @@ def test_the_service(server, tmp_path, monkeypatch):
         assert answers[0].is_problem(400, "usage", "signed query")
         job = {"verb": "run", "file": "job.py", "bundle": service.ask("POST", "blobs", JOB).json["blob"]}
         job |= {"arguments": [os.fspath(service.data)], "options": {"max-attempts": 1}, "resources": {"workers": 1}}
-        ids = [service.submit(**job, inputs=[f"{server.url}/{key}"], output=f"{server.url}/{key}-out")
-               for key in ("good", "bad")]  # fmt: skip
+        ids = [
+            service.submit(**job, inputs=[f"{server.url}/{key}"], output=f"{server.url}/{key}-out")
+            for key in ("good", "bad")
+        ]
         assert [service.ended(identity)["state"] for identity in ids] == ["succeeded", "failed"]
         paths = [f"jobs/{identity}{more}" for identity in ids for more in ("", "/events", "/attempts", "/logs")]
         answers += [service.ask("GET", path) for path in (*paths, f"jobs/{ids[0]}/trace", "jobs", "audit", "verbs")]

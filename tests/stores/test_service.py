@@ -14,30 +14,68 @@ from tests.stores.servers import SECRET
 ROOTS = ["s3://b/team", "abfss://c@ours.dfs.core.windows.net/d", "https://files.example/pub", "hdfs:///data"]
 
 
-@pytest.mark.parametrize(("given", "url"), [
-    ("s3://b/team", None), ("s3://b/team/*/x?.csv", None), ("https://files.example/pub/a%20b", None),
-    ("hdfs:///data/x", None), ("S3A://b/team/x/", "s3://b/team/x/"),
-    ("az://c@ours.dfs.core.windows.net/d/x", "abfss://c@ours.dfs.core.windows.net/d/x"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("given", "url"),
+    [
+        ("s3://b/team", None),
+        ("s3://b/team/*/x?.csv", None),
+        ("https://files.example/pub/a%20b", None),
+        ("hdfs:///data/x", None),
+        ("S3A://b/team/x/", "s3://b/team/x/"),
+        ("az://c@ours.dfs.core.windows.net/d/x", "abfss://c@ours.dfs.core.windows.net/d/x"),
+    ],
+)
 def test_a_url_under_a_prefix_gets_its_scheme(given, url):
     assert Allowed(ROOTS).resolve(given) == (url or given)
 
 
-@pytest.mark.parametrize(("given", "status"), [
-    *[(url, 403) for url in (
-        "s3://b/team2", "s3://b/team*", "s3://b/*/x", "s3://*/team/x", "s3://b", "gs://b/team/x", "hdfs://host/data/x",
-        "abfss://c@theirs.example/d/x", "abfss://c@ours.dfs.core.windows.net.example/d/x", "http://files.example/pub/x",
-        "https://files.example:8443/pub/x", "https://2@files.example/pub/x", "relative", "/data/x",
-    )],
-    *[(url, 400) for url in (
-        "s3://b/team/../x", "s3://b/team//x", "s3:/b/team/x", "file:///data/x", "zip::s3://b/team/x",
-        "s3://b/team/x?a=1&sig=hidden", "https://files.example/pub/../x", "https://files.example/pub/%2E%2e/x",
-        "https://files.example/pub/..%2Fx", "https://files.example/pub/%252e%252e/x", "https://files.example/pub/..\\x",
-        "https://files.example/pub/..;/x", "https://files.example/pub/.\t./x", "https://files.example/pub/..#x",
-        "https://files.example/pub/x?hidden", "https://u:hidden@files.example/pub/x",
-        "https://hidden@files.example/pub/x", "https://files.example@other.example/pub/x",
-    )],
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("given", "status"),
+    [
+        *[
+            (url, 403)
+            for url in (
+                "s3://b/team2",
+                "s3://b/team*",
+                "s3://b/*/x",
+                "s3://*/team/x",
+                "s3://b",
+                "gs://b/team/x",
+                "hdfs://host/data/x",
+                "abfss://c@theirs.example/d/x",
+                "abfss://c@ours.dfs.core.windows.net.example/d/x",
+                "http://files.example/pub/x",
+                "https://files.example:8443/pub/x",
+                "https://2@files.example/pub/x",
+                "relative",
+                "/data/x",
+            )
+        ],
+        *[
+            (url, 400)
+            for url in (
+                "s3://b/team/../x",
+                "s3://b/team//x",
+                "s3:/b/team/x",
+                "file:///data/x",
+                "zip::s3://b/team/x",
+                "s3://b/team/x?a=1&sig=hidden",
+                "https://files.example/pub/../x",
+                "https://files.example/pub/%2E%2e/x",
+                "https://files.example/pub/..%2Fx",
+                "https://files.example/pub/%252e%252e/x",
+                "https://files.example/pub/..\\x",
+                "https://files.example/pub/..;/x",
+                "https://files.example/pub/.\t./x",
+                "https://files.example/pub/..#x",
+                "https://files.example/pub/x?hidden",
+                "https://u:hidden@files.example/pub/x",
+                "https://hidden@files.example/pub/x",
+                "https://files.example@other.example/pub/x",
+            )
+        ],
+    ],
+)
 def test_other_urls_are_refused_without_their_secrets(given, status):
     with pytest.raises(Refusal) as caught:
         Allowed(ROOTS).resolve(given)
@@ -98,15 +136,30 @@ def test_a_client_gets_the_url_of_the_output_and_its_settings_stay_with_it(serve
     assert service.ask("GET", f"jobs/{result.id}/output/part-00000").is_problem(409, "in_store")
 
 
-@pytest.mark.parametrize(("more", "said"), [
-    ({"options": {"store": ["s3://,endpoint=http://127.0.0.1:1"]}}, "cannot configure stores"),
-    ({"arguments": ["https://files.example/x?X-Amz-Signature=hidden"]}, "signed query"),
-    ({"name": "sftp://me:hidden@files.example/x"}, "password"),
-    *[({"env": {name: "hidden"}}, f"the variable {name}") for name in (
-        "AWS_ENDPOINT_URL", "AWS_PROFILE", "AWS_REGION", "AZURE_STORAGE_CONNECTION_STRING", "https_proxy", "HOME",
-        "HF_ENDPOINT", "SSL_CERT_FILE", "HADOOP_CONF_DIR", "GOOGLE_APPLICATION_CREDENTIALS", "FSSPEC_SFTP",
-    )],
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("more", "said"),
+    [
+        ({"options": {"store": ["s3://,endpoint=http://127.0.0.1:1"]}}, "cannot configure stores"),
+        ({"arguments": ["https://files.example/x?X-Amz-Signature=hidden"]}, "signed query"),
+        ({"name": "sftp://me:hidden@files.example/x"}, "password"),
+        *[
+            ({"env": {name: "hidden"}}, f"the variable {name}")
+            for name in (
+                "AWS_ENDPOINT_URL",
+                "AWS_PROFILE",
+                "AWS_REGION",
+                "AZURE_STORAGE_CONNECTION_STRING",
+                "https_proxy",
+                "HOME",
+                "HF_ENDPOINT",
+                "SSL_CERT_FILE",
+                "HADOOP_CONF_DIR",
+                "GOOGLE_APPLICATION_CREDENTIALS",
+                "FSSPEC_SFTP",
+            )
+        ],
+    ],
+)
 def test_a_submitter_says_nothing_about_how_stores_are_reached(served, more, said):
     service = served[0]
     job = {"file": "job.py", "bundle": service.ask("POST", "blobs", b"x = 1\n").json["blob"]}

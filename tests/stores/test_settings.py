@@ -36,13 +36,18 @@ def test_the_option_has_settings_and_options():
 @pytest.mark.parametrize(
     ("text", "said"),
     [
-        ("bucket,region=r", "must be a URL"), ("s3://b,endpoint=host:9000", "invalid endpoint"),
-        ("s3://b,endpoint=http://u:hidden@host", "invalid endpoint"), ("s3://b,region=", "non-empty"),
-        ("s3://b,secret_access_key=hidden", "takes no secret_access_key"), ("s3://b,anonymus", "anonymous"),
-        ("s3://b,forward=perhaps", "true or false"), ("s3://b,anonymous,profile=p", "uses no profile"),
-        ("s3://b/*,region=r", "no pattern"), ("s3://u:hidden@b,region=r", "password"),
+        ("bucket,region=r", "must be a URL"),
+        ("s3://b,endpoint=host:9000", "invalid endpoint"),
+        ("s3://b,endpoint=http://u:hidden@host", "invalid endpoint"),
+        ("s3://b,region=", "non-empty"),
+        ("s3://b,secret_access_key=hidden", "takes no secret_access_key"),
+        ("s3://b,anonymus", "anonymous"),
+        ("s3://b,forward=perhaps", "true or false"),
+        ("s3://b,anonymous,profile=p", "uses no profile"),
+        ("s3://b/*,region=r", "no pattern"),
+        ("s3://u:hidden@b,region=r", "password"),
     ],
-)  # fmt: skip
+)
 def test_an_invalid_option_is_refused(text, said):
     with pytest.raises(UsageError, match=said) as raised:
         configure_from_text(text)
@@ -52,7 +57,7 @@ def test_an_invalid_option_is_refused(text, said):
 @pytest.mark.parametrize(
     ("arguments", "said"),
     [({"options": {"a": object()}}, "a dict"), ({"region": 1}, "str"), ({"anonymous": "false"}, "True or")],
-)  # fmt: skip
+)
 def test_an_invalid_argument_is_refused(arguments, said):
     with pytest.raises(UsageError, match=said):
         mr.configure_store("s3://b", **arguments)
@@ -61,7 +66,7 @@ def test_an_invalid_argument_is_refused(arguments, said):
 @pytest.mark.parametrize(
     ("url", "said"),
     [("s3:///a", "no bucket"), ("s3://b/a/../c", "as a name"), ("file:///a", "path: /a"), ("s3://b/\n", "control")],
-)  # fmt: skip
+)
 def test_an_invalid_url_is_refused(url, said):
     with pytest.raises(UsageError, match=said):
         mr.read_text(url)

@@ -68,10 +68,13 @@ def test_rights_on_one_prefix_are_enough(bucket, proxy, shell, output):
 
 @pytest.mark.parametrize(
     ("output", "denied"),
-    [("one.txt", lambda request: request.method == "PUT"), ("out/", lambda request: request.method == "PUT"),
-     ("out/", is_delete)],
+    [
+        ("one.txt", lambda request: request.method == "PUT"),
+        ("out/", lambda request: request.method == "PUT"),
+        ("out/", is_delete),
+    ],
     ids=["a single file", "parts", "replacing parts"],
-)  # fmt: skip
+)
 def test_missing_rights_fail_before_the_work(bucket, proxy, shell, output, denied):
     program = f"""\
 import sys, mrcore as mr
@@ -217,9 +220,15 @@ def test_an_unsupported_kind_of_credential_is_named(shell, kind):
 
 @pytest.mark.parametrize(
     "option",
-    ["sse_kms_key_id=alias/a", "aws_sse_bucket_key_enabled=true", "authority_host=h", "proxy_url=http://proxy:3128",
-     "federated_token_file=/run/token", "hadoop.security.authentication=kerberos"],
-)  # fmt: skip
+    [
+        "sse_kms_key_id=alias/a",
+        "aws_sse_bucket_key_enabled=true",
+        "authority_host=h",
+        "proxy_url=http://proxy:3128",
+        "federated_token_file=/run/token",
+        "hadoop.security.authentication=kerberos",
+    ],
+)
 def test_what_is_no_secret_may_be_an_argument(monkeypatch, option):
     monkeypatch.setenv(STORES_VARIABLE, "")
     configure_from_text(f"s3://b,{option}")
@@ -253,9 +262,11 @@ def test_a_worker_encrypts_as_its_driver_does(bucket, proxy, monkeypatch, option
     proxy.answer(403, "AccessDenied", times=None)  # this MinIO has no KMS
     url = f"{bucket.url}/a"
     for write in (
-        lambda: access.put(url, b"small"), lambda: access.put(url, bytes(11 << 20)), lambda: access.put_new(url, b""),
+        lambda: access.put(url, b"small"),
+        lambda: access.put(url, bytes(11 << 20)),
+        lambda: access.put_new(url, b""),
         lambda: access.move(url, f"{url}2"),
-    ):  # fmt: skip
+    ):
         with pytest.raises(mr.OutputExistsError):
             write()
     assert len(proxy.requests) == 4 and is_copy(proxy.requests[-1]) and "private" not in sent

@@ -25,10 +25,25 @@ def test_a_word_count_has_the_parts_of_a_local_one(shell, server):
         shell.write(name, content)
     for place in server.url, ".":
         succeed(
-            shell, "streaming", "-D", "mapreduce.job.maps=7", "-files", f"{place}/bin/words#map,{place}/bin/sum",
-            "-input", f"{place}/in", "-output", f"{place}/out", "-mapper", "map", "-combiner", "sum", "-reducer", "sum",
-            "-numReduceTasks", "3",
-        )  # fmt: skip
+            shell,
+            "streaming",
+            "-D",
+            "mapreduce.job.maps=7",
+            "-files",
+            f"{place}/bin/words#map,{place}/bin/sum",
+            "-input",
+            f"{place}/in",
+            "-output",
+            f"{place}/out",
+            "-mapper",
+            "map",
+            "-combiner",
+            "sum",
+            "-reducer",
+            "sum",
+            "-numReduceTasks",
+            "3",
+        )
     expected = parts_of({path.name: path.read_bytes() for path in (shell.folder / "out").iterdir()})
     assert parts_of(stored(server, "out")) == expected and b"sand\t4\n" in expected["part-00000"]
 
@@ -39,9 +54,17 @@ def test_a_mapper_gets_the_url_of_its_input(shell, server):
     server.put("in/b.txt", b"x\n")
     shell.write("map", sh('cat >/dev/null; echo "$map_input_file"').encode())
     succeed(
-        shell, "streaming", "-input", f"{server.url}/in/{{a,b}}.txt", "-output", f"{server.url}/out", "-mapper", "map",
-        "-reducer", "NONE",
-    )  # fmt: skip
+        shell,
+        "streaming",
+        "-input",
+        f"{server.url}/in/{{a,b}}.txt",
+        "-output",
+        f"{server.url}/out",
+        "-mapper",
+        "map",
+        "-reducer",
+        "NONE",
+    )
     assert parts_of(stored(server, "out")) == {
         "part-00000": f"{server.url}/in/a.txt\t\n".encode(),
         "part-00001": f"{server.url}/in/b.txt\t\n".encode(),

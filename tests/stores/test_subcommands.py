@@ -52,14 +52,27 @@ def run(shell, store):
     return run
 
 
-@pytest.mark.parametrize("line", [
-    "top 2 @/text/*.txt", "join --on k @/left.csv @/right.csv", "convert --to jsonl --schema @/the~schema @/left.csv",
-    "sort -m @/right.csv @/text/b.txt",
-    *[pytest.param(line, marks=pytest.mark.soak) for line in (
-        "wordcount @/text", "ngrams -n 2 @/text", "distinct @/text", "run job.py @/text -j0",
-        "aggregate --by k --agg sum:v @/left.csv", "join --on k left.csv @/right.csv", "sort @/text/a.txt @/text/b.txt",
-    )],
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "line",
+    [
+        "top 2 @/text/*.txt",
+        "join --on k @/left.csv @/right.csv",
+        "convert --to jsonl --schema @/the~schema @/left.csv",
+        "sort -m @/right.csv @/text/b.txt",
+        *[
+            pytest.param(line, marks=pytest.mark.soak)
+            for line in (
+                "wordcount @/text",
+                "ngrams -n 2 @/text",
+                "distinct @/text",
+                "run job.py @/text -j0",
+                "aggregate --by k --agg sum:v @/left.csv",
+                "join --on k left.csv @/right.csv",
+                "sort @/text/a.txt @/text/b.txt",
+            )
+        ],
+    ],
+)
 def test_a_job_from_store_to_store_gives_the_bytes_of_a_local_one(run, store, line):
     expected = run(line, here=True)
     assert expected.status == 0 and expected.out
@@ -132,19 +145,34 @@ def test_a_dataset_is_put_from_a_store(shell, run, store, tmp_path):
         assert (shell.folder / "back" / name).read_bytes() == store.get(key)
 
 
-@pytest.mark.parametrize("line", [
-    "verify URL out", "verify receipt URL", "stream inspect URL", "view list URL",
-    "view show URL", "view rebuild URL", "jobs output last -o URL", "cluster get name URL", "worker --dir URL",
-    "serve --views URL", "serve --state URL", "sort -T URL", "wordcount --follow URL", "submit wordcount x --tmp URL",
-    "token new --token-file URL",
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "line",
+    [
+        "verify URL out",
+        "verify receipt URL",
+        "stream inspect URL",
+        "view list URL",
+        "view show URL",
+        "view rebuild URL",
+        "jobs output last -o URL",
+        "cluster get name URL",
+        "worker --dir URL",
+        "serve --views URL",
+        "serve --state URL",
+        "sort -T URL",
+        "wordcount --follow URL",
+        "submit wordcount x --tmp URL",
+        "token new --token-file URL",
+    ],
+)
 def test_a_url_for_a_local_place_gives_one_line(shell, line):
     assert shell.run(*line.replace("URL", "s3://b/x").split()).failed(2, "cannot be a URL: s3://b/x: use a local path")
     assert os.listdir(shell.folder) == []
 
 
-@pytest.mark.parametrize("line", ["wordcount -o s3:/b/x", "sort -o s3:/b/x/", "convert --skipped s3:/b/x",
-                                  "wordcount s3:/b/x"])  # fmt: skip
+@pytest.mark.parametrize(
+    "line", ["wordcount -o s3:/b/x", "sort -o s3:/b/x/", "convert --skipped s3:/b/x", "wordcount s3:/b/x"]
+)
 def test_a_url_that_has_lost_a_slash_makes_no_folder(shell, line):
     assert shell.run(*line.split()).failed(2, "a URL needs two slashes: write s3://b/x")
     assert os.listdir(shell.folder) == []

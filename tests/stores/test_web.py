@@ -45,9 +45,12 @@ class Site(http.server.BaseHTTPRequestHandler):
             return self.answer(*((302, b"", {"Location": data}) if isinstance(data, str) else (data, b"no", {})))
         tag, headers = zlib.crc32(data), dict(site.headers)
         headers |= {
-            "strong": {"ETag": f'"{tag}"'}, "weak": {"ETag": f'W/"{tag}"'}, "unquoted": {"ETag": str(tag)},
-            "time": {"Last-Modified": email.utils.formatdate(tag >> 2, usegmt=True)}, None: {},
-        }[site.validator]  # fmt: skip
+            "strong": {"ETag": f'"{tag}"'},
+            "weak": {"ETag": f'W/"{tag}"'},
+            "unquoted": {"ETag": str(tag)},
+            "time": {"Last-Modified": email.utils.formatdate(tag >> 2, usegmt=True)},
+            None: {},
+        }[site.validator]
         if (wanted := self.headers["If-Match"]) and (wanted != headers.get("ETag") or site.validator == "weak"):
             return self.answer(412, b"", {})
         if not (site.has_ranges and self.headers["Range"]):
@@ -251,12 +254,30 @@ def test_the_remedy_for_a_self_signed_certificate_works(shell, tmp_path, is_auth
     key, certificate = tmp_path / "key.pem", tmp_path / "certificate.pem"
     subprocess.run(
         [
-            "openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-keyout", key,
-            "-out", certificate, "-subj", "/CN=site", "-addext", "subjectAltName=IP:127.0.0.1", "-config", os.devnull,
-            "-addext", f"basicConstraints=CA:{is_authority}",
+            "openssl",
+            "req",
+            "-x509",
+            "-newkey",
+            "ec",
+            "-pkeyopt",
+            "ec_paramgen_curve:P-256",
+            "-nodes",
+            "-keyout",
+            key,
+            "-out",
+            certificate,
+            "-subj",
+            "/CN=site",
+            "-addext",
+            "subjectAltName=IP:127.0.0.1",
+            "-config",
+            os.devnull,
+            "-addext",
+            f"basicConstraints=CA:{is_authority}",
         ],
-        check=True, capture_output=True,
-    )  # fmt: skip
+        check=True,
+        capture_output=True,
+    )
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     tls.load_cert_chain(certificate, key)
     with serving(tls=tls) as site:

@@ -70,11 +70,17 @@ def test_values_of_partitions_that_need_escapes(sh, server):
 
 
 @on_minio
-@pytest.mark.parametrize("words", [
-    ("wordcount", "empty"), ("convert", "header.csv", "--partition-by", "k"),
-    ("wordcount", "in.csv", "--top", "3"), ("index", "in.csv", "-R", "2", "--output-compression", "gzip"),
-    ("convert", "bad.csv", "--skip-bad", "1"),
-], ids=["empty", "no partitions", "top", "compressed", "skipped rows"])  # fmt: skip
+@pytest.mark.parametrize(
+    "words",
+    [
+        ("wordcount", "empty"),
+        ("convert", "header.csv", "--partition-by", "k"),
+        ("wordcount", "in.csv", "--top", "3"),
+        ("index", "in.csv", "-R", "2", "--output-compression", "gzip"),
+        ("convert", "bad.csv", "--skip-bad", "1"),
+    ],
+    ids=["empty", "no partitions", "top", "compressed", "skipped rows"],
+)
 def test_other_results(sh, server, words):
     sh.write("empty", b""), sh.write("header.csv", b"k,n\n"), sh.write("bad.csv", rows(50) + b"a,1,2\n")
     assert ("_skipped.jsonl" in same_output(sh, server, *words)) == ("bad.csv" in words)
@@ -104,9 +110,11 @@ def test_places_that_are_refused(sh, server):
         (f"{url}/in", f"{url}/in/out", "output is inside the input"),
         (f"{url}/in/*.csv", f"{url}/in", "input is inside the output"),
         (f"{url}/in/a.csv", f"{url}/in/a.csv", "input file is output file"),
-        ("in.csv", f"{url}/file", "output is an object"), ("in.csv", f"{url}/d.csv", "prefix of other objects"),
-        ("in.csv", f"{url}/spark", "no mrcore manifest lists it"), ("in.csv", "s3://absent/out", "no such bucket"),
-    ]:  # fmt: skip
+        ("in.csv", f"{url}/file", "output is an object"),
+        ("in.csv", f"{url}/d.csv", "prefix of other objects"),
+        ("in.csv", f"{url}/spark", "no mrcore manifest lists it"),
+        ("in.csv", "s3://absent/out", "no such bucket"),
+    ]:
         assert sh.run("convert", source, "-o", output, "--overwrite").failed(4, said)
     assert {key: server.get(key) for key in server.keys("")} == objects
 

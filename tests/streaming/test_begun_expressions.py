@@ -21,20 +21,25 @@ def one(row) -> int:
 PROGRAMS = {  # with the steps and the first row that 0.10.0 has for them
     "total": (
         lambda rows: rows.select(x=(DAYS + SECONDS).dt.total_hours()),
-        "select(x=dt.total_of_seconds((((b - a) + (t - s)) * 86400.0), 'h', False))", 259_248,
+        "select(x=dt.total_of_seconds((((b - a) + (t - s)) * 86400.0), 'h', False))",
+        259_248,
     ),
     "columns": (
         lambda rows: rows.select(d=DAYS, e=SECONDS).select(x=(col("d") + col("e")).dt.total_hours()),
-        "select(d=(b - a), e=(t - s)).select(x=dt.total((d + e), 'h', False))", 3,
+        "select(d=(b - a), e=(t - s)).select(x=dt.total((d + e), 'h', False))",
+        3,
     ),
     "casts": (
         lambda rows: rows.select(x=col("n").cast(mr.Int8) + col("n").cast(mr.Int8, strict=True)),
-        "select(x=(to_int(n) + to_int(n)))", 600,
+        "select(x=(to_int(n) + to_int(n)))",
+        600,
     ),
     "function": (
-        lambda rows: rows.select(f=one, x=DAYS + SECONDS), "select(f=one, x=(to_float((b - a)) + (t - s)))", 10_802
+        lambda rows: rows.select(f=one, x=DAYS + SECONDS),
+        "select(f=one, x=(to_float((b - a)) + (t - s)))",
+        10_802,
     ),
-}  # fmt: skip
+}
 
 
 @pytest.fixture(autouse=True)

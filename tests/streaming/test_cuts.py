@@ -26,9 +26,11 @@ def test_rows_before_a_cut_and_behind_it(tmp_path, workers):
     write(files / "b.csv", 500, 300)
     rows = program(files, follow=True).where(mr.col("user") != "u3")
     stream = rows.submit(
-        mr.ForEachEpoch(lambda epoch, found: seen.update({epoch: list(found)})), state=tmp_path / "state", epoch="1ms",
+        mr.ForEachEpoch(lambda epoch, found: seen.update({epoch: list(found)})),
+        state=tmp_path / "state",
+        epoch="1ms",
         executor=mr.Local(workers=workers),
-    )  # fmt: skip
+    )
     while sum(map(len, list(seen.values()))) < 600 and stream.status == "running":
         pass
     write(files / "b.csv", 800, 10_000)

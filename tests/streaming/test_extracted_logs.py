@@ -56,11 +56,14 @@ def check_like_batch(tmp_path: Path, make: Any) -> None:
     assert rows_in(tmp_path / "out") == rows_in(tmp_path / "batch") != []
 
 
-@pytest.mark.parametrize(("query", "kinds"), [
-    (lambda rows: by_minute(rows, mr.col("path").str.replace_all(r"\d", "N")), [Aggregate]),
-    (lambda rows: rows.where(mr.col("path").str.contains(r"^/[12]")), []),
-    (lambda rows: by_minute(rows.filter(lambda row: row["user"] != "a"), mr.col("user")), [Functions, Aggregate]),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("query", "kinds"),
+    [
+        (lambda rows: by_minute(rows, mr.col("path").str.replace_all(r"\d", "N")), [Aggregate]),
+        (lambda rows: rows.where(mr.col("path").str.contains(r"^/[12]")), []),
+        (lambda rows: by_minute(rows.filter(lambda row: row["user"] != "a"), mr.col("user")), [Functions, Aggregate]),
+    ],
+)
 def test_a_stream_gives_the_rows_of_a_batch_job(tmp_path: Path, query: Any, kinds: list[type]) -> None:
     def make(**how: Any) -> Any:
         return query(mr.read_text(tmp_path / "log", **how).extract(LINE))

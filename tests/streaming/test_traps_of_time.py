@@ -168,9 +168,14 @@ def test_times_before_1970_and_one_from_the_future_do_no_harm(tmp_path):
     counts(tmp_path).write_csv(tmp_path / "batch", executor=mr.Inline())
     assert lines_of(tmp_path / "out") == lines_of(tmp_path / "batch")
     assert [line.split(",")[0] for line in lines_of(tmp_path / "out")] == [
-        "0001-01-01T00:00:00", "1969-12-31T23:59:40", "1969-12-31T23:59:50", "1970-01-01T00:00:00",
-        "1970-01-01T00:00:10", "2099-01-01T00:00:00", "9999-12-31T23:59:50",
-    ]  # fmt: skip
+        "0001-01-01T00:00:00",
+        "1969-12-31T23:59:40",
+        "1969-12-31T23:59:50",
+        "1970-01-01T00:00:00",
+        "1970-01-01T00:00:10",
+        "2099-01-01T00:00:00",
+        "9999-12-31T23:59:50",
+    ]
 
 
 @pytest.mark.slow

@@ -16,10 +16,15 @@ JOB = "20261121-213210-7f3a2c"
 def file_of(events, form, state="succeeded", status=None, about=None):
     """Yields the pieces of the trace of events, each of which is time, name and fields."""
     job = SimpleNamespace(
-        id=JOB, state=state, about=about or {}, status=lambda: status or {}, elapsed_s=lambda state: 1.0,
-        events=lambda: (Event(*event) for event in events), summary=lambda: SimpleNamespace(what="run job.py"),
+        id=JOB,
+        state=state,
+        about=about or {},
+        status=lambda: status or {},
+        elapsed_s=lambda state: 1.0,
+        events=lambda: (Event(*event) for event in events),
+        summary=lambda: SimpleNamespace(what="run job.py"),
         read_log=lambda worker, start, stop: (),
-    )  # fmt: skip
+    )
     return trace_file(job, form, stamp_text)
 
 

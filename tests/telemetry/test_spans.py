@@ -22,18 +22,21 @@ from tests.telemetry.made_records import (
 
 TRACE = (0, "trace", {"trace": "ab" * 16, "parent": "cd" * 8, "unix_ns": 10**18, "verb": "run", "host": "here"})
 FETCHES = [["a:1", 1, 4, 70, True, ""], ["b:1", 2, 900, 0, False, "unreachable"]]
-STORY = sorted([
-    TRACE,
-    (1, "worker", {"worker": "w1", "pid": 0, "host": "there"}),
-    (2, "phase", {"name": "map", "step": "p0", "stage": 0, "tasks": 2}),
-    *attempt("p0.0.0.0", 10, 20, "failed", error="no \udcff way", error_type="UserCodeError"),
-    *attempt("p0.0.0.1", 30, 40, "lost"),
-    *attempt("p0.0.0.2", 50, 60, bytes_in=7, pid=9, spans=[["run", 4, 6], ["sync", 6, 8]], fetches=FETCHES),
-    (55, "note", {"attempt": "p0.0.0.2", "kind": "log", "text": "half"}),
-    *attempt("p0.0.1.0", 11, 90, "cancelled"),
-    *attempt("p0.0.1.1", 70, 80, worker="w2", speculative=True),
-    (99, "ended", {"outcome": "succeeded"}),
-], key=lambda event: event[0])  # fmt: skip
+STORY = sorted(
+    [
+        TRACE,
+        (1, "worker", {"worker": "w1", "pid": 0, "host": "there"}),
+        (2, "phase", {"name": "map", "step": "p0", "stage": 0, "tasks": 2}),
+        *attempt("p0.0.0.0", 10, 20, "failed", error="no \udcff way", error_type="UserCodeError"),
+        *attempt("p0.0.0.1", 30, 40, "lost"),
+        *attempt("p0.0.0.2", 50, 60, bytes_in=7, pid=9, spans=[["run", 4, 6], ["sync", 6, 8]], fetches=FETCHES),
+        (55, "note", {"attempt": "p0.0.0.2", "kind": "log", "text": "half"}),
+        *attempt("p0.0.1.0", 11, 90, "cancelled"),
+        *attempt("p0.0.1.1", 70, 80, worker="w2", speculative=True),
+        (99, "ended", {"outcome": "succeeded"}),
+    ],
+    key=lambda event: event[0],
+)
 
 
 def spans_of(events, **how):
@@ -50,10 +53,16 @@ def test_a_job_has_stages_tasks_attempts_and_their_parts():
     assert [len(named(spans, kind)) for kind in kinds] == [1, 2, 5, 2, 1, 1]
     done = named(spans, "attempt")[3]
     assert attributes_of(done) == {
-        "mrcore.phase": "map", "mrcore.attempt.name": "p0.0.0.2", "mrcore.attempt.number": 2, "mrcore.bytes_in": 7,
-        "mrcore.attempt.speculative": False, "mrcore.attempt.outcome": "committed", "mrcore.worker": "w1",
-        "host.name": "there", "process.pid": 9,
-    }  # fmt: skip
+        "mrcore.phase": "map",
+        "mrcore.attempt.name": "p0.0.0.2",
+        "mrcore.attempt.number": 2,
+        "mrcore.bytes_in": 7,
+        "mrcore.attempt.speculative": False,
+        "mrcore.attempt.outcome": "committed",
+        "mrcore.worker": "w1",
+        "host.name": "there",
+        "process.pid": 9,
+    }
     assert [(note.name, attributes_of(note)) for note in done.events] == [("mrcore.log", {"mrcore.text": "half"})]
     assert named(spans, "run")[0].start_time_unix_nano == done.start_time_unix_nano + 4
     quick, lost = named(spans, "fetch")
@@ -64,16 +73,23 @@ def test_a_job_has_stages_tasks_attempts_and_their_parts():
 def test_attempts_that_did_not_finish_have_a_status_and_twins_have_links():
     failed, slow, lost, done, twin = attempts = named(spans_of(STORY), "attempt")
     assert [(one.status.code, attributes_of(one).get("error.type")) for one in attempts] == [
-        (2, "UserCodeError"), (2, "cancelled"), (2, "lost"), (0, None), (0, None)
-    ]  # fmt: skip
+        (2, "UserCodeError"),
+        (2, "cancelled"),
+        (2, "lost"),
+        (0, None),
+        (0, None),
+    ]
     assert failed.status.message == "no \\udcff way"
     assert [[link.span_id for link in one.links] for one in (slow, twin, lost, done)] == [
-        [twin.span_id], [slow.span_id], [], []
-    ]  # fmt: skip
+        [twin.span_id],
+        [slow.span_id],
+        [],
+        [],
+    ]
 
 
 def test_both_forms_of_a_request_say_the_same():
-    tasks, origin = [], origin_of(JOB, TRACE[2] | {"resource": {"service.name": "nightly", "a\"b": "c"}})
+    tasks, origin = [], origin_of(JOB, TRACE[2] | {"resource": {"service.name": "nightly", 'a"b': "c"}})
     tree = SpanTree(JOB, origin, tasks.append)
     for event in STORY:
         tree.timeline.take(*event)

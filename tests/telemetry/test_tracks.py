@@ -78,10 +78,16 @@ def test_perfetto_has_the_slices_of_chrome():
     tracks = {event["tid"]: event["args"]["name"] for event in events if event["name"] == "thread_name"}
     assert sorted(tracks.values()) == ["phases", "w1", "w1 (2)", "w1 fetch 1", "w1 fetch 2", "w2"]
     wanted = [
-        (tracks[one["tid"]], one["name"], one["ts"], one["ts"] + one["dur"],
-         one.get("args", {}) | ({"id": one["id"]} if "id" in one else {}))
-        for one in events if one["ph"] == "X"
-    ]  # fmt: skip
+        (
+            tracks[one["tid"]],
+            one["name"],
+            one["ts"],
+            one["ts"] + one["dur"],
+            one.get("args", {}) | ({"id": one["id"]} if "id" in one else {}),
+        )
+        for one in events
+        if one["ph"] == "X"
+    ]
     slices = slices_of(b"".join(file_of(story, "perfetto")))
     found = [(track, name, start // 1000, end // 1000, said) for track, name, start, end, said in slices]
     assert sorted(found, key=lambda one: one[:4]) == sorted(wanted, key=lambda one: one[:4])

@@ -40,9 +40,11 @@ PROGRAMS = {
     "no key": lambda rows, window: window(timed(rows, "0s")).agg(n=mr.count(), mean=mr.mean("v")),
     "no watermark": lambda rows, window: totals(window(timed(rows, None))),
     "future": lambda rows, window: totals(window(timed(rows, future="8ms"))),
-    "expressions": lambda rows, window: totals(
-        window(timed(rows.where(mr.col("user") != "c")).where(mr.col("v") != 2).with_columns(v=mr.col("v") * 2))
-    ).where(mr.col("n") > 1).select("user", half=mr.col("s") / 2),
+    "expressions": lambda rows, window: (
+        totals(window(timed(rows.where(mr.col("user") != "c")).where(mr.col("v") != 2).with_columns(v=mr.col("v") * 2)))
+        .where(mr.col("n") > 1)
+        .select("user", half=mr.col("s") / 2)
+    ),
     "distinct": lambda rows, window: totals(window(timed(rows).distinct("user", "v", within="15ms"))),
     "filter": lambda rows, window: totals(window(timed(rows.filter(lambda row: row["v"] != 2)))),
     "map": lambda rows, window: totals(window(timed(rows.map(lambda row: {**row, "user": row["v"] or 0})))),
@@ -57,7 +59,7 @@ PROGRAMS = {
     "functions behind": lambda rows, window: totals(window(timed(rows))).flat_map(
         lambda row: [{"user": row["user"], "v": v} for v in row["all"]]
     ),
-}  # fmt: skip
+}
 WITHOUT_BOUNDS = ("expressions", "functions behind")  # whose rows do not say which ones they replace
 
 
@@ -69,13 +71,16 @@ def calls(draw, partitions):
         partition = draw.randrange(partitions)
         time = now - draw.choice((0, 0, 0, 1, 3, 8, 30))
         row = {"user": draw.choice("abc"), "v": draw.choice((None, 1, 2, 3))}
-        yield draw.choices([
-            ("push", [{**row, "ts": time}], {"partition": partition}),
-            ("push", [row], {"partition": partition, "time": 1000 * time + draw.choice((0, 999))}),
-            ("push", [{**row, "ts": None}], {"partition": partition}),
-            ("advance", [partition], {"to": 1000 * time - draw.randrange(2)}),
-            ("idle", [partition], {"silence": draw.choice(("0s", "3ms", "20ms"))}),
-        ], [20, 6, 1, 3, 2])[0]  # fmt: skip
+        yield draw.choices(
+            [
+                ("push", [{**row, "ts": time}], {"partition": partition}),
+                ("push", [row], {"partition": partition, "time": 1000 * time + draw.choice((0, 999))}),
+                ("push", [{**row, "ts": None}], {"partition": partition}),
+                ("advance", [partition], {"to": 1000 * time - draw.randrange(2)}),
+                ("idle", [partition], {"silence": draw.choice(("0s", "3ms", "20ms"))}),
+            ],
+            [20, 6, 1, 3, 2],
+        )[0]
         for name in ("rows", "late"):
             if draw.random() < 0.4:
                 yield name, [], {}

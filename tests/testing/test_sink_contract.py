@@ -73,16 +73,19 @@ class HasItsAddressInItsName(SqliteSink):
     name = property(object.__repr__)
 
 
-@pytest.mark.parametrize(("faulty", "test"), [
-    (IgnoresPrevious, "test_a_former_holder_writes_nothing_twice"),
-    (SharesOneCursor, "test_each_stream_has_its_own_cursor"),
-    (ForgetsTheChecksum, "test_commits_store_rows_and_cursor"),
-    (StoresNoCursor, "test_a_stream_writes_each_row_once"),
-    (CommitsRowsFirst, "test_rows_and_cursor_agree_after_a_failed_commit"),
-    (CommitsTheCursorFirst, "test_rows_and_cursor_agree_after_a_failed_commit"),
-    (TurnsEmptyIntoNull, "test_values_stay_as_they_are"),
-    (HasItsAddressInItsName, "test_the_name_is_the_same_for_each_sink_object"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("faulty", "test"),
+    [
+        (IgnoresPrevious, "test_a_former_holder_writes_nothing_twice"),
+        (SharesOneCursor, "test_each_stream_has_its_own_cursor"),
+        (ForgetsTheChecksum, "test_commits_store_rows_and_cursor"),
+        (StoresNoCursor, "test_a_stream_writes_each_row_once"),
+        (CommitsRowsFirst, "test_rows_and_cursor_agree_after_a_failed_commit"),
+        (CommitsTheCursorFirst, "test_rows_and_cursor_agree_after_a_failed_commit"),
+        (TurnsEmptyIntoNull, "test_values_stay_as_they_are"),
+        (HasItsAddressInItsName, "test_the_name_is_the_same_for_each_sink_object"),
+    ],
+)
 def test_a_fault_is_caught(faulty, test, tmp_path):
     method = getattr(TestSqlite(), test)
     path = tmp_path / "db"

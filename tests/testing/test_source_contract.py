@@ -42,11 +42,14 @@ class AssignsOnce(LogReader):
         super().assign(partition, max(offset, self.offsets.get(partition, 0)))
 
 
-@pytest.mark.parametrize(("reader", "test", "complaint"), [
-    (EndsEarly, SourceContract.test_messages_come_whole_and_in_order, "AT_END at offset 0 of 508"),
-    (NeverEnds, SourceContract.test_a_reader_goes_on_when_a_partition_grows, "stays pending"),
-    (AssignsOnce, SourceContract.test_reading_begins_at_any_offset_and_gives_the_same_messages, "^"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("reader", "test", "complaint"),
+    [
+        (EndsEarly, SourceContract.test_messages_come_whole_and_in_order, "AT_END at offset 0 of 508"),
+        (NeverEnds, SourceContract.test_a_reader_goes_on_when_a_partition_grows, "stays pending"),
+        (AssignsOnce, SourceContract.test_reading_begins_at_any_offset_and_gives_the_same_messages, "^"),
+    ],
+)
 def test_a_faulty_reader_fails(tmp_path, reader, test, complaint):
     source = two_logs(tmp_path)
     source.open_reader = lambda memory: reader(source)

@@ -81,10 +81,14 @@ def test_the_last_rows_are_those_of_files(tmp_path, windows):
     assert sorted(found, key=str) == sorted(wanted, key=str) and len(found) > 10
 
 
-@pytest.mark.parametrize("make", [
-    lambda rows: rows.window(mr.Tumbling("1s")).agg(n=mr.count()).sort_by("n"), lambda rows: rows.group_by("v").agg(),
-    lambda rows: mr.from_items([{"ts": 1}]).with_time("ts", disorder=None).window(mr.Tumbling("1s")).agg(),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "make",
+    [
+        lambda rows: rows.window(mr.Tumbling("1s")).agg(n=mr.count()).sort_by("n"),
+        lambda rows: rows.group_by("v").agg(),
+        lambda rows: mr.from_items([{"ts": 1}]).with_time("ts", disorder=None).window(mr.Tumbling("1s")).agg(),
+    ],
+)
 def test_what_it_does_not_play(make):
     rows = mr.testing.stream_source(columns=COLUMNS).with_time("ts", unit="s")
     with pytest.raises(mr.UsageError, match=r"a stream has|StreamDriver: "):
@@ -98,20 +102,23 @@ def counting(windows, columns=None, *, by=("user",), disorder=None, **how):
     return mr.testing.StreamDriver(rows.group_by(*by).agg(n=mr.count()))
 
 
-@pytest.mark.parametrize("mistake", [
-    (lambda driver: driver.advance(to=EPOCH.date()), "is not a time"),
-    (lambda driver: driver.push({}, time=1.5), "1.5 is not a time"),
-    (lambda driver: driver.push({}, time=True), "True is not a time"),
-    (lambda driver: driver.push({}, partition=-1), "at least 0, got -1"),
-    (lambda driver: driver.idle("a"), "at least 0, got 'a'"),
-    (lambda driver: driver.idle(silence=5), "not a duration"),
-    (lambda driver: driver.push({"usr": "ann"}), r"columns of stream_source\(\): ts, user, v"),
-    (lambda driver: driver.push(["ann"]), "write a dict"),
-    (lambda driver: driver.push({"user": 5}), "user=5: the column is of type string"),
-    (lambda driver: driver.push({"v": True}), "v=True: the column is of type float"),
-    (lambda driver: driver.push({"ts": "soon"}), "ts='soon': the column is of type timestamp"),
-    (lambda driver: (driver.finish(), driver.push({})), "has finished"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "mistake",
+    [
+        (lambda driver: driver.advance(to=EPOCH.date()), "is not a time"),
+        (lambda driver: driver.push({}, time=1.5), "1.5 is not a time"),
+        (lambda driver: driver.push({}, time=True), "True is not a time"),
+        (lambda driver: driver.push({}, partition=-1), "at least 0, got -1"),
+        (lambda driver: driver.idle("a"), "at least 0, got 'a'"),
+        (lambda driver: driver.idle(silence=5), "not a duration"),
+        (lambda driver: driver.push({"usr": "ann"}), r"columns of stream_source\(\): ts, user, v"),
+        (lambda driver: driver.push(["ann"]), "write a dict"),
+        (lambda driver: driver.push({"user": 5}), "user=5: the column is of type string"),
+        (lambda driver: driver.push({"v": True}), "v=True: the column is of type float"),
+        (lambda driver: driver.push({"ts": "soon"}), "ts='soon': the column is of type timestamp"),
+        (lambda driver: (driver.finish(), driver.push({})), "has finished"),
+    ],
+)
 def test_a_mistake_is_said_and_changes_nothing(mistake):
     driver = counting(mr.Tumbling("10s"))
     driver.push({"user": "ann"}, time=0)
@@ -156,8 +163,12 @@ def test_rows_come_by_the_end_of_their_windows_and_by_key():
     driver.advance(to=20_000_000)
     driver.push({"v": 9}, time=5_000_000)
     assert [(row["window_end"].second, row["v"], row["n"]) for row in driver.rows()] == [
-        (10, None, 1), (10, 9, 1), (10, 9, 2), (10, 10, 1), (20, 2, 1)
-    ]  # fmt: skip
+        (10, None, 1),
+        (10, 9, 1),
+        (10, 9, 2),
+        (10, 10, 1),
+        (20, 2, 1),
+    ]
 
 
 def test_a_silent_stream_closes_its_windows():
@@ -177,8 +188,10 @@ def test_days_are_those_of_a_zone():
         driver.push({"user": "ann"}, time=1_774_656_000_000_000 + hour * 3_600_000_000)
     driver.finish()
     assert [((row["window_end"] - row["window_start"]).seconds // 3600, row["n"]) for row in driver.rows()] == [
-        (0, 1), (23, 2), (0, 1)
-    ]  # fmt: skip
+        (0, 1),
+        (23, 2),
+        (0, 1),
+    ]
 
 
 # ---- graphs of operators
@@ -221,8 +234,9 @@ def test_a_process_gets_rows_in_order_and_its_timers_fire_with_the_watermark():
     assert driver.late() == [{"ts": 15, "user": "bob", "v": 1}]
     driver.finish()
     assert sorted(driver.rows(), key=str) == [
-        {"user": "ann", "all": [1], "at": at(26)}, {"user": "bob", "all": [2], "at": at(17)}
-    ]  # fmt: skip
+        {"user": "ann", "all": [1], "at": at(26)},
+        {"user": "bob", "all": [2], "at": at(17)},
+    ]
 
 
 def test_the_error_of_a_process_comes_as_it_was_raised():

@@ -64,10 +64,14 @@ def test_help_loads_no_dependency_and_no_engine(tmp_path: Path) -> None:
 JOBS = ["wordcount", "distinct", "ngrams", "distinct --approx", "top 3", "index"]
 
 
-@pytest.mark.parametrize(("job", "workers"), [  # each job always in one way, in the other by `make soak`
-    pytest.param(job, workers, marks=[] if (number + workers) % 2 == 0 else pytest.mark.soak)
-    for number, job in enumerate(JOBS) for workers in (0, 1)
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("job", "workers"),
+    [  # each job always in one way, in the other by `make soak`
+        pytest.param(job, workers, marks=[] if (number + workers) % 2 == 0 else pytest.mark.soak)
+        for number, job in enumerate(JOBS)
+        for workers in (0, 1)
+    ],
+)
 def test_a_native_job_loads_nothing_heavy(job: str, workers: int, tmp_path: Path) -> None:
     (tmp_path / "text").write_bytes(b"to be or not to be")
     arguments = [*job.split(), f"-j{workers}", "text"]

@@ -67,8 +67,20 @@ STANDARD = {*sys.stdlib_module_names, "annotationlib"}  # also what newer Python
 CORE = {"numpy", "xxhash", "lz4", "cloudpickle", "msgspec"}
 THIRD_PARTY = {  # packages that name what they use; all others may use all of CORE
     **dict.fromkeys(
-        ("errors", "notes", "urls", "terminal", "ids", "version", "config", "resources", "states", "kernels",
-         "windowing", "server_urls"),
+        (
+            "errors",
+            "notes",
+            "urls",
+            "terminal",
+            "ids",
+            "version",
+            "config",
+            "resources",
+            "states",
+            "kernels",
+            "windowing",
+            "server_urls",
+        ),
         frozenset(),
     ),
     "cluster": frozenset({"msgspec"}),  # states that are sent and kept
@@ -119,8 +131,12 @@ def all_imports(tree: Tree) -> Iterator[tuple[str, str, str, str, bool]]:
         if path.startswith("mrcore/") and path.endswith((".py", ".pyx", ".pxd", ".pyi")):
             for found in imports(path, text):
                 top, package = found.module.split(".")[0], package_of(found.module)
-                yield path, package_of(module_name(path)), found.module, package if top == "mrcore" else top, (
-                    found.typing_only or path.endswith(".pyi")
+                yield (
+                    path,
+                    package_of(module_name(path)),
+                    found.module,
+                    package if top == "mrcore" else top,
+                    (found.typing_only or path.endswith(".pyi")),
                 )
 
 

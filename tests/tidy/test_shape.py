@@ -77,7 +77,7 @@ def named_modules_exist(tree: Tree) -> Iterator[Breach]:
             parts = f"mrcore.{found[1] or found[2]}".split(".")
             for length in range(2, len(parts)):
                 package, name = ".".join(parts[:length]), parts[length]
-                is_member = re.search(rf'(?<![\w.]){name}\b', tree.get(package.replace(".", "/") + "/__init__.py", ""))
+                is_member = re.search(rf"(?<![\w.]){name}\b", tree.get(package.replace(".", "/") + "/__init__.py", ""))
                 if package in packages and f"{package}.{name}" not in modules and not is_member:
                     yield Breach(path, f"names {package}.{name}, which does not exist")
 
@@ -94,10 +94,12 @@ RULES: dict[Rule, dict[str, str]] = {
     kernels_are_tested: {"mrcore/kernels/a.pyx": ""},
     named_modules_exist: {"mrcore/engine/__init__.py": 'PRELOAD = ("engine.gone",)'},
 }
-EXCEPTIONS = {kernels_are_tested: dict.fromkeys(
-    ("mrcore/kernels/base/memory.pyx", "mrcore/kernels/expr/function.pyx"),
-    "has no Python interface: the other kernels test it"
-)}  # fmt: skip
+EXCEPTIONS = {
+    kernels_are_tested: dict.fromkeys(
+        ("mrcore/kernels/base/memory.pyx", "mrcore/kernels/expr/function.pyx"),
+        "has no Python interface: the other kernels test it",
+    )
+}
 
 SOUND = {
     "mrcore/a.py": '"""What it is."""\nclass A:\n    def f():\n        x = 1\n',
@@ -106,7 +108,7 @@ SOUND = {
     "mrcore/b.pyi": "def f(a: int) -> None: ...\nclass C: ...\n",
     "csrc/c.c": "/* malloc(3) is the caller's */\nint f(void)\n{\n    a++;\n}\n",
     "docs/a.md": "OUT/_work/ and ../work/ and https://example.org/home/\n",
-}  # fmt: skip
+}
 
 
 @pytest.mark.parametrize("rule", RULES)

@@ -30,10 +30,17 @@ def here(pytester: pytest.Pytester) -> pytest.Pytester:
     return pytester
 
 
-@pytest.mark.parametrize(("words", "run"), [
-    ([], "short"), (["-m", "not other"], "short"), (["-k", "test_"], "short"), (["-m", "soak"], "long"),
-    (["--slow"], "short slow"), (["-m", "slow"], "slow"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("words", "run"),
+    [
+        ([], "short"),
+        (["-m", "not other"], "short"),
+        (["-k", "test_"], "short"),
+        (["-m", "soak"], "long"),
+        (["--slow"], "short slow"),
+        (["-m", "slow"], "slow"),
+    ],
+)
 def test_long_ones_run_when_asked_for(here, words, run):
     done = here.inline_run(*words)
     assert done.ret == 0

@@ -21,10 +21,17 @@ MAY_ASK_ADDRESSES = {
 MAY_CONNECT = tuple(
     f"mrcore/{package}/"
     for package in (
-        "net", "transfer", "connectors", "executors", "distributed", "runtime", "streaming/runner", "bench",
+        "net",
+        "transfer",
+        "connectors",
+        "executors",
+        "distributed",
+        "runtime",
+        "streaming/runner",
+        "bench",
         "engine/programs",
     )
-)  # fmt: skip
+)
 CONNECTING = {"asyncio", "multiprocessing", "pty", "socket", "socketserver", "ssl", "subprocess"}
 SPAWNING = ("os.posix_spawn", "os.fork", "os.exec", "os.spawn", "os.system", "os.popen")
 

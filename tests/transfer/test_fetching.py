@@ -214,8 +214,12 @@ files = st.lists(
 
 
 @settings(deadline=None)
-@given(st.lists(st.sampled_from(MOODS), min_size=12, max_size=12), files, st.sampled_from((5000, IN_FLIGHT_MAX)),
-       st.integers(0, 1 << 30))  # fmt: skip
+@given(
+    st.lists(st.sampled_from(MOODS), min_size=12, max_size=12),
+    files,
+    st.sampled_from((5000, IN_FLIGHT_MAX)),
+    st.integers(0, 1 << 30),
+)
 def test_each_file_comes_whole_and_once_or_is_reported_once(moods, files, in_flight_max, seed):
     sizes = {f"p0.0.{at}.1": size for at, (_, size, _, _) in enumerate(files) if size is not None}
     if in_flight_max == 5000:
@@ -315,8 +319,10 @@ def test_a_file_that_breaks_each_connection_does_not_keep_the_others():
 
 def test_holders_whose_turns_end_before_they_give_anything_are_given_up():
     sizes = {f"p0.0.{at}.1": 5 for at in range(9)}
-    world = told(World(dict.fromkeys(map("h{}".format, range(9)), "late"), sizes),
-                 *[wanted(f"p0.0.{at}.1", f"h{at}") for at in range(9)])  # fmt: skip
+    world = told(
+        World(dict.fromkeys(map("h{}".format, range(9)), "late"), sizes),
+        *[wanted(f"p0.0.{at}.1", f"h{at}") for at in range(9)],
+    )
     world.run(steps_max=2000)
 
 

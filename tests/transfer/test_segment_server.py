@@ -92,8 +92,14 @@ def test_unauthenticated_peers_are_dropped(port, monkeypatch):
     monkeypatch.setattr(segment_server, "REQUEST_S", 0.1)
     greeting = MAGIC + b"r" * 32
     half_a_frame = REQUEST_BYTES_MAX.to_bytes(4, "little") + bytes(1000)
-    for sent in (b"", greeting[:20], greeting, b"GET / HTTP/1.1\r\n\r\n", greeting + half_a_frame,
-                 greeting + b"\1\0\0\0\0"):  # fmt: skip
+    for sent in (
+        b"",
+        greeting[:20],
+        greeting,
+        b"GET / HTTP/1.1\r\n\r\n",
+        greeting + half_a_frame,
+        greeting + b"\1\0\0\0\0",
+    ):
         with socket.create_connection(("127.0.0.1", port.port)) as peer:
             peer.sendall(sent)
             assert len(peer.recv(GREETING_BYTES, socket.MSG_WAITALL)) == GREETING_BYTES

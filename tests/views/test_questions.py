@@ -44,14 +44,20 @@ def test_keys_ranges_prefixes_and_tops_of_rows(cities):
     assert named(cities.top(2, "n", prefix=("DE", ""))) == ["Berlin", "Bonn"]
 
 
-@pytest.mark.parametrize(("ask", "said"), [
-    (lambda view: view["DE"], "incomplete key"), (lambda view: view["DE", 3], "use a value of type string for city"),
-    (lambda view: view["a", "b", "c"], "columns are land, city"), (lambda view: view.scan(limit=0), "from 1 to"),
-    (lambda view: view.top(1001), "from 1 to 1,000"), (lambda view: view.top(1, "cty"), "did you mean 'city'"),
-    (lambda view: answer(view.now(), ViewQuestion(after="zz")), "next value of the previous response"),
-    (lambda view: answer(view.now(), ViewQuestion([b"\xff"])), "invalid string"),
-    (lambda view: answer(view.now(), ViewQuestion([b"a", b"b"], b"")), "key has 3 values"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("ask", "said"),
+    [
+        (lambda view: view["DE"], "incomplete key"),
+        (lambda view: view["DE", 3], "use a value of type string for city"),
+        (lambda view: view["a", "b", "c"], "columns are land, city"),
+        (lambda view: view.scan(limit=0), "from 1 to"),
+        (lambda view: view.top(1001), "from 1 to 1,000"),
+        (lambda view: view.top(1, "cty"), "did you mean 'city'"),
+        (lambda view: answer(view.now(), ViewQuestion(after="zz")), "next value of the previous response"),
+        (lambda view: answer(view.now(), ViewQuestion([b"\xff"])), "invalid string"),
+        (lambda view: answer(view.now(), ViewQuestion([b"a", b"b"], b"")), "key has 3 values"),
+    ],
+)
 def test_a_question_that_makes_no_sense(cities, ask, said):
     with pytest.raises(mr.UsageError, match=said):
         ask(cities)
@@ -153,15 +159,18 @@ def test_plain_data_comes_back_and_is_strict_json():
     assert json.loads(json.dumps(as_json(value), allow_nan=False))[1:] == shown
 
 
-@pytest.mark.parametrize(("make", "said"), [
-    (lambda path: words(path, follow=True).write_view(path.with_name("v")), "needs a bounded"),
-    (lambda path: mr.read_text(path).write_view(path.with_name("v")), "needs keys"),
-    (lambda path: sales(path).write_view(path.with_name("v")), "give the key columns with key="),
-    (lambda path: sales(path).write_view(path.with_name("v"), key="shp"), "did you mean 'shop'"),
-    (lambda path: words(path.parent).write_view(path.with_name("v")), "the view is inside the input"),
-    (lambda path: mr.serve(path.parent), "no view: .*: write one there"),
-    (lambda path: mr.View("v", "shop", "1d", path.parent).end_of(sales(path, follow=True).plan), "at= and keep="),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("make", "said"),
+    [
+        (lambda path: words(path, follow=True).write_view(path.with_name("v")), "needs a bounded"),
+        (lambda path: mr.read_text(path).write_view(path.with_name("v")), "needs keys"),
+        (lambda path: sales(path).write_view(path.with_name("v")), "give the key columns with key="),
+        (lambda path: sales(path).write_view(path.with_name("v"), key="shp"), "did you mean 'shop'"),
+        (lambda path: words(path.parent).write_view(path.with_name("v")), "the view is inside the input"),
+        (lambda path: mr.serve(path.parent), "no view: .*: write one there"),
+        (lambda path: mr.View("v", "shop", "1d", path.parent).end_of(sales(path, follow=True).plan), "at= and keep="),
+    ],
+)
 def test_what_is_no_view(tmp_path, make, said):
     sell(tmp_path / "in.csv", 0, 3)
     with pytest.raises(mr.MrcoreError, match=said):
@@ -169,15 +178,21 @@ def test_what_is_no_view(tmp_path, make, said):
     assert not (tmp_path / "v").exists()
 
 
-@pytest.mark.parametrize(("change", "said"), [
-    (lambda content: content.update(version=2), "version 2, but this release reads version 1"),
-    (lambda content: content["batch"].update(name="../in.keys"), "corrupt view file"),
-    (lambda content: content["batch"].update(name="other.keys"), "a view file is missing"),
-    (lambda content: content["batch"].update(records=1), "does not match the view's manifest"),
-    (lambda content: content["form"]["results"][2].__setitem__(1, 99), "invalid aggregates"),
-    (lambda content: content["form"]["states"][2].__setitem__(1, "string"), "invalid aggregates"),
-    (lambda content: content.update(stream={"id": "a", "folder": "b", "state": "c"}), "live part of a view is missing"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("change", "said"),
+    [
+        (lambda content: content.update(version=2), "version 2, but this release reads version 1"),
+        (lambda content: content["batch"].update(name="../in.keys"), "corrupt view file"),
+        (lambda content: content["batch"].update(name="other.keys"), "a view file is missing"),
+        (lambda content: content["batch"].update(records=1), "does not match the view's manifest"),
+        (lambda content: content["form"]["results"][2].__setitem__(1, 99), "invalid aggregates"),
+        (lambda content: content["form"]["states"][2].__setitem__(1, "string"), "invalid aggregates"),
+        (
+            lambda content: content.update(stream={"id": "a", "folder": "b", "state": "c"}),
+            "live part of a view is missing",
+        ),
+    ],
+)
 def test_a_document_that_lies_is_refused(cities, tmp_path, change, said):
     path = tmp_path / "cities" / "CURRENT"
     content = json.loads(path.read_text())

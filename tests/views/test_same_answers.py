@@ -8,10 +8,18 @@ from view_stories import INLINE, append, cut_all, running, sales, sell, words
 import mrcore as mr
 
 ADDED = {
-    "n": mr.count(), "priced": mr.count("price"), "total": mr.sum("price"), "items": mr.sum("item"),
-    "mean": mr.mean("price"), "low": mr.min("price"), "last_shop": mr.max("shop"), "var": mr.var("price"),
-    "std": mr.std("item"), "corr": mr.corr("price", "ts"), "best": mr.top_k("price", 3),
-}  # fmt: skip
+    "n": mr.count(),
+    "priced": mr.count("price"),
+    "total": mr.sum("price"),
+    "items": mr.sum("item"),
+    "mean": mr.mean("price"),
+    "low": mr.min("price"),
+    "last_shop": mr.max("shop"),
+    "var": mr.var("price"),
+    "std": mr.std("item"),
+    "corr": mr.corr("price", "ts"),
+    "best": mr.top_k("price", 3),
+}
 
 
 def windows(path, kind, how, **when):
@@ -43,7 +51,7 @@ PROGRAMS = {
     "rows of late windows": lambda path, **how: windows(path, mr.Tumbling("10s"), how, grace="10s"),
     "rows of early windows": lambda path, **how: windows(path, mr.Tumbling("30s"), how, early="1ms"),
     "rows of sessions": lambda path, **how: windows(path, mr.Sessions("4s"), how),
-}  # fmt: skip
+}
 
 
 def in_order(elements):
@@ -146,16 +154,16 @@ REFUSED = {
         lambda rows: by_shop(rows.where(mr.col("item") > 0), m=mr.median("price")),
     ),
     r"it has groups \(shop string, m float; min of float\), and the stream groups \(.*max of float\)": (
-        lambda rows: by_shop(rows, m=mr.max("price")), lambda rows: by_shop(rows, m=mr.min("price")),
+        lambda rows: by_shop(rows, m=mr.max("price")),
+        lambda rows: by_shop(rows, m=mr.min("price")),
     ),
-    "may drop a row that it passed before": (
-        lambda rows: by_shop(rows, n=mr.count()).where(mr.col("n") < 9), None,
-    ),
+    "may drop a row that it passed before": (lambda rows: by_shop(rows, n=mr.count()).where(mr.col("n") < 9), None),
     "changes the key": (lambda rows: by_shop(rows, n=mr.count()).with_columns(shop=mr.col("n")), None),
     "may get a new start": (
-        lambda rows: rows.with_time("ts", unit="s").window(mr.Sessions("4s"), grace="1s").agg(n=mr.count()), None,
+        lambda rows: rows.with_time("ts", unit="s").window(mr.Sessions("4s"), grace="1s").agg(n=mr.count()),
+        None,
     ),
-}  # fmt: skip
+}
 
 
 @pytest.mark.parametrize("why", REFUSED)

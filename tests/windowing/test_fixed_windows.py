@@ -28,9 +28,11 @@ def ends(layout, time):
 
 
 @given(
-    st.integers(1, 12), st.integers(1, 12), st.integers(0, 12),
+    st.integers(1, 12),
+    st.integers(1, 12),
+    st.integers(0, 12),
     st.integers(-40, 40) | st.integers(TIME_MIN + 1, TIME_MAX - 1),
-)  # fmt: skip
+)
 def test_the_windows_of_a_time_are_those_that_have_it(size, every, offset, time):
     size = max(size, every)
     windows = Sliding(f"{size}us", f"{every}us", f"{offset}us")
@@ -45,12 +47,17 @@ def test_the_windows_of_a_time_are_those_that_have_it(size, every, offset, time)
 
 def test_windows_of_the_suite_of_flink():  # SlidingEventTimeWindowsTest, TumblingEventTimeWindowsTest
     for (size, every, offset), time, starts in [
-        ((5000, 1000, 0), 0, range(-4000, 1, 1000)), ((5000, 1000, 0), 4999, range(0, 4001, 1000)),
-        ((5000, 1000, 0), 5000, range(1000, 5001, 1000)), ((5000, 1000, 100), 100, range(-3900, 101, 1000)),
-        ((5000, 1000, 100), 5099, range(100, 4101, 1000)), ((5000, 1000, 500), 100, range(-4500, -499, 1000)),
-        ((5000, 5000, 0), 4999, [0]), ((5000, 5000, 0), 5000, [5000]), ((5000, 5000, 100), 5099, [100]),
+        ((5000, 1000, 0), 0, range(-4000, 1, 1000)),
+        ((5000, 1000, 0), 4999, range(0, 4001, 1000)),
+        ((5000, 1000, 0), 5000, range(1000, 5001, 1000)),
+        ((5000, 1000, 100), 100, range(-3900, 101, 1000)),
+        ((5000, 1000, 100), 5099, range(100, 4101, 1000)),
+        ((5000, 1000, 500), 100, range(-4500, -499, 1000)),
+        ((5000, 5000, 0), 4999, [0]),
+        ((5000, 5000, 0), 5000, [5000]),
+        ((5000, 5000, 100), 5099, [100]),
         ((5000, 5000, 100), 0, [-4900]),
-    ]:  # fmt: skip
+    ]:
         layout = Lattice(size, every, offset)
         assert [layout.window(end).start for end in ends(layout, time)] == [*starts]
 
@@ -70,12 +77,19 @@ def days_in(zone, count=1, offset=0):
     return CalendarDays(count, offset, shift_at)
 
 
-@pytest.mark.parametrize(("zone", "day", "hours"), [
-    ("Europe/Berlin", (2026, 3, 29), 23), ("Europe/Berlin", (2026, 10, 25), 25), ("Europe/Berlin", (2026, 3, 30), 24),
-    ("America/Sao_Paulo", (2018, 11, 4), 23),  # clocks went from midnight to one o'clock
-    ("America/Havana", (2026, 11, 1), 25), ("Asia/Kolkata", (2026, 1, 1), 24),
-    ("Pacific/Apia", (2011, 12, 31), 24), ("Pacific/Apia", (2011, 12, 29), 24),  # the 30th did not exist
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("zone", "day", "hours"),
+    [
+        ("Europe/Berlin", (2026, 3, 29), 23),
+        ("Europe/Berlin", (2026, 10, 25), 25),
+        ("Europe/Berlin", (2026, 3, 30), 24),
+        ("America/Sao_Paulo", (2018, 11, 4), 23),  # clocks went from midnight to one o'clock
+        ("America/Havana", (2026, 11, 1), 25),
+        ("Asia/Kolkata", (2026, 1, 1), 24),
+        ("Pacific/Apia", (2011, 12, 31), 24),
+        ("Pacific/Apia", (2011, 12, 29), 24),  # the 30th did not exist
+    ],
+)
 def test_a_day_is_as_long_as_clocks_say(zone, day, hours):
     noon = microseconds(datetime.datetime(*day, 12, tzinfo=ZoneInfo(zone)))
     days = days_in(zone)
@@ -87,8 +101,10 @@ def test_a_day_is_as_long_as_clocks_say(zone, day, hours):
 
 @given(
     st.sampled_from(["Europe/Berlin", "America/St_Johns", "Australia/Lord_Howe", "Pacific/Apia", "Africa/Casablanca"]),
-    st.integers(-20 * 365, 60 * 365), st.integers(0, DAY - 1), st.sampled_from([(1, 0), (7, 4 * DAY), (1, 6 * HOUR)]),
-)  # fmt: skip
+    st.integers(-20 * 365, 60 * 365),
+    st.integers(0, DAY - 1),
+    st.sampled_from([(1, 0), (7, 4 * DAY), (1, 6 * HOUR)]),
+)
 def test_days_follow_one_another(zone, day, time, kind):
     days, time = days_in(zone, *kind), day * DAY + time
     window = days.window(days.end_after(time))
@@ -100,19 +116,27 @@ def test_days_follow_one_another(zone, day, time, kind):
 
 def test_windows_show_themselves_as_they_are_written():
     made = [
-        Tumbling("10s"), Tumbling("7d", offset="4d"), Tumbling("1d", zone="Europe/Berlin"), Sliding("60s", every="10s"),
-        Sliding("1h30m", every="1h", offset="5s"), Sessions(gap="30m"),
-    ]  # fmt: skip
+        Tumbling("10s"),
+        Tumbling("7d", offset="4d"),
+        Tumbling("1d", zone="Europe/Berlin"),
+        Sliding("60s", every="10s"),
+        Sliding("1h30m", every="1h", offset="5s"),
+        Sessions(gap="30m"),
+    ]
     assert [eval(repr(one)) for one in made] == made and len({*made}) == len(made)
     assert repr(made[0]) == "Tumbling('10s')" and repr(made[3]) == "Sliding('1m', every='10s')"
 
 
-@pytest.mark.parametrize(("make", "message"), [
-    (lambda: Sliding("10s", every="11s"), "events between windows would be dropped"),
-    (lambda: Tumbling("36h", zone="Europe/Berlin"), "a zone requires whole days"),
-    (lambda: Tumbling("0s"), "size='0s': it must be more than 0"),
-    (lambda: Tumbling(10), "size=10 is not a duration"), (lambda: Sessions("10"), "gap='10' is not a duration"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("make", "message"),
+    [
+        (lambda: Sliding("10s", every="11s"), "events between windows would be dropped"),
+        (lambda: Tumbling("36h", zone="Europe/Berlin"), "a zone requires whole days"),
+        (lambda: Tumbling("0s"), "size='0s': it must be more than 0"),
+        (lambda: Tumbling(10), "size=10 is not a duration"),
+        (lambda: Sessions("10"), "gap='10' is not a duration"),
+    ],
+)
 def test_windows_that_cannot_be(make, message):
     with pytest.raises(UsageError, match=message):
         make()

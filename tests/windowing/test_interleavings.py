@@ -14,8 +14,13 @@ from mrcore.windowing.times import TIME_MAX
 from mrcore.windowing.watermarks import PartitionClock, Watermarks
 from mrcore.windowing.windows import Sessions, Sliding, Tumbling
 
-WINDOWS = (Tumbling("10us"), Tumbling("7us", offset="3us"), Sliding("12us", every="4us"), Sliding("10us", every="4us"),
-           Sessions("6us"))  # fmt: skip
+WINDOWS = (
+    Tumbling("10us"),
+    Tumbling("7us", offset="3us"),
+    Sliding("12us", every="4us"),
+    Sliding("10us", every="4us"),
+    Sessions("6us"),
+)
 
 
 def draw_story(draw):

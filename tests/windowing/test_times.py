@@ -10,10 +10,18 @@ from mrcore.errors import UsageError
 from mrcore.windowing.times import DURATION_MAX, TIME_MAX, TIME_MIN, add, parse_duration, show_duration
 
 
-@pytest.mark.parametrize(("written", "microseconds"), [
-    ("250ms", 250_000), ("10s", 10_000_000), ("1h30m", 5_400_000_000), ("1d", 86_400_000_000), ("0s", 0),
-    ("1 m 1 us", 60_000_001), (datetime.timedelta(days=1, seconds=2, microseconds=3), 86_402_000_003),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("written", "microseconds"),
+    [
+        ("250ms", 250_000),
+        ("10s", 10_000_000),
+        ("1h30m", 5_400_000_000),
+        ("1d", 86_400_000_000),
+        ("0s", 0),
+        ("1 m 1 us", 60_000_001),
+        (datetime.timedelta(days=1, seconds=2, microseconds=3), 86_402_000_003),
+    ],
+)
 def test_durations(written, microseconds):
     assert parse_duration(written, "gap") == microseconds
 
@@ -24,9 +32,9 @@ def test_a_duration_without_a_unit_is_refused(written):
         parse_duration(written, "gap")
 
 
-@pytest.mark.parametrize(("written", "least"), [
-    ("0s", 1), ("-1s", 0), (datetime.timedelta(-1), 0), ("292472d" * 400, 0),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("written", "least"), [("0s", 1), ("-1s", 0), (datetime.timedelta(-1), 0), ("292472d" * 400, 0)]
+)
 def test_durations_out_of_range(written, least):
     with pytest.raises(UsageError, match="it must be"):
         parse_duration(written, "size", least=least)

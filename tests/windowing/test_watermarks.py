@@ -23,12 +23,15 @@ def test_without_a_disorder_nothing_is_late():
     assert clock.watermark == TIME_MIN
 
 
-@pytest.mark.parametrize(("times", "greatest"), [
-    ((1000, 1050, 9000, 1060, 1070), [None, 1050, 1050, 1060, 1070]),  # one wrong clock
-    ((9000, 1000, 1010, 1020), [None, None, 1010, 1020]),  # also at the beginning
-    ((1000, 1050, 5000, 5010, 9000, 13000), [None, 1050, 1050, 5010, 5010, 9000]),  # quiet nights
-    ((0, 10, 5000, 4950, 4960), [None, 10, 10, 5000, 5000]),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("times", "greatest"),
+    [
+        ((1000, 1050, 9000, 1060, 1070), [None, 1050, 1050, 1060, 1070]),  # one wrong clock
+        ((9000, 1000, 1010, 1020), [None, None, 1010, 1020]),  # also at the beginning
+        ((1000, 1050, 5000, 5010, 9000, 13000), [None, 1050, 1050, 5010, 5010, 9000]),  # quiet nights
+        ((0, 10, 5000, 4950, 4960), [None, 10, 10, 5000, 5000]),
+    ],
+)
 def test_a_time_far_ahead_moves_time_if_the_next_one_agrees(times, greatest):
     clock, found = PartitionClock(disorder=0, future=100), []
     for time in times:

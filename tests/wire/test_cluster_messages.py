@@ -36,10 +36,20 @@ OF_WORKER = [
     wire.Heartbeat(3, 1, (fields.RunningAttempt(ID, 5),), 1 << 30, (HELD,), ("map-00001.attempt-0",)),
     wire.AttemptNoted(ID, 3, fields.NoteKind.LOG, "30 % of é"),
     wire.AttemptNoted(ID, 3, fields.NoteKind.STATUS, ""),
-    wire.AttemptFinished(ID, 3, "map-00007.attempt-1", 12, CHECK, {"records": 5, "é": -(1 << 63)}, b"\0\xff",
-                         (12, fields.INT64_MAX)),
-    wire.AttemptFailed(ID, 3, FailureClass.USER_CODE, "UserCodeError", "map raised: job.py:3", "Traceback", "",
-                       fields.RecordPosition(b"/data/\xff.txt", 81), (0, 7)),
+    wire.AttemptFinished(
+        ID, 3, "map-00007.attempt-1", 12, CHECK, {"records": 5, "é": -(1 << 63)}, b"\0\xff", (12, fields.INT64_MAX)
+    ),
+    wire.AttemptFailed(
+        ID,
+        3,
+        FailureClass.USER_CODE,
+        "UserCodeError",
+        "map raised: job.py:3",
+        "Traceback",
+        "",
+        fields.RecordPosition(b"/data/\xff.txt", 81),
+        (0, 7),
+    ),
     wire.AttemptFailed(ID, 3, FailureClass.OUT_OF_MEMORY, "BudgetError", ""),
     wire.OutputLost(3, "map-00003.attempt-0", LossReason.CORRUPT, "worker-2"),
     wire.OutputLost(3, "map-00003.attempt-0", LossReason.MISSING),
@@ -48,7 +58,7 @@ OF_WORKER = [
     InputsFound(8, b"", "no such file"),
     datasets.PartsHeld(True, (datasets.HeldPart("0a" * 16, 7, 1 << 40, CHECK),)),
     datasets.PartGone("0a" * 16, 7, "damaged"),
-]  # fmt: skip
+]
 OF_COORDINATOR = [
     wire.Registered(4, 10_000_000_000, 3_000_000_000),
     wire.Heard(4, 12),
@@ -174,53 +184,56 @@ def test_every_field_of_every_message_has_bounds(cls):
     assert unbounded(msgspec.inspect.type_info(cls), cls.__name__) == []
 
 
-@each(("codec", "bad"), [
-    (FROM_WORKER, wire.Register("", 0, 2, 0, "h", ())),
-    (FROM_WORKER, wire.Register("../w", 0, 2, 0, "h", ())),
-    (FROM_WORKER, wire.Register(".w", 0, 2, 0, "h", ())),
-    (FROM_WORKER, wire.Register("w\n", 0, 2, 0, "h", ())),
-    (FROM_WORKER, wire.Register("w" * 129, 0, 2, 0, "h", ())),
-    (FROM_WORKER, wire.Register("w", -1, 2, 0, "h", ())),
-    (FROM_WORKER, wire.Register("w", 1 << 63, 2, 0, "h", ())),
-    (FROM_WORKER, wire.Register("w", 1 << 64, 2, 0, "h", ())),
-    (FROM_WORKER, wire.Register("w", 0, 0, 0, "h", ())),
-    (FROM_WORKER, wire.Register("w", 0, 4097, 0, "h", ())),
-    (FROM_WORKER, wire.Register("w", 0, 2.5, 0, "h", ())),
-    (FROM_WORKER, wire.Register("w", 0, True, 0, "h", ())),
-    (FROM_WORKER, wire.Register("w", 0, 2, 0, "", ())),
-    (FROM_WORKER, wire.Register("w", 0, 2, 0, "h", ("a:1",) * 5)),
-    (FROM_WORKER, wire.Register("w", 0, 2, 0, "h", ("a b",))),
-    (FROM_WORKER, wire.Register("w", 0, 2, 0, "h\udcff", ())),
-    (FROM_WORKER, wire.Register("w", 0, 2, 0, "h", (), (fields.RunningAttempt(ID, 0),) * 8193)),
-    (FROM_WORKER, wire.Register("w", 0, 2, 0, "h", (), (), "b" * 201)),
-    (FROM_WORKER, wire.Heartbeat(0, 1, (), 0)),
-    (FROM_WORKER, wire.Heartbeat(1, 1, (fields.RunningAttempt(ID, 0),) * 4097, 0)),
-    (FROM_WORKER, wire.Heartbeat(1, 1, (), 0, (HELD,) * 4097)),
-    (FROM_WORKER, wire.Heartbeat(1, 1, (), 0, (), ("a",) * 4097)),
-    (FROM_WORKER, wire.AttemptFinished(ID, 1, "a/b", 0, CHECK, {})),
-    (FROM_WORKER, wire.AttemptFinished(ID, 1, "a", 0, CHECK + b"x", {})),
-    (FROM_WORKER, wire.AttemptFinished(ID, 1, "a", 0, CHECK, {"n": 1 << 63})),
-    (FROM_WORKER, wire.AttemptFinished(ID, 1, "a", 0, CHECK, {str(n): n for n in range(2049)})),
-    (FROM_WORKER, wire.AttemptFinished(ID, 1, "a", 0, CHECK, {"x" * 257: 1})),
-    (FROM_WORKER, wire.AttemptFinished(ID, 1, "a", 0, CHECK, {}, bytes((1 << 20) + 1))),
-    (FROM_WORKER, wire.AttemptFinished(ID, 1, "a", 0, CHECK, {}, b"", (0,))),
-    (FROM_WORKER, wire.AttemptFinished(ID, 1, "a", 0, CHECK, {}, b"", (0, 1, 2))),
-    (FROM_WORKER, wire.AttemptFinished(ID, 1, "a", 0, CHECK, {}, b"", (-1, 0))),
-    (FROM_WORKER, wire.AttemptNoted(ID, 1, "shout", "")),
-    (FROM_WORKER, wire.AttemptNoted(ID, 1, fields.NoteKind.LOG, "x" * 8193)),
-    (FROM_WORKER, wire.AttemptNoted(ID, 0, fields.NoteKind.LOG, "")),
-    (FROM_WORKER, wire.AttemptFailed(ID, 1, FailureClass.DEFECT, "", "", printed=(0, -1))),
-    (FROM_WORKER, wire.AttemptFailed(ID, 1, "bad luck", "", "")),
-    (FROM_WORKER, wire.AttemptFailed(ID, 1, FailureClass.DEFECT, "", "x" * 8193)),
-    (FROM_WORKER, wire.AttemptFailed(ID, 1, FailureClass.DEFECT, "", "", "x" * 65537)),
-    (FROM_WORKER, wire.Goodbye(1, b"bytes")),
-    (FROM_COORDINATOR, wire.StartAttempt(ID, 0, b"", 0)),
-    (FROM_COORDINATOR, wire.AddInputs(ID, 1, (INPUT,) * 65537)),
-    (FROM_COORDINATOR, wire.StartAttempt(ID, 1, b"", 0, skip=(fields.RecordPosition(b"", 0),) * 257)),
-    (FROM_COORDINATOR, wire.Drain(1, 0)),
-    (FROM_COORDINATOR, OF_WORKER[0]),
-    (FROM_WORKER, OF_COORDINATOR[0]),
-])  # fmt: skip
+@each(
+    ("codec", "bad"),
+    [
+        (FROM_WORKER, wire.Register("", 0, 2, 0, "h", ())),
+        (FROM_WORKER, wire.Register("../w", 0, 2, 0, "h", ())),
+        (FROM_WORKER, wire.Register(".w", 0, 2, 0, "h", ())),
+        (FROM_WORKER, wire.Register("w\n", 0, 2, 0, "h", ())),
+        (FROM_WORKER, wire.Register("w" * 129, 0, 2, 0, "h", ())),
+        (FROM_WORKER, wire.Register("w", -1, 2, 0, "h", ())),
+        (FROM_WORKER, wire.Register("w", 1 << 63, 2, 0, "h", ())),
+        (FROM_WORKER, wire.Register("w", 1 << 64, 2, 0, "h", ())),
+        (FROM_WORKER, wire.Register("w", 0, 0, 0, "h", ())),
+        (FROM_WORKER, wire.Register("w", 0, 4097, 0, "h", ())),
+        (FROM_WORKER, wire.Register("w", 0, 2.5, 0, "h", ())),
+        (FROM_WORKER, wire.Register("w", 0, True, 0, "h", ())),
+        (FROM_WORKER, wire.Register("w", 0, 2, 0, "", ())),
+        (FROM_WORKER, wire.Register("w", 0, 2, 0, "h", ("a:1",) * 5)),
+        (FROM_WORKER, wire.Register("w", 0, 2, 0, "h", ("a b",))),
+        (FROM_WORKER, wire.Register("w", 0, 2, 0, "h\udcff", ())),
+        (FROM_WORKER, wire.Register("w", 0, 2, 0, "h", (), (fields.RunningAttempt(ID, 0),) * 8193)),
+        (FROM_WORKER, wire.Register("w", 0, 2, 0, "h", (), (), "b" * 201)),
+        (FROM_WORKER, wire.Heartbeat(0, 1, (), 0)),
+        (FROM_WORKER, wire.Heartbeat(1, 1, (fields.RunningAttempt(ID, 0),) * 4097, 0)),
+        (FROM_WORKER, wire.Heartbeat(1, 1, (), 0, (HELD,) * 4097)),
+        (FROM_WORKER, wire.Heartbeat(1, 1, (), 0, (), ("a",) * 4097)),
+        (FROM_WORKER, wire.AttemptFinished(ID, 1, "a/b", 0, CHECK, {})),
+        (FROM_WORKER, wire.AttemptFinished(ID, 1, "a", 0, CHECK + b"x", {})),
+        (FROM_WORKER, wire.AttemptFinished(ID, 1, "a", 0, CHECK, {"n": 1 << 63})),
+        (FROM_WORKER, wire.AttemptFinished(ID, 1, "a", 0, CHECK, {str(n): n for n in range(2049)})),
+        (FROM_WORKER, wire.AttemptFinished(ID, 1, "a", 0, CHECK, {"x" * 257: 1})),
+        (FROM_WORKER, wire.AttemptFinished(ID, 1, "a", 0, CHECK, {}, bytes((1 << 20) + 1))),
+        (FROM_WORKER, wire.AttemptFinished(ID, 1, "a", 0, CHECK, {}, b"", (0,))),
+        (FROM_WORKER, wire.AttemptFinished(ID, 1, "a", 0, CHECK, {}, b"", (0, 1, 2))),
+        (FROM_WORKER, wire.AttemptFinished(ID, 1, "a", 0, CHECK, {}, b"", (-1, 0))),
+        (FROM_WORKER, wire.AttemptNoted(ID, 1, "shout", "")),
+        (FROM_WORKER, wire.AttemptNoted(ID, 1, fields.NoteKind.LOG, "x" * 8193)),
+        (FROM_WORKER, wire.AttemptNoted(ID, 0, fields.NoteKind.LOG, "")),
+        (FROM_WORKER, wire.AttemptFailed(ID, 1, FailureClass.DEFECT, "", "", printed=(0, -1))),
+        (FROM_WORKER, wire.AttemptFailed(ID, 1, "bad luck", "", "")),
+        (FROM_WORKER, wire.AttemptFailed(ID, 1, FailureClass.DEFECT, "", "x" * 8193)),
+        (FROM_WORKER, wire.AttemptFailed(ID, 1, FailureClass.DEFECT, "", "", "x" * 65537)),
+        (FROM_WORKER, wire.Goodbye(1, b"bytes")),
+        (FROM_COORDINATOR, wire.StartAttempt(ID, 0, b"", 0)),
+        (FROM_COORDINATOR, wire.AddInputs(ID, 1, (INPUT,) * 65537)),
+        (FROM_COORDINATOR, wire.StartAttempt(ID, 1, b"", 0, skip=(fields.RecordPosition(b"", 0),) * 257)),
+        (FROM_COORDINATOR, wire.Drain(1, 0)),
+        (FROM_COORDINATOR, OF_WORKER[0]),
+        (FROM_WORKER, OF_COORDINATOR[0]),
+    ],
+)
 def test_a_field_out_of_bounds_is_neither_sent_nor_taken(codec, bad):
     with pytest.raises(ProtocolError):
         codec.encode(bad)
@@ -228,11 +241,17 @@ def test_a_field_out_of_bounds_is_neither_sent_nor_taken(codec, bad):
         codec.decode(msgspec.msgpack.encode(bad))
 
 
-@each("payload", [
-    ["registered", 4, 10, 10], ["start_attempt", ["j", 0, 0, 0], 1, b"", 0, [["f", 1, CHECK, []]], 0],
-    ["cancel_attempt", ["j", 0, 1 << 31, 0], 1, "moved"], ["cancel_attempt", ["j", 0, 0, -1], 1, "moved"],
-    ["cancel_attempt", ["a/b", 0, 0, 0], 1, "moved"], ["start_attempt", ["j" * 91, 0, 0, 0], 1, b"", 0],
-])  # fmt: skip
+@each(
+    "payload",
+    [
+        ["registered", 4, 10, 10],
+        ["start_attempt", ["j", 0, 0, 0], 1, b"", 0, [["f", 1, CHECK, []]], 0],
+        ["cancel_attempt", ["j", 0, 1 << 31, 0], 1, "moved"],
+        ["cancel_attempt", ["j", 0, 0, -1], 1, "moved"],
+        ["cancel_attempt", ["a/b", 0, 0, 0], 1, "moved"],
+        ["start_attempt", ["j" * 91, 0, 0, 0], 1, b"", 0],
+    ],
+)
 def test_fields_that_contradict_each_other_are_refused(payload):
     with pytest.raises(ProtocolError, match="does not parse"):
         FROM_COORDINATOR.decode(msgspec.msgpack.encode(payload))
@@ -249,9 +268,17 @@ def test_the_largest_messages_that_the_bounds_allow_fit_their_frames():
         wire.Register(name, top, 1, top, letter * 256, ("a" * 264,) * 4, running * 2, letter * fields.BUILD_MAX),
         wire.Heartbeat(top, top, running, top, (held,) * fields.FILES_MAX, (name,) * fields.FILES_MAX),
         wire.AttemptFinished(key, top, name, top, CHECK, counters, bytes(fields.RESULT_BYTES_MAX)),
-        wire.AttemptFailed(key, top, FailureClass.BAD_INPUT, letter * 256, letter * fields.TEXT_MAX, traceback,
-                           traceback, fields.RecordPosition(b"p" * fields.PATH_BYTES_MAX, top)),
-    ):  # fmt: skip
+        wire.AttemptFailed(
+            key,
+            top,
+            FailureClass.BAD_INPUT,
+            letter * 256,
+            letter * fields.TEXT_MAX,
+            traceback,
+            traceback,
+            fields.RecordPosition(b"p" * fields.PATH_BYTES_MAX, top),
+        ),
+    ):
         assert FROM_WORKER.decode(FROM_WORKER.encode(message)) == message
     one = msgspec.msgpack.encode(fields.InputFile(name, top, CHECK, ("a" * 264,) * fields.ADDRESSES_MAX))
     skips = len(msgspec.msgpack.encode(fields.RecordPosition(bytes(fields.PATH_BYTES_MAX), top))) * fields.SKIPS_MAX
@@ -331,12 +358,16 @@ def test_random_bytes_are_a_message_or_a_protocol_error(payload, newer):
 
 plain = st.recursive(
     st.one_of(
-        st.none(), st.booleans(), st.integers(-(1 << 63), (1 << 64) - 1), st.floats(), st.text(max_size=5),
+        st.none(),
+        st.booleans(),
+        st.integers(-(1 << 63), (1 << 64) - 1),
+        st.floats(),
+        st.text(max_size=5),
         st.binary(max_size=9),
     ),
     lambda inner: st.lists(inner, max_size=6) | st.dictionaries(st.text(max_size=3), inner, max_size=3),
     max_leaves=12,
-)  # fmt: skip
+)
 
 
 @given(tag=st.sampled_from([cls.__struct_config__.tag for cls in TYPES]), body=st.lists(plain, max_size=9))
@@ -379,10 +410,20 @@ def test_an_unknown_message_is_skipped_from_a_newer_peer_and_refused_from_all_ot
             codec.decode(payload)
 
 
-@each("payload", [
-    ["lease_lost", -1], ["lease_lost"], [], ["x" * 65], [5], {"type": "lease_lost"}, "lease_lost", None,
-    [["lease_lost"]],
-])  # fmt: skip
+@each(
+    "payload",
+    [
+        ["lease_lost", -1],
+        ["lease_lost"],
+        [],
+        ["x" * 65],
+        [5],
+        {"type": "lease_lost"},
+        "lease_lost",
+        None,
+        [["lease_lost"]],
+    ],
+)
 def test_what_is_wrong_from_an_equal_peer_is_wrong_from_a_newer_one(payload):
     with pytest.raises(ProtocolError):
         FROM_COORDINATOR.decode(msgspec.msgpack.encode(payload), peer_is_newer=True)

@@ -117,9 +117,10 @@ def test_nothing_is_valid_twice_or_elsewhere():
     assert reader.answer(of_second).place == 1
 
 
-@each("how", [
-    {"job": "sums"}, {"key": KEYS["sums"]}, {"job": "nobody", "key": bytes(32)}, {"bindings": (b"m" * 32, b"s" * 32)},
-])  # fmt: skip
+@each(
+    "how",
+    [{"job": "sums"}, {"key": KEYS["sums"]}, {"job": "nobody", "key": bytes(32)}, {"bindings": (b"m" * 32, b"s" * 32)}],
+)
 def test_who_does_not_hold_the_key_of_the_job_gets_nothing(how):
     reader, server = ends(**how)
     with pytest.raises(AuthenticationError, match="not authenticated"):

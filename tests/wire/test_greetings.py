@@ -65,13 +65,28 @@ def test_the_longest_hello_is_the_largest_frame_of_a_stranger():
     assert len(encode_hello(Hello(Role.WORKER, "w" * 64, SPOKEN, b"n" * 32))) == HANDSHAKE_FRAME_MAX
 
 
-@each("payload", [
-    b"", b"\0", b"\x04" * 40, *(HELLO[:size] for size in range(len(HELLO))), *(PROOF[:size] for size in range(33)),
-    *(REFUSAL[:size] for size in range(6)), PROOF + b"\0", REFUSAL + b"\0", HELLO + b"w" * 64,
-    HELLO + b" ", HELLO + b"\n", HELLO + b"\x7f", HELLO + b"\xff",
-    HELLO[:1] + b"\0" + HELLO[2:], HELLO[:1] + b"\x05" + HELLO[2:],
-    HELLO[:2] + b"\x01\x01\x01\x00" + HELLO[6:], REFUSAL[:2] + b"\x02\x00\x01\xff",
-])  # fmt: skip
+@each(
+    "payload",
+    [
+        b"",
+        b"\0",
+        b"\x04" * 40,
+        *(HELLO[:size] for size in range(len(HELLO))),
+        *(PROOF[:size] for size in range(33)),
+        *(REFUSAL[:size] for size in range(6)),
+        PROOF + b"\0",
+        REFUSAL + b"\0",
+        HELLO + b"w" * 64,
+        HELLO + b" ",
+        HELLO + b"\n",
+        HELLO + b"\x7f",
+        HELLO + b"\xff",
+        HELLO[:1] + b"\0" + HELLO[2:],
+        HELLO[:1] + b"\x05" + HELLO[2:],
+        HELLO[:2] + b"\x01\x01\x01\x00" + HELLO[6:],
+        REFUSAL[:2] + b"\x02\x00\x01\xff",
+    ],
+)
 def test_what_is_none_of_the_three_is_refused(payload):
     with pytest.raises(ProtocolError):
         decode_greeting(payload)

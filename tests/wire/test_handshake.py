@@ -88,9 +88,12 @@ bindings = st.sampled_from([UNBOUND, b"1" * 32, b"2" * 32])
 
 
 @given(
-    role=st.sampled_from([Role.WORKER, Role.DRIVER]), token=names, seen=bindings, true=bindings,
+    role=st.sampled_from([Role.WORKER, Role.DRIVER]),
+    token=names,
+    seen=bindings,
+    true=bindings,
     tokens=st.fixed_dictionaries({}, optional={role: st.lists(names, max_size=2) for role in SIDES if role.dials}),
-)  # fmt: skip
+)
 def test_a_dialler_is_known_by_a_token_for_its_role_and_by_the_certificate_that_both_see(
     role, token, seen, true, tokens
 ):
@@ -137,9 +140,7 @@ REACHED_BY = {
     State.AUTHENTICATED: (Role.WORKER, (Event.STARTED, Event.HELLO_SUITED, Event.PROOF_HELD)),
     State.REFUSED: (Role.COORDINATOR, (Event.ENDED,)),
 }
-SENT = {
-    Action.SEND_HELLO: 1, Action.SEND_PROOF: 2, Action.PROVE_AND_WELCOME: 2, Action.SEND_REFUSAL: 3,
-}  # fmt: skip
+SENT = {Action.SEND_HELLO: 1, Action.SEND_PROOF: 2, Action.PROVE_AND_WELCOME: 2, Action.SEND_REFUSAL: 3}
 
 
 def reach(state):
@@ -246,13 +247,16 @@ def versions(oldest, newest):
     return Versions(Version(*oldest), Version(*newest))
 
 
-@each(("worker", "coordinator", "agreed"), [
-    (((1, 0), (1, 0)), ((1, 0), (1, 3)), (1, 0)),
-    (((1, 0), (2, 5)), ((1, 0), (2, 3)), (2, 3)),
-    (((1, 0), (3, 0)), ((2, 0), (2, 7)), (2, 7)),
-    (((1, 2), (1, 2)), ((1, 2), (1, 2)), (1, 2)),
-    (((255, 255), (255, 255)), ((0, 0), (255, 255)), (255, 255)),
-])  # fmt: skip
+@each(
+    ("worker", "coordinator", "agreed"),
+    [
+        (((1, 0), (1, 0)), ((1, 0), (1, 3)), (1, 0)),
+        (((1, 0), (2, 5)), ((1, 0), (2, 3)), (2, 3)),
+        (((1, 0), (3, 0)), ((2, 0), (2, 7)), (2, 7)),
+        (((1, 2), (1, 2)), ((1, 2), (1, 2)), (1, 2)),
+        (((255, 255), (255, 255)), ((0, 0), (255, 255)), (255, 255)),
+    ],
+)
 def test_the_newest_common_version_is_spoken(worker, coordinator, agreed):
     pair = a_side(Role.WORKER, versions=versions(*worker)), a_side(Role.COORDINATOR, versions=versions(*coordinator))
     ours, theirs = (steps[-1].peer for steps in converse(*pair))
@@ -261,10 +265,13 @@ def test_the_newest_common_version_is_spoken(worker, coordinator, agreed):
     assert theirs.is_newer == (worker[1] > coordinator[1])
 
 
-@each(("worker", "coordinator", "older"), [
-    (((1, 0), (1, 9)), ((2, 0), (2, 1)), "worker"),
-    (((2, 1), (2, 1)), ((1, 0), (2, 0)), "coordinator"),
-])  # fmt: skip
+@each(
+    ("worker", "coordinator", "older"),
+    [
+        (((1, 0), (1, 9)), ((2, 0), (2, 1)), "worker"),
+        (((2, 1), (2, 1)), ((1, 0), (2, 0)), "coordinator"),
+    ],
+)
 def test_no_common_version_is_refused_on_both_sides_with_both_named_and_the_remedy(worker, coordinator, older):
     worker, coordinator = versions(*worker), versions(*coordinator)
     steps = converse(a_side(Role.WORKER, versions=worker), a_side(Role.COORDINATOR, versions=coordinator))
@@ -328,10 +335,22 @@ def test_an_identity_that_cannot_be_shown_is_refused(identity):
 
 # Whatever comes.
 
-PARTS = [MAGIC, *map(encode_frame, [
-    hello_of(Role.WORKER), hello_of(Role.COORDINATOR), good_proof(Role.WORKER), good_proof(Role.COORDINATOR),
-    encode_proof(Proof(b"\0" * 32)), encode_refusal(Refusal(1, SPOKEN)), b"", b"\x01",
-])]  # fmt: skip
+PARTS = [
+    MAGIC,
+    *map(
+        encode_frame,
+        [
+            hello_of(Role.WORKER),
+            hello_of(Role.COORDINATOR),
+            good_proof(Role.WORKER),
+            good_proof(Role.COORDINATOR),
+            encode_proof(Proof(b"\0" * 32)),
+            encode_refusal(Refusal(1, SPOKEN)),
+            b"",
+            b"\x01",
+        ],
+    ),
+]
 pieces = st.lists(st.one_of(st.binary(max_size=12), st.sampled_from(PARTS)), max_size=12)
 
 

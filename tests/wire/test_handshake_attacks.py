@@ -73,6 +73,7 @@ POSITIONS = [
 @each("mask", [0x01, 0x80, 0xFF])
 def test_every_flipped_byte_is_found_by_the_side_that_hears_it(mask):
     for who, number, position in POSITIONS:
+
         def change(speaker, turn, word, who=who, number=number, position=position):
             if (speaker, turn) != (who, number):
                 return word

@@ -47,6 +47,11 @@ def labels(read: Read) -> mr.Dataset[Any]:
 
 SINGLE = ("sort",)  # since part files are sorted each by itself
 QUESTIONS = {
-    "sort": sort, "join": join, "group": group, "filter": keep, "million": million, "medians": medians,
+    "sort": sort,
+    "join": join,
+    "group": group,
+    "filter": keep,
+    "million": million,
+    "medians": medians,
     "labels": labels,
-}  # fmt: skip
+}

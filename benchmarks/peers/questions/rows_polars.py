@@ -20,8 +20,10 @@ def join(read: Read) -> pl.LazyFrame:
 
 
 def group(read: Read) -> pl.LazyFrame:
-    return read("rows").group_by("k").agg(
-        pl.len().alias("count"), col("n").sum(), col("v").sum(), col("v").mean().alias("mean")
+    return (
+        read("rows")
+        .group_by("k")
+        .agg(pl.len().alias("count"), col("n").sum(), col("v").sum(), col("v").mean().alias("mean"))
     )
 
 
@@ -47,6 +49,11 @@ def labels(read: Read) -> pl.LazyFrame:
 
 
 QUESTIONS = {
-    "sort": sort, "join": join, "group": group, "filter": keep, "million": million, "medians": medians,
+    "sort": sort,
+    "join": join,
+    "group": group,
+    "filter": keep,
+    "million": million,
+    "medians": medians,
     "labels": labels,
-}  # fmt: skip
+}

@@ -22,17 +22,21 @@ def add_all_files(group: argparse._ActionsContainer) -> None:
 def add_store(group: argparse._ActionsContainer) -> None:
     """Adds the option that says how to reach URLs."""
     group.add_argument(
-        "--store", action="append", metavar="PREFIX,...",
+        "--store",
+        action="append",
+        metavar="PREFIX,...",
         help="settings for URLs: s3://b,endpoint=URL,region=R,profile=P,anonymous",
-    )  # fmt: skip
+    )
 
 
 def add_hive_partitioning(group: argparse._ActionsContainer) -> None:
     """Adds the option that says which folders are columns."""
     group.add_argument(
-        "--hive-partitioning", choices=("auto", "on", "off"), default="auto",
+        "--hive-partitioning",
+        choices=("auto", "on", "off"),
+        default="auto",
         help="read name=value directories as columns; auto (default): only those below PATH or in a pattern",
-    )  # fmt: skip
+    )
 
 
 def add_inference(group: argparse._ActionsContainer) -> None:
@@ -53,9 +57,11 @@ def add_columnar(group: argparse._ActionsContainer) -> None:
         "--clip-dates", action="store_true", help="read infinity and other times outside years 1-9999 as the nearest"
     )
     group.add_argument(
-        "--rebase-dates", choices=("auto", "utc", "off"), default="auto",
+        "--rebase-dates",
+        choices=("auto", "utc", "off"),
+        default="auto",
         help="convert from Spark's legacy Julian calendar (default: auto); utc: assume that Spark ran in UTC",
-    )  # fmt: skip
+    )
 
 
 def columnar_form_of(arguments: argparse.Namespace, name: str) -> ColumnarForm:
@@ -63,9 +69,12 @@ def columnar_form_of(arguments: argparse.Namespace, name: str) -> ColumnarForm:
     from mrcore.formats.row_form import columnar_form
 
     return columnar_form(
-        name, pandas_index=not arguments.no_pandas_index, clip_dates=arguments.clip_dates,
-        use_statistics=not arguments.no_statistics, rebase_dates=arguments.rebase_dates,
-    )  # fmt: skip
+        name,
+        pandas_index=not arguments.no_pandas_index,
+        clip_dates=arguments.clip_dates,
+        use_statistics=not arguments.no_statistics,
+        rebase_dates=arguments.rebase_dates,
+    )
 
 
 def types_of(arguments: argparse.Namespace) -> dict[str, str]:

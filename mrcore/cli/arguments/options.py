@@ -48,7 +48,9 @@ def add_keys(parser: Parser) -> argparse._ActionsContainer:
     parser.set_defaults(null=[], type=[], schema=None)
     what = parser.common
     what.add_argument(
-        "--tokenizer", default="whitespace", metavar="TOKENIZER",
+        "--tokenizer",
+        default="whitespace",
+        metavar="TOKENIZER",
         help="whitespace (default); ascii: runs of [A-Za-z0-9_]; unicode: runs of letters, marks and numbers; "
         "regex:PATTERN: the results of Python's re.findall on each line",
     )
@@ -70,7 +72,9 @@ def add_form(parser: Parser) -> None:
     group.add_argument("--format", choices=tuple(FORMATS), help="table format (default: by file name, else by content)")
     add_encoding(group, default="utf-8")
     group.add_argument(
-        "--duplicates", choices=("error", "last"), default="error",
+        "--duplicates",
+        choices=("error", "last"),
+        default="error",
         help="on a duplicate key in a JSON object, fail (default) or keep the last value",
     )
     add_hive_partitioning(group)
@@ -133,7 +137,9 @@ def add_execution(parser: Parser, *, may_skip: bool = True) -> None:
     how.add_argument("--dry-run", action="store_true", help="print the plan without running it")
     how.add_argument("--json", action="store_true", help="print a job report as JSON")
     how.add_argument(
-        "--progress", choices=("auto", "on", "off"), default="auto",
+        "--progress",
+        choices=("auto", "on", "off"),
+        default="auto",
         help="show a progress line (default: on a terminal)",
     )
     how.add_argument("-q", "--quiet", action="store_true", help="show no progress")
@@ -142,27 +148,38 @@ def add_execution(parser: Parser, *, may_skip: bool = True) -> None:
     faults.add_argument("--max-attempts", type=int, default=4, metavar="N", help="attempts per task (default: 4)")
     if may_skip:
         faults.add_argument(
-            "--skip-bad", type=number_or_text, default=0, metavar="N",
+            "--skip-bad",
+            type=number_or_text,
+            default=0,
+            metavar="N",
             help="skip up to N malformed or failing records; a count or a percentage",
         )
         faults.add_argument(
             "--skipped", metavar="FILE", help="list of skipped records (default: _skipped.jsonl in -o DIR)"
         )
     faults.add_argument(
-        "--speculation", choices=("auto", "off"), default="auto",
+        "--speculation",
+        choices=("auto", "off"),
+        default="auto",
         help="speculative execution of slow tasks (default: auto)",
     )
     faults.add_argument(
-        "--task-timeout", type=float, default=0, metavar="SECONDS",
+        "--task-timeout",
+        type=float,
+        default=0,
+        metavar="SECONDS",
         help="stop an attempt that reads nothing for this long",
     )
     far = parser.group("cluster")
     far.add_argument(
-        "--executor", choices=("local", "cluster", "dask", "ray"), default=Unstated("local"),
+        "--executor",
+        choices=("local", "cluster", "dask", "ray"),
+        default=Unstated("local"),
         help="where to run the job (default: local, or cluster with --coordinator)",
     )
     far.add_argument(
-        "--coordinator", metavar="HOST[:PORT]",
+        "--coordinator",
+        metavar="HOST[:PORT]",
         help="run on this cluster (--executor cluster alone uses $MRCORE_COORDINATOR), or address of Dask or Ray",
     )
     far.add_argument("--token-file", metavar="FILE", help="file with the cluster's submit token")
@@ -177,9 +194,11 @@ def add_compression(group: argparse._ArgumentGroup) -> None:
     add_all_files(group)
     add_store(group)
     group.add_argument(
-        "--compression", choices=("auto", "none"), default="auto",
+        "--compression",
+        choices=("auto", "none"),
+        default="auto",
         help="auto (default): decompress, decode UTF-16 and reject binary formats; none: read the raw bytes",
-    )  # fmt: skip
+    )
 
 
 def keys_of(arguments: argparse.Namespace) -> KeyExtraction:
@@ -245,9 +264,11 @@ def _cluster_of(arguments: argparse.Namespace) -> ClusterPlace | EnginePlace | N
         raise UsageError("--detach requires an output directory for a later --resume: add -o DIR")
     replicas = 1 if arguments.replicas is None else arguments.replicas
     return place_of(arguments)._replace(
-        detaches=arguments.detach, replicas=replicas, hedge=arguments.hedge != "off",
+        detaches=arguments.detach,
+        replicas=replicas,
+        hedge=arguments.hedge != "off",
         verify_tasks=arguments.verify_tasks or 0,
-    )  # fmt: skip
+    )
 
 
 def _engine_of(arguments: argparse.Namespace) -> EnginePlace:

@@ -12,13 +12,15 @@ OUTPUT_FORMATS = ("csv", "tsv", *[name for name in FORMATS if name != "csv"])
 def add_output_format(group: argparse._ActionsContainer) -> None:
     """Adds all of them."""
     group.add_argument(
-        "--to", choices=OUTPUT_FORMATS,
+        "--to",
+        choices=OUTPUT_FORMATS,
         help="output format (default: by file name, else csv, for rows; tsv for counts and pairs)",
-    )  # fmt: skip
+    )
     group.add_argument(
-        "--plain-types", action="store_true",
+        "--plain-types",
+        action="store_true",
         help="write Parquet and Arrow with int64, double, naive timestamps and JSON text, not the input types",
-    )  # fmt: skip
+    )
     add_output_compression(group)
     add_escape_formulas(group)
     add_raw_control_chars(group)
@@ -27,17 +29,20 @@ def add_output_format(group: argparse._ActionsContainer) -> None:
 def add_output_compression(group: argparse._ActionsContainer) -> None:
     """Adds the option that compresses files, or keeps their names from doing so."""
     group.add_argument(
-        "--output-compression", choices=("auto", "none", "gzip", "zstd", "bzip2", "xz", "lz4"), default="auto",
+        "--output-compression",
+        choices=("auto", "none", "gzip", "zstd", "bzip2", "xz", "lz4"),
+        default="auto",
         help="compress the output (default: by file name, such as .gz or .zst)",
-    )  # fmt: skip
+    )
 
 
 def add_escape_formulas(group: argparse._ActionsContainer) -> None:
     """Adds the option for files that a spreadsheet will open."""
     group.add_argument(
-        "--escape-formulas", action="store_true",
+        "--escape-formulas",
+        action="store_true",
         help="prefix CSV or TSV text that starts with = + - @ with ' to keep a spreadsheet from running formulas",
-    )  # fmt: skip
+    )
 
 
 def add_raw_control_chars(group: argparse._ActionsContainer) -> None:

@@ -27,8 +27,12 @@ _FOR_CSV: dict[str, tuple[object, ...]] = {
     **dict.fromkeys(("delimiter", "header", "escape", "comment", "decimal", "thousands"), (None,)),
     **dict.fromkeys(("lazy_quotes", "skip_spaces"), (None,)),
     **dict.fromkeys(("fill", "no_header", "has_header", "drop_empty_rows", "no_detect"), (False,)),
-    "quote": (None, '"'), "null": ([],), "encoding": ("utf-8",), "skip_lines": (None, 0), "errors": ("strict",),
-}  # fmt: skip
+    "quote": (None, '"'),
+    "null": ([],),
+    "encoding": ("utf-8",),
+    "skip_lines": (None, 0),
+    "errors": ("strict",),
+}
 """Options that other files do not have, and their values that say nothing."""
 _TEXT_NAME = r"\.(txt|log)(\.(gz|bz2|xz|zst|lz4))?$"
 
@@ -41,12 +45,16 @@ def add_rows(parser: Parser) -> argparse._ArgumentGroup:
     form = parser.group("input")
     form.add_argument("--null", action="append", default=[], metavar="TEXT", help="read this text as null, such as NA")
     form.add_argument(
-        "--type", action="append", default=[], metavar="COLUMN=TYPE",
+        "--type",
+        action="append",
+        default=[],
+        metavar="COLUMN=TYPE",
         help="int, float, string, bool, date, timestamp, binary, 'decimal(2)', 'date(%%d/%%m/%%Y)' or "
         "'timestamp(DMY)' (default: inferred from the first MiB of each file)",
     )
     form.add_argument(
-        "--schema", metavar="FILE",
+        "--schema",
+        metavar="FILE",
         help="all columns and types: the output of 'mrcore schema', or text such as 'id int, amount float'",
     )
     return form
@@ -55,9 +63,12 @@ def add_rows(parser: Parser) -> argparse._ArgumentGroup:
 def add_folders(parser: Parser) -> None:
     """Adds the option that divides the rows among folders."""
     parser.group("output").add_argument(
-        "--partition-by", action="append", default=[], metavar="COLUMN",
+        "--partition-by",
+        action="append",
+        default=[],
+        metavar="COLUMN",
         help="write Hive partitions such as country=DE/ in -o DIR; repeatable",
-    )  # fmt: skip
+    )
 
 
 def rows_of(arguments: argparse.Namespace, where: Sequence[str] = ()) -> Table:
@@ -114,11 +125,23 @@ def _table_of(arguments: argparse.Namespace, types: Mapping[str, str], paths: Pa
     from mrcore.formats.csv.csv_dialect import CsvOptions
 
     options = CsvOptions(
-        _header_of(arguments), delimiter_of(arguments), arguments.quote,
-        arguments.escape, arguments.comment, arguments.decimal, arguments.thousands, arguments.lazy_quotes,
-        arguments.skip_spaces, arguments.skip_lines, nulls, arguments.encoding, arguments.fill,
-        arguments.drop_empty_rows, not arguments.no_detect, arguments.errors,
-    )  # fmt: skip
+        _header_of(arguments),
+        delimiter_of(arguments),
+        arguments.quote,
+        arguments.escape,
+        arguments.comment,
+        arguments.decimal,
+        arguments.thousands,
+        arguments.lazy_quotes,
+        arguments.skip_spaces,
+        arguments.skip_lines,
+        nulls,
+        arguments.encoding,
+        arguments.fill,
+        arguments.drop_empty_rows,
+        not arguments.no_detect,
+        arguments.errors,
+    )
     table = csv_table(paths, options, types, raw, arguments.schema)
     if options.header is None and not (arguments.format or arguments.schema) and len(table.columns) == 1:
         _note_header_of_text(table)

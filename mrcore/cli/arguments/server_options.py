@@ -18,9 +18,10 @@ def add_kafka_config(group: argparse._ActionsContainer) -> None:
     """Adds the option that says how to log in to brokers, unless the command has it."""
     if "--kafka-config" not in group._option_string_actions:
         group.add_argument(
-            "--kafka-config", metavar="FILE",
+            "--kafka-config",
+            metavar="FILE",
             help="lines such as sasl.password=..., for librdkafka (default: $MRCORE_KAFKA_CONFIG)",
-        )  # fmt: skip
+        )
 
 
 def add_topic_input(parser: Parser) -> None:
@@ -50,17 +51,20 @@ def add_server_output(parser: Parser, format_flag: str = "--to") -> None:
     parser.set_defaults(format_flag=format_flag)
     group.add_argument("--table", metavar="NAME", help="the table of -o postgresql://USER@HOST:PORT/DATABASE")
     group.add_argument(
-        "--output-key", action="append", metavar="COLUMN",
+        "--output-key",
+        action="append",
+        metavar="COLUMN",
         help="upsert by these columns (a,b); with -o kafka://HOST:PORT/TOPIC, the key of each message",
-    )  # fmt: skip
+    )
     group.add_argument("--create", action="store_true", help="create the table if it is missing")
     group.add_argument(
         "--invalid-text", choices=("fail", "replace"), help="for NUL and invalid UTF-8 in a table (default: fail)"
     )
     group.add_argument(
-        "--delivery", choices=("exactly-once", "at-least-once"),
+        "--delivery",
+        choices=("exactly-once", "at-least-once"),
         help="to a topic (default: exactly-once for streams; batch jobs have only at-least-once)",
-    )  # fmt: skip
+    )
     add_kafka_config(group)
 
 

@@ -67,11 +67,15 @@ def show_members(arguments: argparse.Namespace) -> int:
     if view is not None:
         rows = [
             [
-                one.name, one.host, one.status, time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(one.since)),
-                "yes" if one.in_ring else "", ", ".join(one.addresses),
+                one.name,
+                one.host,
+                one.status,
+                time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(one.since)),
+                "yes" if one.in_ring else "",
+                ", ".join(one.addresses),
             ]
             for one in view.members
-        ]  # fmt: skip
+        ]
         write_out("\n".join(table(["member", "host", "status", "since", "in ring", "data port"], rows) or ["none"]))
     return 0
 
@@ -100,9 +104,10 @@ def show_holders(arguments: argparse.Namespace) -> int:
     rest = f"{', '.join(view.replicas)}; {view.hops} hops"
     late = f", {view.timeouts} timed out" if view.timeouts else ""
     write_out(
-        f"position {view.place:016x}: owner {view.owner}, replicas {rest}{late}" if view.owner
+        f"position {view.place:016x}: owner {view.owner}, replicas {rest}{late}"
+        if view.owner
         else "no ring: 'mrcore cluster ring' says why; only the coordinator tracks file locations"
-    )  # fmt: skip
+    )
     rows = [[key, ", ".join(some)] for key, some in view.holders.items()]
     write_out("\n".join(table(["key", "holders"], rows)) if rows else "not found on any worker")
     return 0

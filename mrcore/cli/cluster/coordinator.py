@@ -50,7 +50,8 @@ def add_parser(verbs: Commands) -> None:
     common, group, metrics = parser.common, parser.group("high availability"), parser.group("metrics")
     common.add_argument("--state", metavar="DIR", help="directory for this coordinator's log (required)")
     common.add_argument(
-        "--listen", metavar="HOST[:PORT]",
+        "--listen",
+        metavar="HOST[:PORT]",
         help="addresses for workers and drivers, separated by commas (default: 127.0.0.1:7461, or its --peers entry)",
     )
     common.add_argument(
@@ -59,21 +60,27 @@ def add_parser(verbs: Commands) -> None:
     common.add_argument("--token-file", metavar="FILE", help="the cluster's tokens; see 'mrcore help token'")
     add_verbose(parser)
     group.add_argument(
-        "--log", choices=("file", "raft", "pbft"), default="file",
+        "--log",
+        choices=("file", "raft", "pbft"),
+        default="file",
         help="keep the log on local disk (default), or replicate it with Raft or PBFT",
     )
     group.add_argument("--peers", metavar="A,B,C", help="HOST[:PORT] of all coordinators, in the same order on each")
     group.add_argument("--id", metavar="N", type=int, help="this coordinator's position in --peers, from 1")
     group.add_argument("--join", action="store_true", help="join an existing Raft group with a new or lost --state")
     metrics.add_argument(
-        "--metrics", metavar="HOST[:PORT]",
+        "--metrics",
+        metavar="HOST[:PORT]",
         help="serve /metrics and /healthz (default port: 7459); 'mrcore token show --metrics' prints the token",
     )
     metrics.add_argument("--metrics-cert", metavar="FILE", help="PEM certificate for HTTPS; required for remote access")
     metrics.add_argument("--metrics-key", metavar="FILE", help="its private key (default: in the same file)")
     keys = add_command(
-        parser.add_commands(), "keys --peers A,B,C --out DIR [options]", "generate the key files for --log pbft",
-        "mrcore coordinator keys --peers a,b,c,d --out keys/", _KEYS,
+        parser.add_commands(),
+        "keys --peers A,B,C --out DIR [options]",
+        "generate the key files for --log pbft",
+        "mrcore coordinator keys --peers a,b,c,d --out keys/",
+        _KEYS,
     )
     keys.set_defaults(run=run_keys)
     keys.add_argument("--peers", metavar="A,B,C", required=True, help="HOST[:PORT] of all 4, 7 or 10 coordinators")
@@ -92,8 +99,8 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
         raise UsageError("a coordinator requires a state directory: add --state DIR")
     group = _group_of(arguments)
     own = group.addresses[group.me] if group is not None else None
-    addresses = (own,) if own and not arguments.listen else parse_addresses(
-        arguments.listen or "127.0.0.1", COORDINATOR_PORT
+    addresses = (
+        (own,) if own and not arguments.listen else parse_addresses(arguments.listen or "127.0.0.1", COORDINATOR_PORT)
     )
     named = arguments.advertise
     advertised = parse_addresses(named, COORDINATOR_PORT - 1) if named else ()

@@ -31,7 +31,9 @@ least weekly if that rate allows. See --scrub-interval of 'mrcore worker'.
 def add_actions(actions: Commands) -> None:
     """Adds the subcommands."""
     put = add_command(
-        actions, "put [options] NAME FILE ...", "store files on the workers as a dataset",
+        actions,
+        "put [options] NAME FILE ...",
+        "store files on the workers as a dataset",
         "mrcore cluster put books corpus/\nmrcore wordcount --executor cluster cluster:books",
     )
     put.set_defaults(run=run_put)

@@ -47,7 +47,8 @@ def add_parser(verbs: Commands) -> None:
     new.add_argument("--replace", action="store_true", help="replace the tokens in an existing file")
     served = new.group("service token")
     served.add_argument(
-        "--scope", choices=("viewer", "submitter", "admin"),
+        "--scope",
+        choices=("viewer", "submitter", "admin"),
         help="viewer: reads all jobs and outputs; submitter: also runs code; admin: full access",
     )
     served.add_argument("--name", metavar="NAME", help="token name, recorded as the owner of its jobs")

@@ -16,8 +16,11 @@ needs no network. Compare the printed fingerprint with the one from 'mrcore coor
 def add_parser(verbs: Commands) -> None:
     """Adds the command."""
     parser = add_command(
-        verbs, "verify [options] FILE DIR", "check an output against its signed receipt",
-        "mrcore verify counts/_receipt.json counts/", _NOTES,
+        verbs,
+        "verify [options] FILE DIR",
+        "check an output against its signed receipt",
+        "mrcore verify counts/_receipt.json counts/",
+        _NOTES,
     )
     parser.set_defaults(run=run)
     parser.add_argument("receipt", metavar="FILE", help="the receipt")

@@ -52,19 +52,25 @@ def add_parser(verbs: Commands) -> None:
     common.add_argument("--dir", metavar="DIR", help="data directory (default: ~/.local/state/mrcore/worker-HOST)")
     common.add_argument("--disk", metavar="SIZE", help="disk budget for --dir (default: no limit)")
     common.add_argument(
-        "--patience", type=int, default=PATIENCE_S, metavar="SECONDS",
+        "--patience",
+        type=int,
+        default=PATIENCE_S,
+        metavar="SECONDS",
         help=f"drain timeout after SIGTERM (default: {PATIENCE_S})",
     )
     common.add_argument(
         "--idle-timeout", metavar="TIME", help="exit when no job has needed this worker for so long, such as 10m"
     )
     common.add_argument(
-        "--scrub-interval", metavar="TIME",
+        "--scrub-interval",
+        metavar="TIME",
         help="how often stored datasets are verified; 0: never (default: 30s to 7d, by their size)",
     )
     add_verbose(parser)
     network.add_argument(
-        "--data-port", type=int, metavar="PORT",
+        "--data-port",
+        type=int,
+        metavar="PORT",
         help="port for other workers, the only one it opens (default: $MRCORE_DATA_PORT, or the first free from 7462)",
     )
     network.add_argument("--advertise", metavar="HOST[:PORT]", help="address at which others reach the data port")
@@ -113,10 +119,11 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
         seconds_of(arguments.scrub_interval, "--scrub-interval"),
     )
     return serve(
-        arguments, lambda note: WorkerService(plan, note),
+        arguments,
+        lambda note: WorkerService(plan, note),
         lambda service: _drain(service, arguments.requests, arguments.patience),
         lambda service: _leaves_idle(service, idle_s),
-    )  # fmt: skip
+    )
 
 
 def _leaves_idle(service: WorkerService, idle_s: float | None) -> bool:

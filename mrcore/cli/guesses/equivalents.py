@@ -168,9 +168,15 @@ GROUPING = ("-g", "--by", "--group-by", "--groupby", "--group", "--key", "--keys
 TOOLS = ("mlr", "miller", "xsv", "qsv", "csvtk", "hadoop")
 """The commands that have subcommands, which are in :data:`COMMANDS` or :data:`SUBCOMMANDS`."""
 SUBCOMMANDS: dict[str, tuple[Recipe, ...]] = {
-    "stats": (DESCRIBE,), "sort": (SORT,), "join": (JOIN,), "dedup": (UNIQUE_ROWS,), "head": (HEAD,),
-    "top": (TOP_ROWS,), "grep": (SEARCH,), "schema": (SCHEMA,),
-}  # fmt: skip
+    "stats": (DESCRIBE,),
+    "sort": (SORT,),
+    "join": (JOIN,),
+    "dedup": (UNIQUE_ROWS,),
+    "head": (HEAD,),
+    "top": (TOP_ROWS,),
+    "grep": (SEARCH,),
+    "schema": (SCHEMA,),
+}
 """The recipes for their subcommands that have the name of one of ours."""
 
 LIMITS = ("--limit", "--head", "--first", "--take", "--nrows", "--max-rows")
@@ -264,22 +270,38 @@ OPTIONS_OF: dict[str, dict[str, tuple[Recipe, ...]]] = {
 """The same for one command. These come first."""
 
 IMPLIED: dict[Recipe, str] = {
-    COUNT_LINES: "-l --lines", COUNT_ROWS: "-l --lines", FREQUENCIES: "-c --count", LINE_FREQUENCIES: "-c --count",
-    UNIQUE_ROWS: "-a", SCHEMA: "--names -n",
-}  # fmt: skip
+    COUNT_LINES: "-l --lines",
+    COUNT_ROWS: "-l --lines",
+    FREQUENCIES: "-c --count",
+    LINE_FREQUENCIES: "-c --count",
+    UNIQUE_ROWS: "-a",
+    SCHEMA: "--names -n",
+}
 """Options of other tools that ask for just what a recipe does."""
 
 WITH_COLUMN: dict[str, tuple[Recipe, ...]] = {
-    "sort": (SORT,), "distinct": (VALUES,), "describe": (DESCRIBE_SOME,), "stats": (DESCRIBE_SOME,),
-    "aggregate": (GROUP,), "wordcount": (FREQUENCIES,), "convert": (SELECT,), "head": (SELECT,), "extract": (SELECT,),
+    "sort": (SORT,),
+    "distinct": (VALUES,),
+    "describe": (DESCRIBE_SOME,),
+    "stats": (DESCRIBE_SOME,),
+    "aggregate": (GROUP,),
+    "wordcount": (FREQUENCIES,),
+    "convert": (SELECT,),
+    "head": (SELECT,),
+    "extract": (SELECT,),
     "dedup": (VALUES,),
-}  # fmt: skip
+}
 """The recipes for commands that have got the name of a column in the place of a file."""
 
 WITH_TABLE: dict[str, tuple[Recipe, ...]] = {
-    "sort": (SORT,), "distinct": (UNIQUE_ROWS,), "top": (TOP_ROWS, FREQUENCIES),
-    "stats": (DESCRIBE,), "dedup": (UNIQUE_ROWS,), "view": (HEAD,), "inspect": (SCHEMA,),
-}  # fmt: skip
+    "sort": (SORT,),
+    "distinct": (UNIQUE_ROWS,),
+    "top": (TOP_ROWS, FREQUENCIES),
+    "stats": (DESCRIBE,),
+    "dedup": (UNIQUE_ROWS,),
+    "view": (HEAD,),
+    "inspect": (SCHEMA,),
+}
 """The recipes for commands that are not meant for tables, but have got one."""
 
 SYNONYMS = {
@@ -290,7 +312,13 @@ SYNONYMS = {
 """Subcommands and values of options, each with those that mean the same."""
 AGGREGATES = {
     **{name: function for function, names in _AGGREGATES.items() for name in names.split()},
-    "count_distinct": "distinct", "nunique": "distinct", "n_unique": "distinct", "percentile": "quantile",
-    "list": "collect", "array_agg": "collect", "len": "count", "size": "count",
-}  # fmt: skip
+    "count_distinct": "distinct",
+    "nunique": "distinct",
+    "n_unique": "distinct",
+    "percentile": "quantile",
+    "list": "collect",
+    "array_agg": "collect",
+    "len": "count",
+    "size": "count",
+}
 """Our name for those of aggregates."""

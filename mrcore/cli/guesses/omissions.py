@@ -18,9 +18,21 @@ if TYPE_CHECKING:
 
 _BEFORE_COUNT = ("-n", "-k", "--rows", "--top", "--head-count", *known.LIMITS)
 _BEFORE_COLUMNS = (
-    "-f", "-c", "-k", "-s", "-j", "-n", "-nf", "-a", "--on", "--select", "--field", *known.GROUPING,
-    *known.COLUMNS.split(), *known.ORDERS.split(),
-)  # fmt: skip
+    "-f",
+    "-c",
+    "-k",
+    "-s",
+    "-j",
+    "-n",
+    "-nf",
+    "-a",
+    "--on",
+    "--select",
+    "--field",
+    *known.GROUPING,
+    *known.COLUMNS.split(),
+    *known.ORDERS.split(),
+)
 _INPUT_FORMATS = ("--icsv", "--itsv", "--ijson", "--ijsonl")  # mrcore detects them
 
 

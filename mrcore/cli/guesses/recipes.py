@@ -27,10 +27,15 @@ _BOTH = ("--csv", "--tsv", "--jsonl", "--parquet")  # may state the format of th
 _OUTPUTS = ("-o", "--output", "--out")
 _READ_ROWS = ("convert", "head", "aggregate", "describe")
 _KEPT = {
-    "--where": _READ_ROWS, "--type": _READ_ROWS, "--null": _READ_ROWS, "--delimiter": _READ_ROWS,
-    "--no-header": _READ_ROWS, "--select": ("convert", "head", "describe"), "--unique": ("convert", "head"),
+    "--where": _READ_ROWS,
+    "--type": _READ_ROWS,
+    "--null": _READ_ROWS,
+    "--delimiter": _READ_ROWS,
+    "--no-header": _READ_ROWS,
+    "--select": ("convert", "head", "describe"),
+    "--unique": ("convert", "head"),
     "--sort": ("convert", "head"),
-}  # fmt: skip
+}
 """Our own options without which a command would give another result, and the commands that take them."""
 _WITHOUT_VALUE = ("--no-header", "--unique")
 _OF_HADOOP = ("-input", "-output", "-mapper", "-reducer", "-file", "-files", "-D", "-numReduceTasks")

@@ -38,9 +38,14 @@ baseline. If the job fails, it is that of the job.
 def add_parser(verbs: Commands) -> None:
     """Adds the command."""
     parser = add_command(
-        verbs, "bench [options] (PATH ... | -- COMMAND ...)", "benchmark a job on your own data", _EXAMPLES, _NOTES,
-        about="Measure the time, memory and disk space of a job, and compare it with other programs.", is_grouped=True,
-    )  # fmt: skip
+        verbs,
+        "bench [options] (PATH ... | -- COMMAND ...)",
+        "benchmark a job on your own data",
+        _EXAMPLES,
+        _NOTES,
+        about="Measure the time, memory and disk space of a job, and compare it with other programs.",
+        is_grouped=True,
+    )
     parser.set_defaults(run=run, job_arguments=[])
     parser.add_argument("paths", nargs="*", metavar="PATH", default=[], help="input of the standard jobs")
     add = parser.common.add_argument
@@ -71,15 +76,25 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     from mrcore.notes import note
 
     options = checked_options(
-        _list(arguments, "workers", int), _list(arguments, "memory", str), _list(arguments, "fraction", float),
-        _list(arguments, "cache", str), arguments.repeat, arguments.touch,
-    )  # fmt: skip
+        _list(arguments, "workers", int),
+        _list(arguments, "memory", str),
+        _list(arguments, "fraction", float),
+        _list(arguments, "cache", str),
+        arguments.repeat,
+        arguments.touch,
+    )
     jobs, corpus = jobs_of(arguments)
     report = run_sweep(
-        jobs, _peers(arguments.peer), corpus, options, output=arguments.output, overwrite=arguments.overwrite,
-        baseline=arguments.baseline, tmp=arguments.tmp,
+        jobs,
+        _peers(arguments.peer),
+        corpus,
+        options,
+        output=arguments.output,
+        overwrite=arguments.overwrite,
+        baseline=arguments.baseline,
+        tmp=arguments.tmp,
         progress=lambda text: None if arguments.quiet else note(text),
-    )  # fmt: skip
+    )
     with contextlib.suppress(BrokenPipeError):  # which must not turn a failure into a success
         write_out("\n\n".join("\n".join([job, *table(*table_of(results))]) for job, results in by_job(report).items()))
     if arguments.output is not None and not arguments.quiet:

@@ -50,7 +50,7 @@ def jobs_of(arguments: argparse.Namespace) -> tuple[dict[str, Job], Corpus]:
         paths_of([path for path, _ in _operands_of(parsed)], all_files=given.get("all_files", False)),
         has_roles=parsed.verb in ("join", "run", "mix"),
         has_lines=not any(given.get(name) for name in ("record_size", "zero_terminated", "whole_files")),
-    )  # fmt: skip
+    )
 
 
 def _standard_jobs(arguments: argparse.Namespace) -> tuple[dict[str, Job], Corpus]:

@@ -30,9 +30,13 @@ LONG_S = 2.0  # a job that takes longer ends with a closing line
 
 
 def attend(
-    arguments: argparse.Namespace, inputs: Sequence[bytes | str], sink: Sink | None, work: Callable[[JobControl], R], *,
+    arguments: argparse.Namespace,
+    inputs: Sequence[bytes | str],
+    sink: Sink | None,
+    work: Callable[[JobControl], R],
+    *,
     may_log: bool = False,
-) -> R:  # fmt: skip
+) -> R:
     """Runs a job with its progress line, if one is wanted. After a long job, says where the output is.
 
     Args:

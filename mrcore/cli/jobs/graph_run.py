@@ -141,9 +141,15 @@ def _end_of(elements: Node, arguments: argparse.Namespace, sink: Sink | None) ->
     if form in COLUMNAR:
         refuse_terminal(sink, COLUMNAR[form].title)
     return write_of(
-        elements, form, columns or (), single=sink.ordered, reducers=arguments.reducers, by=by, text=text,
+        elements,
+        form,
+        columns or (),
+        single=sink.ordered,
+        reducers=arguments.reducers,
+        by=by,
+        text=text,
         plain_types=arguments.plain_types,
-    )  # fmt: skip
+    )
 
 
 def _of_values(values: Node, arguments: argparse.Namespace, target: Target) -> tuple[Node, str]:
@@ -187,9 +193,14 @@ def refuse_terminal(sink: Sink, what: str) -> None:
 
 
 def perform(
-    graph: StageGraph, options: Options, arguments: argparse.Namespace, sink: Sink | None, *, may_log: bool = False,
+    graph: StageGraph,
+    options: Options,
+    arguments: argparse.Namespace,
+    sink: Sink | None,
+    *,
+    may_log: bool = False,
     report_sink: Sink | None = None,
-) -> JobResult:  # fmt: skip
+) -> JobResult:
     """Runs a graph in the foreground.
 
     Args:
@@ -237,9 +248,13 @@ def sink_of(arguments: argparse.Namespace, stdout: int = 1) -> Sink | None:
     single, resume = getattr(arguments, "single", True), getattr(arguments, "resume", False)
     spelling = COMMAND if "resume" in arguments else COMMAND._replace(single="")  # some verbs write no parts
     target = arguments.target = target_of(
-        path, spelling, single=single, resume=resume, compression=arguments.output_compression,
+        path,
+        spelling,
+        single=single,
+        resume=resume,
+        compression=arguments.output_compression,
         is_partitioned=bool(getattr(arguments, "partition_by", ())),
-    )  # fmt: skip
+    )
     arguments.single, overwrite = target.single, arguments.overwrite
     if arguments.output is None and arguments.json:
         return None

@@ -47,12 +47,17 @@ def add_parser(verbs: Commands) -> None:
     """Adds the command."""
     actions = add_command(verbs, "jobs COMMAND ...", "list, inspect and cancel jobs", notes=_HISTORY).add_commands()
     lists = add_command(
-        actions, "list [options]", "list the latest jobs, newest last",
-        "mrcore jobs list\nmrcore jobs list --state failed", f"{_LIST}\n{_HISTORY}",
+        actions,
+        "list [options]",
+        "list the latest jobs, newest last",
+        "mrcore jobs list\nmrcore jobs list --state failed",
+        f"{_LIST}\n{_HISTORY}",
     )
     lists.set_defaults(run=run_list)
     lists.add_argument(
-        "--limit", type=int, metavar="N",
+        "--limit",
+        type=int,
+        metavar="N",
         help=f"list the newest N jobs (default: {LISTED}; {LATEST} in a table on a terminal, without a filter)",
     )
     lists.add_argument("--state", choices=_STATES, metavar="STATE", help="only jobs in this state")
@@ -231,9 +236,10 @@ def _cancel_detached(job: StoredJob) -> int:
     status = job.status()
     token = status.get("token_file")
     place = ClusterPlace(
-        str(status.get("coordinator")), os.fsencode(token) if isinstance(token, str) else None,
+        str(status.get("coordinator")),
+        os.fsencode(token) if isinstance(token, str) else None,
         str(status.get("pin", "")),
-    )  # fmt: skip
+    )
     if not end_job(cluster_at(place), str(status.get("cluster_job"))):
         raise UsageError(f"not running: job {job.id}: the cluster no longer has it")
     job.request_cancel()

@@ -128,9 +128,15 @@ def _what(job: Job) -> str:
 
 def _lines(job: JobDetail) -> list[str]:
     facts = {
-        "error": job.error, "waits": job.pending_reason, "what": _what(job), "owner": job.owner,
-        "submitted": job.submitted, "progress": _phases(job), "resumes": job.resumes, "command": " ".join(job.command),
-    }  # fmt: skip
+        "error": job.error,
+        "waits": job.pending_reason,
+        "what": _what(job),
+        "owner": job.owner,
+        "submitted": job.submitted,
+        "progress": _phases(job),
+        "resumes": job.resumes,
+        "command": " ".join(job.command),
+    }
     lines = [f"job {job.id}: {job.state}, {clock(job.seconds)}"]
     lines += [f"  {name:<12}  {shown(value)}" for name, value in facts.items() if value]
     if job.counters:

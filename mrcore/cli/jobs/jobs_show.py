@@ -57,13 +57,20 @@ def _phase(phase: Phase) -> dict[str, Any]:
     outcomes = collections.Counter(attempt.outcome for attempt in attempts)
     planned = [attempt.task for attempt in attempts if not attempt.speculative]
     return {
-        "name": phase.name, "step": phase.step, "repeat": phase.repeat, "stage": phase.stage, "tasks": phase.tasks,
+        "name": phase.name,
+        "step": phase.step,
+        "repeat": phase.repeat,
+        "stage": phase.stage,
+        "tasks": phase.tasks,
         "committed": len({attempt.task for attempt in attempts if attempt.outcome == COMMITTED}),
-        "attempts": len(attempts), "retries": len(planned) - len(set(planned)),
+        "attempts": len(attempts),
+        "retries": len(planned) - len(set(planned)),
         **{outcome: outcomes[outcome] for outcome in _LOSSES},
-        "speculative": len(attempts) - len(planned), "start_s": phase.start_ns / 1e9,
-        "seconds": (phase.end_ns - phase.start_ns) / 1e9, "operators": phase.operators,
-    }  # fmt: skip
+        "speculative": len(attempts) - len(planned),
+        "start_s": phase.start_ns / 1e9,
+        "seconds": (phase.end_ns - phase.start_ns) / 1e9,
+        "operators": phase.operators,
+    }
 
 
 def _worker(worker: Worker, replay: Replay) -> dict[str, Any]:
@@ -71,16 +78,26 @@ def _worker(worker: Worker, replay: Replay) -> dict[str, Any]:
     its = [a for a in replay.attempts if a.worker == worker.name and worker.start_ns <= a.start_ns <= end_ns]
     end_s = None if worker.end_ns < 0 else worker.end_ns / 1e9
     return {
-        "worker": worker.name, "pid": worker.pid, "attempts": len(its), "busy_s": sum(a.seconds for a in its),
-        "start_s": worker.start_ns / 1e9, "end_s": end_s, "how": worker.how,
-    }  # fmt: skip
+        "worker": worker.name,
+        "pid": worker.pid,
+        "attempts": len(its),
+        "busy_s": sum(a.seconds for a in its),
+        "start_s": worker.start_ns / 1e9,
+        "end_s": end_s,
+        "how": worker.how,
+    }
 
 
 def _attempt(attempt: Attempt, replay: Replay) -> dict[str, Any]:
     return {
-        "task": replay.label(attempt), "attempt": attempt.key, "worker": attempt.worker, "seconds": attempt.seconds,
-        "outcome": attempt.outcome or "running", "speculative": attempt.speculative, **attempt.numbers,
-    }  # fmt: skip
+        "task": replay.label(attempt),
+        "attempt": attempt.key,
+        "worker": attempt.worker,
+        "seconds": attempt.seconds,
+        "outcome": attempt.outcome or "running",
+        "speculative": attempt.speculative,
+        **attempt.numbers,
+    }
 
 
 # ---- as text -----------------------------------------------------------------------------

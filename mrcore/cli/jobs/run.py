@@ -52,8 +52,12 @@ In place of a dataset, the function may return write_kafka(..., run=False) or wr
 def add_parser(verbs: Commands) -> None:
     """Adds the command."""
     parser = add_verb(
-        verbs, "run [options] JOB.py[:NAME] [PATH ...] [-- ARG ...]", "run a batch job written in Python", _EXAMPLES,
-        _NOTES, about="Run a MapReduce class or a pipeline function, and print 'key TAB value' lines, sorted by key.",
+        verbs,
+        "run [options] JOB.py[:NAME] [PATH ...] [-- ARG ...]",
+        "run a batch job written in Python",
+        _EXAMPLES,
+        _NOTES,
+        about="Run a MapReduce class or a pipeline function, and print 'key TAB value' lines, sorted by key.",
     )
     parser.set_defaults(run=run, job_arguments=[])
     parser.add_argument("job", metavar="JOB.py[:NAME]", help="Python file, and the class or function in it")
@@ -256,10 +260,14 @@ def _adapted(job: LoadedJob, arguments: argparse.Namespace) -> LoadedJob:
 
 def _check_own_sink(name: str, arguments: argparse.Namespace) -> None:
     flags = {
-        "-o": getattr(arguments, "output", None), "--to": getattr(arguments, "to", None), "--verify": arguments.verify,
-        "--combiner": arguments.combiner == "off", "--compression": arguments.compression == "none",
-        "--all-files": getattr(arguments, "all_files", False), "--like-input": getattr(arguments, "like_input", False),
-    }  # fmt: skip
+        "-o": getattr(arguments, "output", None),
+        "--to": getattr(arguments, "to", None),
+        "--verify": arguments.verify,
+        "--combiner": arguments.combiner == "off",
+        "--compression": arguments.compression == "none",
+        "--all-files": getattr(arguments, "all_files", False),
+        "--like-input": getattr(arguments, "like_input", False),
+    }
     if flag := next((flag for flag, value in flags.items() if value), None):
         raise UsageError(f"{name} returns a sink, to which {flag} does not apply: remove it, or return a dataset")
 
@@ -285,9 +293,12 @@ def _job_of(made: object, name: str, inputs: tuple[str | bytes, ...], is_map_onl
 
 
 def make_job(
-    arguments: argparse.Namespace, is_default: Callable[[object], bool], take: Callable[[object, str], R], *,
+    arguments: argparse.Namespace,
+    is_default: Callable[[object], bool],
+    take: Callable[[object, str], R],
+    *,
     wants_class: bool = False,
-) -> R:  # fmt: skip
+) -> R:
     """Loads the file of a job, and calls what the user names in it.
 
     Args:

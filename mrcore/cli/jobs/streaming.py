@@ -59,17 +59,25 @@ _SECRET = re.compile(r"(?i)secret|passw|token|credential|(?:access|account|api|p
 def add_parser(verbs: Commands) -> None:
     """Adds the command."""
     parser = add_command(
-        verbs, "streaming -input PATH -output DIR -mapper COMMAND [options]", "run a Hadoop Streaming job", _EXAMPLES,
-        _NOTES, about="Run any programs as mapper, combiner and reducer, with the options of Hadoop Streaming.",
+        verbs,
+        "streaming -input PATH -output DIR -mapper COMMAND [options]",
+        "run a Hadoop Streaming job",
+        _EXAMPLES,
+        _NOTES,
+        about="Run any programs as mapper, combiner and reducer, with the options of Hadoop Streaming.",
         is_grouped=True,
-    )  # fmt: skip
+    )
     parser.set_defaults(run=run, skip_bad=0, skipped=None)
     parser.parse_words = parse
     add = parser.common.add_argument
     add(
-        "-input", action="append", default=[], dest="inputs", metavar="PATH",
+        "-input",
+        action="append",
+        default=[],
+        dest="inputs",
+        metavar="PATH",
         help="files, directories, quoted patterns or URLs, separated by commas; may be repeated",
-    )  # fmt: skip
+    )
     add("-o", "-output", dest="output", metavar="PATH", help="directory or URL for the part files")
     add("-mapper", metavar="CMD", help="the program that makes pairs of the input's lines")
     add("-reducer", metavar="CMD", help="a program, aggregate, or NONE for no sort (default: write the sorted pairs)")

@@ -56,7 +56,10 @@ _NO_NUMBERS = ("string", "bool", "date", "timestamp", "binary")
 def add_parser(verbs: Commands) -> None:
     """Adds the command."""
     parser = add_verb(
-        verbs, "aggregate --agg AGGREGATE [options] [PATH ...]", "group rows and compute aggregates", _EXAMPLES,
+        verbs,
+        "aggregate --agg AGGREGATE [options] [PATH ...]",
+        "group rows and compute aggregates",
+        _EXAMPLES,
         _RESULTS,
         about="Group rows and print one CSV row of aggregates per group, by default sorted by the --by columns. "
         "Without --by, all rows form one group. Aggregates of a column ignore nulls.",
@@ -69,11 +72,16 @@ def add_parser(verbs: Commands) -> None:
     )
     add_where(what)
     what.add_argument(
-        "--sort", action="append", default=[], metavar="COLUMN[:desc]",
+        "--sort",
+        action="append",
+        default=[],
+        metavar="COLUMN[:desc]",
         help="sort by these result columns, such as count:desc,country",
     )
     what.add_argument(
-        "--top", type=int, metavar="K",
+        "--top",
+        type=int,
+        metavar="K",
         help="keep the K groups with the largest --sort aggregate (default: the first); with :asc, the smallest",
     )
     add_rows(parser)

@@ -64,9 +64,13 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     left, right = _tables(arguments)
     try:
         joined = Dataset(left).join(
-            Dataset(right), arguments.on or None, arguments.how, left_on=arguments.left_on,
-            right_on=arguments.right_on, suffix=arguments.suffix,
-        )  # fmt: skip
+            Dataset(right),
+            arguments.on or None,
+            arguments.how,
+            left_on=arguments.left_on,
+            right_on=arguments.right_on,
+            suffix=arguments.suffix,
+        )
     except UsageError:
         for table, (flag, keys) in zip((left, right), _keys(arguments), strict=True):
             rows = Dataset[object](table)

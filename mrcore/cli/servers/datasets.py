@@ -37,12 +37,19 @@ def read_topics(arguments: argparse.Namespace, *, as_bytes: bool = False) -> Dat
     usual_format = "text" if as_bytes else "jsonl"
     avro: dict[str, Any] = {} if arguments.registry is None else {"registry": arguments.registry}
     return read_kafka(
-        urls[0].brokers, [url.topic for url in urls], format="avro" if avro else arguments.format or usual_format,
-        schema=arguments.schema, types=types, follow=getattr(arguments, "follow", False),
-        start=arguments.start or "earliest", partitions=partition_numbers(arguments.partitions),
-        metadata=arguments.metadata_prefix or arguments.metadata, delimiter=delimiter_of(arguments) or ",",
-        group=getattr(arguments, "group", None), **avro,
-    )  # fmt: skip
+        urls[0].brokers,
+        [url.topic for url in urls],
+        format="avro" if avro else arguments.format or usual_format,
+        schema=arguments.schema,
+        types=types,
+        follow=getattr(arguments, "follow", False),
+        start=arguments.start or "earliest",
+        partitions=partition_numbers(arguments.partitions),
+        metadata=arguments.metadata_prefix or arguments.metadata,
+        delimiter=delimiter_of(arguments) or ",",
+        group=getattr(arguments, "group", None),
+        **avro,
+    )
 
 
 def text_of_topics(arguments: argparse.Namespace) -> Node:
@@ -76,6 +83,10 @@ def server_sink(rows: Dataset[Any], arguments: argparse.Namespace) -> Sink:
             url.brokers, url.topic, key=key or None, format=output_format(arguments), delivery=delivery, run=False
         )
     return rows.write_postgres(
-        database_url(arguments.output).dsn, arguments.table, key=key, create=arguments.create,
-        invalid_text=arguments.invalid_text or "fail", run=False,
-    )  # fmt: skip
+        database_url(arguments.output).dsn,
+        arguments.table,
+        key=key,
+        create=arguments.create,
+        invalid_text=arguments.invalid_text or "fail",
+        run=False,
+    )

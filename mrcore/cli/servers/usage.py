@@ -28,13 +28,19 @@ _OF_FILE_INPUTS: dict[str, object] = {
     **dict.fromkeys(("has_header", "drop_empty_rows", "fill", "all_files", "no_statistics"), False),
     **dict.fromkeys(("no_pandas_index", "clip_dates"), False),
     **dict.fromkeys(("hive_partitioning", "rebase_dates", "compression"), "auto"),
-    "null": [], "encoding": "utf-8", "errors": "strict", "duplicates": "error",
-}  # fmt: skip
+    "null": [],
+    "encoding": "utf-8",
+    "errors": "strict",
+    "duplicates": "error",
+}
 """Options that topics do not have, and their defaults."""
 _OF_FILE_OUTPUTS: dict[str, object] = {
     **dict.fromkeys(("overwrite", "resume", "single", "plain_types", "escape_formulas", "detach"), False),
-    "reducers": None, "partition_by": [], "output_compression": "auto", "compact": None,
-}  # fmt: skip
+    "reducers": None,
+    "partition_by": [],
+    "output_compression": "auto",
+    "compact": None,
+}
 _ONLY_FOR = {KAFKA: ("delivery",), POSTGRES: ("table", "create", "invalid_text")}
 _FORMS = {KAFKA: TOPIC_FORM, POSTGRES: DATABASE_FORM}
 _NOUNS = {KAFKA: "a topic", POSTGRES: "a database"}

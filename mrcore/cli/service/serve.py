@@ -58,7 +58,10 @@ def add_parser(verbs: Commands) -> None:
     add_kafka_config(what)
     common.add_argument("--listen", default="127.0.0.1", metavar="HOST[:PORT]", help="default: 127.0.0.1:7463")
     common.add_argument(
-        "--views", action="append", default=[], metavar="DIR",
+        "--views",
+        action="append",
+        default=[],
+        metavar="DIR",
         help="serve this view or directory of views; it need not exist yet",
     )
     add_state(common)
@@ -67,7 +70,10 @@ def add_parser(verbs: Commands) -> None:
     where.add_argument("--tls-key", metavar="FILE", help="its private key")
     where.add_argument("--host", action="append", default=[], metavar="NAME", help="accept requests for this host name")
     where.add_argument(
-        "--behind-proxy", action="append", default=[], metavar="NAME[:PORT]",
+        "--behind-proxy",
+        action="append",
+        default=[],
+        metavar="NAME[:PORT]",
         help="a reverse proxy that terminates TLS",
     )
     what.add_argument("--jobs-dir", metavar="DIR", help="directory of job files that submissions may name")
@@ -169,17 +175,24 @@ def _settings(arguments: argparse.Namespace, address: Address) -> Settings:
     own = f"[{address.host}]" if ":" in address.host else address.host
     hosts = [*arguments.host, *([] if address.host in ("0.0.0.0", "::") else [own])]
     return Settings(
-        grammar(), _roots(arguments.allow or ["."]),
+        grammar(),
+        _roots(arguments.allow or ["."]),
         available_memory() // 2 if arguments.memory is None else parse_size(arguments.memory),
         jobs_dir="" if arguments.jobs_dir is None else _folder(arguments.jobs_dir, "--jobs-dir"),
-        takes_bundles=not arguments.no_bundles, cluster=_cluster(arguments), running_max=arguments.running,
-        queued_max=arguments.queued, streams_max=arguments.streams, keep_jobs=arguments.keep_jobs,
+        takes_bundles=not arguments.no_bundles,
+        cluster=_cluster(arguments),
+        running_max=arguments.running,
+        queued_max=arguments.queued,
+        streams_max=arguments.streams,
+        keep_jobs=arguments.keep_jobs,
         restarts_max=arguments.max_restarts,
-        keep_s=parse_duration(arguments.keep_for, "--keep-for") / 1e6, hosts=tuple([one.lower() for one in hosts]),
+        keep_s=parse_duration(arguments.keep_for, "--keep-for") / 1e6,
+        hosts=tuple([one.lower() for one in hosts]),
         proxies=tuple([one.lower().removesuffix(":443") for one in arguments.behind_proxy]),
-        is_secure=arguments.tls_cert is not None or bool(arguments.behind_proxy), rate=arguments.rate,
+        is_secure=arguments.tls_cert is not None or bool(arguments.behind_proxy),
+        rate=arguments.rate,
         views=tuple(map(os.path.abspath, arguments.views)),
-    )  # fmt: skip
+    )
 
 
 def _check_border(settings: Settings, arguments: argparse.Namespace) -> None:
@@ -189,12 +202,16 @@ def _check_border(settings: Settings, arguments: argparse.Namespace) -> None:
     from mrcore.service.allowed import is_under
 
     places: dict[str, Iterable[str | None]] = {
-        "--jobs-dir": [settings.jobs_dir], "mrcore": mrcore.__path__, "Python": [sys.prefix, sys.base_prefix],
-        "a folder of Python's modules": [one or "." for one in sys.path], "the home folder": [os.path.expanduser("~")],
+        "--jobs-dir": [settings.jobs_dir],
+        "mrcore": mrcore.__path__,
+        "Python": [sys.prefix, sys.base_prefix],
+        "a folder of Python's modules": [one or "." for one in sys.path],
+        "the home folder": [os.path.expanduser("~")],
         "a file of tokens": [arguments.token_file, os.environ.get(FILE_VARIABLE), os.fsdecode(usual_file())],
-        "--tls-key": [arguments.tls_key], "Kafka's settings": [os.environ.get("MRCORE_KAFKA_CONFIG")],
+        "--tls-key": [arguments.tls_key],
+        "Kafka's settings": [os.environ.get("MRCORE_KAFKA_CONFIG")],
         "a file of libpq": [os.environ.get(name) for name in ("PGPASSFILE", "PGSERVICEFILE", "PGSSLKEY")],
-    }  # fmt: skip
+    }
     for root, (what, paths) in itertools.product(settings.roots, places.items()):
         for path in map(os.path.realpath, filter(None, paths)):
             if is_under(path, root) or (what == "--jobs-dir" and is_under(root, path)):

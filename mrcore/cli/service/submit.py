@@ -151,12 +151,23 @@ def _submit(arguments: argparse.Namespace) -> ServedHandle:
         ):  # the field has no 0. As the last property, this wins as the option does
             options["jobconf"] = [*arguments.jobconf, f"mapreduce.job.reduces={arguments.numReduceTasks}"]
     return client.submit(
-        getattr(arguments, "job", verb), paths, None if arguments.output == "-" else arguments.output, options=options,
-        arguments=getattr(arguments, "job_arguments", ()), reducers=reducers,
-        combiner=verb != "run" or arguments.combiner == "on", priority=arguments.priority, workers=arguments.workers,
-        memory=arguments.memory, name=arguments.name, on_server=arguments.on_server, key=arguments.submission_key,
-        env=env, files=files, verb=verb,
-    )  # fmt: skip
+        getattr(arguments, "job", verb),
+        paths,
+        None if arguments.output == "-" else arguments.output,
+        options=options,
+        arguments=getattr(arguments, "job_arguments", ()),
+        reducers=reducers,
+        combiner=verb != "run" or arguments.combiner == "on",
+        priority=arguments.priority,
+        workers=arguments.workers,
+        memory=arguments.memory,
+        name=arguments.name,
+        on_server=arguments.on_server,
+        key=arguments.submission_key,
+        env=env,
+        files=files,
+        verb=verb,
+    )
 
 
 def _repeat_warnings(handle: ServedHandle, arguments: argparse.Namespace) -> None:

@@ -23,9 +23,27 @@ MODULES = (
 )  # fmt: skip
 """Those whose verbs run one job."""
 NOT_SUBMITTED = (
-    "help", "version", "json", "dry-run", "progress", "quiet", "verbose", "coordinator", "token-file", "detach",
-    "follow", "every", "state", "store", "kafka-config", "drain", "group", *FOLLOW_ONLY, "buffer-size", "files0-from",
-)  # fmt: skip
+    "help",
+    "version",
+    "json",
+    "dry-run",
+    "progress",
+    "quiet",
+    "verbose",
+    "coordinator",
+    "token-file",
+    "detach",
+    "follow",
+    "every",
+    "state",
+    "store",
+    "kafka-config",
+    "drain",
+    "group",
+    *FOLLOW_ONLY,
+    "buffer-size",
+    "files0-from",
+)
 """Options about the terminal, those that the service sets or has other operations for, and ``--files0-from``, whose
 paths it could not check."""
 FIELDS = {
@@ -132,10 +150,15 @@ def _option(verb: str, name: str, action: argparse.Action) -> Option:
     letters = [flag[1] for flag in action.option_strings if len(flag) == 2]
     return Option(
         f"--{name}" if verb == "streaming" else flag,  # with one dash, -D=x would have the value =x
-        _kind_of(action), text, tuple(map(str, action.choices or ())), is_required or name in USUAL.get(verb, ()),
-        is_required, REQUIRED.get((verb, name), ""), "".join(letters[:1]),
+        _kind_of(action),
+        text,
+        tuple(map(str, action.choices or ())),
+        is_required or name in USUAL.get(verb, ()),
+        is_required,
+        REQUIRED.get((verb, name), ""),
+        "".join(letters[:1]),
         "model" if action.metavar == "FILE|NAME" else _PATH_USES.get(action.dest, "read"),
-    )  # fmt: skip
+    )
 
 
 def _kind_of(action: argparse.Action) -> Kind:

@@ -75,10 +75,12 @@ def run_list(arguments: argparse.Namespace, closed: set[int]) -> int:
     if arguments.json:
         from mrcore.cli.printing.json_output import write_json
 
-        write_json([
-            msgspec.to_builtins(record) | {"status": status} | msgspec.to_builtins(lag)
-            for (record, status), lag in zip(found, lags, strict=True)
-        ])  # fmt: skip
+        write_json(
+            [
+                msgspec.to_builtins(record) | {"status": status} | msgspec.to_builtins(lag)
+                for (record, status), lag in zip(found, lags, strict=True)
+            ]
+        )
     elif found:
         rows = [
             (status, one.started[:19], str(one.pid) if status == RUNNING else "-", shown(one.state), shown(one.output))

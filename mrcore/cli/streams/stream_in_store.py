@@ -65,9 +65,13 @@ class StreamInStore:
         running = None if self.cache is None else ask_status(self.cache)
         if as_json:
             stored = {
-                "state": self.status, "epoch": last.epoch, "watermark": show_time(last.watermark),
-                "counters": dict(last.counters), "state_bytes": size, "checkpoint": checkpoint,
-            }  # fmt: skip
+                "state": self.status,
+                "epoch": last.epoch,
+                "watermark": show_time(last.watermark),
+                "counters": dict(last.counters),
+                "state_bytes": size,
+                "checkpoint": checkpoint,
+            }
             holder = self.holder and {"host": self.holder.host, "pid": self.holder.pid}
             write_json(stored | (msgspec.to_builtins(running) or {}) | {"url": self.url, "holder": holder})
             return
@@ -78,9 +82,12 @@ class StreamInStore:
             write_out(lines[0].replace(cache, shown(self.url)), f"  {'holder':<12}  {self.holder}", *lines[1:])
             return
         facts = {
-            "holder": self.holder or "-", "program": self._identity.steps, "output": self._identity.output,
-            "watermark": show_time(last.watermark) or "-", "state": f"{size:,} B",
-        }  # fmt: skip
+            "holder": self.holder or "-",
+            "program": self._identity.steps,
+            "output": self._identity.output,
+            "watermark": show_time(last.watermark) or "-",
+            "state": f"{size:,} B",
+        }
         if checkpoint is not None:
             at = time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(checkpoint["at"]))
             facts["checkpoint"] = f"epoch {checkpoint['epoch']:,}, at {at}"

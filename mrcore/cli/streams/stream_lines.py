@@ -74,10 +74,17 @@ def status_lines(stream: StoredStream, status: StreamStatus) -> list[str]:
     if status.partitions:
         head = ("source", "partition", "state", "watermark", "rows", "offset", "lag")
         rows = [
-            (one.source, shown(one.name), one.state, one.watermark or "-", f"{one.rows:,}", f"{one.offset:,}",
-             lag_text(one))
+            (
+                one.source,
+                shown(one.name),
+                one.state,
+                one.watermark or "-",
+                f"{one.rows:,}",
+                f"{one.offset:,}",
+                lag_text(one),
+            )
             for one in status.partitions
-        ]  # fmt: skip
+        ]
         first = 0 if len(stream.identity.sources) > 1 else 1
         lines += ["", *table(head[first:], [row[first:] for row in rows])]
     left_out = status.partition_count - len(status.partitions)

@@ -34,7 +34,10 @@ def add_parser(verbs: Commands) -> None:
     show = add_command(actions, "show [options] VIEW", "show a view's columns and parts", "mrcore view show counts/")
     show.set_defaults(run=run_show)
     get = add_command(
-        actions, "get [options] VIEW [KEY ...]", "look up rows by key, prefix or rank", _GET,
+        actions,
+        "get [options] VIEW [KEY ...]",
+        "look up rows by key, prefix or rank",
+        _GET,
         "The exit status is 1 if KEY is not found. The answer's version, cut and watermark go to standard error.",
     )
     get.set_defaults(run=run_get)
@@ -121,12 +124,16 @@ def run_get(arguments: argparse.Namespace, closed: set[int]) -> int:
 
 def _lines_of(facts: ViewFacts) -> list[tuple[str, str]]:
     lines = [
-        ("view", facts.name), ("as of", _as_of(facts.as_of)), ("switched", facts.switched),
+        ("view", facts.name),
+        ("as of", _as_of(facts.as_of)),
+        ("switched", facts.switched),
         ("columns", ", ".join([f"{name} {kind}" for name, kind in facts.columns.items()])),
         ("key", ", ".join(facts.key)),
         ("merged", "by combining states" if facts.kind in ("counts", "groups") else "newest row per key"),
-        ("batch", _parts(facts.batch)), ("live", _parts(facts.live)), ("stream", facts.stream or "none"),
-    ]  # fmt: skip
+        ("batch", _parts(facts.batch)),
+        ("live", _parts(facts.live)),
+        ("stream", facts.stream or "none"),
+    ]
     return lines + [("cut", f"{size:,} bytes of {path}") for path, size in facts.cut_files.items()]
 
 

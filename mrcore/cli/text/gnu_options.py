@@ -88,9 +88,13 @@ def _expand(parser: Parser, name: str, flags: Collection[str], own: Collection[s
 
 
 def _apply(
-    parser: Parser, arguments: argparse.Namespace, action: argparse.Action, flag: str, value: str | None,
+    parser: Parser,
+    arguments: argparse.Namespace,
+    action: argparse.Action,
+    flag: str,
+    value: str | None,
     left: Iterator[str],
-) -> None:  # fmt: skip
+) -> None:
     """Stores one option. If it needs a value and has none attached, that is the next word, whatever it looks like."""
     if value is None and action.nargs is None and (value := next(left, None)) is None:
         parser.error(f"{flag} needs a value")

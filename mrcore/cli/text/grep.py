@@ -73,9 +73,15 @@ def add_parser(verbs: Commands) -> None:
     """Adds the command."""
     about = "Print the lines that match a pattern. The options and the output are those of GNU grep -a with LC_ALL=C."
     parser = add_command(
-        verbs, "grep [options] PATTERN [PATH ...]", "print the lines that match, like GNU grep", _EXAMPLES, _NOTES,
-        about=about, is_grouped=True, help_flags=("--help",),
-    )  # fmt: skip
+        verbs,
+        "grep [options] PATTERN [PATH ...]",
+        "print the lines that match, like GNU grep",
+        _EXAMPLES,
+        _NOTES,
+        about=about,
+        is_grouped=True,
+        help_flags=("--help",),
+    )
     parser.set_defaults(run=run, failure_status=TROUBLE, no_match_status=NO_MATCH, needs_msgspec=False, name_rules=[])
     parser.parse_words = parse
     parser.add_argument("paths", nargs="*", metavar="PATH", default=[], help="input (default: standard input)")
@@ -102,9 +108,14 @@ def _add_patterns(parser: Parser) -> None:
     add("-G", "--basic-regexp", action="store_true", help="patterns are basic regular expressions (default)")
     add("-e", "--regexp", action="append", default=[], metavar="PATTERN", help="a pattern; may be repeated")
     add(
-        "-f", "--file", action="append", default=[], dest="pattern_files", metavar="FILE",
+        "-f",
+        "--file",
+        action="append",
+        default=[],
+        dest="pattern_files",
+        metavar="FILE",
         help="read patterns from FILE, one per line; may be repeated",
-    )  # fmt: skip
+    )
     add("-w", "--word-regexp", action="store_true", help="match only whole words")
     add("-x", "--line-regexp", action="store_true", help="match only whole lines")
     add("--unicode", action="store_true", help="match the characters of UTF-8, not bytes")
@@ -116,19 +127,31 @@ def _add_output(parser: Parser) -> None:
     add = group.add_argument
     add("-o", "--only-matching", action="store_true", help="print each match on a line of its own")
     add(
-        "-l", "--files-with-matches", action="store_const", const="names", dest="lists",
+        "-l",
+        "--files-with-matches",
+        action="store_const",
+        const="names",
+        dest="lists",
         help="print only the names of the files with a selected line",
-    )  # fmt: skip
+    )
     add(
-        "-L", "--files-without-match", action="store_const", const="other names", dest="lists",
+        "-L",
+        "--files-without-match",
+        action="store_const",
+        const="other names",
+        dest="lists",
         help="print only the names of the other files",
-    )  # fmt: skip
+    )
     add("-q", "--silent", "--quiet", action="store_true", help="print nothing, and stop at the first selected line")
     add("-m", "--max-count", type=int, metavar="N", help="stop reading a file after N selected lines")
     add(
-        "-H", "--with-filename", action="store_const", const=True, dest="shows_names",
+        "-H",
+        "--with-filename",
+        action="store_const",
+        const=True,
+        dest="shows_names",
         help="print the file's name before each line (default for several files)",
-    )  # fmt: skip
+    )
     add("-h", "--no-filename", action="store_const", const=False, dest="shows_names", help="never do so")
     add("-A", "--after-context", type=int, metavar="N", help="also print N lines after each selected one")
     add("-B", "--before-context", type=int, metavar="N", help="also print N lines before it")

@@ -54,9 +54,11 @@ def run_grep(arguments: argparse.Namespace, closed: set[int]) -> tuple[bool, boo
         _note(f"{show_pattern(pattern)} is matched byte by byte, although the locale is UTF-8: {_UNICODE_REMEDY}")
     files = _FileResults(arguments, reads_standard_input=STDIN in operands)
     selection = selection_for(
-        layout, is_inverted=arguments.invert_match, has_listed=not operands or not _is_one_file(operands[0]),
+        layout,
+        is_inverted=arguments.invert_match,
+        has_listed=not operands or not _is_one_file(operands[0]),
         needs_last_line=files.input_offset is not None and layout.count_max < UNLIMITED,
-    )  # fmt: skip
+    )
     threads = resources.cores() if arguments.workers is None else arguments.workers
     search = FileSearch(matcher, selection, threads=threads, budget=budget)
     sources: Iterable[Source] = _decoded(find_sources(operands, _listing_of(arguments, layout)), decoding)

@@ -16,7 +16,10 @@ mrcore index --counts --lower --tokenizer ascii 'src/**/*.c'
 def add_parser(verbs: Commands) -> None:
     """Adds the command."""
     parser = add_verb(
-        verbs, "index [options] [PATH ...]", "build an inverted index", _EXAMPLES,
+        verbs,
+        "index [options] [PATH ...]",
+        "build an inverted index",
+        _EXAMPLES,
         "In file names, backslash, TAB, LF, CR and comma are escaped with a backslash.\n",
         about="Build an inverted index: 'word TAB file,file,...' lines, sorted bytewise, with files in path order.",
     )

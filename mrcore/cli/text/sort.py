@@ -61,11 +61,26 @@ _REFUSED = {
     "+": "write keys with -k, which counts from 1, or put ./ before the name of a file",
 }
 _GNU_FLAGS = (
-    *[flag for flag, _ in _ORDERINGS.values()], *[flag for flag in _REFUSED if flag.startswith("--")], "--batch-size",
-    "--buffer-size", "--check", "--compress-program", "--field-separator", "--files0-from", "--help", "--key",
-    "--merge", "--output", "--parallel", "--sort", "--stable", "--temporary-directory", "--unique", "--version",
+    *[flag for flag, _ in _ORDERINGS.values()],
+    *[flag for flag in _REFUSED if flag.startswith("--")],
+    "--batch-size",
+    "--buffer-size",
+    "--check",
+    "--compress-program",
+    "--field-separator",
+    "--files0-from",
+    "--help",
+    "--key",
+    "--merge",
+    "--output",
+    "--parallel",
+    "--sort",
+    "--stable",
+    "--temporary-directory",
+    "--unique",
+    "--version",
     "--zero-terminated",
-)  # fmt: skip
+)
 _UNITS = "bKMGTPE"
 
 
@@ -73,9 +88,15 @@ def add_parser(verbs: Commands) -> None:
     """Adds the command."""
     about = "Sort lines. The options and the output are those of GNU sort with LC_ALL=C."
     parser = add_command(
-        verbs, "sort [options] [FILE ...]", "sort lines, like GNU sort", _EXAMPLES, _NOTES, about=about,
-        is_grouped=True, help_flags=("--help",),
-    )  # fmt: skip
+        verbs,
+        "sort [options] [FILE ...]",
+        "sort lines, like GNU sort",
+        _EXAMPLES,
+        _NOTES,
+        about=about,
+        is_grouped=True,
+        help_flags=("--help",),
+    )
     parser.set_defaults(run=run, failure_status=TROUBLE, skip_bad=0, skipped=None)
     parser.parse_words = parse
     parser.add_argument("paths", nargs="*", metavar="FILE", default=[], help="input files (default: standard input)")
@@ -85,7 +106,11 @@ def add_parser(verbs: Commands) -> None:
     add("-u", "--unique", action="store_true", help="keep only the first of the lines with equal keys")
     add("-s", "--stable", action="store_true", help="keep lines with equal keys in input order")
     add(
-        "-o", "--output", action="append", dest="outputs", metavar="PATH",
+        "-o",
+        "--output",
+        action="append",
+        dest="outputs",
+        metavar="PATH",
         help="a file to replace, which may be an input; or DIR/ for ordered part files (default: standard output)",
     )
     add("-S", "--buffer-size", action="append", metavar="SIZE", help="memory budget (default: half of available)")
@@ -115,9 +140,13 @@ def _add_modes(parser: Parser) -> None:
     add("-c", action="append_const", const="diagnose-first", dest="check", help="report the first line out of order")
     add("-C", action="append_const", const="quiet", dest="check", help="like -c, but only set the exit status")
     add(
-        "--check", action="append", nargs="?", const="diagnose-first", choices=("diagnose-first", "quiet", "silent"),
+        "--check",
+        action="append",
+        nargs="?",
+        const="diagnose-first",
+        choices=("diagnose-first", "quiet", "silent"),
         help="the same as -c; with =quiet or =silent, as -C",
-    )  # fmt: skip
+    )
     add("-m", "--merge", action="store_true", help="merge files that are sorted already")
 
 
@@ -127,7 +156,10 @@ def _add_files(parser: Parser) -> None:
     add("--files0-from", metavar="FILE", help="read the names of the inputs from FILE, each ended by NUL")
     add("--record-size", type=int, metavar="N", help="sort records of N bytes, which have no terminator")
     add(
-        "--record-key", action="append", default=[], metavar="A:B",
+        "--record-key",
+        action="append",
+        default=[],
+        metavar="A:B",
         help="sort records by the B bytes from offset A, which counts from 0; may be repeated",
     )
     add("--compression", choices=("auto", "none"), default="auto", help="none: do not decompress the input")
@@ -195,8 +227,12 @@ def _order_of(arguments: argparse.Namespace) -> LineOrder:
     if len({separator_byte(text) for text in arguments.field_separator or ()}) > 1:
         raise UsageError("incompatible tabs: give -t once")
     return line_order(
-        arguments.key, "".join([*arguments.letters, *[_SORT_WORDS[word] for word in arguments.sort]]),
-        separator=arguments.field_separator and arguments.field_separator[0], stable=arguments.stable,
-        unique=arguments.unique, zero_terminated=arguments.zero_terminated, record_size=arguments.record_size or 0,
+        arguments.key,
+        "".join([*arguments.letters, *[_SORT_WORDS[word] for word in arguments.sort]]),
+        separator=arguments.field_separator and arguments.field_separator[0],
+        stable=arguments.stable,
+        unique=arguments.unique,
+        zero_terminated=arguments.zero_terminated,
+        record_size=arguments.record_size or 0,
         record_keys=arguments.record_key,
-    )  # fmt: skip
+    )

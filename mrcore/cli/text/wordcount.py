@@ -32,7 +32,10 @@ def add_parser(verbs: Commands) -> None:
     add_server_output(parser)
     add_follow(parser)
     best = add_verb(
-        verbs, "top [options] K [PATH ...]", "print the most frequent words", "mrcore top 20 book.txt",
+        verbs,
+        "top [options] K [PATH ...]",
+        "print the most frequent words",
+        "mrcore top 20 book.txt",
         about="Print the K most frequent words as 'word TAB count' lines, sorted by count, then word.",
     )
     best.set_defaults(run=run, min_count=1, follow=False, every=None, state=None)

@@ -17,15 +17,27 @@ if TYPE_CHECKING:
 
 FILE, FOLDER, JOB, TOKENIZER, VERB, OTHER = "file", "folder", "job", "tokenizer", "verb", "other"
 KINDS = {
-    "PATH": FILE, "FILE": FILE, "JOB.py[:NAME]": FILE, "DIR": FOLDER, "STATE": FOLDER, "JOB": JOB, "COMMAND": VERB,
-    "VIEW": FOLDER, "DIR|URL": FOLDER, "PREFIX,...": OTHER, "TOKENIZER": TOKENIZER, "SIZE|file": OTHER,
-    "FILE|NAME": FILE, "FILE.py[:NAME]": FILE, "PATH=WEIGHT": FILE,
+    "PATH": FILE,
+    "FILE": FILE,
+    "JOB.py[:NAME]": FILE,
+    "DIR": FOLDER,
+    "STATE": FOLDER,
+    "JOB": JOB,
+    "COMMAND": VERB,
+    "VIEW": FOLDER,
+    "DIR|URL": FOLDER,
+    "PREFIX,...": OTHER,
+    "TOKENIZER": TOKENIZER,
+    "SIZE|file": OTHER,
+    "FILE|NAME": FILE,
+    "FILE.py[:NAME]": FILE,
+    "PATH=WEIGHT": FILE,
     **dict.fromkeys(("N", "K", "SIZE", "SECONDS", "TIME", "N[-M]", "PHASE/N", "A:B"), OTHER),
     **dict.fromkeys(("HOST", "A,B,C", "HOST[:PORT]", "PORT", "PIN", "KEY", "NAME[:PORT]", "URL", "WORDS"), OTHER),
     **dict.fromkeys(("COLUMN", "CHAR", "TEXT", "AGGREGATE", "NAME", "NAMES", "COLUMN=TYPE"), OTHER),
     **dict.fromkeys(("CONDITION", "COLUMN[:desc]", "LIST", "NAME=COMMAND", "RULE=LIMIT", "TOKEN"), OTHER),
     **dict.fromkeys(("START", "N[%]", "PATTERN", "GLOB", "CMD", "NAME=VALUE"), OTHER),
-}  # fmt: skip
+}
 WORDS = {"SIZE|file": ("file",), "START": ("earliest", "latest")}  # fixed words among the values of kind OTHER
 
 
@@ -66,12 +78,14 @@ def _commands(
     inner = below(parser)
     flags = tuple(
         Flag(
-            tuple(action.option_strings), _plain(action.help), None if action.nargs == 0 else value_of(action, verbs),
+            tuple(action.option_strings),
+            _plain(action.help),
+            None if action.nargs == 0 else value_of(action, verbs),
             action.nargs == "?",
         )
         for action in parser._actions
         if action.option_strings
-    )  # fmt: skip
+    )
     places = [value_of(action, verbs) for action in parser._actions if not action.option_strings]
     yield Command(path, about, flags, (Value(VERB, tuple(inner)),) if inner else tuple(places))
     for action in parser._actions:

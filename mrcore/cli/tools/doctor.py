@@ -42,9 +42,12 @@ ANSWER = [(b"be", 2), (b"not", 1), (b"or", 1), (b"to", 2)]
 def add_parser(verbs: Commands) -> None:
     """Adds the command."""
     parser = add_command(
-        verbs, "doctor [options] [DIR|URL ...]", "check the installation",
+        verbs,
+        "doctor [options] [DIR|URL ...]",
+        "check the installation",
         "mrcore doctor\nmrcore doctor out/ s3://logs/\nmrcore doctor kafka://localhost:9092/clicks\n"
-        "mrcore doctor --cluster --coordinator 10.0.0.1", _NOTES,
+        "mrcore doctor --cluster --coordinator 10.0.0.1",
+        _NOTES,
         about="Check the installation, resource limits and file systems. The exit status is 1 if a check fails.",
     )
     parser.add_argument("folders", nargs="*", metavar="DIR|URL", help="check this directory, or access to this URL")
@@ -130,9 +133,10 @@ def _python() -> tuple[str, list[str]]:
     import importlib
 
     warnings = [
-        f"no os.{name}: mrcore makes the system call itself" for name in ("memfd_create", "pidfd_open")
+        f"no os.{name}: mrcore makes the system call itself"
+        for name in ("memfd_create", "pidfd_open")
         if not hasattr(os, name)
-    ]  # fmt: skip
+    ]
     for module, users in _OPTIONAL_MODULES.items():
         try:
             importlib.import_module(module)

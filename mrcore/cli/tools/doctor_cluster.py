@@ -54,9 +54,7 @@ def _reach(place: ClusterPlace) -> str:
     ):
         took = time.monotonic() - start
     if not executor.slots:
-        raise WorkerLostError(
-            f"reachable, but no worker has {own_build()}: start 'mrcore worker' with these versions"
-        )
+        raise WorkerLostError(f"reachable, but no worker has {own_build()}: start 'mrcore worker' with these versions")
     return f"answers in {1000 * took:.0f} ms and accepts the token; {executor.slots} tasks can run at a time"
 
 
@@ -114,7 +112,7 @@ def _meet(place: ClusterPlace) -> str:
         raise WorkerLostError(
             f"the coordinator gets no gossip from {', '.join(lost[:5])}: let workers connect to {own}, or "
             "tasks cannot find outputs while it is down"
-        )  # fmt: skip
+        )
     give_up = time.monotonic() + _RING_S
     while True:
         ring = ask(cluster, AskRing(), RingView, _ANSWER_S, silence)

@@ -39,22 +39,34 @@ def _warnings(folder: bytes) -> list[str]:
     has_mappings = probe.has_mappings(folder, shared=False)
     is_fuse = file_system_type(folder).partition(".")[0] == "fuse"
     checks = [
-        (not is_network_file_system(folder),
-         "network or FUSE: the service uses no WAL, and streams see other machines' writes only by polling"),
-        (not is_fuse and not any(option in _LOCAL_LOCKS for option in mount_options(folder)),
-         "other machines may not see its locks: use each output or state folder from one machine only"),
-        (probe.deletes_open_files(folder),
-         "deleted files stay while they are open: a folder with one waits in .mrcore-trash-UID"),
-        (has_mappings,
-         "no mmap: input is read instead; views, cluster workers and large stream states need another file system"),
-        (not has_mappings or probe.has_mappings(folder, shared=True),
-         "no shared mmap: the size of intermediate files is counted under a lock instead"),
+        (
+            not is_network_file_system(folder),
+            "network or FUSE: the service uses no WAL, and streams see other machines' writes only by polling",
+        ),
+        (
+            not is_fuse and not any(option in _LOCAL_LOCKS for option in mount_options(folder)),
+            "other machines may not see its locks: use each output or state folder from one machine only",
+        ),
+        (
+            probe.deletes_open_files(folder),
+            "deleted files stay while they are open: a folder with one waits in .mrcore-trash-UID",
+        ),
+        (
+            has_mappings,
+            "no mmap: input is read instead; views, cluster workers and large stream states need another file system",
+        ),
+        (
+            not has_mappings or probe.has_mappings(folder, shared=True),
+            "no shared mmap: the size of intermediate files is counted under a lock instead",
+        ),
         (probe.has_hard_links(folder), "no hard links: files are copied instead"),
         (probe.syncs_directories(folder), "no fsync of folders: a power failure may undo the last renames"),
         (_has_sockets(folder), "no Unix sockets: abstract ones are used, which other network namespaces cannot reach"),
-        (probe.has_private_folders(folder),
-         "permissions are ignored: --resume and spools refuse a folder that others may write to"),
-    ]  # fmt: skip
+        (
+            probe.has_private_folders(folder),
+            "permissions are ignored: --resume and spools refuse a folder that others may write to",
+        ),
+    ]
     return [warning for is_fine, warning in checks if not is_fine]
 
 

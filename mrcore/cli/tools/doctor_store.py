@@ -46,9 +46,13 @@ class StoreChecks:
     def checks(self) -> dict[str, Check]:
         """Returns the checks by their names."""
         return {
-            "settings": self._describe, "credentials": self._credentials, "store": self._address, "list": self._list,
-            "ranged read": self._read, "create-only": self._create,
-        }  # fmt: skip
+            "settings": self._describe,
+            "credentials": self._credentials,
+            "store": self._address,
+            "list": self._list,
+            "ranged read": self._read,
+            "create-only": self._create,
+        }
 
     def _describe(self) -> str:
         if not self._configured:

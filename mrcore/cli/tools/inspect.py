@@ -43,8 +43,11 @@ the file is corrupt.
 def add_parser(verbs: Commands) -> None:
     """Adds the command."""
     parser = add_command(
-        verbs, "inspect [options] PATH", "show and verify a file that mrcore wrote",
-        "mrcore inspect counts/\nmrcore inspect counts/_work/p0.0.0.0 --records 5  # unfinished job", _NOTES,
+        verbs,
+        "inspect [options] PATH",
+        "show and verify a file that mrcore wrote",
+        "mrcore inspect counts/\nmrcore inspect counts/_work/p0.0.0.0 --records 5  # unfinished job",
+        _NOTES,
     )
     parser.set_defaults(run=run)
     parser.add_argument("file", metavar="PATH", help="a run file, a journal, an output directory or its _manifest.json")

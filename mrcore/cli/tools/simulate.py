@@ -19,7 +19,9 @@ SEEDS_MAX = 1 << 32
 def add_parser(verbs: Commands) -> None:
     """Adds the command."""
     parser = add_command(
-        verbs, "simulate (--seed N | --seeds A:B) [options]", "test the scheduler in a deterministic simulation",
+        verbs,
+        "simulate (--seed N | --seeds A:B) [options]",
+        "test the scheduler in a deterministic simulation",
         "mrcore simulate --seeds 0:20\nmrcore simulate --seed 7 --verbose",
         "The real scheduler, journal and protocol run against slow, crashing and Byzantine workers, and faulty "
         "networks and disks. A seed always gives the same run. The exit status is 1 if an invariant is violated.",

@@ -109,9 +109,7 @@ class Value(Answer, frozen=True):
     state: bytes | None
 
 
-_ANY: Any = (
-    Ping | AskState | AskStep | Store | Fetch | Check | Notice | Alive | NotMember | Busy | State | Step | Value
-)  # fmt: skip
+_ANY: Any = Ping | AskState | AskStep | Store | Fetch | Check | Notice | Alive | NotMember | Busy | State | Step | Value
 encode = msgspec.msgpack.Encoder().encode
 _decode = msgspec.msgpack.Decoder(_ANY).decode
 

@@ -27,7 +27,7 @@ from mrcore.cluster.membership.messages import (
     Message,
     decode,
     encode,
-)  # fmt: skip
+)
 from mrcore.cluster.membership.news import News
 from mrcore.cluster.membership.table import Table
 

@@ -50,10 +50,13 @@ def decide(changes: Sequence[ViewChange], config: PbftConfig) -> Decision | None
         return None
     start, root = checkpoint
     votes = [
-        _Votes(one.stable, {at: (digest, view) for at, digest, view in one.prepared},
-               {(at, digest): view for at, digest, view in one.pre_prepared})
+        _Votes(
+            one.stable,
+            {at: (digest, view) for at, digest, view in one.prepared},
+            {(at, digest): view for at, digest, view in one.pre_prepared},
+        )
         for one in changes
-    ]  # fmt: skip
+    ]
     # A liar may name any number, so the window limits it. NULLs at the end stay: one of them may be final somewhere.
     named = [at for one in votes for at in one.prepared if start < at <= start + config.window]
     digests = []

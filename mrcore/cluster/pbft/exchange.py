@@ -141,7 +141,9 @@ class Exchange:
             for sequence in range(message.sequence + 1, message.sequence + 1 + SLOTS_MAX):
                 slot = replica.slots.get(sequence)
                 if slot is not None:
-                    found += [one for one in (
-                        slot.proposal, slot.prepares.get(replica.me), slot.commits.get(replica.me)
-                    ) if one is not None]  # fmt: skip
+                    found += [
+                        one
+                        for one in (slot.proposal, slot.prepares.get(replica.me), slot.commits.get(replica.me))
+                        if one is not None
+                    ]
         replica.outbox.tell_all(found, [message.sender])

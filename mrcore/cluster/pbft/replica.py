@@ -69,9 +69,16 @@ class PbftReplica:
     """
 
     def __init__(
-        self, me: int, config: PbftConfig, sign: Sign, verify: Verify, kept: Mapping[str, bytes], now_ns: int,
-        offset_ns: int = 0, admits: Callable[[Request], bool] = lambda request: True,
-    ) -> None:  # fmt: skip
+        self,
+        me: int,
+        config: PbftConfig,
+        sign: Sign,
+        verify: Verify,
+        kept: Mapping[str, bytes],
+        now_ns: int,
+        offset_ns: int = 0,
+        admits: Callable[[Request], bool] = lambda request: True,
+    ) -> None:
         self.me, self.config, self.verify, self.now_ns, self.offset_ns = me, config, verify, now_ns, offset_ns
         self._admits, self._clock = admits, BatchClock(config.clock_ns_max)
         self.outbox = Outbox(me, [one for one in range(config.size) if one != me], sign)
@@ -298,8 +305,10 @@ class PbftReplica:
 
     def _load(self, kept: Mapping[str, bytes]) -> None:
         """Goes on as before a restart. What is kept is this replica's own, so it is believed."""
-        numbers = {kind: sorted(int(name.split("/")[1]) for name in kept if name.startswith(kind))
-                   for kind in ("slot/", "state/")}  # fmt: skip
+        numbers = {
+            kind: sorted(int(name.split("/")[1]) for name in kept if name.startswith(kind))
+            for kind in ("slot/", "state/")
+        }
         if "low" in kept:
             self.slots.low = msgspec.msgpack.decode(kept["low"], type=int)
         if "view" in kept:

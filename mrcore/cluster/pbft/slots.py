@@ -172,5 +172,6 @@ def is_possible(change: ViewChange, view: int, config: PbftConfig) -> bool:
         and all(one < other for one, other in pairwise(prepared))
         and all(one < other for one, other in pairwise(pre_prepared))
         and all(one < other for one, other in pairwise(checkpoints))
-        and checkpoints[0] == low and checkpoints[-1] <= high
-    )  # fmt: skip
+        and checkpoints[0] == low
+        and checkpoints[-1] <= high
+    )

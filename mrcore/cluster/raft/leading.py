@@ -75,8 +75,9 @@ class Leading:
         node = self._node
         self._peers = {
             name: self._peers.get(name) or _Peer(node.log.last + 1, node.now_ns)
-            for name in node.log.group.all if name != node.me
-        }  # fmt: skip
+            for name in node.log.group.all
+            if name != node.me
+        }
 
     # ---- entries ------------------------------------------------------------------------------------
 
@@ -193,9 +194,13 @@ class Leading:
         is_last = peer.offset + len(data) == len(snapshot.data)
         check = zlib.crc32(snapshot.data) if is_last else 0
         peer.batches, peer.sent_ns, peer.told_ns = 1, node.now_ns, node.now_ns
-        node.send(name, SendChunk(
-            node.term, snapshot.index, snapshot.term, snapshot.group, peer.offset, data, is_last, check, self._round
-        ), at_once=True)  # fmt: skip
+        node.send(
+            name,
+            SendChunk(
+                node.term, snapshot.index, snapshot.term, snapshot.group, peer.offset, data, is_last, check, self._round
+            ),
+            at_once=True,
+        )
 
     def hear(self, name: str, message: Appended | ChunkTaken) -> None:
         """Takes an answer."""

@@ -231,9 +231,14 @@ class Arrivals:
         self._known.assume(Finished(end, listed.place, listed.folder, status.changed_ns), is_covered=is_covered)
 
     def _judge(
-        self, listed: Listed, others: Sequence[tuple[_Relative, Rotated]], idle_for_s: float, *, has_waited: bool,
+        self,
+        listed: Listed,
+        others: Sequence[tuple[_Relative, Rotated]],
+        idle_for_s: float,
+        *,
+        has_waited: bool,
         is_hurried: bool,
-    ) -> tuple[bool, Position | None] | None:  # fmt: skip
+    ) -> tuple[bool, Position | None] | None:
         """Returns what :func:`_compare_with` does; None: that cannot be told yet."""
         likely = [(one, rotated) for one, rotated in others if rotated.is_likely]
         if not (has_waited or is_hurried or (listed.status.size and not likely)) or _must_wait(likely):

@@ -57,7 +57,7 @@ class AtWork:
 
     def __init__(
         self, known: KnownFiles, wake_up: WakeUp, ended: dict[bytes, Position], olddirs: Sequence[bytes] = ()
-    ) -> None:  # fmt: skip
+    ) -> None:
         self.has_early_end, self.emptied, self.lost = False, 0, 0
         self.wants_snapshot = False
         self.partitions: dict[bytes, Partition] = {}

@@ -160,9 +160,8 @@ def with_log(position: Position, partition: str, earlier: Position | None) -> Po
 
 
 def cut_of(
-    epoch: int, complete: Iterable[Position], positions: Iterable[tuple[str, bytes]],
-    future: Iterable[FutureRows] = (),
-) -> Cut:  # fmt: skip
+    epoch: int, complete: Iterable[Position], positions: Iterable[tuple[str, bytes]], future: Iterable[FutureRows] = ()
+) -> Cut:
     """Returns a cut.
 
     Args:

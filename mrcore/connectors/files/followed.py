@@ -90,10 +90,20 @@ class Followed:
     """
 
     def __init__(
-        self, paths: tuple[str | bytes, ...], settle_s: float = 1.0, rotate_wait_s: float = 5.0, *,
-        on_gap: str = "fail", is_raw: bool = False, is_bounded: bool = False, state: bytes = b"", memory: int = 0,
-        idle_s: float | None = None, olddirs: tuple[bytes, ...] | None = None, first_look: bytes = b"",
-    ) -> None:  # fmt: skip
+        self,
+        paths: tuple[str | bytes, ...],
+        settle_s: float = 1.0,
+        rotate_wait_s: float = 5.0,
+        *,
+        on_gap: str = "fail",
+        is_raw: bool = False,
+        is_bounded: bool = False,
+        state: bytes = b"",
+        memory: int = 0,
+        idle_s: float | None = None,
+        olddirs: tuple[bytes, ...] | None = None,
+        first_look: bytes = b"",
+    ) -> None:
         if on_gap not in ("fail", "skip"):
             raise UsageError(f"on_gap must be 'fail' or 'skip', not {on_gap!r}")
         self._paths = tuple(map(os.fsencode, paths))
@@ -419,9 +429,13 @@ class Followed:
         return self._add((number, path), self._look_into(os.path.dirname(path)), _NO_KEY)
 
     def _add(
-        self, place: Place, folder: Key | None = None, key: Key | None = None, start: Position | None = None,
+        self,
+        place: Place,
+        folder: Key | None = None,
+        key: Key | None = None,
+        start: Position | None = None,
         idle_timer: IdleTimer | None = None,
-    ) -> Partition:  # fmt: skip
+    ) -> Partition:
         lineage = Lineage(place[1], self._rules, self._at_work, None if folder is None else key, start, idle_timer)
         lineage.header = self._known.header_of(place[1])
         if self._is_last_look:
@@ -450,6 +464,8 @@ def _remounted(state: _State) -> _State:
         ends[:] = map(remounted, ends)
     for logs in (state.ended, state.renamed):
         logs[:] = [(log, remounted(end)) for log, end in logs]
-    state.begun[:] = [(place, folder and remounted_key(folder, place[1]), remounted_key(key, place[1]))
-                      for place, folder, key in state.begun]  # fmt: skip
+    state.begun[:] = [
+        (place, folder and remounted_key(folder, place[1]), remounted_key(key, place[1]))
+        for place, folder, key in state.begun
+    ]
     return state

@@ -91,9 +91,16 @@ class Position(msgspec.Struct, frozen=True, array_like=True, gc=False):
     def head(self) -> Position:
         """The beginning of the same file."""
         return Position(
-            self.file, self.path, 0, _NOTHING, 0, self.written_ns, number=self.number, previous=self.previous,
+            self.file,
+            self.path,
+            0,
+            _NOTHING,
+            0,
+            self.written_ns,
+            number=self.number,
+            previous=self.previous,
             header=self.header,
-        )  # fmt: skip
+        )
 
     @property
     def start(self) -> int:

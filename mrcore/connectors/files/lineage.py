@@ -132,9 +132,14 @@ class Lineage:
     """
 
     def __init__(
-        self, path: bytes, rules: Rules, files: Files, found: Key | None, start: Position | None = None,
+        self,
+        path: bytes,
+        rules: Rules,
+        files: Files,
+        found: Key | None,
+        start: Position | None = None,
         idle_timer: IdleTimer | None = None,
-    ) -> None:  # fmt: skip
+    ) -> None:
         self.name, self.origin = name_of(path), path
         self.packing, self.number, self.passed = "", 0, list[Position]()
         self.header, self._is_log = b"", found is None or has_log_name(path)

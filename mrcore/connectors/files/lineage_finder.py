@@ -64,9 +64,12 @@ class LineageFinder:
     """
 
     def __init__(
-        self, path: bytes, is_free: Callable[[FileStatus], bool], olddirs: Sequence[bytes] = (),
+        self,
+        path: bytes,
+        is_free: Callable[[FileStatus], bool],
+        olddirs: Sequence[bytes] = (),
         on_doubt: Callable[[bytes], None] | None = None,
-    ) -> None:  # fmt: skip
+    ) -> None:
         self._path, self._is_free, self._olddirs, self._on_doubt = path, is_free, olddirs, on_doubt
         self._scheme: tuple[bytes, bytes] | None = None  # of the last rotated file that was recognized
 

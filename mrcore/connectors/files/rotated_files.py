@@ -90,5 +90,5 @@ class _Folder:
             if compare(path, end) is Match.EQUAL:
                 return msgspec.structs.replace(
                     end_of(path, status), written_ns=end.written_ns, number=end.number, header=end.header, log=end.log
-                )  # fmt: skip
+                )
         return None

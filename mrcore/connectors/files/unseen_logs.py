@@ -89,9 +89,14 @@ class UnseenLogs:
     """
 
     def __init__(
-        self, since_ns: int, heads: dict[bytes, Position], listed: Container[Key], logs: Iterable[bytes],
-        is_free: Callable[[FileStatus], bool], olddirs: Sequence[bytes],
-    ) -> None:  # fmt: skip
+        self,
+        since_ns: int,
+        heads: dict[bytes, Position],
+        listed: Container[Key],
+        logs: Iterable[bytes],
+        is_free: Callable[[FileStatus], bool],
+        olddirs: Sequence[bytes],
+    ) -> None:
         self._since_ns, self._heads, self._listed = since_ns, heads, listed
         self._is_free, self._olddirs = is_free, olddirs
         self._recent: dict[bytes, list[bytes]] = {}

@@ -21,9 +21,15 @@ VALUE = "value"
 NULL = "null"
 
 _TYPES = {
-    NULL: NULL, "boolean": "bool", "int": "int", "long": "int", "float": "float", "double": "float", "bytes": "binary",
+    NULL: NULL,
+    "boolean": "bool",
+    "int": "int",
+    "long": "int",
+    "float": "float",
+    "double": "float",
+    "bytes": "binary",
     "string": "string",
-}  # fmt: skip
+}
 _OTHER_TYPES = {"enum": "string", "fixed": "binary", "record": "json", "array": "json", "map": "json"}
 _CHILD = {"array": "items", "map": "values"}
 

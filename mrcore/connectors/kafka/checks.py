@@ -59,8 +59,9 @@ def check_brokers(brokers: Brokers, topic: str = "") -> Iterator[BrokerFinding]:
         yield BrokerFinding("error", "login", f"{error}{remedy}")
         return
     yield BrokerFinding("ok", "login", f"cluster {cluster.cluster_id} has {_counted(len(cluster.brokers), 'broker')}")
-    advertised = [f"[{one.host}]:{one.port}" if ":" in one.host else f"{one.host}:{one.port}"
-                  for one in cluster.brokers.values()]  # fmt: skip
+    advertised = [
+        f"[{one.host}]:{one.port}" if ":" in one.host else f"{one.host}:{one.port}" for one in cluster.brokers.values()
+    ]
     if failures := _unreachable(advertised):
         yield from _of_advertised(failures)
         return
@@ -142,9 +143,12 @@ def _check_retention(admin: Client, topic: str) -> Iterator[BrokerFinding]:
     kept_ms = int(settings.get("retention.ms", -1)) if "delete" in policy else -1
     kept_bytes = int(settings.get("retention.bytes", -1)) if "delete" in policy else -1
     lag_ms = int(settings.get("min.compaction.lag.ms", 0))
-    yield BrokerFinding("ok", "retention", f"cleanup.policy={policy}, " + (
-        "no time limit" if kept_ms < 0 else f"messages are kept for {_duration(kept_ms)}"
-    ))  # fmt: skip
+    yield BrokerFinding(
+        "ok",
+        "retention",
+        f"cleanup.policy={policy}, "
+        + ("no time limit" if kept_ms < 0 else f"messages are kept for {_duration(kept_ms)}"),
+    )
     if 0 <= kept_ms < RETENTION_MIN_MS:
         what = f"a stream that is down for {_duration(kept_ms)} loses messages, and cannot resume"
         yield BrokerFinding("warning", "retention", f"{what}: raise retention.ms above the longest outage")

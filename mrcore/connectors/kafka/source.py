@@ -32,9 +32,15 @@ class KafkaSource(StreamSource):
     reader_name = "read_kafka"
 
     def __init__(
-        self, brokers: Brokers, topics: Sequence[str], *, numbers: Sequence[int] | None = None,
-        start: str | int = "earliest", group: str | None = None, has_metadata: bool = False,
-    ) -> None:  # fmt: skip
+        self,
+        brokers: Brokers,
+        topics: Sequence[str],
+        *,
+        numbers: Sequence[int] | None = None,
+        start: str | int = "earliest",
+        group: str | None = None,
+        has_metadata: bool = False,
+    ) -> None:
         brokers.check(CONSUMER_SETTINGS)
         self.brokers = brokers
         self.topics = tuple(topics)

@@ -41,10 +41,21 @@ _REBOOTSTRAPS_SINCE = 0x020A0000
 """librdkafka 2.10, which drops all its brokers whenever it has lost the connections to them."""
 _TOO_LARGE = ("MSG_SIZE_TOO_LARGE", "RECORD_LIST_TOO_LARGE")
 _NEEDS_NEW_PRODUCER = (
-    "_FENCED", "PRODUCER_FENCED", "INVALID_PRODUCER_EPOCH", "INVALID_PRODUCER_ID_MAPPING", "UNKNOWN_PRODUCER_ID",
-    "INVALID_TXN_STATE", "OUT_OF_ORDER_SEQUENCE_NUMBER", "_STATE", "_FATAL", "_INCONSISTENT", "_OUTDATED",
-    "_PURGE_QUEUE", "_PURGE_INFLIGHT", *_MISSING,  # the next producer finds out what has become of the topic
-)  # fmt: skip
+    "_FENCED",
+    "PRODUCER_FENCED",
+    "INVALID_PRODUCER_EPOCH",
+    "INVALID_PRODUCER_ID_MAPPING",
+    "UNKNOWN_PRODUCER_ID",
+    "INVALID_TXN_STATE",
+    "OUT_OF_ORDER_SEQUENCE_NUMBER",
+    "_STATE",
+    "_FATAL",
+    "_INCONSISTENT",
+    "_OUTDATED",
+    "_PURGE_QUEUE",
+    "_PURGE_INFLIGHT",
+    *_MISSING,  # the next producer finds out what has become of the topic
+)
 
 
 class MessageTooLarge(MrcoreError):

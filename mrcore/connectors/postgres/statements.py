@@ -184,13 +184,20 @@ def _delete_replaced(table: Table, key: Sequence[str], staged: str, rows: str, o
         f"delete from {table.name.sql} t using {replaced} where {guard}{matches('t', operator)}"
         for guard, operator in cases
     ]
-    superseded = " union all ".join([
-        f"select e.{number} from {rows} e, {replaced} where e.{number} < r.{number} and {guard}{matches('e', operator)}"
-        for guard, operator in cases
-    ])  # fmt: skip
+    superseded = " union all ".join(
+        [
+            f"select e.{number} from {rows} e, {replaced} where e.{number} < r.{number} and "
+            f"{guard}{matches('e', operator)}"
+            for guard, operator in cases
+        ]
+    )
     # The planner knows nothing of the temporary table, and would read the whole target in each epoch.
-    return "; ".join([
-        "set local enable_hashjoin = off; set local enable_mergejoin = off", from_table[0],
-        "set local enable_hashjoin = on; set local enable_mergejoin = on", from_table[1],
-        f"delete from {staged} where {number} in ({superseded})",
-    ])  # fmt: skip
+    return "; ".join(
+        [
+            "set local enable_hashjoin = off; set local enable_mergejoin = off",
+            from_table[0],
+            "set local enable_hashjoin = on; set local enable_mergejoin = on",
+            from_table[1],
+            f"delete from {staged} where {number} in ({superseded})",
+        ]
+    )

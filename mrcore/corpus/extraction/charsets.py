@@ -28,9 +28,12 @@ _CHARACTERS_PER_FAULT = 20  # that are not ASCII, in a page that nearly fits a c
 _REPLACEMENT = "\ufffd"
 _SKIP_PAIR = "mrcore.skip_pair"
 _MARKS = {
-    codecs.BOM_UTF8: "utf-8", codecs.BOM_UTF16_LE: "utf-16", codecs.BOM_UTF16_BE: "utf-16", b"<\0": "utf-16-le",
+    codecs.BOM_UTF8: "utf-8",
+    codecs.BOM_UTF16_LE: "utf-16",
+    codecs.BOM_UTF16_BE: "utf-16",
+    b"<\0": "utf-16-le",
     b"\0<": "utf-16-be",
-}  # fmt: skip
+}
 _MORE_LABELS = {  # that Resiliparse lacks
     "x-mac-cyrillic": "mac-cyrillic", "x-mac-ukrainian": "mac-cyrillic", "hz-gb-2312": "hz",
     "iso-2022-kr": "iso2022_kr", "csiso2022kr": "iso2022_kr",

@@ -66,11 +66,20 @@ def write_shards(passes: Passes, step: Tokenize, scattered: Results) -> None:
     passes.write_named("shards", [reads for reads, _ in tasks], lambda task: passes.arguments(numbers=tasks[task][1]))
     if not documents:
         note("no document is kept, so there is no shard")
-    passes.report.add_section("tokens", {
-        "tokenizer": step.tokenizer, "digest": step.digest, "format": step.to, "dtype": step.dtype,
-        "bos": _token_of(step.bos), "eos": _token_of(step.eos), "documents": documents, "tokens": tokens,
-        "shards": len(shards),
-    })  # fmt: skip
+    passes.report.add_section(
+        "tokens",
+        {
+            "tokenizer": step.tokenizer,
+            "digest": step.digest,
+            "format": step.to,
+            "dtype": step.dtype,
+            "bos": _token_of(step.bos),
+            "eos": _token_of(step.eos),
+            "documents": documents,
+            "tokens": tokens,
+            "shards": len(shards),
+        },
+    )
 
 
 def _token_of(token: tuple[str, int] | None) -> dict[str, object] | None:

@@ -30,9 +30,16 @@ def names_token_file(path: bytes) -> bool:
 
 
 def tokens_plan(
-    documents: Node, output: Write, tokenizer: object, field: object, seed: int | None, to: str | None, dtype: object,
-    around: tuple[object, object], shard_tokens: object,
-) -> tuple[Node, Tokenize]:  # fmt: skip
+    documents: Node,
+    output: Write,
+    tokenizer: object,
+    field: object,
+    seed: int | None,
+    to: str | None,
+    dtype: object,
+    around: tuple[object, object],
+    shard_tokens: object,
+) -> tuple[Node, Tokenize]:
     """Returns the documents in their order and the end, for the arguments of :meth:`mrcore.Dataset.write_tokens`.
 
     Args:
@@ -67,11 +74,15 @@ def tokens_plan(
         bos = _configured(name, vocabulary, "bos")
     output = msgspec.structs.replace(output, tokenizer=name, tokenizer_bytes=vocabulary.memory, compression="")
     return documents, Tokenize(
-        **msgspec.structs.asdict(output), digest=vocabulary.digest,
-        field=field_of("text" if field is None else field), to=to, dtype=_dtype(dtype, to, vocabulary.entries),
-        bos=_token("bos", bos, name, vocabulary), eos=_token("eos", eos, name, vocabulary),
+        **msgspec.structs.asdict(output),
+        digest=vocabulary.digest,
+        field=field_of("text" if field is None else field),
+        to=to,
+        dtype=_dtype(dtype, to, vocabulary.entries),
+        bos=_token("bos", bos, name, vocabulary),
+        eos=_token("eos", eos, name, vocabulary),
         shard_tokens=SHARD_TOKENS if shard_tokens is None else count_of("shard_tokens", shard_tokens),
-    )  # fmt: skip
+    )
 
 
 def _configured(name: str, vocabulary: Vocabulary, what: str) -> str:

@@ -75,5 +75,8 @@ def Struct(fields: object) -> TypeParameters:  # noqa: N802
 
 
 _CONSTRUCTORS: dict[str, Callable[..., TypeParameters]] = {
-    "Datetime": Datetime, "Decimal": Decimal, "List": List, "Struct": Struct,
-}  # fmt: skip
+    "Datetime": Datetime,
+    "Decimal": Decimal,
+    "List": List,
+    "Struct": Struct,
+}

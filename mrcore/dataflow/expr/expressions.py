@@ -972,10 +972,12 @@ class Expr(NumberMethods, Operand):
         return self.filter(Expr(values).is_not_null())
 
     def over(
-        self, *partition_by: str | Expr | Iterable[str | Expr],
-        order_by: str | Expr | Iterable[str | Expr] | None = None, descending: bool | Sequence[bool] = False,
+        self,
+        *partition_by: str | Expr | Iterable[str | Expr],
+        order_by: str | Expr | Iterable[str | Expr] | None = None,
+        descending: bool | Sequence[bool] = False,
         nulls_last: bool | Sequence[bool] = False,
-    ) -> Expr:  # fmt: skip
+    ) -> Expr:
         """Computes aggregates and window functions within each group, and keeps every row.
 
         The rows keep their order. An ``over()`` inside another one, or inside ``agg()``, divides the outer groups.

@@ -43,10 +43,14 @@ def date(year: int | str | Expr, month: int | str | Expr, day: int | str | Expr)
 
 @explains_calls()
 def datetime(
-    year: int | str | Expr, month: int | str | Expr, day: int | str | Expr, hour: int | str | Expr | None = None,
-    minute: int | str | Expr | None = None, second: int | str | Expr | None = None,
+    year: int | str | Expr,
+    month: int | str | Expr,
+    day: int | str | Expr,
+    hour: int | str | Expr | None = None,
+    minute: int | str | Expr | None = None,
+    second: int | str | Expr | None = None,
     microsecond: int | str | Expr | None = None,
-) -> Expr:  # fmt: skip
+) -> Expr:
     """Builds a timestamp in UTC from ints, expressions or names of columns; see :func:`date`.
 
     Example:
@@ -63,9 +67,15 @@ def datetime(
 
 @explains_calls()
 def duration(
-    *, weeks: float = 0, days: float = 0, hours: float = 0, minutes: float = 0, seconds: float = 0,
-    milliseconds: float = 0, microseconds: float = 0,
-) -> calendar.timedelta:  # fmt: skip
+    *,
+    weeks: float = 0,
+    days: float = 0,
+    hours: float = 0,
+    minutes: float = 0,
+    seconds: float = 0,
+    milliseconds: float = 0,
+    microseconds: float = 0,
+) -> calendar.timedelta:
     """Returns a ``datetime.timedelta``, to add to times or to compare with their difference.
 
     Example:

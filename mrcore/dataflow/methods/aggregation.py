@@ -54,9 +54,13 @@ def aggregates_in(expression: Any) -> list[Aggregated]:
 
 
 def aggregate(
-    rows: Rows, keys: Sequence[str], results: Mapping[str, Any], group: Callable[[Rows, dict[str, Any]], Rows], *,
+    rows: Rows,
+    keys: Sequence[str],
+    results: Mapping[str, Any],
+    group: Callable[[Rows, dict[str, Any]], Rows],
+    *,
     is_whole: bool = True,
-) -> Rows:  # fmt: skip
+) -> Rows:
     """Returns a row for each group, with its keys and a column for each result.
 
     Args:

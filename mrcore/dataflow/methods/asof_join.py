@@ -52,9 +52,17 @@ def key_names(both: Any, left: Any, right: Any, argument: str) -> tuple[tuple[st
 
 
 def join_asof(
-    inputs: Sequence[Rows], on: Sequence[Sequence[str]], by: Sequence[Sequence[str]], *, strategy: str, tolerance: Any,
-    allows_equal: bool, suffix: str, coalesce: bool, name: str | None = None,
-) -> Rows:  # fmt: skip
+    inputs: Sequence[Rows],
+    on: Sequence[Sequence[str]],
+    by: Sequence[Sequence[str]],
+    *,
+    strategy: str,
+    tolerance: Any,
+    allows_equal: bool,
+    suffix: str,
+    coalesce: bool,
+    name: str | None = None,
+) -> Rows:
     """Returns the join. The first three arguments have an item for the left side, and one for the right side."""
     if strategy not in STRATEGIES:
         raise UsageError(f"join_asof(strategy={strategy!r}): use 'backward', 'forward' or 'nearest'")
@@ -88,9 +96,12 @@ def join_asof(
     # The operator takes null for a key like any other, so these rows must not be there.
     matchable = right.projected().filter([column(name).is_not_null() for name in (*right_by, right_on)])
     step = SingleJoin(
-        tuple(names[0]), tuple([name for name, _ in by_columns]), right_by, tuple(taken),
+        tuple(names[0]),
+        tuple([name for name, _ in by_columns]),
+        right_by,
+        tuple(taken),
         Asof(left_on, right_on, strategy, bool(allows_equal), distance),
-    )  # fmt: skip
+    )
     return dataset(nodes.Over((left.projected().plan, matchable.plan), step))
 
 

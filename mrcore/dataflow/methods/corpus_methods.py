@@ -39,11 +39,23 @@ class CorpusMethods:
     _execute: Any
 
     def dedup(
-        self, field: Field = "text", *, of: str = "documents", near: float | None = None, normalize: bool = False,
-        keep: str = "first", within: str | None = None, against: Dataset[Any] | Path | Sequence[Path] | None = None,
-        against_field: str | Sequence[str] | None = None, ngram: int | None = None, bands: int | None = None,
-        rows: int | None = None, seed: int | None = None, clusters: str | None = None, unicode_form: str | None = None,
-    ) -> Self:  # fmt: skip
+        self,
+        field: Field = "text",
+        *,
+        of: str = "documents",
+        near: float | None = None,
+        normalize: bool = False,
+        keep: str = "first",
+        within: str | None = None,
+        against: Dataset[Any] | Path | Sequence[Path] | None = None,
+        against_field: str | Sequence[str] | None = None,
+        ngram: int | None = None,
+        bands: int | None = None,
+        rows: int | None = None,
+        seed: int | None = None,
+        clusters: str | None = None,
+        unicode_form: str | None = None,
+    ) -> Self:
         """Removes each document that equals or resembles a kept one, and preserves the order of the others.
 
         Equal texts are found by their XXH3-128, which is not a cryptographic hash. With ``normalize`` and ``near``,
@@ -89,9 +101,14 @@ class CorpusMethods:
         return self._curate(step, None if against is None else _reference(against, against_field))
 
     def quality(
-        self, rules: str | Sequence[str] = "gopher", *, field: Field = "text",
-        stop_words: Iterable[str] | None = None, words: str | None = None, **limits: Any,
-    ) -> Self:  # fmt: skip
+        self,
+        rules: str | Sequence[str] = "gopher",
+        *,
+        field: Field = "text",
+        stop_words: Iterable[str] | None = None,
+        words: str | None = None,
+        **limits: Any,
+    ) -> Self:
         """Removes the documents that fail a quality rule. The presets are for English prose.
 
         Args:
@@ -121,9 +138,14 @@ class CorpusMethods:
         return self._curate(Quality(quality_rules(presets, limits, given, words), field_of(field)))
 
     def decontaminate(
-        self, against: Dataset[Any] | Path | Sequence[Path], *, field: Field = "text",
-        against_field: str | Sequence[str] | None = None, n: int = 13, ignore_common: int | None = None,
-    ) -> Self:  # fmt: skip
+        self,
+        against: Dataset[Any] | Path | Sequence[Path],
+        *,
+        field: Field = "text",
+        against_field: str | Sequence[str] | None = None,
+        n: int = 13,
+        ignore_common: int | None = None,
+    ) -> Self:
         """Removes the documents that share ``n`` consecutive words with a test example, ignoring case and punctuation.
 
         The index takes 48 bytes for each word of the examples. If it exceeds a quarter of a task's memory, the corpus
@@ -156,9 +178,15 @@ class CorpusMethods:
         return self._curate(step, _reference(against, against_field))
 
     def classify(
-        self, model: Path, *, keep: str | Iterable[str] | None = None, min: float | None = None,
-        label: str | None = None, column: str | None = None, field: Field = "text",
-    ) -> Self:  # fmt: skip
+        self,
+        model: Path,
+        *,
+        keep: str | Iterable[str] | None = None,
+        min: float | None = None,
+        label: str | None = None,
+        column: str | None = None,
+        field: Field = "text",
+    ) -> Self:
         """Labels each document with a fastText model, such as one for languages, and removes the unwanted ones.
 
         Labels equal those of fastText except for near ties, and probabilities agree within 0.0001. Line ends count as
@@ -191,10 +219,18 @@ class CorpusMethods:
         return self._curate(classify_step(model, field, keep, min, label, column))
 
     def score(
-        self, model: Callable[..., Any], args: Sequence[Any] = (), *, column: str | None = None,
-        min: float | None = None, max: float | None = None, field: Field = "text", batch_size: int = 32,
-        memory: int | str | None = None, version: str | int | None = None,
-    ) -> Self:  # fmt: skip
+        self,
+        model: Callable[..., Any],
+        args: Sequence[Any] = (),
+        *,
+        column: str | None = None,
+        min: float | None = None,
+        max: float | None = None,
+        field: Field = "text",
+        batch_size: int = 32,
+        memory: int | str | None = None,
+        version: str | int | None = None,
+    ) -> Self:
         """Scores documents with any Python model, and removes those outside the limits.
 
         Scores may also be bools, and may come in a list, an array or a tensor. In Parquet, numbers become floats and
@@ -228,9 +264,12 @@ class CorpusMethods:
         return self._curate(score_step(model, args, field, column, (min, max), version, batch_size, memory))
 
     def block(
-        self, domains: Path | Iterable[Path] | None = None, urls: Path | Iterable[Path] | None = None, *,
+        self,
+        domains: Path | Iterable[Path] | None = None,
+        urls: Path | Iterable[Path] | None = None,
+        *,
         url_field: str = "url",
-    ) -> Self:  # fmt: skip
+    ) -> Self:
         """Removes the documents whose URL is on a list, or whose host or one of its parent domains is.
 
         A domain matches a host and all hosts below it, in any case, and also in Punycode. A URL matches whole, ignoring
@@ -319,11 +358,23 @@ class CorpusMethods:
         return kind(nodes.Items(tuple(rows)))
 
     def write_like(
-        self, path: Path, *, mark: str | None = None, by: str | None = None, reducers: int | None = None,
-        split: int | str | None = None, single: bool = False, overwrite: bool = False, resume: bool = False,
-        executor: Executor | None = None, compression: str = "auto", report: Path | None = None,
-        partition_by: str | None = None, html: bool = False, tokenizer: Path | None = None,
-    ) -> JobResult:  # fmt: skip
+        self,
+        path: Path,
+        *,
+        mark: str | None = None,
+        by: str | None = None,
+        reducers: int | None = None,
+        split: int | str | None = None,
+        single: bool = False,
+        overwrite: bool = False,
+        resume: bool = False,
+        executor: Executor | None = None,
+        compression: str = "auto",
+        report: Path | None = None,
+        partition_by: str | None = None,
+        html: bool = False,
+        tokenizer: Path | None = None,
+    ) -> JobResult:
         """Copies the kept records unchanged, into a file for each input file with its name and compression.
 
         ``_removed.jsonl`` lists each removal with its reason, and ``_report.json`` has the totals. The dataset must
@@ -368,18 +419,39 @@ class CorpusMethods:
 
         target = _target(path, single, resume, compression, is_partitioned=partition_by is not None)
         step = write_step(
-            target, compression, by, mark=mark, reducers=reducers, partition_by=partition_by,
-            has_report_folder=report is not None, html=html, tokenizer=tokenizer,
-        )  # fmt: skip
+            target,
+            compression,
+            by,
+            mark=mark,
+            reducers=reducers,
+            partition_by=partition_by,
+            has_report_folder=report is not None,
+            html=html,
+            tokenizer=tokenizer,
+        )
         return self._write_corpus(self._plan, step, target, report, executor, split, overwrite=overwrite)
 
     def write_tokens(
-        self, path: Path, tokenizer: Path | None = None, *, to: str | None = None, field: Field | None = None,
-        seed: int | None = None, eos: str | int | bool | None = None, bos: str | int | bool | None = None,
-        dtype: Any = None, shard_tokens: int | str | None = None, by: str | None = None, html: bool = False,
-        report: Path | None = None, split: int | str | None = None, single: bool = False, overwrite: bool = False,
-        resume: bool = False, executor: Executor | None = None,
-    ) -> JobResult:  # fmt: skip
+        self,
+        path: Path,
+        tokenizer: Path | None = None,
+        *,
+        to: str | None = None,
+        field: Field | None = None,
+        seed: int | None = None,
+        eos: str | int | bool | None = None,
+        bos: str | int | bool | None = None,
+        dtype: Any = None,
+        shard_tokens: int | str | None = None,
+        by: str | None = None,
+        html: bool = False,
+        report: Path | None = None,
+        split: int | str | None = None,
+        single: bool = False,
+        overwrite: bool = False,
+        resume: bool = False,
+        executor: Executor | None = None,
+    ) -> JobResult:
         """Tokenizes the kept documents, and writes shards for a trainer, each with a map back to its documents.
 
         Text that spells a special token stays text. The reports and other arguments are those of :meth:`write_like`.
@@ -415,9 +487,16 @@ class CorpusMethods:
         return self._write_corpus(plan, step, target, report, executor, split, overwrite=overwrite)
 
     def _write_corpus(
-        self, plan: nodes.Node, step: Write, target: Target, report: Path | None, executor: Executor | None,
-        split: int | str | None, *, overwrite: bool,
-    ) -> JobResult:  # fmt: skip
+        self,
+        plan: nodes.Node,
+        step: Write,
+        target: Target,
+        report: Path | None,
+        executor: Executor | None,
+        split: int | str | None,
+        *,
+        overwrite: bool,
+    ) -> JobResult:
         from mrcore.corpus.planning import ended
         from mrcore.corpus.sources import report_sink
         from mrcore.runtime.sinks.places import output_path
@@ -436,10 +515,17 @@ class CorpusMethods:
         return run_now((graph_of(end, "", options.memory, options.attachments), options, [place(), reports]))[0]
 
     def bench(
-        self, path: str, *, workers: int | Iterable[int] = (), memory: int | str | Iterable[int | str] = (),
-        cache: str | Iterable[str] = "warm", repeat: int = 5, peers: Mapping[str, str] | None = None,
-        baseline: str | None = None, overwrite: bool = False,
-    ) -> dict[str, Any]:  # fmt: skip
+        self,
+        path: str,
+        *,
+        workers: int | Iterable[int] = (),
+        memory: int | str | Iterable[int | str] = (),
+        cache: str | Iterable[str] = "warm",
+        repeat: int = 5,
+        peers: Mapping[str, str] | None = None,
+        baseline: str | None = None,
+        overwrite: bool = False,
+    ) -> dict[str, Any]:
         """Times the job that writes this dataset, as ``mrcore bench`` does, and returns the content of ``bench.json``.
 
         The job is :meth:`write_like` after a corpus step, and otherwise :meth:`run`.
@@ -461,9 +547,18 @@ class CorpusMethods:
 
         inputs = [one for node in nodes.walk(_bounded(self._plan, "bench")) for one in getattr(node, "paths", ())]
         return bench_function(
-            functools.partial(_write, self), inputs, path, name=show_steps(nodes.Collect(self._plan)), workers=workers,
-            memory=memory, cache=cache, repeat=repeat, peers=peers, baseline=baseline, overwrite=overwrite,
-        )  # fmt: skip
+            functools.partial(_write, self),
+            inputs,
+            path,
+            name=show_steps(nodes.Collect(self._plan)),
+            workers=workers,
+            memory=memory,
+            cache=cache,
+            repeat=repeat,
+            peers=peers,
+            baseline=baseline,
+            overwrite=overwrite,
+        )
 
     def _curate(self, step: Verb, against: nodes.Node | None = None) -> Self:
         from mrcore.corpus.planning import curated

@@ -139,9 +139,13 @@ def _median(dataset: Dataset[Any], *, executor: Executor | None = None) -> Any:
 
 
 def _extreme(
-    method: str, dataset: Dataset[Any], key: Callable[[Any], Any] | None = None, *, default: Any = ...,
+    method: str,
+    dataset: Dataset[Any],
+    key: Callable[[Any], Any] | None = None,
+    *,
+    default: Any = ...,
     executor: Executor | None = None,
-) -> Any:  # fmt: skip
+) -> Any:
     from mrcore.engine.functions.folds import Fold
 
     if key is None:

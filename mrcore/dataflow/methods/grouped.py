@@ -153,9 +153,13 @@ class Grouped(Generic[DatasetT]):
         return GroupBy(rows, self._by, aggregates)
 
     def process(
-        self, function: KeyedProcess, *, schema: Schema | None = None, ttl: str | Timedelta | None = None,
+        self,
+        function: KeyedProcess,
+        *,
+        schema: Schema | None = None,
+        ttl: str | Timedelta | None = None,
         name: str | None = None,
-    ) -> Dataset[Any]:  # fmt: skip
+    ) -> Dataset[Any]:
         """Runs a function with state and event-time timers on the rows of each key, in the order of their times.
 
         The results depend on the input alone, and a batch job gives the same ones. A stream calls the function when

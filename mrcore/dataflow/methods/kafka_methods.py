@@ -38,28 +38,66 @@ class KafkaMethods:
 
     @overload
     def write_kafka(
-        self, brokers: Names, topic: str, *, key: Names | None = None, format: str | None = None,
-        encode: Encode | None = None, config: Mapping[str, Any] | None = None, delivery: str | None = None,
-        split: int | str | None = None, executor: Executor | None = None, run: Literal[True] = True,
-    ) -> JobResult: ...  # fmt: skip
+        self,
+        brokers: Names,
+        topic: str,
+        *,
+        key: Names | None = None,
+        format: str | None = None,
+        encode: Encode | None = None,
+        config: Mapping[str, Any] | None = None,
+        delivery: str | None = None,
+        split: int | str | None = None,
+        executor: Executor | None = None,
+        run: Literal[True] = True,
+    ) -> JobResult: ...
     @overload
     def write_kafka(
-        self, brokers: Names, topic: str, *, run: Literal[False], key: Names | None = None, format: str | None = None,
-        encode: Encode | None = None, config: Mapping[str, Any] | None = None, delivery: str | None = None,
-        name: str | None = None, **stream: Unpack[StreamOptions],
-    ) -> Sink: ...  # fmt: skip
+        self,
+        brokers: Names,
+        topic: str,
+        *,
+        run: Literal[False],
+        key: Names | None = None,
+        format: str | None = None,
+        encode: Encode | None = None,
+        config: Mapping[str, Any] | None = None,
+        delivery: str | None = None,
+        name: str | None = None,
+        **stream: Unpack[StreamOptions],
+    ) -> Sink: ...
     @overload
     def write_kafka(
-        self, brokers: Names, topic: str, *, state: Path, key: Names | None = None, format: str | None = None,
-        encode: Encode | None = None, config: Mapping[str, Any] | None = None, delivery: str | None = None,
-        name: str | None = None, executor: Executor | None = None, **stream: Unpack[StreamOptions],
-    ) -> StreamResult: ...  # fmt: skip
+        self,
+        brokers: Names,
+        topic: str,
+        *,
+        state: Path,
+        key: Names | None = None,
+        format: str | None = None,
+        encode: Encode | None = None,
+        config: Mapping[str, Any] | None = None,
+        delivery: str | None = None,
+        name: str | None = None,
+        executor: Executor | None = None,
+        **stream: Unpack[StreamOptions],
+    ) -> StreamResult: ...
     def write_kafka(
-        self, brokers: Names, topic: str, *, key: Names | None = None, format: str | None = None,  # noqa: A002
-        encode: Encode | None = None, config: Mapping[str, Any] | None = None, delivery: str | None = None,
-        name: str | None = None, split: int | str | None = None, executor: Executor | None = None, run: bool = True,
+        self,
+        brokers: Names,
+        topic: str,
+        *,
+        key: Names | None = None,
+        format: str | None = None,  # noqa: A002
+        encode: Encode | None = None,
+        config: Mapping[str, Any] | None = None,
+        delivery: str | None = None,
+        name: str | None = None,
+        split: int | str | None = None,
+        executor: Executor | None = None,
+        run: bool = True,
         **stream: Any,
-    ) -> JobResult | Sink | StreamResult:  # fmt: skip
+    ) -> JobResult | Sink | StreamResult:
         """Writes each element as a message to an existing Kafka topic. It needs the ``kafka`` extra.
 
         A stream writes each row exactly once, in transactions, for consumers with ``isolation.level=read_committed``.

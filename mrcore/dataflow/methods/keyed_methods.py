@@ -186,9 +186,15 @@ def _is_number(rows: Node, column: str) -> bool:
 
 
 def asof_join(
-    inputs: Sequence[Dataset[Any]], on: Sequence[str], by: Keys, taken: Mapping[str, str], *, tolerance: Any,
-    allows_equal: bool, name: Any,
-) -> Node:  # fmt: skip
+    inputs: Sequence[Dataset[Any]],
+    on: Sequence[str],
+    by: Keys,
+    taken: Mapping[str, str],
+    *,
+    tolerance: Any,
+    allows_equal: bool,
+    name: Any,
+) -> Node:
     """Returns the rows of an as-of join by event time.
 
     Args:

@@ -30,23 +30,55 @@ class PostgresMethods:
 
     @overload
     def write_postgres(
-        self, dsn: str, table: Names, *, key: Names = (), create: bool = False, invalid_text: str = "fail",
-        split: int | str | None = None, executor: Executor | None = None, run: Literal[True] = True,
-    ) -> JobResult: ...  # fmt: skip
+        self,
+        dsn: str,
+        table: Names,
+        *,
+        key: Names = (),
+        create: bool = False,
+        invalid_text: str = "fail",
+        split: int | str | None = None,
+        executor: Executor | None = None,
+        run: Literal[True] = True,
+    ) -> JobResult: ...
     @overload
     def write_postgres(
-        self, dsn: str, table: Names, *, run: Literal[False], key: Names = (), create: bool = False,
-        invalid_text: str = "fail", **stream: Unpack[StreamOptions],
-    ) -> Sink: ...  # fmt: skip
+        self,
+        dsn: str,
+        table: Names,
+        *,
+        run: Literal[False],
+        key: Names = (),
+        create: bool = False,
+        invalid_text: str = "fail",
+        **stream: Unpack[StreamOptions],
+    ) -> Sink: ...
     @overload
     def write_postgres(
-        self, dsn: str, table: Names, *, state: Path, key: Names = (), create: bool = False, invalid_text: str = "fail",
-        executor: Executor | None = None, **stream: Unpack[StreamOptions],
-    ) -> StreamResult: ...  # fmt: skip
+        self,
+        dsn: str,
+        table: Names,
+        *,
+        state: Path,
+        key: Names = (),
+        create: bool = False,
+        invalid_text: str = "fail",
+        executor: Executor | None = None,
+        **stream: Unpack[StreamOptions],
+    ) -> StreamResult: ...
     def write_postgres(
-        self, dsn: str, table: Names, *, key: Names = (), create: bool = False, invalid_text: str = "fail",
-        split: int | str | None = None, executor: Executor | None = None, run: bool = True, **stream: Any,
-    ) -> JobResult | Sink | StreamResult:  # fmt: skip
+        self,
+        dsn: str,
+        table: Names,
+        *,
+        key: Names = (),
+        create: bool = False,
+        invalid_text: str = "fail",
+        split: int | str | None = None,
+        executor: Executor | None = None,
+        run: bool = True,
+        **stream: Any,
+    ) -> JobResult | Sink | StreamResult:
         """Appends the rows to a PostgreSQL table, or upserts them by a key, exactly once. Needs the extra ``postgres``.
 
         A stream commits one transaction per epoch, and a batch job one in all. Each also stores a cursor in the table

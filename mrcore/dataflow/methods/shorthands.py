@@ -74,8 +74,10 @@ _METHODS: dict[str, Callable[..., Any]] = {
     "collect_schema": lambda rows: rows.schema,
 }
 _PROPERTIES: dict[str, Callable[[Rows], Any]] = {
-    "height": lambda rows: rows.size(), "width": lambda rows: len(rows.columns), "shape": _shape,
-}  # fmt: skip
+    "height": lambda rows: rows.size(),
+    "width": lambda rows: len(rows.columns),
+    "shape": _shape,
+}
 _ALIASES = {
     "vstack": "union", "write_ndjson": "write_jsonl", "sink_ndjson": "write_jsonl", "sink_csv": "write_csv",
     "sink_parquet": "write_parquet", "sink_ipc": "write_ipc",

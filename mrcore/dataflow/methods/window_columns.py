@@ -108,9 +108,10 @@ class _Windows:
             members = self._operands.rows if any(map(self._reads_numbers_of_text, aggregates.values())) else rows
             if order:
                 members = members.sort(
-                    [column(key.column) for key in order], descending=[key.descends for key in order],
+                    [column(key.column) for key in order],
+                    descending=[key.descends for key in order],
                     nulls_last=[key.nulls_last for key in order],
-                )  # fmt: skip
+                )
             results = [value.alias(name) for name, value in aggregates.items()]
             groups = members.group_by(*map(column, keys)).agg(results) if keys else members.agg(results)
             taken = tuple([(name, name) for name in aggregates])

@@ -40,9 +40,13 @@ class Windowed:
     __slots__ = ("_lineage", "_make", "_name", "_plan", "_when", "_windows")
 
     def __init__(
-        self, plan: Node, windows: Tumbling | Sliding | Sessions, when: tuple[int, int],
-        make: Callable[[Node], Dataset[Any]], name: str = "",
-    ) -> None:  # fmt: skip
+        self,
+        plan: Node,
+        windows: Tumbling | Sliding | Sessions,
+        when: tuple[int, int],
+        make: Callable[[Node], Dataset[Any]],
+        name: str = "",
+    ) -> None:
         self._plan, self._windows, self._when, self._make = plan, windows, when, make
         self._name = name
 
@@ -149,9 +153,14 @@ class WindowGroups(Grouped[Any]):
     __slots__ = ("_name", "_when", "_windows")
 
     def __init__(
-        self, plan: Node, by: tuple[str, ...], make: Callable[[Node], Dataset[Any]],
-        windows: Tumbling | Sliding | Sessions, when: tuple[int, int], name: str = "",
-    ) -> None:  # fmt: skip
+        self,
+        plan: Node,
+        by: tuple[str, ...],
+        make: Callable[[Node], Dataset[Any]],
+        windows: Tumbling | Sliding | Sessions,
+        when: tuple[int, int],
+        name: str = "",
+    ) -> None:
         super().__init__(plan, by, make)
         self._windows, self._when = windows, when
         self._name = name

@@ -117,8 +117,9 @@ class PatternMethods(Namespace):
             return self._call("regex.extract", pattern, group_index)
         warnings.warn(
             f"str.extract({pattern[:_SHOWN_MAX]!r}) is always null, because the pattern has no group {group_index}: "
-            "add parentheses, or group_index=0 for the whole match", stacklevel=3,
-        )  # fmt: skip
+            "add parentheses, or group_index=0 for the whole match",
+            stacklevel=3,
+        )
         return self._nulls()
 
     def extract_all(self, pattern: str) -> Expr:

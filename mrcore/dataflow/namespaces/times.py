@@ -488,9 +488,16 @@ class ParsingMethods(Namespace):
     __slots__ = ()
 
     def to_datetime(
-        self, format: str | None = None, *, time_unit: str | None = None, time_zone: str | None = None,  # noqa: A002
-        strict: bool = True, exact: bool = True, cache: bool = True, ambiguous: str = "raise",
-    ) -> Expr:  # fmt: skip
+        self,
+        format: str | None = None,  # noqa: A002
+        *,
+        time_unit: str | None = None,
+        time_zone: str | None = None,
+        strict: bool = True,
+        exact: bool = True,
+        cache: bool = True,
+        ambiguous: str = "raise",
+    ) -> Expr:
         """Parses timestamps. One with an offset becomes UTC. Values that are already dates or timestamps are kept.
 
         Args:
@@ -522,7 +529,12 @@ class ParsingMethods(Namespace):
         return made.dt.replace_time_zone(time_zone, ambiguous=ambiguous)
 
     def to_date(
-        self, format: str | None = None, *, strict: bool = True, exact: bool = True, cache: bool = True  # noqa: A002
+        self,
+        format: str | None = None,  # noqa: A002
+        *,
+        strict: bool = True,
+        exact: bool = True,
+        cache: bool = True,
     ) -> Expr:
         """Parses dates; the arguments are those of :meth:`to_datetime`.
 
@@ -534,9 +546,15 @@ class ParsingMethods(Namespace):
         return self._parsed("dt.to_date", "date", format, strict, exact)
 
     def strptime(
-        self, dtype: Any, format: str | None = None, *, strict: bool = True, exact: bool = True,  # noqa: A002
-        cache: bool = True, ambiguous: str = "raise",
-    ) -> Expr:  # fmt: skip
+        self,
+        dtype: Any,
+        format: str | None = None,  # noqa: A002
+        *,
+        strict: bool = True,
+        exact: bool = True,
+        cache: bool = True,
+        ambiguous: str = "raise",
+    ) -> Expr:
         """Parses dates as :meth:`to_date` does, or timestamps as :meth:`to_datetime` does.
 
         Args:

@@ -72,9 +72,15 @@ def read_documents(paths: Path | Iterable[Path], *, all_files: bool = False) -> 
 
 @short_tracebacks
 def mix(
-    sources: Mapping[Any, float] | Sequence[Any], weights: Sequence[float] | None = None, *, tokens: int | str,
-    tokenizer: Path | None = None, max_epochs: float = 4, seed: int = 0, field: str | Sequence[str] = "text",
-) -> Dataset[Any]:  # fmt: skip
+    sources: Mapping[Any, float] | Sequence[Any],
+    weights: Sequence[float] | None = None,
+    *,
+    tokens: int | str,
+    tokenizer: Path | None = None,
+    max_epochs: float = 4,
+    seed: int = 0,
+    field: str | Sequence[str] = "text",
+) -> Dataset[Any]:
     """Takes a share of a token budget from each source, and shuffles the documents.
 
     A source is repeated for whole epochs, and a seeded sample fills the rest of its share, to within one document.

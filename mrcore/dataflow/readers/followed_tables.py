@@ -66,9 +66,15 @@ class InferredTable:
     """
 
     def __init__(
-        self, paths: Paths, infer: Callable[[], Table], form: str, stated: Mapping[str, str], arguments: str, *,
+        self,
+        paths: Paths,
+        infer: Callable[[], Table],
+        form: str,
+        stated: Mapping[str, str],
+        arguments: str,
+        *,
         raw: bool = False,
-    ) -> None:  # fmt: skip
+    ) -> None:
         self._paths, self._form, self._stated, self._arguments, self._raw = paths, form, stated, arguments, raw
         self._inferred: Table | InputError | UsageError | Unavailable
         try:

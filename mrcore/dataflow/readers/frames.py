@@ -1,4 +1,6 @@
-"""The sources of datasets that are data frames, Arrow data or dicts; see :mod:`mrcore.dataflow.readers.frame_tables`.
+"""The sources of datasets that are data frames, Arrow data or dicts.
+
+See :mod:`mrcore.dataflow.readers.frame_tables`.
 """
 
 from __future__ import annotations
@@ -21,13 +23,15 @@ from mrcore.errors import UsageError
 
 _CAST = "cast the columns afterwards, as in .with_columns(mr.col('a').cast(float))"
 _REMEDIES = {
-    "schema_overrides": _CAST, "dtype": _CAST, "schema": f"name the columns with the keys of a dict, and {_CAST}",
+    "schema_overrides": _CAST,
+    "dtype": _CAST,
+    "schema": f"name the columns with the keys of a dict, and {_CAST}",
     "columns": "name the columns with the keys of a dict, as in mr.from_dict({'a': [1, 2]})",
     "orient": "pass columns to mr.from_dict({'a': [1, 2]}), or rows to mr.from_dicts([{'a': 1}, {'a': 2}])",
     "index": "rows have no index: make it a column, or call with_row_index()",
     "rechunk": "remove it, because the rows are copied anyway",
     "npartitions": "remove it, because each job divides the rows among its workers",
-}  # fmt: skip
+}
 
 
 @explains_calls(**_REMEDIES)

@@ -21,10 +21,19 @@ _ENDINGS = {"jsonl": "jsonl", "csv": "csv", "text": "txt"}
 
 
 def listen(
-    address: str, *, spool: Path | None = None, keep: Path | None = None, format: str = "jsonl",  # noqa: A002  as users call it
-    schema: Schema | None = None, anyone: bool = False, line: int | str = "1MiB", connections: int = 100,
-    rate: int | str = "64MiB", silence: str | Timedelta = "1h", backlog: int | str = "1GiB",
-) -> Dataset[Any]:  # fmt: skip
+    address: str,
+    *,
+    spool: Path | None = None,
+    keep: Path | None = None,
+    format: str = "jsonl",  # noqa: A002  as users call it
+    schema: Schema | None = None,
+    anyone: bool = False,
+    line: int | str = "1MiB",
+    connections: int = 100,
+    rate: int | str = "64MiB",
+    silence: str | Timedelta = "1h",
+    backlog: int | str = "1GiB",
+) -> Dataset[Any]:
     """Returns an unbounded dataset of the lines that other programs send, like ``read_*`` with ``follow=True``.
 
     While the stream runs, it appends incoming data to files in a directory, the *spool*. A line that has reached the
@@ -79,10 +88,17 @@ def listen(
     line_bytes, rate_bytes, unread_bytes = [whole_number(parse_bytes(size), 1, name) for name, size in sizes.items()]
     path = os.path.abspath(os.fsencode(path_of(keep if spool is None else spool)))  # type: ignore[arg-type]
     listener = Listener(
-        address, path, _ENDINGS[format], keeps=keep is not None, anyone=anyone, line_bytes=line_bytes,
-        connections=whole_number(connections, 1, "connections"), rate=rate_bytes,
-        silence_s=parse_duration(silence, "silence", least=1) / 1e6, unread_bytes=unread_bytes,
-    )  # fmt: skip
+        address,
+        path,
+        _ENDINGS[format],
+        keeps=keep is not None,
+        anyone=anyone,
+        line_bytes=line_bytes,
+        connections=whole_number(connections, 1, "connections"),
+        rate=rate_bytes,
+        silence_s=parse_duration(silence, "silence", least=1) / 1e6,
+        unread_bytes=unread_bytes,
+    )
     return Dataset(_node(listener, format, schema))
 
 

@@ -35,9 +35,13 @@ class MessageTable:
     """The arguments are those of :func:`mrcore.read_source`, after their checks."""
 
     def __init__(
-        self, source: StreamSource, format_name: str, decode: Callable[[bytes], Any] | None, metadata: bool | str,
+        self,
+        source: StreamSource,
+        format_name: str,
+        decode: Callable[[bytes], Any] | None,
+        metadata: bool | str,
         delimiter: str,
-    ) -> None:  # fmt: skip
+    ) -> None:
         prefix = metadata if isinstance(metadata, str) else ""
         added = tuple([(prefix + name, name) for name in source.metadata_columns] if metadata else [])
         self._source = source

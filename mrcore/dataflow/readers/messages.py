@@ -21,12 +21,22 @@ FORMATS = ("jsonl", "csv", "text", "avro")
 
 @explains_calls()
 def read_kafka(
-    brokers: str | Sequence[str], topic: str | Sequence[str], *, format: str = "jsonl",  # noqa: A002  as users call it
-    schema: Schema | None = None, types: Mapping[str, str | type] | None = None, follow: bool = False,
-    start: str | datetime.datetime = "earliest", partitions: Iterable[int] | None = None, metadata: bool | str = False,
-    decode: Callable[[bytes], dict[str, Any]] | None = None, delimiter: str = ",", group: str | None = None,
-    config: Mapping[str, Any] | None = None, registry: str | Mapping[str, Any] | None = None,
-) -> Dataset[dict[str, Any]]:  # fmt: skip
+    brokers: str | Sequence[str],
+    topic: str | Sequence[str],
+    *,
+    format: str = "jsonl",  # noqa: A002  as users call it
+    schema: Schema | None = None,
+    types: Mapping[str, str | type] | None = None,
+    follow: bool = False,
+    start: str | datetime.datetime = "earliest",
+    partitions: Iterable[int] | None = None,
+    metadata: bool | str = False,
+    decode: Callable[[bytes], dict[str, Any]] | None = None,
+    delimiter: str = ",",
+    group: str | None = None,
+    config: Mapping[str, Any] | None = None,
+    registry: str | Mapping[str, Any] | None = None,
+) -> Dataset[dict[str, Any]]:
     """Returns a dataset of the messages of a Kafka topic: one row for each. It needs the extra ``kafka``.
 
     Only committed messages are read. Tombstones are skipped and counted. A stream keeps its offsets in its own state,
@@ -92,14 +102,25 @@ def read_kafka(
     if group is not None and (not isinstance(group, str) or not group):
         raise UsageError(f"group={group!r}: write the name of a consumer group")
     source = KafkaSource(
-        Brokers(brokers, config), topics, numbers=_numbers_of(partitions), start=_start_of(start), group=group,
+        Brokers(brokers, config),
+        topics,
+        numbers=_numbers_of(partitions),
+        start=_start_of(start),
+        group=group,
         has_metadata=bool(metadata),
-    )  # fmt: skip
+    )
     confluent()
     return read_source(
-        source, format=format, schema=schema, types=types, follow=follow, metadata=metadata, decode=decode,
-        delimiter=delimiter, registry=registry,
-    )  # fmt: skip
+        source,
+        format=format,
+        schema=schema,
+        types=types,
+        follow=follow,
+        metadata=metadata,
+        decode=decode,
+        delimiter=delimiter,
+        registry=registry,
+    )
 
 
 def _numbers_of(partitions: Iterable[int] | None) -> list[int] | None:
@@ -125,11 +146,17 @@ def _start_of(start: object) -> str | int:
 
 @explains_calls()
 def read_source(
-    source: StreamSource, *, format: str = "jsonl", schema: Schema | None = None,  # noqa: A002  as users call it
-    types: Mapping[str, str | type] | None = None, follow: bool = False, metadata: bool | str = False,
-    decode: Callable[[bytes], dict[str, Any]] | None = None, delimiter: str = ",",
+    source: StreamSource,
+    *,
+    format: str = "jsonl",  # noqa: A002
+    schema: Schema | None = None,  # as users call it
+    types: Mapping[str, str | type] | None = None,
+    follow: bool = False,
+    metadata: bool | str = False,
+    decode: Callable[[bytes], dict[str, Any]] | None = None,
+    delimiter: str = ",",
     registry: str | Mapping[str, Any] | None = None,
-) -> Dataset[dict[str, Any]]:  # fmt: skip
+) -> Dataset[dict[str, Any]]:
     """Returns a dataset of the messages of your own :class:`mrcore.StreamSource`: one row for each.
 
     The other arguments are those of :func:`mrcore.read_kafka`. ``metadata`` adds the source's ``metadata_columns``.

@@ -42,40 +42,54 @@ _SKIP = "pass executor=mr.Local(skip_bad='1%') to the action or the sink, which 
 _CAST = "the files have their types: cast afterwards, as in .with_columns(mr.col('a').cast(float))"
 _REMEDIES = {
     **dict.fromkeys(("ignore_errors", "on_bad_lines", "mode", "error_bad_lines", "skip_bad"), _SKIP),
-    **dict.fromkeys(("chunksize", "iterator", "blocksize", "engine", "use_pyarrow", "use_threads", "dtype_backend"),
-                    "remove it, because a dataset is lazy, and jobs read it in batches"),
+    **dict.fromkeys(
+        ("chunksize", "iterator", "blocksize", "engine", "use_pyarrow", "use_threads", "dtype_backend"),
+        "remove it, because a dataset is lazy, and jobs read it in batches",
+    ),
     **dict.fromkeys(("storage_options", "credential_provider", "filesystem"), "call mr.configure_store() first"),
     **dict.fromkeys(("filepath_or_buffer", "path", "path_or_buf"), "pass the path as the first argument"),
-    "usecols": "call .select('a', 'b') on the result", "nrows": "call .head(n) on the result",
+    "usecols": "call .select('a', 'b') on the result",
+    "nrows": "call .head(n) on the result",
     "filters": "call .filter(mr.col('a') > 1) on the result, which the scan applies",
     "index_col": "rows have no index: remove it, and use the column",
     "include_file_paths": "there is none: read each file, add its name with mr.lit(), and call union()",
-    "encoding_errors": "write errors='replace'", "recursiveFileLookup": "remove it, because subfolders are read",
+    "encoding_errors": "write errors='replace'",
+    "recursiveFileLookup": "remove it, because subfolders are read",
     "mergeSchema": "remove it, because the columns of Parquet and Arrow files are merged by name",
-}  # fmt: skip
+}
 _TYPES = "write types={'id': int, 'price': float}"
 _CSV_REMEDIES = {
-    "sep": "write delimiter=", "delim_whitespace": "write delimiter=' ' for single spaces, or use extract()",
+    "sep": "write delimiter=",
+    "delim_whitespace": "write delimiter=' ' for single spaces, or use extract()",
     "names": "write header=['a', 'b'], with skip_lines=1 if the files have a header line",
-    "skiprows": "write skip_lines=n", "skip_rows_after_header": "call .with_row_index() and .filter() on the result",
+    "skiprows": "write skip_lines=n",
+    "skip_rows_after_header": "call .with_row_index() and .filter() on the result",
     **dict.fromkeys(("na_values", "nullValue", "keep_default_na"), "write nulls=['NA'] for the texts that mean null"),
     **dict.fromkeys(("dtype", "converters"), _TYPES),
-    **dict.fromkeys(("parse_dates", "date_format", "dayfirst", "dateFormat", "timestampFormat"),
-                    "write types={'at': 'timestamp'}, or with a format, as in 'date(%d/%m/%Y)'"),
-    "inferSchema": "remove it, because types are inferred", "multiLine": "remove it: quoted values may span lines",
-    "quotechar": "write quote=\"'\"", "quoting": "write quote='' if quotes are text", "escapechar": "write escape=",
+    **dict.fromkeys(
+        ("parse_dates", "date_format", "dayfirst", "dateFormat", "timestampFormat"),
+        "write types={'at': 'timestamp'}, or with a format, as in 'date(%d/%m/%Y)'",
+    ),
+    "inferSchema": "remove it, because types are inferred",
+    "multiLine": "remove it: quoted values may span lines",
+    "quotechar": 'write quote="\'"',
+    "quoting": "write quote='' if quotes are text",
+    "escapechar": "write escape=",
     **dict.fromkeys(("skipinitialspace", "ignoreLeadingWhiteSpace"), "write skip_spaces=True"),
     "truncate_ragged_lines": f"write fill=True for short rows; for long ones, {_SKIP}",
     **dict.fromkeys(("eol_char", "lineterminator"), "remove it, because LF, CR LF and CR are detected"),
-}  # fmt: skip
+}
 _JSON_REMEDIES = {
     **dict.fromkeys(("lines", "orient", "multiLine"), "remove it: lines of objects and arrays of objects are detected"),
     **dict.fromkeys(("errors", "encoding", "encoding_errors"), f"JSON is UTF-8: convert the files, or {_SKIP}"),
-    "dtype": _TYPES, "convert_dates": "write types={'at': 'timestamp'}",
-}  # fmt: skip
+    "dtype": _TYPES,
+    "convert_dates": "write types={'at': 'timestamp'}",
+}
 _COLUMNAR_REMEDIES = dict.fromkeys(("types", "schema_overrides", "dtypes", "dtype"), _CAST)
 _BY_READER = {
-    "read_csv": _CSV_REMEDIES, "read_jsonl": _JSON_REMEDIES, "read_parquet": _COLUMNAR_REMEDIES,
+    "read_csv": _CSV_REMEDIES,
+    "read_jsonl": _JSON_REMEDIES,
+    "read_parquet": _COLUMNAR_REMEDIES,
     "read_ipc": _COLUMNAR_REMEDIES,
     "read_files": dict.fromkeys(
         (*_RENAMED, *_RENAMED.values(), *_CSV_REMEDIES, "encoding", "errors"), "call read_csv() or read_jsonl()"
@@ -87,7 +101,7 @@ _BY_READER = {
         "include_path": "write mr.read_text(path).map(lambda line: (line, mr.context().input.file))",
         "use_unicode": "write encoding='utf-8'",
     },
-}  # fmt: skip
+}
 
 
 def read_translated(reader: Callable[..., Dataset[Any]], arguments: Sequence[Any], keywords: Mapping[str, Any]) -> Any:
@@ -155,10 +169,16 @@ def _value_of(argument: str, value: Any) -> Any:
 
 
 def _read_csv(
-    read: Callable[..., Dataset[Any]], arguments: Sequence[Any], given: dict[str, Any], *, numbers_columns: bool,
-    new_columns: Sequence[str] | None = None, try_parse_dates: bool = False, infer_schema: bool = True,
+    read: Callable[..., Dataset[Any]],
+    arguments: Sequence[Any],
+    given: dict[str, Any],
+    *,
+    numbers_columns: bool,
+    new_columns: Sequence[str] | None = None,
+    try_parse_dates: bool = False,
+    infer_schema: bool = True,
     decimal_comma: bool = False,
-) -> Dataset[Any]:  # fmt: skip
+) -> Dataset[Any]:
     """Reads CSV with options that depend on its columns. For these, it looks at the files twice."""
     if decimal_comma:
         given["decimal"] = ","
@@ -195,9 +215,14 @@ def _dates_in(table: Any, columns: Sequence[Any]) -> list[str]:
 
 
 def _applied(
-    name: str, rows: Dataset[Any], *, columns: Any = None, n_rows: int | None = None, row_index_name: str | None = None,
+    name: str,
+    rows: Dataset[Any],
+    *,
+    columns: Any = None,
+    n_rows: int | None = None,
+    row_index_name: str | None = None,
     row_index_offset: int = 0,
-) -> Dataset[Any]:  # fmt: skip
+) -> Dataset[Any]:
     if columns is not None:
         from mrcore.plan.properties import columns_of
 

@@ -46,18 +46,26 @@ def delimited_records(
 
 @overload
 def read_whole_files(
-    paths: Path | Iterable[Path], *, encoding: str = "utf-8", errors: str = "strict", compression: str = "auto",
+    paths: Path | Iterable[Path],
+    *,
+    encoding: str = "utf-8",
+    errors: str = "strict",
+    compression: str = "auto",
     all_files: bool = False,
-) -> Dataset[tuple[str, str]]: ...  # fmt: skip
+) -> Dataset[tuple[str, str]]: ...
 @overload
 def read_whole_files(
     paths: Path | Iterable[Path], *, encoding: None, compression: str = "auto", all_files: bool = False
 ) -> Dataset[tuple[str, bytes]]: ...
 @explains_calls(follow="a stream reads lines: remove it, or write read_text(paths, follow=True)")
 def read_whole_files(
-    paths: Path | Iterable[Path], *, encoding: str | None = "utf-8", errors: str = "strict", compression: str = "auto",
+    paths: Path | Iterable[Path],
+    *,
+    encoding: str | None = "utf-8",
+    errors: str = "strict",
+    compression: str = "auto",
     all_files: bool = False,
-) -> Dataset[Any]:  # fmt: skip
+) -> Dataset[Any]:
     """Returns a dataset with a ``(path, content)`` pair for each file, in the order of :func:`read_text`.
 
     A path begins as in ``paths``. A file of more than 128 MiB follows the executor's ``skip_bad``. For rows, and for

@@ -65,24 +65,50 @@ def _as_arguments(text: str) -> str:
 
 @overload
 def read_text(
-    paths: Path | Iterable[Path], *, encoding: None = None, errors: Literal["strict"] = "strict",
-    compression: str = "auto", follow: bool = False, all_files: bool = False, delimiter: str | bytes = "\n",
+    paths: Path | Iterable[Path],
+    *,
+    encoding: None = None,
+    errors: Literal["strict"] = "strict",
+    compression: str = "auto",
+    follow: bool = False,
+    all_files: bool = False,
+    delimiter: str | bytes = "\n",
     crlf: bool = True,
 ) -> Dataset[bytes]: ...
 @overload
 def read_text(
-    paths: Path | Iterable[Path], *, encoding: str, errors: str = "strict", compression: str = "auto",
-    follow: bool = False, all_files: bool = False, delimiter: str | bytes = "\n", crlf: bool = True,
+    paths: Path | Iterable[Path],
+    *,
+    encoding: str,
+    errors: str = "strict",
+    compression: str = "auto",
+    follow: bool = False,
+    all_files: bool = False,
+    delimiter: str | bytes = "\n",
+    crlf: bool = True,
 ) -> Dataset[str]: ...
 @overload
 def read_text(
-    paths: Path | Iterable[Path], *, errors: Literal["replace", "ignore"], compression: str = "auto",
-    follow: bool = False, all_files: bool = False, delimiter: str | bytes = "\n", crlf: bool = True,
+    paths: Path | Iterable[Path],
+    *,
+    errors: Literal["replace", "ignore"],
+    compression: str = "auto",
+    follow: bool = False,
+    all_files: bool = False,
+    delimiter: str | bytes = "\n",
+    crlf: bool = True,
 ) -> Dataset[str]: ...
 @_reader
 def read_text(
-    paths: Path | Iterable[Path], *, encoding: str | None = None, errors: str = "strict", compression: str = "auto",
-    follow: bool = False, all_files: bool = False, delimiter: str | bytes = "\n", crlf: bool = True,
+    paths: Path | Iterable[Path],
+    *,
+    encoding: str | None = None,
+    errors: str = "strict",
+    compression: str = "auto",
+    follow: bool = False,
+    all_files: bool = False,
+    delimiter: str | bytes = "\n",
+    crlf: bool = True,
 ) -> Dataset[Any]:
     r"""Returns a dataset of the lines of text files, without their LF. Nothing is opened before a result is asked for.
 
@@ -145,16 +171,33 @@ def read_text(
 
 @_reader
 def read_csv(
-    paths: Path | Iterable[Path], *, header: bool | Sequence[str] | None = None, delimiter: str | None = None,
-    quote: str | None = None, nulls: Sequence[str] = (), types: Mapping[str, str | type] | None = None,
-    schema: Schema | None = None, encoding: str = "utf-8", fill: bool = False, skip_lines: int | None = None,
-    escape: str | None = None, comment: str | None = None, lazy_quotes: bool | None = None,
-    skip_spaces: bool | None = None, decimal: str | None = None, thousands: str | None = None,
-    drop_empty_rows: bool = False, detect: bool = True, errors: str = "strict",
-    compression: str = "auto", follow: bool = False,
-    all_files: bool = False, hive_partitioning: bool | None = None, infer_schema_length: int | None = 100,
+    paths: Path | Iterable[Path],
+    *,
+    header: bool | Sequence[str] | None = None,
+    delimiter: str | None = None,
+    quote: str | None = None,
+    nulls: Sequence[str] = (),
+    types: Mapping[str, str | type] | None = None,
+    schema: Schema | None = None,
+    encoding: str = "utf-8",
+    fill: bool = False,
+    skip_lines: int | None = None,
+    escape: str | None = None,
+    comment: str | None = None,
+    lazy_quotes: bool | None = None,
+    skip_spaces: bool | None = None,
+    decimal: str | None = None,
+    thousands: str | None = None,
+    drop_empty_rows: bool = False,
+    detect: bool = True,
+    errors: str = "strict",
+    compression: str = "auto",
+    follow: bool = False,
+    all_files: bool = False,
+    hive_partitioning: bool | None = None,
+    infer_schema_length: int | None = 100,
     union_by_name: bool = False,
-) -> Dataset[dict[str, Any]]:  # fmt: skip
+) -> Dataset[dict[str, Any]]:
     """Returns a dataset of the rows of CSV files: dicts keyed by column name.
 
     It immediately samples the first MiB of each file to infer the dialect and the schema. Options that are None are
@@ -237,10 +280,23 @@ def read_csv(
     if follow and errors != "strict":
         raise UsageError(f"errors={errors!r} cannot be combined with follow=True for CSV: skip bad rows with skip_bad=")
     options = CsvOptions(
-        header if header is None or isinstance(header, bool) else tuple(header), delimiter, quote, escape, comment,
-        decimal, thousands, lazy_quotes, skip_spaces, skip_lines, tuple(nulls), encoding, fill, drop_empty_rows, detect,
+        header if header is None or isinstance(header, bool) else tuple(header),
+        delimiter,
+        quote,
+        escape,
+        comment,
+        decimal,
+        thousands,
+        lazy_quotes,
+        skip_spaces,
+        skip_lines,
+        tuple(nulls),
+        encoding,
+        fill,
+        drop_empty_rows,
+        detect,
         errors,
-    )  # fmt: skip
+    )
     stated, raw = _types(types), is_raw(compression)
     infer = functools.partial(csv_table, options=options, types=stated, raw=raw, schema=_given(schema), may_grow=follow)
     said = {name: value for name, value in options._asdict().items() if value != getattr(CsvOptions(), name)}
@@ -249,9 +305,16 @@ def read_csv(
 
 @_reader
 def read_jsonl(
-    paths: Path | Iterable[Path], *, types: Mapping[str, str | type] | None = None, schema: Schema | None = None,
-    duplicates: str = "error", compression: str = "auto", follow: bool = False,
-    all_files: bool = False, hive_partitioning: bool | None = None, nulls: Sequence[str] = (),
+    paths: Path | Iterable[Path],
+    *,
+    types: Mapping[str, str | type] | None = None,
+    schema: Schema | None = None,
+    duplicates: str = "error",
+    compression: str = "auto",
+    follow: bool = False,
+    all_files: bool = False,
+    hive_partitioning: bool | None = None,
+    nulls: Sequence[str] = (),
     infer_schema_length: int | None = 100,
 ) -> Dataset[dict[str, Any]]:
     """Returns a dataset of the rows of JSON files: a dict for each object.
@@ -317,9 +380,17 @@ def read_jsonl(
 
 @_reader
 def read_parquet(
-    paths: Path | Iterable[Path], *, schema: Schema | None = None, follow: bool = False,
-    all_files: bool = False, hive_partitioning: bool | None = None, pandas_index: bool = True,
-    clip_dates: bool = False, use_statistics: bool = True, rebase_dates: str = "auto", union_by_name: bool = False,
+    paths: Path | Iterable[Path],
+    *,
+    schema: Schema | None = None,
+    follow: bool = False,
+    all_files: bool = False,
+    hive_partitioning: bool | None = None,
+    pandas_index: bool = True,
+    clip_dates: bool = False,
+    use_statistics: bool = True,
+    rebase_dates: str = "auto",
+    union_by_name: bool = False,
 ) -> Dataset[dict[str, Any]]:
     """Returns a dataset of the rows of Parquet files: dicts keyed by column name.
 
@@ -363,16 +434,27 @@ def read_parquet(
     found = _table_paths(paths, all_files=all_files, hive_partitioning=hive_partitioning, follow=follow)
     found.unites_columns = bool(union_by_name)
     return _columnar(
-        found, "parquet", schema, pandas_index=pandas_index, clip_dates=clip_dates, use_statistics=use_statistics,
+        found,
+        "parquet",
+        schema,
+        pandas_index=pandas_index,
+        clip_dates=clip_dates,
+        use_statistics=use_statistics,
         rebase_dates=rebase_dates,
-    )  # fmt: skip
+    )
 
 
 @_reader
 def read_ipc(
-    paths: Path | Iterable[Path], *, schema: Schema | None = None, follow: bool = False,
-    all_files: bool = False, hive_partitioning: bool | None = None, pandas_index: bool = True,
-    clip_dates: bool = False, union_by_name: bool = False,
+    paths: Path | Iterable[Path],
+    *,
+    schema: Schema | None = None,
+    follow: bool = False,
+    all_files: bool = False,
+    hive_partitioning: bool | None = None,
+    pandas_index: bool = True,
+    clip_dates: bool = False,
+    union_by_name: bool = False,
 ) -> Dataset[dict[str, Any]]:
     """Returns a dataset of the rows of Arrow files, which are also called Feather, and of streams in files.
 
@@ -390,10 +472,19 @@ def read_ipc(
 
 @_reader
 def read_files(
-    paths: Path | Iterable[Path], *, format: str | None = None, schema: Schema | None = None,  # noqa: A002  as --format
-    follow: bool = False, all_files: bool = False, hive_partitioning: bool | None = None, pandas_index: bool = True,
-    clip_dates: bool = False, use_statistics: bool = True, rebase_dates: str = "auto",
-    infer_schema_length: int | None = 100, union_by_name: bool = False,
+    paths: Path | Iterable[Path],
+    *,
+    format: str | None = None,  # noqa: A002
+    schema: Schema | None = None,  # as --format
+    follow: bool = False,
+    all_files: bool = False,
+    hive_partitioning: bool | None = None,
+    pandas_index: bool = True,
+    clip_dates: bool = False,
+    use_statistics: bool = True,
+    rebase_dates: str = "auto",
+    infer_schema_length: int | None = 100,
+    union_by_name: bool = False,
 ) -> Dataset[dict[str, Any]]:
     """Returns a dataset of the rows of files in any format.
 
@@ -427,9 +518,14 @@ def read_files(
     columnar_paths = _table_paths(found, **how)
     columnar_paths.unites_columns = bool(union_by_name)
     return _columnar(
-        columnar_paths, name, schema, pandas_index=pandas_index, clip_dates=clip_dates,
-        use_statistics=use_statistics, rebase_dates=rebase_dates,
-    )  # fmt: skip
+        columnar_paths,
+        name,
+        schema,
+        pandas_index=pandas_index,
+        clip_dates=clip_dates,
+        use_statistics=use_statistics,
+        rebase_dates=rebase_dates,
+    )
 
 
 # The names that Polars has. All readers are lazy.
@@ -476,9 +572,15 @@ def _columnar(paths: Paths, name: str, schema: Schema | None, **options: Any) ->
 
 
 def _table(
-    paths: Paths, infer: Callable[[Paths], Table], form: str, types: Mapping[str, str], said: Mapping[str, object], *,
-    is_stated: bool, raw: bool = False,
-) -> Dataset[dict[str, Any]]:  # fmt: skip
+    paths: Paths,
+    infer: Callable[[Paths], Table],
+    form: str,
+    types: Mapping[str, str],
+    said: Mapping[str, object],
+    *,
+    is_stated: bool,
+    raw: bool = False,
+) -> Dataset[dict[str, Any]]:
     """Returns the dataset of a reader. ``said`` has its arguments that say how files hold rows."""
     if not paths.is_followed:
         start_for_objects(paths, ROWS if form in ("csv", "jsonl") else COLUMNAR)

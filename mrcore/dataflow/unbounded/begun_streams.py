@@ -1,4 +1,6 @@
-"""Lets a stream that goes on read its input as it did when it began; see :mod:`mrcore.streaming.planner.begun_columns`.
+"""Lets a stream that goes on read its input as it did when it began.
+
+See :mod:`mrcore.streaming.planner.begun_columns`.
 """
 
 from __future__ import annotations

@@ -45,7 +45,7 @@ _SAME_STEPS = (
 
 def write_view(
     plan: Node, folder: bytes, name: str | None, key: str | Sequence[str], executor: Executor | None, *, overwrite: bool
-) -> ViewResult:  # fmt: skip
+) -> ViewResult:
     """Does what :meth:`mrcore.Dataset.write_view` says."""
     _check(plan, folder, name)
     plan = view_forms.without_changes(plan)

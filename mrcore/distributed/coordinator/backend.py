@@ -86,9 +86,14 @@ class LoopListener(Listener):
     """The listener of a coordinator, which adds itself to a loop: :class:`mrcore.net.event_loop.LoopClient`."""
 
     def __init__(
-        self, folder: bytes, addresses: Sequence[Address], tokens: TokenSource, loop: EventLoop,
-        admit: Callable[[Known], None], note: Callable[[str], None],
-    ) -> None:  # fmt: skip
+        self,
+        folder: bytes,
+        addresses: Sequence[Address],
+        tokens: TokenSource,
+        loop: EventLoop,
+        admit: Callable[[Known], None],
+        note: Callable[[str], None],
+    ) -> None:
         greeting = coordinator_greeting("coordinator", tokens)
         super().__init__(addresses, own_certificate(folder), greeting, loop.watch, admit, note)
         for line in self.notes:

@@ -63,9 +63,13 @@ class ClusterMembers:
     """
 
     def __init__(
-        self, server: ClusterServer, folder: bytes, tokens: TokenSource, secret: bytes,
+        self,
+        server: ClusterServer,
+        folder: bytes,
+        tokens: TokenSource,
+        secret: bytes,
         advertised: tuple[Address, ...] = (),
-    ) -> None:  # fmt: skip
+    ) -> None:
         self._server, self._folder, self._tokens, self._secret = server, folder, tokens, secret
         self._advertised = advertised
         self._ports: list[SegmentServer] = []
@@ -218,11 +222,13 @@ class _Survey:
         ends = sorted(self._ends, key=lambda end: end.member.id)
         seats = [
             SeenSeat(
-                end.member.id, end.member.host, "" if end.predecessor is None else end.predecessor.host,
+                end.member.id,
+                end.member.host,
+                "" if end.predecessor is None else end.predecessor.host,
                 tuple([one.host or "?" for one in end.successors]),
             )
             for end in ends
-        ]  # fmt: skip
+        ]
         hosts = 0 if self._node is None else len({one.host: None for one in self._node.workers.values()})
         self._say(RingView(hosts, CONFIG.hosts + 1, tuple(seats), _fault(ends)))
 

@@ -34,12 +34,18 @@ def view_of(server: ClusterServer, log: SeenLog | None) -> View:
     evicted = scheduler.ledger.evicted
     workers = [
         SeenWorker(
-            one.name, one.host, "evicted" if one.name in evicted else TABLE.states[one.state], one.slots,
-            len(one.attempts), one.memory_bytes, clipped(one.build, TEXT_MAX), *_known_of(ends.get(one.name)),
+            one.name,
+            one.host,
+            "evicted" if one.name in evicted else TABLE.states[one.state],
+            one.slots,
+            len(one.attempts),
+            one.memory_bytes,
+            clipped(one.build, TEXT_MAX),
+            *_known_of(ends.get(one.name)),
             server.metrics.disk_of(one.name),
         )
         for one in scheduler.workers()
-    ]  # fmt: skip
+    ]
     steps: dict[str, list[JobLedger]] = {
         name: [] for name, driver_session in server.driver_sessions.items() if driver_session.is_kept
     }
@@ -49,12 +55,15 @@ def view_of(server: ClusterServer, log: SeenLog | None) -> View:
     running = Counter(job_of_step(attempt.job) for worker in scheduler.workers() for attempt in worker.attempts)
     jobs = [
         SeenJob(
-            name, _driver_of(server.driver_sessions, name), *_count(found), running[name],
+            name,
+            _driver_of(server.driver_sessions, name),
+            *_count(found),
+            running[name],
             _clock_of(server.driver_sessions, name),
             clipped(next(filter(None, [scheduler.why_waiting(step.name) for step in found]), ""), TEXT_MAX),
         )
         for name, found in sorted(steps.items())
-    ]  # fmt: skip
+    ]
     evictions = tuple([SeenEviction(name, clipped(told_eviction(one), TEXT_MAX)) for name, one in evicted.items()])
     refusals = [SeenRefusal(name, clipped(why, TEXT_MAX)) for name, (_, why) in server.recent_refusals().items()]
     return View(tuple(workers), tuple(jobs), log, evictions, refusals=tuple(refusals))

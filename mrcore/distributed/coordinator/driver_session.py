@@ -28,7 +28,6 @@ from mrcore.wire.view_messages import AskView
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-
     from mrcore.distributed.coordinator.server import ClusterServer
     from mrcore.distributed.driver.submissions import Submission
     from mrcore.executors.coordinator.session import Connection

@@ -74,9 +74,13 @@ class MetricsPort:
     """
 
     def __init__(
-        self, coordinator: Measured, addresses: Sequence[Address], certificate: Certificate | None,
-        tokens: TokenSource, note: Callable[[str], None],
-    ) -> None:  # fmt: skip
+        self,
+        coordinator: Measured,
+        addresses: Sequence[Address],
+        certificate: Certificate | None,
+        tokens: TokenSource,
+        note: Callable[[str], None],
+    ) -> None:
         self._coordinator, self._tokens, self._note = coordinator, tokens, note
         self._answering: collections.deque[PeerConnection] = collections.deque()
         with contextlib.ExitStack() as undo:
@@ -85,9 +89,13 @@ class MetricsPort:
             undo.callback(loop.close)
             with loop.holding():  # somebody may come at once
                 self._listener = Listener(
-                    addresses, certificate, lambda binding, deadline_ns: _Request(), loop.watch,
-                    self._answer, lambda text: note(f"metrics port: {text}"),
-                )  # fmt: skip
+                    addresses,
+                    certificate,
+                    lambda binding, deadline_ns: _Request(),
+                    loop.watch,
+                    self._answer,
+                    lambda text: note(f"metrics port: {text}"),
+                )
                 loop.soon(lambda: loop.add(self))
             undo.pop_all()
         self.addresses = self._listener.addresses

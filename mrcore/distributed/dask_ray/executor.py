@@ -24,9 +24,13 @@ class ForeignExecutor(ClusterExecutor):
     """
 
     def __init__(
-        self, engine: ForeignCluster, place: JobFiles, retries: RetryPolicy, record: JobRecorder | None,
+        self,
+        engine: ForeignCluster,
+        place: JobFiles,
+        retries: RetryPolicy,
+        record: JobRecorder | None,
         task: TaskResources,
-    ) -> None:  # fmt: skip
+    ) -> None:
         super().__init__(engine.cluster, place, retries, record, memory_bytes=task.memory or 0, cpu=task.cpu)
         self._engine, self._told = engine, 0  # how many of its notes
 

@@ -88,9 +88,14 @@ class _DriversPort(Listener):
         self._last: PeerConnection | None = None
         greeting = coordinator_greeting("driver", TokenSource(os.path.join(folder, b"token")))
         super().__init__(
-            (address,), own_certificate(folder), greeting, loop.watch, self._replace_last, lambda text: None,
+            (address,),
+            own_certificate(folder),
+            greeting,
+            loop.watch,
+            self._replace_last,
+            lambda text: None,
             or_next=True,
-        )  # fmt: skip
+        )
         self.port = int(self.addresses[0].rpartition(":")[2])
 
     def _replace_last(self, known: Known) -> None:

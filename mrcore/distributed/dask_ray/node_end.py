@@ -77,9 +77,11 @@ class NodeEnd:
         with there:
             self._process = subprocess.Popen(
                 [sys.executable, "-P", "-m", "mrcore.distributed.dask_ray.node_agent", str(there.fileno())],
-                stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, pass_fds=[there.fileno()],
+                stdin=subprocess.DEVNULL,
+                stdout=subprocess.DEVNULL,
+                pass_fds=[there.fileno()],
                 start_new_session=True,  # a Ctrl-C in the engine's terminal is not for it
-            )  # fmt: skip
+            )
         self._link.setblocking(False)
         self._minding = asyncio.create_task(self._mind())
         plan = AgentPlan(os.fsdecode(self._tmp), host, slots, memory_bytes, str(tokens))

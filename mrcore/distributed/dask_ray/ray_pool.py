@@ -68,9 +68,11 @@ class RayPool:
         if self._ray.is_initialized():
             return
         try:
-            await _beside(lambda: self._ray.init(
-                self._address, log_to_driver=False, logging_level=logging.ERROR, namespace="mrcore"
-            ))  # fmt: skip
+            await _beside(
+                lambda: self._ray.init(
+                    self._address, log_to_driver=False, logging_level=logging.ERROR, namespace="mrcore"
+                )
+            )
         except ConnectionError as error:
             how = "check that it is running, or use the address that 'ray start --head' printed"
             raise MrcoreError(f"no answer: {self.title}: {how}") from error

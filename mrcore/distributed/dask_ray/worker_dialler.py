@@ -31,7 +31,7 @@ class WorkerDialler:
         self._connection: PeerConnection | None = None
         self._redialler = Redialler(
             server.loop, (address,), (Role.DRIVER, "driver"), tokens, self._connected, self._fail
-        )  # fmt: skip
+        )
         server.loop.soon(lambda: server.loop.add(self))
 
     def close(self) -> None:

@@ -88,9 +88,13 @@ class DatasetCatalog:
     """
 
     def __init__(
-        self, coordinator: Coordinator, ends: Mapping[str, Addressed], secret: bytes, note: Callable[[str], None],
+        self,
+        coordinator: Coordinator,
+        ends: Mapping[str, Addressed],
+        secret: bytes,
+        note: Callable[[str], None],
         clock: Time = time,
-    ) -> None:  # fmt: skip
+    ) -> None:
         self._coordinator, self._ends, self._secret = coordinator, ends, secret
         self._note, self._time = note, clock
         self._written = dict(coordinator.scheduler.ledger.datasets)  # what is durable
@@ -367,9 +371,10 @@ class DatasetCatalog:
         """Removes parts of datasets whose drivers have gone before they were written."""
         claimed = {one.dataset for one in self._claims.values()}
         unknown = [
-            one for one in self._upkeep.places.datasets()
+            one
+            for one in self._upkeep.places.datasets()
             if one not in self._names and one not in claimed and one not in self._pending
-        ]  # fmt: skip
+        ]
         self._claims = {name: claim for name, claim in self._claims.items() if now < claim.until}
         for dataset in self._orphans.look(unknown, now):
             workers = self._upkeep.places.workers(dataset)

@@ -79,9 +79,10 @@ def check_dataset(cluster: Cluster, name: str, wanted_replicas: int) -> CheckedD
     found = _find(cluster, name)
     before = _verify(found, range(len(found.parts)))
     faulty = [
-        number for number, replicas in before.items()
+        number
+        for number, replicas in before.items()
         if _intact_hosts(replicas) < wanted_replicas or set(replicas.values()) != {"intact"}
-    ]  # fmt: skip
+    ]
     after = _await_repairs(cluster, name, found, {number: before[number] for number in faulty})
     findings = []
     for number in faulty:
@@ -101,9 +102,7 @@ def _find(cluster: Cluster, name: str) -> DatasetFound:
     return found
 
 
-def _await_repairs(
-    cluster: Cluster, name: str, found: DatasetFound, parts: dict[int, Replicas]
-) -> dict[int, Replicas]:
+def _await_repairs(cluster: Cluster, name: str, found: DatasetFound, parts: dict[int, Replicas]) -> dict[int, Replicas]:
     """Returns the replicas of some parts when their damaged ones are repaired, or repairs make no more progress."""
     latest = dict(parts)
     goals = {}  # by part, on how many hosts it can be intact

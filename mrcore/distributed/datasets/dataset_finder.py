@@ -74,9 +74,16 @@ def _remote(name: str, found: DatasetFound, number: int, *, is_raw: bool) -> Fou
     hosts = tuple(dict.fromkeys([holder.host for holder in holders]))
     place = f"{name}/{part.name}".encode()
     file = RemoteFile(
-        CLUSTER, place, addresses, list_name(found.dataset), found.key, number, part.size_bytes,
-        found.written_ms * 1_000_000, hosts,
-    )  # fmt: skip
+        CLUSTER,
+        place,
+        addresses,
+        list_name(found.dataset),
+        found.key,
+        number,
+        part.size_bytes,
+        found.written_ms * 1_000_000,
+        hosts,
+    )
     inode = (int(found.dataset[:10], 16) << 20) + number  # files of another dataset of this name have others
     return FoundFile(file, inode, "" if is_raw else part.packing)
 

@@ -63,15 +63,23 @@ class PartAgent:
     """
 
     def __init__(
-        self, folder: bytes, addresses: tuple[str, ...], server: SegmentServer, disk: DiskBudget,
-        say: Callable[[DatasetNews], None], note: Callable[[str], None], scrub_s: float | None = None,
-    ) -> None:  # fmt: skip
+        self,
+        folder: bytes,
+        addresses: tuple[str, ...],
+        server: SegmentServer,
+        disk: DiskBudget,
+        say: Callable[[DatasetNews], None],
+        note: Callable[[str], None],
+        scrub_s: float | None = None,
+    ) -> None:
         self._jobs, self._addresses, self._say = os.path.join(folder, b"jobs"), addresses, say
         self._store = PartStore(
-            os.path.join(folder, b"datasets"), disk,
+            os.path.join(folder, b"datasets"),
+            disk,
             lambda part: say(PartsHeld(False, (part,))),
-            lambda dataset, part, why: say(PartGone(dataset, part, clipped(why, TEXT_MAX))), note,
-        )  # fmt: skip
+            lambda dataset, part, why: say(PartGone(dataset, part, clipped(why, TEXT_MAX))),
+            note,
+        )
         self._port = PartPort(self._store, server)
         for dataset, key in self._store.keys().items():
             self._port.serve(dataset, key)

@@ -54,9 +54,13 @@ class PartStore:
     """
 
     def __init__(
-        self, folder: bytes, disk: DiskBudget, added: Callable[[HeldPart], None],
-        gone: Callable[[str, int, str], None], note: Callable[[str], None],
-    ) -> None:  # fmt: skip
+        self,
+        folder: bytes,
+        disk: DiskBudget,
+        added: Callable[[HeldPart], None],
+        gone: Callable[[str, int, str], None],
+        note: Callable[[str], None],
+    ) -> None:
         self._folder, self._disk, self._added, self._gone, self._note = folder, disk, added, gone, note
         self._lock = threading.RLock()
         self._ends = [threading.Lock() for _ in range(_ENDS)]

@@ -71,9 +71,15 @@ class ArrivingOutputs:
     """
 
     def __init__(
-        self, folder: bytes, loop: EventLoop, taker: OutputTaker, tls: ssl.SSLContext | None, *, sync: bool,
+        self,
+        folder: bytes,
+        loop: EventLoop,
+        taker: OutputTaker,
+        tls: ssl.SSLContext | None,
+        *,
+        sync: bool,
         hedge: bool = True,
-    ) -> None:  # fmt: skip
+    ) -> None:
         self._hedge = hedge
         self.fetched_bytes = 0
         self._folder, self._loop, self._taker, self._tls, self._sync = folder, loop, taker, tls, sync
@@ -102,7 +108,7 @@ class ArrivingOutputs:
             key = b"" if message.key is None else message.key.key
             self._fetchers[step] = Fetcher(
                 self._folder, step, key, tell, tls=self._tls, sync=self._sync, hedge=self._hedge
-            )  # fmt: skip
+            )
         self._fetchers[step].add([input_of(file, WHOLE)])
 
     def forget(self, step: str) -> None:

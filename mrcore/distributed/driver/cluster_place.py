@@ -31,6 +31,10 @@ def cluster_at(place: ClusterPlace) -> Cluster:
     else:
         link = link_to_leader(addresses, tokens, pin)
     return Cluster(
-        link, dialler_context(), replicas=place.replicas, hedge=place.hedge, verify_tasks=place.verify_tasks,
+        link,
+        dialler_context(),
+        replicas=place.replicas,
+        hedge=place.hedge,
+        verify_tasks=place.verify_tasks,
         proves=proves,
-    )  # fmt: skip
+    )

@@ -105,9 +105,16 @@ class DriverJob:
     """
 
     def __init__(
-        self, name: str, cluster: Cluster, folder: bytes, loop: EventLoop, watcher: Watcher,
-        opened: queue.SimpleQueue[wire.JobOpened | MrcoreError], *, sync: bool = False,
-    ) -> None:  # fmt: skip
+        self,
+        name: str,
+        cluster: Cluster,
+        folder: bytes,
+        loop: EventLoop,
+        watcher: Watcher,
+        opened: queue.SimpleQueue[wire.JobOpened | MrcoreError],
+        *,
+        sync: bool = False,
+    ) -> None:
         self.name, self._cluster, self._loop = name, cluster, loop
         self._watcher, self._opened = watcher, opened
         self.left = threading.Event()

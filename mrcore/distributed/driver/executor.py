@@ -67,9 +67,17 @@ class ClusterExecutor:
     """
 
     def __init__(
-        self, cluster: Cluster, place: JobFiles, retries: RetryPolicy, record: JobRecorder | None = None, *,
-        memory_bytes: int = 0, cpu: float = 1, detaches: bool = False, opener: Watcher = NOBODY,
-    ) -> None:  # fmt: skip
+        self,
+        cluster: Cluster,
+        place: JobFiles,
+        retries: RetryPolicy,
+        record: JobRecorder | None = None,
+        *,
+        memory_bytes: int = 0,
+        cpu: float = 1,
+        detaches: bool = False,
+        opener: Watcher = NOBODY,
+    ) -> None:
         self._detaches, self._opener = detaches, opener
         self.slots, self.proofs = 0, list[object]()
         self.workers, self._record = 1, record or JobRecorder()
@@ -80,9 +88,15 @@ class ClusterExecutor:
         if cluster.verify_tasks:  # with less memory, a task writes other files
             memory_bytes = memory_bytes or CHECKED_BYTES
         self._packer = TaskPacker(
-            self._runs.job, place.folder, memory_bytes, int(cpu * 1000), hedge=cluster.hedge, trace=self._record.trace,
-            attachments=place.attachments, urls=place.urls,
-        )  # fmt: skip
+            self._runs.job,
+            place.folder,
+            memory_bytes,
+            int(cpu * 1000),
+            hedge=cluster.hedge,
+            trace=self._record.trace,
+            attachments=place.attachments,
+            urls=place.urls,
+        )
         self._opened: queue.SimpleQueue[JobOpened | MrcoreError] = queue.SimpleQueue()
         self._steps, self._next_poll = 0, 0.0
         self._left: dict[str, int] = {}  # by step, how many of its outputs were not removed
@@ -92,9 +106,14 @@ class ClusterExecutor:
 
     def __enter__(self) -> ClusterExecutor:
         self._job = DriverJob(
-            self._runs.job, self._cluster, self._place.folder, self._loop, self._watcher, self._opened,
+            self._runs.job,
+            self._cluster,
+            self._place.folder,
+            self._loop,
+            self._watcher,
+            self._opened,
             sync=self._place.durable,
-        )  # fmt: skip
+        )
         try:
             found = wait_until_open(self._opened, self._opener)
             if self._cluster.verify_tasks:
@@ -204,9 +223,7 @@ class ClusterExecutor:
         """Submits the second half of a step, which reads what ``first`` writes, unless that is empty."""
         return self._begin(name, Step(merge.name, specs, stays=stays), watcher, (first, 0) if first else None)
 
-    def _begin(
-        self, name: str, step: Step, watcher: Watcher, runs: tuple[str, int] | None = None
-    ) -> StepTasks | None:
+    def _begin(self, name: str, step: Step, watcher: Watcher, runs: tuple[str, int] | None = None) -> StepTasks | None:
         """Submits a step; returns what its results come to, or None if it has no tasks."""
         _tell_begin(watcher, step.name, name, len(step.tasks))
         if not step.tasks:
@@ -293,9 +310,12 @@ class ClusterExecutor:
     def _options(self, *, stays: bool) -> JobOptions:
         """Returns how the cluster treats a step. If its outputs do not stay there, they need no copies."""
         return replace(
-            job_options(self._retries), build=own_build(), replicas=self._cluster.replicas if stays else 1,
-            verify_tasks=self._cluster.verify_tasks, proves=self._cluster.proves,
-        )  # fmt: skip
+            job_options(self._retries),
+            build=own_build(),
+            replicas=self._cluster.replicas if stays else 1,
+            verify_tasks=self._cluster.verify_tasks,
+            proves=self._cluster.proves,
+        )
 
     # ---- outputs ------------------------------------------------------------------------------------
 

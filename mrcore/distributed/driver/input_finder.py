@@ -38,10 +38,11 @@ def look_through(place: ClusterPlace) -> None:
         return [
             FoundFile(
                 RemoteFile(host, one.path, found.addresses, found.name, found.key, number, one.state[2], one.state[3]),
-                one.state[1], one.packing,
+                one.state[1],
+                one.packing,
             )
             for number, one in enumerate(found.files)
-        ]  # fmt: skip
+        ]
 
     remote_files.set_finder(find)
     remote_files.set_reader(open_reader)

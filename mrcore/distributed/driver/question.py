@@ -25,9 +25,14 @@ T = TypeVar("T")
 
 
 def ask(
-    cluster: Cluster, question: wire.FromDriver, kind: type[T], answer_s: float, silence: MrcoreError | None = None,
-    *, connect_s: float | None = None,
-) -> T:  # fmt: skip
+    cluster: Cluster,
+    question: wire.FromDriver,
+    kind: type[T],
+    answer_s: float,
+    silence: MrcoreError | None = None,
+    *,
+    connect_s: float | None = None,
+) -> T:
     """Returns the answer.
 
     Args:
@@ -66,9 +71,12 @@ class _Asker:
     """See :class:`mrcore.distributed.driver.driver_link.LinkOwner`."""
 
     def __init__(
-        self, loop: EventLoop, cluster: Cluster, question: wire.FromDriver,
+        self,
+        loop: EventLoop,
+        cluster: Cluster,
+        question: wire.FromDriver,
         answers: queue.SimpleQueue[wire.ToDriver | MrcoreError],
-    ) -> None:  # fmt: skip
+    ) -> None:
         self._loop, self._question, self._answers = loop, question, answers
         self._link: DriverLink
         opening = wire.OpenJob(f"look-{os.urandom(8).hex()}", own_build())

@@ -33,9 +33,14 @@ class SecondHalf:
     """
 
     def __init__(
-        self, merge: Merge, number: int, runs: JobRuns, first: str,
-        begin: Callable[[str, Merge, Sequence[TaskSpec], str], StepTasks | None], give_up: Callable[[StepTasks], None],
-    ) -> None:  # fmt: skip
+        self,
+        merge: Merge,
+        number: int,
+        runs: JobRuns,
+        first: str,
+        begin: Callable[[str, Merge, Sequence[TaskSpec], str], StepTasks | None],
+        give_up: Callable[[StepTasks], None],
+    ) -> None:
         self._merge, self._number, self._runs, self._first = merge, number, runs, first
         self._begin, self._give_up = begin, give_up
         self._name = runs.name(number, 1)

@@ -60,9 +60,17 @@ class TaskPacker:
     """
 
     def __init__(
-        self, job: str, folder: bytes, memory_bytes: int, cpu_milli: int, *, hedge: bool, trace: Trace | None = None,
-        attachments: Attachments | None = None, urls: Sequence[str] = (),
-    ) -> None:  # fmt: skip
+        self,
+        job: str,
+        folder: bytes,
+        memory_bytes: int,
+        cpu_milli: int,
+        *,
+        hedge: bool,
+        trace: Trace | None = None,
+        attachments: Attachments | None = None,
+        urls: Sequence[str] = (),
+    ) -> None:
         self.unwritten = b""
         if attachments is not None and SOURCES_VARIABLE in attachments.env:
             env = dict(attachments.env)
@@ -102,16 +110,23 @@ class TaskPacker:
         attached = self._attached()
         encoded_specs, shared_values = encode_specs(specs)
         context = StepContext(
-            self._job, os.uname().nodename, tuple(files), self._inputs(specs), modules, folder, self._trace,
-            None if attached is None else (attached.name, attached.size), shared_values,
+            self._job,
+            os.uname().nodename,
+            tuple(files),
+            self._inputs(specs),
+            modules,
+            folder,
+            self._trace,
+            None if attached is None else (attached.name, attached.size),
+            shared_values,
             (name_of_bytes(self.unwritten), len(self.unwritten)) if self.unwritten else None,
-        )  # fmt: skip
+        )
         context_blob, context_path = self._write(encode_context(context))
         sent = [
             SentTask((context_blob.name, context_blob.size), encoded, *merged, self._hedge)
             for spec, encoded in zip(specs, encoded_specs, strict=True)
             for merged in [(None, 0) if spec.keys == NO_KEYS else (runs, run_count)]
-        ]  # fmt: skip
+        ]
         tasks_blob, tasks_path = self._write(encode_tasks(sent))
         paths = {context_blob.name: context_path, tasks_blob.name: tasks_path}
         paths |= {blob.name: path for path, blob in self._blobs.items()}
@@ -123,9 +138,15 @@ class TaskPacker:
             read[runs] = None
         sizes = tuple([sum(max(0, span.stop - span.start) for span in spec.spans) for spec in specs])
         stage = StageSpec(
-            len(specs), (), self._memory_bytes, self._cpu_milli, sizes, _hosts_of(specs), FETCH_FROM_PERCENT,
+            len(specs),
+            (),
+            self._memory_bytes,
+            self._cpu_milli,
+            sizes,
+            _hosts_of(specs),
+            FETCH_FROM_PERCENT,
             tuple(read),
-        )  # fmt: skip
+        )
         payload = Payload((tasks_blob,), tuple(dict.fromkeys([context_blob, *further])))
         return stage, payload, paths
 
@@ -177,13 +198,19 @@ class TaskPacker:
             found[path] = place, state.size, state.mtime_ns
         newest = {*heapq.nlargest(FILES_MAX, found, key=lambda path: found[path][2])}
         is_small = sum(size for _, size, _ in found.values()) <= SHIPPED_BYTES
-        return tuple(there) + tuple([
-            SentInput(
-                path, place, size, mtime_ns, self._blob_of(os.path.realpath(place), size).name if is_small else "",
-                checksum=_checksum(path, size) if path in newest else None,
-            )
-            for path, (place, size, mtime_ns) in found.items()
-        ])  # fmt: skip
+        return tuple(there) + tuple(
+            [
+                SentInput(
+                    path,
+                    place,
+                    size,
+                    mtime_ns,
+                    self._blob_of(os.path.realpath(place), size).name if is_small else "",
+                    checksum=_checksum(path, size) if path in newest else None,
+                )
+                for path, (place, size, mtime_ns) in found.items()
+            ]
+        )
 
     def _blob_of(self, path: bytes, size: int | None = None) -> TaskBlob:
         """Returns the blob with a file, or with its first bytes."""

@@ -115,9 +115,13 @@ class MemberConnections:
 
         try:
             outgoing.dialler = Dialler(
-                found, begin, self._loop.watch, partial(self._connected, addresses, outgoing),
-                lambda error: self._drop(addresses, outgoing, error), is_plain=addresses[0].startswith(PLAIN),
-            )  # fmt: skip
+                found,
+                begin,
+                self._loop.watch,
+                partial(self._connected, addresses, outgoing),
+                lambda error: self._drop(addresses, outgoing, error),
+                is_plain=addresses[0].startswith(PLAIN),
+            )
         except MrcoreError as error:  # there are too many open files, or somebody has spoilt the file of tokens
             self._drop(addresses, outgoing, error)
 

@@ -78,9 +78,7 @@ class MemberNode:
         UsageError: its address is too long.
     """
 
-    def __init__(
-        self, loop: EventLoop, me: Self, ports: Sequence[SegmentServer], note: Callable[[str], None]
-    ) -> None:
+    def __init__(self, loop: EventLoop, me: Self, ports: Sequence[SegmentServer], note: Callable[[str], None]) -> None:
         self._loop, self._ports, self._note = loop, ports, note
         self.keys: tuple[bytes, ...] = ()
         self._heard: collections.deque[bytes] = collections.deque()

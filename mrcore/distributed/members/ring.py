@@ -68,9 +68,13 @@ class Ring:
     """
 
     def __init__(
-        self, me: Contact, say: Callable[[tuple[str, ...], bytes], None], announce: Callable[[Contact], None],
-        rng: random.Random, note: Callable[[str], None],
-    ) -> None:  # fmt: skip
+        self,
+        me: Contact,
+        say: Callable[[tuple[str, ...], bytes], None],
+        announce: Callable[[Contact], None],
+        rng: random.Random,
+        note: Callable[[str], None],
+    ) -> None:
         self.me, self._say, self._announce = me, say, announce
         self._rng, self._note = rng, note
         self.number = 0
@@ -166,9 +170,7 @@ class Ring:
         number = self._expect(EndWrite, then, lambda number: EndWrite(number, place, 0))
         self._do(self.node.write(place, state, number))
 
-    def _expect(
-        self, kind: type[E], then: Callable[[E], None], nothing: Callable[[int], E] | None = None
-    ) -> int:
+    def _expect(self, kind: type[E], then: Callable[[E], None], nothing: Callable[[int], E] | None = None) -> int:
         """Keeps in mind who has asked; ``nothing`` is the answer if the ring is left before there is one."""
         self._count += 1
         number = self._count

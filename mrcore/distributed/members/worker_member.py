@@ -36,17 +36,13 @@ class WorkerMember:
         parts: of datasets.
     """
 
-    def __init__(
-        self, loop: EventLoop, me: Self, ports: Sequence[SegmentServer], note: Callable[[str], None]
-    ) -> None:
+    def __init__(self, loop: EventLoop, me: Self, ports: Sequence[SegmentServer], note: Callable[[str], None]) -> None:
         self.node = MemberNode(loop, me, ports, note)
         self.locations, self.parts = Locations(self.node, me), PartLocations(self.node, me)
         self._next_seek = 0.0
 
     @classmethod
-    def make(
-        cls, loop: EventLoop, me: Self, port: SegmentServer, note: Callable[[str], None]
-    ) -> WorkerMember | None:
+    def make(cls, loop: EventLoop, me: Self, port: SegmentServer, note: Callable[[str], None]) -> WorkerMember | None:
         """Returns a new one; None if others could not name this worker, which then goes on without them."""
         try:
             return cls(loop, me, (port,), note)

@@ -29,7 +29,9 @@ if TYPE_CHECKING:
 
 
 class OrderedDriverLink(DriverLink):
-    """See :class:`mrcore.distributed.driver.driver_link.DriverLink`. Files go to all coordinators, before a step does.
+    """See :class:`mrcore.distributed.driver.driver_link.DriverLink`.
+
+    Files go to all coordinators, before a step does.
     """
 
     def __init__(self, loop: EventLoop, opening: OpenJob, owner: LinkOwner, party: Party) -> None:
@@ -69,9 +71,10 @@ class OrderedDriverLink(DriverLink):
         """Gets signatures for what a step has come to."""
         outputs, checks, members = certified(stage), tuple(stage.checks), self._party.tokens.secret(GROUP)
         self._group.proofs.ask(
-            step, statement(step, outputs),
+            step,
+            statement(step, outputs),
             lambda found: told(SignedStep(step, outputs, checks, members, found) if found else None),
-        )  # fmt: skip
+        )
 
 
 def link_to_group(

@@ -70,9 +70,13 @@ def make_keys(folder: bytes, addresses: Sequence[Address], *, replace: bool = Fa
         raise OutputExistsError(f"keys already exist: {shown(folder)}: name another directory, or use --replace")
     coordinators, join, submit = [SigningKey() for _ in addresses], SigningKey(), SigningKey()
     members = Membership(
-        serial, tuple(map(str, addresses)), tuple([one.public for one in coordinators]), join.public, submit.public,
+        serial,
+        tuple(map(str, addresses)),
+        tuple([one.public for one in coordinators]),
+        join.public,
+        submit.public,
         owner.public,
-    )  # fmt: skip
+    )
     group, secret = line_of(GROUP, encode_membership(members, owner)), line_of(STATE, state)
     tokens = {kind: new_token(kind) for kind in (JOIN, SUBMIT, PEER)}
     os.makedirs(folder, 0o700, exist_ok=True)

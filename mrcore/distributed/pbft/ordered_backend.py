@@ -101,7 +101,9 @@ class NoJournal:
 
 
 class OrderedLog:
-    """See :class:`mrcore.executors.coordinator.replicated_log.ReplicatedLog`. All that follows from requests is final.
+    """See :class:`mrcore.executors.coordinator.replicated_log.ReplicatedLog`.
+
+    All that follows from requests is final.
     """
 
     size, linger_s = 0, 0.0

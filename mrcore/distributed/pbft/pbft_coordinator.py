@@ -82,24 +82,32 @@ class PbftCoordinator(ReplicatedCoordinator[PbftDisk]):
     """
 
     def __init__(
-        self, options: ServerOptions, members: Membership, key: SigningKey, secret: bytes,
+        self,
+        options: ServerOptions,
+        members: Membership,
+        key: SigningKey,
+        secret: bytes,
         config: PbftConfig | None = None,
-    ) -> None:  # fmt: skip
+    ) -> None:
         self._members, self._key, self.number = members, key, members.coordinators.index(key.public)
         self._signatures = SignatureVerifier()
         super().__init__(
-            options, PBFT, lambda: open_disk(options.folder, members.fingerprint, self.number),
+            options,
+            PBFT,
+            lambda: open_disk(options.folder, members.fingerprint, self.number),
             lambda disk: self._assemble(disk, secret, config or PbftConfig(size=len(members.addresses))),
-        )  # fmt: skip
+        )
         self.loop.soon(lambda: self.loop.add(self))
 
     def _assemble(self, disk: PbftDisk, secret: bytes, config: PbftConfig) -> None:
         options, members, folder = self._options, self._members, self._options.folder
         others = [number for number in range(len(members.addresses)) if number != self.number]
         self._copies = BlobCopies(
-            self.blobs, [str(number) for number in others],
-            lambda name, message: self.loop.soon(lambda: self._send_blobs(name, message)), self._note,
-        )  # fmt: skip
+            self.blobs,
+            [str(number) for number in others],
+            lambda name, message: self.loop.soon(lambda: self._send_blobs(name, message)),
+            self._note,
+        )
         binding = own_certificate(folder).binding
         self._client_sessions = ClientSessions(
             self.loop, binding, self._signatures, Identify(self._key.sign(speaking(binding))), self
@@ -308,9 +316,12 @@ class PbftCoordinator(ReplicatedCoordinator[PbftDisk]):
 
 
 def start_coordinator(
-    options: ServerOptions, config: PbftConfig | None = None, *, peers: Sequence[Address] = (),
+    options: ServerOptions,
+    config: PbftConfig | None = None,
+    *,
+    peers: Sequence[Address] = (),
     number: int | None = None,
-) -> PbftCoordinator:  # fmt: skip
+) -> PbftCoordinator:
     """Starts a coordinator. It listens at its address in the list of coordinators, if the options name none.
 
     Args:

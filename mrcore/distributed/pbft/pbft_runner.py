@@ -79,9 +79,14 @@ class PbftRunner:
     """
 
     def __init__(
-        self, loop: EventLoop, me: Identity, config: PbftConfig, disk: PbftDisk, machine: ClusterMachine,
+        self,
+        loop: EventLoop,
+        me: Identity,
+        config: PbftConfig,
+        disk: PbftDisk,
+        machine: ClusterMachine,
         owner: RunnerOwner,
-    ) -> None:  # fmt: skip
+    ) -> None:
         self._loop, self._disk, self._machine, self._owner, self._me = loop, disk, machine, owner, me
         now_ns = time.monotonic_ns()
         offset_ns = time.time_ns() - now_ns

@@ -54,8 +54,11 @@ class QuorumFiles:
     """
 
     def __init__(
-        self, connections: ReplicaConnections, size: int, quorum: int,
-        beside: Callable[[AskPiece | BlobPiece | None], None]
+        self,
+        connections: ReplicaConnections,
+        size: int,
+        quorum: int,
+        beside: Callable[[AskPiece | BlobPiece | None], None],
     ) -> None:
         self._connections, self._size, self._quorum, self._beside = connections, size, quorum, beside
         self._offers: dict[str, _Offer] = {}

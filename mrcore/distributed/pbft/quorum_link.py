@@ -98,9 +98,13 @@ class QuorumLink:
     """
 
     def __init__(
-        self, loop: EventLoop, party: Party, connected: Callable[[Known], None], failed: Callable[[MrcoreError], None],
+        self,
+        loop: EventLoop,
+        party: Party,
+        connected: Callable[[Known], None],
+        failed: Callable[[MrcoreError], None],
         beside: Callable[[AskPiece | BlobPiece | None], None],
-    ) -> None:  # fmt: skip
+    ) -> None:
         self._loop, self._party = loop, party
         self._tell_connected, self._tell_failed = connected, failed
         self._key, self._verifier, members = SigningKey(), SignatureVerifier(), party.members

@@ -116,9 +116,13 @@ def write_receipt(folder: bytes, steps: Iterable[SignedStep]) -> bool:
         if not parts or len(known) < len(parts):
             continue
         receipt = _Receipt(
-            version=VERSION, step=step.name, outputs=step.outputs, parts=known, members=_text(step.members),
+            version=VERSION,
+            step=step.name,
+            outputs=step.outputs,
+            parts=known,
+            members=_text(step.members),
             signatures={str(number + 1): _text(one) for number, one in sorted(step.signatures.items())},
-        )  # fmt: skip
+        )
         text = json.dumps(msgspec.to_builtins(receipt), indent=1) + "\n"
         replace_file(os.path.join(folder, OUTPUT_RECEIPT), text.encode())
         return True

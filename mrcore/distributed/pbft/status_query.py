@@ -64,11 +64,12 @@ class StatusQuery:
         last = _likely([one.executed for one in asked.found.values()])
         seen = [
             SeenCoordinator(
-                address, number == view % len(self._addresses),
+                address,
+                number == view % len(self._addresses),
                 max(0, last - asked.found[number].executed) if number in asked.found else None,
             )
             for number, address in enumerate(self._addresses)
-        ]  # fmt: skip
+        ]
         asked.told(SeenLog(view, last, tuple(seen), has_views=True))
 
 

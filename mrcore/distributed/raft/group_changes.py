@@ -41,7 +41,5 @@ def next_group(group: Group, here: Mapping[str, str]) -> Group | None:
             return Group(group.voters, tuple(sorted([*group.learners, name])))
     for name in group.learners:
         if name in here.values():
-            return Group(
-                tuple(sorted([*group.voters, name])), tuple([one for one in group.learners if one != name])
-            )
+            return Group(tuple(sorted([*group.voters, name])), tuple([one for one in group.learners if one != name]))
     return None

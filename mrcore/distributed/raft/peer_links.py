@@ -38,9 +38,18 @@ if TYPE_CHECKING:
 
 Said = Message | Introduce | OfferBlobs | HaveBlobs | AskPiece | BlobPiece
 _ANY: Any = (
-    Append | Appended | AskVote | Vote | SendChunk | ChunkTaken
-    | Introduce | OfferBlobs | HaveBlobs | AskPiece | BlobPiece
-)  # fmt: skip
+    Append
+    | Appended
+    | AskVote
+    | Vote
+    | SendChunk
+    | ChunkTaken
+    | Introduce
+    | OfferBlobs
+    | HaveBlobs
+    | AskPiece
+    | BlobPiece
+)
 _DECODER: msgspec.msgpack.Decoder[Said] = msgspec.msgpack.Decoder(_ANY)
 _encode = msgspec.msgpack.Encoder().encode
 
@@ -89,9 +98,16 @@ class PeerLinks:
     """
 
     def __init__(
-        self, loop: EventLoop, group: Group, folder: bytes, tokens: TokenSource, take: Callable[[str, Said], None],
-        met: Callable[[str], None], lost: Callable[[str], None], note: Callable[[str], None],
-    ) -> None:  # fmt: skip
+        self,
+        loop: EventLoop,
+        group: Group,
+        folder: bytes,
+        tokens: TokenSource,
+        take: Callable[[str, Said], None],
+        met: Callable[[str], None],
+        lost: Callable[[str], None],
+        note: Callable[[str], None],
+    ) -> None:
         self._group, self._take, self._lost, self._note, self._tokens = group, take, lost, note, tokens
         self._loop = loop
         self._met = met
@@ -100,8 +116,9 @@ class PeerLinks:
         self._processes: dict[str, str] = {}  # by name in the log, that of the last connection
         self._others = {
             number: ReplicaConnection(loop, address, (Role.PEER, group.me), tokens, self)
-            for number, address in group.addresses.items() if number != group.me
-        }  # fmt: skip
+            for number, address in group.addresses.items()
+            if number != group.me
+        }
         self._said = dict[str, str]()  # the last complaint about each coordinator
         self._inward: dict[IncomingConnection, None] = {}  # each is named as its coordinator is in the log
 

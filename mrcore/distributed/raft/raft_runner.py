@@ -98,7 +98,9 @@ class RaftRunner:
         return first and first + len(data) - 1
 
     def change(self, here: Mapping[str, str]) -> None:
-        """Takes the next step towards a group of those who are here; see :mod:`mrcore.distributed.raft.group_changes`.
+        """Takes the next step towards a group of those who are here.
+
+        See :mod:`mrcore.distributed.raft.group_changes`.
         """
         if (group := next_group(self.node.log.group, here)) is not None:
             with contextlib.suppress(UsageError):  # it is too early

@@ -72,9 +72,11 @@ class Takeover:
         if not self._has_files and time.monotonic() >= self._next_fetch:
             self._next_fetch = time.monotonic() + _FETCH_S
             wanted = [
-                blob for job in replica.ledger.jobs.values() if not job.outcome
+                blob
+                for job in replica.ledger.jobs.values()
+                if not job.outcome
                 for blob in blobs_of(decode_payload(job.payload))
-            ]  # fmt: skip
+            ]
             self._coordinator.fetch(wanted, self._arrive)
         if not self._has_files and waited_s < FILES_S:
             return False

@@ -57,8 +57,13 @@ class AttemptTimes:
         start_ns = self._wanted.pop(task, now_ns)
         _, first_ns, _, before, was_hedged, earlier = self._fetches.get(holder, ("", start_ns, 0, 0, False, ""))
         self._fetches[holder] = (
-            holder, min(first_ns, start_ns), now_ns, before + size, was_hedged or is_hedged, error or earlier
-        )  # fmt: skip
+            holder,
+            min(first_ns, start_ns),
+            now_ns,
+            before + size,
+            was_hedged or is_hedged,
+            error or earlier,
+        )
 
     def added_to(self, report: M) -> M:
         """Returns the report of the attempt, which has just ended, with all its times.

@@ -95,9 +95,13 @@ class CoordinatorLink(ReconnectingConnection):
     """
 
     def __init__(
-        self, loop: EventLoop, facts: Facts, owner: LinkOwner, dial: Dial,
+        self,
+        loop: EventLoop,
+        facts: Facts,
+        owner: LinkOwner,
+        dial: Dial,
         note: Callable[[str], None] = lambda text: None,
-    ) -> None:  # fmt: skip
+    ) -> None:
         self._facts, self._owner, self._lease = facts, owner, WorkerLease()
         self._offset, self._watch = ClockOffset(), ClockWatch(note)
         self._is_registered = False
@@ -160,10 +164,18 @@ class CoordinatorLink(ReconnectingConnection):
             known |= {attempt: RunningAttempt(attempt, 0) for attempt in self._lease.unheard() if attempt not in known}
             running = list(known.values())
         self._lease.register(now_ns)
-        self._send(wire.Register(
-            facts.name, self._lease.generation, facts.slots, facts.memory_bytes, facts.host, facts.addresses,
-            tuple(running), facts.build,
-        ))  # fmt: skip
+        self._send(
+            wire.Register(
+                facts.name,
+                self._lease.generation,
+                facts.slots,
+                facts.memory_bytes,
+                facts.host,
+                facts.addresses,
+                tuple(running),
+                facts.build,
+            )
+        )
 
     def _beat(self) -> None:
         self._next_beat = time.monotonic() + self._heartbeat_s
@@ -273,7 +285,9 @@ class CoordinatorLink(ReconnectingConnection):
 
 
 def link_to(
-    addresses: Sequence[Address], tokens: TokenSource, pin: bytes | None = None,
+    addresses: Sequence[Address],
+    tokens: TokenSource,
+    pin: bytes | None = None,
     note: Callable[[str], None] = lambda text: None,
 ) -> Callable[[EventLoop, Facts, LinkOwner], CoordinatorLink]:
     """Returns a factory of links from a worker to a remote coordinator.
@@ -288,8 +302,11 @@ def link_to(
     def make(loop: EventLoop, facts: Facts, owner: LinkOwner) -> CoordinatorLink:
         me = Role.WORKER, facts.name
         return CoordinatorLink(
-            loop, facts, owner, lambda connected, fail: Redialler(loop, addresses, me, tokens, connected, fail, pin),
+            loop,
+            facts,
+            owner,
+            lambda connected, fail: Redialler(loop, addresses, me, tokens, connected, fail, pin),
             note,
-        )  # fmt: skip
+        )
 
     return make

@@ -64,9 +64,15 @@ class OutputCopies:
                 self._place.loop.soon(lambda: self._hear(step, news))
 
             self._fetchers[step] = Fetcher(
-                self._folder, step, message.key.key, tell, tls=self._place.tls, disk=self._place.disk, shares=_SHARES,
+                self._folder,
+                step,
+                message.key.key,
+                tell,
+                tls=self._place.tls,
+                disk=self._place.disk,
+                shares=_SHARES,
                 counts=self._place.counts,
-            )  # fmt: skip
+            )
         self._coming.setdefault(step, set()).add(file.name)
         self._fetchers[step].add([input_of(file, WHOLE)])
 

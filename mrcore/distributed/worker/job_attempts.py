@@ -36,9 +36,13 @@ class JobAttempts:
     """
 
     def __init__(
-        self, pool: WorkerPool, settings: WorkerSettings, disk: DiskBudget | None, listener: socket.socket,
+        self,
+        pool: WorkerPool,
+        settings: WorkerSettings,
+        disk: DiskBudget | None,
+        listener: socket.socket,
         say: Callable[[wire.FromWorker], None],
-    ) -> None:  # fmt: skip
+    ) -> None:
         self._pool, self._disk, self._listener, self._say = pool, disk, listener, say
         self._folder, self._record = settings.folder, settings.record
         self._proxy = CoordinatorProxy(settings.token, self)

@@ -64,9 +64,12 @@ class JobHere:
     """
 
     def __init__(
-        self, folder: bytes, place: Place, make_attempts: Callable[[Callable[[wire.FromWorker], None]], JobAttempts],
+        self,
+        folder: bytes,
+        place: Place,
+        make_attempts: Callable[[Callable[[wire.FromWorker], None]], JobAttempts],
         say: Callable[[wire.FromWorker], None],
-    ) -> None:  # fmt: skip
+    ) -> None:
         self.folder, self._place, self._say = folder, place, say
         self._make_attempts = make_attempts
         self._attempts: JobAttempts | None = None  # while there are some, and a little longer
@@ -270,9 +273,16 @@ class JobHere:
                 place.loop.soon(lambda: self._hear(step, news))
 
             self._fetchers[step] = Fetcher(
-                self.folder, step, self._keys.get(step, bytes(32)), tell, tls=place.tls, disk=place.disk, hedge=hedge,
-                proofs=proofs, counts=place.counts,
-            )  # fmt: skip
+                self.folder,
+                step,
+                self._keys.get(step, bytes(32)),
+                tell,
+                tls=place.tls,
+                disk=place.disk,
+                hedge=hedge,
+                proofs=proofs,
+                counts=place.counts,
+            )
         return self._fetchers[step]
 
     def _note_hedges(self, step: str, fetcher: Fetcher) -> None:
@@ -331,9 +341,12 @@ class JobHere:
             return
         context = self._contexts[attempt]
         try:
-            spec = with_inputs(waiting.spec, lambda span: placed(
-                span, context.inputs.get(span.path), context.host, self.folder, self._place.nearest
-            ))  # fmt: skip
+            spec = with_inputs(
+                waiting.spec,
+                lambda span: placed(
+                    span, context.inputs.get(span.path), context.host, self.folder, self._place.nearest
+                ),
+            )
             spec = with_modules(spec, lambda places: self._own_places(places, waiting))
             if context.attachments and context.attachments[0] != self._unpacked:
                 self._variables = environment() | unpack(self._place.blobs.path(context.attachments[0]), self.folder)
@@ -349,9 +362,13 @@ class JobHere:
         spec = msgspec.structs.replace(spec, memory=memory, folder=context.folder)
         runs = tuple(waiting.runs.values())
         start = msgspec.structs.replace(
-            waiting.start, spec=encode_spec(spec), inputs=runs, inputs_total=len(runs), keys=(),
+            waiting.start,
+            spec=encode_spec(spec),
+            inputs=runs,
+            inputs_total=len(runs),
+            keys=(),
             traceparent="" if spec.code is None else traceparent_of(context.trace, shown_attempt(attempt)),
-        )  # fmt: skip
+        )
         places = None if spec.code is None else spec.code.places or None
         self._attempts.start(start, ProcessEnvironment(self._variables, places))
 

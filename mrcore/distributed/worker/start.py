@@ -163,9 +163,16 @@ def start_worker(plan: WorkerPlan, note: Callable[[str], None], public_host: str
         note("serving outputs without TLS: they can be read or changed on the network")
     start = PLAIN if plan.is_plain else ""
     options = WorkerOptions(
-        plan.folder, plan.slots, plan.memory_bytes, plan.disk_bytes, tuple([f"{start}{one}" for one in reached]), note,
-        plan.host, has_members=True, scrub_s=plan.scrub_s,
-    )  # fmt: skip
+        plan.folder,
+        plan.slots,
+        plan.memory_bytes,
+        plan.disk_bytes,
+        tuple([f"{start}{one}" for one in reached]),
+        note,
+        plan.host,
+        has_members=True,
+        scrub_s=plan.scrub_s,
+    )
     leads = f", which must be forwarded to port {port} here" if plan.advertise else ""
     note(f"serving outputs at {', '.join(map(str, reached))}{leads}, {plan.slots} tasks at a time")
     if plan.tokens.secret(GROUP):
@@ -219,9 +226,14 @@ def chosen_data_port(given: int | None = None) -> int | None:
 
 
 def open_data_port(
-    folder: bytes, family: int, host: str, number: int = DATA_PORT, *, is_plain: bool = False,
+    folder: bytes,
+    family: int,
+    host: str,
+    number: int = DATA_PORT,
+    *,
+    is_plain: bool = False,
     or_next: bool | None = None,
-) -> tuple[SegmentServer, int]:  # fmt: skip
+) -> tuple[SegmentServer, int]:
     """Returns a data port, and its number.
 
     Args:

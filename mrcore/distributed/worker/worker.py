@@ -118,9 +118,13 @@ class Worker:
     """
 
     def __init__(
-        self, options: WorkerOptions, claimed: Claim, server: SegmentServer, tls: ssl.SSLContext | None,
+        self,
+        options: WorkerOptions,
+        claimed: Claim,
+        server: SegmentServer,
+        tls: ssl.SSLContext | None,
         make_link: Callable[[EventLoop, Facts, LinkOwner], CoordinatorLink],
-    ) -> None:  # fmt: skip
+    ) -> None:
         self._options, self._server = options, server
         self._claimed, self.name = claimed, claimed.name
         self._jobs: dict[str, JobHere] = {}
@@ -142,29 +146,48 @@ class Worker:
         self._members = WorkerMember.make(self._pool.loop, me, server, options.note) if options.has_members else None
         self._held = HeldOutputs(None if self._members is None else self._members.locations)
         self._disk = DiskBudget.create(
-            os.path.join(options.folder, b"disk"), options.disk_bytes, replace=True, is_machines=True,
+            os.path.join(options.folder, b"disk"),
+            options.disk_bytes,
+            replace=True,
+            is_machines=True,
             remedy=f"give the worker on {socket.gethostname()} more with --disk",
-        )  # fmt: skip
+        )
         self.blobs = blobs = BlobStore(os.path.join(options.folder, b"blobs"), BLOB_BYTES_MAX, self._disk)
         self.puller = BlobPuller(blobs, lambda ask: self._link.say(ask))
         self._removal = Removal(self._disk, self)
         self._parts = PartAgent(
-            options.folder, options.addresses, server, self._disk,
-            lambda news: self.soon(lambda: self._say_parts(news)), options.note, options.scrub_s,
-        )  # fmt: skip
+            options.folder,
+            options.addresses,
+            server,
+            self._disk,
+            lambda news: self.soon(lambda: self._say_parts(news)),
+            options.note,
+            options.scrub_s,
+        )
         share = options.memory_bytes // options.slots
         self._place = Place(
-            blobs, StepContextCache(blobs), self.puller, self._disk, share, self, tls, options.note, self._parts.nearer,
-            None if self._members is None else self._members.parts, server.counts,
-        )  # fmt: skip
+            blobs,
+            StepContextCache(blobs),
+            self.puller,
+            self._disk,
+            share,
+            self,
+            tls,
+            options.note,
+            self._parts.nearer,
+            None if self._members is None else self._members.parts,
+            server.counts,
+        )
         self._copies = OutputCopies(os.path.join(options.folder, b"copies"), self._place, self._folder, self._take_copy)
         for name in os.listdir(self._jobs_folder):
             self._find_held(name)
             self._clear(os.fsdecode(name))
         self._inputs = InputLists(
-            os.path.join(options.folder, b"inputs"), options.addresses, server,
+            os.path.join(options.folder, b"inputs"),
+            options.addresses,
+            server,
             lambda found: self.soon(lambda: self._link.say(found)),
-        )  # fmt: skip
+        )
         counts = ToldCounts(server.counts, self._disk)
         facts = Facts(self.name, options.slots, options.memory_bytes, host, options.addresses, own_build(), counts)
         self._next_look = 0.0

@@ -40,7 +40,7 @@ class TopK(Several):
     def __init__(self, k: int, key: Callable[[Any], Any] | None = None) -> None: ...
     def __init__(  # type: ignore[misc]  # a number may be in the place of the column
         self, column: Any = None, k: Any = None, key: Callable[[Any], Any] | None = None
-    ) -> None:  # fmt: skip
+    ) -> None:
         if column is not None and not isinstance(column, str):
             column, k, key = None, column, k if key is None else key
         if type(k) is not int or k < 1:

@@ -124,41 +124,96 @@ AGGREGATES: dict[str, Definition] = {
     "mean": Definition(f"{_SIMPLE}.Mean", "numbers", "float", Native("mean", ("sum",)), "numbers", fallback="Total"),
     "min": Definition(f"{_SIMPLE}.Min", "ordered", "value", Native("state", ("min",)), "ascending", fallback="Extreme"),
     "max": Definition(
-        f"{_SIMPLE}.Max", "ordered", "value", Native("state", ("max",)), "descending", fallback="Extreme"),
+        f"{_SIMPLE}.Max", "ordered", "value", Native("state", ("max",)), "descending", fallback="Extreme"
+    ),
     "first": Definition(
-        f"{_SIMPLE}.First", "any", "value", Native("state", ("first",)), "pickled", is_order_sensitive=True),
+        f"{_SIMPLE}.First", "any", "value", Native("state", ("first",)), "pickled", is_order_sensitive=True
+    ),
     "last": Definition(
-        f"{_SIMPLE}.Last", "any", "value", Native("state", ("last",)), "pickled", is_order_sensitive=True),
+        f"{_SIMPLE}.Last", "any", "value", Native("state", ("last",)), "pickled", is_order_sensitive=True
+    ),
     "var": Definition(f"{_MOMENTS}.Var", "numbers", "float", Native("variance", ("sum", "squares")), "numbers"),
     "std": Definition(f"{_MOMENTS}.Std", "numbers", "float", Native("deviation", ("sum", "squares")), "numbers"),
     "corr": Definition(
-        f"{_MOMENTS}.Corr", "numbers", "float", Native("correlation"), "floats", SECOND_COLUMN,
-        usage="mr.corr('column', 'another')"),
+        f"{_MOMENTS}.Corr",
+        "numbers",
+        "float",
+        Native("correlation"),
+        "floats",
+        SECOND_COLUMN,
+        usage="mr.corr('column', 'another')",
+    ),
     "median": Definition(
-        _QUANTILE, "numbers", "float", Native("between", series="sorted"), "numbers",
-        options={"quantile": 0.5, "interpolate": True}),
+        _QUANTILE,
+        "numbers",
+        "float",
+        Native("between", series="sorted"),
+        "numbers",
+        options={"quantile": 0.5, "interpolate": True},
+    ),
     "quantile": Definition(
-        _QUANTILE, "ordered", "value", Native("at", series="sorted"), "ascending", FRACTION,
-        usage="mr.quantile('column', 0.95)"),
+        _QUANTILE,
+        "ordered",
+        "value",
+        Native("at", series="sorted"),
+        "ascending",
+        FRACTION,
+        usage="mr.quantile('column', 0.95)",
+    ),
     "quantile_cont": Definition(
-        _QUANTILE, "numbers", "float", Native("between", series="sorted"), "numbers", FRACTION, {"interpolate": True},
-        usage="mr.quantile('column', 0.95, interpolate=True)"),
+        _QUANTILE,
+        "numbers",
+        "float",
+        Native("between", series="sorted"),
+        "numbers",
+        FRACTION,
+        {"interpolate": True},
+        usage="mr.quantile('column', 0.95, interpolate=True)",
+    ),
     "quantile_nearest": Definition(
-        _QUANTILE, "numbers", "float", Native("between", series="sorted"), "numbers", FRACTION, {"nearest": True},
-        usage="mr.col('column').quantile(0.95)"),
+        _QUANTILE,
+        "numbers",
+        "float",
+        Native("between", series="sorted"),
+        "numbers",
+        FRACTION,
+        {"nearest": True},
+        usage="mr.col('column').quantile(0.95)",
+    ),
     "approx_quantile": Definition(
-        _QUANTILE, "numbers", "float", Native("at", series="sorted"), "floats", FRACTION, {"approx": True},
-        usage="mr.quantile('column', 0.95, approx=True)"),
+        _QUANTILE,
+        "numbers",
+        "float",
+        Native("at", series="sorted"),
+        "floats",
+        FRACTION,
+        {"approx": True},
+        usage="mr.quantile('column', 0.95, approx=True)",
+    ),
     "distinct": Definition(_DISTINCT, "any", "int", Native("different", series="sorted"), "distinct"),
     "approx_distinct": Definition(
-        _DISTINCT, "any", "int", Native("about", series="sketch"), "sketches", options={"approx": True},
-        usage="mr.distinct('column', approx=True)"),
+        _DISTINCT,
+        "any",
+        "int",
+        Native("about", series="sketch"),
+        "sketches",
+        options={"approx": True},
+        usage="mr.distinct('column', approx=True)",
+    ),
     "top": Definition(
-        f"{_LISTS}.TopK", "ordered", "list", Native("top", ("top",)), "descending", LIMIT, fallback="Largest",
-        usage="mr.top_k('column', 10)"),
+        f"{_LISTS}.TopK",
+        "ordered",
+        "list",
+        Native("top", ("top",)),
+        "descending",
+        LIMIT,
+        fallback="Largest",
+        usage="mr.top_k('column', 10)",
+    ),
     "collect": Definition(
-        f"{_LISTS}.Collect", "scalar", "list", Native("all", series="input"), "pickled", is_order_sensitive=True),
-}  # fmt: skip
+        f"{_LISTS}.Collect", "scalar", "list", Native("all", series="input"), "pickled", is_order_sensitive=True
+    ),
+}
 
 
 def identify(aggregate: object) -> tuple[str, str] | None:
@@ -168,10 +223,11 @@ def identify(aggregate: object) -> tuple[str, str] | None:
     """
     class_name = f"{type(aggregate).__module__}.{type(aggregate).__qualname__}"
     matches = [
-        name for name, one in AGGREGATES.items()
+        name
+        for name, one in AGGREGATES.items()
         if class_name == one.class_name
         and all(type(value)(getattr(aggregate, option)) == value for option, value in one.options.items())
-    ]  # fmt: skip
+    ]
     if not matches:
         return None
     name = max(matches, key=lambda name: len(AGGREGATES[name].options))

@@ -78,9 +78,14 @@ class Quantile(Several):
     nearest = False
 
     def __init__(
-        self, column: Any = None, quantile: float | None = None, *, interpolate: bool = False,
-        approx: bool = False, nearest: bool = False,
-    ) -> None:  # fmt: skip
+        self,
+        column: Any = None,
+        quantile: float | None = None,
+        *,
+        interpolate: bool = False,
+        approx: bool = False,
+        nearest: bool = False,
+    ) -> None:
         if quantile is None and not isinstance(column, str):
             column, quantile = None, column
         if isinstance(quantile, bool) or not isinstance(quantile, int | float) or not 0 <= quantile <= 1:

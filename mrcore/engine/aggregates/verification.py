@@ -101,17 +101,19 @@ def _check_combine(shuffle: Shuffle, key: Any, some: list[Any], ctx: Context) ->
         apart = reduced(combined(some[:cut]) + combined(some[cut:]))
         if not _same(whole, apart, exact=True):
             raise _broken(
-                "combine() is not associative", key,
+                "combine() is not associative",
+                key,
                 f"the values {_show(some)} give {_show(whole)} at once, but {_show(some[:cut])} and "
                 f"{_show(some[cut:])} combined separately give {_show(apart)}",
-            )  # fmt: skip
+            )
     once = combined(some)
     if not _same(whole, twice := reduced(once), exact=True):
         raise _broken(
-            "combine() is not associative", key,
+            "combine() is not associative",
+            key,
             f"the values {_show(some)} give {_show(whole)}, but its own output for them, {_show(once)}, gives "
             f"{_show(twice)}",
-        )  # fmt: skip
+        )
 
 
 def _check_aggregate(aggregate: Aggregate | Reduce, key: Any, some: list[Any]) -> None:
@@ -129,39 +131,48 @@ def _check_aggregate(aggregate: Aggregate | Reduce, key: Any, some: list[Any]) -
         apart = end(merge(a, b))
         if not _same(whole, apart, exact=aggregate.exact):
             raise _broken(
-                "the aggregate is not associative", key,
+                "the aggregate is not associative",
+                key,
                 f"the values {_show(some)} give {_show(whole)} at once, but {_show(some[:cut])} and "
                 f"{_show(some[cut:])} merge to {_show(apart)}",
-            )  # fmt: skip
+            )
         if aggregate.commutative and not _same(apart, turned := end(merge(b, a)), exact=aggregate.exact):
             raise _broken(
-                "the aggregate is not commutative", key,
+                "the aggregate is not commutative",
+                key,
                 f"{_show(a)} and {_show(b)} merge to {_show(apart)}, but in reverse order to {_show(turned)}",
-            )  # fmt: skip
+            )
     if len(some) > 2:
         _check_one_by_one(aggregate, key, some, whole, end, merge, [state([value]) for value in some])
     if aggregate.idempotent and not _same(end(merge(state(some), state(some))), whole, exact=aggregate.exact):
         raise _broken(
-            "the aggregate is not idempotent", key,
+            "the aggregate is not idempotent",
+            key,
             f"{_show(state(some))} merged with itself gives {_show(end(merge(state(some), state(some))))}, but alone "
             f"it gives {_show(whole)}",
-        )  # fmt: skip
+        )
 
 
 def _check_one_by_one(
-    aggregate: Aggregate | Reduce, key: Any, some: list[Any], whole: Any, end: Callable[[Any], Any],
-    merge: Callable[[Any, Any], Any], states: list[Any],
-) -> None:  # fmt: skip
+    aggregate: Aggregate | Reduce,
+    key: Any,
+    some: list[Any],
+    whole: Any,
+    end: Callable[[Any], Any],
+    merge: Callable[[Any, Any], Any],
+    states: list[Any],
+) -> None:
     """Tests the states of single values, merged from the first on, as a reduce task does, and from the last on."""
     first_on = functools.reduce(merge, states)
     last_on = functools.reduce(lambda later, state: merge(state, later), reversed(states))
     for order, merged in (("first", first_on), ("last", last_on)):
         if not _same(whole, apart := end(merged), exact=aggregate.exact):
             raise _broken(
-                "the aggregate is not associative", key,
+                "the aggregate is not associative",
+                key,
                 f"the values {_show(some)} give {_show(whole)} at once, but merged one by one from the {order} they "
                 f"give {_show(apart)}",
-            )  # fmt: skip
+            )
 
 
 def _same(a: Any, b: Any, *, exact: bool) -> bool:

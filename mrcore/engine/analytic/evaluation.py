@@ -61,10 +61,17 @@ def _compute(function: WindowFunction, partitions: Partitions, order: RowOrder, 
     inputs = {name: order.arranged(arrays[name]) if order.moves_rows else arrays[name] for name in function.inputs}
     try:
         results = evaluate(
-            partitions, function.function, inputs.get(function.argument), size=function.size,
-            min_count=function.min_count, is_reversed=function.is_reversed, is_wide=function.is_wide,
-            times=inputs.get(function.times), frame_starts=inputs.get(function.frame_starts), closed=function.closed,
-        )  # fmt: skip
+            partitions,
+            function.function,
+            inputs.get(function.argument),
+            size=function.size,
+            min_count=function.min_count,
+            is_reversed=function.is_reversed,
+            is_wide=function.is_wide,
+            times=inputs.get(function.times),
+            frame_starts=inputs.get(function.frame_starts),
+            closed=function.closed,
+        )
     except OverflowError:
         limit = "38 digits" if function.is_wide else "int64 range"
         raise UserCodeError(f"{function.name} is out of {limit}: convert its values with cast(float) first") from None
@@ -92,10 +99,15 @@ def build_join(
         return AsofJoin(RowOrder(partitions, (), _local_rows(workspace)), keys, reader)
     times = arrays[asof.right_on]
     return AsofJoin(
-        RowOrder(partitions, [(times, False, False)], _local_rows(workspace)), keys, reader, times,
-        time_column=names.index(asof.left_on), strategy=asof.strategy, allows_equal=asof.allows_equal,
+        RowOrder(partitions, [(times, False, False)], _local_rows(workspace)),
+        keys,
+        reader,
+        times,
+        time_column=names.index(asof.left_on),
+        strategy=asof.strategy,
+        allows_equal=asof.allows_equal,
         tolerance=asof.tolerance,
-    )  # fmt: skip
+    )
 
 
 def _load(

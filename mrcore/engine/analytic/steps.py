@@ -90,9 +90,12 @@ class Over(msgspec.Struct, frozen=True, array_like=True, tag="over"):
     def results(self, columns: Sequence[Column], right_columns: Sequence[Column] = ()) -> tuple[Column, ...]:
         """Returns the columns that it adds to rows of these."""
         types = {column.name: column.type for column in columns}
-        return tuple([
-            Column(function.name, function.result_type(types.get(function.argument, ""))) for function in self.functions
-        ])  # fmt: skip
+        return tuple(
+            [
+                Column(function.name, function.result_type(types.get(function.argument, "")))
+                for function in self.functions
+            ]
+        )
 
     def __str__(self) -> str:
         return f"over({', '.join(self.partition_by)}): {', '.join([function.name for function in self.functions])}"

@@ -123,9 +123,17 @@ class _Task:
             for batch in self._whole_rows():
                 part.add(batch)
         return TaskResult(
-            spec.task, self._env.output, 0, part.size, part.rows, part.rows, part.check, memory=self._workspace.peak,
-            payload=part.payload, raw_bytes=part.raw_bytes,
-        )  # fmt: skip
+            spec.task,
+            self._env.output,
+            0,
+            part.size,
+            part.rows,
+            part.rows,
+            part.check,
+            memory=self._workspace.peak,
+            payload=part.payload,
+            raw_bytes=part.raw_bytes,
+        )
 
     # ---- computing
 
@@ -248,16 +256,27 @@ class _Task:
         target = self._spec.target
         assert isinstance(target, ShuffleWrite)
         return RunWriter(
-            self._env.output, target.partitions, kind="values", sync=self._spec.sync, disk=self._env.disk,
+            self._env.output,
+            target.partitions,
+            kind="values",
+            sync=self._spec.sync,
+            disk=self._env.disk,
             compress=target.compress,
-        )  # fmt: skip
+        )
 
     def _shuffled(self, run: RunWriter, blocks: BlockWriter) -> TaskResult:
         rows = sum(blocks.sizes)
         return TaskResult(
-            self._spec.task, self._env.output, 0, run.size, rows, rows, run.check, memory=self._workspace.peak,
+            self._spec.task,
+            self._env.output,
+            0,
+            run.size,
+            rows,
+            rows,
+            run.check,
+            memory=self._workspace.peak,
             sizes=tuple(blocks.sizes),
-        )  # fmt: skip
+        )
 
 
 def _map_file(size: int, env: TaskEnv, cleanup: contextlib.ExitStack) -> mmap.mmap:

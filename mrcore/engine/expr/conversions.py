@@ -29,10 +29,11 @@ _FAILURES = {
     "math.narrow": (_NOT_CONVERTED, "are not in the range {} to {} became null", "cast to a wider type"),
     # A cast that uses this one takes the original value in place of the null.
     "math.in_range": (
-        "values_out_of_range", "are not in the range {} to {} are kept as 64-bit ints",
+        "values_out_of_range",
+        "are not in the range {} to {} are kept as 64-bit ints",
         "cast(..., strict=True) fails on them, and cast(..., narrow=True) makes them null",
     ),
-}  # fmt: skip
+}
 CONVERSIONS = frozenset(_FAILURES)
 """The operations that give null for some values of their first argument."""
 

@@ -28,8 +28,12 @@ if TYPE_CHECKING:
 
 _OUT_OF_RANGE = "is out of range, or its result: times have the years 1 to 9999, and ints 64 bits: filter such rows out"
 _TYPES: dict[type, str] = {
-    datetime.datetime: "timestamp", datetime.date: "date", str: "string", int: "int", float: "float"
-}  # fmt: skip
+    datetime.datetime: "timestamp",
+    datetime.date: "date",
+    str: "string",
+    int: "int",
+    float: "float",
+}
 _MICROSECOND = datetime.timedelta(microseconds=1)
 _TRUNCATED = Kind("times_cut", "nanoseconds of durations are truncated", "only copies keep them")
 _ISO = {"iso": "%F %T%.6f", "iso:strict": "%FT%T%.6f"}
@@ -241,11 +245,14 @@ OPERATIONS |= {
     "from_microseconds": Operation(("any",), "json", _from_microseconds, native=False, may_fail=True),
     # With known types, these become other operations; see mrcore.plan.logical_types.
     "in_zone": Operation(
-        ("any", "any"), "timestamp", lambda time, _: expressions.OPERATIONS["to_timestamp"].compute(_plain(time)),
-        options=1, typed=_typed_in_zone,
+        ("any", "any"),
+        "timestamp",
+        lambda time, _: expressions.OPERATIONS["to_timestamp"].compute(_plain(time)),
+        options=1,
+        typed=_typed_in_zone,
     ),
     "days_as_seconds": Operation(("number",), "float", lambda days: days * 86_400.0, typed=_typed_days_as_seconds),
     "annotate": Operation(("any",) * 5, "any", lambda value, *_: value, options=4, typed=lambda _, given: given[0]),
     # mrcore.plan.time_zones replaces this one, which is replace_time_zone(None).
     "local_time": Operation(("any",), "timestamp", lambda time: time),
-}  # fmt: skip
+}

@@ -450,50 +450,54 @@ def _test_of_set(values: Lit) -> Callable[[Any], bool | None]:
 
 TIME_PARTS = ("year", "month", "day", "hour", "minute", "second")
 
-OPERATIONS = _Operations({
-    "add": Operation(("number", "number"), "number", _ranged(operator.add), "+"),
-    "subtract": Operation(("number", "number"), "number", _ranged(operator.sub), "-"),
-    "multiply": Operation(("number", "number"), "number", _ranged(operator.mul), "*"),
-    "divide": Operation(("float", "float"), "float", _of_divisor(operator.truediv), "/"),
-    "floor": Operation(("number", "number"), "number", _of_divisor(_floor), "//"),
-    "remainder": Operation(("number", "number"), "number", _of_divisor(_remainder), "%"),
-    "absolute": Operation(("number",), "number", _ranged(abs)),
-    "to_float": Operation(("plain",), "float", _to_float),
-    "equal": Operation(("same", "same"), "bool", _equal, "=="),
-    "less": Operation(("same", "same"), "bool", _less, "<"),
-    "and": Operation(("bool", "bool"), "bool", operator.and_, "&"),
-    "or": Operation(("bool", "bool"), "bool", operator.or_, "|"),
-    "not": Operation(("bool",), "bool", operator.not_),
-    "is_null": Operation(("any",), "bool", lambda value: value is None),
-    "choose": Operation(("bool", "same", "same"), "same", lambda condition, then, other: then if condition else other),
-    "length": Operation(("long",), "int", len),
-    "contains": Operation(("string", "string"), "bool", lambda text, part: part in text),
-    "starts_with": Operation(("string", "string"), "bool", str.startswith),
-    "ends_with": Operation(("string", "string"), "bool", str.endswith),
-    "like": Operation(("string", "string"), "bool", _is_like),
-    "part": Operation(("string", "int", "int"), "string", _part),
-    "to_date": Operation(("time",), "date", _time("date")),
-    "to_timestamp": Operation(("time",), "timestamp", _time("timestamp")),
-    **{f"parse_{kind}": Operation(("plain", "string"), kind, parser_of(kind)) for kind in TIMES},
-    "days_after": Operation(("date", "int"), "date", _days_after, "+"),
-    "days_between": Operation(("date", "date"), "int", lambda a, b: (a - b).days, "-"),
-    "seconds_between": Operation(("timestamp", "timestamp"), "float", _seconds_between, "-"),
-    **{name: Operation(("time",), "int", _part_of_time(name)) for name in TIME_PARTS},
-    "split_part": Operation(("string", "string", "int"), "string", _split_part),
-    "extract": Operation(("string", "string", "int"), "string", _extract, native=False),
-    "strip": Operation(("string",), "string", lambda text: text.strip(" \t\n\v\f\r")),
-    "lower": Operation(("string",), "string", lambda text: change_case(text, False)),
-    "upper": Operation(("string",), "string", lambda text: change_case(text, True)),
-    "replace": Operation(
-        ("string", "string", "string"), "string", lambda text, old, new: text.replace(old, new) if old else text
-    ),
-    "to_text": Operation(("same",), "string", _to_text),
-    "to_binary": Operation(("string",), "binary", str.encode),
-    "to_int": Operation(("plain",), "int", _to_int),
-    "round": Operation(("number", "int"), "number", _round),
-    **{name: Operation(*about, native=False) for name, about in json_values.OPERATIONS.items()},
-    WIDEN: Operation(("any", "string"), "any", widen, native=False),
-})  # fmt: skip
+OPERATIONS = _Operations(
+    {
+        "add": Operation(("number", "number"), "number", _ranged(operator.add), "+"),
+        "subtract": Operation(("number", "number"), "number", _ranged(operator.sub), "-"),
+        "multiply": Operation(("number", "number"), "number", _ranged(operator.mul), "*"),
+        "divide": Operation(("float", "float"), "float", _of_divisor(operator.truediv), "/"),
+        "floor": Operation(("number", "number"), "number", _of_divisor(_floor), "//"),
+        "remainder": Operation(("number", "number"), "number", _of_divisor(_remainder), "%"),
+        "absolute": Operation(("number",), "number", _ranged(abs)),
+        "to_float": Operation(("plain",), "float", _to_float),
+        "equal": Operation(("same", "same"), "bool", _equal, "=="),
+        "less": Operation(("same", "same"), "bool", _less, "<"),
+        "and": Operation(("bool", "bool"), "bool", operator.and_, "&"),
+        "or": Operation(("bool", "bool"), "bool", operator.or_, "|"),
+        "not": Operation(("bool",), "bool", operator.not_),
+        "is_null": Operation(("any",), "bool", lambda value: value is None),
+        "choose": Operation(
+            ("bool", "same", "same"), "same", lambda condition, then, other: then if condition else other
+        ),
+        "length": Operation(("long",), "int", len),
+        "contains": Operation(("string", "string"), "bool", lambda text, part: part in text),
+        "starts_with": Operation(("string", "string"), "bool", str.startswith),
+        "ends_with": Operation(("string", "string"), "bool", str.endswith),
+        "like": Operation(("string", "string"), "bool", _is_like),
+        "part": Operation(("string", "int", "int"), "string", _part),
+        "to_date": Operation(("time",), "date", _time("date")),
+        "to_timestamp": Operation(("time",), "timestamp", _time("timestamp")),
+        **{f"parse_{kind}": Operation(("plain", "string"), kind, parser_of(kind)) for kind in TIMES},
+        "days_after": Operation(("date", "int"), "date", _days_after, "+"),
+        "days_between": Operation(("date", "date"), "int", lambda a, b: (a - b).days, "-"),
+        "seconds_between": Operation(("timestamp", "timestamp"), "float", _seconds_between, "-"),
+        **{name: Operation(("time",), "int", _part_of_time(name)) for name in TIME_PARTS},
+        "split_part": Operation(("string", "string", "int"), "string", _split_part),
+        "extract": Operation(("string", "string", "int"), "string", _extract, native=False),
+        "strip": Operation(("string",), "string", lambda text: text.strip(" \t\n\v\f\r")),
+        "lower": Operation(("string",), "string", lambda text: change_case(text, False)),
+        "upper": Operation(("string",), "string", lambda text: change_case(text, True)),
+        "replace": Operation(
+            ("string", "string", "string"), "string", lambda text, old, new: text.replace(old, new) if old else text
+        ),
+        "to_text": Operation(("same",), "string", _to_text),
+        "to_binary": Operation(("string",), "binary", str.encode),
+        "to_int": Operation(("plain",), "int", _to_int),
+        "round": Operation(("number", "int"), "number", _round),
+        **{name: Operation(*about, native=False) for name, about in json_values.OPERATIONS.items()},
+        WIDEN: Operation(("any", "string"), "any", widen, native=False),
+    }
+)
 
 STRICT_PARSES = {"strict_int": "int", "strict_float": "float"}
 PARSES = {"parse_int": "int", "parse_float": "float", **STRICT_PARSES}
@@ -510,9 +514,16 @@ OPERATIONS |= {  # see mrcore.engine.expr.wide_types
 
 
 _UNWRITTEN = (  # operations that nobody has written, and that are shown as their first argument
-    *PARSES, ANNOTATE, "math.required", "math.addend", "str.to_bool", ON_CELLS, "cells.objects", "cells.to_bytes",
+    *PARSES,
+    ANNOTATE,
+    "math.required",
+    "math.addend",
+    "str.to_bool",
+    ON_CELLS,
+    "cells.objects",
+    "cells.to_bytes",
     "cells.from_bytes",
-)  # fmt: skip
+)
 
 
 def show(expression: Expression, most: int = SHOWN_MAX) -> str:
@@ -662,9 +673,7 @@ def function_of_call(expression: Call, functions: Sequence[Callable[[Any], Any]]
     if expression.operation in PARSES:
         return lambda row: _parsed(expression, functions[0](row))
     known = OPERATIONS[expression.operation]
-    special: dict[str, Callable[..., Any]] = {
-        "and": _and, "or": _or, "is_null": known.compute, "choose": _choose
-    }  # fmt: skip
+    special: dict[str, Callable[..., Any]] = {"and": _and, "or": _or, "is_null": known.compute, "choose": _choose}
     if expression.operation in special:
         chosen = special[expression.operation]
         return lambda row: chosen(*[function(row) for function in functions])
@@ -719,10 +728,11 @@ def _of_times(operation: str, a: Any, b: Any) -> Any:
 
 
 _OF_TIMES = {
-    ("add", datetime.date, int): "days_after", ("subtract", datetime.date, int): "days_after",
+    ("add", datetime.date, int): "days_after",
+    ("subtract", datetime.date, int): "days_after",
     ("subtract", datetime.date, datetime.date): "days_between",
     ("subtract", datetime.datetime, datetime.datetime): "seconds_between",
-}  # fmt: skip
+}
 
 
 def _and(a: bool | None, b: bool | None) -> bool | None:

@@ -32,9 +32,12 @@ def bind_call(call: Any) -> MatchFunction:
         template = [*[(key, at) for at, key in enumerate(keys)], (b"}", -1)]
         return MatchFunction(matcher_of(pattern, range(1, len(keys) + 1)), "object", template)
     result, groups, limit = {
-        "contains": ("contains", (), 1), "find": ("find", (0,), 1), "count_matches": ("count", (0,), -1),
-        "extract_all": ("list", (0,), -1), "split": ("split inclusive" if any(rest) else "split", (0,), -1),
-    }[name]  # fmt: skip
+        "contains": ("contains", (), 1),
+        "find": ("find", (0,), 1),
+        "count_matches": ("count", (0,), -1),
+        "extract_all": ("list", (0,), -1),
+        "split": ("split inclusive" if any(rest) else "split", (0,), -1),
+    }[name]
     return MatchFunction(matcher_of(pattern, groups, limit), result)
 
 

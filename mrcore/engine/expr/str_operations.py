@@ -1,4 +1,6 @@
-"""The operations ``str.*`` of expressions: their types, and what they mean. ``csrc/expr/mr_str.h`` computes the same.
+"""The operations ``str.*`` of expressions: their types, and what they mean.
+
+``csrc/expr/mr_str.h`` computes the same.
 """
 
 from __future__ import annotations

@@ -72,10 +72,14 @@ def _round(value: Decimal, places: Decimal) -> Decimal:
 
 
 ARITHMETIC: dict[str, Callable[..., Any]] = {
-    "add": _ranged(operator.add), "subtract": _ranged(operator.sub), "multiply": _ranged(operator.mul),
-    "absolute": _ranged(abs), "floor": _ranged(_floor), "round": _ranged(_round),
+    "add": _ranged(operator.add),
+    "subtract": _ranged(operator.sub),
+    "multiply": _ranged(operator.mul),
+    "absolute": _ranged(abs),
+    "floor": _ranged(_floor),
+    "round": _ranged(_round),
     "remainder": _ranged(lambda a, b: a - b * _floor(a, b) if b else None),
-}  # fmt: skip
+}
 """What these operations do if a value is wide."""
 
 

@@ -52,9 +52,12 @@ class FunctionColumns(RowMaker):
     calls_users = True
 
     def __init__(
-        self, made: tuple[tuple[str, Function | Expression], ...], keeps: bool, columns: tuple[Column, ...] | None,
+        self,
+        made: tuple[tuple[str, Function | Expression], ...],
+        keeps: bool,
+        columns: tuple[Column, ...] | None,
         inner: tuple[Column, ...] = (),
-    ) -> None:  # fmt: skip
+    ) -> None:
         self.made, self.keeps, self.columns, self.inner = made, keeps, columns, inner
         self._calls = [
             (name, one.of_copy if isinstance(one, Function) else function_of(one, value_of_column))

@@ -258,9 +258,12 @@ class RowOfGroup(Several):
     """
 
     def __init__(
-        self, by: tuple[str, ...], aggregates: tuple[RowAggregate, ...], shown: tuple[str, ...] = (),
+        self,
+        by: tuple[str, ...],
+        aggregates: tuple[RowAggregate, ...],
+        shown: tuple[str, ...] = (),
         wide: tuple[str, ...] = (),
-    ) -> None:  # fmt: skip
+    ) -> None:
         self.by, self.aggregates, self.shown, self.wide = by, aggregates, shown, wide
         self._makers = [one.definition.in_python(one.argument) for one in aggregates]
         self._keeps_values = any(one.needs_series for one in aggregates if "approx" not in one.definition.options)

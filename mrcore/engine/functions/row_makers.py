@@ -245,7 +245,12 @@ def _taker_of(kind: str) -> tuple[type, Callable[[Any], Any]]:
 
 
 _TAKES: dict[str, tuple[type, Callable[[Any], Any]]] = {
-    "string": (str, _text), "int": (int, _whole), "float": (float, _real), "bool": (bool, _truth),
-    "date": (datetime.date, _refuse), "timestamp": (object, _time), "json": (object, lambda value: value),
+    "string": (str, _text),
+    "int": (int, _whole),
+    "float": (float, _real),
+    "bool": (bool, _truth),
+    "date": (datetime.date, _refuse),
+    "timestamp": (object, _time),
+    "json": (object, lambda value: value),
     "binary": (bytes, _bytes),
-}  # fmt: skip
+}

@@ -108,11 +108,13 @@ class _Part:
         argument = self.columns[1].name if wanted.definition.takes_two_columns else wanted.argument
         self.aggregates = [
             RowAggregate(
-                f"{HIDDEN}result {name}.{at}", function or wanted.function, self.columns[column].name if types else "",
+                f"{HIDDEN}result {name}.{at}",
+                function or wanted.function,
+                self.columns[column].name if types else "",
                 "" if function else argument,
             )
             for at, (function, column) in enumerate(self.FUNCTIONS)
-        ]  # fmt: skip
+        ]
 
     def encode(self, row: Row, number: int) -> tuple[Any, ...]:
         name = self.wanted.column
@@ -245,9 +247,15 @@ class _Sketches(_Part):
 
 
 _ENCODINGS: dict[str, type[_Part]] = {
-    "presence": _Part, "pickled": _Pickled, "floats": _Floats, "numbers": _Numbers, "ascending": _Ordered,
-    "descending": _Ordered, "distinct": _Distinct, "sketches": _Sketches,
-}  # fmt: skip
+    "presence": _Part,
+    "pickled": _Pickled,
+    "floats": _Floats,
+    "numbers": _Numbers,
+    "ascending": _Ordered,
+    "descending": _Ordered,
+    "distinct": _Distinct,
+    "sketches": _Sketches,
+}
 
 
 def _loaded(collected: list[str]) -> list[Any]:

@@ -105,9 +105,17 @@ def _distribute(spec: TaskSpec, env: TaskEnv, work: KeyedTask, step: AnyKeyedSte
     if late := buffer.take_late():
         counters["rows_late"] = counters.get("rows_late", 0) + late
     return TaskResult(
-        spec.task, env.output, bytes_in, run.size, reader.rows - sound.skipped, reader.rows, run.check,
-        skipped=reader.skipped + sound.skipped, pruned=reader.pruned, counters=tuple(counters.items()),
-    )  # fmt: skip
+        spec.task,
+        env.output,
+        bytes_in,
+        run.size,
+        reader.rows - sound.skipped,
+        reader.rows,
+        run.check,
+        skipped=reader.skipped + sound.skipped,
+        pruned=reader.pruned,
+        counters=tuple(counters.items()),
+    )
 
 
 def _write_partitions(run: RunWriter, blocks: Iterable[bytes], memory: int) -> None:
@@ -155,9 +163,17 @@ def _evaluate(spec: TaskSpec, env: TaskEnv, work: KeyedTask, step: AnyKeyedStep,
             part.add(batch)
     calls = operator.calls.count if isinstance(operator, operators.Process) else part.rows
     return TaskResult(
-        spec.task, env.output, bytes_in, part.size, calls - skips.count, part.rows, part.check, payload=part.payload,
-        raw_bytes=part.raw_bytes, skipped=skips.count,
-    )  # fmt: skip
+        spec.task,
+        env.output,
+        bytes_in,
+        part.size,
+        calls - skips.count,
+        part.rows,
+        part.check,
+        payload=part.payload,
+        raw_bytes=part.raw_bytes,
+        skipped=skips.count,
+    )
 
 
 def _blocks_of(path: bytes, partition: int, env: TaskEnv) -> Iterator[bytes | memoryview]:

@@ -192,10 +192,21 @@ def _run_part(task: MapTask, target: PartWrite) -> TaskResult:
             bytes_in, records_in = _run_source(task, sink)
         output.finish()
     return TaskResult(
-        spec.task, env.output, bytes_in, part.size, records_in, output.records, part.check,
-        counters=task.ctx.counts(), types=sink.types, payload=sink.payload_bytes, skipped=task.skipped,
-        pruned=task.pruned, raw_bytes=part.raw_bytes, sizes=part.sizes,
-    )  # fmt: skip
+        spec.task,
+        env.output,
+        bytes_in,
+        part.size,
+        records_in,
+        output.records,
+        part.check,
+        counters=task.ctx.counts(),
+        types=sink.types,
+        payload=sink.payload_bytes,
+        skipped=task.skipped,
+        pruned=task.pruned,
+        raw_bytes=part.raw_bytes,
+        sizes=part.sizes,
+    )
 
 
 def _held_by_input(spec: TaskSpec) -> int:
@@ -217,9 +228,14 @@ def _run_pairs(task: MapTask, target: ShuffleWrite) -> TaskResult:
     scheme = scheme_of(task.program, target.partitions, spec.memory - _held_by_input(spec))
     store = env.take(PairStore, scheme)
     with RunWriter(
-        env.output, target.partitions, kind="values", sync=spec.sync, disk=env.disk, samples=target.samples,
+        env.output,
+        target.partitions,
+        kind="values",
+        sync=spec.sync,
+        disk=env.disk,
+        samples=target.samples,
         seed=spec.task,
-    ) as run:  # fmt: skip
+    ) as run:
         assert task.plan.reducer is not None
         keys = KeyCodec("", task.plan.reducer.order.descending)
         collector = Collector(store, task.program, task.ctx, run, task.where, keys=keys)
@@ -230,11 +246,23 @@ def _run_pairs(task: MapTask, target: ShuffleWrite) -> TaskResult:
     collector.close()
     env.give(store)
     return TaskResult(
-        spec.task, env.output, bytes_in, run.size, records_in, run.records, run.check, pairs,
-        collector.spills, memory=collector.memory_peak, key_type=collector.keys.type,
-        counters=task.ctx.counts(), skipped=task.skipped, pruned=task.pruned, raw_bytes=run.raw_bytes,
+        spec.task,
+        env.output,
+        bytes_in,
+        run.size,
+        records_in,
+        run.records,
+        run.check,
+        pairs,
+        collector.spills,
+        memory=collector.memory_peak,
+        key_type=collector.keys.type,
+        counters=task.ctx.counts(),
+        skipped=task.skipped,
+        pruned=task.pruned,
+        raw_bytes=run.raw_bytes,
         samples=run.samples,
-    )  # fmt: skip
+    )
 
 
 def _run_flat(task: MapTask, target: ShuffleWrite, shuffle: RowShuffle) -> TaskResult:
@@ -252,9 +280,15 @@ def _run_flat(task: MapTask, target: ShuffleWrite, shuffle: RowShuffle) -> TaskR
     top_bytes = min(TOP_BYTES, memory // 3) if shuffle.best else 0
     writer = env.take(BucketWriter, (target.partitions, memory - memory // 16 - top_bytes))
     run = _OwnRunWriter(
-        env.output, target.partitions, kind="buckets", sync=spec.sync, disk=env.disk, samples=target.samples,
-        seed=spec.task, compress=target.compress,
-    )  # fmt: skip
+        env.output,
+        target.partitions,
+        kind="buckets",
+        sync=spec.sync,
+        disk=env.disk,
+        samples=target.samples,
+        seed=spec.task,
+        compress=target.compress,
+    )
     with run:
         run.pid = os.getpid()
         writer.begin(run)
@@ -278,10 +312,23 @@ def _run_flat(task: MapTask, target: ShuffleWrite, shuffle: RowShuffle) -> TaskR
         writer.finish()
     env.give(writer)
     return TaskResult(
-        spec.task, env.output, bytes_in, run.size, records_in, run.records, run.check, run.records, writer.spills,
-        memory=writer.memory_peak, key_type="b" if run.records else "", counters=task.ctx.counts(),
-        skipped=task.skipped, pruned=task.pruned, raw_bytes=run.raw_bytes, samples=run.samples,
-    )  # fmt: skip
+        spec.task,
+        env.output,
+        bytes_in,
+        run.size,
+        records_in,
+        run.records,
+        run.check,
+        run.records,
+        writer.spills,
+        memory=writer.memory_peak,
+        key_type="b" if run.records else "",
+        counters=task.ctx.counts(),
+        skipped=task.skipped,
+        pruned=task.pruned,
+        raw_bytes=run.raw_bytes,
+        samples=run.samples,
+    )
 
 
 def _tables(task: MapTask, doing: RowPairing | RowWriting) -> Sequence[LookupTable]:
@@ -348,8 +395,11 @@ def _run_partition(task: MapTask, teardown_index: int, sink: Sink) -> tuple[int,
     native_count = 0 if task.plan.feeding is None else len(task.plan.feeding.steps)  # which the scan takes
     scan = ScanThread(
         lambda: _scan(task, program._replace(steps=program.steps[:native_count]), scan.elements),
-        task.env.progress, task.ctx, task.page.cell, task.first_offset,
-    )  # fmt: skip
+        task.env.progress,
+        task.ctx,
+        task.page.cell,
+        task.first_offset,
+    )
     # The scan changes its environment, which has to be a copy because a blocked read may outlast the task.
     task.env = copy.copy(task.env)
     task.env.progress = scan.pause

@@ -89,11 +89,23 @@ def write_rows(
         report(PYTHON_ROWS, records.records)
     merging = records.merging
     return TaskResult(
-        spec.task, path or env.output, merging.bytes_in, part.size, records.records, output.records, part.check,
-        passes=merging.passes, merged_bytes=merging.merged_bytes, memory=merging.memory_peak,
-        counters=ctx.counts(), types=output.sink.types, payload=output.sink.payload_bytes,
-        skipped=skipped, samples=part.samples, raw_bytes=part.raw_bytes,
-    )  # fmt: skip
+        spec.task,
+        path or env.output,
+        merging.bytes_in,
+        part.size,
+        records.records,
+        output.records,
+        part.check,
+        passes=merging.passes,
+        merged_bytes=merging.merged_bytes,
+        memory=merging.memory_peak,
+        counters=ctx.counts(),
+        types=output.sink.types,
+        payload=output.sink.payload_bytes,
+        skipped=skipped,
+        samples=part.samples,
+        raw_bytes=part.raw_bytes,
+    )
 
 
 def _teardown_of(plan: TaskPlan, env: TaskEnv) -> contextlib.AbstractContextManager[Callable[[Context], Any] | None]:
@@ -175,9 +187,17 @@ def _rereads_groups(plan: TaskPlan) -> bool:
 
 
 def _reducer(
-    spec: TaskSpec, program: Program, grouping: GroupPairs, ctx: Context, env: TaskEnv, records: ProgramInput,
-    chain: Chain, output: PythonOutput, page: RecordPage, calls: Calls | None,
-) -> Reducer:  # fmt: skip
+    spec: TaskSpec,
+    program: Program,
+    grouping: GroupPairs,
+    ctx: Context,
+    env: TaskEnv,
+    records: ProgramInput,
+    chain: Chain,
+    output: PythonOutput,
+    page: RecordPage,
+    calls: Calls | None,
+) -> Reducer:
     """Returns what makes the groups of the records, and passes them to the chain."""
     shuffle = program.shuffle if isinstance(program.shuffle, Shuffle) else Shuffle()
     assert isinstance(spec.source, RunSource)
@@ -189,11 +209,21 @@ def _reducer(
     fields = grouping.order.grouping_fields
     make = functools.partial(GroupingReducer, fields) if fields and grouping.reduce is not None else Reducer
     return make(
-        records.pairs(), KeyCodec(spec.source.key_type, grouping.order.descending), values, chain, output.sink,
-        prefix=PREFIX_BYTES if shuffle.place is not None else 0, orders_by_prefix=not fields, check=check,
+        records.pairs(),
+        KeyCodec(spec.source.key_type, grouping.order.descending),
+        values,
+        chain,
+        output.sink,
+        prefix=PREFIX_BYTES if shuffle.place is not None else 0,
+        orders_by_prefix=not fields,
+        check=check,
         fold=None if aggregate is None else folder_of(aggregate, values) or aggregate.result,
-        reduce=unwrap(grouping.reduce), ctx=ctx, each=shuffle.each, page=page.name,
-        calls=calls, held_bytes_max=0 if calls is None or fields else records.group_bytes_max,
+        reduce=unwrap(grouping.reduce),
+        ctx=ctx,
+        each=shuffle.each,
+        page=page.name,
+        calls=calls,
+        held_bytes_max=0 if calls is None or fields else records.group_bytes_max,
         on_second_loop=report_second_loop,
         skip=frozenset(name for name, partition in env.skip if partition == spec.task) or None,
-    )  # fmt: skip
+    )

@@ -155,7 +155,8 @@ class RowPart(Part):
     _parser: CsvPieces | None = None
 
     def write(self, data: bytes | memoryview) -> None:
-        """Appends rows of CSV, as :func:`mrcore.formats.csv.csv_header.encode_row` writes them, in pieces of any size.
+        """Appends rows of CSV, as :func:`mrcore.formats.csv.csv_header.encode_row` writes them, in pieces of any
+        size.
         """
         if self._parser is None:
             from mrcore.engine.scan.csv_pieces import CsvPieces

@@ -1,4 +1,6 @@
-"""Writes a part that consists of several files. Its own file is their list (:mod:`mrcore.storage.outputs.part_list`).
+"""Writes a part that consists of several files.
+
+Its own file is their list (:mod:`mrcore.storage.outputs.part_list`).
 """
 
 from __future__ import annotations

@@ -12,10 +12,17 @@ class RunPart(Part):
     _file: RunWriter
 
     def _open(self) -> None:
-        self._file = self._opened.enter_context(RunWriter(
-            self.path, 1, kind="values", sync=self._sync, disk=self._disk, samples=self.target.samples,
-            seed=self.target.seed,
-        ))  # fmt: skip
+        self._file = self._opened.enter_context(
+            RunWriter(
+                self.path,
+                1,
+                kind="values",
+                sync=self._sync,
+                disk=self._disk,
+                samples=self.target.samples,
+                seed=self.target.seed,
+            )
+        )
         self._file.begin()
 
     def write(self, data: bytes | memoryview) -> None:

@@ -58,10 +58,14 @@ class PipeThrough:
         env = ctx.env
         assert env is not None and ctx.spec is not None
         command = Command(
-            "the command of pipe_through()", _with_data_files(self.words), _REMEDIES, ctx.spec.memory // _LINE_SHARE,
+            "the command of pipe_through()",
+            _with_data_files(self.words),
+            _REMEDIES,
+            ctx.spec.memory // _LINE_SHARE,
             variables={os.fsencode(name): os.fsencode(value) for name, value in self.env.items()},
-            timeout_s=self.timeout_s, checks_status=self.check,
-        )  # fmt: skip
+            timeout_s=self.timeout_s,
+            checks_status=self.check,
+        )
         with Program(command, ProgramLog(ctx), f"{ctx.phase} task {ctx.task}", lambda: env.progress(0)) as program:
             for text in _texts(itertools.chain(firsts, elements)):
                 for lines in program.feed(text):

@@ -157,9 +157,14 @@ class Program:
 
         def start(words: Sequence[bytes], executable: bytes) -> None:
             self._process = subprocess.Popen(
-                words, executable=executable, stdin=stdin, stdout=stdout, stderr=stderr, cwd=command.folder,
+                words,
+                executable=executable,
+                stdin=stdin,
+                stdout=stdout,
+                stderr=stderr,
+                cwd=command.folder,
                 env=variables,
-            )  # fmt: skip
+            )
 
         path = command.executable or find_program(command.words[0])
         if path is None:

@@ -32,9 +32,10 @@ _GROUP_CHARS_MAX = 128  # Hadoop cuts names so
 _NAME_CHARS_MAX = 64
 _COUNTER = re.compile(rb"counter:[\0- ]*([^,]*),([^,]*),([-+]?[0-9]{1,19}),*[\0- ]*")
 _MALFORMED = Kind(
-    "reports_malformed", "lines of standard error that are no valid counter or status were ignored",
+    "reports_malformed",
+    "lines of standard error that are no valid counter or status were ignored",
     "write reporter:counter:GROUP,NAME,AMOUNT or reporter:status:TEXT",
-)  # fmt: skip
+)
 
 
 class ProgramLog:

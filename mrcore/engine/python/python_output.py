@@ -40,9 +40,15 @@ class PythonOutput:
 
             literal = literals.literal
         self.sink = Output(
-            self._write, ValueCodec(dumps, loads), columns=columns,
-            keyed=part.target.kind == "run", literal=literal, limit=self._limit, enough=Enough, types=types,
-        )  # fmt: skip
+            self._write,
+            ValueCodec(dumps, loads),
+            columns=columns,
+            keyed=part.target.kind == "run",
+            literal=literal,
+            limit=self._limit,
+            enough=Enough,
+            types=types,
+        )
 
     @property
     def records(self) -> int:

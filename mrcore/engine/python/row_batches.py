@@ -65,9 +65,15 @@ class RowBatches:
     """
 
     def __init__(
-        self, code: BatchFunction, chain: Chain, taker: RowTaker | None, source: RowSource | None, cell: memoryview,
-        ctx: Context | None = None, progress: RecordProgress | None = None,
-    ) -> None:  # fmt: skip
+        self,
+        code: BatchFunction,
+        chain: Chain,
+        taker: RowTaker | None,
+        source: RowSource | None,
+        cell: memoryview,
+        ctx: Context | None = None,
+        progress: RecordProgress | None = None,
+    ) -> None:
         self._code, self._taker, self._cell = code, taker, cell
         self._ctx = ctx if source and source.whole and isinstance(source.form, JsonLines) else None
         self._progress = progress

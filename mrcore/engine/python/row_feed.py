@@ -44,9 +44,14 @@ class RowFeed:
     """
 
     def __init__(
-        self, feeding: RowFeeding, source: RowSource, chain: Chain, rest: Chain, cell: memoryview,
+        self,
+        feeding: RowFeeding,
+        source: RowSource,
+        chain: Chain,
+        rest: Chain,
+        cell: memoryview,
         progress: RecordProgress,
-    ) -> None:  # fmt: skip
+    ) -> None:
         outer = source.columns[: len(source.columns) - len(feeding.inner)]
         columns, steps, inner = (*outer, *feeding.inner), feeding.steps, [one.name for one in feeding.inner]
         self._columns, self._steps = columns, steps

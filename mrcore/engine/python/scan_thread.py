@@ -41,9 +41,13 @@ class ScanThread:
     """
 
     def __init__(
-        self, scan: Callable[[], tuple[int, int]], progress: Callable[[int], None], ctx: Context, cell: memoryview,
+        self,
+        scan: Callable[[], tuple[int, int]],
+        progress: Callable[[int], None],
+        ctx: Context,
+        cell: memoryview,
         first_offset: int,
-    ) -> None:  # fmt: skip
+    ) -> None:
         self.elements = ScanBuffer(cell, self.pause, self._resume)
         self._scan = scan
         self._progress = progress

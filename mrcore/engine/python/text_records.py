@@ -74,9 +74,7 @@ def _run_span(task: MapTask, feed: TextFeed, keys: KeyFeed, span: Span, source: 
     return size
 
 
-def record_feed(
-    program: Program, keys: KeyExtraction, chain: Chain, cell: memoryview | None = None
-) -> TextFeed:  # fmt: skip
+def record_feed(program: Program, keys: KeyExtraction, chain: Chain, cell: memoryview | None = None) -> TextFeed:
     """Returns what runs the keys of a text through a chain, one by one or in batches.
 
     Args:

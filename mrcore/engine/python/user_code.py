@@ -66,9 +66,12 @@ class UserErrors:
     __slots__ = ("_memory", "_position", "_record", "_where")
 
     def __init__(
-        self, where: Callable[[], str], memory: int = 0, record: Callable[[], Record | None] = no_record,
+        self,
+        where: Callable[[], str],
+        memory: int = 0,
+        record: Callable[[], Record | None] = no_record,
         position: Callable[[], str] | None = None,
-    ) -> None:  # fmt: skip
+    ) -> None:
         self._where, self._memory, self._record, self._position = where, memory, record, position or where
 
     def __enter__(self) -> None:
@@ -231,9 +234,12 @@ def _traceback_of(error: BaseException) -> TracebackType | None:
 
 
 def _wrapped(
-    error: BaseException, what: str, where: Callable[[], str], record: Callable[[], Record | None],
+    error: BaseException,
+    what: str,
+    where: Callable[[], str],
+    record: Callable[[], Record | None],
     remedy: str = "see its traceback",
-) -> UserCodeError:  # fmt: skip
+) -> UserCodeError:
     wrapped = UserCodeError(f"{what}: {where()}: {remedy}")
     wrapped.record = record()
     wrapped.user_traceback = user_traceback(error)

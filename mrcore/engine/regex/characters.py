@@ -30,12 +30,24 @@ def is_word(character: str) -> bool:
 
 PERL: dict[str, Test] = {"d": str.isdecimal, "s": re.compile(r"[^\S\x1c-\x1f]").match, "w": is_word}
 POSIX: dict[str, Test] = {
-    name: re.compile(f"[{members}]").match for name, members in {
-        "alnum": "0-9A-Za-z", "alpha": "A-Za-z", "ascii": r"\0-\x7f", "blank": r" \t", "cntrl": r"\0-\x1f\x7f",
-        "digit": "0-9", "graph": "!-~", "lower": "a-z", "print": " -~", "punct": re.escape(string.punctuation),
-        "space": r" \t-\r", "upper": "A-Z", "word": "0-9A-Za-z_", "xdigit": "0-9A-Fa-f",
+    name: re.compile(f"[{members}]").match
+    for name, members in {
+        "alnum": "0-9A-Za-z",
+        "alpha": "A-Za-z",
+        "ascii": r"\0-\x7f",
+        "blank": r" \t",
+        "cntrl": r"\0-\x1f\x7f",
+        "digit": "0-9",
+        "graph": "!-~",
+        "lower": "a-z",
+        "print": " -~",
+        "punct": re.escape(string.punctuation),
+        "space": r" \t-\r",
+        "upper": "A-Z",
+        "word": "0-9A-Za-z_",
+        "xdigit": "0-9A-Fa-f",
     }.items()
-}  # fmt: skip
+}
 
 
 def of_property(name: str) -> Test | None:

@@ -57,9 +57,7 @@ def matcher_of(text: str, groups: Sequence[int], limit: int = 1, *, is_python: b
     return Matcher(Search(pattern, tuple(groups), limit))
 
 
-def spans_in(
-    value: str, text: str, groups: tuple[int, ...], limit: int = 1
-) -> tuple[bytes, list[list[slice | None]]]:  # fmt: skip
+def spans_in(value: str, text: str, groups: tuple[int, ...], limit: int = 1) -> tuple[bytes, list[list[slice | None]]]:
     """Returns a value in UTF-8, and for each match of a pattern of Polars, where the groups are in that."""
     data = value.encode(errors="surrogatepass")
     return data, _kept_matcher(threading.get_ident(), text, groups, limit).spans(data)
@@ -191,10 +189,13 @@ class Search:
     def _flags(self, leaves: frozenset[int], *, is_line_end: bool) -> int:
         # The length of a run is irrelevant if only * and + take its characters, and none of them stops inside it.
         runs = not (
-            is_line_end or r"\B" in self._pattern.anchors or (not self.shortest and self.limit != 1)
-            or leaves & self._counted or leaves & self._lazy & self._edges.last
+            is_line_end
+            or r"\B" in self._pattern.anchors
+            or (not self.shortest and self.limit != 1)
+            or leaves & self._counted
+            or leaves & self._lazy & self._edges.last
             or any(leaves & before and leaves & after for before, after in self._next)
-        )  # fmt: skip
+        )
         if not self.shortest:  # it matches anywhere
             return BEGINS | RUNS * runs
         ends = not leaves and not (is_line_end and "$" in self._pattern.anchors)  # which must see if more text follows

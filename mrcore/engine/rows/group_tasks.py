@@ -94,11 +94,22 @@ def run_group_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
             cast("GroupDistributor", grouper).add_count(cast("ParquetReader", reader).filtered)
         grouper.finish()
     result = TaskResult(
-        spec.task, env.output, bytes_in, run.size, reader.rows - sound.skipped, run.records,
-        run.check, spills=grouper.spills, memory=grouper.memory_peak, skipped=reader.skipped + sound.skipped,
-        row_ranges=tuple(reader.ranges), doubt=doubt, pruned=reader.pruned, counters=pipeline.counters(),
+        spec.task,
+        env.output,
+        bytes_in,
+        run.size,
+        reader.rows - sound.skipped,
+        run.records,
+        run.check,
+        spills=grouper.spills,
+        memory=grouper.memory_peak,
+        skipped=reader.skipped + sound.skipped,
+        row_ranges=tuple(reader.ranges),
+        doubt=doubt,
+        pruned=reader.pruned,
+        counters=pipeline.counters(),
         samples=run.samples,
-    )  # fmt: skip
+    )
     env.give(grouper)
     return result
 
@@ -116,9 +127,15 @@ def open_runs(spec: TaskSpec, env: TaskEnv, scheme: GroupScheme) -> RunWriter:
     assert isinstance(target, ShuffleWrite)
     kind = "buckets" if is_distributed(scheme.grouping, scheme.windows) else "states"
     return RunWriter(
-        env.output, scheme.partitions, kind=kind, sync=spec.sync, disk=env.disk, samples=target.samples,
-        seed=spec.task, compress=target.compress,
-    )  # fmt: skip
+        env.output,
+        scheme.partitions,
+        kind=kind,
+        sync=spec.sync,
+        disk=env.disk,
+        samples=target.samples,
+        seed=spec.task,
+        compress=target.compress,
+    )
 
 
 def run_group_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
@@ -147,10 +164,14 @@ def run_group_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
             selection = Selection(memory // SELECTION_SHARE, stack.enter_context(contextlib.closing(spilled)))
             memory = max(MERGE_LEAST, memory - memory // SELECTION_SHARE)
         reader = GroupReader(
-            keys, states, layout.results, apart=bool(layout.series), text_max=list_max,
+            keys,
+            states,
+            layout.results,
+            apart=bool(layout.series),
+            text_max=list_max,
             names=target.form == "typed lines" or target.table is not None or target.columns is not None,
             selection=selection,
-        )  # fmt: skip
+        )
         merging = stack.enter_context(open_merge(spec, env, memory, kind, states))
         merge, blocks = _sorted_groups(merging, states, folded=target.form == "records")
         with open_part(env.output, target, sync=spec.sync, disk=env.disk) as part:
@@ -166,15 +187,24 @@ def run_group_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
                     batches = first_groups(batches, grouping.results, operator.first, top_bytes)
                 rows = write_groups(part, batches, grouping, list_max, operator.projections)
     return TaskResult(
-        spec.task, env.output, merging.bytes_in, part.size, merge.records_in, rows,
-        part.check, passes=merging.passes, merged_bytes=merging.merged_bytes, memory=merging.memory_peak,
-        payload=part.payload, raw_bytes=part.raw_bytes,
-    )  # fmt: skip
+        spec.task,
+        env.output,
+        merging.bytes_in,
+        part.size,
+        merge.records_in,
+        rows,
+        part.check,
+        passes=merging.passes,
+        merged_bytes=merging.merged_bytes,
+        memory=merging.memory_peak,
+        payload=part.payload,
+        raw_bytes=part.raw_bytes,
+    )
 
 
 def _sorted_groups(
     merging: Merging, states: States, *, folded: bool
-) -> tuple[Merge | BucketReader, Iterable[memoryview]]:  # fmt: skip
+) -> tuple[Merge | BucketReader, Iterable[memoryview]]:
     """Returns what reads the runs, and blocks with a record for each key; ``folded``: with its states added up."""
     if merging.kind == "states":
         merge = merging.final("records", None)
@@ -209,9 +239,7 @@ def write_groups(
     return rows
 
 
-def _rows_of(
-    merge: Iterable[memoryview], reader: GroupReader, progress: Callable[[int], None]
-) -> Iterator[Columns]:  # fmt: skip
+def _rows_of(merge: Iterable[memoryview], reader: GroupReader, progress: Callable[[int], None]) -> Iterator[Columns]:
     for block in merge:
         yield from reader.read(block)
         progress(0)

@@ -57,9 +57,7 @@ def run_grouped_merge(spec: TaskSpec, env: TaskEnv) -> TaskResult:
             os.unlink(path)
 
 
-def _group(
-    spec: TaskSpec, groups: GroupRows, target: ShuffleWrite, plan: TaskPlan, env: TaskEnv
-) -> TaskResult:  # fmt: skip
+def _group(spec: TaskSpec, groups: GroupRows, target: ShuffleWrite, plan: TaskPlan, env: TaskEnv) -> TaskResult:
     assert plan.merging is not None
     rows, writing = plan.merging
     taken = selection_of(groups.columns)
@@ -79,9 +77,18 @@ def _group(
             env.progress(0)
         groups_of.finish()
     result = TaskResult(
-        spec.task, env.output, merged.bytes_in, run.size, records.records, run.records,
-        run.check, spills=groups_of.spills, passes=merged.passes, merged_bytes=merged.merged_bytes,
-        memory=merged.memory_peak + groups_of.memory_peak, samples=run.samples,
-    )  # fmt: skip
+        spec.task,
+        env.output,
+        merged.bytes_in,
+        run.size,
+        records.records,
+        run.records,
+        run.check,
+        spills=groups_of.spills,
+        passes=merged.passes,
+        merged_bytes=merged.merged_bytes,
+        memory=merged.memory_peak + groups_of.memory_peak,
+        samples=run.samples,
+    )
     env.give(groups_of)
     return result

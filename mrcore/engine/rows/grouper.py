@@ -97,8 +97,13 @@ class Grouper:
         series_bytes = min(SERIES_BYTES, memory // 3) if layout.series else 0
         inner = len(PIECE_KEY) if grouping.is_of_pieces else 0
         self._groups = GroupTable(
-            by, States(layout.states), memory - series_bytes, apart=bool(layout.series), windows=scheme.windows,
-            inner=inner, partials=True,
+            by,
+            States(layout.states),
+            memory - series_bytes,
+            apart=bool(layout.series),
+            windows=scheme.windows,
+            inner=inner,
+            partials=True,
         )
         numbers = next((at for at, column in enumerate(grouping.columns) if column.name == NUMBER), -1)
         self._series = None

@@ -55,10 +55,19 @@ def run_write_rows(spec: TaskSpec, env: TaskEnv) -> TaskResult:
                 kind = MrcoreError if is_joined else UserCodeError  # as when the map tasks of a shuffle take the steps
                 raise kind(f"{error}: {shown(span.path)}" if is_input else str(error)) from error
     return TaskResult(
-        spec.task, env.output, bytes_in, part.size, reader.rows - sound.skipped, part.rows, part.check,
-        memory=sum(table.memory_bytes for table in tables), skipped=reader.skipped + sound.skipped,
-        pruned=reader.pruned, raw_bytes=part.raw_bytes, counters=pipeline.counters(),
-    )  # fmt: skip
+        spec.task,
+        env.output,
+        bytes_in,
+        part.size,
+        reader.rows - sound.skipped,
+        part.rows,
+        part.check,
+        memory=sum(table.memory_bytes for table in tables),
+        skipped=reader.skipped + sound.skipped,
+        pruned=reader.pruned,
+        raw_bytes=part.raw_bytes,
+        counters=pipeline.counters(),
+    )
 
 
 def run_build_table(spec: TaskSpec, env: TaskEnv) -> TaskResult:

@@ -72,6 +72,14 @@ def run_partition_groups(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     except _TableFull:
         return TaskResult(spec.task, env.output, 0, 0, 0, 0, doubt="memory")
     return TaskResult(
-        spec.task, env.output, sum(file.bytes_read for file in files), part.size, rows_in, part.rows, part.check,
-        memory=held + table_bytes, payload=part.payload, raw_bytes=part.raw_bytes,
-    )  # fmt: skip
+        spec.task,
+        env.output,
+        sum(file.bytes_read for file in files),
+        part.size,
+        rows_in,
+        part.rows,
+        part.check,
+        memory=held + table_bytes,
+        payload=part.payload,
+        raw_bytes=part.raw_bytes,
+    )

@@ -51,9 +51,14 @@ class RowTaker:
     """
 
     def __init__(
-        self, doing: RowWriting | RowPairing, source: RowSource, take: Callable[[Columns], None], env: TaskEnv,
-        tables: Sequence[LookupTable] = (), ctx: Context | None = None,
-    ) -> None:  # fmt: skip
+        self,
+        doing: RowWriting | RowPairing,
+        source: RowSource,
+        take: Callable[[Columns], None],
+        env: TaskEnv,
+        tables: Sequence[LookupTable] = (),
+        ctx: Context | None = None,
+    ) -> None:
         read, steps = source.columns, doing.steps
         self._may_have_more = source.whole and isinstance(source.form, JsonLines)
         if self._may_have_more:  # the last column has the lines with other keys
@@ -115,9 +120,12 @@ def writer_to(writing: RowWriting, output: PythonOutput) -> Callable[[Columns], 
 
 
 def write_merged(
-    groups: ShuffledRows, writing: RowWriting, output: PythonOutput,
-    progress: Callable[[int], None], folders: tuple[str, ...] = (),
-) -> None:  # fmt: skip
+    groups: ShuffledRows,
+    writing: RowWriting,
+    output: PythonOutput,
+    progress: Callable[[int], None],
+    folders: tuple[str, ...] = (),
+) -> None:
     """Writes the rows that a shuffle gives.
 
     Args:
@@ -141,9 +149,13 @@ def write_merged(
 
 
 def _write_folders(
-    groups: ShuffledRows, writing: RowWriting, write: Callable[[Columns], None], output: PythonOutput,
-    progress: Callable[[int], None], by: tuple[str, ...],
-) -> None:  # fmt: skip
+    groups: ShuffledRows,
+    writing: RowWriting,
+    write: Callable[[Columns], None],
+    output: PythonOutput,
+    progress: Callable[[int], None],
+    by: tuple[str, ...],
+) -> None:
     pipeline, at_work = RowPipeline(writing.columns, writing.steps), ""
     while groups.read():
         for folder, values in _folders_in(groups.columns, writing, by).items():

@@ -37,9 +37,14 @@ if TYPE_CHECKING:
     from mrcore.windowing.calendar_days import DayTable
 
     _Stage: TypeAlias = (
-        lookup.Lookup | windows.Clock | windows.Windows | windows.LateForDays | sessions.Pieces | Exploder
+        lookup.Lookup
+        | windows.Clock
+        | windows.Windows
+        | windows.LateForDays
+        | sessions.Pieces
+        | Exploder
         | CrossProduct
-    )  # fmt: skip
+    )
 
 IDS_SHARE = 4  # ids of events that come again may take a quarter of the memory that tables leave
 
@@ -56,9 +61,14 @@ class RowPipeline:
     """
 
     def __init__(
-        self, columns: tuple[Column, ...], steps: tuple[RowStep, ...], tables: Sequence[LookupTable] = (), *,
-        together: bool = False, closed: bool = False,
-    ) -> None:  # fmt: skip
+        self,
+        columns: tuple[Column, ...],
+        steps: tuple[RowStep, ...],
+        tables: Sequence[LookupTable] = (),
+        *,
+        together: bool = False,
+        closed: bool = False,
+    ) -> None:
         self._plan, self._pushdown = (columns, steps, tables), cast("Pushdown | None", None)
         self._filtered: type[Columns] | None = None  # the type of batches that have passed the scan's conditions
         self._rest: RowProgram  # which replaces the first stage for these
@@ -79,9 +89,12 @@ class RowPipeline:
                 columns = columns_after(columns, (step,))
 
     def push_down(
-        self, reader: Reader, results: Collection[str] | None = None, sorted_by: tuple[str, ...] = (),
+        self,
+        reader: Reader,
+        results: Collection[str] | None = None,
+        sorted_by: tuple[str, ...] = (),
         top: TopFilter | None = None,
-    ) -> None:  # fmt: skip
+    ) -> None:
         """Lets a reader of Parquet apply conditions and the keys of joins; see :mod:`mrcore.engine.scan.pushdown`.
 
         Args:
@@ -230,9 +243,14 @@ def memory_of_ids(steps: Sequence[RowStep], memory: int) -> int:
 
 
 def pipeline_of(
-    columns: tuple[Column, ...], steps: tuple[RowStep, ...], sides: tuple[RowSource, ...],
-    tables: Sequence[LookupTable], env: TaskEnv, *, together: bool = False,
-) -> RowPipeline:  # fmt: skip
+    columns: tuple[Column, ...],
+    steps: tuple[RowStep, ...],
+    sides: tuple[RowSource, ...],
+    tables: Sequence[LookupTable],
+    env: TaskEnv,
+    *,
+    together: bool = False,
+) -> RowPipeline:
     """Returns a pipeline, which the tasks of a process share: it takes some milliseconds to make.
 
     Args:
@@ -246,13 +264,13 @@ def pipeline_of(
 
 def _stage(
     columns: tuple[Column, ...], step: RowStep, tables: Sequence[LookupTable], *, together: bool, closed: bool
-) -> _Stage:  # fmt: skip
+) -> _Stage:
     types, names = [column.type for column in columns], [column.name for column in columns]
     if isinstance(step, Clock):
         seen = SeenIds([names.index(name) for name in step.ids], step.within) if step.ids else None
         return windows.Clock(
             types, names.index(step.time), step.multiply, step.divide, step.disorder, step.future, seen
-        )  # fmt: skip
+        )
     if isinstance(step, Explode):
         from mrcore.kernels.expr.explode import Exploder
 
@@ -269,9 +287,17 @@ def _stage(
             return sessions.Pieces(types, times, kept, step.gap, step.grace + step.close_delay)
         days = _days_of(step) if step.zone else None
         return windows.Windows(
-            types, times, kept, step.size, step.every, step.offset, step.grace, together=together, days=days,
+            types,
+            times,
+            kept,
+            step.size,
+            step.every,
+            step.offset,
+            step.grace,
+            together=together,
+            days=days,
             closed=closed,
-        )  # fmt: skip
+        )
     assert isinstance(step, Lookup)
     if step.how == "cross":
         return cast("CrossSide", tables[step.side]).product_with(types)
@@ -285,9 +311,7 @@ def _days_of(step: Windows) -> DayTable:
     return DayTable(days_of(step))
 
 
-def tables_of(
-    steps: tuple[RowStep, ...], sides: tuple[RowSource, ...], memory: int, env: TaskEnv
-) -> list[LookupTable]:  # fmt: skip
+def tables_of(steps: tuple[RowStep, ...], sides: tuple[RowSource, ...], memory: int, env: TaskEnv) -> list[LookupTable]:
     """Returns the tables for the lookups among some steps. The tasks of a process share them.
 
     Args:

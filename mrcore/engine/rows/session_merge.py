@@ -53,10 +53,20 @@ def run_session_merge(spec: TaskSpec, env: TaskEnv) -> TaskResult:
             sessions.write()
     late = (("rows_late", writer.late),) if writer.late else ()
     return TaskResult(
-        spec.task, env.output, merged.bytes_in, run.size, merge.records_in, run.records,
-        run.check, spills=sessions.spills, passes=merged.passes, merged_bytes=merged.merged_bytes,
-        memory=merged.memory_peak + writer.memory_bytes + sessions.memory_peak, counters=late, samples=run.samples,
-    )  # fmt: skip
+        spec.task,
+        env.output,
+        merged.bytes_in,
+        run.size,
+        merge.records_in,
+        run.records,
+        run.check,
+        spills=sessions.spills,
+        passes=merged.passes,
+        merged_bytes=merged.merged_bytes,
+        memory=merged.memory_peak + writer.memory_bytes + sessions.memory_peak,
+        counters=late,
+        samples=run.samples,
+    )
 
 
 class _SortedSessions:
@@ -67,9 +77,14 @@ class _SortedSessions:
         assert isinstance(target, ShuffleWrite)
         splitters = None if target.splitters is None else list(target.splitters)
         self.run = RunWriter(
-            env.output, target.partitions, kind="states", sync=spec.sync, disk=env.disk, samples=target.samples,
+            env.output,
+            target.partitions,
+            kind="states",
+            sync=spec.sync,
+            disk=env.disk,
+            samples=target.samples,
             seed=spec.task,
-        )  # fmt: skip
+        )
         self.spills = self.memory_peak = 0
         self._writer, self._has_ranges = writer, False
         self._buffer_bytes = min(max(BUFFER_BYTES, bytes_min(target.partitions)), memory)

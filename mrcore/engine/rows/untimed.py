@@ -16,13 +16,12 @@ PARSED = "\0parsed"
 """Begins the name of the hidden column with the times of a text column. Of bounded input, its name follows."""
 _TIMED, _UNTIMED = "timed", "untimed"
 LATE = Kind(
-    "rows_late", "rows that arrived too late for their windows",
+    "rows_late",
+    "rows that arrived too late for their windows",
     "with_time(..., disorder=) sets the out-of-orderness bound, and None accepts all rows",
-)  # fmt: skip
-LATE_FOR_OPERATORS = "rows that arrived too late for process(), a join or a window"
-UNTIMED = Kind(
-    "rows_untimed", "rows left out, because their with_time() column is null or not a time"
 )
+LATE_FOR_OPERATORS = "rows that arrived too late for process(), a join or a window"
+UNTIMED = Kind("rows_untimed", "rows left out, because their with_time() column is null or not a time")
 
 
 def left_out_of_windows(counters: Mapping[str, int], *, has_keyed: bool = False) -> list[Finding]:

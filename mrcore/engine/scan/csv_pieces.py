@@ -28,7 +28,7 @@ class CsvPieces:
         self._columns, count = Columns(types, msgspec.json.decode), len(types)
         self._reader = CsvReader(
             self._columns, count, range(count), [False] * count, delimiter=b",", quote=b'"', nulls=[]
-        )  # fmt: skip
+        )
         self._text, self._left = bytearray(), b""  # at work; the beginning of a row whose end is still to come
 
     def read(self, data: bytes | memoryview) -> Iterator[Columns]:

@@ -41,14 +41,16 @@ _FINDINGS = {
     "headers": Kind("headers_repeated", "lines that repeat the header are skipped", "--no-detect reads them as rows"),
     "comments": Kind("comment_lines", "comment lines below the header are skipped", "--comment '' reads them as rows"),
     "markers": Kind(
-        "values_missing", "missing-value markers among numbers are read as null",
+        "values_missing",
+        "missing-value markers among numbers are read as null",
         "name them with --null, or keep them with --type COLUMN=string",
     ),
     "respelled": Kind(
-        "numbers_respelled", "numbers after the first MiB lose a plus sign, a trailing zero or digits",
+        "numbers_respelled",
+        "numbers after the first MiB lose a plus sign, a trailing zero or digits",
         "if they are keys or codes, keep them with --type COLUMN=string",
     ),
-}  # fmt: skip
+}
 _SHOWN_BYTES = 80  # of a faulty value or row
 _QUOTES = ("bare quote", "after quote", "open quote")
 

@@ -71,11 +71,14 @@ class JsonRows:
         types = [column.type for column in columns]
         self.columns = Columns(types, json_decoder(source.form.nulls), formats_of(columns, source.form))
         self._reader = JsonReader(
-            self.columns, [tuple([key.encode() for key in column.path]) for column in columns],
-            [column.guessed for column in columns], [text.encode() for text in source.form.nulls],
+            self.columns,
+            [tuple([key.encode() for key in column.path]) for column in columns],
+            [column.guessed for column in columns],
+            [text.encode() for text in source.form.nulls],
             [column.type in NUMBERS and bool(column.numbers) for column in columns],
-            memory // (OBJECTS_SHARE if "json" in types else MARKS_SHARE), self._too_long,
-        )  # fmt: skip
+            memory // (OBJECTS_SHARE if "json" in types else MARKS_SHARE),
+            self._too_long,
+        )
         self._normalizers = {index: json_normalizer() for index, kind in enumerate(types) if kind == JSON_TEXT}
 
     def normalize(self) -> dict[int, str]:

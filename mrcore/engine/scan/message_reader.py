@@ -46,9 +46,13 @@ class MessageReader:
     """
 
     def __init__(
-        self, source: RowSource, number: int, memory: int, progress: Callable[[int], None] = lambda count: None,
+        self,
+        source: RowSource,
+        number: int,
+        memory: int,
+        progress: Callable[[int], None] = lambda count: None,
         log: SkipLog | None = None,
-    ) -> None:  # fmt: skip
+    ) -> None:
         self._source = source
         self._memory = memory
         self._progress = progress

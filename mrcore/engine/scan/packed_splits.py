@@ -42,9 +42,14 @@ _text_of = attrgetter("text")
 
 
 def pieces_of(
-    source: Input, document: int, split_bytes: int, total: int, entries_of: Callable[[Input], Sequence[Entry]], *,
+    source: Input,
+    document: int,
+    split_bytes: int,
+    total: int,
+    entries_of: Callable[[Input], Sequence[Entry]],
+    *,
     whole: bool = False,
-) -> list[Span]:  # fmt: skip
+) -> list[Span]:
     """Returns a span for each task that reads a part of a compressed file or a stream; empty: the input is not cut so.
 
     Args:
@@ -71,7 +76,7 @@ def pieces_of(
 
 def equal_pieces_of(
     source: Input, document: int, count: int, entries_of: Callable[[Input], Sequence[Entry]]
-) -> list[Span]:  # fmt: skip
+) -> list[Span]:
     """Returns ``count`` equal spans of a compressed file that can be read from the middle; empty for other inputs.
 
     A task writes its text to disk, so there is a multiple of ``count`` if the pieces would be too large for that.

@@ -447,6 +447,17 @@ def _cursor_of(pool: PagePool, index: int, leaf: Leaf, column: Column, footer: F
     assert leaf.type is not None
     multiplier = _DAY_US if leaf.type.kind == "date" != column.type else 1000 if leaf.unit == "ms" else 1
     return ColumnCursor(
-        pool, index, column.name, leaf.physical, column.type, leaf.width, int(leaf.is_optional), leaf.bits,
-        leaf.is_unsigned, multiplier, leaf.unit == "ns", footer.calendar_of(leaf), footer.form.clip_dates,
-    )  # fmt: skip
+        pool,
+        index,
+        column.name,
+        leaf.physical,
+        column.type,
+        leaf.width,
+        int(leaf.is_optional),
+        leaf.bits,
+        leaf.is_unsigned,
+        multiplier,
+        leaf.unit == "ns",
+        footer.calendar_of(leaf),
+        footer.form.clip_dates,
+    )

@@ -161,7 +161,7 @@ class PieceCutter:
 
     def __init__(
         self, read: Reading, borders: Borders, taken: Callable[[int], None] = lambda size: None, start: int = 0
-    ) -> None:  # fmt: skip
+    ) -> None:
         self._read, self._borders, self._taken = read, borders, taken
         self._buffer = bytearray(WINDOW)
         self._start = start  # of the next piece

@@ -77,9 +77,12 @@ class Pushdown:
     """
 
     def __init__(
-        self, columns: Sequence[Column], steps: Sequence[RowStep], tables: Sequence[LookupTable] = (),
+        self,
+        columns: Sequence[Column],
+        steps: Sequence[RowStep],
+        tables: Sequence[LookupTable] = (),
         sorted_by: tuple[str, ...] = (),
-    ) -> None:  # fmt: skip
+    ) -> None:
         self.sorted_by = sorted_by
         self._top: TopFilter | None = None
         self._columns = {one.name: one for one in columns if one.type in PLAIN_TYPES and not one.in_path}

@@ -33,9 +33,12 @@ MEMORY = 1 << 30  # of a reader in the program itself
 
 
 def reader_of(
-    source: RowSource, memory: int, progress: Callable[[int], None] = lambda count: None, log: SkipLog | None = None,
+    source: RowSource,
+    memory: int,
+    progress: Callable[[int], None] = lambda count: None,
+    log: SkipLog | None = None,
     folder: bytes = b"",
-) -> Reader:  # fmt: skip
+) -> Reader:
     """Returns a reader for the form of a source's files; see :class:`mrcore.engine.scan.text_rows.RowReader`.
 
     Args:

@@ -35,9 +35,15 @@ SLACK = 32 << 10
 
 
 def plan_equal_splits(
-    inputs: list[Input], count: int, piece_bytes: int, *, tapered: int = 0, whole: bool = False,
-    entries_of: Callable[[Input], Sequence[Entry]] = lambda source: (), uncut: Container[bytes] = (),
-) -> list[tuple[Span, ...]]:  # fmt: skip
+    inputs: list[Input],
+    count: int,
+    piece_bytes: int,
+    *,
+    tapered: int = 0,
+    whole: bool = False,
+    entries_of: Callable[[Input], Sequence[Entry]] = lambda source: (),
+    uncut: Container[bytes] = (),
+) -> list[tuple[Span, ...]]:
     """Returns the spans of about ``count`` map tasks with equal work, in input order.
 
     The inputs are taken as one sequence of bytes, so a task may read the end of one file and the beginning of the next.
@@ -76,10 +82,16 @@ def plan_equal_splits(
 
 
 def plan_splits(
-    inputs: list[Input], split_bytes: int, *, per_file: bool = False, taper: bool = False, whole: bool = False,
-    entries_of: Callable[[Input], Sequence[Entry]] = lambda source: (), continuing: Container[bytes] = (),
+    inputs: list[Input],
+    split_bytes: int,
+    *,
+    per_file: bool = False,
+    taper: bool = False,
+    whole: bool = False,
+    entries_of: Callable[[Input], Sequence[Entry]] = lambda source: (),
+    continuing: Container[bytes] = (),
     uncut: Container[bytes] = (),
-) -> list[tuple[Span, ...]]:  # fmt: skip
+) -> list[tuple[Span, ...]]:
     """Returns the spans of each map task, in input order.
 
     Args:
@@ -115,9 +127,18 @@ def plan_splits(
 def _whole_span(source: Input, document: int) -> Span:
     size = -1 if source.size is None else source.size
     return Span(
-        source.path, 0, max(size, 0), size, document, source.raw, source.state, source.packing,
-        copy=source.copy, is_growing=source.is_growing, messages=source.messages,
-    )  # fmt: skip
+        source.path,
+        0,
+        max(size, 0),
+        size,
+        document,
+        source.raw,
+        source.state,
+        source.packing,
+        copy=source.copy,
+        is_growing=source.is_growing,
+        messages=source.messages,
+    )
 
 
 class _Filler:
@@ -191,9 +212,16 @@ class _Packer:
         while start < source.size:
             stop = min(start + self._target, source.size)
             span = Span(
-                source.path, start, stop, source.size, document, source.raw, source.state, copy=source.copy,
+                source.path,
+                start,
+                stop,
+                source.size,
+                document,
+                source.raw,
+                source.state,
+                copy=source.copy,
                 messages=source.messages,
-            )  # fmt: skip
+            )
             self.add(span, stop - start)
             start = stop
 

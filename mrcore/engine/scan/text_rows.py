@@ -52,9 +52,12 @@ class RowReader:
     """
 
     def __init__(
-        self, source: RowSource, memory: int, progress: Callable[[int], None] = lambda count: None,
+        self,
+        source: RowSource,
+        memory: int,
+        progress: Callable[[int], None] = lambda count: None,
         log: SkipLog | None = None,
-    ) -> None:  # fmt: skip
+    ) -> None:
         assert not isinstance(source.form, Columnar | TableFile | ColumnFiles)
         self._source, self._form = source, source.form
         self._memory, self._progress = memory, progress
@@ -101,7 +104,7 @@ class RowReader:
 
     def _sound(
         self, names: tuple[str | None, ...], starts: list[int], files: JsonRows
-    ) -> tuple[list[dict[Any, Any]], list[int]]:  # fmt: skip
+    ) -> tuple[list[dict[Any, Any]], list[int]]:
         """Returns the rows that have no fault, if the others may be left out."""
         rows, kept = [], []
         for index, at in enumerate(starts):
@@ -318,7 +321,7 @@ class RowReader:
             unit, text = "line", text.partition(b"\n")[0]
         row = SkippedRow(
             self._open[1].path, self._base + start, byte, self._rows_before(start), unit, column, reason, text
-        )  # fmt: skip
+        )
         self._log.add(row)
 
     def _rows_before(self, at: int) -> int:

@@ -102,9 +102,17 @@ def _with_packing(span: Span, rows: RowSource | None, encoding: str) -> Span:
 
 def _span_in(fd: int, span: Span, start: int, stop: int, rows: int, cut: str) -> Span:
     return msgspec.structs.replace(
-        span, start=start, stop=stop, size=stop, raw=True, state=None, piece=None, file=b"/proc/self/fd/%d" % fd,
-        rows=rows, cut=cut,
-    )  # fmt: skip
+        span,
+        start=start,
+        stop=stop,
+        size=stop,
+        raw=True,
+        state=None,
+        piece=None,
+        file=b"/proc/self/fd/%d" % fd,
+        rows=rows,
+        cut=cut,
+    )
 
 
 def _small_text(span: Span) -> bytes | None:
@@ -125,9 +133,7 @@ def _small_text(span: Span) -> bytes | None:
     return text
 
 
-def _unpack(
-    stack: contextlib.ExitStack, span: Span, source: TextSource | RowSource, env: TaskEnv
-) -> tuple[int, Piece]:  # fmt: skip
+def _unpack(stack: contextlib.ExitStack, span: Span, source: TextSource | RowSource, env: TaskEnv) -> tuple[int, Piece]:
     """Unpacks a span. If rows end too early, their reader says so when it gets there: a job may want only the first."""
     rows = source.rows if isinstance(source, TextSource) else source
     may_be_cut = rows is not None and not rows.form.encoding
@@ -141,9 +147,14 @@ def _unpack(
 
 
 def feed_text(
-    feed: KeyFeed, span: Span, source: TextSource, env: TaskEnv, *, copied: bool,
+    feed: KeyFeed,
+    span: Span,
+    source: TextSource,
+    env: TaskEnv,
+    *,
+    copied: bool,
     on_open: Callable[[int, int], None] = lambda start, stop: None,
-) -> int:  # fmt: skip
+) -> int:
     """Feeds the keys of a span, compressed or not; see :func:`mrcore.engine.text.text_feed.feed_span`.
 
     Args:
@@ -286,7 +297,7 @@ def _text_of(packed: int, span: Span, encoding: str, *, may_be_cut: bool) -> tup
 @contextlib.contextmanager
 def _unpacked(
     span: Span, source: TextSource | RowSource, env: TaskEnv, *, may_be_cut: bool
-) -> Iterator[tuple[int, Piece]]:  # fmt: skip
+) -> Iterator[tuple[int, Piece]]:
     """Yields a descriptor of a file with the text of a span, and where that is. The file has no name."""
     from mrcore.engine.scan.pieces import PieceCutter, borders_of
 

@@ -79,9 +79,12 @@ class FileSearch:
         self._count_max = UNLIMITED if selection.after else selection.count_max
         self._copies = copies_of(matcher, selection)
         self.plan = plan_memory(
-            budget, threads, copies=self._copies + _LIST_COPIES, table_bytes=matcher.memory_bytes,
+            budget,
+            threads,
+            copies=self._copies + _LIST_COPIES,
+            table_bytes=matcher.memory_bytes,
             has_regex=matcher.regex is not None,
-        )  # fmt: skip
+        )
         self._of_thread: dict[int, tuple[BlockReader, LineSearcher]] = {}
 
     def pieces(self, sources: Iterable[Source]) -> Generator[list[Piece]]:

@@ -131,9 +131,13 @@ class LineSearcher:
     def _new_search(self) -> LineSearch:
         selection = self._selection
         return LineSearch(
-            self._lines_max, is_inverted=selection.is_inverted, is_numbered=selection.is_numbered,
-            is_bare=selection.is_bare, before=selection.before, after=selection.after,
-        )  # fmt: skip
+            self._lines_max,
+            is_inverted=selection.is_inverted,
+            is_numbered=selection.is_numbered,
+            is_bare=selection.is_bare,
+            before=selection.before,
+            after=selection.after,
+        )
 
     def _tune(self, sample: bytes) -> None:
         """Chooses the finder. All give the same output, so it does no harm that timing decides."""

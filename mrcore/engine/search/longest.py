@@ -115,13 +115,21 @@ class _EmptyRemover:
         if isinstance(node, Choice):
             return Choice(tuple(map(self.nonempty, node.branches)))
         if isinstance(node, Concat):  # one of its items is the first that takes a byte
-            return Choice(tuple([
-                Concat((
-                    *map(self._empty, node.items[:index]), self.nonempty(item),
-                    *map(self._whole, node.items[index + 1 :]),
-                ))
-                for index, item in enumerate(node.items) if not isinstance(item, Anchor)
-            ]))  # fmt: skip
+            return Choice(
+                tuple(
+                    [
+                        Concat(
+                            (
+                                *map(self._empty, node.items[:index]),
+                                self.nonempty(item),
+                                *map(self._whole, node.items[index + 1 :]),
+                            )
+                        )
+                        for index, item in enumerate(node.items)
+                        if not isinstance(item, Anchor)
+                    ]
+                )
+            )
         if not isinstance(node, Repeat) or node.most == 0:
             return Choice(())
         if self._needs_empty_copies(node):

@@ -37,12 +37,15 @@ _SHARED = {tree.LINE_START: r"\A", tree.LINE_END: r"\z", tree.BOUNDARY: r"\b", t
 PLAIN = Dialect(_SHARED | {tree.NO_WORD_BEFORE: r"(?:\A|\W)", tree.NO_WORD_BEHIND: r"(?:\W|\z)"})
 SEVERAL_LINES = Dialect(PLAIN.anchors | {tree.LINE_START: "(?m:^)", tree.LINE_END: "(?m:$)"})
 WRAPPED = Dialect(
-    _SHARED | {
-        tree.WORD_START: r"(?m:^)\b", tree.WORD_END: r"\b(?m:$)", tree.NO_WORD_BEFORE: "(?m:^)",
+    _SHARED
+    | {
+        tree.WORD_START: r"(?m:^)\b",
+        tree.WORD_END: r"\b(?m:$)",
+        tree.NO_WORD_BEFORE: "(?m:^)",
         tree.NO_WORD_BEHIND: "(?m:$)",
     },
     is_wrapped=True,
-)  # fmt: skip
+)
 CHARACTERS = WRAPPED._replace(is_unicode=True)
 
 

@@ -88,10 +88,12 @@ class Report:
         self._context_bytes_max = context_bytes_max
         self._prints_records = layout.prints == selection.keeps
         self._printer = LinePrinter(
-            shows_numbers=layout.shows_numbers, has_matches=selection.keeps == "matches",
-            has_context=self._prints_records and layout.context is not None, before=selection.before,
+            shows_numbers=layout.shows_numbers,
+            has_matches=selection.keeps == "matches",
+            has_context=self._prints_records and layout.context is not None,
+            before=selection.before,
             after=selection.after,
-        )  # fmt: skip
+        )
         self.has_selected = False
         self._source: Source | None = None
         self._lines = 0  # of the source so far, and the same for the selected ones

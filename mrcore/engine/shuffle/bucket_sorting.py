@@ -38,9 +38,14 @@ class BucketSorting:
     """
 
     def __init__(
-        self, source: Merging, emit: str, value_min: int, out_bytes: int | None = None, order: LineOrder | None = None,
+        self,
+        source: Merging,
+        emit: str,
+        value_min: int,
+        out_bytes: int | None = None,
+        order: LineOrder | None = None,
         buffers: BlockBuffers | None = None,
-    ) -> None:  # fmt: skip
+    ) -> None:
         self._buffers = buffers or BlockBuffers(source.limits.memory)
         self._source, self._emit, self.value_min = source, emit, value_min
         self._out_bytes = out_bytes or min(OUT_BYTES, source.limits.out_bytes)
@@ -51,9 +56,13 @@ class BucketSorting:
             self._lines = line_key.LineKeys(order)
         self._is_unique = order is not None and order.unique
         self._merging = Merging(
-            [], source.limits, source.name, kind="sum" if order is None else "values", disk=source.disk,
+            [],
+            source.limits,
+            source.name,
+            kind="sum" if order is None else "values",
+            disk=source.disk,
             keeps_first=self._is_unique,
-        )  # fmt: skip
+        )
         self._path = self._merging.next_path()  # of the sorted runs, if there are any
         self._exit = contextlib.ExitStack()
         self.records_in = self.records_out = 0

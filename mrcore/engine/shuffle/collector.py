@@ -106,9 +106,15 @@ class Collector:
     """
 
     def __init__(
-        self, store: PairStore, program: Program, ctx: Context, run: Runs, where: Callable[[], str],
-        key_type: str = "", keys: KeyCodec | None = None,
-    ) -> None:  # fmt: skip
+        self,
+        store: PairStore,
+        program: Program,
+        ctx: Context,
+        run: Runs,
+        where: Callable[[], str],
+        key_type: str = "",
+        keys: KeyCodec | None = None,
+    ) -> None:
         assert isinstance(program.shuffle, Shuffle)
         self.store, self.shuffle, self.ctx, self.run = store, program.shuffle, ctx, run
         self._where, self._pid = where, os.getpid()
@@ -116,11 +122,16 @@ class Collector:
         self.values = ValueCodec(dumps, loads)
         aggregate = self.shuffle.aggregate
         self.writer = PairWriter(
-            self, self.keys, self.values, store.buffer, store.table,
+            self,
+            self.keys,
+            self.values,
+            store.buffer,
+            store.table,
             ones=aggregate is not None and aggregate.ones,
-            place=self._place if self.shuffle.place is not None else None, partitions=store.scheme.partitions,
+            place=self._place if self.shuffle.place is not None else None,
+            partitions=store.scheme.partitions,
             fold=None if aggregate is None else aggregate.native,
-        )  # fmt: skip
+        )
         self._floats = None if store.floats is None else FloatAdder(self.writer, store.floats, store.floats_bytes)
         self.sink = self._floats or self.writer  # takes the chain's pairs
         self._verify = program.verify and is_tried(self.shuffle)
@@ -238,9 +249,11 @@ class Collector:
         aggregate = self.shuffle.aggregate
         assert aggregate is not None
         try:
-            states = aggregate.fold(values) if not self._verify else tried(
-                self.shuffle, self._key(data), values, self.ctx, aggregate.fold
-            )  # fmt: skip
+            states = (
+                aggregate.fold(values)
+                if not self._verify
+                else tried(self.shuffle, self._key(data), values, self.ctx, aggregate.fold)
+            )
             for state in states:
                 try:
                     yield state
@@ -253,9 +266,11 @@ class Collector:
     def _combine(self, data: bytes, values: Iterable[Any]) -> Iterator[Any]:
         key = self._key(data)
         try:
-            made = self._combined(key, values) if not self._verify else tried(
-                self.shuffle, key, values, self.ctx, lambda values: self._combined(key, values)
-            )  # fmt: skip
+            made = (
+                self._combined(key, values)
+                if not self._verify
+                else tried(self.shuffle, key, values, self.ctx, lambda values: self._combined(key, values))
+            )
             for value in made:
                 try:
                     yield value

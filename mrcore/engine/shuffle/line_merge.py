@@ -29,7 +29,16 @@ def run_line_merge(spec: TaskSpec, env: TaskEnv) -> TaskResult:
             part.write(lines_of(chunk))
             env.progress(0)
     return TaskResult(
-        spec.task, env.output, merging.bytes_in, part.size, merge.records_in, part.rows or merge.records_out,
-        part.check, passes=merging.passes, merged_bytes=merging.merged_bytes, memory=merging.memory_peak,
-        payload=part.payload, raw_bytes=part.raw_bytes,
-    )  # fmt: skip
+        spec.task,
+        env.output,
+        merging.bytes_in,
+        part.size,
+        merge.records_in,
+        part.rows or merge.records_out,
+        part.check,
+        passes=merging.passes,
+        merged_bytes=merging.merged_bytes,
+        memory=merging.memory_peak,
+        payload=part.payload,
+        raw_bytes=part.raw_bytes,
+    )

@@ -159,9 +159,17 @@ class Merging:
     """
 
     def __init__(
-        self, runs: list[RunSegment], limits: Limits, name: bytes, *, kind: str = "sum", disk: DiskBudget | None = None,
-        states: States | None = None, keeps_first: bool = False, numbers: Iterator[int] | None = None,
-    ) -> None:  # fmt: skip
+        self,
+        runs: list[RunSegment],
+        limits: Limits,
+        name: bytes,
+        *,
+        kind: str = "sum",
+        disk: DiskBudget | None = None,
+        states: States | None = None,
+        keeps_first: bool = False,
+        numbers: Iterator[int] | None = None,
+    ) -> None:
         self.runs, self.limits, self.kind, self._states, self._keeps_first = runs, limits, kind, states, keeps_first
         self.passes = 1
         self.merged_bytes = self.memory_peak = 0
@@ -261,9 +269,15 @@ class Merging:
     def _merge(self, runs: list[RunSegment], emit: str, value_min: int | None, out_bytes: int) -> Merge:
         self.memory_peak = max(self.memory_peak, merge_memory(runs, self.limits, self.kind))
         return Merge(
-            self.blocks_of(runs), emit, value_min, [run.name for run in runs], out_bytes, kind=self.kind,
-            states=self._states, keeps_first=self._keeps_first,
-        )  # fmt: skip
+            self.blocks_of(runs),
+            emit,
+            value_min,
+            [run.name for run in runs],
+            out_bytes,
+            kind=self.kind,
+            states=self._states,
+            keeps_first=self._keeps_first,
+        )
 
     def _sort(self, runs: list[RunSegment], out_bytes: int, *, as_chunks: bool = False) -> BucketReader:
         from mrcore.kernels.shuffle.buckets import BucketReader
@@ -272,9 +286,15 @@ class Merging:
         largest = max([run.segment.block_max for run in runs], default=0)
         start, stop = next(((run.keys.start, run.keys.stop) for run in runs if run.keys is not None), (b"", None))
         return BucketReader(
-            self.blocks_of(runs), largest, _load_bytes(len(runs), self.limits), out_bytes, as_chunks=as_chunks,
-            start=start, stop=stop, names=[run.name for run in runs],
-        )  # fmt: skip
+            self.blocks_of(runs),
+            largest,
+            _load_bytes(len(runs), self.limits),
+            out_bytes,
+            as_chunks=as_chunks,
+            start=start,
+            stop=stop,
+            names=[run.name for run in runs],
+        )
 
     def blocks_of(
         self, runs: list[RunSegment], buffers: Sequence[memoryview] = ()

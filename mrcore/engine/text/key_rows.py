@@ -34,9 +34,11 @@ def file_names(path: bytes) -> list[bytes]:
 
 
 def write_rows(
-    part: Part, chunks: Iterable[bytes | memoryview], files: list[bytes] | None = None,
+    part: Part,
+    chunks: Iterable[bytes | memoryview],
+    files: list[bytes] | None = None,
     progress: Callable[[int], None] = lambda count: None,
-) -> None:  # fmt: skip
+) -> None:
     """Writes the rows of lines that come in chunks of any length.
 
     Args:

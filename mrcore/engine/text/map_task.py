@@ -42,17 +42,34 @@ def run_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     feed = KeyFeed(source.keys, sink)
     kind = "posting" if postings else "sum" if target.buckets is None else "unsorted sum"
     with RunWriter(
-        env.output, partitions, kind=kind, sync=spec.sync, disk=env.disk, samples=target.samples, seed=spec.task,
+        env.output,
+        partitions,
+        kind=kind,
+        sync=spec.sync,
+        disk=env.disk,
+        samples=target.samples,
+        seed=spec.task,
         compress=target.compress,
-    ) as run:  # fmt: skip
+    ) as run:
         sink.begin(run)
         bytes_in = _feed_all(source, feed, env) if isinstance(sink, Combiner) else _index(source, sink, feed, env)
         sink.finish()
     splitters = sink.splitters if isinstance(sink, Combiner) and target.sample_splitters_online else None
     result = TaskResult(
-        spec.task, env.output, bytes_in, run.size, sink.tokens, run.records, run.check, sink.tokens, sink.spills,
-        memory=sink.memory_peak, splitters=splitters, skipped=feed.skipped, samples=run.samples,
-    )  # fmt: skip
+        spec.task,
+        env.output,
+        bytes_in,
+        run.size,
+        sink.tokens,
+        run.records,
+        run.check,
+        sink.tokens,
+        sink.spills,
+        memory=sink.memory_peak,
+        splitters=splitters,
+        skipped=feed.skipped,
+        samples=run.samples,
+    )
     env.give(sink)
     return result
 
@@ -95,6 +112,14 @@ def _run_sketch(spec: TaskSpec, source: TextSource, target: SketchWrite, env: Ta
     with PartWriter(env.output, sync=spec.sync) as part:
         part.write(sink.state)
     return TaskResult(
-        spec.task, env.output, bytes_in, part.size, sink.tokens, 1, part.check, sink.tokens, memory=sink.memory_bytes,
+        spec.task,
+        env.output,
+        bytes_in,
+        part.size,
+        sink.tokens,
+        1,
+        part.check,
+        sink.tokens,
+        memory=sink.memory_bytes,
         skipped=feed.skipped,
-    )  # fmt: skip
+    )

@@ -46,9 +46,13 @@ def run_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
         if isinstance(target, PartWrite):
             part = _write_part(spec, target, chunks, env)
             result = replace(
-                result, bytes_out=part.size, records_out=part.rows, check=part.check, payload=part.payload,
+                result,
+                bytes_out=part.size,
+                records_out=part.rows,
+                check=part.check,
+                payload=part.payload,
                 raw_bytes=part.raw_bytes,
-            )  # fmt: skip
+            )
         else:
             for _ in chunks:  # the merge only counts its records
                 pass
@@ -56,9 +60,14 @@ def run_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     top = target.top if isinstance(target, PartWrite) else None
     keys = top if top and top < merge.records_out else merge.records_out
     return replace(
-        result, bytes_in=merging.bytes_in, records_in=merge.records_in, records_out=result.records_out or keys,
-        passes=merging.passes, merged_bytes=merging.merged_bytes, memory=merging.memory_peak,
-    )  # fmt: skip
+        result,
+        bytes_in=merging.bytes_in,
+        records_in=merge.records_in,
+        records_out=result.records_out or keys,
+        passes=merging.passes,
+        merged_bytes=merging.merged_bytes,
+        memory=merging.memory_peak,
+    )
 
 
 def _write_part(spec: TaskSpec, target: PartWrite, chunks: Iterable[bytes | memoryview], env: TaskEnv) -> Part:

@@ -112,8 +112,17 @@ def run_sort_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     ) as run:
         bytes_in = feed.distribute(source, run, env)
     result = TaskResult(
-        spec.task, env.output, bytes_in, run.size, feed.lines, run.records, run.check, feed.lines, feed.spills,
-        memory=feed.memory_peak, sizes=tuple(feed.sizes) if target.reports_sizes else (),
-    )  # fmt: skip
+        spec.task,
+        env.output,
+        bytes_in,
+        run.size,
+        feed.lines,
+        run.records,
+        run.check,
+        feed.lines,
+        feed.spills,
+        memory=feed.memory_peak,
+        sizes=tuple(feed.sizes) if target.reports_sizes else (),
+    )
     env.give(feed)
     return result

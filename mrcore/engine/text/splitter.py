@@ -22,8 +22,10 @@ def splitter(keys: KeyExtraction) -> Callable[[bytes], list[bytes]]:
     if not is_plain(keys):
         return _Expanded(keys).split
     plain: dict[str, Callable[[bytes], list[bytes]]] = {
-        "whitespace": bytes.split, "ascii": _ASCII_WORDS, "lines": _lines,
-    }  # fmt: skip
+        "whitespace": bytes.split,
+        "ascii": _ASCII_WORDS,
+        "lines": _lines,
+    }
     split = plain[keys.tokenizer]
     return (lambda text: split(text.lower())) if keys.lower else split
 

@@ -220,9 +220,7 @@ def _feed_stream(
             buffer[:held] = buffer[fed : fed + held]
 
 
-def _feed_packed(
-    feed: KeyFeed, path: bytes, read: Reading, packing: str, progress: Callable[[int], None]
-) -> int:  # fmt: skip
+def _feed_packed(feed: KeyFeed, path: bytes, read: Reading, packing: str, progress: Callable[[int], None]) -> int:
     text = Decompressor(read, packing, path)
     return _feed_stream(feed, path, lambda view, _: text.readinto(view), progress, is_pipe_start=True)
 

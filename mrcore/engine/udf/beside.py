@@ -80,9 +80,13 @@ class _Import:
         self._names = names
 
     def __call__(
-        self, name: str, known: Mapping[str, Any] | None = None, inner: Any = None, fromlist: Sequence[str] | None = (),
+        self,
+        name: str,
+        known: Mapping[str, Any] | None = None,
+        inner: Any = None,
+        fromlist: Sequence[str] | None = (),
         level: int = 0,
-    ) -> Any:  # fmt: skip
+    ) -> Any:
         top = name.partition(".")[0]
         if level or top not in self._names:
             return builtins.__import__(name, known, inner, fromlist or (), level)

@@ -35,9 +35,14 @@ def enum_parts(kind: Any) -> Any:
 
 
 def make_enum(
-    metaclass: Any, name: str, qualname: str, module: str, bases: tuple[type, ...],
-    members: list[tuple[str, Any, tuple[Any, ...]]], options: dict[str, Any],
-) -> Any:  # fmt: skip
+    metaclass: Any,
+    name: str,
+    qualname: str,
+    module: str,
+    bases: tuple[type, ...],
+    members: list[tuple[str, Any, tuple[Any, ...]]],
+    options: dict[str, Any],
+) -> Any:
     """Returns the class with its members, and with no other attributes of its own."""
 
     def new(kind: Any, index: Any) -> Any:

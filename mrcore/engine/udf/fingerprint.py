@@ -185,12 +185,16 @@ class _ObjectWalk(CanonicalHasher):
         found |= {name: sys.modules[name] for name in names if name not in known and self._is_own_module(name)}
         attributes = _by_name(vars(function))
         self.head("function", function.__qualname__, len(cells), len(found), len(attributes))
-        self.push([
-            code, function.__defaults__, function.__kwdefaults__,
-            *(self._used(_content(cell), names) for cell in cells.values()),
-            *_flattened({name: self._used(value, names) for name, value in found.items()}),
-            *_flattened(attributes),
-        ])  # fmt: skip
+        self.push(
+            [
+                code,
+                function.__defaults__,
+                function.__kwdefaults__,
+                *(self._used(_content(cell), names) for cell in cells.values()),
+                *_flattened({name: self._used(value, names) for name, value in found.items()}),
+                *_flattened(attributes),
+            ]
+        )
 
     def _is_own_module(self, name: str) -> bool:
         """Whether this is the name of a user's module that was imported before, which the code may import by itself."""
@@ -217,9 +221,19 @@ class _ObjectWalk(CanonicalHasher):
         steps, constants = _without_lines(code)
         self.begin(code)
         self.head(
-            "code", code.co_name, code.co_argcount, code.co_posonlyargcount, code.co_kwonlyargcount, code.co_flags,
-            steps, code.co_exceptiontable, code.co_names, code.co_varnames, code.co_freevars, code.co_cellvars,
-        )  # fmt: skip
+            "code",
+            code.co_name,
+            code.co_argcount,
+            code.co_posonlyargcount,
+            code.co_kwonlyargcount,
+            code.co_flags,
+            steps,
+            code.co_exceptiontable,
+            code.co_names,
+            code.co_varnames,
+            code.co_freevars,
+            code.co_cellvars,
+        )
         self.push([constants])
 
     def _method(self, method: types.MethodType) -> None:
@@ -329,9 +343,13 @@ class _ObjectWalk(CanonicalHasher):
 
 
 _PLAIN = (
-    type(threading.Lock()), type(threading.RLock()), weakref.ref, types.MemberDescriptorType,
-    types.GetSetDescriptorType, type(vars(abc.ABC)["_abc_impl"]),
-)  # fmt: skip
+    type(threading.Lock()),
+    type(threading.RLock()),
+    weakref.ref,
+    types.MemberDescriptorType,
+    types.GetSetDescriptorType,
+    type(vars(abc.ABC)["_abc_impl"]),
+)
 """Types that cannot be pickled, and whose objects hold no values: locks, weak references, parts of classes."""
 
 
@@ -343,13 +361,21 @@ class _State(NamedTuple):
 
 _ObjectWalk.handlers = {
     **CanonicalHasher.handlers,
-    types.FunctionType: _ObjectWalk._function, types.CodeType: _ObjectWalk._code,
-    types.MethodType: _ObjectWalk._method, types.CellType: _ObjectWalk._cell, _ModuleUse: _ObjectWalk._module_use,
-    functools._lru_cache_wrapper: _ObjectWalk._cached, type: _ObjectWalk._class, _State: _ObjectWalk._state,
-    types.MappingProxyType: _ObjectWalk._mapping, type({}.keys()): _ObjectWalk._view,
-    type({}.values()): _ObjectWalk._view, type({}.items()): _ObjectWalk._view, bytearray: _ObjectWalk._bytes,
+    types.FunctionType: _ObjectWalk._function,
+    types.CodeType: _ObjectWalk._code,
+    types.MethodType: _ObjectWalk._method,
+    types.CellType: _ObjectWalk._cell,
+    _ModuleUse: _ObjectWalk._module_use,
+    functools._lru_cache_wrapper: _ObjectWalk._cached,
+    type: _ObjectWalk._class,
+    _State: _ObjectWalk._state,
+    types.MappingProxyType: _ObjectWalk._mapping,
+    type({}.keys()): _ObjectWalk._view,
+    type({}.values()): _ObjectWalk._view,
+    type({}.items()): _ObjectWalk._view,
+    bytearray: _ObjectWalk._bytes,
     memoryview: _ObjectWalk._bytes,
-}  # fmt: skip
+}
 
 
 def _flattened(parts: dict[str, Any]) -> list[Any]:
@@ -398,9 +424,10 @@ def _without_lines(code: types.CodeType) -> tuple[bytes, tuple[Any, ...]]:
         return code.co_code, code.co_consts
     steps = [one for one in dis.get_instructions(code) if one.opname != "EXTENDED_ARG"]
     varying = [
-        one for one, then in itertools.pairwise(steps)
+        one
+        for one, then in itertools.pairwise(steps)
         if then.opname == "STORE_NAME" and then.argval in ("__firstlineno__", "__static_attributes__")
-    ]  # fmt: skip
+    ]
     if "LOAD_SMALL_INT" not in dis.opmap:  # Python 3.13
         blanked = {one.arg for one in varying}
         return code.co_code, tuple(None if at in blanked else one for at, one in enumerate(code.co_consts))

@@ -125,9 +125,10 @@ def changes(module: types.ModuleType) -> list[Change]:
     loader = _loader(module)
     noted = {} if loader is None else loader.noted
     return [
-        (holder, name, value) for holder, name, value in _parts(module)
+        (holder, name, value)
+        for holder, name, value in _parts(module)
         if (old := noted.get((holder, name))) is None or old.is_other(value)
-    ]  # fmt: skip
+    ]
 
 
 def apply(module: types.ModuleType, changed: list[Change]) -> None:

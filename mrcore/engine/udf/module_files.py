@@ -62,9 +62,7 @@ class _Loader(SourceFileLoader):
         path = os.fspath(self.path)
         self.check = xxh3_128_hexdigest(self.get_data(path))
         if self._finder.expected.get(path, self.check) != self.check:
-            raise SerializationError(
-                f"a module was edited after the job started: {shown(path)}: rerun the whole job"
-            )
+            raise SerializationError(f"a module was edited after the job started: {shown(path)}: rerun the whole job")
         return super().get_code(fullname)
 
 

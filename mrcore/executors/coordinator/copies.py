@@ -24,9 +24,7 @@ class Partners:
     def __init__(self) -> None:
         self._partners: dict[str, tuple[str, ...]] = {}  # by worker
 
-    def of(
-        self, worker: str, count: int, hosts: Mapping[str, str], is_here: Callable[[str], bool]
-    ) -> tuple[str, ...]:
+    def of(self, worker: str, count: int, hosts: Mapping[str, str], is_here: Callable[[str], bool]) -> tuple[str, ...]:
         """Returns the partners of a worker, ``count`` of them or as many as there are.
 
         They change only when one of them is gone. Cost: as many steps as there are workers, if they have changed.

@@ -226,10 +226,17 @@ class Dispatcher:
             spec = self._jobs.spec(attempt.job, attempt.stage, attempt.task)
             job, inputs = self._scheduler.ledger.jobs.get(attempt.job), self._inputs(action.inputs)
             options = JobOptions() if job is None else job.options
-            self._say(session, start_messages(
-                action, spec, inputs, self._keys(attempt), is_checked=options.verify_tasks > 0,
-                has_digests=options.has_digests,
-            ))  # fmt: skip
+            self._say(
+                session,
+                start_messages(
+                    action,
+                    spec,
+                    inputs,
+                    self._keys(attempt),
+                    is_checked=options.verify_tasks > 0,
+                    has_digests=options.has_digests,
+                ),
+            )
         except ProtocolError as error:  # in our message, so another attempt would fail, too
             text = clipped(f"attempt {attempt} cannot be started: {error}", TEXT_MAX)
             failure = FailureClass.DEFECT

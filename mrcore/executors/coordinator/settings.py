@@ -31,10 +31,17 @@ class Settings:
     )  # fmt: skip
 
     def __init__(
-        self, token: bytes, nonce: Callable[[], bytes], clock: Clock,
-        scheduler: SchedulerConfig | None = None, *, identity: str = "coordinator", compact_bytes: int = 16 << 20,
-        unauthenticated_max: int = 256, secret: bytes = b"",
-    ) -> None:  # fmt: skip
+        self,
+        token: bytes,
+        nonce: Callable[[], bytes],
+        clock: Clock,
+        scheduler: SchedulerConfig | None = None,
+        *,
+        identity: str = "coordinator",
+        compact_bytes: int = 16 << 20,
+        unauthenticated_max: int = 256,
+        secret: bytes = b"",
+    ) -> None:
         self.token, self.nonce = token, nonce
         self.clock, self.scheduler = clock, scheduler or SchedulerConfig()
         self.identity, self.compact_bytes, self.unauthenticated_max = identity, compact_bytes, unauthenticated_max

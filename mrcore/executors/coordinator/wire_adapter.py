@@ -109,8 +109,13 @@ def event_of(message: wire.FromWorker, worker: str) -> events.Event | None:
 
 
 def start_messages(
-    action: actions.StartAttempt, spec: bytes, inputs: Sequence[fields.InputFile],
-    keys: tuple[fields.JobKey, ...] = (), *, is_checked: bool = False, has_digests: bool = False,
+    action: actions.StartAttempt,
+    spec: bytes,
+    inputs: Sequence[fields.InputFile],
+    keys: tuple[fields.JobKey, ...] = (),
+    *,
+    is_checked: bool = False,
+    has_digests: bool = False,
 ) -> Iterator[wire.FromCoordinator]:
     """Yields the messages that start an attempt. Inputs that do not fit into the first message follow in others."""
     yield wire.StartAttempt(
@@ -150,9 +155,16 @@ def _registration(message: wire.Register, worker: str) -> events.WorkerRegistere
     cpu_milli = message.slots * _CPU_MILLI
     running = _progress(message.running)
     return events.WorkerRegistered(
-        worker, message.slots, message.memory_bytes, cpu_milli, message.host, keeps, message.build, message.generation,
+        worker,
+        message.slots,
+        message.memory_bytes,
+        cpu_milli,
+        message.host,
+        keeps,
+        message.build,
+        message.generation,
         running,
-    )  # fmt: skip
+    )
 
 
 def _progress(running: Sequence[fields.RunningAttempt]) -> tuple[tuple[AttemptId, int], ...]:

@@ -26,9 +26,11 @@ class AttemptReports:
     """
 
     def __init__(
-        self, watcher: Watcher, steps: Mapping[str, StepTasks],
+        self,
+        watcher: Watcher,
+        steps: Mapping[str, StepTasks],
         shown: Callable[[AttemptId], AttemptId] = lambda attempt: attempt,
-    ) -> None:  # fmt: skip
+    ) -> None:
         self._watcher, self._steps, self._shown = watcher, steps, shown
         self._running: dict[AttemptId, str] = {}  # attempts whose begin was reported, and their workers
         self._said: dict[AttemptId, tuple[AttemptFailed | AttemptFinished, int]] = {}  # last words, and their stamps
@@ -98,9 +100,13 @@ class AttemptReports:
             self.count(attempt, 0)
 
     def _say_end(
-        self, attempt: AttemptId, outcome: str, error: str = "", numbers: Mapping[str, int] | None = None,
+        self,
+        attempt: AttemptId,
+        outcome: str,
+        error: str = "",
+        numbers: Mapping[str, int] | None = None,
         stamp: int = 0,
-    ) -> None:  # fmt: skip
+    ) -> None:
         worker = self._running.pop(attempt, None)
         said, stamp = self._said.pop(attempt, (None, stamp))
         if worker is None and outcome != "committed":

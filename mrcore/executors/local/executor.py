@@ -101,9 +101,14 @@ class JobFiles(NamedTuple):
 def job_options(retries: RetryPolicy) -> JobOptions:
     """Returns the scheduler's options for a step under a retry policy, on this machine or on a cluster."""
     return JobOptions(
-        attempts_max=retries.attempts_max, backoff_ns=200 * _MS, backoff_ns_max=10_000 * _MS,
-        skip_bad_max=retries.skip_bad, speculate=retries.speculate, timeout_ns=int(retries.timeout_s * 1e9), hold=True,
-    )  # fmt: skip
+        attempts_max=retries.attempts_max,
+        backoff_ns=200 * _MS,
+        backoff_ns_max=10_000 * _MS,
+        skip_bad_max=retries.skip_bad,
+        speculate=retries.speculate,
+        timeout_ns=int(retries.timeout_s * 1e9),
+        hold=True,
+    )
 
 
 class LocalExecutor:
@@ -119,9 +124,15 @@ class LocalExecutor:
     """
 
     def __init__(
-        self, workers: int, place: JobFiles, retries: RetryPolicy, record: JobRecorder | None = None, *,
-        memory_bytes: int = 0, cpu: float = 1,
-    ) -> None:  # fmt: skip
+        self,
+        workers: int,
+        place: JobFiles,
+        retries: RetryPolicy,
+        record: JobRecorder | None = None,
+        *,
+        memory_bytes: int = 0,
+        cpu: float = 1,
+    ) -> None:
         check_not_worker()
         self.workers = workers
         self._place, self._retries, self._record = place, retries, record or JobRecorder()
@@ -239,9 +250,7 @@ class LocalExecutor:
             watcher.say(StageBegan(step.merge.name, tasks.name, 1, step.merge.tasks, tasks.done(ledger, 1)))
         stages, options, processes = self._stages(step), self._options(tasks), self._processes(step)
         wanted = ProcessEnvironment(self._variables, _places(step))
-        self._call(lambda job: job.begin(
-            tasks, lost, stages, options, self._listener, processes, wanted
-        ))  # fmt: skip
+        self._call(lambda job: job.begin(tasks, lost, stages, options, self._listener, processes, wanted))
         left = len(step.tasks) + (step.merge.tasks if step.merge is not None else 0)
         if is_done and not lost:  # nothing runs again, and the journal may know only some of the first half
             left = len(tasks.results)
@@ -325,9 +334,10 @@ class LocalExecutor:
     def _options(self, tasks: StepTasks) -> JobOptions:
         retries = self._retries
         return replace(
-            job_options(retries), skip_bad_max=max(0, retries.skip_bad - sum(self._skipped.values())),
+            job_options(retries),
+            skip_bad_max=max(0, retries.skip_bad - sum(self._skipped.values())),
             speculate=retries.speculate and not tasks.is_stream,  # a second attempt would have nothing to read
-        )  # fmt: skip
+        )
 
     def _lost(self, outputs: Sequence[tuple[AttemptId, bytes, int, int]]) -> list[tuple[AttemptId, LossReason]]:
         """Returns the outputs that are missing or damaged. Reads all of them."""

@@ -71,9 +71,17 @@ class LocalJob(Observer):
     """
 
     def __init__(
-        self, pool: WorkerPool, outputs: SharedFolder, settings: WorkerSettings, disk: DiskBudget | None,
-        log: ReplicatedLog, control: Settings, kept: Container[int] | None, *, durable: bool,
-    ) -> None:  # fmt: skip
+        self,
+        pool: WorkerPool,
+        outputs: SharedFolder,
+        settings: WorkerSettings,
+        disk: DiskBudget | None,
+        log: ReplicatedLog,
+        control: Settings,
+        kept: Container[int] | None,
+        *,
+        durable: bool,
+    ) -> None:
         self._pool, self._settings, self._disk = pool, settings, disk
         self._outputs = outputs
         self._supply: LocalSupply | None = None
@@ -119,9 +127,15 @@ class LocalJob(Observer):
         return tasks.outputs(self._ledger)
 
     def begin(
-        self, tasks: StepTasks, lost: Sequence[tuple[AttemptId, LossReason]], stages: tuple[StageSpec, ...],
-        options: JobOptions, listener: socket.socket, processes: int, environment: ProcessEnvironment,
-    ) -> None:  # fmt: skip
+        self,
+        tasks: StepTasks,
+        lost: Sequence[tuple[AttemptId, LossReason]],
+        stages: tuple[StageSpec, ...],
+        options: JobOptions,
+        listener: socket.socket,
+        processes: int,
+        environment: ProcessEnvironment,
+    ) -> None:
         """Has the coordinator run the tasks of an opened step that are not done."""
         now_ns = time.monotonic_ns()
         for attempt, why in lost:

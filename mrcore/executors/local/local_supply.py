@@ -92,9 +92,15 @@ class LocalSupply:
     """
 
     def __init__(
-        self, pool: WorkerPool, settings: WorkerSettings, disk: DiskBudget | None, coordinator: WorkerRegistry,
-        listener: socket.socket, guarded: Callable[[Callable[[], None]], None], owner: SupplyOwner,
-    ) -> None:  # fmt: skip
+        self,
+        pool: WorkerPool,
+        settings: WorkerSettings,
+        disk: DiskBudget | None,
+        coordinator: WorkerRegistry,
+        listener: socket.socket,
+        guarded: Callable[[Callable[[], None]], None],
+        owner: SupplyOwner,
+    ) -> None:
         self.workers: dict[str, WorkerSlot] = {}
         self._silent_ends = 0  # new processes in a row that ended before they registered
         self._pool, self._settings, self._disk, self._coordinator = pool, settings, disk, coordinator
@@ -156,11 +162,23 @@ class LocalSupply:
             slot = WorkerSlot(f"w{self._numbers}", process, disk_slot)
             self.workers[slot.name] = slot
             settings = self._settings
-            process.attach(Attach(
-                settings.socket_folder, settings.folder, settings.token, slot.name, settings.slots,
-                settings.memory_bytes, self._quota(), disk_slot, settings.record.log_file(slot.name), _directory(),
-                self._environment.places is not None, settings.is_apart, settings.record.trace,
-            ))  # fmt: skip
+            process.attach(
+                Attach(
+                    settings.socket_folder,
+                    settings.folder,
+                    settings.token,
+                    slot.name,
+                    settings.slots,
+                    settings.memory_bytes,
+                    self._quota(),
+                    disk_slot,
+                    settings.record.log_file(slot.name),
+                    _directory(),
+                    self._environment.places is not None,
+                    settings.is_apart,
+                    settings.record.trace,
+                )
+            )
             self._watch_process(slot)
 
     def _quota(self) -> tuple[bytes, int | None, str, bool] | None:

@@ -111,9 +111,7 @@ class WorkerPool:
                 self._template = _Idle(WorkerProcess(variables=wanted.variables), wanted, 0.0)
                 self._ask(self._template.process, wanted, 0, Question(modules=modules))
 
-    def prepare(
-        self, processes: int, places: tuple[bytes, ...] | None, modules: tuple[str, ...] = EVERY_JOB
-    ) -> None:  # fmt: skip
+    def prepare(self, processes: int, places: tuple[bytes, ...] | None, modules: tuple[str, ...] = EVERY_JOB) -> None:
         """Starts processes until enough are idle, so that they load while a job is planned.
 
         One process loads what the job needs, and then makes the others of itself: the template, an idle worker that has
@@ -208,9 +206,13 @@ class WorkerPool:
         process.close()
 
     def _ask(
-        self, process: WorkerProcess, environment: ProcessEnvironment, clones: int, question: Question,
+        self,
+        process: WorkerProcess,
+        environment: ProcessEnvironment,
+        clones: int,
+        question: Question,
         answered: Callable[[bytes], None] | None = None,
-    ) -> None:  # fmt: skip
+    ) -> None:
         from mrcore.executors.questions import CLONES_MAX, encode_question
 
         channels = _make_channels(min(clones, CLONES_MAX))

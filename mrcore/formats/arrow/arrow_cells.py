@@ -69,10 +69,15 @@ def _leaf_layout(types: Any, kind: Any) -> Layout:
     if types.is_decimal(kind):
         return Layout("decimal", kind.byte_width, scale=kind.scale)
     tests = {
-        "int": types.is_signed_integer, "uint": types.is_unsigned_integer, "float": types.is_floating,
-        "date": types.is_date, "timestamp": types.is_timestamp, "time": types.is_time, "duration": types.is_duration,
+        "int": types.is_signed_integer,
+        "uint": types.is_unsigned_integer,
+        "float": types.is_floating,
+        "date": types.is_date,
+        "timestamp": types.is_timestamp,
+        "time": types.is_time,
+        "duration": types.is_duration,
         "binary": types.is_fixed_size_binary,
-    }  # fmt: skip
+    }
     name = next((name for name, test in tests.items() if test(kind)), None)
     if name is None or not kind.bit_width:
         raise _NoLayoutError

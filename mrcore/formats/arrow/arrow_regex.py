@@ -54,7 +54,7 @@ def search(pattern: str, data: bytes, bounds: bytes, *, has_groups: bool) -> Ans
 
 def mark_matches(
     pattern: str, data: bytes, bounds: bytes, mark: str
-) -> tuple[memoryview | None, memoryview | None] | None:  # fmt: skip
+) -> tuple[memoryview | None, memoryview | None] | None:
     """Returns the bounds and the data of the same texts with a mark on both sides of each match; see :func:`search`."""
     found = _call("replace_substring_regex", data, bounds, pattern, rf"{mark}\0{mark}")
     return None if found is None else (_buffer(found, 1), _buffer(found, 2))

@@ -115,9 +115,15 @@ def arrow_type(kind: str) -> Any:
     if kind in WIDE_DECIMALS:
         return arrow.decimal128(WIDE_DIGITS, WIDE_DECIMALS.index(kind))
     types = {
-        "int": arrow.int64, "float": arrow.float64, "bool": arrow.bool_, "date": arrow.date32,
-        "timestamp": lambda: arrow.timestamp("us"), "binary": arrow.binary, "uint64": arrow.uint64, "uuid": arrow.uuid,
-    }  # fmt: skip
+        "int": arrow.int64,
+        "float": arrow.float64,
+        "bool": arrow.bool_,
+        "date": arrow.date32,
+        "timestamp": lambda: arrow.timestamp("us"),
+        "binary": arrow.binary,
+        "uint64": arrow.uint64,
+        "uuid": arrow.uuid,
+    }
     return types.get(kind, arrow.string)()
 
 

@@ -85,7 +85,8 @@ def restored_texts(kept: KeptColumn, returned: Any, given: Batch) -> Any:
 
 
 def _typed(value: Any, arrow_type: Any) -> Any:
-    """Undoes :func:`mrcore.formats.json.json_text.json_of` for a value of a type of Arrow: JSON has no times, for one.
+    """Undoes :func:`mrcore.formats.json.json_text.json_of` for a value of a type of Arrow: JSON has no times, for
+    one.
     """
     types = import_pyarrow().types
     if isinstance(value, dict) and types.is_struct(arrow_type):

@@ -22,9 +22,10 @@ _UNNAMED = b'"index_columns": [{"kind": "range", "name": null'
 _UNNAMED_RANGE = rb'"kind": "range", "name": null, "start": (-?\d+), "stop": (-?\d+), "step": (-?\d+)'
 _LEFT_OUT = Kind("", "an index of pandas without a name is left out", "to keep it, write the file after reset_index()")
 _PERIODS = Kind(
-    "", "periods of pandas are read as they are stored, as ints that count from 1970",
+    "",
+    "periods of pandas are read as they are stored, as ints that count from 1970",
     "to get dates, write the file after to_timestamp()",
-)  # fmt: skip
+)
 _IF_TAKEN = "__index_level_0__"  # pandas' name for an index that is named like a column
 _BLOCK_VALUES = 1 << 30
 _DELTA_BINARY_PACKED = 5
@@ -87,9 +88,12 @@ def with_stored_index(text: bytes, index: RangeIndex) -> bytes:
 
     metadata = json.loads(text)
     column = {
-        "name": metadata["index_columns"][0]["name"], "field_name": index.name, "pandas_type": "int64",
-        "numpy_type": "int64", "metadata": None,
-    }  # fmt: skip
+        "name": metadata["index_columns"][0]["name"],
+        "field_name": index.name,
+        "pandas_type": "int64",
+        "numpy_type": "int64",
+        "metadata": None,
+    }
     columns = [*(metadata.get("columns") or ()), column]
     return json.dumps({**metadata, "index_columns": [index.name], "columns": columns}).encode()
 

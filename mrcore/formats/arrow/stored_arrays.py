@@ -45,8 +45,10 @@ if TYPE_CHECKING:
     from mrcore.formats.row_form import Column
 
 OF_TEXT: dict[str, Callable[[str], Any]] = {
-    "date": datetime.date.fromisoformat, "timestamp": datetime.datetime.fromisoformat, "binary": base64.b64decode,
-}  # fmt: skip
+    "date": datetime.date.fromisoformat,
+    "timestamp": datetime.datetime.fromisoformat,
+    "binary": base64.b64decode,
+}
 
 
 def stored_array(array: Any, wanted: Any) -> Any:

@@ -241,9 +241,11 @@ class ParquetWriter(TableWriter):
         self._written = arrow.schema(fields, self._schema.metadata)
         texts = [one.name for one in self._written if type_of_array(arrow.types, one.type) in ("string", "binary")]
         options = {
-            "compression": "zstd", "compression_level": 1, "write_page_checksum": True,
+            "compression": "zstd",
+            "compression_level": 1,
+            "write_page_checksum": True,
             "use_dictionary": texts or False,
-        }  # fmt: skip
+        }
         return parquet_writer(file, self._written, options)
 
     def _write_group(self, table: Any) -> None:

@@ -46,11 +46,22 @@ _KINDS = {  # by format: endings of names, and a program that unpacks to standar
 }
 _GZIP, _ZSTD = b"\x1f\x8b", b"\x28\xb5\x2f\xfd"
 _MAGIC = (  # format, first bytes, and what follows after one more byte; no text begins so
-    ("gzip", _GZIP), ("compress", b"\x1f\x9d"), ("bzip2", b"BZh", b"1AY&SY"), ("bzip2", b"BZh", b"\x17rE8P\x90"),
-    ("xz", b"\xfd7zXZ\0"), ("zstd", _ZSTD), ("lz4", b"\x04\x22\x4d\x18"), ("lz4 -l", b"\x02\x21\x4c\x18"),
-    ("lzop", b"\x89LZO\0\r\n\x1a\n"), ("snappy", b"\xff\x06\0\0sNaPpY"), ("zip", b"PK\3\4"), ("zip", b"PK\5\6"),
-    ("7z", b"7z\xbc\xaf\x27\x1c"), ("lzma", b"\x5d\0\0"), ("snappy", b"\x82SNAPPY\0"),
-)  # fmt: skip
+    ("gzip", _GZIP),
+    ("compress", b"\x1f\x9d"),
+    ("bzip2", b"BZh", b"1AY&SY"),
+    ("bzip2", b"BZh", b"\x17rE8P\x90"),
+    ("xz", b"\xfd7zXZ\0"),
+    ("zstd", _ZSTD),
+    ("lz4", b"\x04\x22\x4d\x18"),
+    ("lz4 -l", b"\x02\x21\x4c\x18"),
+    ("lzop", b"\x89LZO\0\r\n\x1a\n"),
+    ("snappy", b"\xff\x06\0\0sNaPpY"),
+    ("zip", b"PK\3\4"),
+    ("zip", b"PK\5\6"),
+    ("7z", b"7z\xbc\xaf\x27\x1c"),
+    ("lzma", b"\x5d\0\0"),
+    ("snappy", b"\x82SNAPPY\0"),
+)
 _MARK_BYTES = 10  # the longest of these
 _BOMS = (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE, codecs.BOM_UTF32_BE)  # that of UTF-32 LE begins as the first
 _FIRST_BYTES = (*[first for _, first, *_ in _MAGIC], *_BOMS, b"\0")

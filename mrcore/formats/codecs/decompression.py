@@ -45,9 +45,18 @@ if TYPE_CHECKING:
     from mrcore.storage.inputs.mapped import FileState
 
 MEMORY = {
-    "gzip": 1 << 20, "bzip2": 8 << 20, "xz": 72 << 20, "lzma": 72 << 20, "zstd": 16 << 20, "lz4": 9 << 20,
-    "deflate": 1 << 20, "hadoop-lz4": 32 << 20, "hadoop-snappy": 96 << 20, "utf-16": 1 << 20, "utf-32": 1 << 20,
-}  # fmt: skip
+    "gzip": 1 << 20,
+    "bzip2": 8 << 20,
+    "xz": 72 << 20,
+    "lzma": 72 << 20,
+    "zstd": 16 << 20,
+    "lz4": 9 << 20,
+    "deflate": 1 << 20,
+    "hadoop-lz4": 32 << 20,
+    "hadoop-snappy": 96 << 20,
+    "utf-16": 1 << 20,
+    "utf-32": 1 << 20,
+}
 """By format, the bytes of memory that its library takes for what common tools write with any of their levels."""
 
 WINDOW_FREE = 128 << 20

@@ -110,10 +110,16 @@ def stated_form(options: CsvOptions, paths: Sequence[bytes]) -> Csv:
     if names is not None and (len(set(names)) < len(names) or not all(isinstance(name, str) for name in names)):
         raise UsageError(f"column names must be distinct strings: {names!r}")
     return Csv(
-        names=names, nulls=options.nulls, encoding=_checked(options.encoding, options.errors),
-        fills=bool(options.fill), skip_lines=skip_lines, lazy_quotes=bool(options.lazy_quotes),
-        skip_spaces=bool(options.skip_spaces), drop_empty_rows=bool(options.drop_empty_rows), **chosen,
-    )  # fmt: skip
+        names=names,
+        nulls=options.nulls,
+        encoding=_checked(options.encoding, options.errors),
+        fills=bool(options.fill),
+        skip_lines=skip_lines,
+        lazy_quotes=bool(options.lazy_quotes),
+        skip_spaces=bool(options.skip_spaces),
+        drop_empty_rows=bool(options.drop_empty_rows),
+        **chosen,
+    )
 
 
 def _suffix_of(name: bytes) -> bytes:

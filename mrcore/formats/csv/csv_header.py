@@ -94,13 +94,24 @@ def reader_of(
     separators = form.separators_of(["" if place is None else header.names[place] for place in places])
     fields = [None if place is None else header.leading + place for place in places]
     return CsvReader(
-        columns, max(1, header.leading + len(header.names)), fields, guessed,
-        separators=[pair.encode() for pair in separators], delimiter=form.delimiter.encode(), quote=form.quote.encode(),
-        nulls=[null.encode() for null in form.nulls], escape=b"" if form.escape == form.quote else form.escape.encode(),
-        comment=form.comment.encode(), keeps_rows=form.keeps_complete_rows, lazy_quotes=form.lazy_quotes,
-        skip_spaces=form.skip_spaces, drop_empty=form.drop_empty_rows, leading=header.leading, trailing=form.trailing,
+        columns,
+        max(1, header.leading + len(header.names)),
+        fields,
+        guessed,
+        separators=[pair.encode() for pair in separators],
+        delimiter=form.delimiter.encode(),
+        quote=form.quote.encode(),
+        nulls=[null.encode() for null in form.nulls],
+        escape=b"" if form.escape == form.quote else form.escape.encode(),
+        comment=form.comment.encode(),
+        keeps_rows=form.keeps_complete_rows,
+        lazy_quotes=form.lazy_quotes,
+        skip_spaces=form.skip_spaces,
+        drop_empty=form.drop_empty_rows,
+        leading=header.leading,
+        trailing=form.trailing,
         header=header.line if form.repeats_header else b"",
-    )  # fmt: skip
+    )
 
 
 def read_header(fd: int, path: bytes, form: Csv, *, may_grow: bool = False) -> Header:

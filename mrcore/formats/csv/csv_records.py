@@ -144,9 +144,10 @@ def _columns_below(record: Record, rows: Sequence[Record], count: int = _ROWS) -
 def _over_values(record: Record, rows: Sequence[Record]) -> list[str]:
     """Returns the cells of a record, but for missing values, in the columns that have numbers or times below it."""
     return [
-        cell for cell, values in zip(record.cells, _columns_below(record, rows), strict=False)
+        cell
+        for cell, values in zip(record.cells, _columns_below(record, rows), strict=False)
         if not _is_gap(cell) and sum(bool(_LIKE_VALUE.fullmatch(value)) for value in values) > _MOST * len(values)
-    ]  # fmt: skip
+    ]
 
 
 def names_numbers(record: Record, rows: Sequence[Record]) -> bool:

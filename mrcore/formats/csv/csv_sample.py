@@ -60,7 +60,7 @@ class Sample:
 
     def read(
         self, text: bytes, header: Header | tuple[str, ...], at: int, *, is_whole: bool, is_cut: bool = False
-    ) -> None:  # fmt: skip
+    ) -> None:
         """Reads the rows of a text from an offset on. Faulty ones are left to the job.
 
         Args:

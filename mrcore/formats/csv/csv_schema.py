@@ -253,9 +253,14 @@ def _is_output_of_rows(manifest: bytes) -> bool:
 
 
 def find_columns(
-    inputs: Sequence[Input], form: Csv, types: Mapping[str, str], *, may_grow: bool = False, infers_all: bool = False,
+    inputs: Sequence[Input],
+    form: Csv,
+    types: Mapping[str, str],
+    *,
+    may_grow: bool = False,
+    infers_all: bool = False,
     unites: bool = False,
-) -> tuple[Column, ...]:  # fmt: skip
+) -> tuple[Column, ...]:
     """Returns the columns of files, in the order of the first file that has any. Of objects, it sees a sample.
 
     Args:
@@ -274,8 +279,14 @@ def find_columns(
     first_files = _first_files(some, form) if unites else {}
     with expect_heads(some, SAMPLE_BYTES):
         return _find_columns(
-            some, form, types, looked | {*first_files.values()}, tuple(first_files), may_grow=may_grow,
-            is_all=len(some) == len(inputs), infers_all=infers_all,
+            some,
+            form,
+            types,
+            looked | {*first_files.values()},
+            tuple(first_files),
+            may_grow=may_grow,
+            is_all=len(some) == len(inputs),
+            infers_all=infers_all,
         )
 
 
@@ -293,9 +304,16 @@ def _first_files(inputs: Sequence[Input], form: Csv) -> dict[str, bytes]:
 
 
 def _find_columns(
-    inputs: Sequence[Input], form: Csv, types: Mapping[str, str], looked: set[bytes], union: tuple[str, ...], *,
-    may_grow: bool, is_all: bool, infers_all: bool,
-) -> tuple[Column, ...]:  # fmt: skip
+    inputs: Sequence[Input],
+    form: Csv,
+    types: Mapping[str, str],
+    looked: set[bytes],
+    union: tuple[str, ...],
+    *,
+    may_grow: bool,
+    is_all: bool,
+    infers_all: bool,
+) -> tuple[Column, ...]:
     found: Sample | None = None
     first, cut = b"", ""  # the file that names the columns; the error of a file that ends too early
     is_told = bool(form.title_lines or form.comment)

@@ -62,9 +62,10 @@ def find_separators(form: Csv, texts: Sequence[Text], types: Mapping[str, str], 
         return separators
     plain = _sample_of(form, texts, None, ".")
     values = {
-        name: plain.texts_of(name) for name in plain.names
+        name: plain.texts_of(name)
+        for name in plain.names
         if name not in types or types[name] in ("int", "float") or types[name].startswith("decimal")
-    }  # fmt: skip
+    }
     values = {name: cells for name, cells in values.items() if any(re.fullmatch(LIKE_NUMBER, cell) for cell in cells)}
     fits: dict[str, list[_Fit]] = {name: [] for name in values}
     for pair in _PAIRS if has_thousands else _PAIRS[:1]:

@@ -48,8 +48,17 @@ _WIDE = rb"((?:[\t\n\r -~]\0){12})|(?:\0[\t\n\r -~]){12}"  # readers of CSV have
 _ZIPS = (b".xlsx", b".xlsm", b".docx", b".pptx", b".ods", b".odt", b".epub", b".jar", b".whl", b".egg", b".npz")
 _BINARY = (
     *[suffix for one in COLUMNAR.values() for suffix in one.suffixes],
-    b".orc", b".avro", b".seq", b".sqlite", b".sqlite3", b".db", b".pdf", b".xls", b".doc", *_ZIPS,
-)  # fmt: skip
+    b".orc",
+    b".avro",
+    b".seq",
+    b".sqlite",
+    b".sqlite3",
+    b".db",
+    b".pdf",
+    b".xls",
+    b".doc",
+    *_ZIPS,
+)
 
 _CONVERT = "convert it to Parquet, CSV or JSON lines first"
 _AGAIN = "if a download has failed, fetch the file again"
@@ -69,11 +78,13 @@ _SAID = {  # what it is, and what to do
     "XML": ("an XML document", _AGAIN),
     "Git LFS": ("a Git LFS pointer", "fetch the file itself with git lfs pull"),
     **{
-        title: (f"{'an' if title[0] in 'AEIOU' else 'a'} {title} file",
-                f"read it with --format {one.name}, in Python mr.read_{one.method or 'files'}()")
+        title: (
+            f"{'an' if title[0] in 'AEIOU' else 'a'} {title} file",
+            f"read it with --format {one.name}, in Python mr.read_{one.method or 'files'}()",
+        )
         for title, one in READABLE.items()
     },
-}  # fmt: skip
+}
 
 
 def content_of(path: bytes, head: bytes, *, is_text: bool = False) -> str:

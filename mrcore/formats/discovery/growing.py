@@ -175,9 +175,10 @@ def without_incomplete_lines(inputs: Sequence[Input]) -> list[Input]:
 def _newest(inputs: Iterable[Input]) -> list[tuple[Input, FileState]]:
     """Returns the files that may grow, each with its state. The machine of a remote file takes care of that."""
     files = [
-        (one, one.state) for one in inputs
+        (one, one.state)
+        for one in inputs
         if one.state is not None and one.state.mtime_ns != GROWS and not one.content and not is_remote(one.path)
-    ]  # fmt: skip
+    ]
     return files if len(files) <= FILES_MAX else sorted(files, key=lambda one: -one[1].mtime_ns)[:FILES_MAX]
 
 

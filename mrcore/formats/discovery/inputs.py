@@ -82,10 +82,22 @@ OUTPUT_SKIPPED, OUTPUT_RECEIPT = b"_skipped.jsonl", b"_receipt.json"
 OUTPUT_VERSION = 7  # the version in the manifest of an output folder: docs/reference/formats/output.md
 OUTPUT_STREAM, OUTPUT_STAGED, OUTPUT_MERGED = b"_stream", b"_staged", b"_merged"  # of a stream, which may still run
 OUTPUT_EXTRAS = (
-    OUTPUT_MARKER, OUTPUT_MANIFEST, OUTPUT_IDENTITY, OUTPUT_SKIPPED, OUTPUT_RECEIPT, OUTPUT_WORK, OUTPUT_STREAM,
-    OUTPUT_STAGED, OUTPUT_MERGED, CURRENT, REPLACED, OUTPUT_MARKER + NEW, OUTPUT_STREAM + NEW, CURRENT + NEW,
+    OUTPUT_MARKER,
+    OUTPUT_MANIFEST,
+    OUTPUT_IDENTITY,
+    OUTPUT_SKIPPED,
+    OUTPUT_RECEIPT,
+    OUTPUT_WORK,
+    OUTPUT_STREAM,
+    OUTPUT_STAGED,
+    OUTPUT_MERGED,
+    CURRENT,
+    REPLACED,
+    OUTPUT_MARKER + NEW,
+    OUTPUT_STREAM + NEW,
+    CURRENT + NEW,
     *[name.encode() for name in REPORTS],
-)  # fmt: skip
+)
 OUTPUT_SIGNS = (OUTPUT_MARKER, OUTPUT_STREAM, OUTPUT_STREAM + NEW)
 """A folder with one of these is an output of mrcore's, so the extras in it are no input."""
 

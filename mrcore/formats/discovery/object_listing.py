@@ -248,9 +248,10 @@ class ObjectListing:
             self._levels[folder] = {}
             self._whole.add(folder)
         wanted = [
-            one for one in folders
+            one
+            for one in folders
             if one not in (self._whole if deep else self._levels) or not stem.startswith(self._stems.get(one, ""))
-        ]  # fmt: skip
+        ]
 
         def list_one(folder: str) -> list[StoredObject]:
             return access.list_folder(folder, deep=deep)

@@ -164,9 +164,12 @@ def text_paths(paths: Iterable[str | bytes], *, all_files: bool = False) -> Path
 
 
 def table_paths(
-    paths: Iterable[str | bytes], *, all_files: bool = False, hive_partitioning: bool | None = None,
+    paths: Iterable[str | bytes],
+    *,
+    all_files: bool = False,
+    hive_partitioning: bool | None = None,
     follow: bool = False,
-) -> Paths:  # fmt: skip
+) -> Paths:
     """Returns the paths of a reader of tables; the arguments are those of :func:`mrcore.read_csv`.
 
     Raises:

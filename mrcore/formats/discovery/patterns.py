@@ -76,6 +76,7 @@ def _entries(folder: bytes, part: bytes) -> list[os.DirEntry[bytes]]:
     with reading(folder or b"."), where_it_is(folder or b".", os.scandir) as entries:
         hidden = part.startswith(b".")
         return [
-            entry for entry in entries
+            entry
+            for entry in entries
             if fnmatch.fnmatchcase(entry.name, part) and (hidden or not entry.name.startswith(b"."))
-        ]  # fmt: skip
+        ]

@@ -37,9 +37,10 @@ def without_reports(paths: Sequence[str | bytes]) -> list[str | bytes]:
         return list(paths)
     data_folders = dict.fromkeys([_folder_of(name) for name in names if os.path.basename(name) not in _NOT_DATA])
     outputs = {
-        folder for folder in dict.fromkeys(map(_folder_of, candidates))
+        folder
+        for folder in dict.fromkeys(map(_folder_of, candidates))
         if any(data_folder.startswith(folder) for data_folder in data_folders) and _is_output(folder)
-    }  # fmt: skip
+    }
     skipped = dict.fromkeys([name for name in candidates if _folder_of(name) in outputs])
     if text := reports_note(map(os.fsencode, skipped)):
         note(text)

@@ -53,9 +53,12 @@ _EXAMPLES_MAX = 8  # keys for which the sample is searched again
 _KINDS: dict[type, int] = {int: _INT, float: _FLOAT, bool: _BOOL, dict: _NESTED, list: _NESTED, type(None): 0}
 _HOLDS = {"int": _INT | _LONG, "float": _INT | _FLOAT, "string": _TEXT | _MARKER, "bool": _BOOL}
 _NAMES = {
-    _INT | _FLOAT: "numbers", _LONG | _HUGE: "long integers", _TEXT | _MARKER: "strings", _BOOL: "booleans",
+    _INT | _FLOAT: "numbers",
+    _LONG | _HUGE: "long integers",
+    _TEXT | _MARKER: "strings",
+    _BOOL: "booleans",
     _NESTED: "objects or arrays",
-}  # fmt: skip
+}
 
 
 class JsonColumns(msgspec.Struct, frozen=True):
@@ -75,7 +78,11 @@ class JsonColumns(msgspec.Struct, frozen=True):
 
 
 def find_json_columns(
-    inputs: Sequence[Input], types: Mapping[str, str], nulls: Sequence[str] = (), *, infers_all: bool = False,
+    inputs: Sequence[Input],
+    types: Mapping[str, str],
+    nulls: Sequence[str] = (),
+    *,
+    infers_all: bool = False,
     unites: bool = False,
 ) -> JsonColumns:
     """Returns the columns of files, in the order in which their keys appear.
@@ -98,8 +105,13 @@ def find_json_columns(
 
 
 def _find_json_columns(
-    inputs: Sequence[Input], ordered: Sequence[Input], types: Mapping[str, str], nulls: Sequence[str], *,
-    is_each: bool, infers_all: bool,
+    inputs: Sequence[Input],
+    ordered: Sequence[Input],
+    types: Mapping[str, str],
+    nulls: Sequence[str],
+    *,
+    is_each: bool,
+    infers_all: bool,
 ) -> JsonColumns:
     sample, cut, has_documents = _Sample(nulls), "", False
     # A join may hold so few rows in memory, and then keeps only their columns.
@@ -136,9 +148,12 @@ def _find_json_columns(
     whole, inner = [[one for one in made.values() if (len(one.path) > 1) == is_inner] for is_inner in (False, True)]
     names = {one.name for one in whole}  # a key with a point in it comes before a path
     return JsonColumns(
-        tuple(whole), tuple([one for one in inner if one.name not in names]),
-        has_documents or _has_documents(ordered[count:]), (*notes, *sample.notes_of(whole)), sample.is_whole,
-    )  # fmt: skip
+        tuple(whole),
+        tuple([one for one in inner if one.name not in names]),
+        has_documents or _has_documents(ordered[count:]),
+        (*notes, *sample.notes_of(whole)),
+        sample.is_whole,
+    )
 
 
 def stated_json_columns(stated: Iterable[Column]) -> JsonColumns:
@@ -321,9 +336,12 @@ def _tolerant(line: bytes) -> Any:
         if b"\\" in text:  # a faulty escape becomes half a surrogate pair
             text = re.sub(rb'(\\["\\/bfnrt]|\\u[0-9a-fA-F]{4})|\\', lambda found: found[1] or rb"\udc00", text)
         return json.loads(
-            text.decode("utf-8", "surrogateescape"), strict=False, object_pairs_hook=sound,
-            parse_int=lambda digits: int(digits[:30]), parse_float=lambda digits: 0.0,
-        )  # fmt: skip
+            text.decode("utf-8", "surrogateescape"),
+            strict=False,
+            object_pairs_hook=sound,
+            parse_int=lambda digits: int(digits[:30]),
+            parse_float=lambda digits: 0.0,
+        )
 
     try:
         try:

@@ -34,9 +34,12 @@ PIECE_BYTES, LINE_BYTES_MAX = 256 << 10, 8 << 20
 _EXACT, _INT64 = 1 << 53, 1 << 63
 _SMALL = Annotated[int, msgspec.Meta(ge=-_EXACT, le=_EXACT)]
 _LEAVES: dict[str, tuple[str, Any]] = {  # the type in Arrow, and in msgspec
-    "int": ("int64", _SMALL), "long": ("int64", Annotated[int, msgspec.Meta(ge=-_INT64, le=_INT64 - 1)]),
-    "float": ("double", _SMALL | float), "str": ("string", str), "bool": ("bool", bool),
-}  # fmt: skip
+    "int": ("int64", _SMALL),
+    "long": ("int64", Annotated[int, msgspec.Meta(ge=-_INT64, le=_INT64 - 1)]),
+    "float": ("double", _SMALL | float),
+    "str": ("string", str),
+    "bool": ("bool", bool),
+}
 
 
 class _NoShapeError(Exception):

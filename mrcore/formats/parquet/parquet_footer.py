@@ -157,9 +157,17 @@ class Footer:
         self.index_leaf: Leaf | None = None
         if self.index is not None:
             self.index_leaf = Leaf(
-                len(self.schema.leaves), (self.index.name,), INT64, width=0, is_flat=True, is_optional=False, bits=0,
-                is_unsigned=False, unit="", type=FieldType("int", "int64"),
-            )  # fmt: skip
+                len(self.schema.leaves),
+                (self.index.name,),
+                INT64,
+                width=0,
+                is_flat=True,
+                is_optional=False,
+                bits=0,
+                is_unsigned=False,
+                unit="",
+                type=FieldType("int", "int64"),
+            )
             self.schema = self.schema._replace(columns={**self.schema.columns, self.index.name: self.index_leaf})
 
     def _count_rows(self) -> int:

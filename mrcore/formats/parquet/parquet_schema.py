@@ -66,25 +66,47 @@ class Schema(NamedTuple):
 
 _UNIT = ((), (), ())
 _LOGICAL = {
-    1: ("string", ()), 5: ("decimal", (INT, INT)), 6: ("date", ()), 7: ("time", (BOOL, _UNIT)),
-    8: ("timestamp", (BOOL, _UNIT)), 10: ("int", (INT, BOOL)), 11: ("null", ()),
-}  # fmt: skip
+    1: ("string", ()),
+    5: ("decimal", (INT, INT)),
+    6: ("date", ()),
+    7: ("time", (BOOL, _UNIT)),
+    8: ("timestamp", (BOOL, _UNIT)),
+    10: ("int", (INT, BOOL)),
+    11: ("null", ()),
+}
 _UNION_FIELDS = 32  # more than the format has, so that an annotation of a later version is noticed
 _ELEMENT = (
-    INT, INT, INT, BINARY, INT, INT, INT, INT, None,
+    INT,
+    INT,
+    INT,
+    BINARY,
+    INT,
+    INT,
+    INT,
+    INT,
+    None,
     tuple([_LOGICAL.get(number, ("", ()))[1] for number in range(1, _UNION_FIELDS)]),
-)  # fmt: skip
+)
 _CONVERTED: dict[int, tuple[Any, ...]] = {
-    0: ("string",), 6: ("date",), 7: ("time", True, "ms"), 8: ("time", True, "us"), 9: ("timestamp", True, "ms"),
-    10: ("timestamp", True, "us"), **{11 + at: ("int", 8 << at % 4, at >= 4) for at in range(8)},
+    0: ("string",),
+    6: ("date",),
+    7: ("time", True, "ms"),
+    8: ("time", True, "us"),
+    9: ("timestamp", True, "ms"),
+    10: ("timestamp", True, "us"),
+    **{11 + at: ("int", 8 << at % 4, at >= 4) for at in range(8)},
     CONVERTED_INTERVAL: ("interval",),
-}  # fmt: skip
+}
 _CONVERTED_DECIMAL = 5
 _UNANNOTATED = {
-    BOOLEAN: FieldType("bool", "bool"), INT32: FieldType("int", "int32"), INT64: FieldType("int", "int64"),
-    INT96: FieldType("timestamp", "timestamp[us]"), FLOAT: FieldType("float", "float"),
-    DOUBLE: FieldType("float", "double"), BYTE_ARRAY: FieldType("binary", "binary"),
-}  # fmt: skip
+    BOOLEAN: FieldType("bool", "bool"),
+    INT32: FieldType("int", "int32"),
+    INT64: FieldType("int", "int64"),
+    INT96: FieldType("timestamp", "timestamp[us]"),
+    FLOAT: FieldType("float", "float"),
+    DOUBLE: FieldType("float", "double"),
+    BYTE_ARRAY: FieldType("binary", "binary"),
+}
 _PLAIN_NAMES = {
     "int": "int64", "float": "double", "bool": "bool", "date": "date32[day]", "timestamp": "timestamp[us]",
     "binary": "binary", "uint64": "uint64", "string": "string", "json": "string",
@@ -132,9 +154,18 @@ def parse_schema(elements: bytes, count: int, stored: bytes | None) -> Schema:
             bits, is_signed = annotation[1:] if annotation[0] == "int" else (0, True)
             is_optional = repetition == OPTIONAL
             leaf = Leaf(
-                len(leaves), path, physical, width or 0, is_flat, is_optional, bits, not is_signed, unit, found,
+                len(leaves),
+                path,
+                physical,
+                width or 0,
+                is_flat,
+                is_optional,
+                bits,
+                not is_signed,
+                unit,
+                found,
                 annotation,
-            )  # fmt: skip
+            )
             leaves.append(leaf)
         if len(path) == 1:
             columns.append((path[0], leaf if leaf is not None and leaf.is_flat else None))
@@ -145,7 +176,8 @@ def parse_schema(elements: bytes, count: int, stored: bytes | None) -> Schema:
 
 
 def plain_name(kind: str) -> str:
-    """Returns the name of :func:`mrcore.formats.arrow.arrow_types.arrow_type`; empty if no recognized type is that one.
+    """Returns the name of :func:`mrcore.formats.arrow.arrow_types.arrow_type`; empty if no recognized type is that
+    one.
     """
     if kind in DECIMALS:
         return _decimal_name(DECIMAL_DIGITS, DECIMALS.index(kind))

@@ -41,8 +41,14 @@ _NULLS = (Trust.NO_NULLS, Trust.NULL_COUNTS)
 # arrow-rs before 13 compared unsigned ints and decimals by their physical types (arrow-rs#1532), and early releases
 # counted no nulls in columns of nulls (#306). Decimals in a BYTE_ARRAY are still wrong (#10860, #11073).
 _OF_ARROW_RS = (
-    Trust.SIGNED, Trust.UNSIGNED, Trust.FLOATS, Trust.BYTES, Trust.FIXED_DECIMALS, Trust.DICTIONARIES, *_NULLS,
-)  # fmt: skip
+    Trust.SIGNED,
+    Trust.UNSIGNED,
+    Trust.FLOATS,
+    Trust.BYTES,
+    Trust.FIXED_DECIMALS,
+    Trust.DICTIONARIES,
+    *_NULLS,
+)
 
 _WRITERS: dict[str, dict[Trust, Version]] = {
     # Before 1.10, parquet-mr compared everything with a sign (PARQUET-686), let a NaN hide other floats (PARQUET-1246),

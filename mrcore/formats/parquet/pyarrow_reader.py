@@ -49,9 +49,13 @@ BATCH_ROWS = RECORD_BATCH_ROWS
 INT96_ROWS = 1 << 10  # of a row group, in which nanoseconds are looked for
 _DECIMALS = (*DECIMALS, *WIDE_DECIMALS)
 _BECOMES = {
-    "int": ("float", "string", "uint64", *_DECIMALS), "binary": ("string",), "string": ("binary",),
-    "date": ("timestamp",), "uuid": ("string", "binary"), **dict.fromkeys(_DECIMALS, ("float", *_DECIMALS)),
-}  # fmt: skip
+    "int": ("float", "string", "uint64", *_DECIMALS),
+    "binary": ("string",),
+    "string": ("binary",),
+    "date": ("timestamp",),
+    "uuid": ("string", "binary"),
+    **dict.fromkeys(_DECIMALS, ("float", *_DECIMALS)),
+}
 """As which other types a column may be read."""
 _WIDER = {"int": "uint64", **dict(zip(DECIMALS, WIDE_DECIMALS, strict=False))}
 _last: tuple[Footer, Any, Any] | None = None

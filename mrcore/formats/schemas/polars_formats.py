@@ -17,14 +17,26 @@ _BLANK_PADDED = {"e": "d", "k": "H", "l": "I"}
 _NUMBERS = frozenset("YCyqmdwuUWGgVjHIMSsf")
 _OFFSETS = {"z": "+0000", ":z": "+00:00", "::z": "+00:00:00", ":::z": "+00", "#z": "+0000"}
 _READ = {
-    **{letter: letter for letter in "YmdHMSfbBaAIpjGVuwUWs"}, **dict.fromkeys(_OFFSETS, "z"), "P": "p", "y": "o",
-    "Z": "N", ".f": ".", ".3f": "J", ".6f": "K", ".9f": "L", "3f": "3", "6f": "6", "9f": "9",
-}  # fmt: skip
+    **{letter: letter for letter in "YmdHMSfbBaAIpjGVuwUWs"},
+    **dict.fromkeys(_OFFSETS, "z"),
+    "P": "p",
+    "y": "o",
+    "Z": "N",
+    ".f": ".",
+    ".3f": "J",
+    ".6f": "K",
+    ".9f": "L",
+    "3f": "3",
+    "6f": "6",
+    "9f": "9",
+}
 """The letter of each directive in ``csrc/values/mr_time_text.c``."""
 _WRITTEN = {
-    **{letter: f"0{letter}" for letter in "bBaApP"}, ".f": "0.", **{f"{count}f": f"0{count}" for count in "369"},
+    **{letter: f"0{letter}" for letter in "bBaApP"},
+    ".f": "0.",
+    **{f"{count}f": f"0{count}" for count in "369"},
     **{f".{count}f": f"=.0{count}" for count in "369"},
-}  # fmt: skip
+}
 """The pairs of ``mr_times_format`` for directives that take no padding."""
 _REMEDY = "write a format such as '%Y-%m-%d %H:%M:%S%.f'"
 

@@ -113,10 +113,12 @@ def strptime_of(text: str, order: str) -> str:
 
 def choice_of_orders(text: str, orders: Iterable[str], option: str) -> str:
     """Returns the advice to state one of some orders of a text's date. ``option`` has ``ORDER`` in their place."""
-    return ", or ".join([
-        f"{option.replace('ORDER', order)} if the {ORDERS[order]} comes first ({strptime_of(text, order)})"
-        for order in orders
-    ])  # fmt: skip
+    return ", or ".join(
+        [
+            f"{option.replace('ORDER', order)} if the {ORDERS[order]} comes first ({strptime_of(text, order)})"
+            for order in orders
+        ]
+    )
 
 
 def remedy_for_time(name: str, kind: str, text: str) -> str:

@@ -142,10 +142,11 @@ class TokenEncoder:
         self._entries = max(_ids_in(parsed).values(), default=0) + 1
         model = parsed["model"]
         self._special = {
-            token["content"]: token["id"] for token in parsed.get("added_tokens") or ()
+            token["content"]: token["id"]
+            for token in parsed.get("added_tokens") or ()
             if token.get("special") and len(token["content"]) > 1 and not _BYTE_TOKEN.fullmatch(token["content"])
             if token["content"] != model.get("unk_token") and token["id"] != model.get("unk_id")
-        }  # fmt: skip
+        }
         self._pack = TokenPacker(width, self._entries, self._special.values()).pack
 
     def encode(self, text: str) -> bytes:

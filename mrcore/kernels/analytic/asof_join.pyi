@@ -6,7 +6,15 @@ STRATEGIES: tuple[str, ...]
 
 class AsofJoin:
     def __init__(
-        self, order: RowOrder, keys: PartitionKeys, reader: ArrayReader, times: Array | None = None, *,
-        time_column: int = 0, strategy: str = "backward", allows_equal: bool = True, tolerance: float | None = None,
+        self,
+        order: RowOrder,
+        keys: PartitionKeys,
+        reader: ArrayReader,
+        times: Array | None = None,
+        *,
+        time_column: int = 0,
+        strategy: str = "backward",
+        allows_equal: bool = True,
+        tolerance: float | None = None,
     ) -> None: ...
     def run(self, batch: Columns) -> Columns: ...

@@ -7,9 +7,17 @@ UNITS: tuple[str, ...]
 
 class Keys:
     def __init__(
-        self, to: BucketWriter, own: int, first: int, unit: str, normalizes: bool, longest: bool, is_kept: bool,
-        minhash: tuple[int, int, int, int] | None, unicode_form: int = -1,
-    ) -> None: ...  # fmt: skip
+        self,
+        to: BucketWriter,
+        own: int,
+        first: int,
+        unit: str,
+        normalizes: bool,
+        longest: bool,
+        is_kept: bool,
+        minhash: tuple[int, int, int, int] | None,
+        unicode_form: int = -1,
+    ) -> None: ...
     def drop_repeats(self, cache: memoryview) -> None: ...
     def add(self, batch: Documents, ranks: list[bytes] | None, groups: list[bytes] | None) -> None: ...
 

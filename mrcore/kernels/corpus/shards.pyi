@@ -9,15 +9,27 @@ IDS: int
 STREAMS: int
 
 def send_documents(
-    to: BucketWriter, first: int, partitions: int, reasons: list[bytes | None], keys: list[int], positions: list[int],
-    written_ids: list[bytes], encoded: list[bytes | None],
-) -> None: ...  # fmt: skip
+    to: BucketWriter,
+    first: int,
+    partitions: int,
+    reasons: list[bytes | None],
+    keys: list[int],
+    positions: list[int],
+    written_ids: list[bytes],
+    encoded: list[bytes | None],
+) -> None: ...
 
 class BlockWriter:
     def __init__(
-        self, to: BucketWriter, number: int, width: int, start: bytes, end: bytes, files: list[tuple[int, int, bytes]],
+        self,
+        to: BucketWriter,
+        number: int,
+        width: int,
+        start: bytes,
+        end: bytes,
+        files: list[tuple[int, int, bytes]],
         cell_of: Callable[[bytes], bytes],
-    ) -> None: ...  # fmt: skip
+    ) -> None: ...
     def write(self, records: Records) -> tuple[int, int]: ...
 
 class MapReader:

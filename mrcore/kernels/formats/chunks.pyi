@@ -12,7 +12,10 @@ class BatchEncoder:
     @property
     def raw_bytes(self) -> int: ...
     def __init__(
-        self, types: Sequence[str], take: Callable[[int, int, memoryview], None], partitions: int = 1,
+        self,
+        types: Sequence[str],
+        take: Callable[[int, int, memoryview], None],
+        partitions: int = 1,
         by: Sequence[int] = (),
     ) -> None: ...
     def add(self, columns: Columns) -> None: ...

@@ -21,10 +21,25 @@ def is_missing(text: bytes) -> bool: ...
 
 class CsvReader(TextReader):
     def __init__(
-        self, columns: Columns, fields: int, wanted: Sequence[int | None], guessed: Sequence[int] = (), *,
-        separators: Sequence[bytes] = (), delimiter: bytes = b",", quote: bytes = b'"', nulls: Sequence[bytes] = (),
-        escape: bytes = b"", comment: bytes = b"", keeps_rows: bool = False, lazy_quotes: bool = False,
-        skip_spaces: bool = False, drop_empty: bool = False, leading: int = 0, trailing: int = 0, header: bytes = b"",
+        self,
+        columns: Columns,
+        fields: int,
+        wanted: Sequence[int | None],
+        guessed: Sequence[int] = (),
+        *,
+        separators: Sequence[bytes] = (),
+        delimiter: bytes = b",",
+        quote: bytes = b'"',
+        nulls: Sequence[bytes] = (),
+        escape: bytes = b"",
+        comment: bytes = b"",
+        keeps_rows: bool = False,
+        lazy_quotes: bool = False,
+        skip_spaces: bool = False,
+        drop_empty: bool = False,
+        leading: int = 0,
+        trailing: int = 0,
+        header: bytes = b"",
     ) -> None: ...
     def skip(self, size: int, stop: int, final: bool) -> int: ...
     def set_growing(self, growing: bool) -> None: ...

@@ -6,8 +6,13 @@ FAULTS: tuple[str, ...]
 
 class JsonReader(TextReader):
     def __init__(
-        self, columns: Columns, paths: Sequence[tuple[bytes, ...]], guessed: Sequence[bool] = (),
-        nulls: Sequence[bytes] = (), parsed: Sequence[bool] = (), memory: int = ...,
+        self,
+        columns: Columns,
+        paths: Sequence[tuple[bytes, ...]],
+        guessed: Sequence[bool] = (),
+        nulls: Sequence[bytes] = (),
+        parsed: Sequence[bool] = (),
+        memory: int = ...,
         too_long: Callable[[int], Exception] = ...,
     ) -> None: ...
     def take_rounded(self) -> tuple[int, int, int, int] | None: ...

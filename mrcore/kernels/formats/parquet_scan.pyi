@@ -14,8 +14,14 @@ class Scan:
     rejected: int
     def __init__(self, columns: Columns, unused: Collection[int] = ()) -> None: ...
     def begin(
-        self, cursors: Iterable[ColumnCursor | None], first_row: int, start: int, stop: int,
-        draw: Callable[[range], Sequence[int]] | None = None, batch_rows: int = ..., conditions: Filter | None = None,
+        self,
+        cursors: Iterable[ColumnCursor | None],
+        first_row: int,
+        start: int,
+        stop: int,
+        draw: Callable[[range], Sequence[int]] | None = None,
+        batch_rows: int = ...,
+        conditions: Filter | None = None,
         period: int = 0,
     ) -> None: ...
     def read(self) -> int: ...

@@ -15,8 +15,15 @@ class Selection:
 class GroupReader:
     columns: Columns
     def __init__(
-        self, keys: Sequence[str], states: States, results: Sequence[tuple[Any, ...]], *, apart: bool = False,
-        text_max: int = ..., names: bool = False, selection: Selection | None = None,
+        self,
+        keys: Sequence[str],
+        states: States,
+        results: Sequence[tuple[Any, ...]],
+        *,
+        apart: bool = False,
+        text_max: int = ...,
+        names: bool = False,
+        selection: Selection | None = None,
     ) -> None: ...
     def read(self, block: Buffer) -> Iterator[Columns]: ...
     is_gathered: bool

@@ -19,8 +19,15 @@ class GroupTable:
     distinct: int
     memory_bytes: int
     def __init__(
-        self, by: Sequence[int], states: States, bytes_max: int, *, apart: bool = False,
-        windows: tuple[int, int] = (0, 0), inner: int = 0, partials: bool = False,
+        self,
+        by: Sequence[int],
+        states: States,
+        bytes_max: int,
+        *,
+        apart: bool = False,
+        windows: tuple[int, int] = (0, 0),
+        inner: int = 0,
+        partials: bool = False,
     ) -> None: ...
     def add(self, columns: Columns, first: int = 0) -> int: ...
     def bounds(self) -> tuple[int, int, int]: ...
@@ -32,7 +39,12 @@ class GroupTable:
 
 class SeriesTable(GroupTable):
     def __init__(
-        self, by: Sequence[int], series: Sequence[tuple[str, int]], bytes_max: int, *, inner: int = 0,
+        self,
+        by: Sequence[int],
+        series: Sequence[tuple[str, int]],
+        bytes_max: int,
+        *,
+        inner: int = 0,
         numbers: int = -1,
     ) -> None: ...
     def choose(self, series: int, task: int, row: int) -> None: ...

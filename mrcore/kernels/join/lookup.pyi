@@ -34,15 +34,23 @@ class Texts:
 
 class Builder:
     def __init__(
-        self, read: Callable[[bool], Iterable[Columns]], types: Sequence[str], by: Sequence[int], taken: Sequence[int],
+        self,
+        read: Callable[[bool], Iterable[Columns]],
+        types: Sequence[str],
+        by: Sequence[int],
+        taken: Sequence[int],
         bytes_max: int,
-    ) -> None: ...  # fmt: skip
+    ) -> None: ...
     def batches(self, with_values: bool) -> Iterator[Columns]: ...
 
 def build_table(
-    read: Callable[[bool], Iterable[Columns]], types: Sequence[str], by: Sequence[int], taken: Sequence[int], how: str,
+    read: Callable[[bool], Iterable[Columns]],
+    types: Sequence[str],
+    by: Sequence[int],
+    taken: Sequence[int],
+    how: str,
     bytes_max: int,
-) -> LookupTable | None: ...  # fmt: skip
+) -> LookupTable | None: ...
 
 class Lookup:
     def __init__(self, table: LookupTable, types: Sequence[str], by: Sequence[int], how: str) -> None: ...

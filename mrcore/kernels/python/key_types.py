@@ -31,13 +31,32 @@ if TYPE_CHECKING:
 DEPTH_MAX = 100  # levels of tuples inside tuples
 UNKNOWN = "n"
 NAMES = {
-    "b": "bytes", "s": "str", "i": "int", "f": "float", "?": "bool", "d": "date", "t": "datetime",
-    "z": "datetime with a zone", "h": "time", "l": "timedelta", "m": "Decimal", UNKNOWN: "None",
-}  # fmt: skip
+    "b": "bytes",
+    "s": "str",
+    "i": "int",
+    "f": "float",
+    "?": "bool",
+    "d": "date",
+    "t": "datetime",
+    "z": "datetime with a zone",
+    "h": "time",
+    "l": "timedelta",
+    "m": "Decimal",
+    UNKNOWN: "None",
+}
 _LETTERS = {
-    bytes: "b", str: "s", int: "i", float: "f", bool: "?", datetime.date: "d", datetime.datetime: "t",
-    datetime.time: "h", datetime.timedelta: "l", Decimal: "m", type(None): UNKNOWN,
-}  # fmt: skip
+    bytes: "b",
+    str: "s",
+    int: "i",
+    float: "f",
+    bool: "?",
+    datetime.date: "d",
+    datetime.datetime: "t",
+    datetime.time: "h",
+    datetime.timedelta: "l",
+    Decimal: "m",
+    type(None): UNKNOWN,
+}
 _REMEDIES = {
     "?i": "write int(x) for the bool", "?f": "write float(x) for the bool", "fi": "write float(x) for the int",
     "im": "write Decimal(x) for the int", "fm": "write float(x) for the Decimal", "bs": "write x.encode() for the str",
@@ -240,4 +259,4 @@ _WAYS: tuple[tuple[str, Callable[[Any], Any]], ...] = (
     ("Decimal(key)", lambda key: Decimal(key) if isinstance(key, Decimal) else None),
     ("key.isoformat()", lambda key: key.isoformat() if isinstance(key, datetime.date | datetime.time) else None),
     ("str(key)", lambda key: str(key) if type(key).__module__.partition(".")[0] in _HAVE_TEXTS else None),
-)  # fmt: skip
+)

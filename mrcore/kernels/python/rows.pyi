@@ -9,7 +9,10 @@ class NotRows(Exception): ...
 class RowSink(Sink):
     rows: int
     def __init__(
-        self, names: Sequence[str | int], types: Sequence[str], convert: Callable[[int, Any], Any],
+        self,
+        names: Sequence[str | int],
+        types: Sequence[str],
+        convert: Callable[[int, Any], Any],
         flush: Callable[[Columns], None],
     ) -> None: ...
     def finish(self) -> None: ...

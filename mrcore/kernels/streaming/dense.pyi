@@ -18,7 +18,12 @@ class DenseTable:
 class NearPanes:
     def __init__(self, clock: Clock) -> None: ...
     def choose(
-        self, newer: DenseTable | None, older: DenseTable | None, begin: int, border: int, end: int,
+        self,
+        newer: DenseTable | None,
+        older: DenseTable | None,
+        begin: int,
+        border: int,
+        end: int,
         late: tuple[int, int],
     ) -> None: ...
     def take(self, columns: Columns) -> tuple[tuple[int, Columns], ...] | None: ...

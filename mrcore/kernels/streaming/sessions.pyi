@@ -31,7 +31,15 @@ class KeptSessions(SessionWriter):
     due: int
     is_kept_full: bool
     def __init__(
-        self, by_count: int, states: States, gap: int, bytes_max: int, kept: SortBuffer, *, apart: bool = False,
-        grace: int = 0, panes: bool = False,
+        self,
+        by_count: int,
+        states: States,
+        gap: int,
+        bytes_max: int,
+        kept: SortBuffer,
+        *,
+        apart: bool = False,
+        grace: int = 0,
+        panes: bool = False,
     ) -> None: ...
     def look(self, before: int, border: int, *, early: bool = False, prompt: bool = False) -> None: ...

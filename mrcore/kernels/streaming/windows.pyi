@@ -22,7 +22,13 @@ class Clock:
     @property
     def watermark(self) -> int: ...
     def __init__(
-        self, types: Sequence[str], time: int, multiply: int = 1, divide: int = 1, disorder: int = -1, future: int = -1,
+        self,
+        types: Sequence[str],
+        time: int,
+        multiply: int = 1,
+        divide: int = 1,
+        disorder: int = -1,
+        future: int = -1,
         seen: SeenIds | None = None,
     ) -> None: ...
     def begin(self, horizon: int = ..., later: Sequence[tuple[int, int]] = (), *, continues: bool = False) -> None: ...
@@ -36,8 +42,17 @@ class Windows:
     late: int
     due: int
     def __init__(
-        self, types: Sequence[str], times: Sequence[int], kept: Sequence[int], size: int, every: int, offset: int = 0,
-        grace: int = 0, *, together: bool = False, days: Days | None = None,
+        self,
+        types: Sequence[str],
+        times: Sequence[int],
+        kept: Sequence[int],
+        size: int,
+        every: int,
+        offset: int = 0,
+        grace: int = 0,
+        *,
+        together: bool = False,
+        days: Days | None = None,
         closed: bool = False,
     ) -> None: ...
     def run(self, columns: Columns) -> Iterator[Columns]: ...
@@ -48,7 +63,13 @@ class LateForDays:
 
 class Places:
     def __init__(
-        self, types: Sequence[str], times: Sequence[int], kept: Sequence[int], size: int, every: int, offset: int,
+        self,
+        types: Sequence[str],
+        times: Sequence[int],
+        kept: Sequence[int],
+        size: int,
+        every: int,
+        offset: int,
         pane: int,
     ) -> None: ...
     def run(self, columns: Columns) -> Iterator[tuple[int | None, Columns]]: ...

@@ -2,7 +2,12 @@ OUTPUT_BYTES: int
 
 class LinePrinter:
     def __init__(
-        self, *, shows_numbers: bool = False, has_matches: bool = False, has_context: bool = False, before: int = 0,
+        self,
+        *,
+        shows_numbers: bool = False,
+        has_matches: bool = False,
+        has_context: bool = False,
+        before: int = 0,
         after: int = 0,
     ) -> None: ...
     def begin_file(self, name: bytes | None, selected_max: int) -> None: ...

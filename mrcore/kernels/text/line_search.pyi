@@ -11,8 +11,14 @@ def next_line(data: Buffer, start: int, stop: int) -> int: ...
 
 class LineSearch:
     def __init__(
-        self, count_max: int, *, is_inverted: bool = False, is_numbered: bool = False, is_bare: bool = False,
-        before: int = 0, after: int = 0,
+        self,
+        count_max: int,
+        *,
+        is_inverted: bool = False,
+        is_numbered: bool = False,
+        is_bare: bool = False,
+        before: int = 0,
+        after: int = 0,
     ) -> None: ...
     @property
     def count(self) -> int: ...

@@ -38,7 +38,12 @@ FORMS: tuple[str, ...]
 
 class LineWriter:
     def __init__(
-        self, form: str = "csv", names: Sequence[str] = (), *, delimiter: bytes = b",", quote: bytes = b'"',
+        self,
+        form: str = "csv",
+        names: Sequence[str] = (),
+        *,
+        delimiter: bytes = b",",
+        quote: bytes = b'"',
         room: int = ...,
     ) -> None: ...
     def write(self, columns: Columns) -> Iterator[memoryview]: ...

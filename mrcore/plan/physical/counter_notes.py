@@ -37,11 +37,13 @@ def counter_notes(plan: Node, graph: StageGraph) -> tuple[str, ...]:
         "gets only the elements of sample(), and counts no others": _sampled(plan_nodes),
         "stops once limit() or take() has enough elements, and counts no others": _limited(graph),
     }
-    return tuple([
-        f"counters: {name} {reason}: call cache() behind it to count each element once"
-        for reason, names in reasons.items()
-        if (name := next(names, ""))
-    ])  # fmt: skip
+    return tuple(
+        [
+            f"counters: {name} {reason}: call cache() behind it to count each element once"
+            for reason, names in reasons.items()
+            if (name := next(names, ""))
+        ]
+    )
 
 
 def _repeated(plan_nodes: Sequence[Node], graph: StageGraph) -> Iterator[str]:

@@ -33,8 +33,12 @@ def describe(graph: StageGraph) -> dict[str, object]:
 
 def describe_inputs(reads: Iterable[object]) -> list[str]:
     """Returns the first paths that are read, without the secrets of URLs. A frame has the call that copied it."""
-    named = [getattr(read.paths, "origin", "") or path
-             for read in reads if isinstance(read, Text | Rows) for path in read.paths[:PATHS_MAX]]  # fmt: skip
+    named = [
+        getattr(read.paths, "origin", "") or path
+        for read in reads
+        if isinstance(read, Text | Rows)
+        for path in read.paths[:PATHS_MAX]
+    ]
     texts = [path if isinstance(path, str) else path.decode(errors="backslashreplace") for path in dict.fromkeys(named)]
     return [without_secrets(text) for text in texts[:PATHS_MAX]]
 

@@ -103,9 +103,15 @@ def is_read_natively(stage: Stage, source: Source) -> bool:
 
 
 def find_source(
-    files: Text | Rows, options: Options, *, is_index: bool, where: tuple[Expression, ...] = (),
-    snapshots: Snapshots | None = None, order: LineOrder | None = None, looks: bool = False,
-) -> Splits:  # fmt: skip
+    files: Text | Rows,
+    options: Options,
+    *,
+    is_index: bool,
+    where: tuple[Expression, ...] = (),
+    snapshots: Snapshots | None = None,
+    order: LineOrder | None = None,
+    looks: bool = False,
+) -> Splits:
     """Finds the inputs of a source; they have no tasks yet.
 
     Args:
@@ -213,9 +219,17 @@ def with_scan_memory(splits: Splits, most: int) -> Splits:
 
 
 def split_inputs(
-    splits: Splits, files: Text | Rows, split: int | None, slots: int | None, *, is_native: bool, is_index: bool,
-    in_order: bool = False, order: LineOrder | None = None, is_grouped: bool = False,
-) -> Splits:  # fmt: skip
+    splits: Splits,
+    files: Text | Rows,
+    split: int | None,
+    slots: int | None,
+    *,
+    is_native: bool,
+    is_index: bool,
+    in_order: bool = False,
+    order: LineOrder | None = None,
+    is_grouped: bool = False,
+) -> Splits:
     """Divides the inputs that :func:`find_source` found among map tasks.
 
     Args:
@@ -254,9 +268,15 @@ def split_inputs(
     is_fixed = slots is None or split is not None or bool(continuing) or any(file.packing == STREAM for file in inputs)
     if slots is None or is_fixed:
         tasks = plan_splits(
-            inputs, size or 1, per_file=size == 0, taper=split is None, whole=whole, entries_of=entries_of,
-            continuing=continuing, uncut=uncut,
-        )  # fmt: skip
+            inputs,
+            size or 1,
+            per_file=size == 0,
+            taper=split is None,
+            whole=whole,
+            entries_of=entries_of,
+            continuing=continuing,
+            uncut=uncut,
+        )
     else:
         work = (total + FILE_COST * len(inputs)) * density
         if splits.work_bytes is not None:

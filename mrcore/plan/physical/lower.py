@@ -305,9 +305,16 @@ class _Lowering:
         return self._close_as_rows(Stage((joined,)), native.columns).sources[0].then(*source.operators[count:])
 
     def _close_as_rows(
-        self, stage: Stage, columns: Columns, *, ordered: bool = False, kept: bool = False, cell: Cell | None = None,
-        partition_by: tuple[str, ...] = (), limit: int | None = None,
-    ) -> Stage:  # fmt: skip
+        self,
+        stage: Stage,
+        columns: Columns,
+        *,
+        ordered: bool = False,
+        kept: bool = False,
+        cell: Cell | None = None,
+        partition_by: tuple[str, ...] = (),
+        limit: int | None = None,
+    ) -> Stage:
         """Like :meth:`_close` for a stage that has rows of these columns, and leaves them in column files."""
         columns = tuple([Column(column.name, column.type) for column in columns])  # without how a file has them
         emit = Lines("rows", columns=columns, limit=limit, partition_by=partition_by)
@@ -324,9 +331,15 @@ class _Lowering:
         return self._close(stage, ordered=ordered, kept=kept, cell=cell)
 
     def _materialize(
-        self, stage: Stage, columns: Columns, *, ordered: bool = False, kept: bool = False, cell: Cell | None = None,
+        self,
+        stage: Stage,
+        columns: Columns,
+        *,
+        ordered: bool = False,
+        kept: bool = False,
+        cell: Cell | None = None,
         partition_by: tuple[str, ...] = (),
-    ) -> Stage:  # fmt: skip
+    ) -> Stage:
         """Returns a stage that only scans some columns of another one's rows, which may be in column files already."""
         if stage.is_fused:
             stage = self._close_fused(stage, ordered=ordered, kept=kept, cell=cell)
@@ -522,9 +535,10 @@ class _Lowering:
             stage = self._close(stage, ordered=True)
         sources = [
             msgspec.structs.replace(source, read=OrderedOutput(source.read.stage))
-            if isinstance(source.read, Output) else source
+            if isinstance(source.read, Output)
+            else source
             for source in stage.sources
-        ]  # fmt: skip
+        ]
         return msgspec.structs.replace(stage, sources=tuple(sources))
 
     # ---- shuffles

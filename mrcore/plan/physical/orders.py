@@ -34,7 +34,6 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
 
-
 class _Use(NamedTuple):
     """What a reader wants: elements in order, or in part files, perhaps in a certain number of them."""
 

@@ -126,12 +126,21 @@ def size_graph(
     check_graph(graph)
     check_options(options)
     splits = {
-        at: with_scan(find_source(
-            read, options, is_index=is_index(stage), where=conditions_on(stage, source), snapshots=snapshots,
-            order=stage.line_order, looks=isinstance(stage.reducer, HadoopStreaming),
-        ), stage, source)
+        at: with_scan(
+            find_source(
+                read,
+                options,
+                is_index=is_index(stage),
+                where=conditions_on(stage, source),
+                snapshots=snapshots,
+                order=stage.line_order,
+                looks=isinstance(stage.reducer, HadoopStreaming),
+            ),
+            stage,
+            source,
+        )
         for at, stage, source, read in _file_sources(graph)
-    }  # fmt: skip
+    }
     _check_streams(splits)
     if slots is None and options.cluster is None:
         slots = _local_slots(graph, splits, options)
@@ -178,10 +187,16 @@ def _split(graph: StageGraph, at: tuple[int, int], source_splits: Splits, option
         return stage.reducer.split(source_splits, read.form, options.split, max(1, slots))
     is_fixed = slots == LEGACY or _has_visible_splits(graph, at[0])
     return split_inputs(
-        source_splits, read, options.split, None if is_fixed else slots, is_native=is_read_natively(stage, source),
-        is_index=is_index(stage), in_order=source.is_in_order, order=stage.line_order,
+        source_splits,
+        read,
+        options.split,
+        None if is_fixed else slots,
+        is_native=is_read_natively(stage, source),
+        is_index=is_index(stage),
+        in_order=source.is_in_order,
+        order=stage.line_order,
         is_grouped=stage.grouping is not None,
-    )  # fmt: skip
+    )
 
 
 def size_intermediate(

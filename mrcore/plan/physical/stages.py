@@ -132,9 +132,13 @@ class Cell(Protocol):
     """Keeps the output of a stage for later jobs of the program."""
 
     def fill(
-        self, parts: Sequence[Any], parser: ParseLines | None, found: Sequence[Found], tmp: bytes,
+        self,
+        parts: Sequence[Any],
+        parser: ParseLines | None,
+        found: Sequence[Found],
+        tmp: bytes,
         columns: tuple[Column, ...],
-    ) -> None:  # fmt: skip
+    ) -> None:
         """Takes over the files of a job that is done; see :meth:`mrcore.runtime.cache.CacheCell.fill`."""
 
 
@@ -315,9 +319,12 @@ class StageGraph(msgspec.Struct, frozen=True, dict=True):
         numbers = {index: number for number, index in enumerate(sorted(wanted))}
         replace = msgspec.structs.replace
         stages = [self.stages[index] for index in numbers]
-        renumbered = tuple([
-            replace(stage, sources=tuple([source.renumbered(numbers) for source in stage.sources])) for stage in stages
-        ])  # fmt: skip
+        renumbered = tuple(
+            [
+                replace(stage, sources=tuple([source.renumbered(numbers) for source in stage.sources]))
+                for stage in stages
+            ]
+        )
         kept_ends = tuple([numbers[end] for end in self.ends if end in wanted])
         return replace(self, stages=renumbered, ends=kept_ends, writers=sum(index < self.writers for index in numbers))
 

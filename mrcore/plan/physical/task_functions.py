@@ -15,9 +15,15 @@ if TYPE_CHECKING:
     from mrcore.plan.physical.stages import Stage
 
 _KEEPS_PARTITIONS = (
-    nodes.Apply | nodes.Operate | nodes.Where | nodes.Select | nodes.Explode | nodes.Checkpoint | nodes.InOrder
+    nodes.Apply
+    | nodes.Operate
+    | nodes.Where
+    | nodes.Select
+    | nodes.Explode
+    | nodes.Checkpoint
+    | nodes.InOrder
     | nodes.Verify
-)  # fmt: skip
+)
 
 
 def needs_own_stage(function: PythonFunction, stage: Stage, *, ordered: bool) -> bool:

@@ -188,13 +188,13 @@ class _Rewriter:
             columns = [
                 replace(column, type=cell_type_of(column)) if read is None or column.name in read else column
                 for column in table.columns
-            ]  # fmt: skip
+            ]
         elif isinstance(table.form, JsonLines) and not table.form.nulls and old in self._carried:
             # Only Python replaces what nulls= names inside of values, and finds a type for what no sample had.
             columns = [
                 replace(column, type=JSON_TEXT) if column.type == "json" and not column.unseen else column
                 for column in table.columns
-            ]  # fmt: skip
+            ]
         else:
             return table
         return replace(table, columns=tuple(columns))
@@ -246,9 +246,10 @@ class _Rewriter:
             return rows, {}
         has_leaves = table is not None and node in self._projected
         fields = {
-            column.name: field_of(column) for column in inner
+            column.name: field_of(column)
+            for column in inner
             if is_nested(types[column.path[0]]) and not (has_leaves and column.type in PLAIN_TYPES)
-        }  # fmt: skip
+        }
         return _with_json_objects(rows, inner), fields
 
     def _table_below(self, node: nodes.Step) -> nodes.Table | None:
@@ -427,10 +428,14 @@ def _union(union: nodes.Union, branches: Sequence[Node]) -> Node:
     branches = [_with_null_cells(old, branch, kinds) for old, branch in zip(union.branches, branches, strict=True)]
     cells = list(map(_cells, branches))
     common = {name: kind for name, kind in cells[0].items() if all(other.get(name) == kind for other in cells)}
-    return union.reading(tuple([
-        _with_objects(branch, {name: kind for name, kind in own.items() if name not in common})
-        for branch, own in zip(branches, cells, strict=True)
-    ]))  # fmt: skip
+    return union.reading(
+        tuple(
+            [
+                _with_objects(branch, {name: kind for name, kind in own.items() if name not in common})
+                for branch, own in zip(branches, cells, strict=True)
+            ]
+        )
+    )
 
 
 def _with_null_cells(old: Node, rows: Node, kinds: Mapping[str, str]) -> Node:

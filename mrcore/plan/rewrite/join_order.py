@@ -283,9 +283,14 @@ class _Search:
             share = min(other.shares[key_class] for key_class in shared)
             group_cost += GROUP_COST * self._grouped(grouped) * (share if share <= SHARE_MAX else 1)
         return _Subplan(
-            left.relations | right.relations, rows, shares, width, left.cost + right.cost + cost + group_cost,
-            left.group_cost + right.group_cost + group_cost, (left, right),
-        )  # fmt: skip
+            left.relations | right.relations,
+            rows,
+            shares,
+            width,
+            left.cost + right.cost + cost + group_cost,
+            left.group_cost + right.group_cost + group_cost,
+            (left, right),
+        )
 
     def _combinations(self, left: _Subplan, right: _Subplan, shared: Sequence[Attribute]) -> float:
         """Returns how many distinct values the keys of a join have together."""

@@ -112,11 +112,17 @@ def _parsed_by_reader(groups: GroupBy) -> GroupBy:
     outer = {name.partition(".")[0] for name in others} | others.keys()
     if not (names := {name for name in parsed if name in mixed and name not in outer}):
         return groups
-    made: Node = msgspec.structs.replace(below, columns=tuple([
-        msgspec.structs.replace(one, type=one.numbers or "float", numbers=one.numbers or "float")
-        if one.name in names else one
-        for one in below.columns
-    ]))  # fmt: skip
+    made: Node = msgspec.structs.replace(
+        below,
+        columns=tuple(
+            [
+                msgspec.structs.replace(one, type=one.numbers or "float", numbers=one.numbers or "float")
+                if one.name in names
+                else one
+                for one in below.columns
+            ]
+        ),
+    )
     for step in reversed(steps):
         made = step.reading((made,))
     return msgspec.structs.replace(groups, input=made)
@@ -135,12 +141,15 @@ def key_first_and_last(groups: Node, pickled: Collection[str]) -> Node:
 def _groups(node: GroupBy, pickled: Collection[str] = (), *, spares_first_and_last: bool) -> Node:
     spared = ("first", "last") if spares_first_and_last else ()
     keyed = [
-        one for one in node.aggregates
-        if one.function != "count" and (
-            (one.definition.takes == "any" and one.function not in spared) or one.column in pickled
+        one
+        for one in node.aggregates
+        if one.function != "count"
+        and (
+            (one.definition.takes == "any" and one.function not in spared)
+            or one.column in pickled
             or _is_timedelta(node.input, one.column)
         )
-    ]  # fmt: skip
+    ]
     names = _of_json(node.input, (*node.by, *[one.column for one in keyed]))
     if not names:
         return node
@@ -153,10 +162,12 @@ def _groups(node: GroupBy, pickled: Collection[str] = (), *, spares_first_and_la
     def renamed(some: Iterable[str]) -> tuple[str, ...]:
         return tuple([keys.get(name, name) for name in some])
 
-    aggregates = tuple([
-        msgspec.structs.replace(one, column=keys.get(one.column, one.column)) if one in keyed else one
-        for one in node.aggregates
-    ])  # fmt: skip
+    aggregates = tuple(
+        [
+            msgspec.structs.replace(one, column=keys.get(one.column, one.column)) if one in keyed else one
+            for one in node.aggregates
+        ]
+    )
     windows = node.input if isinstance(node.input, InWindows | InSessions) else None
     kept = [name for name in columns_used(renamed(node.by), aggregates) if name not in keys.values()]
     if windows is not None:

@@ -35,6 +35,7 @@ if TYPE_CHECKING:
     from mrcore.plan.nested_types import JsonTypes
     from mrcore.plan.schemas import Field
 
+
 def with_output_types(end: Write, *, is_shared: bool = False) -> Write:
     """Returns an end whose columns say their types in Arrow.
 

@@ -182,9 +182,10 @@ class _PruningProjections(_Projections):
     def _pruned(self, node: Node, names: set[str]) -> Node:
         if isinstance(node, nodes.Select) and not _is_unprojected_text(node.input):
             columns = [
-                (name, value) for name, value in node.columns
+                (name, value)
+                for name, value in node.columns
                 if name in names or not self._prover.is_pure(value, node.input)
-            ]  # fmt: skip
+            ]
             if not columns and not node.keeps:  # rows cannot be without columns
                 columns = list(node.columns[:1])
             return replace(node, columns=tuple(columns))
@@ -195,9 +196,10 @@ class _PruningProjections(_Projections):
         # An aggregation reads and computes only what it uses, so a removed aggregate would take its checks with it.
         if isinstance(node, nodes.GroupBy) and not _text_forms(node) and not _has_computed_columns(node):
             aggregates = [
-                aggregate for aggregate in node.aggregates
+                aggregate
+                for aggregate in node.aggregates
                 if aggregate.name in names or not _is_removable(node, aggregate)
-            ]  # fmt: skip
+            ]
             if node.aggregates and not aggregates:  # windows need an aggregate, and this one reads no column
                 aggregates = [RowAggregate(node.aggregates[0].name, "count")]
             return replace(node, aggregates=tuple(aggregates))

@@ -166,5 +166,13 @@ def lift(plan: Node) -> Node:
 
 
 RULES = (
-    state_columns, place_samples, prune, skip_lines, read_column, absorb_row_steps, push_limit, keep_partitions, lift
-)  # fmt: skip
+    state_columns,
+    place_samples,
+    prune,
+    skip_lines,
+    read_column,
+    absorb_row_steps,
+    push_limit,
+    keep_partitions,
+    lift,
+)

@@ -142,7 +142,7 @@ def _keys_of(join: nodes.Join, side: int) -> tuple[str, ...]:
 
 def _most_selective_key(
     join: nodes.Join, side: int, reducible: Reducible, estimator: Estimator
-) -> tuple[str, str] | None:  # fmt: skip
+) -> tuple[str, str] | None:
     """Returns a key in the aggregation's input and in the join's other side; None if none leaves out enough.
 
     It is a single one, because a scan can test only that before it decodes the other columns.

@@ -44,9 +44,10 @@ def share_shifted_sums(plan: Node) -> Node:
 def _with_shared_sums(groups: nodes.GroupBy, select: nodes.Select) -> Node:
     values = dict(select.columns)
     shifts = {
-        aggregate.name: shift for aggregate in groups.aggregates
+        aggregate.name: shift
+        for aggregate in groups.aggregates
         if aggregate.function == "sum" and (shift := _as_shift(values.get(aggregate.column))) is not None
-    }  # fmt: skip
+    }
     uses = Counter(column for column, _ in shifts.values())
     largest = max([abs(constant) for _, constant in shifts.values()], default=0)
     shared = [column for column in uses if uses[column] >= SUMS_MIN and _cannot_overflow(select.input, column, largest)]

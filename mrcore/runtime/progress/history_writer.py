@@ -87,10 +87,15 @@ class HistoryWriter(JobRecorder):
         trace = xxh3_128_hexdigest(job.encode()) if parent is None else parent[0]
         self.trace = trace, job, is_sampled(trace, parent)
         fields: dict[str, object] = {
-            "trace": trace, "parent": parent and parent[1], "unix_ns": time.time_ns() - self._record.now_ns(),
-            "verb": about.get("verb"), "name": about.get("name"), "host": os.uname().nodename, "pid": os.getpid(),
+            "trace": trace,
+            "parent": parent and parent[1],
+            "unix_ns": time.time_ns() - self._record.now_ns(),
+            "verb": about.get("verb"),
+            "name": about.get("name"),
+            "host": os.uname().nodename,
+            "pid": os.getpid(),
             "resource": named_resource(),
-        }  # fmt: skip
+        }
         self._say("trace", **{name: value for name, value in fields.items() if value})
         if self.trace[2] and names_collector():
             from mrcore.runtime.trace.export import start_export
@@ -163,11 +168,18 @@ class HistoryWriter(JobRecorder):
         """Writes the progress and the events that have waited; to be called several times a second."""
         meter, now = self._meter, self._meter.now()
         self._record.progress(
-            workers=now.workers, failed=now.failed, speculative=meter.speculative, bytes_in=now.bytes_in,
-            tasks={name: list(counts) for name, counts in meter.tasks.items()}, stage=[now.number, now.stages],
-            share=round(now.share, 4), slow=[[at.worker, at.path, at.offset, round(at.seconds, 1)] for at in now.slow],
-            phase=now.stage, said=now.status, operators=now.operators,
-        )  # fmt: skip
+            workers=now.workers,
+            failed=now.failed,
+            speculative=meter.speculative,
+            bytes_in=now.bytes_in,
+            tasks={name: list(counts) for name, counts in meter.tasks.items()},
+            stage=[now.number, now.stages],
+            share=round(now.share, 4),
+            slow=[[at.worker, at.path, at.offset, round(at.seconds, 1)] for at in now.slow],
+            phase=now.stage,
+            said=now.status,
+            operators=now.operators,
+        )
         self._measure()
         self._record.tick()
 

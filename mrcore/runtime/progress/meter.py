@@ -147,9 +147,15 @@ class ProgressMeter:
         seconds = (self._ended_s or time.monotonic()) - self._began_s
         slow = sorted(filter(None, list(self._workers.values())), key=lambda at: -at.seconds)
         known = Progress(
-            bytes_in=self._bytes, input_bytes=self._input_bytes, stages=self._planned, seconds=seconds,
-            workers=len(self._workers), failed=self._failed, status=self._status, slow=tuple(slow),
-        )  # fmt: skip
+            bytes_in=self._bytes,
+            input_bytes=self._input_bytes,
+            stages=self._planned,
+            seconds=seconds,
+            workers=len(self._workers),
+            failed=self._failed,
+            status=self._status,
+            slow=tuple(slow),
+        )
         if stage is None:
             return known
         number = 1 + list(self._stages.values()).index(stage)
@@ -158,6 +164,12 @@ class ProgressMeter:
             share = min(self._bytes / self._input_bytes, 0.99)
         stage.share = max(stage.share, share)
         return msgspec.structs.replace(
-            known, stage=stage.name, number=number, stages=max(self._planned, len(self._stages)), share=stage.share,
-            done=stage.done, tasks=stage.tasks, operators=stage.operators,
-        )  # fmt: skip
+            known,
+            stage=stage.name,
+            number=number,
+            stages=max(self._planned, len(self._stages)),
+            share=stage.share,
+            done=stage.done,
+            tasks=stage.tasks,
+            operators=stage.operators,
+        )

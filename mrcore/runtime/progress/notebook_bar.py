@@ -61,7 +61,9 @@ class NotebookBar:
             return
         with contextlib.suppress(OSError, ValueError):  # the kernel is shutting down
             self._shell.display_pub.publish(
-                {"text/plain": text, "text/html": made}, {}, transient={"display_id": self._identity},
+                {"text/plain": text, "text/html": made},
+                {},
+                transient={"display_id": self._identity},
                 update=bool(self._shown),
-            )  # fmt: skip
+            )
         self._shown, self._due_s = made, time.monotonic() + INTERVAL_S

@@ -27,11 +27,14 @@ def _stage(graph: StageGraph, index: int) -> dict[str, object]:
     text = stage_text(stage, SOURCES_MAX)
     more = len(stage.sources) - SOURCES_MAX
     return {
-        "tier": _masked(text.tier), "maps": [*map(_masked, text.maps), *[f"{more:,} more"] * (more > 0)],
-        "reduce": text.reduce and _masked(text.reduce), "emit": _masked(text.emit),
-        "reads": sorted(set(stage.reads)), "operators": operators_of(graph, index),
+        "tier": _masked(text.tier),
+        "maps": [*map(_masked, text.maps), *[f"{more:,} more"] * (more > 0)],
+        "reduce": text.reduce and _masked(text.reduce),
+        "emit": _masked(text.emit),
+        "reads": sorted(set(stage.reads)),
+        "operators": operators_of(graph, index),
         "paths": [_cut(path) for path in describe_inputs([one.read for one in stage.sources])],
-    }  # fmt: skip
+    }
 
 
 def _masked(text: str) -> str:

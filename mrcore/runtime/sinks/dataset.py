@@ -44,9 +44,13 @@ class DatasetSink(Unresumed):
     ordered, durable, is_final = False, False, True
 
     def __init__(
-        self, name: str, *, overwrite: bool = False, spelling: Spelling = COMMAND,
+        self,
+        name: str,
+        *,
+        overwrite: bool = False,
+        spelling: Spelling = COMMAND,
         note: Callable[[str], None] = lambda text: None,
-    ) -> None:  # fmt: skip
+    ) -> None:
         self.path, self.spelling = b"cluster:" + os.fsencode(name), spelling
         self.cluster: ClusterPlace | EnginePlace | None = None
         self._name, self._overwrite, self._note = name, overwrite, note
@@ -72,7 +76,7 @@ class DatasetSink(Unresumed):
             raise UsageError(f"no cluster for the dataset {self._name}: set MRCORE_COORDINATOR, or run the job there")
         self._writer = DatasetWriter(
             cluster_at(place), self._name, place.replicas, self._note, replaces=self._overwrite
-        )  # fmt: skip
+        )
         if self._overwrite:
             claim_dataset(self.path, is_new=False)
         with contextlib.ExitStack() as undo:
@@ -144,9 +148,14 @@ class DatasetSink(Unresumed):
 
 
 def dataset_sink(
-    target: bytes, *, single: bool, overwrite: bool, resume: bool, spelling: Spelling,
+    target: bytes,
+    *,
+    single: bool,
+    overwrite: bool,
+    resume: bool,
+    spelling: Spelling,
     note: Callable[[str], None] = lambda text: None,
-) -> DatasetSink:  # fmt: skip
+) -> DatasetSink:
     """Returns the sink for ``cluster:NAME``.
 
     Args:

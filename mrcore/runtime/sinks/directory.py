@@ -413,9 +413,12 @@ def check_flags(overwrite: bool, resume: bool, spelling: Spelling) -> None:
 
 
 def files_beside(
-    named: Sequence[tuple[str, TaskResult]], ending: str, job: Mapping[str, object], identity: bytes | None,
+    named: Sequence[tuple[str, TaskResult]],
+    ending: str,
+    job: Mapping[str, object],
+    identity: bytes | None,
     skipped: Skipped | None,
-) -> dict[bytes, bytes]:  # fmt: skip
+) -> dict[bytes, bytes]:
     """Returns the content of the files that describe some parts, by name. The manifest is the last."""
     listed = [
         {"file": name, "records": part.records_out, "bytes": part.bytes_out, "xxh3": part.check}

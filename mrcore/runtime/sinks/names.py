@@ -23,10 +23,29 @@ if TYPE_CHECKING:
     from mrcore.runtime.sinks.single import DescriptorSink, FileSink
     from mrcore.runtime.sinks.spelling import Spelling
 
-FILE_ENDINGS = tuple(b"." + ending for ending in (
-    b"bz2", b"csv", b"gz", b"html", b"json", b"jsonl", b"log", b"md", b"ndjson", b"parquet", b"tab", b"text", b"tsv",
-    b"txt", b"xml", b"xz", b"zip", b"zst",
-))  # fmt: skip
+FILE_ENDINGS = tuple(
+    b"." + ending
+    for ending in (
+        b"bz2",
+        b"csv",
+        b"gz",
+        b"html",
+        b"json",
+        b"jsonl",
+        b"log",
+        b"md",
+        b"ndjson",
+        b"parquet",
+        b"tab",
+        b"text",
+        b"tsv",
+        b"txt",
+        b"xml",
+        b"xz",
+        b"zip",
+        b"zst",
+    )
+)
 """Such a name means one file, unless it is that of a directory or ends in a slash. The list cannot grow, because
 programs rely on other names being directories."""
 
@@ -101,9 +120,15 @@ class Target(NamedTuple):
 
 
 def target_of(
-    path: bytes, spelling: Spelling, *, single: bool = False, resume: bool = False, compression: str = "auto",
-    is_partitioned: bool = False, is_stream: bool = False,
-) -> Target:  # fmt: skip
+    path: bytes,
+    spelling: Spelling,
+    *,
+    single: bool = False,
+    resume: bool = False,
+    compression: str = "auto",
+    is_partitioned: bool = False,
+    is_stream: bool = False,
+) -> Target:
     """Returns what a path and the options mean. It makes nothing.
 
     Args:

@@ -17,5 +17,6 @@ def with_names(parts: Iterable[TaskResult], ending: str) -> list[tuple[str, Task
     folders = itertools.groupby(found, lambda part: part.folder)
     return [
         (f"{folder}part-{number:05d}{ending}" if folder[-1:] in ("", "/") else folder, part)
-        for folder, some in folders for number, part in enumerate(some)
-    ]  # fmt: skip
+        for folder, some in folders
+        for number, part in enumerate(some)
+    ]

@@ -70,9 +70,13 @@ class SplitAligner:
         return [self._moved(spec) for spec in specs]
 
     def _scan(
-        self, tasks: Sequence[tuple[_Boundaries, tuple[Span, ...]]], *, guesses: bool = False, certain: bool = False,
+        self,
+        tasks: Sequence[tuple[_Boundaries, tuple[Span, ...]]],
+        *,
+        guesses: bool = False,
+        certain: bool = False,
         in_driver: bool = False,
-    ) -> None:  # fmt: skip
+    ) -> None:
         """Runs a task for each sequence of spans, and records the ranges of rows that they find."""
         if not tasks:
             return

@@ -142,10 +142,17 @@ class Delivery:
         assert self.sink is not None
         for path, entry in listed_parts(part):
             self.types.append(() if entry.folder else part.types)
-            self.sink.take(replace(
-                part, output=path, bytes_out=entry.size, records_out=entry.records, check=entry.check,
-                folder=entry.folder, types=self.types[-1],
-            ))  # fmt: skip
+            self.sink.take(
+                replace(
+                    part,
+                    output=path,
+                    bytes_out=entry.size,
+                    records_out=entry.records,
+                    check=entry.check,
+                    folder=entry.folder,
+                    types=self.types[-1],
+                )
+            )
             self.records += entry.records
             self.bytes += entry.size
         if self._lines is not None and self._lines.folders:

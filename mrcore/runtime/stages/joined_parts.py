@@ -28,9 +28,12 @@ TASKS_MAX = 1024
 
 
 def join_parts(
-    steps: StageSteps, stage: int, parts: Sequence[Sequence[TaskResult]], target: PartWrite,
+    steps: StageSteps,
+    stage: int,
+    parts: Sequence[Sequence[TaskResult]],
+    target: PartWrite,
     take: Callable[[TaskResult], None] | None,
-) -> list[TaskResult]:  # fmt: skip
+) -> list[TaskResult]:
     """See :meth:`mrcore.runtime.stages.stage_steps.StageSteps.join`."""
     operators = [_operator_of(pieces) for pieces in parts]
     if _is_compressed_in_ranges(parts, target, operators, steps.sizing.slots):
@@ -113,7 +116,9 @@ def compressed_range_bytes(total: int, compression: str, least: int = 0) -> int:
 
 def spans_of_pieces(pieces: Iterable[TaskResult]) -> tuple[Span, ...]:
     """Returns a span for each of some whole files in the job's folder."""
-    return tuple([
-        Span(os.path.basename(piece.output), 0, piece.bytes_out, piece.bytes_out, NO_DOCUMENT, raw=True)
-        for piece in pieces
-    ])  # fmt: skip
+    return tuple(
+        [
+            Span(os.path.basename(piece.output), 0, piece.bytes_out, piece.bytes_out, NO_DOCUMENT, raw=True)
+            for piece in pieces
+        ]
+    )

@@ -63,9 +63,13 @@ class LeftPart(NamedTuple):
 def left_part(result: TaskResult) -> LeftPart:
     """Returns the column file or the elements that a task left."""
     return LeftPart(
-        result.output, result.bytes_out, result.payload, raw_bytes=result.raw_bytes, rows=result.records_out,
+        result.output,
+        result.bytes_out,
+        result.payload,
+        raw_bytes=result.raw_bytes,
+        rows=result.records_out,
         sizes=result.sizes,
-    )  # fmt: skip
+    )
 
 
 def run_parts(results: Sequence[TaskResult], partitions: int = 1) -> list[LeftPart]:
@@ -161,10 +165,11 @@ class LeftParts:
         if stages[stage].cell is not None:
             return self._graph.readers[stage]
         return [
-            reader for reader in self._graph.readers[stage]
+            reader
+            for reader in self._graph.readers[stage]
             if (stages[reader].ordered and stages[reader].exchange is None)
             or any(source.read == OrderedOutput(stage) for source in stages[reader].sources)
-        ]  # fmt: skip
+        ]
 
     def of(self, stage: int) -> Sequence[LeftPart]:
         """Returns the output of a stage: the merged file if there is one, else all parts."""

@@ -173,9 +173,9 @@ class OperatorTasks(StageTasks):
 
     def count_maps(self, maps: Sequence[TaskResult]) -> None:
         self.steps.check_skipped(maps)
-        super().count_maps([
-            replace(result, bytes_in=0, records_in=0) if result.task in self._recounted else result for result in maps
-        ])  # fmt: skip
+        super().count_maps(
+            [replace(result, bytes_in=0, records_in=0) if result.task in self._recounted else result for result in maps]
+        )
 
     def run_without_shuffle(self) -> list[TaskResult]:
         steps = self.steps
@@ -252,10 +252,15 @@ class OperatorTasks(StageTasks):
         self.steps.execution.control.slow_advice = ""
         read = self.stage.sources[0].read
         if isinstance(read, Stored) and read.columns:  # the only source of the stage
-            self.steps.left.put(self.index, [
-                LeftPart(part.path, part.size, part.payload, raw_bytes=part.raw_bytes, is_cached=True, rows=part.rows)
-                for part in read.parts
-            ])  # fmt: skip
+            self.steps.left.put(
+                self.index,
+                [
+                    LeftPart(
+                        part.path, part.size, part.payload, raw_bytes=part.raw_bytes, is_cached=True, rows=part.rows
+                    )
+                    for part in read.parts
+                ],
+            )
             return 0
         if isinstance(self.stage.emit, RowSlice) and self.stage.exchange is None:
             return self._run_slice_alone(self.stage.emit)

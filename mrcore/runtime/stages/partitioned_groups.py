@@ -52,11 +52,15 @@ def run_in_place(steps: StageSteps, index: int, rows: Pipeline, reduce: TaskSpec
     source = replace(rows.scan, spans=tuple([span for spans in rows.splits for span in spans]))
     specs = [
         TaskSpec(
-            task, source, (GroupPartitions(start, stop), *reduce.operators), reduce.target, steps.grant.memory,
+            task,
+            source,
+            (GroupPartitions(start, stop), *reduce.operators),
+            reduce.target,
+            steps.grant.memory,
             steps.grant.survives,
         )
         for task, (start, stop) in enumerate(itertools.pairwise(bounds))
-    ]  # fmt: skip
+    ]
     results, _ = steps.run(index, Step("map", specs, stays=True))
     if any(result.doubt for result in results):
         steps.left.drop(index, [result.output for result in results if not result.doubt])

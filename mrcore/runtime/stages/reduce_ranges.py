@@ -75,9 +75,15 @@ class Reduced(NamedTuple):
 
 
 def run_reduce_step(
-    steps: StageSteps, index: int, step: Step, target: Target, take: Take | None = None, *,
-    runs: Sequence[LeftPart] = (), may_guess: bool = False,
-) -> Reduced:  # fmt: skip
+    steps: StageSteps,
+    index: int,
+    step: Step,
+    target: Target,
+    take: Take | None = None,
+    *,
+    runs: Sequence[LeftPart] = (),
+    may_guess: bool = False,
+) -> Reduced:
     """Runs a step whose last half has a reduce task for each partition, with more tasks if there are more slots.
 
     Args:
@@ -179,9 +185,16 @@ class _Ranges:
     """One step whose partitions may be divided among at most ``tasks`` tasks."""
 
     def __init__(
-        self, steps: StageSteps, index: int, partitions: int, tasks: int, runs: Sequence[LeftPart], target: Target, *,
+        self,
+        steps: StageSteps,
+        index: int,
+        partitions: int,
+        tasks: int,
+        runs: Sequence[LeftPart],
+        target: Target,
+        *,
         is_joined: bool,
-    ) -> None:  # fmt: skip
+    ) -> None:
         self._steps = steps
         self._index = index
         self._runs = runs
@@ -349,11 +362,13 @@ def choose_ranges(samples: Sequence[KeySample], partitions: int, tasks: int, col
             counts[at] = counts[at] + 1
             spare = spare - 1
             heapq.heappush(largest, (-sizes[at] // counts[at], at))
-    return tuple([
-        KeyRange(at, start or b"", stop)
-        for at in range(partitions)
-        for start, stop in itertools.pairwise([None, *_splitters(weights[at], counts[at]), None])
-    ])  # fmt: skip
+    return tuple(
+        [
+            KeyRange(at, start or b"", stop)
+            for at in range(partitions)
+            for start, stop in itertools.pairwise([None, *_splitters(weights[at], counts[at]), None])
+        ]
+    )
 
 
 def _splitters(weights: dict[bytes, int], ranges: int) -> list[bytes]:

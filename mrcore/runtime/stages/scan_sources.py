@@ -114,9 +114,13 @@ def _with_scanned_columns(rows: RowSource, steps: StageSteps, index: int, source
 
 
 def _element_sources(
-    steps: StageSteps, index: int, source: Source, parts: Sequence[tuple[bytes, LeftPart | StoredPart]], *,
+    steps: StageSteps,
+    index: int,
+    source: Source,
+    parts: Sequence[tuple[bytes, LeftPart | StoredPart]],
+    *,
     is_text: bool,
-) -> list[TextSource] | list[ElementSource]:  # fmt: skip
+) -> list[TextSource] | list[ElementSource]:
     """Returns what each task reads of the named files of a stage: lines, or a partition of a run file."""
     if not is_text:
         return [

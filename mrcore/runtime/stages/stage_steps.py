@@ -73,9 +73,14 @@ class StageSteps:
     """
 
     def __init__(
-        self, graph: StageGraph, options: Options, sizing: Sizing, sinks: Sequence[Sink | None], execution: JobScope,
+        self,
+        graph: StageGraph,
+        options: Options,
+        sizing: Sizing,
+        sinks: Sequence[Sink | None],
+        execution: JobScope,
         clock: Clock,
-    ) -> None:  # fmt: skip
+    ) -> None:
         self.graph = graph
         self.options = options
         self.sizing = sizing
@@ -103,9 +108,10 @@ class StageSteps:
         self.executor = self.left.executor = executor
         scope = self.execution
         self.numbers = StepNumbers(
-            len(self.graph.stages), scope.work if scope.is_resumable else None,
+            len(self.graph.stages),
+            scope.work if scope.is_resumable else None,
             lambda number: scope.is_resumed and executor.is_done(number),
-        )  # fmt: skip
+        )
 
     @contextlib.contextmanager
     def running(self, stage: int) -> Iterator[None]:
@@ -119,9 +125,16 @@ class StageSteps:
             self.numbers.end(stage)
 
     def run(
-        self, stage: int, step: Step, take: Callable[[TaskResult], None] | None = None, *, is_resumed: bool = True,
-        may_guess: bool = False, phase: str = "map", pieces_of: Target | None = None,
-    ) -> tuple[list[TaskResult], list[TaskResult]]:  # fmt: skip
+        self,
+        stage: int,
+        step: Step,
+        take: Callable[[TaskResult], None] | None = None,
+        *,
+        is_resumed: bool = True,
+        may_guess: bool = False,
+        phase: str = "map",
+        pieces_of: Target | None = None,
+    ) -> tuple[list[TaskResult], list[TaskResult]]:
         """Runs a step; returns the results of both halves, in task order.
 
         A stage may have any number of steps, but the same ones in every run. The output of an interim step is removed
@@ -234,9 +247,12 @@ class StageSteps:
         return target.kind in ("text", "columns") and not is_whole
 
     def join(
-        self, stage: int, parts: Sequence[Sequence[TaskResult]], target: PartWrite,
+        self,
+        stage: int,
+        parts: Sequence[Sequence[TaskResult]],
+        target: PartWrite,
         take: Callable[[TaskResult], None] | None = None,
-    ) -> list[TaskResult]:  # fmt: skip
+    ) -> list[TaskResult]:
         """Has tasks join pieces into part files, and removes the pieces; returns a result for each part.
 
         Args:
@@ -317,6 +333,9 @@ def _uploading(step: Step, folder: str) -> Step:
         return step._replace(tasks=uploading(step.tasks))
     specs = merge.specs
     guess = merge.guess
-    return step._replace(merge=merge._replace(
-        specs=lambda maps: uploading(specs(maps)), guess=lambda maps: (guessed := guess(maps)) and uploading(guessed)
-    ))  # fmt: skip
+    return step._replace(
+        merge=merge._replace(
+            specs=lambda maps: uploading(specs(maps)),
+            guess=lambda maps: (guessed := guess(maps)) and uploading(guessed),
+        )
+    )

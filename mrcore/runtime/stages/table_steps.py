@@ -59,7 +59,7 @@ def table_limit(steps: StageSteps) -> int:
 
 def build_table(
     steps: StageSteps, index: int, rows: Pipeline, join: Lookup, limit: int, *, is_planned: bool = False
-) -> Table | None:  # fmt: skip
+) -> Table | None:
     """Returns the table of a join in a stage, from a plain pipeline; None if it takes more than ``limit`` bytes.
 
     Args:

@@ -130,8 +130,14 @@ async def list_events(call: Call, query: EventRange) -> EventPage:
 OPERATIONS = tuple(
     Operation("GET", f"{API}/jobs/{{id}}/{name}", "viewer", run)
     for name, run in (
-        ("stages", list_stages), ("tasks", list_tasks), ("attempts", list_attempts), ("timeline", show_timeline),
-        ("workers", list_job_workers), ("counters", show_counters), ("errors", list_errors), ("events", list_events),
+        ("stages", list_stages),
+        ("tasks", list_tasks),
+        ("attempts", list_attempts),
+        ("timeline", show_timeline),
+        ("workers", list_job_workers),
+        ("counters", show_counters),
+        ("errors", list_errors),
+        ("events", list_events),
         ("usage", show_usage),
     )
-)  # fmt: skip
+)

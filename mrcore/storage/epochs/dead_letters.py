@@ -80,7 +80,7 @@ class DeadLetters:
 
     def __init__(
         self, path: bytes | None, state: bytes, stream: str, epoch: int, count: int, *, syncs: bool = False
-    ) -> None:  # fmt: skip
+    ) -> None:
         self.path, self.count = path or os.path.join(state, NAME), count
         self._state, self._start = state, b'{"stream":"%b","epoch":' % stream.encode()
         self._syncs, self._is_synced, self._workers = syncs, True, 0

@@ -33,8 +33,12 @@ def name_for_all() -> bytes:
 def is_named(path: bytes) -> bool:
     """Whether a path names standard input. In another process, or after :func:`put_aside`, it may lead elsewhere."""
     return path in (
-        b"/dev/stdin", b"/dev/fd/0", b"/proc/self/fd/0", b"/proc/thread-self/fd/0", b"/proc/%d/fd/0" % os.getpid(),
-    )  # fmt: skip
+        b"/dev/stdin",
+        b"/dev/fd/0",
+        b"/proc/self/fd/0",
+        b"/proc/thread-self/fd/0",
+        b"/proc/%d/fd/0" % os.getpid(),
+    )
 
 
 def consume(size: int | None = None) -> None:

@@ -82,9 +82,15 @@ class DiskBudget:
 
     @classmethod
     def create(
-        cls, path: bytes, limit: int | None, held: int = 0, *, replace: bool = False, remedy: str = RAISE,
+        cls,
+        path: bytes,
+        limit: int | None,
+        held: int = 0,
+        *,
+        replace: bool = False,
+        remedy: str = RAISE,
         is_machines: bool = False,
-    ) -> DiskBudget:  # fmt: skip
+    ) -> DiskBudget:
         """Returns a budget whose counter is a new file.
 
         Args:

@@ -61,9 +61,14 @@ class ColumnWriter:
     """
 
     def __init__(
-        self, path: bytes, schema: Sequence[tuple[str, str]], partition_by: Sequence[str] = (), *, sync: bool,
+        self,
+        path: bytes,
+        schema: Sequence[tuple[str, str]],
+        partition_by: Sequence[str] = (),
+        *,
+        sync: bool,
         disk: DiskBudget | None,
-    ) -> None:  # fmt: skip
+    ) -> None:
         self._schema = schema
         partitions = min(PARTITIONS, max(1, CHUNKS_MAX // len(schema))) if partition_by else 1
         by = [at for at, (name, _) in enumerate(schema) if name in partition_by]
@@ -199,9 +204,13 @@ class ColumnFile:
 
 
 def read_batches(
-    path: bytes, names: Sequence[str], columns: Columns, start: int = 0, stop: int | None = None,
+    path: bytes,
+    names: Sequence[str],
+    columns: Columns,
+    start: int = 0,
+    stop: int | None = None,
     first_row: int | None = None,
-) -> Iterator[tuple[int, int]]:  # fmt: skip
+) -> Iterator[tuple[int, int]]:
     """Opens a file for :meth:`ColumnFile.read_range`. Any offsets divide a file."""
     with ColumnFile(path, names, columns, first_row) as file:
         yield from file.read_range(start, stop)

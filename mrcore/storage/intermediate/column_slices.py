@@ -18,9 +18,15 @@ HELD_BYTES_MAX = 2 << 20  # of the batches that may be among the last ones; earl
 
 
 def read_slice(
-    path: bytes, names: Sequence[str], columns: Columns, rows: range | None, offsets: range, first_row: int | None, *,
+    path: bytes,
+    names: Sequence[str],
+    columns: Columns,
+    rows: range | None,
+    offsets: range,
+    first_row: int | None,
+    *,
     backward: bool,
-) -> Iterator[tuple[int, int]]:  # fmt: skip
+) -> Iterator[tuple[int, int]]:
     """Does what :func:`mrcore.storage.intermediate.column_file.read_batches` does, for some rows.
 
     Args:

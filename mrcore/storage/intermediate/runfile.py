@@ -137,9 +137,17 @@ class RunWriter:
     """
 
     def __init__(
-        self, path: bytes, partitions: int, *, kind: str = "sum", sync: bool = True, disk: DiskBudget | None = None,
-        samples: int = 0, seed: int = 0, compress: bool = True,
-    ) -> None:  # fmt: skip
+        self,
+        path: bytes,
+        partitions: int,
+        *,
+        kind: str = "sum",
+        sync: bool = True,
+        disk: DiskBudget | None = None,
+        samples: int = 0,
+        seed: int = 0,
+        compress: bool = True,
+    ) -> None:
         self._indexer: RunIndexer | None = None
         samples = max(samples, kind == "buckets")  # this kind always has indexes
         if samples:
@@ -363,9 +371,10 @@ class RunReader:
         """Returns the segment at a position of the footer."""
         at = self._footer + index * SEGMENT_SIZE
         entry = self._read(at, SEGMENT_SIZE)
-        if len(entry) < SEGMENT_SIZE or xxh3_64_intdigest(entry[: SEGMENT.size]) != CHECK.unpack_from(
-            entry, SEGMENT.size
-        )[0]:
+        if (
+            len(entry) < SEGMENT_SIZE
+            or xxh3_64_intdigest(entry[: SEGMENT.size]) != CHECK.unpack_from(entry, SEGMENT.size)[0]
+        ):
             raise self.corrupt(at, "a segment's entry fails its checksum")
         found = Segment(*SEGMENT.unpack_from(entry))
         if found.offset < _HEAD.size or found.offset + found.size > self._footer or found.partition >= self.partitions:

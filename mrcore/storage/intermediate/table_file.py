@@ -47,7 +47,7 @@ WRITE_BYTES = 2 << 20  # where writes are aligned to this, Linux may map the fil
 
 def write_table(
     path: bytes, table: LookupTable, progress: Callable[[int], None], *, sync: bool, disk: DiskBudget | None
-) -> PartWriter:  # fmt: skip
+) -> PartWriter:
     """Writes a table file; returns the closed writer, whose errors it raises."""
     view, first = table.view(), WRITE_BYTES - len(HEADER)
     with PartWriter(path, sync=sync, disk=disk) as file:

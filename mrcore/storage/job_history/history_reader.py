@@ -160,10 +160,16 @@ class StoredJob:
         words += map(text_of, paths if isinstance(paths, list) else ())
         pid = about.get("pid")
         return JobSummary(
-            self.id, state, " ".join(word for word in words if word) or "?", text_of(about.get("started")),
-            round(self.elapsed_s(state), 3), _tasks(status.get("tasks")), text_of(about.get("output")),
-            text_of(status.get("error")), pid if isinstance(pid, int) else 0,
-        )  # fmt: skip
+            self.id,
+            state,
+            " ".join(word for word in words if word) or "?",
+            text_of(about.get("started")),
+            round(self.elapsed_s(state), 3),
+            _tasks(status.get("tasks")),
+            text_of(about.get("output")),
+            text_of(status.get("error")),
+            pid if isinstance(pid, int) else 0,
+        )
 
     # ---- logs ------------------------------------------------------------------------------
 

@@ -160,9 +160,17 @@ class Replay(TimelineReader):
         """Adds an attempt."""
         stage = attempt.stage
         kept = self._latest[attempt.key] = Attempt(
-            attempt.key, stage.step, stage.repeat, stage.number, attempt.task, attempt.number, attempt.worker,
-            attempt.start_ns, speculative=attempt.speculative, stamp=attempt.stamp,
-        )  # fmt: skip
+            attempt.key,
+            stage.step,
+            stage.repeat,
+            stage.number,
+            attempt.task,
+            attempt.number,
+            attempt.worker,
+            attempt.start_ns,
+            speculative=attempt.speculative,
+            stamp=attempt.stamp,
+        )
         self.attempts.append(kept)
         if phase := self.phase_of(kept):
             phase.attempts.append(kept)

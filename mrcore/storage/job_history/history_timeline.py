@@ -141,9 +141,15 @@ class Timeline:
         self._named: dict[str, Stage] = {}  # by the beginning of the names of attempts, which has several spellings
         self._open: OrderedDict[str, Attempt] = OrderedDict()
         self._handlers: dict[str, Callable[[Mapping[str, Any]], None]] = {
-            "start": self._start, "end": self._end, "phase": self._phase, "worker": self._worker, "note": self._note,
-            "worker_ended": self._worker_ended, "trace": self._trace, "ended": self._ended,
-        }  # fmt: skip
+            "start": self._start,
+            "end": self._end,
+            "phase": self._phase,
+            "worker": self._worker,
+            "note": self._note,
+            "worker_ended": self._worker_ended,
+            "trace": self._trace,
+            "ended": self._ended,
+        }
 
     def take(self, t_ns: int, name: str, fields: Mapping[str, Any]) -> None:
         """Takes the next event."""

@@ -123,9 +123,14 @@ def _factory_of(url: str) -> Factory:
 
 
 def _ask(
-    url: str, work: Callable[[Store, str], T], *, writes: bool = False, is_request: bool = True,
-    is_known: bool = False, guard: Callable[[], None] | None = None,
-) -> T:  # fmt: skip
+    url: str,
+    work: Callable[[Store, str], T],
+    *,
+    writes: bool = False,
+    is_request: bool = True,
+    is_known: bool = False,
+    guard: Callable[[], None] | None = None,
+) -> T:
     """Calls a function with the store and the key of a URL, under the store's retry policy.
 
     Args:

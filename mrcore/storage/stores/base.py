@@ -189,9 +189,10 @@ class Store:
         if settings.forward:
             return settings._replace(profile=None, options=dict(settings.options))
         options = {
-            name: value for name, value in settings.options.items()
+            name: value
+            for name, value in settings.options.items()
             if not (_is_credential(name) or isinstance(value, dict | list))
-        }  # fmt: skip
+        }
         headers = settings.options.get("default_headers")
         if isinstance(headers, dict):
             storage_headers = [name for name in headers if name.lower().startswith(_STORAGE_HEADERS)]

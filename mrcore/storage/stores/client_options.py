@@ -11,9 +11,18 @@ TIMEOUTS = {"connect_timeout": 5.0, "read_timeout": 20.0, "timeout": 24 * 3600.0
 """In seconds. A silent server ends a request, and a slow one does not: ``timeout`` covers the whole body."""
 ASSEMBLY_TIMEOUT_S = 120.0  # for the answer to a copy or to an upload in parts, which the server has to assemble
 NAMES = (
-    *TIMEOUTS, "allow_http", "allow_invalid_certificates", "default_headers", "http1_only", "http2_only", "proxy_url",
-    "proxy_ca_certificate", "proxy_excludes", "root_certificate", "user_agent",
-)  # fmt: skip
+    *TIMEOUTS,
+    "allow_http",
+    "allow_invalid_certificates",
+    "default_headers",
+    "http1_only",
+    "http2_only",
+    "proxy_url",
+    "proxy_ca_certificate",
+    "proxy_excludes",
+    "root_certificate",
+    "user_agent",
+)
 _BOOLEANS = {
     **dict.fromkeys(("1", "true", "on", "yes", "y"), True),
     **dict.fromkeys(("0", "false", "off", "no", "n"), False),

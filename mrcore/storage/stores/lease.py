@@ -196,10 +196,15 @@ class Lease:
 
     def _content(self, *, is_free: bool = False) -> bytes:
         self._renewals += 1
-        return json.dumps({
-            "token": self._token, "owner": self._owner, "renewals": self._renewals, "is_free": is_free,
-            "has_stale_holder": self._has_stale_holder,
-        }).encode()  # fmt: skip
+        return json.dumps(
+            {
+                "token": self._token,
+                "owner": self._owner,
+                "renewals": self._renewals,
+                "is_free": is_free,
+                "has_stale_holder": self._has_stale_holder,
+            }
+        ).encode()
 
 
 class Turn(enum.Enum):

@@ -157,9 +157,12 @@ class ObstoreStore(Store):
             return self._get(key, version, buffer, {})
         except OddHeaderError:
             return read_range(
-                self._retries, lambda first, end: self._get_directly(key, range_header(first, end)), version, start,
+                self._retries,
+                lambda first, end: self._get_directly(key, range_header(first, end)),
+                version,
+                start,
                 buffer,
-            )  # fmt: skip
+            )
 
     def _get(self, key: str, version: str, buffer: memoryview, options: dict[str, Any]) -> Buffer:
         if not version.startswith((MODIFIED, UNVERSIONED, "W/")):

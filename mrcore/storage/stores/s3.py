@@ -64,9 +64,14 @@ class S3(Store):
     _retries: RetryPolicy
 
     def __init__(
-        self, root: str, settings: StoreSettings, access: AwsAccess, options: dict[str, Any],
-        client_options: dict[str, Any], retries: RetryPolicy,
-    ) -> None:  # fmt: skip
+        self,
+        root: str,
+        settings: StoreSettings,
+        access: AwsAccess,
+        options: dict[str, Any],
+        client_options: dict[str, Any],
+        retries: RetryPolicy,
+    ) -> None:
         self.endpoint = access.endpoint
         if self.endpoint is not None:
             check_endpoint(self.endpoint)

@@ -18,9 +18,16 @@ if TYPE_CHECKING:
 CUSTOMER_KEY = "sse_customer_key_base64"
 COPY_BYTES_MAX = 5 << 30  # of an object that one request copies
 SUPPORTED = (
-    "server_side_encryption", "sse_kms_key_id", "sse_bucket_key_enabled", CUSTOMER_KEY, "request_payer",
-    "skip_signature", "unsigned_payload", "virtual_hosted_style_request", "disable_bulk_delete",
-)  # fmt: skip
+    "server_side_encryption",
+    "sse_kms_key_id",
+    "sse_bucket_key_enabled",
+    CUSTOMER_KEY,
+    "request_payer",
+    "skip_signature",
+    "unsigned_payload",
+    "virtual_hosted_style_request",
+    "disable_bulk_delete",
+)
 """mrcore's own client knows these. With any other option, obstore is the client."""
 _ONLY_OBSTORE = ("checksum_algorithm", "s3_express")  # whose variables count, too
 _SSE = "x-amz-server-side-encryption"

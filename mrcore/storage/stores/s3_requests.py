@@ -41,9 +41,14 @@ class Bucket:
         self._client = client
 
     def send(
-        self, method: str, key: str, query: Mapping[str, str] | None = None, headers: Mapping[str, str] | None = None,
-        body: bytes | None = None, timeout_s: float = 0.0,
-    ) -> Response:  # fmt: skip
+        self,
+        method: str,
+        key: str,
+        query: Mapping[str, str] | None = None,
+        headers: Mapping[str, str] | None = None,
+        body: bytes | None = None,
+        timeout_s: float = 0.0,
+    ) -> Response:
         """Returns a successful answer to a request about a key, or with an empty one about the bucket.
 
         Raises:
@@ -69,9 +74,14 @@ class Bucket:
         raise error_for(response.status, error_code(text), response.retry_after_s)
 
     def ask(
-        self, method: str, key: str, query: Mapping[str, str] | None = None, headers: Mapping[str, str] | None = None,
-        body: bytes | None = None, timeout_s: float = 0.0,
-    ) -> ElementTree.Element:  # fmt: skip
+        self,
+        method: str,
+        key: str,
+        query: Mapping[str, str] | None = None,
+        headers: Mapping[str, str] | None = None,
+        body: bytes | None = None,
+        timeout_s: float = 0.0,
+    ) -> ElementTree.Element:
         """Does what :meth:`send` does, and returns the XML of the answer, with its namespace removed.
 
         A slow operation answers 200 at once, and reports its failure in the body. Only the root element tells, since

@@ -113,9 +113,14 @@ class MultipartUpload:
             ElementTree.SubElement(part, "PartNumber").text = str(number)
             ElementTree.SubElement(part, "ETag").text = tag
         request = functools.partial(
-            self._bucket.ask, "POST", self._key, {"uploadId": self._id}, self._options.customer_key,
-            ElementTree.tostring(document), self._timeout_s,
-        )  # fmt: skip
+            self._bucket.ask,
+            "POST",
+            self._key,
+            {"uploadId": self._id},
+            self._options.customer_key,
+            ElementTree.tostring(document),
+            self._timeout_s,
+        )
         try:
             self._retries.run(request)
         except FileNotFoundError:  # which is also what a server says if the answer to an earlier try was lost

@@ -34,9 +34,16 @@ _lock = threading.RLock()
 
 
 def configure_store(
-    prefix: str, *, endpoint: str | None = None, region: str | None = None, profile: str | None = None,
-    anonymous: bool = False, forward: bool = False, only_writer: bool = False, options: Mapping[str, Any] | None = None,
-) -> None:  # fmt: skip
+    prefix: str,
+    *,
+    endpoint: str | None = None,
+    region: str | None = None,
+    profile: str | None = None,
+    anonymous: bool = False,
+    forward: bool = False,
+    only_writer: bool = False,
+    options: Mapping[str, Any] | None = None,
+) -> None:
     """Says how to reach the URLs under a prefix, for all later jobs of this program. The longest prefix counts.
 
     Args:

@@ -315,6 +315,19 @@ class End(NamedTuple):
 
 
 Action = (
-    Retract | Restart | Restore | Assign | Read | Cut | Close | WriteJournal | Publish | TellCut | Mark | Seal | Compact
-    | End | UseTables
+    Retract
+    | Restart
+    | Restore
+    | Assign
+    | Read
+    | Cut
+    | Close
+    | WriteJournal
+    | Publish
+    | TellCut
+    | Mark
+    | Seal
+    | Compact
+    | End
+    | UseTables
 )

@@ -400,9 +400,17 @@ class Ledger:
         for source, time in [pair for answer in answers for pair in answer.latest]:
             self._latest[source] = max(time, self._latest.get(source, TIME_MIN))
         return Epoch(
-            self.epoch, cuts, self.watermark, (), self._is_early, is_last, counters, self._workers, self._tables,
+            self.epoch,
+            cuts,
+            self.watermark,
+            (),
+            self._is_early,
+            is_last,
+            counters,
+            self._workers,
+            self._tables,
             tuple(sorted(self._latest.items())),
-        )  # fmt: skip
+        )
 
     def _count(self, answers: Sequence[CutDone | Staged]) -> tuple[tuple[str, int], ...]:
         """Adds what workers have counted to the totals, and returns these."""
@@ -460,11 +468,20 @@ class Ledger:
 
     def _seal(self) -> list[Action]:
         """Has workers write down the state of this moment."""
-        self._sealing.begin(Snapshot(
-            self.epoch, self._partitions.forget_finished(), self._partitions.next_number, self.watermark, (),
-            tuple(sorted(self.counters.items())), layout=self._layout, future=self.future, tables=self._tables,
-            latest=self._record.latest,
-        ))  # fmt: skip
+        self._sealing.begin(
+            Snapshot(
+                self.epoch,
+                self._partitions.forget_finished(),
+                self._partitions.next_number,
+                self.watermark,
+                (),
+                tuple(sorted(self.counters.items())),
+                layout=self._layout,
+                future=self.future,
+                tables=self._tables,
+                latest=self._record.latest,
+            )
+        )
         is_urgent = self._pauses or self._moves_keys
         if is_urgent:
             self._step(HELD)

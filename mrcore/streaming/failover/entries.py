@@ -99,9 +99,14 @@ class Contents(msgspec.Struct, frozen=True, omit_defaults=True):
     def plus(self, added: Contents) -> Contents:
         """Returns the state after a further entry."""
         return Contents(
-            self.identity, self.records + added.records, self.files + added.files, added.notes, added.letters,
-            added.is_finished, self.checkpoint_at,
-        )  # fmt: skip
+            self.identity,
+            self.records + added.records,
+            self.files + added.files,
+            added.notes,
+            added.letters,
+            added.is_finished,
+            self.checkpoint_at,
+        )
 
 
 class Entry(msgspec.Struct, frozen=True):

@@ -216,9 +216,10 @@ class Holder:
         present = {file.key for file in self.journal.contents.files}
         statuses = {name: self._status_of(name) for name in names}
         new = [
-            name for name, status in statuses.items()
+            name
+            for name, status in statuses.items()
             if (known := self._stored.get(name)) is None or known[0] != status or known[1].key not in present
-        ]  # fmt: skip
+        ]
         if new:
             self.check_recent()
         keys = [(name, f"{self._lease.number}-{next(self._upload_numbers)}") for name in new]

@@ -142,10 +142,12 @@ class StoreJournal:
                 continue
         entries = [name for name in self._objects.names(JOURNAL) if 0 < entry_number(name) < self._base]
         files = [
-            name for name in self._objects.names(FILES)
-            if (key := re.fullmatch(FILE_KEY, name[len(FILES) :])) and int(key[1]) < self._lease
+            name
+            for name in self._objects.names(FILES)
+            if (key := re.fullmatch(FILE_KEY, name[len(FILES) :]))
+            and int(key[1]) < self._lease
             and key[0] not in self._keys
-        ]  # fmt: skip
+        ]
         self._objects.delete(entries + files)
 
     def append(self, added: Contents, then: Callable[[], None] = lambda: None) -> None:

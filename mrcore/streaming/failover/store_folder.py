@@ -92,10 +92,13 @@ class StoreFolder(StateFolder):
         has_functions = os.path.exists(os.path.join(self.path, FUNCTIONS))
         before = self._holder.journal.contents
         whole = Contents(
-            read_own_file(os.path.join(self.path, PROGRAM)) or b"", tuple(map(encode, self._opened_with)),
+            read_own_file(os.path.join(self.path, PROGRAM)) or b"",
+            tuple(map(encode, self._opened_with)),
             self._holder.upload([*_files_of(self._opened_with), *[FUNCTIONS.decode()] * has_functions]),
-            self._notes(), is_finished=before.is_finished, checkpoint_at=before.checkpoint_at,
-        )  # fmt: skip
+            self._notes(),
+            is_finished=before.is_finished,
+            checkpoint_at=before.checkpoint_at,
+        )
         if whole != before:
             self._holder.journal.replace(lambda _: whole)
         self._holder.delete_answers()
@@ -159,9 +162,13 @@ class StoreFolder(StateFolder):
             kept = [files.pop(name) for name in (*_files_of(records), FUNCTIONS.decode()) if name in files]
             holder.forget(list(files))
             return replace(
-                before, records=tuple(map(encode, records)), files=tuple(kept), notes=self._notes(), letters=None,
+                before,
+                records=tuple(map(encode, records)),
+                files=tuple(kept),
+                notes=self._notes(),
+                letters=None,
                 checkpoint_at=time.time(),
-            )  # fmt: skip
+            )
 
         holder.journal.replace(with_snapshot)
         self._journal.compact(encode(snapshot), position)

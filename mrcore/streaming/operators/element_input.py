@@ -233,9 +233,13 @@ class ElementInput:
             self._run(part, first + start)
 
     def _recover(
-        self, error: UserCodeError, piece: tuple[int, int], again: list[tuple[int, int]], index: int,
+        self,
+        error: UserCodeError,
+        piece: tuple[int, int],
+        again: list[tuple[int, int]],
+        index: int,
         bad: bad_rows.BadRows,
-    ) -> bool:  # fmt: skip
+    ) -> bool:
         """Skips the row that has failed, or adds to the pieces to run again. Returns False to stop before the piece."""
         (start, stop), keys = piece, self._reading.keys
         is_passed = self._passing >= 0 and len(self._made) > 1  # the sink has refused one of several elements

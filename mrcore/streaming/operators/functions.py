@@ -222,9 +222,12 @@ class _PartitionLines:
     def __init__(self, functions: SourceFunctions, memory: int) -> None:
         self.text = list[bytes]()
         self.output = Output(
-            lambda text: self.text.append(bytes(text)), ValueCodec(dumps, loads),
-            columns=functions.reading.program.columns, literal=literal, types=functions.types,
-        )  # fmt: skip
+            lambda text: self.text.append(bytes(text)),
+            ValueCodec(dumps, loads),
+            columns=functions.reading.program.columns,
+            literal=literal,
+            types=functions.types,
+        )
         self.input = ElementInput(functions.reading, self.output, memory)
 
 

@@ -143,6 +143,11 @@ def _places_of(columns: tuple[Column, ...], step: Windows) -> Places:
     kept = [at for at, name in enumerate(names) if name not in (*TIMES, *BOUNDS)]
     lattice = Lattice(step.size, step.every, step.offset)
     return Places(
-        [column.type for column in columns], [names.index(name) for name in TIMES], kept, step.size, step.every,
-        step.offset, lattice.pane_size,
-    )  # fmt: skip
+        [column.type for column in columns],
+        [names.index(name) for name in TIMES],
+        kept,
+        step.size,
+        step.every,
+        step.offset,
+        lattice.pane_size,
+    )

@@ -92,7 +92,7 @@ class PythonGroups(Operator):
 
     def _group_carefully(
         self, batch: Columns, first: int, groups: dict[bytes, list[Any]], bad: bad_rows.BadRows
-    ) -> None:  # fmt: skip
+    ) -> None:
         """Groups the rows on which no function fails; see :mod:`mrcore.streaming.worker.bad_rows`."""
         functions, number = self._functions, first
         guard = UserErrors(lambda: f"{self.source}, row {number + 1:,}")

@@ -130,10 +130,13 @@ class SessionWindows:
         return found
 
     def _due(self, firings: list[sessions.SessionFiring[Any]]) -> list[Due]:
-        return sorted([
-            Due(one.window, one.key, _in_order(self._rows[one.key, one.window]), one.kind, one.replaces)
-            for one in firings
-        ], key=lambda due: (due.window.end, due.key, due.window.start))  # fmt: skip
+        return sorted(
+            [
+                Due(one.window, one.key, _in_order(self._rows[one.key, one.window]), one.kind, one.replaces)
+                for one in firings
+            ],
+            key=lambda due: (due.window.end, due.key, due.window.start),
+        )
 
 
 class LateForSessions(SessionWindows):

@@ -121,14 +121,21 @@ class RunningPairs(Operator):
     def rows(self, closed: Sequence[Sequence[Iterable[Buffer]]]) -> Iterator[tuple[int, Buffer]]:
         program, made = self._program, list[bytes]()
         output = Output(
-            lambda text: made.append(bytes(text)), self._values, columns=program.columns, literal=literal,
+            lambda text: made.append(bytes(text)),
+            self._values,
+            columns=program.columns,
+            literal=literal,
             types=self._functions.types,
-        )  # fmt: skip
+        )
         reducer = Reducer(
-            blocks_of(self._records(closed[0][0])), KeyCodec(self._collector.keys.type), self._values,
-            Chain(program.after, output, self._input.ctx), output,
-            fold=self._folder or (self._aggregate and self._aggregate.result), each=self._shuffle.each,
-        )  # fmt: skip
+            blocks_of(self._records(closed[0][0])),
+            KeyCodec(self._collector.keys.type),
+            self._values,
+            Chain(program.after, output, self._input.ctx),
+            output,
+            fold=self._folder or (self._aggregate and self._aggregate.result),
+            each=self._shuffle.each,
+        )
         has_more, told = True, 0
         while has_more:
             has_more = self._reduce(reducer)

@@ -110,9 +110,7 @@ class WindowChanges(WindowedRows):
             seen.forget(kept)
         self._has_early = last is not None and any(block for run in seen.read(last, None) for block in run)
 
-    def _changed(
-        self, kind: str, parts: Sequence[Iterable[Buffer]], high: bytes | None
-    ) -> Iterator[Columns]:  # fmt: skip
+    def _changed(self, kind: str, parts: Sequence[Iterable[Buffer]], high: bytes | None) -> Iterator[Columns]:
         """Yields the rows of groups that have new parts, with what readers have seen of them, and keeps the new parts.
 
         Args:
@@ -143,9 +141,10 @@ class WindowChanges(WindowedRows):
             return ()
         with RunWriter(path, 3, kind="states", sync=False) as run:
             for partition, merge in (
-                (ON_TIME, self._state.empty()), (LATE, self._merge(late.read(b"", None))),
+                (ON_TIME, self._state.empty()),
+                (LATE, self._merge(late.read(b"", None))),
                 (SEEN, self._merge(self._seen.read(b"", None))),
-            ):  # fmt: skip
+            ):
                 run.segment(partition, merge, lambda merge=merge: merge.records_out)  # type: ignore[misc]
         found = runs_in(path, run.segments)
         if found and _partition(path, 0) == ON_TIME:  # the others were only copied

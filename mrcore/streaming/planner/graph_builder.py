@@ -108,9 +108,14 @@ class GraphBuilder:
     """
 
     def __init__(
-        self, names: OperatorNames, stored: Program | None, number_of: NumberOf | None, *, keeps_program: bool,
+        self,
+        names: OperatorNames,
+        stored: Program | None,
+        number_of: NumberOf | None,
+        *,
+        keeps_program: bool,
         has_fixed_types: bool,
-    ) -> None:  # fmt: skip
+    ) -> None:
         self.names = names
         self.stored = {} if stored is None else stored.named
         self.keeps_program = keeps_program
@@ -371,9 +376,13 @@ class GraphBuilder:
         return plain.issuperset(prune((*flow.steps, row_spec.Windows(1, 1)), used)[1])
 
     def _encoded(
-        self, aggregate: Aggregate, groups: nodes.GroupBy, clocked: nodes.Clocked, between: list[Node],
+        self,
+        aggregate: Aggregate,
+        groups: nodes.GroupBy,
+        clocked: nodes.Clocked,
+        between: list[Node],
         stored: Operator | None,
-    ) -> Flow:  # fmt: skip
+    ) -> Flow:
         if any(isinstance(step, nodes.Explode) for step in between):
             raise UsageError("explode() behind with_time() needs a native stream: move it before with_time()")
         types = None

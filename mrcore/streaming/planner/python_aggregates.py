@@ -132,9 +132,15 @@ def _late_sessions(
     output = output_of(end)
     after = run_of(steps_above(end.input)[0], visible)
     functions = LateFunctions(
-        reading, clocked.step, run_of(between), KeyOfRow(late.by), late.gap, late.grace + late.close_delay, after,
+        reading,
+        clocked.step,
+        run_of(between),
+        KeyOfRow(late.by),
+        late.gap,
+        late.grace + late.close_delay,
+        after,
         line_for(output),
-    )  # fmt: skip
+    )
     given = builder.read(clocked.input, reading, clocked, is_whole=True)
     return builder.add(_with_input(operator, "late sessions", given), functions), output
 

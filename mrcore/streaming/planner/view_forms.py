@@ -200,10 +200,12 @@ def _form_of_groups(grouping: Grouping) -> Form | None:
         return None
     layout = layout_of(grouping)
     return Form(
-        "groups", tuple([(column.name, column.type) for column in grouping.results]), grouping.by,
+        "groups",
+        tuple([(column.name, column.type) for column in grouping.results]),
+        grouping.by,
         states=tuple([(kind, of, limit) for kind, of, _, _, limit in layout.states]),
         results=tuple([(one.kind, one.source, one.nulls, one.more) for one in layout.results]),
-    )  # fmt: skip
+    )
 
 
 def _graph_of(end: Write, options: Options) -> StageGraph:

@@ -122,11 +122,19 @@ class StreamLoop:
     """
 
     def __init__(
-        self, options: Options, workers: int, open_source: Callable[[Snapshot], StreamSources],
-        start_workers: Callable[[StreamSources, Retry | None], Workers], state: StateFolder,
-        output: EpochSinks, meter: Meter, reports: Reports, letters: DeadLetters, tables: StreamTables,
+        self,
+        options: Options,
+        workers: int,
+        open_source: Callable[[Snapshot], StreamSources],
+        start_workers: Callable[[StreamSources, Retry | None], Workers],
+        state: StateFolder,
+        output: EpochSinks,
+        meter: Meter,
+        reports: Reports,
+        letters: DeadLetters,
+        tables: StreamTables,
         outages: Outages,
-    ) -> None:  # fmt: skip
+    ) -> None:
         self.outages = outages
         self.meter, self._turn = meter, meter.watch.turn
         self._open_source, self._start_workers = open_source, start_workers

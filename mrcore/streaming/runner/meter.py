@@ -104,13 +104,17 @@ def operators_of(processes: tuple[ProcessLoad, ...]) -> tuple[OperatorLoad, ...]
     shares = [[one.shares[name] for name in STAGES] for one in processes]
     readers = [its for its, one in zip(shares, processes, strict=True) if one.name != "coordinator"]
     is_alone = any(one.name == "stream" for one in processes)
-    return tuple([
-        OperatorLoad(
-            STAGES[stage], max([its[stage] for its in shares]),
-            min(1.0, round(max([sum(its[stage + 1 : IDLE]) for its in readers], default=0.0), 4)),
-        )
-        for stage in range(BLOCKED) if shares and not (is_alone and stage == EXCHANGE)
-    ])  # fmt: skip
+    return tuple(
+        [
+            OperatorLoad(
+                STAGES[stage],
+                max([its[stage] for its in shares]),
+                min(1.0, round(max([sum(its[stage + 1 : IDLE]) for its in readers], default=0.0), 4)),
+            )
+            for stage in range(BLOCKED)
+            if shares and not (is_alone and stage == EXCHANGE)
+        ]
+    )
 
 
 class Meter:

@@ -75,9 +75,13 @@ def _source_of(plan: StreamPlan, state: StateFolder, number: int) -> ReadSource:
             "more, stop it, and then upgrade"
         )
     olddir = plan.settings.olddir
-    return ReadSource(FileSource(
-        followed_paths(() if code is None else code.leaf.paths, paths),
-        is_raw=next(source.raw for source in state.program.sources if source.number == number),
-        memory=plan.memory // plan.workers, idle_s=code and code.idle_us and code.idle_us / 1e6,
-        first_look=state.keep_first_look(number), olddirs=() if olddir is None else (olddir,),
-    ))  # fmt: skip
+    return ReadSource(
+        FileSource(
+            followed_paths(() if code is None else code.leaf.paths, paths),
+            is_raw=next(source.raw for source in state.program.sources if source.number == number),
+            memory=plan.memory // plan.workers,
+            idle_s=code and code.idle_us and code.idle_us / 1e6,
+            first_look=state.keep_first_look(number),
+            olddirs=() if olddir is None else (olddir,),
+        )
+    )

@@ -80,9 +80,14 @@ def graph_of_loop(
         rows_in, rows_out = now.flows.get(name, (0, 0))
         rate_in, rate_out = rates.get(name, (0.0, 0.0))
         return replace(
-            operator, state_bytes=held.get(name, operator.state_bytes), rows_in=rows_in, rows_out=rows_out,
-            rows_in_per_s=rate_in, rows_out_per_s=rate_out, silent_s=silences.get(name),
-        )  # fmt: skip
+            operator,
+            state_bytes=held.get(name, operator.state_bytes),
+            rows_in=rows_in,
+            rows_out=rows_out,
+            rows_in_per_s=rate_in,
+            rows_out_per_s=rate_out,
+            silent_s=silences.get(name),
+        )
 
     graph = _graph(loop.state.program, progress, sources, loop.state.settled_snapshot, sizes)
     return tuple([one if one.kind == TABLE else with_counts(one) for one in graph])
@@ -101,9 +106,12 @@ def show_time(us: int) -> str:
 
 
 def _graph(
-    program: Program, progress: StreamProgress, sources: Sequence[SourceProgress], snapshot: Snapshot | None,
+    program: Program,
+    progress: StreamProgress,
+    sources: Sequence[SourceProgress],
+    snapshot: Snapshot | None,
     sizes: Mapping[bytes, int],
-) -> list[OperatorStatus]:  # fmt: skip
+) -> list[OperatorStatus]:
     """Returns the operators without their counts, each behind its inputs."""
     checkpointed = _checkpointed(program, snapshot, sizes)
     versions = dict(enumerate(() if snapshot is None else snapshot.tables))

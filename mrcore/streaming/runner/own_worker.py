@@ -37,9 +37,13 @@ class OwnWorker:
     """
 
     def __init__(
-        self, program: Program, functions: Functions, settings: Settings, sources: StreamSources,
+        self,
+        program: Program,
+        functions: Functions,
+        settings: Settings,
+        sources: StreamSources,
         watch: Stopwatch | None = None,
-    ) -> None:  # fmt: skip
+    ) -> None:
         self._files = open_files(settings.state, 1)
         exchange = Exchange(self._files, 0, settings.state)
         self._sources = sources

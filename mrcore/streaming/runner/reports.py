@@ -32,7 +32,8 @@ KINDS = (
     Kind(LATE.counter, LATE.what, "with_time(..., disorder=) sets the out-of-orderness bound, and late() keeps them"),
     Kind(UNTIMED.counter, UNTIMED.what, "with_time(..., format=) or unit= sets how the column is parsed"),
     Kind(
-        "rows_future", "future-dated rows, which do not advance the watermark",
+        "rows_future",
+        "future-dated rows, which do not advance the watermark",
         "their windows stay open until that time; check the writer's clock and unit=, or raise "
         "with_time(..., max_ahead=)",
     ),
@@ -40,7 +41,7 @@ KINDS = (
     Kind("files_lost", "files that disappeared before they were read", "keep rotated files longer, or read faster"),
     Kind("lines_refused", "lines from senders that were rejected", "check the format and the length of their lines"),
     Kind("lines_cut_off", "lines from senders truncated by a closed connection", "end each line with a newline"),
-)  # fmt: skip
+)
 
 
 def silent_among(sources: Sequence[SourceProgress], rest_us: int) -> list[SourceProgress]:

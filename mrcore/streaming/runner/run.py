@@ -172,17 +172,27 @@ def _places_of(plan: StreamPlan) -> list[tuple[bytes, Kind]]:
 
 def identity_of(plan: StreamPlan) -> Identity:
     """Returns what a new state would say of a stream."""
-    sources = tuple([
-        SourceIdentity(number, inputs_of(source.leaf.paths), plan.schemas.get(number))
-        for number, source in plan.code.sources.items()
-    ])  # fmt: skip
+    sources = tuple(
+        [
+            SourceIdentity(number, inputs_of(source.leaf.paths), plan.schemas.get(number))
+            for number, source in plan.code.sources.items()
+        ]
+    )
     inputs = [place for source in sources for place in source.places]
     ends = [os.path.realpath(end.name) if isinstance(end, FolderEnd) else end.name for end in plan.ends]
     return Identity(
-        secrets.token_hex(8), "mrcore-stream", VERSION, tuple([plain_text(os.fsdecode(one.path)) for one in inputs]),
-        plain_text(", ".join([end.name for end in plan.ends])), plain_text(plan.steps), plan.code.program,
-        sources, began=VERSION, ends=tuple(map(plain_text, ends)), dropped=plan.settings.drop_state,
-    )  # fmt: skip
+        secrets.token_hex(8),
+        "mrcore-stream",
+        VERSION,
+        tuple([plain_text(os.fsdecode(one.path)) for one in inputs]),
+        plain_text(", ".join([end.name for end in plan.ends])),
+        plain_text(plan.steps),
+        plan.code.program,
+        sources,
+        began=VERSION,
+        ends=tuple(map(plain_text, ends)),
+        dropped=plan.settings.drop_state,
+    )
 
 
 @contextlib.contextmanager
@@ -211,18 +221,21 @@ def _opened(
         ]
         totals = dict(last.counters)
         letters = DeadLetters(
-            plan.settings.skipped, state.path, state.id, last.epoch, totals.get("records_skipped", 0),
+            plan.settings.skipped,
+            state.path,
+            state.id,
+            last.epoch,
+            totals.get("records_skipped", 0),
             syncs=plan.sync == "epoch",
-        )  # fmt: skip
+        )
         opened.callback(letters.clear)
         start = functools.partial(start_workers, supply, plan, state, output, meter, letters)
         has_keyed = any(isinstance(operator, Keyed) for operator in state.program.operators)
         shown_letters = os.fsencode(plan.url + SKIPPED) if plan.url else letters.path
         reports = reporter(totals, is_command=plan.is_command, letters=shown_letters, has_keyed=has_keyed)
         loop = StreamLoop(
-            plan.options, plan.workers, open_source, start, state, output, meter, reports, letters, tables,
-            plan.outages,
-        )  # fmt: skip
+            plan.options, plan.workers, open_source, start, state, output, meter, reports, letters, tables, plan.outages
+        )
         opened.callback(lambda: loop.source.close())  # the last one
         yield loop, output
 

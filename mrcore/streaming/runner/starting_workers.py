@@ -13,7 +13,6 @@ from mrcore.streaming.worker.worker import Settings, SourceSettings
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-
     from mrcore.executors.local.dedicated_workers import DedicatedWorkers
     from mrcore.storage.epochs.dead_letters import DeadLetters
     from mrcore.streaming.runner.loop import Workers
@@ -25,9 +24,15 @@ if TYPE_CHECKING:
 
 
 def start_workers(
-    supply: DedicatedWorkers | None, plan: StreamPlan, state: StateFolder, output: EpochSinks, meter: Meter,
-    letters: DeadLetters, source: StreamSources, retry: Retry | None,
-) -> Workers:  # fmt: skip
+    supply: DedicatedWorkers | None,
+    plan: StreamPlan,
+    state: StateFolder,
+    output: EpochSinks,
+    meter: Meter,
+    letters: DeadLetters,
+    source: StreamSources,
+    retry: Retry | None,
+) -> Workers:
     """Starts the workers of a source."""
     memory, count = plan.memory // plan.workers, plan.workers
     code, limit = plan.code, plan.settings.skip_bad

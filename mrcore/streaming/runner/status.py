@@ -115,10 +115,15 @@ def status_of_stream(state: str, progress: StreamProgress, sources: StreamSource
     message_lags = [one.lag_messages for one in partitions if one.lag_messages is not None]
     lags = [one.lag_bytes for one in partitions]
     return StreamStatus(
-        state, progress.epoch, show_time(progress.watermark), progress.counters,
-        None if None in lags else sum([lag or 0 for lag in lags]), tuple(partitions[:PARTITIONS_MAX]), len(partitions),
+        state,
+        progress.epoch,
+        show_time(progress.watermark),
+        progress.counters,
+        None if None in lags else sum([lag or 0 for lag in lags]),
+        tuple(partitions[:PARTITIONS_MAX]),
+        len(partitions),
         lag_messages=sum(message_lags) if message_lags else None,
-    )  # fmt: skip
+    )
 
 
 def status_of_loop(loop: StreamLoop) -> StreamStatus:
@@ -133,12 +138,25 @@ def status_of_loop(loop: StreamLoop) -> StreamStatus:
     with contextlib.suppress(OSError):  # no descriptor is free, or somebody has removed the folder
         sizes = sizes_in(loop.state.path)
     return msgspec.structs.replace(
-        status, pid=os.getpid(), epochs=loop.epochs, rows=now.rows_out, rows_in=now.rows, bytes_in=now.size,
-        at=time.time(), lag_bytes=lag, state_bytes=sum(sizes.values()), checkpoint=loop.state.checkpoint,
-        rows_per_s=rows, bytes_per_s=read, rows_out_per_s=out, operators=operators_of(processes), processes=processes,
-        series=meter.series, graph=graph_of_loop(loop, progress, now, sizes),
+        status,
+        pid=os.getpid(),
+        epochs=loop.epochs,
+        rows=now.rows_out,
+        rows_in=now.rows,
+        bytes_in=now.size,
+        at=time.time(),
+        lag_bytes=lag,
+        state_bytes=sum(sizes.values()),
+        checkpoint=loop.state.checkpoint,
+        rows_per_s=rows,
+        bytes_per_s=read,
+        rows_out_per_s=out,
+        operators=operators_of(processes),
+        processes=processes,
+        series=meter.series,
+        graph=graph_of_loop(loop, progress, now, sizes),
         outages=tuple(loop.outages.current.values()),
-    )  # fmt: skip
+    )
 
 
 def status_of_stored(stored: StoredStream) -> StreamStatus:
@@ -172,10 +190,16 @@ def _status_of_partition(cut: PartitionCut, lag_messages: int | None) -> Partiti
     path, offset = place_of(cut)
     source, name = split_partition_name(cut.name)
     return PartitionStatus(
-        plain_text(name), cut.state, cut.rows_read, show_time(cut.watermark),
-        path.decode(errors="backslashreplace"), offset,
-        0 if cut.state == "finished" else _lag_of(path, _position_of(cut)), source_name(source), lag_messages,
-    )  # fmt: skip
+        plain_text(name),
+        cut.state,
+        cut.rows_read,
+        show_time(cut.watermark),
+        path.decode(errors="backslashreplace"),
+        offset,
+        0 if cut.state == "finished" else _lag_of(path, _position_of(cut)),
+        source_name(source),
+        lag_messages,
+    )
 
 
 def _lag_of(path: bytes, position: Position | None) -> int | None:

@@ -79,9 +79,10 @@ def match_inputs(before: Sequence[Input], now: Sequence[Input]) -> Match:
             matched[number] = new
             left.remove(new)
     removed = [
-        number for number, old in enumerate(before)
+        number
+        for number, old in enumerate(before)
         if number not in matched and not any(includes(new.resolved, _folder_resolved(old.path)) for new in now)
-    ]  # fmt: skip
+    ]
     return Match((*[matched.get(number, old) for number, old in enumerate(before)], *left), tuple(removed))
 
 

@@ -37,9 +37,15 @@ class StreamSources:
     """
 
     def __init__(
-        self, sources: Mapping[int, ReadSource], paths: Mapping[int, Sequence[bytes]], snapshot: Snapshot,
-        outages: Outages, on_gap: str = "fail", *, is_first_start: bool = False,
-    ) -> None:  # fmt: skip
+        self,
+        sources: Mapping[int, ReadSource],
+        paths: Mapping[int, Sequence[bytes]],
+        snapshot: Snapshot,
+        outages: Outages,
+        on_gap: str = "fail",
+        *,
+        is_first_start: bool = False,
+    ) -> None:
         self.sources = sources
         self.last_cuts: Sequence[PartitionCut] = ()
         self._paths = paths

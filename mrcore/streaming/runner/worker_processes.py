@@ -54,7 +54,7 @@ class _Worker:
 
     def __init__(
         self, process: WorkerProcess, begin: Begin, files: list[int], watch: Callable[[int, int], None]
-    ) -> None:  # fmt: skip
+    ) -> None:
         self.process = process
         frame, sent = encode_message(begin), 0
         with contextlib.suppress(OSError):  # it is dead already, which will be heard
@@ -90,9 +90,14 @@ class WorkerProcesses:
     """
 
     def __init__(
-        self, supply: DedicatedWorkers, program: Program, settings: Sequence[Settings], sources: StreamSources,
-        hear_spent: Callable[[int, Spent], None], functions: Functions,
-    ) -> None:  # fmt: skip
+        self,
+        supply: DedicatedWorkers,
+        program: Program,
+        settings: Sequence[Settings],
+        sources: StreamSources,
+        hear_spent: Callable[[int, Spent], None],
+        functions: Functions,
+    ) -> None:
         self._sources = sources
         self._hear_spent = hear_spent
         self._poll, self._ready = select.poll(), dict[int, int]()

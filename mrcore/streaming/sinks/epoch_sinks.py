@@ -147,9 +147,15 @@ class EpochSinks:
     """
 
     def __init__(
-        self, ends: Sequence[StreamEnd], state: StateFolder, memory: int, sync: str, outages: Outages | None = None,
-        *, is_checked: bool = True,
-    ) -> None:  # fmt: skip
+        self,
+        ends: Sequence[StreamEnd],
+        state: StateFolder,
+        memory: int,
+        sync: str,
+        outages: Outages | None = None,
+        *,
+        is_checked: bool = True,
+    ) -> None:
         self._sinks = list[EpochSink]()
         epochs = [one for one in state.records if isinstance(one, Epoch)]
         self._unchecked = {} if is_checked else {one.epoch: one.outputs for one in epochs}
@@ -160,11 +166,25 @@ class EpochSinks:
                 journalled = tuple([(epoch, outputs) for epoch, outputs in own if outputs])
                 published = [epoch for epoch, _ in journalled]
                 place = SinkPlace(
-                    state.id, number, state.path, state.runs, kept, last, max(published, default=last), files, memory,
-                    sync, lambda: state.settled, state.do_beside,
+                    state.id,
+                    number,
+                    state.path,
+                    state.runs,
+                    kept,
+                    last,
+                    max(published, default=last),
+                    files,
+                    memory,
+                    sync,
+                    lambda: state.settled,
+                    state.do_beside,
                     state.program if number in state.program.sink_of(number).output.added else None,
-                    state.identity.columns_since, outages, state.is_first_start, journalled, state.check_held,
-                )  # fmt: skip
+                    state.identity.columns_since,
+                    outages,
+                    state.is_first_start,
+                    journalled,
+                    state.check_held,
+                )
                 self._sinks.append(end.open(place))
             if {sink.is_finished for sink in self._sinks} - {None} == {True}:
                 name = shown(ends[0].name)

@@ -79,9 +79,7 @@ class OutputFolder:
         UsageError: it is a dataset of a cluster.
     """
 
-    def __init__(
-        self, path: bytes, stream: str, sync: str, merger: Callable[[], EpochMerger] | None = None
-    ) -> None:  # fmt: skip
+    def __init__(self, path: bytes, stream: str, sync: str, merger: Callable[[], EpochMerger] | None = None) -> None:
         if dataset_of(path) is not None:
             raise UsageError(f"a stream cannot write to an immutable dataset: {shown(path)}: choose a directory")
         self.path, self.staged, self._sync = path, os.path.join(path, OUTPUT_STAGED), sync

@@ -14,7 +14,6 @@ from mrcore.streaming.sinks.noted_epoch import NotedSink
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-
     from mrcore.streaming.sinks.epoch_sinks import SinkPlace
 
 STDOUT = 1

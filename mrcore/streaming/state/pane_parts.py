@@ -65,9 +65,12 @@ class PanePart:
     """
 
     def __init__(
-        self, dense: Iterable[DenseTable] = (), table: GroupTable | None = None, blocks: Iterable[list[bytes]] = (),
+        self,
+        dense: Iterable[DenseTable] = (),
+        table: GroupTable | None = None,
+        blocks: Iterable[list[bytes]] = (),
         run: PaneRun | None = None,
-    ) -> None:  # fmt: skip
+    ) -> None:
         self.dense, self.table, self.blocks, self.run = [*dense], table, [*blocks], run
         self.is_busy = False
 
@@ -146,9 +149,13 @@ class PaneWriting:
     """
 
     def __init__(
-        self, path: bytes, parts: dict[int, tuple[list[PanePart], int]], named: Sequence[PanePart], states: States,
+        self,
+        path: bytes,
+        parts: dict[int, tuple[list[PanePart], int]],
+        named: Sequence[PanePart],
+        states: States,
         buffer: SortBuffer,
-    ) -> None:  # fmt: skip
+    ) -> None:
         self.parts, self.named, self._states, self._buffer = parts, named, states, buffer
         self.written = dict[int, PaneRun]()
         self.runs: list[StateRun] = []

@@ -373,6 +373,10 @@ class PaneTables:
         border, begin = self._newest, self._newest - lattice.pane_size
         older = panes.get(begin)
         self._near.choose(
-            panes[border].dense, None if older is None else older.dense, begin, border, border + lattice.pane_size,
+            panes[border].dense,
+            None if older is None else older.dense,
+            begin,
+            border,
+            border + lattice.pane_size,
             (lattice.first_end(begin) - 1, lattice.first_end(border) - 1),
-        )  # fmt: skip
+        )

@@ -60,9 +60,15 @@ class SessionState:
         self._grouper = Grouper(GroupScheme(pieces, 1, None, max(share, grouper_least(1))))
         self._due, self._staying = SortBuffer(share, kind="values"), SortBuffer(share, kind="values")
         self._writer = KeptSessions(
-            len(pieces.by) - len(PIECE_KEY), self._states, step.gap, share, self._staying,
-            apart=bool(layout.series), grace=aggregate.grace, panes=bool(aggregate.panes),
-        )  # fmt: skip
+            len(pieces.by) - len(PIECE_KEY),
+            self._states,
+            step.gap,
+            share,
+            self._staying,
+            apart=bool(layout.series),
+            grace=aggregate.grace,
+            panes=bool(aggregate.panes),
+        )
         self._shown, self._reader = _reader_of(aggregate.grouping(columns), has_panes=bool(aggregate.panes))
         self._runs: list[SortedRun] = []
         self._new = Changes(share, os.path.dirname(spill), self._states)
@@ -174,9 +180,9 @@ def _reader_of(grouping: Grouping, *, has_panes: bool) -> tuple[States, GroupRea
     keys, states, results = [grouping.type_of(name) for name in grouping.by], layout.states, layout.results
     if has_panes:  # behind the end is the kind of the row
         keys.insert(1, "int")
-        results = tuple([
-            one._replace(source=one.source + 1) if one.kind == "key" and one.source else one for one in results
-        ])  # fmt: skip
+        results = tuple(
+            [one._replace(source=one.source + 1) if one.kind == "key" and one.source else one for one in results]
+        )
         places = range(len(states), len(states) + len(PANES))  # their own words say that they are not null
         results += tuple([Result("state", at, nulls=at) for at in places])
         states += tuple([(*kind, 0, 0, 0) for kind in PANES])

@@ -24,7 +24,6 @@ if TYPE_CHECKING:
     from typing_extensions import Buffer
 
 
-
 def spill_path(folder: bytes) -> bytes:
     """Returns the path of a file that this process writes for want of memory, and unlinks at once.
 

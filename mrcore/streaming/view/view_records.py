@@ -43,7 +43,7 @@ def records_of_pairs(pairs: Iterable[tuple[Any, Any]], form: Form) -> Iterator[t
 
 def records_of_rows(
     path: bytes, form: Form, more: Sequence[tuple[str, str]] = (), watermark: int = TIME_MAX
-) -> Iterator[tuple[bytes, bytes]]:  # fmt: skip
+) -> Iterator[tuple[bytes, bytes]]:
     """Yields keys and values, given a file of CSV. The value of a session that another one has replaced is empty.
 
     Args:

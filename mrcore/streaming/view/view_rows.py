@@ -176,8 +176,15 @@ class _Rows(RowText):
         ends, replaced = [nothing if at < 0 else columns.values(at) for at in (self._end, self._replaces)]
         for key, row, end, others in zip(zip(*values, strict=True), self._pieces.lines(), ends, replaced, strict=True):
             for start, _ in others or ():
-                yield Change(_bytes_of([datetime.fromisoformat(start) if at == self._start else value
-                                        for at, value in zip(self._key, key, strict=True)]), None)  # fmt: skip
+                yield Change(
+                    _bytes_of(
+                        [
+                            datetime.fromisoformat(start) if at == self._start else value
+                            for at, value in zip(self._key, key, strict=True)
+                        ]
+                    ),
+                    None,
+                )
             counted_end = counted(end)
             yield Change(_bytes_of(key), row, TIME_MIN if counted_end is None else counted_end[1])
 

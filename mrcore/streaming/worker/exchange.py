@@ -81,9 +81,12 @@ class Exchange:
             closed: the strands of one operator, in each part of the worker.
         """
         laid = [[self._lay(one, parts, divide) for one in strand] for strand in zip(*closed, strict=True)]
-        return tuple([
-            tuple([tuple([found[part] for found in strand if found[part]]) for strand in laid]) for part in range(parts)
-        ])  # fmt: skip
+        return tuple(
+            [
+                tuple([tuple([found[part] for found in strand if found[part]]) for strand in laid])
+                for part in range(parts)
+            ]
+        )
 
     def _lay(self, blocks: Iterable[Buffer], parts: int, divide: Divide) -> list[Pieces]:
         """Returns where the records of each part are."""

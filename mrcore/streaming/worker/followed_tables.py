@@ -42,7 +42,7 @@ class FollowedTables(FollowedFile["Columns"]):
 
     def __init__(
         self, lineage: Growing, source: RowSource, memory: int, position: Position | None, records: int = 0
-    ) -> None:  # fmt: skip
+    ) -> None:
         super().__init__(lineage, position, records)
         self._source = source
         self._format = file_format(source.form)

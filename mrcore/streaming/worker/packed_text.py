@@ -67,7 +67,16 @@ def piece_of(file: Opened, source: RowSource, start: int, stop: int) -> Iterator
             cutter.write(piece.fileno(), until)
             os.ftruncate(piece.fileno(), 0)
         found = cutter.write(piece.fileno(), stop)
-        yield piece.fileno(), Span(
-            file.path, found.start, found.stop, found.stop, raw=True, packing=file.packing, rows=found.rows,
-            file=b"/proc/self/fd/%d" % piece.fileno(),
-        )  # fmt: skip
+        yield (
+            piece.fileno(),
+            Span(
+                file.path,
+                found.start,
+                found.stop,
+                found.stop,
+                raw=True,
+                packing=file.packing,
+                rows=found.rows,
+                file=b"/proc/self/fd/%d" % piece.fileno(),
+            ),
+        )

@@ -107,10 +107,12 @@ class StagedFiles:
     def finish(self) -> tuple[Output, ...]:
         """Completes the files. Without rows there are none."""
         self._opened.close()
-        return tuple([
-            Output(f"{self._name}.{end.ending}", self._rows, part.size, part.check, number)
-            for number, (end, part) in enumerate(zip(self._output.ends, self._parts, strict=False), self._first)
-        ])  # fmt: skip
+        return tuple(
+            [
+                Output(f"{self._name}.{end.ending}", self._rows, part.size, part.check, number)
+                for number, (end, part) in enumerate(zip(self._output.ends, self._parts, strict=False), self._first)
+            ]
+        )
 
     def discard(self) -> None:
         """Removes the files, which are not complete."""
@@ -118,9 +120,13 @@ class StagedFiles:
 
 
 def stage_rows(
-    rows: Iterable[tuple[int, Buffer]], folders: tuple[bytes, ...], name: str, output: Files, first: int = 0,
+    rows: Iterable[tuple[int, Buffer]],
+    folders: tuple[bytes, ...],
+    name: str,
+    output: Files,
+    first: int = 0,
     ahead: StageAhead | None = None,
-) -> tuple[Output, ...]:  # fmt: skip
+) -> tuple[Output, ...]:
     """Writes pieces of text, each with the number of its new rows. See :class:`StagedFiles` for the others."""
     files = StagedFiles(folders, name, output, first, ahead)
     try:

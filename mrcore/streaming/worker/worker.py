@@ -158,10 +158,22 @@ class _Partition:
         if not self.is_new and not self.is_ahead_of(self.cut) and is_as_before:
             return None
         position = self.file.cut(is_first=self.is_new)
-        self.is_new, self.cut = False, PartitionCut(
-            self.cut.name, self.cut.number, position, self.time.times, self.file.records, self.state,
-            self.time.watermark, lines=self.file.lines, filtered=self.time.filtered, future=future, skips=skips,
-        )  # fmt: skip
+        self.is_new, self.cut = (
+            False,
+            PartitionCut(
+                self.cut.name,
+                self.cut.number,
+                position,
+                self.time.times,
+                self.file.records,
+                self.state,
+                self.time.watermark,
+                lines=self.file.lines,
+                filtered=self.time.filtered,
+                future=future,
+                skips=skips,
+            ),
+        )
         return self.cut
 
     def _take_skips(self) -> Skips | None:
@@ -212,9 +224,14 @@ class StreamWorker:
     """
 
     def __init__(
-        self, program: Program, functions: Functions, settings: Settings, exchange: Exchange,
-        open_partition: Callable[[Assign], PartitionReader[Any]], watch: Stopwatch | None = None,
-    ) -> None:  # fmt: skip
+        self,
+        program: Program,
+        functions: Functions,
+        settings: Settings,
+        exchange: Exchange,
+        open_partition: Callable[[Assign], PartitionReader[Any]],
+        watch: Stopwatch | None = None,
+    ) -> None:
         self._watch = watch or Stopwatch()
         TASK_MEMORY.set(settings.memory)
         self._program = program
@@ -275,19 +292,28 @@ class StreamWorker:
         self._empty_s = 0.0 if has_found else self._empty_s or now_s
         is_pending = not has_found and any(one.file.is_pending for one in waiting)
         silence = self._silence_us = 0 if has_found or is_pending else self._silence_among(waiting, now_s)
-        progress = tuple([
-            Progress(name, one.time.watermark, one.state, one.time.filtered) for name, one in self._changed.items()
-        ])  # fmt: skip
+        progress = tuple(
+            [Progress(name, one.time.watermark, one.state, one.time.filtered) for name, one in self._changed.items()]
+        )
         self._changed = {}
         self._has_rows |= has_found
         if self._may_idle:
             self._filtered_us = min([one.quiet_us for one in waiting], default=0)
         due = TIME_MIN if self._has_counted(now_s) else self._graphs.due
         return Reported(
-            self._settings.number, progress, due, silence, self._has_rows, is_at_end or is_pending, self._filtered_us,
-            self._bad.error, self._unclean, counts, self._has_keyed and self._graphs.is_full,
+            self._settings.number,
+            progress,
+            due,
+            silence,
+            self._has_rows,
+            is_at_end or is_pending,
+            self._filtered_us,
+            self._bad.error,
+            self._unclean,
+            counts,
+            self._has_keyed and self._graphs.is_full,
             any(one.file.needs_cut for one in waiting),
-        )  # fmt: skip
+        )
 
     def _silence_among(self, partitions: Sequence[_Partition], now_s: float) -> int:
         """Returns for how long nothing was found. The clock of a partition leaves out the outages of its server."""

@@ -42,9 +42,15 @@ class WorkerSources:
     """
 
     def __init__(
-        self, program: Program, sources: Mapping[int, ReadSource], memory: int,
-        tell: Callable[[int, Any, bool], bool], check: Callable[[], None], *, is_remote: bool,
-    ) -> None:  # fmt: skip
+        self,
+        program: Program,
+        sources: Mapping[int, ReadSource],
+        memory: int,
+        tell: Callable[[int, Any, bool], bool],
+        check: Callable[[], None],
+        *,
+        is_remote: bool,
+    ) -> None:
         self.handles: dict[str, Any] = {}
         self.openers = {}
         for number, rows in [(source.number, source.rows) for source in program.sources]:

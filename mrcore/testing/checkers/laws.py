@@ -38,13 +38,31 @@ if TYPE_CHECKING:
     from mrcore.testing.world.trace import Trace
 
 LAWS: tuple[type[Law], ...] = (
-    Bookkeeping, CommittedOnce, EndsInTime, Fenced, JournaledFirst, NothingLost, Replay,
-    Room, SameOutput, ExactCounters, GivesUpFirst, CausesFirst,
-)  # fmt: skip
+    Bookkeeping,
+    CommittedOnce,
+    EndsInTime,
+    Fenced,
+    JournaledFirst,
+    NothingLost,
+    Replay,
+    Room,
+    SameOutput,
+    ExactCounters,
+    GivesUpFirst,
+    CausesFirst,
+)
 PROMISES: tuple[type[Promise], ...] = (
-    ChargedRightly, LimitsKept, WaitsKept, LosersCleared, OptionsFollowed, FairShares, ResumedRightly,
-    EndsHeard, LostForAReason, SlotsYielded,
-)  # fmt: skip
+    ChargedRightly,
+    LimitsKept,
+    WaitsKept,
+    LosersCleared,
+    OptionsFollowed,
+    FairShares,
+    ResumedRightly,
+    EndsHeard,
+    LostForAReason,
+    SlotsYielded,
+)
 """Laws that ask the model, which therefore hears of everything before they do."""
 
 

@@ -37,9 +37,12 @@ class WaitsKept(Promise):
         others = [
             name
             for name, other in model.workers.items()
-            if name in known and known[name].state == LIVE and other.memory_bytes >= memory
-            and kept.get(name, 0) <= model.now_ns and build in ("", other.build)
-        ]  # fmt: skip
+            if name in known
+            and known[name].state == LIVE
+            and other.memory_bytes >= memory
+            and kept.get(name, 0) <= model.now_ns
+            and build in ("", other.build)
+        ]
         if others:
             self.broken(f"{run.id} is started on {worker}, where its task has just failed, and there are {others}")
 

@@ -57,9 +57,7 @@ SPEC = msgspec.msgpack.Decoder(TaskSpec)
 encode_spec = msgspec.msgpack.Encoder().encode
 
 
-def compute(
-    spec: TaskSpec, inputs: Mapping[Key, bytes], skip: Sequence[int]
-) -> tuple[bytes, dict[str, int]]:
+def compute(spec: TaskSpec, inputs: Mapping[Key, bytes], skip: Sequence[int]) -> tuple[bytes, dict[str, int]]:
     """The output and the counters of a task.
 
     Args:
@@ -81,7 +79,9 @@ def compute(
 
 
 def task_specs(
-    seed: int, stages: Sequence[StageSpec], bad: Mapping[tuple[int, int], tuple[int, ...]],
+    seed: int,
+    stages: Sequence[StageSpec],
+    bad: Mapping[tuple[int, int], tuple[int, ...]],
     earlier: Mapping[str, Sequence[StageSpec]] = {},
 ) -> list[list[TaskSpec]]:
     """The tasks of a job, by stage. Durations follow from the seed.
@@ -97,14 +97,23 @@ def task_specs(
     for index, stage in enumerate(stages):
         reads = tuple((source, stages[source].tasks) for source in stage.reads)
         steps = tuple((job, source, earlier[job][source].tasks) for job, source in stage.reads_steps)
-        made.append([
-            TaskSpec(
-                seed, index, task, reads, index not in read, 0 if reads or steps else 10 + task % 3,
-                bad.get((index, task), ()), INPUT_BYTES,
-                200_000_000 + (seed * 7 + index * 31 + task * 17) % 23 * 150_000_000, steps,
-            )
-            for task in range(stage.tasks)
-        ])  # fmt: skip
+        made.append(
+            [
+                TaskSpec(
+                    seed,
+                    index,
+                    task,
+                    reads,
+                    index not in read,
+                    0 if reads or steps else 10 + task % 3,
+                    bad.get((index, task), ()),
+                    INPUT_BYTES,
+                    200_000_000 + (seed * 7 + index * 31 + task * 17) % 23 * 150_000_000,
+                    steps,
+                )
+                for task in range(stage.tasks)
+            ]
+        )
     return made
 
 

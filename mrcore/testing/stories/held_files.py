@@ -46,11 +46,13 @@ class HeldFiles:
         """The files that the next heartbeat adds."""
         names, self._unlisted = self._unlisted, {}
         found = [(name, read_file(self._host.disk, self._directory, name, 1 << 20)) for name in names]
-        return tuple([
-            HeldFile(name, len(data), encode_check(xxhash.xxh3_64_intdigest(data)))
-            for name, data in found
-            if data is not None
-        ])  # fmt: skip
+        return tuple(
+            [
+                HeldFile(name, len(data), encode_check(xxhash.xxh3_64_intdigest(data)))
+                for name, data in found
+                if data is not None
+            ]
+        )
 
     def write(self, name: str, data: bytes, is_final: bool) -> None:
         """Writes an output durably, where it belongs.

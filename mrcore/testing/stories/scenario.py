@@ -208,10 +208,7 @@ def _workers(rng: random.Random, theme: Theme) -> tuple[WorkerPlan, ...]:
     count = rng.randint(theme.workers_min, 6)
     hosts = rng.randint(1, count)
     keeps, builds = rng.choice(theme.keeps), rng.choice(theme.builds)
-    off = {
-        name: name not in theme.on and not _tossed(rng)
-        for name in _WORKER_FAULTS
-    }
+    off = {name: name not in theme.on and not _tossed(rng) for name in _WORKER_FAULTS}
     failures = tuple([failure for failure in theme.failures if _tossed(rng)]) or theme.failures[:1]
     if rng.random() < theme.bad_input:
         failures += (FailureClass.BAD_INPUT,)
@@ -219,38 +216,44 @@ def _workers(rng: random.Random, theme: Theme) -> tuple[WorkerPlan, ...]:
     def some(name: str, value: float, chance: float = 0.6) -> float:
         return value if _tossed(rng, chance) and not off[name] else 0
 
-    return tuple([
-        WorkerPlan(
-            f"w{number}",
-            f"h{number % hosts}",
-            rng.randint(1, 3),
-            rng.choice((4, 8)) * MEMORY_BYTES,
-            rng.random() < keeps,
-            slowness=int(some("slow", rng.choice(theme.slowness), 0.4)) or 1,
-            dies_ns=int(some("die", rng.choice(theme.dies_s) * S)),
-            dies_with_machine=bool(some("machine", 1, 0.9)),
-            stalls_ns=int(some("stall", rng.choice(theme.stalls_s) * S)),
-            false_progress=bool(some("false_progress", 1)),
-            is_zombie=bool(some("zombie", 1)),
-            fails=some("fail", rng.choice(theme.fails)),
-            failures=failures,
-            hangs=some("hang", theme.hangs),
-            forgets=some("forget", theme.forgets),
-            reregisters_ns=int(some("reregister", rng.choice(theme.reregisters_s) * S)),
-            false_losses=some("false_loss", theme.false_losses),
-            drains=rng.random() < theme.drains,
-            is_child=_tossed(rng, 0.3),
-            build=f"build {rng.randrange(builds)}",
-            port_fails_ns=int(some("port", rng.choice(theme.ports_s) * S)),
-        )
-        for number in range(count)
-    ])  # fmt: skip
+    return tuple(
+        [
+            WorkerPlan(
+                f"w{number}",
+                f"h{number % hosts}",
+                rng.randint(1, 3),
+                rng.choice((4, 8)) * MEMORY_BYTES,
+                rng.random() < keeps,
+                slowness=int(some("slow", rng.choice(theme.slowness), 0.4)) or 1,
+                dies_ns=int(some("die", rng.choice(theme.dies_s) * S)),
+                dies_with_machine=bool(some("machine", 1, 0.9)),
+                stalls_ns=int(some("stall", rng.choice(theme.stalls_s) * S)),
+                false_progress=bool(some("false_progress", 1)),
+                is_zombie=bool(some("zombie", 1)),
+                fails=some("fail", rng.choice(theme.fails)),
+                failures=failures,
+                hangs=some("hang", theme.hangs),
+                forgets=some("forget", theme.forgets),
+                reregisters_ns=int(some("reregister", rng.choice(theme.reregisters_s) * S)),
+                false_losses=some("false_loss", theme.false_losses),
+                drains=rng.random() < theme.drains,
+                is_child=_tossed(rng, 0.3),
+                build=f"build {rng.randrange(builds)}",
+                port_fails_ns=int(some("port", rng.choice(theme.ports_s) * S)),
+            )
+            for number in range(count)
+        ]
+    )
 
 
 def _job(
-    rng: random.Random, theme: Theme, name: str, workers: tuple[WorkerPlan, ...], calm_ns: int,
+    rng: random.Random,
+    theme: Theme,
+    name: str,
+    workers: tuple[WorkerPlan, ...],
+    calm_ns: int,
     earlier: Sequence[JobPlan],
-) -> JobPlan:  # fmt: skip
+) -> JobPlan:
     stages = _linked(rng, theme, _stages(rng, theme, sorted({worker.host for worker in workers})), earlier)
     skip_bad_max = rng.choice((0, 0, 1, 3))
     attempts_max = rng.choice(theme.attempts_max)

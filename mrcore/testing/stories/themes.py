@@ -16,15 +16,30 @@ _MS = 1_000_000
 
 FAULTS = Faults(
     ClockFaults(jump_interval_ns=0),  # a monotonic clock drifts, and stands anywhere after a start
-    NetworkFaults(break_lost=0.004, break_delivered=0.004, half_open=0.003, late=0.004, clog=0.01, refuse=0.05,
-                  silence_ns_max=20 * S, partition_interval_ns=30 * S, partition_ns_max=15 * S),
+    NetworkFaults(
+        break_lost=0.004,
+        break_delivered=0.004,
+        half_open=0.003,
+        late=0.004,
+        clog=0.01,
+        refuse=0.05,
+        silence_ns_max=20 * S,
+        partition_interval_ns=30 * S,
+        partition_ns_max=15 * S,
+    ),
     DiskFaults(full=0.01, sync_fails=0.005, flip=0.02),
-)  # fmt: skip
+)
 
 MENDABLE = (
-    FailureClass.USER_CODE, FailureClass.LOST_WORKER, FailureClass.OUT_OF_MEMORY, FailureClass.DISK_FULL,
-    FailureClass.DEFECT, FailureClass.CORRUPT_INPUT, FailureClass.CANCELLED, FailureClass.TIMEOUT,
-)  # fmt: skip
+    FailureClass.USER_CODE,
+    FailureClass.LOST_WORKER,
+    FailureClass.OUT_OF_MEMORY,
+    FailureClass.DISK_FULL,
+    FailureClass.DEFECT,
+    FailureClass.CORRUPT_INPUT,
+    FailureClass.CANCELLED,
+    FailureClass.TIMEOUT,
+)
 """Failures after which another attempt may succeed."""
 
 
@@ -244,8 +259,14 @@ BLINKS = Theme(  # connections break often, and the coordinator crashes: workers
     faults=dataclasses.replace(
         FAULTS,
         network=NetworkFaults(
-            break_lost=0.03, break_delivered=0.03, half_open=0.01, late=0.02, refuse=0.1, silence_ns_max=6 * S,
-            partition_interval_ns=20 * S, partition_ns_max=8 * S,
+            break_lost=0.03,
+            break_delivered=0.03,
+            half_open=0.01,
+            late=0.02,
+            refuse=0.1,
+            silence_ns_max=6 * S,
+            partition_interval_ns=20 * S,
+            partition_ns_max=8 * S,
         ),
     ),
     is_harsh=True,
@@ -264,7 +285,15 @@ BLINKS = Theme(  # connections break often, and the coordinator crashes: workers
 )
 
 THEMES = (
-    *2 * (ANYTHING,), *3 * (FAILS,), *5 * (LAG,), *6 * (LOSSES,), *3 * (EXCLUSIONS,), *6 * (DISKS,), *2 * (ZOMBIES,),
+    *2 * (ANYTHING,),
+    *3 * (FAILS,),
+    *5 * (LAG,),
+    *6 * (LOSSES,),
+    *3 * (EXCLUSIONS,),
+    *6 * (DISKS,),
+    *2 * (ZOMBIES,),
     *5 * (BLINKS,),
-    *3 * (STEPS,), *4 * (LATE_STEPS,), *4 * (PORTS,),
-)  # fmt: skip
+    *3 * (STEPS,),
+    *4 * (LATE_STEPS,),
+    *4 * (PORTS,),
+)

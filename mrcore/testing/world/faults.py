@@ -80,10 +80,18 @@ Profile = TypeVar("Profile", ClockFaults, NetworkFaults, DiskFaults)
 SWITCHES: dict[type, tuple[str, ...]] = {
     ClockFaults: ("offset_ns_max", "drift_ppm_max", "jump_interval_ns"),
     NetworkFaults: (
-        "refuse", "cut", "slow", "clog", "break_lost", "break_delivered", "half_open", "late", "partition_interval_ns",
+        "refuse",
+        "cut",
+        "slow",
+        "clog",
+        "break_lost",
+        "break_delivered",
+        "half_open",
+        "late",
+        "partition_interval_ns",
     ),
     DiskFaults: ("full", "sync_fails", "flip"),
-}  # fmt: skip
+}
 """The fields that are 0 when their kind of fault is off; the others say how bad it is."""
 
 

@@ -31,9 +31,17 @@ DELIVERY_KINDS = ("cut", "slow", "clog", "break_lost", "break_delivered", "half_
 """The faults of deliveries, by the names of their rates."""
 
 KINDS = (
-    *DELIVERY_KINDS, "refuse", "overflow", "partition", "partition_one_way", "heal", "unreachable", "nobody_listens",
-    "crash", "crash_silent",
-)  # fmt: skip
+    *DELIVERY_KINDS,
+    "refuse",
+    "overflow",
+    "partition",
+    "partition_one_way",
+    "heal",
+    "unreachable",
+    "nobody_listens",
+    "crash",
+    "crash_silent",
+)
 """All that is counted, each as ``network.KIND``. The last six are not drawn, but follow from calls."""
 
 CONNECT_TIMEOUT_NS = 5_000_000_000

@@ -10,21 +10,24 @@ from mrcore.errors import UsageError
 from mrcore.plan.options import ClusterPlace, EnginePlace, check_options
 
 
-@pytest.mark.parametrize(("line", "said"), [
-    ("--executor cluster", "no coordinator address: add --coordinator HOST"),
-    ("--coordinator h --executor local", "--coordinator cannot be used with --executor local"),
-    ("--detach", "--detach requires --executor cluster"),
-    ("--replicas 2", "--replicas requires --executor cluster"),
-    ("--hedge off", "--hedge requires --executor cluster"),
-    ("--verify-tasks 1", "--verify-tasks requires --executor cluster: one machine cannot check itself"),
-    ("--executor ray --verify-tasks 1", "--verify-tasks requires --executor cluster, not ray"),
-    ("--executor cluster --coordinator h -j 2", "--workers does not apply to a cluster"),
-    ("--executor cluster --coordinator h --detach", "--detach requires an output directory"),
-    ("--executor dask", "--executor dask requires the scheduler's address: add --coordinator tcp://HOST:8786"),
-    ("--executor dask --coordinator h:1 -j 2", "--workers does not apply to a cluster"),
-    ("--executor ray --token-file t", "--token-file requires --executor cluster, not ray"),
-    ("--executor ray -o out --detach", "--detach requires --executor cluster"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("line", "said"),
+    [
+        ("--executor cluster", "no coordinator address: add --coordinator HOST"),
+        ("--coordinator h --executor local", "--coordinator cannot be used with --executor local"),
+        ("--detach", "--detach requires --executor cluster"),
+        ("--replicas 2", "--replicas requires --executor cluster"),
+        ("--hedge off", "--hedge requires --executor cluster"),
+        ("--verify-tasks 1", "--verify-tasks requires --executor cluster: one machine cannot check itself"),
+        ("--executor ray --verify-tasks 1", "--verify-tasks requires --executor cluster, not ray"),
+        ("--executor cluster --coordinator h -j 2", "--workers does not apply to a cluster"),
+        ("--executor cluster --coordinator h --detach", "--detach requires an output directory"),
+        ("--executor dask", "--executor dask requires the scheduler's address: add --coordinator tcp://HOST:8786"),
+        ("--executor dask --coordinator h:1 -j 2", "--workers does not apply to a cluster"),
+        ("--executor ray --token-file t", "--token-file requires --executor cluster, not ray"),
+        ("--executor ray -o out --detach", "--detach requires --executor cluster"),
+    ],
+)
 def test_what_does_not_fit_together_is_refused(monkeypatch, line, said):
     monkeypatch.delenv("MRCORE_COORDINATOR", raising=False)
     with pytest.raises(UsageError, match=said):
@@ -74,9 +77,7 @@ def test_checks_of_results_are_a_matter_of_the_job():
 
 
 def options_of_python(place):
-    cluster = mr.Cluster(
-        place.coordinator, replicas=place.replicas, hedge=place.hedge, verify_tasks=place.verify_tasks
-    )
+    cluster = mr.Cluster(place.coordinator, replicas=place.replicas, hedge=place.hedge, verify_tasks=place.verify_tasks)
     return executors.options_of(cluster).cluster
 
 

@@ -25,17 +25,22 @@ def lines(shell):
     return run
 
 
-@pytest.mark.parametrize(("options", "expected"), [
-    ("--by country,year", "DE,2025,40.0,1 DE,2026,20.5,2 FR,2025,7.25,1 UK,2026,,1"),
-    ("--by a,b", "x,52.5,2 y,15.25,3"),
-    ("--by country --where amount>7.5 --where year=2026", "DE,20.5,2"),
-    ("--by country --sort sum_amount", "UK,,1 FR,7.25,1 DE,60.5,3"),
-    ("--by country --sort n:desc,country:DESC", "DE,60.5,3 UK,,1 FR,7.25,1"),
-    ("--by country --sort=-sum:amount", "DE,60.5,3 FR,7.25,1 UK,,1"),
-    ("--by year --top 1", "2025,47.25,2"), ("--by year --top 1 --sort n", "2026,20.5,3"),
-    ("--by country --top 1 --sort n:asc", "FR,7.25,1"), ("--by country --top 1 --sort country", "DE,60.5,3"),
-    ("--where amount>99 --top 1", ",0"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("options", "expected"),
+    [
+        ("--by country,year", "DE,2025,40.0,1 DE,2026,20.5,2 FR,2025,7.25,1 UK,2026,,1"),
+        ("--by a,b", "x,52.5,2 y,15.25,3"),
+        ("--by country --where amount>7.5 --where year=2026", "DE,20.5,2"),
+        ("--by country --sort sum_amount", "UK,,1 FR,7.25,1 DE,60.5,3"),
+        ("--by country --sort n:desc,country:DESC", "DE,60.5,3 UK,,1 FR,7.25,1"),
+        ("--by country --sort=-sum:amount", "DE,60.5,3 FR,7.25,1 UK,,1"),
+        ("--by year --top 1", "2025,47.25,2"),
+        ("--by year --top 1 --sort n", "2026,20.5,3"),
+        ("--by country --top 1 --sort n:asc", "FR,7.25,1"),
+        ("--by country --top 1 --sort country", "DE,60.5,3"),
+        ("--where amount>99 --top 1", ",0"),
+    ],
+)
 def test_groups_are_filtered_sorted_and_limited(lines, options, expected):
     assert lines("aggregate", "--agg", "sum:amount,n=count", *options.split())[1:] == expected.split()
 
@@ -46,15 +51,19 @@ def test_a_resume_notices_another_condition(shell, lines):
     assert shell.run(*words, "amount > 19", "x.csv").failed(4, "cannot resume")
 
 
-@pytest.mark.parametrize(("words", "status", "said"), [
-    ("aggregate --agg count --sort cuont", 2, "no column 'cuont': did you mean 'count'? Write one of count"),
-    ("aggregate --agg count --top 0", 2, "invalid --top 0"), ("aggregate --agg sum", 2, "write sum:COLUMN"),
-    ("aggregate --agg count --by year,year", 2, "--by has the column 'year' twice"),
-    ("aggregate --agg mean:country", 2, "mean needs a numeric column, but 'country' has type string"),
-    ("aggregate --agg collect:year --top 1", 2, "cannot sort by 'collect_year', which is a list"),
-    ("distinct --values --approx", 2, "remove --approx or --values"),
-    ("convert y.parquet", 3, "name the output with -o, as in: mrcore convert -o y.parquet x.csv"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("words", "status", "said"),
+    [
+        ("aggregate --agg count --sort cuont", 2, "no column 'cuont': did you mean 'count'? Write one of count"),
+        ("aggregate --agg count --top 0", 2, "invalid --top 0"),
+        ("aggregate --agg sum", 2, "write sum:COLUMN"),
+        ("aggregate --agg count --by year,year", 2, "--by has the column 'year' twice"),
+        ("aggregate --agg mean:country", 2, "mean needs a numeric column, but 'country' has type string"),
+        ("aggregate --agg collect:year --top 1", 2, "cannot sort by 'collect_year', which is a list"),
+        ("distinct --values --approx", 2, "remove --approx or --values"),
+        ("convert y.parquet", 3, "name the output with -o, as in: mrcore convert -o y.parquet x.csv"),
+    ],
+)
 def test_errors_speak_of_options(shell, words, status, said):
     verb, *options = words.split()
     assert shell.run(verb, shell.write("x.csv", SALES), *options).failed(status, said)

@@ -25,20 +25,23 @@ def run(shell):
 
 
 @pytest.mark.sampled(4)
-@pytest.mark.parametrize(("words", "text"), [
-    ("wordcount -o out.gz", COUNTS),
-    ("top 1 -q -o out.gz", b"a,1\t1\n"),
-    ("distinct -q -o out.gz", b"3\n"),
-    ("ngrams -n 1 --single -o out.gz", COUNTS),
-    ("index -o out.gz", COUNTS.replace(b"\t1", b"\tin.csv")),
-    ("aggregate --by k --agg v=sum:v -o out.jsonl.gz", JSON),
-    ("aggregate --by k --agg v=sum:v --to tsv -o out.csv.gz", CSV.replace(b",", b"\t")),
-    ("convert -o out.TSV.GZ", CSV.replace(b",", b"\t")),
-    ("convert --single --to csv -o out.json.gz", CSV),
-    ("join --on k --how semi -o out.ndjson.gz", JSON),
-    ("run job.py:rows -o out.json.gz", JSON),
-    ("run job.py:pairs -o out.tsv.gz", COUNTS),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("words", "text"),
+    [
+        ("wordcount -o out.gz", COUNTS),
+        ("top 1 -q -o out.gz", b"a,1\t1\n"),
+        ("distinct -q -o out.gz", b"3\n"),
+        ("ngrams -n 1 --single -o out.gz", COUNTS),
+        ("index -o out.gz", COUNTS.replace(b"\t1", b"\tin.csv")),
+        ("aggregate --by k --agg v=sum:v -o out.jsonl.gz", JSON),
+        ("aggregate --by k --agg v=sum:v --to tsv -o out.csv.gz", CSV.replace(b",", b"\t")),
+        ("convert -o out.TSV.GZ", CSV.replace(b",", b"\t")),
+        ("convert --single --to csv -o out.json.gz", CSV),
+        ("join --on k --how semi -o out.ndjson.gz", JSON),
+        ("run job.py:rows -o out.json.gz", JSON),
+        ("run job.py:pairs -o out.tsv.gz", COUNTS),
+    ],
+)
 def test_each_verb_follows_the_name(shell, run, words, text):
     done = shell.run(*words.split(), "in.csv", "in.csv") if words.startswith("join") else run(words)
     assert (done.status, done.err) == (0, b"")
@@ -60,29 +63,52 @@ def test_compressed_parts_pass_inspection_and_the_list_of_skipped_rows_follows_i
 
 
 @pytest.mark.sampled(4)
-@pytest.mark.parametrize(("words", "advice", "followed", "place", "text"), [
-    ("convert -o out.zip", "with --output-compression none",
-     "convert -o out.zip --output-compression none", "out.zip", CSV),
-    ("convert -o old.csv", "replace it with --overwrite", "convert -o old.csv --overwrite", "old.csv", CSV),
-    ("convert -o old", "add --single --overwrite", "convert -o old --single --overwrite", "old", CSV),
-    ("convert -o old --resume", "old: choose a directory", "convert -o new --resume", "new/part-00000", CSV),
-    ("convert -o old --partition-by k", "old: Hive partitioning needs one",
-     "convert -o new --partition-by k", "new/k=a/part-00000.csv", b"v\n1\n"),
-    ("convert -o a.csv --partition-by k", "name it a.csv/",
-     "convert -o a.csv/ --partition-by k", "a.csv/k=a/part-00000.csv", b"v\n1\n"),
-    ("convert -o new --single --partition-by k", "without --single",
-     "convert -o new --partition-by k", "new/k=b/part-00000.csv", b"v\n2\n"),
-    ("convert -o empty --single", "remove --single", "convert -o empty", "empty/part-00000", CSV),
-    ("top 3 -o empty", "empty: choose a file", "top 3 -o empty/top", "empty/top", COUNTS),
-    ("convert -o new --resume --overwrite", "remove --resume", "convert -o new --overwrite", "new/part-00000", CSV),
-    ("convert -o new --resume --single", "without --single", "convert -o new --resume", "new/part-00000", CSV),
-    ("convert --single", "add -o FILE", "convert --single -o new", "new", CSV),
-    ("convert --json", "add -o PATH", "convert --json -o new.csv", "new.csv", CSV),
-    ("convert -o a.jsonl --escape-formulas", "remove it", "convert -o a.jsonl", "a.jsonl", JSON),
-    ("run job.py:pairs -o a.parquet", "--to tsv", "run job.py:pairs -o a.parquet --to tsv", "a.parquet", COUNTS),
-    ("run job.py:pairs -o a.txt --to csv", "--to tsv", "run job.py:pairs -o a.txt --to tsv", "a.txt", COUNTS),
-    ("convert -o s3:/b/x.csv", "put ./ before it", "convert -o ./s3://b/x", "s3:/b/x/part-00000", CSV),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("words", "advice", "followed", "place", "text"),
+    [
+        (
+            "convert -o out.zip",
+            "with --output-compression none",
+            "convert -o out.zip --output-compression none",
+            "out.zip",
+            CSV,
+        ),
+        ("convert -o old.csv", "replace it with --overwrite", "convert -o old.csv --overwrite", "old.csv", CSV),
+        ("convert -o old", "add --single --overwrite", "convert -o old --single --overwrite", "old", CSV),
+        ("convert -o old --resume", "old: choose a directory", "convert -o new --resume", "new/part-00000", CSV),
+        (
+            "convert -o old --partition-by k",
+            "old: Hive partitioning needs one",
+            "convert -o new --partition-by k",
+            "new/k=a/part-00000.csv",
+            b"v\n1\n",
+        ),
+        (
+            "convert -o a.csv --partition-by k",
+            "name it a.csv/",
+            "convert -o a.csv/ --partition-by k",
+            "a.csv/k=a/part-00000.csv",
+            b"v\n1\n",
+        ),
+        (
+            "convert -o new --single --partition-by k",
+            "without --single",
+            "convert -o new --partition-by k",
+            "new/k=b/part-00000.csv",
+            b"v\n2\n",
+        ),
+        ("convert -o empty --single", "remove --single", "convert -o empty", "empty/part-00000", CSV),
+        ("top 3 -o empty", "empty: choose a file", "top 3 -o empty/top", "empty/top", COUNTS),
+        ("convert -o new --resume --overwrite", "remove --resume", "convert -o new --overwrite", "new/part-00000", CSV),
+        ("convert -o new --resume --single", "without --single", "convert -o new --resume", "new/part-00000", CSV),
+        ("convert --single", "add -o FILE", "convert --single -o new", "new", CSV),
+        ("convert --json", "add -o PATH", "convert --json -o new.csv", "new.csv", CSV),
+        ("convert -o a.jsonl --escape-formulas", "remove it", "convert -o a.jsonl", "a.jsonl", JSON),
+        ("run job.py:pairs -o a.parquet", "--to tsv", "run job.py:pairs -o a.parquet --to tsv", "a.parquet", COUNTS),
+        ("run job.py:pairs -o a.txt --to csv", "--to tsv", "run job.py:pairs -o a.txt --to tsv", "a.txt", COUNTS),
+        ("convert -o s3:/b/x.csv", "put ./ before it", "convert -o ./s3://b/x", "s3:/b/x/part-00000", CSV),
+    ],
+)
 def test_the_advice_of_an_error_works(shell, run, words, advice, followed, place, text):
     shell.write("old", b"old")
     shell.write("old.csv", b"old")
@@ -114,10 +140,17 @@ def test_counts_stay_lines_under_the_name_of_csv_and_a_note_says_how_to_get_it(s
     assert (shell.folder / "b.csv").read_bytes() == b'word,count\n"a,1",1\n"b,2",1\n"k,v",1\n'
 
 
-@pytest.mark.parametrize("words", [
-    "wordcount --tmp gs://b/x", "wordcount --follow --state s3://b/x", "wordcount --follow --state state -o s3://b/x",
-    "stream run job.py:rows --state state -o file:///x", "run job.py:rows --file s3://b/x", "run s3://b/job.py",
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "words",
+    [
+        "wordcount --tmp gs://b/x",
+        "wordcount --follow --state s3://b/x",
+        "wordcount --follow --state state -o s3://b/x",
+        "stream run job.py:rows --state state -o file:///x",
+        "run job.py:rows --file s3://b/x",
+        "run s3://b/job.py",
+    ],
+)
 def test_a_url_for_a_local_place_is_refused_before_anything_is_made(shell, run, words):
     assert run(words).failed(2, "cannot be a URL")
     assert sorted(os.listdir(shell.folder)) == ["in.csv", "job.py"]

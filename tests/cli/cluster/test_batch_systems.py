@@ -50,11 +50,14 @@ def test_a_program_waits_for_workers_and_hears_of_refused_ones(cluster):
 @pytest.mark.slow
 def test_a_worker_stays_for_a_long_task_and_leaves_when_it_is_idle(cluster, shell):
     shell.write("in.txt", b"a\n")
-    shell.write("job.py", b"""\
+    shell.write(
+        "job.py",
+        b"""\
 import time, mrcore as mr
 def job(paths):
     return mr.read_text(paths).map(lambda line: (time.sleep(4) or line, 1))
-""")
+""",
+    )
     options = "--dir", "work", "-j", "1", "--data-port", str(reserved_port()), "--idle-timeout", "2s"
     with shell.start("run", "job.py:job", "in.txt", "--executor", "cluster", *cluster.place) as job:
         assert b"the job waits" in job.stderr.readline()

@@ -14,14 +14,47 @@ from mrcore.cli.jobs.jobs import run_list, run_logs, run_show
 from mrcore.storage.job_history.history import JobRecord
 
 ODD = [
-    None, True, -1, 0, 10**19, 10**30, 10**400, -(10**400), 1.5, 1e308, "", "x", "\x1b[2J\n", "9" * 400, "p0.0.0.0", [],
-    [[]], [1, 2], [10**400, 1], {}, {"a": {"b": 1}}, "0001-01-01T00:00:00", "9999-12-31T23:59:59+23:59",
-]  # fmt: skip
+    None,
+    True,
+    -1,
+    0,
+    10**19,
+    10**30,
+    10**400,
+    -(10**400),
+    1.5,
+    1e308,
+    "",
+    "x",
+    "\x1b[2J\n",
+    "9" * 400,
+    "p0.0.0.0",
+    [],
+    [[]],
+    [1, 2],
+    [10**400, 1],
+    {},
+    {"a": {"b": 1}},
+    "0001-01-01T00:00:00",
+    "9999-12-31T23:59:59+23:59",
+]
 RAW = [
-    b"", b"\xff\xfe", b"{", b"[]", b"null", b"NaN", b'{"t": NaN}', b'{"t": Infinity}', b'{"t": 1e999}', b"\0" * 5000,
-    b'{"a":' * 200 + b"1" + b"}" * 200, b"[" * 100_000, b'{"t": 1' + b"0" * 5000 + b"}", b'{"a": "\\ud800"}',
+    b"",
+    b"\xff\xfe",
+    b"{",
+    b"[]",
+    b"null",
+    b"NaN",
+    b'{"t": NaN}',
+    b'{"t": Infinity}',
+    b'{"t": 1e999}',
+    b"\0" * 5000,
+    b'{"a":' * 200 + b"1" + b"}" * 200,
+    b"[" * 100_000,
+    b'{"t": 1' + b"0" * 5000 + b"}",
+    b'{"a": "\\ud800"}',
     b'{"t": 1' + b"0" * 400 + b"}",
-]  # fmt: skip
+]
 
 
 @pytest.fixture
@@ -36,9 +69,18 @@ def jobs(tmp_path, monkeypatch):
         record.say("note", attempt="p0.0.0.0", kind="log", text="hello")
         Path(os.fsdecode(record.log_file("w0"))).write_bytes(b"printed\n")
         record.say(
-            "end", attempt="p0.0.0.0", worker="w0", outcome="committed", bytes_in=5, bytes_out=5, records_in=1,
-            records_out=1, memory=1, spills=0, log=[0, 8],
-        )  # fmt: skip
+            "end",
+            attempt="p0.0.0.0",
+            worker="w0",
+            outcome="committed",
+            bytes_in=5,
+            bytes_out=5,
+            records_in=1,
+            records_out=1,
+            memory=1,
+            spills=0,
+            log=[0, 8],
+        )
         record.say("worker_ended", worker="w0", how="the step is over")
         record.progress(workers=1, failed=0, speculative=0, bytes_in=5, tasks={"map": [1, 2]})
         record.say("counters", counters={"bytes_in": 5})

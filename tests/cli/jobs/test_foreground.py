@@ -36,14 +36,20 @@ def long(monkeypatch, tmp_path):
     (tmp_path / "counting_job.py").write_bytes(JOB)
 
 
-@pytest.mark.parametrize(("args", "said"), [
-    ("wordcount -o out/ x", "out/: 2 records, 8 bytes"), ("wordcount -o out --single x", "out: 2 records, 8 bytes"),
-    ("top 1 x -o out", "out: 1 record, 4 bytes"), ("distinct -o out x", "out: 1 record, 2 bytes"),
-    ("ngrams -o out x", "out: 1 record, 6 bytes"), ("index -o out x", "out: 2 records, 8 bytes"),
-    ("wordcount -o out --json x", "out: 2 records, 8 bytes"),
-    ("wordcount -o \x07out x", "\\x07out: 2 records, 8 bytes"),
-    ("run -j 0 -o out counting_job.py x", "out: 2 records, 10 bytes"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("args", "said"),
+    [
+        ("wordcount -o out/ x", "out/: 2 records, 8 bytes"),
+        ("wordcount -o out --single x", "out: 2 records, 8 bytes"),
+        ("top 1 x -o out", "out: 1 record, 4 bytes"),
+        ("distinct -o out x", "out: 1 record, 2 bytes"),
+        ("ngrams -o out x", "out: 1 record, 6 bytes"),
+        ("index -o out x", "out: 2 records, 8 bytes"),
+        ("wordcount -o out --json x", "out: 2 records, 8 bytes"),
+        ("wordcount -o \x07out x", "\\x07out: 2 records, 8 bytes"),
+        ("run -j 0 -o out counting_job.py x", "out: 2 records, 10 bytes"),
+    ],
+)
 def test_it_says_where_and_how_much(long, capfd, args, said):
     assert run(*args.split(" ")) == 0
     err = capfd.readouterr().err

@@ -64,10 +64,17 @@ def play(record):
 
 @pytest.fixture
 def failed():
-    record = JobRecord.begin({
-        "argv": ["mrcore", "run", "a b.py"], "verb": "run", "name": "a b.py", "input_bytes": 123_456, "paths": ["in/a"],
-        "output": b"out\n\xff", "workers": 2,
-    })  # fmt: skip
+    record = JobRecord.begin(
+        {
+            "argv": ["mrcore", "run", "a b.py"],
+            "verb": "run",
+            "name": "a b.py",
+            "input_bytes": 123_456,
+            "paths": ["in/a"],
+            "output": b"out\n\xff",
+            "workers": 2,
+        }
+    )
     play(record)
     record.progress(memory_peak=7_000_000, workers=0)
     record.end("failed", "task map/1 failed 4 times", counters={"words": 12_345})
@@ -82,8 +89,17 @@ class TestList:
         assert err == ""
         assert head.split() == ["ID", "STATE", "ELAPSED", "WHAT", "INPUTS"]
         assert re.sub(r"\d+\.\d", "SECONDS", first).split() == [
-            failed.id, "failed", "SECONDS", "s", "run", "a", "b.py", "in/a", "-o", "out\\n\\xff",
-        ]  # fmt: skip
+            failed.id,
+            "failed",
+            "SECONDS",
+            "s",
+            "run",
+            "a",
+            "b.py",
+            "in/a",
+            "-o",
+            "out\\n\\xff",
+        ]
         assert re.sub(r"\d+\.\d", "SECONDS", second).split() == [living.id, "running", "SECONDS", "s", "wordcount"]
         living.say("phase", name="map", step=0, stage=0, tasks=4)
         living.end("succeeded")
@@ -93,9 +109,14 @@ class TestList:
         assert 0 <= job.pop("elapsed_s") < 60
         assert job.pop("started")
         assert job == {
-            "id": failed.id, "state": "failed", "what": "run a b.py in/a", "tasks": {"map": [2, 3], "reduce": [0, 1]},
-            "output": "out\n\\xff", "error": "task map/1 failed 4 times", "pid": os.getpid(),
-        }  # fmt: skip
+            "id": failed.id,
+            "state": "failed",
+            "what": "run a b.py in/a",
+            "tasks": {"map": [2, 3], "reduce": [0, 1]},
+            "output": "out\n\\xff",
+            "error": "task map/1 failed 4 times",
+            "pid": os.getpid(),
+        }
 
     def test_where_no_job_ran_is_no_error(self, jobs):
         out, err = jobs("list")
@@ -108,8 +129,9 @@ class TestList:
         (state / "20200101-000000-000000").mkdir()
         out, _ = jobs("list")
         assert [line.split()[:2] + line.split()[4:] for line in out.splitlines()[1:]] == [
-            ["20200101-000000-000000", "crashed", "?"], [failed.id, "crashed", "?"],
-        ]  # fmt: skip
+            ["20200101-000000-000000", "crashed", "?"],
+            [failed.id, "crashed", "?"],
+        ]
         out, _ = jobs("show", failed.id)
         assert "damaged: job.json: it does not parse" in out.splitlines()
         assert "damaged: status.json: it does not parse" in out.splitlines()
@@ -120,12 +142,18 @@ class TestShow:
         about = json.loads(jobs("show", "last", "--json")[0])
         of_map, of_reduce = about["phases"]
         assert {name: of_map[name] for name in ("tasks", "committed", "attempts", "retries", "failed", "lost")} == {
-            "tasks": 3, "committed": 2, "attempts": 4, "retries": 1, "failed": 1, "lost": 1,
-        }  # fmt: skip
+            "tasks": 3,
+            "committed": 2,
+            "attempts": 4,
+            "retries": 1,
+            "failed": 1,
+            "lost": 1,
+        }
         assert (of_map["speculative"], of_map["cancelled"], of_reduce["attempts"]) == (1, 0, 0)
         assert [(w["worker"], w["pid"], w["attempts"], w["how"]) for w in about["workers"]] == [
-            ("w0", 11, 2, ""), ("w1", 12, 1, "killed by signal 9"),
-        ]  # fmt: skip
+            ("w0", 11, 2, ""),
+            ("w1", 12, 1, "killed by signal 9"),
+        ]
         assert about["counters"] == {"words": 12_345}
         assert about["status"]["memory_peak"] == 7_000_000
         assert {slow["task"] for slow in about["slowest"]} == {"map 0", "map 1", "map 2"}
@@ -137,11 +165,18 @@ class TestShow:
         lines = [re.sub(r"\d+\.\d+", "SECONDS", " ".join(line.split())) for line in out.splitlines()]
         assert err == ""
         assert lines[0] == f"job {failed.id}: failed, SECONDS s"
-        for line in ("error task map/1 failed 4 times", "argv mrcore run a b.py", "input_bytes 123,456",
-                     "memory_peak 7,000,000", "workers 2", "words 12,345", "1 ValueError: \\x1b[31m",
-                     "progress map 66 %, reduce 0 %",
-                     "phase step tasks committed attempts retries failed lost cancelled discarded speculative seconds",
-                     "w1 12 1 SECONDS killed by signal 9"):  # fmt: skip
+        for line in (
+            "error task map/1 failed 4 times",
+            "argv mrcore run a b.py",
+            "input_bytes 123,456",
+            "memory_peak 7,000,000",
+            "workers 2",
+            "words 12,345",
+            "1 ValueError: \\x1b[31m",
+            "progress map 66 %, reduce 0 %",
+            "phase step tasks committed attempts retries failed lost cancelled discarded speculative seconds",
+            "w1 12 1 SECONDS killed by signal 9",
+        ):
             assert line in lines, line
 
     def test_has_the_traceback_of_what_failed(self, jobs):
@@ -178,15 +213,22 @@ class TestLogs:
         assert done.status == 0
         assert done.out == b"imported\nof map 0 \xff\x00 without end\nlog: half\\nway\nlast words\nTraceback\n"
         assert done.err.decode().splitlines() == [
-            "==> w0, outside of tasks <==", "==> map 0, attempt 0 on w0: committed <==",
+            "==> w0, outside of tasks <==",
+            "==> map 0, attempt 0 on w0: committed <==",
             "==> map 1, attempt 0 on w1: lost: its worker died <==",
             "==> map 1, attempt 1 on w0: failed: ValueError: \\x1b[31m <==",
-        ]  # fmt: skip
+        ]
 
-    @pytest.mark.parametrize(("task", "out", "heads"), [
-        ("map/0", "of map 0 \udcff\0 without end\nlog: half\\nway\n", 1), ("map/1", "last words\nTraceback\n", 2),
-        ("p0.0.1", "last words\nTraceback\n", 2), ("p0.0.1.0", "last words\n", 1), ("map/2", "", 1),
-    ])  # fmt: skip
+    @pytest.mark.parametrize(
+        ("task", "out", "heads"),
+        [
+            ("map/0", "of map 0 \udcff\0 without end\nlog: half\\nway\n", 1),
+            ("map/1", "last words\nTraceback\n", 2),
+            ("p0.0.1", "last words\nTraceback\n", 2),
+            ("p0.0.1.0", "last words\n", 1),
+            ("map/2", "", 1),
+        ],
+    )
     def test_of_one_task(self, failed, shell, task, out, heads):
         done = shell.run("jobs", "logs", "last", "--task", task)
         assert (done.status, done.out.decode(errors="surrogateescape")) == (0, out)

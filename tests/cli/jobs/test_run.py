@@ -85,12 +85,15 @@ def test_standard_input_is_read_where_nothing_is_named(folder):
     assert (done.status, done.out) == (0, b"x\t2\ny\t1\n")
 
 
-@pytest.mark.parametrize(("job", "said"), [
-    ("jobs.py", "ambiguous job: jobs.py has Count, Last, Difference: write jobs.py:NAME"),
-    ("jobs.py:none", "no class or function 'none': jobs.py: it has Count"),
-    ("jobs.py:other", "no class or function 'other': jobs.py: it has Count"),
-    ("jobs.py:nothing", "nothing returned int: return a dataset that has not been run"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("job", "said"),
+    [
+        ("jobs.py", "ambiguous job: jobs.py has Count, Last, Difference: write jobs.py:NAME"),
+        ("jobs.py:none", "no class or function 'none': jobs.py: it has Count"),
+        ("jobs.py:other", "no class or function 'other': jobs.py: it has Count"),
+        ("jobs.py:nothing", "nothing returned int: return a dataset that has not been run"),
+    ],
+)
 def test_a_name_that_is_no_job_is_bad_usage(folder, job, said):
     done = folder.run("run", job, "in")
     assert (done.status, done.out) == (2, b"")
@@ -156,7 +159,9 @@ def test_a_linked_job_file_finds_the_modules_beside_the_file_itself(shell):
 
 
 def test_a_function_that_finds_its_disk_full_is_neither_tried_again_nor_skipped(folder):
-    folder.write("full.py", b"""
+    folder.write(
+        "full.py",
+        b"""
 import mrcore as mr
 class Job(mr.MapReduce):
     def map(self, record, ctx):
@@ -164,7 +169,8 @@ class Job(mr.MapReduce):
             tries.write("x")
         with open("/dev/full", "wb", buffering=0) as file:
             yield record, file.write(record)
-""")
+""",
+    )
     done = folder.run("run", "full.py", "in", "-j", "2", "--skip-bad", "5")
     assert (done.status, (folder.folder / "tries").read_text()) == (5, "x")
 

@@ -43,8 +43,11 @@ def test_a_job_has_a_track_a_worker_and_an_event_an_attempt(shell, record):
     assert names == [f"run job.py {record.id}", "phases", "w0", "w1", "w0 (2)"], "two attempts of w0 overlap"
     spans = [event for event in events if event["ph"] == "X"]
     assert [(event["name"], event["cat"]) for event in spans] == [
-        ("map 0", "committed"), ("map 1", "failed"), ("map 2", "running"), ("map", "phase"),
-    ]  # fmt: skip
+        ("map 0", "committed"),
+        ("map 1", "failed"),
+        ("map 2", "running"),
+        ("map", "phase"),
+    ]
     assert spans[0]["args"] == {"attempt": "p0.0.0.0", "speculative": False, "bytes_in": 7, "records_out": 1}
     assert spans[1]["args"]["error"] == "ValueError"
     instants = [event["name"] for event in events if event["ph"] == "i"]
@@ -60,8 +63,11 @@ def test_what_has_a_stamp_says_where_it_is_in_the_logs_of_machines(shell):
     record.end("failed")
     events = json.loads(shell.run("trace", "last").out)["traceEvents"]
     assert [event["args"].get("at") for event in events if event["ph"] in "Xi"] == [
-        "2026-02-25 06:13:20.12300001Z", None, "2026-02-25 06:13:20.12300000Z", None
-    ]  # fmt: skip
+        "2026-02-25 06:13:20.12300001Z",
+        None,
+        "2026-02-25 06:13:20.12300000Z",
+        None,
+    ]
 
 
 def test_ids_come_from_job_and_attempt_alone(shell, record):
@@ -110,8 +116,13 @@ def test_the_log_has_a_stamp_before_each_line(shell):
     lines = shell.run("trace", "last", "--format", "log").out.decode().splitlines()
     said = [line.removeprefix("2026-02-25 06:13:20.1230000").replace(f"Z {record.id} p0.0.0.0", "") for line in lines]
     assert said == [
-        "0: starts on w0", "1 log: two", "1 log: lines", "2 printed: b", "2 printed: a \\x1b\\xff", "2: failed: no"
-    ]  # fmt: skip
+        "0: starts on w0",
+        "1 log: two",
+        "1 log: lines",
+        "2 printed: b",
+        "2 printed: a \\x1b\\xff",
+        "2: failed: no",
+    ]
 
 
 class TestOutput:
@@ -126,10 +137,15 @@ class TestOutput:
         assert len(json.loads((shell.folder / "trace.json").read_bytes())["traceEvents"]) > 10
         assert sorted(os.listdir(shell.folder)) == ["link", "trace.json"]
 
-    @pytest.mark.parametrize(("path", "status", "said"), [
-        ("", 2, "empty output path"), ("none/trace.json", 4, "no such file"), ("here", 4, "not a regular file"),
-        ("/dev/null", 4, "write to it with >"),
-    ])  # fmt: skip
+    @pytest.mark.parametrize(
+        ("path", "status", "said"),
+        [
+            ("", 2, "empty output path"),
+            ("none/trace.json", 4, "no such file"),
+            ("here", 4, "not a regular file"),
+            ("/dev/null", 4, "write to it with >"),
+        ],
+    )
     def test_that_cannot_be(self, shell, record, path, status, said):
         (shell.folder / "here").mkdir()
         assert shell.run("trace", "last", "--overwrite", "-o", path).failed(status, said)

@@ -21,8 +21,9 @@ def test_text_outside_of_the_locale_is_printed(shell):
     assert shell.run("run", "job.py", "-j1", "in.csv").status == 0
     shell.env |= {"LC_ALL": "C", "PYTHONCOERCECLOCALE": "0", "PYTHONUTF8": "0"}
     for words, printed in [
-        (("jobs", "logs", "last"), b"caf\\xe9"), (("schema", "in.csv"), b"caf\\xe9"),
+        (("jobs", "logs", "last"), b"caf\\xe9"),
+        (("schema", "in.csv"), b"caf\\xe9"),
         (("head", "in.csv"), "café\n€\n".encode()),
-    ]:  # fmt: skip
+    ]:
         done = shell.run(*words, real=True)
         assert done.status == 0 and printed in done.out, done

@@ -14,10 +14,16 @@ class Terminal:
         return True
 
 
-@pytest.mark.parametrize(("variables", "is_coloured"), [
-    ({"TERM": "xterm"}, True), ({"TERM": "xterm", "NO_COLOR": ""}, True), ({"TERM": "xterm", "NO_COLOR": "1"}, False),
-    ({"TERM": "dumb"}, False), ({}, False),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("variables", "is_coloured"),
+    [
+        ({"TERM": "xterm"}, True),
+        ({"TERM": "xterm", "NO_COLOR": ""}, True),
+        ({"TERM": "xterm", "NO_COLOR": "1"}, False),
+        ({"TERM": "dumb"}, False),
+        ({}, False),
+    ],
+)
 def test_on_a_terminal(monkeypatch, variables, is_coloured):
     monkeypatch.setattr(sys, "stdout", Terminal())
     for name in ("TERM", "NO_COLOR"):

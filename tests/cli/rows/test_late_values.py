@@ -38,11 +38,14 @@ def test_a_late_key_in_a_query_and_in_csv_output(shell):
 
 def test_the_file_of_a_job_runs_once(shell):
     shell.write("prices.csv", prices())
-    shell.write("job.py", b"""import mrcore as mr
+    shell.write(
+        "job.py",
+        b"""import mrcore as mr
 def total(paths):
     print("building")
     return mr.read_csv(paths).select(sum_price=mr.col("price").sum())
-""")
+""",
+    )
     done = shell.run("run", "job.py:total", "prices.csv")
     assert (done.out, done.err.count(b"building")) == (TOTAL, 1)
 

@@ -17,17 +17,19 @@ FORMATS = ("csv", "jsonl", "parquet")
 NAMES = ["id", "country", "year", "amount"]
 ALL = ", ".join(NAMES)
 QUERIES = {
-    "--where|amount > 50|--where|country <> 'c1'":
-        f"select {ALL} from t where amount > 50 and country <> 'c1' order by id",
+    "--where|amount > 50|--where|country <> 'c1'": (
+        f"select {ALL} from t where amount > 50 and country <> 'c1' order by id"
+    ),
     "--select|amount,id": "select amount, id from t order by id",
     "--unique|--select|year,country": "select year, country from t group by all order by min(id)",
     "--sort|country:desc,amount": f"select {ALL} from t order by country desc nulls last, amount nulls first, id",
-    "--sort|year|--unique|--select|country,year|--where|amount < 30":
-        "select country, year from t where amount < 30 group by all order by year, min(id)",
+    "--sort|year|--unique|--select|country,year|--where|amount < 30": (
+        "select country, year from t where amount < 30 group by all order by year, min(id)"
+    ),
     "--select|year|--unique|--sort|year:desc": "select distinct year from t order by year desc",
     "--sample|9999|--sort|year": f"select {ALL} from t order by year, id",
     "--sample|100%|--unique|--select|year": "select year from t group by all order by min(id)",
-}  # fmt: skip
+}
 
 
 @pytest.fixture(scope="module")
@@ -132,17 +134,20 @@ def test_unique_tells_of_keys_that_it_does_not_compare(shell):
     assert b"a JSON key was dropped" in shell.run("convert", "--unique", "late.jsonl").err
 
 
-@pytest.mark.parametrize(("line", "said"), [
-    ("convert --select k --sort n", "--sort applies after --select, which drops the column 'n'"),
-    ("convert --select k,k", "--select has the column 'k' twice"),
-    ("head --select 2", "write its name, 'n', not its position"),
-    ("head --sort x", "--sort: no column 'x': the columns are k, n"),
-    ("convert --sort n:nr", "write n:asc or n:desc"),
-    ("convert --sample 0.05", "a percentage up to 100, such as 5%"),
-    ("convert --sample 101%", "invalid --sample '101%'"),
-    ("head --seed 1", "--seed applies only to a sample"),
-    ("describe --percentiles 200", "write numbers from 0 to 100"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("line", "said"),
+    [
+        ("convert --select k --sort n", "--sort applies after --select, which drops the column 'n'"),
+        ("convert --select k,k", "--select has the column 'k' twice"),
+        ("head --select 2", "write its name, 'n', not its position"),
+        ("head --sort x", "--sort: no column 'x': the columns are k, n"),
+        ("convert --sort n:nr", "write n:asc or n:desc"),
+        ("convert --sample 0.05", "a percentage up to 100, such as 5%"),
+        ("convert --sample 101%", "invalid --sample '101%'"),
+        ("head --seed 1", "--seed applies only to a sample"),
+        ("describe --percentiles 200", "write numbers from 0 to 100"),
+    ],
+)
 def test_what_is_refused(shell, line, said):
     assert shell.run(*line.split(), shell.write("a.csv", b"k,n\na,1\n")).failed(2, said)
 
@@ -186,11 +191,19 @@ def test_describe_names_the_type_that_its_statistics_have(shell):
     assert [row[:6] for row in rows] == [["n", "int", "2", "1", "1", "10"], ["x", "float", "2", "1", "1.5", "2.0"]]
 
 
-@pytest.mark.parametrize("line", [
-    "convert --where z>1", "convert --select z", "head --sort z", "aggregate --agg count --by z",
-    "aggregate --agg sum:z", "aggregate --agg corr:n:z", "join --on z late.jsonl",
-    "join --left-on a --right-on z numbers.csv",
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "line",
+    [
+        "convert --where z>1",
+        "convert --select z",
+        "head --sort z",
+        "aggregate --agg count --by z",
+        "aggregate --agg sum:z",
+        "aggregate --agg corr:n:z",
+        "join --on z late.jsonl",
+        "join --left-on a --right-on z numbers.csv",
+    ],
+)
 def test_a_key_that_inference_has_not_seen_is_found_in_all_rows(shell, line):
     shell.write("late.jsonl", b'{"a":"%s","n":1}\n' % (b"x" * 1000) * 1100 + b'{"a":"y","z":5}\n')
     shell.write("numbers.csv", b"a\n5\n")

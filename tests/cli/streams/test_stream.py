@@ -85,9 +85,19 @@ def test_rows_go_where_the_command_says_and_arguments_to_the_function(folder):
 
 
 @pytest.mark.sampled(2)
-@pytest.mark.parametrize(("number", "status", "outcome"), some([
-    (signal.SIGINT, 130, "stopped"), (signal.SIGTERM, 143, "stopped"), (signal.SIGKILL, -signal.SIGKILL, "crashed"),
-], 0, 2, rest="slow"))  # fmt: skip
+@pytest.mark.parametrize(
+    ("number", "status", "outcome"),
+    some(
+        [
+            (signal.SIGINT, 130, "stopped"),
+            (signal.SIGTERM, 143, "stopped"),
+            (signal.SIGKILL, -signal.SIGKILL, "crashed"),
+        ],
+        0,
+        2,
+        rest="slow",
+    ),
+)
 def test_the_same_command_goes_on_after_a_signal(folder, number, status, outcome):
     with folder.start(*RUN) as process:
         wait(lambda: rows_of(folder.folder / "out"))
@@ -156,16 +166,23 @@ def test_inspect_shows_epochs_and_replay_makes_their_rows_again(folder, stream):
 
 
 @pytest.mark.sampled(4)
-@pytest.mark.parametrize(("words", "status", "text"), [
-    ("run job.py:ending in.csv -o out --state new", 2, "ending has only bounded input: read it with follow=True"),
-    ("run job.py:clicks in.csv --state new", 2, "the stream has no output: name a directory with -o"),
-    ("run job.py:placed in.csv -o out --state new", 2, "placed returns a sink with its own output: remove -o"),
-    ("run job.py:number in.csv -o out --state new", 2, "number returned int: return a dataset"),
-    ("run job.py in.csv -o out --state new", 2, "ambiguous job: job.py has clicks, placed, ending, number, failing"),
-    ("run job.py:clicks in.csv -o out --state state", 4, "the stream is already running: "),
-    ("run job.py:clicks in.csv -o out --state .", 4, "it contains in.csv: choose a new one"),
-    ("show nothing", 2, "no stream state found: nothing"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("words", "status", "text"),
+    [
+        ("run job.py:ending in.csv -o out --state new", 2, "ending has only bounded input: read it with follow=True"),
+        ("run job.py:clicks in.csv --state new", 2, "the stream has no output: name a directory with -o"),
+        ("run job.py:placed in.csv -o out --state new", 2, "placed returns a sink with its own output: remove -o"),
+        ("run job.py:number in.csv -o out --state new", 2, "number returned int: return a dataset"),
+        (
+            "run job.py in.csv -o out --state new",
+            2,
+            "ambiguous job: job.py has clicks, placed, ending, number, failing",
+        ),
+        ("run job.py:clicks in.csv -o out --state state", 4, "the stream is already running: "),
+        ("run job.py:clicks in.csv -o out --state .", 4, "it contains in.csv: choose a new one"),
+        ("show nothing", 2, "no stream state found: nothing"),
+    ],
+)
 def test_what_cannot_be_is_one_line_with_a_remedy(folder, stream, words, status, text):
     folder.write("job.py", JOB + MORE)
     assert folder.run("stream", *words.split()).failed(status, text)

@@ -71,15 +71,22 @@ def test_show_gives_each_operator_while_it_runs_and_afterwards(folder, monkeypat
     finally:
         handle.stop()
     watermarks = {
-        "table": "", "source": "00:01:39.999999", "source 2": "00:00:39.999999", "join": "00:00:39.999999",
-        NAME: "00:00:34.999999", "sink": "00:00:34.999999",
-    }  # fmt: skip
+        "table": "",
+        "source": "00:01:39.999999",
+        "source 2": "00:00:39.999999",
+        "join": "00:00:39.999999",
+        NAME: "00:00:34.999999",
+        "sink": "00:00:34.999999",
+    }
     assert {name: one["watermark"][11:] for name, one in graph.items()} == watermarks
     assert {name: (one["kind"], one["inputs"], one["rows_in"], one["rows_out"]) for name, one in graph.items()} == {
-        "table": ("table", [], None, None), "source": ("source", [], 4, 4), "source 2": ("source", [], 3, 3),
-        "join": ("join", ["source", "source 2"], 7, 3), NAME: ("window", ["join", "table"], 3, 0),
+        "table": ("table", [], None, None),
+        "source": ("source", [], 4, 4),
+        "source 2": ("source", [], 3, 3),
+        "join": ("join", ["source", "source 2"], 7, 3),
+        NAME: ("window", ["join", "table"], 3, 0),
         "sink": ("sink", [NAME], 0, 0),
-    }  # fmt: skip
+    }
     assert graph["join"]["state_bytes"] > 0
     assert [name for name, one in graph.items() if one["silent_s"] is not None] == ["source 2"]
     assert any(line.startswith(f"source 2 ({folder.folder}/clicks.csv) has been silent for ") for line in lines)

@@ -36,10 +36,14 @@ def test_a_view_of_a_job_is_listed_shown_and_asked(shell):
     assert shell.run("view", "rebuild", "w").failed(2, "the view has no stream", "--state")
 
 
-@pytest.mark.parametrize(("words_of", "status", "said"), [
-    (("get", "nothing", "a"), 3, "no view: nothing"), (("rebuild", "v", "--every", "5"), 2, "with its unit"),
-    (("rebuild", "v", "--state", "state"), 1, "not running"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("words_of", "status", "said"),
+    [
+        (("get", "nothing", "a"), 3, "no view: nothing"),
+        (("rebuild", "v", "--every", "5"), 2, "with its unit"),
+        (("rebuild", "v", "--state", "state"), 1, "not running"),
+    ],
+)
 def test_what_is_not_there(shell, words_of, status, said):
     assert shell.run("view", *words_of).failed(status, said)
 

@@ -50,12 +50,16 @@ def test_standard_input_ends(shell):
     assert (done.status, done.out, done.err) == (0, b"a\t2\nb\t1\n", b"")
 
 
-@pytest.mark.parametrize(("options", "said"), [
-    (["--top", "3", "--follow"], "--top cannot be used with --follow"),
-    (["--every", "1s"], "--every applies only to streams: add --follow"),
-    (["--follow", "--every", "5"], "not a duration"), (["--follow", "-o", "out"], "--state"),
-    (["--follow", "--state", "s", "-"], "standard input"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("options", "said"),
+    [
+        (["--top", "3", "--follow"], "--top cannot be used with --follow"),
+        (["--every", "1s"], "--every applies only to streams: add --follow"),
+        (["--follow", "--every", "5"], "not a duration"),
+        (["--follow", "-o", "out"], "--state"),
+        (["--follow", "--state", "s", "-"], "standard input"),
+    ],
+)
 def test_options_that_do_not_fit_are_refused(shell, options, said):
     shell.write("a.log", b"a\n")
     assert shell.run("wordcount", *options, *(() if "-" in options else ("a.log",))).failed(2, said)

@@ -60,17 +60,20 @@ def write(files):
 RIVERS = "Река\nрека.\nреками\ncafé\nschön\n".encode() + b"caf\xe9\n"
 
 
-@pytest.mark.parametrize(("words", "expected"), [
-    ("-i река", "Река\nрека.\nреками\n"),
-    ("-iwn река", "1:Река\n2:река.\n"),
-    ("-ixF РЕКА", "Река\n"),
-    ("[äö]", "schön\n"),
-    ("^.\\{4\\}$", "Река\ncafé\n"),  # a byte that is not UTF-8 is no character
-    ("-ow caf", "caf\n"),
-    ("-oE рек(а|ами)", "река\nреками\n"),
-    ("-o [[:upper:]]\\w", "Ре\n"),
-    ("-cv \\<р", "4\n"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("words", "expected"),
+    [
+        ("-i река", "Река\nрека.\nреками\n"),
+        ("-iwn река", "1:Река\n2:река.\n"),
+        ("-ixF РЕКА", "Река\n"),
+        ("[äö]", "schön\n"),
+        ("^.\\{4\\}$", "Река\ncafé\n"),  # a byte that is not UTF-8 is no character
+        ("-ow caf", "caf\n"),
+        ("-oE рек(а|ами)", "река\nреками\n"),
+        ("-o [[:upper:]]\\w", "Ре\n"),
+        ("-cv \\<р", "4\n"),
+    ],
+)
 def test_unicode_matches_characters(grep, words, expected):
     pytest.importorskip("pyarrow")
     write({"in": RIVERS})
@@ -85,19 +88,32 @@ def test_unicode_needs_re2_only_where_characters_differ_from_bytes(grep, monkeyp
     assert b"the pattern is not UTF-8" in grep("--unicode", os.fsdecode(b"\xe9."), "in")[2]
 
 
-@pytest.mark.parametrize(("pattern", "options", "may_differ"), [
-    ("река", {}, False), ("река", {"extent": "line"}, False), ("日本", {"ignores_case": True}, False),
-    ("^река|мост$", {"syntax": "extended"}, False), ("a.c", {"extent": "words"}, False), ("é\\.", {}, False),
-    ("é.", {"syntax": "fixed"}, False), ("река", {"ignores_case": True}, True), ("日本", {"extent": "words"}, True),
-    ("[äö]", {}, True), ("é.", {}, True), ("é*", {}, True), ("é\\{2\\}", {}, True), ("\\<é", {}, True),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("pattern", "options", "may_differ"),
+    [
+        ("река", {}, False),
+        ("река", {"extent": "line"}, False),
+        ("日本", {"ignores_case": True}, False),
+        ("^река|мост$", {"syntax": "extended"}, False),
+        ("a.c", {"extent": "words"}, False),
+        ("é\\.", {}, False),
+        ("é.", {"syntax": "fixed"}, False),
+        ("река", {"ignores_case": True}, True),
+        ("日本", {"extent": "words"}, True),
+        ("[äö]", {}, True),
+        ("é.", {}, True),
+        ("é*", {}, True),
+        ("é\\{2\\}", {}, True),
+        ("\\<é", {}, True),
+    ],
+)
 def test_which_patterns_may_match_differently_as_bytes(pattern, options, may_differ):
     assert bool(differing_as_unicode(Query([pattern.encode()], **options))) == may_differ
 
 
-@pytest.mark.parametrize(("locale", "has_note"), [
-    ({"LANG": "C.UTF-8"}, True), ({"LANG": "C.UTF-8", "LC_ALL": "C"}, False), ({}, False),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("locale", "has_note"), [({"LANG": "C.UTF-8"}, True), ({"LANG": "C.UTF-8", "LC_ALL": "C"}, False), ({}, False)]
+)
 def test_a_note_names_the_option_if_the_locale_is_utf8(locale, has_note):
     env = {name: value for name, value in os.environ.items() if not name.startswith(("LC_", "LANG"))} | locale
     words = [sys.executable, "-P", "-m", "mrcore", "grep", "-ci", "река"]
@@ -108,62 +124,69 @@ def test_a_note_names_the_option_if_the_locale_is_utf8(locale, has_note):
 # ---- options ----
 
 
-@pytest.mark.parametrize(("words", "expected"), [
-    ("GET in", GETS),
-    ("in -ie get", GETS),
-    ("-nivm1 get in", b"2:post /b 404\n"),
-    ("--ignore --line-n --max=1 --regexp POST in", b"2:post /b 404\n"),
-    ("-i --no-ignore-case -c get in in", b"in:0\nin:0\n"),
-    ("--o --ext -- [0-9]+ in", b"200\n404\n500\n"),  # --o is unambiguous for GNU grep, although --output exists
-    ("-e -x -e post -H in", b"in:post /b 404\n"),
-    ("-hH -lL post in /dev/null", b"/dev/null\n"),
-    ("-m-1 -arUc --color=auto --colour --line-buffered --binary-files=text . in", b"3\n"),
-    ("-C9 -A0 -n post in", b"1-GET /a 200\n2:post /b 404\n"),
-    ("-10n0i POST in", b"2:post /b 404\n"),
-    ("-e -1 -1 -e post in", TEXT[:24]),
-    ("-F c.d -B 99999999999999999999 in", TEXT),
-    ("-c s3://bucket/key in", b"0\n"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("words", "expected"),
+    [
+        ("GET in", GETS),
+        ("in -ie get", GETS),
+        ("-nivm1 get in", b"2:post /b 404\n"),
+        ("--ignore --line-n --max=1 --regexp POST in", b"2:post /b 404\n"),
+        ("-i --no-ignore-case -c get in in", b"in:0\nin:0\n"),
+        ("--o --ext -- [0-9]+ in", b"200\n404\n500\n"),  # --o is unambiguous for GNU grep, although --output exists
+        ("-e -x -e post -H in", b"in:post /b 404\n"),
+        ("-hH -lL post in /dev/null", b"/dev/null\n"),
+        ("-m-1 -arUc --color=auto --colour --line-buffered --binary-files=text . in", b"3\n"),
+        ("-C9 -A0 -n post in", b"1-GET /a 200\n2:post /b 404\n"),
+        ("-10n0i POST in", b"2:post /b 404\n"),
+        ("-e -1 -1 -e post in", TEXT[:24]),
+        ("-F c.d -B 99999999999999999999 in", TEXT),
+        ("-c s3://bucket/key in", b"0\n"),
+    ],
+)
 def test_options_are_spelled_as_for_gnu_grep(grep, words, expected):
     assert grep(*words.split())[1:] == (expected, b"")
 
 
-@pytest.mark.parametrize(("words", "said"), [
-    ("", "a pattern is required"),
-    ("-P a in", "-P is not supported: use -E"),
-    ("-rnI a in", "-I is not supported"),
-    ("--color=always a in", "choose one of auto, never"),
-    ("--invert-macth a in", "did you mean '--invert-match'"),
-    ("-EF a in", "only one of -E, -F and -G"),
-    ("-A -1 a in", "-A out of range"),
-    ("-m x a in", "invalid int value"),
-    ("-oC1 a in", "-o is not supported with"),
-    (r"\(a\)\1 in", r"back-references are not supported: \1"),
-    (r"-E (a)\1 in", r"back-references are not supported: \1"),
-    (r"\(a in", r"unmatched \("),
-    (r"a\) in", r"unmatched \)"),
-    ("-E (a in", "unmatched ("),
-    ("[a in", "unmatched ["),
-    ("[[:alpha in", "unmatched [:"),
-    ("[[:word:]] in", "unknown class [:word:]"),
-    ("[:digit:] in", "write [[:digit:]]"),
-    ("[z-a] in", "invalid range"),
-    ("[a-c-e] in", "invalid range"),
-    ("[[.ab.]] in", "invalid collating element"),
-    ("a\\ in", "trailing backslash"),
-    (r"a\{1 in", "invalid count"),
-    ("-E a{2,1} in", "invalid count"),
-    (f"-E a{{{'9' * 5000}}} in", "more than 32767"),
-    (f"-E {'(' * 5000}a in", "inside each other"),
-    (f"-E a{'*' * 5000} in", "inside each other"),
-    ("-f missing in", "cannot read: missing"),
-    ("-f . in", "is a directory"),
-    ("a missing", "cannot read: missing: no such file"),
-    ("a none*", "no file matches"),
-    ("--memory 1M a in", "raise --memory to"),
-    ("--output in a in", "--overwrite"),
-    ("--output= a in", "empty output path"),
-], ids=lambda text: text[:30])  # fmt: skip
+@pytest.mark.parametrize(
+    ("words", "said"),
+    [
+        ("", "a pattern is required"),
+        ("-P a in", "-P is not supported: use -E"),
+        ("-rnI a in", "-I is not supported"),
+        ("--color=always a in", "choose one of auto, never"),
+        ("--invert-macth a in", "did you mean '--invert-match'"),
+        ("-EF a in", "only one of -E, -F and -G"),
+        ("-A -1 a in", "-A out of range"),
+        ("-m x a in", "invalid int value"),
+        ("-oC1 a in", "-o is not supported with"),
+        (r"\(a\)\1 in", r"back-references are not supported: \1"),
+        (r"-E (a)\1 in", r"back-references are not supported: \1"),
+        (r"\(a in", r"unmatched \("),
+        (r"a\) in", r"unmatched \)"),
+        ("-E (a in", "unmatched ("),
+        ("[a in", "unmatched ["),
+        ("[[:alpha in", "unmatched [:"),
+        ("[[:word:]] in", "unknown class [:word:]"),
+        ("[:digit:] in", "write [[:digit:]]"),
+        ("[z-a] in", "invalid range"),
+        ("[a-c-e] in", "invalid range"),
+        ("[[.ab.]] in", "invalid collating element"),
+        ("a\\ in", "trailing backslash"),
+        (r"a\{1 in", "invalid count"),
+        ("-E a{2,1} in", "invalid count"),
+        (f"-E a{{{'9' * 5000}}} in", "more than 32767"),
+        (f"-E {'(' * 5000}a in", "inside each other"),
+        (f"-E a{'*' * 5000} in", "inside each other"),
+        ("-f missing in", "cannot read: missing"),
+        ("-f . in", "is a directory"),
+        ("a missing", "cannot read: missing: no such file"),
+        ("a none*", "no file matches"),
+        ("--memory 1M a in", "raise --memory to"),
+        ("--output in a in", "--overwrite"),
+        ("--output= a in", "empty output path"),
+    ],
+    ids=lambda text: text[:30],
+)
 def test_every_error_has_status_2_and_one_line(grep, words, said):
     status, out, err = grep(*words.split())
     assert (status, out, err.count(b"\n")) == (2, b"", 1)
@@ -175,12 +198,15 @@ def test_an_escape_of_perl_gets_a_note(grep):
     assert grep(r"\d", "in") == (0, b"GET /c.d 500\n", note)
 
 
-@pytest.mark.parametrize(("words", "expected"), [
-    (["-E", "*GET"], GETS),
-    (["-cE", "a{1|)|{"], b"0\n"),
-    (["-cE", "^*p"], b"1\n"),
-    (["[[=c=]][[...]][[.a.]-e]"], b"GET /c.d 500\n"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("words", "expected"),
+    [
+        (["-E", "*GET"], GETS),
+        (["-cE", "a{1|)|{"], b"0\n"),
+        (["-cE", "^*p"], b"1\n"),
+        (["[[=c=]][[...]][[.a.]-e]"], b"GET /c.d 500\n"),
+    ],
+)
 def test_unusual_syntax_means_what_it_does_for_gnu_grep(grep, words, expected):
     assert grep(*words, "in")[1] == expected
 
@@ -198,25 +224,31 @@ def test_only_large_patterns_need_the_extra(grep, monkeypatch):
     assert (status, out) == (2, b"") and b"needs RE2" in err and b"pip install" in err
 
 
-@pytest.mark.parametrize(("pattern", "expected"), [
-    ("[0-9]+", b"200 404 500"),
-    ("GET|post*", b"GET post GET"),
-    ("G|GE+|/[a-z]|/[a-z.]+", b"GE /a /b GE /c.d"),
-    ("[0-9]*|x", b"200 404 500"),
-    (r"\<.[^ ]*\>", b"GET a 200 post b 404 GET c.d 500"),
-    (".{0,200}(/a|/c.d).{0,2}", b"GET /a 2 GET /c.d 5"),
-    (".{0,200}0.{0,200}", TEXT),
-    ("[0-9]{2,1003}", b"200 404 500"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("pattern", "expected"),
+    [
+        ("[0-9]+", b"200 404 500"),
+        ("GET|post*", b"GET post GET"),
+        ("G|GE+|/[a-z]|/[a-z.]+", b"GE /a /b GE /c.d"),
+        ("[0-9]*|x", b"200 404 500"),
+        (r"\<.[^ ]*\>", b"GET a 200 post b 404 GET c.d 500"),
+        (".{0,200}(/a|/c.d).{0,2}", b"GET /a 2 GET /c.d 5"),
+        (".{0,200}0.{0,200}", TEXT),
+        ("[0-9]{2,1003}", b"200 404 500"),
+    ],
+)
 def test_re2_finds_the_longest_matches(grep, by_re2, pattern, expected):
     assert grep("-oE", pattern, "in")[1].split() == expected.split()
 
 
-@pytest.mark.parametrize(("words", "said"), [
-    ("-oE a*(ab)*", "-o is not supported where RE2 would take the first alternative"),
-    ("-oE [ab]*a[ab]{40}|c*", "-o is not supported for a pattern so complex"),
-    ("-E (a{9000}){9000}b*c", "too large for RE2"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("words", "said"),
+    [
+        ("-oE a*(ab)*", "-o is not supported where RE2 would take the first alternative"),
+        ("-oE [ab]*a[ab]{40}|c*", "-o is not supported for a pattern so complex"),
+        ("-E (a{9000}){9000}b*c", "too large for RE2"),
+    ],
+)
 def test_what_re2_cannot_do_is_refused_by_name(grep, by_re2, monkeypatch, words, said):
     monkeypatch.setattr("mrcore.engine.search.longest.STEPS_MAX", 50_000)
     status, out, err = grep(*words.split(), "in")
@@ -445,10 +477,17 @@ def test_standard_input(shell):
     assert shell.run("grep", "-f", "-", "in", stdin_bytes=b"/a\n/c").out == GETS
 
 
-@pytest.mark.parametrize(("words", "start", "end"), [
-    ("-m1 -A1 ^line.2$", 0, 14), ("-cm2 line", 7, 21), ("-vom1 1", 0, 14), ("-m1 none", 0, None), ("-c line", 0, None),
-    ("-m1 ^line.149999$", 0, len(NUMBERS) - 12),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("words", "start", "end"),
+    [
+        ("-m1 -A1 ^line.2$", 0, 14),
+        ("-cm2 line", 7, 21),
+        ("-vom1 1", 0, 14),
+        ("-m1 none", 0, None),
+        ("-c line", 0, None),
+        ("-m1 ^line.149999$", 0, len(NUMBERS) - 12),
+    ],
+)
 def test_a_file_that_is_standard_input_is_left_behind_the_last_selected_line(shell, words, start, end):
     shell.write("in", NUMBERS)
     with open(shell.folder / "in", "rb", buffering=0) as file:

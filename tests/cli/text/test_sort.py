@@ -38,52 +38,58 @@ def random_lines(count, seed=1):
     return [rng.randbytes(rng.randrange(20)).hex().encode() + b"\n" for _ in range(count)]
 
 
-@pytest.mark.parametrize(("words", "expected"), [
-    ("-t, -k2,2nr in", b"a,10\nb,2\nb,2\nc,2\n"),
-    ("-t , -k 2,2n -u in", b"b,2\na,10\n"),
-    ("-nrut, -k2 in", b"a,10\nb,2\n"),
-    ("in -r", b"c,2\nb,2\nb,2\na,10\n"),
-    ("--field-sep=, --key 2 --sort=num --stable in", b"b,2\nc,2\nb,2\na,10\n"),
-    ("--re --u in", b"c,2\nb,2\na,10\n"),  # unambiguous for GNU sort, although --resume and --reducers exist
-    ("-t - -h in", SORTED),
-    (r"-t \0 -k1 -S 1b --batch-size=2 --compress-program=none --parallel=3 -T missing in", SORTED),
-    ("-S 1% -S 2G -o /dev/stdout -- in", SORTED),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("words", "expected"),
+    [
+        ("-t, -k2,2nr in", b"a,10\nb,2\nb,2\nc,2\n"),
+        ("-t , -k 2,2n -u in", b"b,2\na,10\n"),
+        ("-nrut, -k2 in", b"a,10\nb,2\n"),
+        ("in -r", b"c,2\nb,2\nb,2\na,10\n"),
+        ("--field-sep=, --key 2 --sort=num --stable in", b"b,2\nc,2\nb,2\na,10\n"),
+        ("--re --u in", b"c,2\nb,2\na,10\n"),  # unambiguous for GNU sort, although --resume and --reducers exist
+        ("-t - -h in", SORTED),
+        (r"-t \0 -k1 -S 1b --batch-size=2 --compress-program=none --parallel=3 -T missing in", SORTED),
+        ("-S 1% -S 2G -o /dev/stdout -- in", SORTED),
+    ],
+)
 def test_options_are_spelled_as_for_gnu_sort(sort, words, expected):
     assert sort(*words.split()) == (0, expected, b"")
 
 
-@pytest.mark.parametrize(("words", "said"), [
-    ("-R in", "-R is not supported"),
-    ("--random-so=x in", "ambiguous option"),
-    ("--debug in", "--debug is not supported"),
-    ("+1 in", "+1 is not supported"),
-    ("-x in", "unknown option -x"),
-    ("--unqiue in", "did you mean '--unique'"),
-    ("--unique=yes in", "--unique takes no value"),
-    ("in -k", "-k needs a value"),
-    ("-k0 in", "field number is zero"),
-    ("-t a -t b in", "incompatible tabs"),
-    ("-o a -o b in", "multiple output files"),
-    ("-cC in", "'-cC' are incompatible"),
-    ("-c -o a in", "'-co' are incompatible"),
-    ("-c in in", "extra operand"),
-    ("--files0-from=in in", "extra operand"),
-    ("--files0-from=/dev/null", "no input from"),
-    ("-S 1.5G in", "invalid -S argument"),
-    ("-S 16E in", "too large"),
-    ("--parallel=0 in", "--parallel out of range"),
-    ("--reducers 2 -o out in", "-o DIR/"),
-    ("--resume -o out in", "-o DIR/"),
-    ("-o . in", "output is a directory"),
-    ("-o missing/out in", "cannot write: missing/out"),
-    ("missing", "cannot read: missing"),
-    ("i*", "cannot read: i*"),
-    (".", "is a directory"),
-    ("--record-size 5 in", "in: 17 bytes is not a multiple of 5"),
-    ("--record-size 5 -j 0 --split 1K in", "in: 17 bytes is not a multiple of 5"),
-    ("--memory 1K --split 1K in", "not enough memory"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("words", "said"),
+    [
+        ("-R in", "-R is not supported"),
+        ("--random-so=x in", "ambiguous option"),
+        ("--debug in", "--debug is not supported"),
+        ("+1 in", "+1 is not supported"),
+        ("-x in", "unknown option -x"),
+        ("--unqiue in", "did you mean '--unique'"),
+        ("--unique=yes in", "--unique takes no value"),
+        ("in -k", "-k needs a value"),
+        ("-k0 in", "field number is zero"),
+        ("-t a -t b in", "incompatible tabs"),
+        ("-o a -o b in", "multiple output files"),
+        ("-cC in", "'-cC' are incompatible"),
+        ("-c -o a in", "'-co' are incompatible"),
+        ("-c in in", "extra operand"),
+        ("--files0-from=in in", "extra operand"),
+        ("--files0-from=/dev/null", "no input from"),
+        ("-S 1.5G in", "invalid -S argument"),
+        ("-S 16E in", "too large"),
+        ("--parallel=0 in", "--parallel out of range"),
+        ("--reducers 2 -o out in", "-o DIR/"),
+        ("--resume -o out in", "-o DIR/"),
+        ("-o . in", "output is a directory"),
+        ("-o missing/out in", "cannot write: missing/out"),
+        ("missing", "cannot read: missing"),
+        ("i*", "cannot read: i*"),
+        (".", "is a directory"),
+        ("--record-size 5 in", "in: 17 bytes is not a multiple of 5"),
+        ("--record-size 5 -j 0 --split 1K in", "in: 17 bytes is not a multiple of 5"),
+        ("--memory 1K --split 1K in", "not enough memory"),
+    ],
+)
 def test_every_error_has_status_2_and_one_line(sort, words, said):
     status, out, err = sort(*words.split())
     assert (status, out, err.count(b"\n")) == (2, b"", 1)
@@ -124,9 +130,18 @@ def test_a_merge_may_replace_one_of_its_inputs(sort, tmp_path):
 
 
 @each_way
-@pytest.mark.parametrize("head", [
-    codecs.BOM_UTF8, "z\ny\n".encode("utf-16"), b"%PDF-1.7\0", b"PAR1\x15\0", b"PK\3\4\0\0", b"]\0\0", b"\x1f\x8b\x01",
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "head",
+    [
+        codecs.BOM_UTF8,
+        "z\ny\n".encode("utf-16"),
+        b"%PDF-1.7\0",
+        b"PAR1\x15\0",
+        b"PK\3\4\0\0",
+        b"]\0\0",
+        b"\x1f\x8b\x01",
+    ],
+)
 def test_the_bytes_of_a_file_are_sorted_whatever_they_look_like(sort, tmp_path, way, head):
     text = head + b"z\n\0\na\0b\r\n\xff"
     (tmp_path / "plain").write_bytes(text)

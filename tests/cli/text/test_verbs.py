@@ -12,25 +12,40 @@ def text(shell):
     return shell.write("x", b"To be, or not\nto be\n\nbe to\n")
 
 
-@pytest.mark.parametrize(("args", "lines"), [
-    ((), b"To be,\t1\nbe to\t1\nbe, or\t1\nor not\t1\nto be\t1\n"),
-    (("-n", "1", "--lower", "--tokenizer", "ascii"), b"be\t3\nnot\t1\nor\t1\nto\t3\n"),
-    (("-n", "3"), b"To be, or\t1\nbe, or not\t1\n"),
-    (("-n", "3-3", "--cross-lines", "--top", "2"), b"To be, or\t1\nbe be to\t1\n"),
-    (("-n", "2", "--cross-lines", "--lower", "--tokenizer", "unicode", "--min-count", "2"), b"to be\t2\n"),
-    (("-n", "64"), b""),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("args", "lines"),
+    [
+        ((), b"To be,\t1\nbe to\t1\nbe, or\t1\nor not\t1\nto be\t1\n"),
+        (("-n", "1", "--lower", "--tokenizer", "ascii"), b"be\t3\nnot\t1\nor\t1\nto\t3\n"),
+        (("-n", "3"), b"To be, or\t1\nbe, or not\t1\n"),
+        (("-n", "3-3", "--cross-lines", "--top", "2"), b"To be, or\t1\nbe be to\t1\n"),
+        (("-n", "2", "--cross-lines", "--lower", "--tokenizer", "unicode", "--min-count", "2"), b"to be\t2\n"),
+        (("-n", "64"), b""),
+    ],
+)
 def test_ngrams(shell, text, args, lines):
     done = shell.run("ngrams", *args, text)
     assert (done.status, done.out, done.err) == (0, lines, b"")
 
 
-@pytest.mark.parametrize(("n", "said"), [
-    ("0", "n-grams out of range: 0 to 0: write 1 to 64"), ("65", "65 to 65"), ("3-2", "3 to 2"), ("1-65", "1 to 65"),
-    ("", "invalid n-gram length: ''"), ("2-", "'2-'"), ("two", "'two'"), ("1-2-3", "'1-2-3'"),
-    ("1.5", "'1.5'"), ("²", "invalid n-gram length"), ("9" * 50, "n-grams out of range"), ("1 ", "'1 '"),
-    ("+1", "'+1'"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("n", "said"),
+    [
+        ("0", "n-grams out of range: 0 to 0: write 1 to 64"),
+        ("65", "65 to 65"),
+        ("3-2", "3 to 2"),
+        ("1-65", "1 to 65"),
+        ("", "invalid n-gram length: ''"),
+        ("2-", "'2-'"),
+        ("two", "'two'"),
+        ("1-2-3", "'1-2-3'"),
+        ("1.5", "'1.5'"),
+        ("²", "invalid n-gram length"),
+        ("9" * 50, "n-grams out of range"),
+        ("1 ", "'1 '"),
+        ("+1", "'+1'"),
+    ],
+)
 def test_numbers_of_words_that_make_no_sense(shell, text, n, said):
     assert shell.run("ngrams", "-n", n, text).failed(2, said)
 
@@ -39,11 +54,19 @@ def test_a_number_of_words_may_hang_on_its_letter(shell, text):
     assert shell.run("ngrams", "-n1-2", text).out == shell.run("ngrams", "-n", "1-2", text).out != b""
 
 
-@pytest.mark.parametrize(("args", "number"), [
-    ((), 6), (("--lower",), 5), (("--of", "lines"), 4), (("--of", "lines", "--lower"), 4),
-    (("--tokenizer", "ascii"), 5),
-    (("--approx",), 6), (("--approx", "--of", "lines"), 4), (("--tokenizer", "regex:[bt]"), 2),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("args", "number"),
+    [
+        ((), 6),
+        (("--lower",), 5),
+        (("--of", "lines"), 4),
+        (("--of", "lines", "--lower"), 4),
+        (("--tokenizer", "ascii"), 5),
+        (("--approx",), 6),
+        (("--approx", "--of", "lines"), 4),
+        (("--tokenizer", "regex:[bt]"), 2),
+    ],
+)
 def test_distinct(shell, text, args, number):
     done = shell.run("distinct", *args, text)
     assert (done.status, done.out, done.err) == (0, b"%d\n" % number, b"")
@@ -65,17 +88,26 @@ def test_top(shell, text, args):
     assert shell.run("top", *args, text).out == expected
 
 
-@pytest.mark.parametrize(("args", "said"), [
-    (("top",), "required: K"), (("top", "0", "x"), "top out of range: 0"), (("top", "x"), "needs their number first"),
-    (("top", "9" * 30, "x"), "top out of range"), (("top", "1", "--min-count", "2", "x"), "--min-count"),
-    (("top", "1", "--single", "x"), "--single"), (("distinct", "--top", "1", "x"), "--top"),
-    (("distinct", "--of", "words", "x"), "invalid choice: 'words'"), (("index", "--top", "1", "x"), "--top"),
-    (("distinct", "--of", "lines", "--tokenizer", "ascii", "x"), "--tokenizer does not apply to --of lines"),
-    (("index", "--approx", "x"), "--approx"), (("index", "--json", "x"), "--json requires an output path"),
-    (("ngrams", "--json", "x"), "--json requires an output path"),
-    (("ngrams", "--tokenizer", "regex:(", "x"), "not a regular expression: '('"),
-    (("index", "--single", "x"), "add -o FILE"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("args", "said"),
+    [
+        (("top",), "required: K"),
+        (("top", "0", "x"), "top out of range: 0"),
+        (("top", "x"), "needs their number first"),
+        (("top", "9" * 30, "x"), "top out of range"),
+        (("top", "1", "--min-count", "2", "x"), "--min-count"),
+        (("top", "1", "--single", "x"), "--single"),
+        (("distinct", "--top", "1", "x"), "--top"),
+        (("distinct", "--of", "words", "x"), "invalid choice: 'words'"),
+        (("index", "--top", "1", "x"), "--top"),
+        (("distinct", "--of", "lines", "--tokenizer", "ascii", "x"), "--tokenizer does not apply to --of lines"),
+        (("index", "--approx", "x"), "--approx"),
+        (("index", "--json", "x"), "--json requires an output path"),
+        (("ngrams", "--json", "x"), "--json requires an output path"),
+        (("ngrams", "--tokenizer", "regex:(", "x"), "not a regular expression: '('"),
+        (("index", "--single", "x"), "add -o FILE"),
+    ],
+)
 def test_what_a_verb_does_not_know(shell, text, args, said):
     assert shell.run(*args).failed(2, said)
     assert os.listdir(shell.folder) == ["x"]
@@ -114,8 +146,16 @@ def test_options_and_paths_in_any_order(shell, text, verb):
 @pytest.mark.parametrize("verb", ["wordcount", "ngrams", "index", "distinct", "top"])
 def test_help_names_every_option_and_an_example(shell, verb):
     done = shell.run(verb, "--help")
-    for words in ("--memory SIZE", "--tmp DIR", "--tmp-limit SIZE", "--dry-run", "--tokenizer", "examples:",
-                  f"mrcore {verb}", "regex:PATTERN"):  # fmt: skip
+    for words in (
+        "--memory SIZE",
+        "--tmp DIR",
+        "--tmp-limit SIZE",
+        "--dry-run",
+        "--tokenizer",
+        "examples:",
+        f"mrcore {verb}",
+        "regex:PATTERN",
+    ):
         assert words in done.out.decode()
     assert max(map(len, done.out.decode().splitlines())) <= 120
 

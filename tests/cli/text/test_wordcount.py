@@ -21,9 +21,11 @@ def test_it_prints_sorted_lines(shell, source, counted, workers):
     assert (done.status, done.out, done.err) == (0, counted, b"")
 
 
-@pytest.mark.parametrize("options", [
-    {"tokenizer": "ascii"}, {"lower": True}, {"tokenizer": "ascii", "lower": True}, {"min_count": 3},
-], ids=str)  # fmt: skip
+@pytest.mark.parametrize(
+    "options",
+    [{"tokenizer": "ascii"}, {"lower": True}, {"tokenizer": "ascii", "lower": True}, {"min_count": 3}],
+    ids=str,
+)
 def test_what_is_counted(shell, source, text, count_lines, options):
     args = []
     for name, value in options.items():
@@ -39,10 +41,26 @@ def test_the_top(shell, source, text, top):
 
 
 @pytest.mark.sampled(4)
-@pytest.mark.parametrize("content", [
-    b"", b" ", b"\n\n", b"\0", b"\0\0 \0", b"a", b"a\r\nb\r\n", b"a\nb", b"\xff\xfe \x80", b"\xc3", b"a\x1cb\x85c\xa0d",
-    b"caf\xc3\xa9 caf\xc3\xa9", b"\xef\xbb\xbfbom bom", b"x" * 100_000 + b" x",
-], ids=lambda content: ascii(content[:12]))  # fmt: skip
+@pytest.mark.parametrize(
+    "content",
+    [
+        b"",
+        b" ",
+        b"\n\n",
+        b"\0",
+        b"\0\0 \0",
+        b"a",
+        b"a\r\nb\r\n",
+        b"a\nb",
+        b"\xff\xfe \x80",
+        b"\xc3",
+        b"a\x1cb\x85c\xa0d",
+        b"caf\xc3\xa9 caf\xc3\xa9",
+        b"\xef\xbb\xbfbom bom",
+        b"x" * 100_000 + b" x",
+    ],
+    ids=lambda content: ascii(content[:12]),
+)
 def test_any_bytes_are_text(shell, content, count_lines):
     shell.write("x", content)
     done = shell.run("wordcount", "x")
@@ -51,9 +69,11 @@ def test_any_bytes_are_text(shell, content, count_lines):
 
 
 @pytest.mark.sampled(2)
-@pytest.mark.parametrize("name", some([
-    b"a b", b"new\nline", b"\xff\xfe", b"-dash", b"\xc3\xa9", b"[x]", b"'$(x)",
-], 2, 3, rest="slow"), ids=ascii)  # fmt: skip
+@pytest.mark.parametrize(
+    "name",
+    some([b"a b", b"new\nline", b"\xff\xfe", b"-dash", b"\xc3\xa9", b"[x]", b"'$(x)"], 2, 3, rest="slow"),
+    ids=ascii,
+)
 def test_any_name_is_a_name(shell, name):
     shell.write(name, b"a b a")
     assert shell.run("wordcount", "-j", "2", "--", name).out == b"a\t2\nb\t1\n"
@@ -127,10 +147,17 @@ class TestInput:
             done = shell.run("wordcount", "many", *args)
             assert (done.status, done.out) == (0, expected)
 
-    @pytest.mark.parametrize(("path", "said"), [
-        ("missing", "missing: no such file"), ("*.none", "no file matches"), ("x/y", "not a directory"), ("", ": : no"),
-        ("new\nline", "new\\nline"), (b"\xff", "\\xff"),
-    ])  # fmt: skip
+    @pytest.mark.parametrize(
+        ("path", "said"),
+        [
+            ("missing", "missing: no such file"),
+            ("*.none", "no file matches"),
+            ("x/y", "not a directory"),
+            ("", ": : no"),
+            ("new\nline", "new\\nline"),
+            (b"\xff", "\\xff"),
+        ],
+    )
     def test_what_is_not_there(self, shell, path, said):
         shell.write("x", b"")
         assert shell.run("wordcount", "x", path).failed(3, said)

@@ -84,10 +84,21 @@ def test_every_sound_file_of_the_corpus_is_shown(shell, name):
     assert sum("\t" in line for line in lines) == records
 
 
-@pytest.mark.parametrize("name", [
-    "version-1", "half", "flipped-block", "flipped-entry", "unsorted-footer", "overlap", "record-cut", "records-wrong",
-    "record-twice", "posting-cut",
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "name",
+    [
+        "version-1",
+        "half",
+        "flipped-block",
+        "flipped-entry",
+        "unsorted-footer",
+        "overlap",
+        "record-cut",
+        "records-wrong",
+        "record-twice",
+        "posting-cut",
+    ],
+)
 def test_a_damaged_run_file_is_named_with_its_byte_and_status_1(shell, name):
     done = shell.run("inspect", CORPUS / f"broken-{name}")
     assert done.status == 1
@@ -162,15 +173,28 @@ PART = {"file": "part-00000", "records": 1, "bytes": 1, "xxh3": xxhash.xxh3_64_h
 
 
 @pytest.mark.sampled(4)
-@pytest.mark.parametrize(("manifest", "said"), [
-    (b"", "corrupt manifest"), (b"\xff", "corrupt manifest"), (b"[]", "corrupt manifest"), (b"[" * 9999, "corrupt"),
-    (b"{}", "no 'format'"), (json.dumps({"format": "other"}).encode(), "its format is 'other'"),
-    (json.dumps({"format": "mrcore-output", "version": 99}).encode(), "version 99, and this mrcore reads versions 1"),
-    (json.dumps({"format": "mrcore-output", "version": "1"}).encode(), "version '1', and this mrcore reads"),
-    ({}, "part 0: file is not"), (PART | {"bytes": "1"}, "part 0: bytes is not"),
-    (PART | {"xxh3": 1}, "part 0: xxh3 is"),
-    (PART | {"file": "../out/part-00000"}, "part 0: file is not"), (PART | {"file": ".."}, "part 0: file is not"),
-], ids=lambda value: str(value)[:30])  # fmt: skip
+@pytest.mark.parametrize(
+    ("manifest", "said"),
+    [
+        (b"", "corrupt manifest"),
+        (b"\xff", "corrupt manifest"),
+        (b"[]", "corrupt manifest"),
+        (b"[" * 9999, "corrupt"),
+        (b"{}", "no 'format'"),
+        (json.dumps({"format": "other"}).encode(), "its format is 'other'"),
+        (
+            json.dumps({"format": "mrcore-output", "version": 99}).encode(),
+            "version 99, and this mrcore reads versions 1",
+        ),
+        (json.dumps({"format": "mrcore-output", "version": "1"}).encode(), "version '1', and this mrcore reads"),
+        ({}, "part 0: file is not"),
+        (PART | {"bytes": "1"}, "part 0: bytes is not"),
+        (PART | {"xxh3": 1}, "part 0: xxh3 is"),
+        (PART | {"file": "../out/part-00000"}, "part 0: file is not"),
+        (PART | {"file": ".."}, "part 0: file is not"),
+    ],
+    ids=lambda value: str(value)[:30],
+)
 def test_a_manifest_that_is_none(shell, output, manifest, said):
     if isinstance(manifest, dict):
         manifest = json.dumps({"format": "mrcore-output", "version": 1, "parts": [manifest]}).encode()

@@ -91,5 +91,7 @@ def test_a_journal_of_somebody_else_is_counted_all_the_same(shell):
     journal.append([b"\xff" * 10])
     journal.close()
     assert lines(shell, "--records")[1:] == [
-        "  not a scheduler snapshot", "        1 unknown", "  1\tunknown, 10 bytes",
-    ]  # fmt: skip
+        "  not a scheduler snapshot",
+        "        1 unknown",
+        "  1\tunknown, 10 bytes",
+    ]

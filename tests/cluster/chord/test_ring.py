@@ -102,9 +102,11 @@ def test_answers_that_nobody_waits_for_change_nothing():
     state = State(asked.to, node.me, asked.number, node.me, before[::-1])
     strange = make_member("a", "a", 9)
     others = [member for member in members if member not in (node.me, asked.to)]
-    for wrong in (State(others[0], node.me, asked.number, node.me, before[::-1]),
-                  State(asked.to, node.me, asked.number + 1, node.me, before[::-1]),
-                  State(asked.to, strange, asked.number, node.me, before[::-1])):  # fmt: skip
+    for wrong in (
+        State(others[0], node.me, asked.number, node.me, before[::-1]),
+        State(asked.to, node.me, asked.number + 1, node.me, before[::-1]),
+        State(asked.to, strange, asked.number, node.me, before[::-1]),
+    ):
         node.handle_message(wrong)
         assert node.successors == before
     node.handle_message(state)

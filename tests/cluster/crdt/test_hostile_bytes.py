@@ -14,9 +14,31 @@ from tests.cluster.crdt.test_laws import plan_of
 ME = Replica(9, "me")
 TRIES = 60  # for each state
 NASTY = (
-    0, 1, -1, 2**63 - 1, 2**63, 2**64 - 1, True, None, 1.0, float("nan"), "", "x" * 300, b"", b"\xff" * 16384, [], [[]],
-    [[0, "a"]], [0, 1], [0, 1, []], [0, 1, ["a"]], {}, {"a": 1}, [[[[]]]], msgspec.msgpack.Ext(5, b"x"),
-)  # fmt: skip
+    0,
+    1,
+    -1,
+    2**63 - 1,
+    2**63,
+    2**64 - 1,
+    True,
+    None,
+    1.0,
+    float("nan"),
+    "",
+    "x" * 300,
+    b"",
+    b"\xff" * 16384,
+    [],
+    [[]],
+    [[0, "a"]],
+    [0, 1],
+    [0, 1, []],
+    [0, 1, ["a"]],
+    {},
+    {"a": 1},
+    [[[[]]]],
+    msgspec.msgpack.Ext(5, b"x"),
+)
 
 
 def states_of(kind):
@@ -64,10 +86,15 @@ def test_changed_bytes_are_refused_or_are_a_state(kind):
         use(kind, empty.decode(data), data)
         for _ in range(TRIES):
             at = rng.randrange(len(data))
-            wrong = rng.choice([
-                msgspec.msgpack.encode(changed(msgspec.msgpack.decode(data), rng)),
-                data[:at], data[:at] + data[at + 1 :], data + data[:at], data[:at] + rng.randbytes(1) + data[at + 1 :],
-            ])  # fmt: skip
+            wrong = rng.choice(
+                [
+                    msgspec.msgpack.encode(changed(msgspec.msgpack.decode(data), rng)),
+                    data[:at],
+                    data[:at] + data[at + 1 :],
+                    data + data[:at],
+                    data[:at] + rng.randbytes(1) + data[at + 1 :],
+                ]
+            )
             try:
                 state = empty.decode(wrong)
             except ProtocolError:

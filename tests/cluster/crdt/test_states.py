@@ -85,9 +85,12 @@ def test_a_node_that_lost_its_state_is_told_to_take_a_new_incarnation():
 @pytest.mark.parametrize("value", [1.0, True, None, ["a"], ("a", ("b",)), 1 << 63, "\ud800", frozenset()])
 def test_other_values_are_refused(value):
     for change in (
-        lambda: GSet().add(value), lambda: ORSet().add(A, value), lambda: MVRegister().write(A, value),
-        lambda: LWWRegister().write(A, value, 1), lambda: ORMap(ORSet()).update(value, ORSet.add, A, 1),
-    ):  # fmt: skip
+        lambda: GSet().add(value),
+        lambda: ORSet().add(A, value),
+        lambda: MVRegister().write(A, value),
+        lambda: LWWRegister().write(A, value, 1),
+        lambda: ORMap(ORSet()).update(value, ORSet.add, A, 1),
+    ):
         with pytest.raises(ValueError, match="is not a string"):
             change()
 

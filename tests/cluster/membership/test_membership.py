@@ -80,13 +80,21 @@ def test_who_is_thought_dead_hears_it_with_the_first_answer():
         *(
             msgspec.msgpack.encode([5, ["peer", 0, 0, "@peer"], None, 0, "", [bad]])
             for bad in (
-                ["a b", 0, 0, "@a"], ["a\n", 0, 0, "@a"], ["", 0, 0, "@a"], ["\u00e9", 0, 0, "@a"], ["a", -1, 0, "@a"],
-                ["a" * (NAME_MAX + 1), 0, 0, "@a"], ["a", 0, 0, "@" * (ADDRESS_MAX + 1)], ["a", 0, 3, "@a"],
-                ["a", INCARNATION_MAX + 1, 0, "@a"], ["a", 0, 0], "a",
+                ["a b", 0, 0, "@a"],
+                ["a\n", 0, 0, "@a"],
+                ["", 0, 0, "@a"],
+                ["\u00e9", 0, 0, "@a"],
+                ["a", -1, 0, "@a"],
+                ["a" * (NAME_MAX + 1), 0, 0, "@a"],
+                ["a", 0, 0, "@" * (ADDRESS_MAX + 1)],
+                ["a", 0, 3, "@a"],
+                ["a", INCARNATION_MAX + 1, 0, "@a"],
+                ["a", 0, 0],
+                "a",
             )
         ),
     ],
-)  # fmt: skip
+)
 def test_what_is_no_message_is_refused_and_changes_nothing(payload):
     one = member()
     with pytest.raises(ProtocolError):

@@ -43,8 +43,15 @@ class Liar(Process):
         return []
 
     def sign(self, kind, view, sequence, digest, body=b""):
-        return Message(kind, view, sequence, digest, self.me,
-                       signer(self.me)(signed_bytes(kind, view, sequence, digest, self.me)), body)  # fmt: skip
+        return Message(
+            kind,
+            view,
+            sequence,
+            digest,
+            self.me,
+            signer(self.me)(signed_bytes(kind, view, sequence, digest, self.me)),
+            body,
+        )
 
     def with_body(self, message, body):
         return self.sign(message.kind, message.view, message.sequence, digest_of(body), body)
@@ -278,6 +285,14 @@ class Censor(Liar):
 
 
 KINDS = {
-    "silent": Liar, "censors": Censor, "picky": Picky, "replays": Replayer, "mutates": Mutant, "two-faced": TwoFaced,
-    "twins": Twin, "forgetful": Forgetful, "forges": Forger, "invents": Inventor,
-}  # fmt: skip
+    "silent": Liar,
+    "censors": Censor,
+    "picky": Picky,
+    "replays": Replayer,
+    "mutates": Mutant,
+    "two-faced": TwoFaced,
+    "twins": Twin,
+    "forgetful": Forgetful,
+    "forges": Forger,
+    "invents": Inventor,
+}

@@ -27,9 +27,15 @@ from mrcore.testing.world.clock import Clock
 MS = 1_000_000
 SECOND = 1000 * MS
 CONFIG = PbftConfig(
-    interval=4, batch_max=3, batches_max=3, timeout_ns=300 * MS, timeout_ns_max=3 * SECOND, status_ns=60 * MS,
-    status_ns_max=500 * MS, piece_bytes=100,
-)  # fmt: skip
+    interval=4,
+    batch_max=3,
+    batches_max=3,
+    timeout_ns=300 * MS,
+    timeout_ns_max=3 * SECOND,
+    status_ns=60 * MS,
+    status_ns_max=500 * MS,
+    piece_bytes=100,
+)
 
 
 class BrokenLawError(AssertionError):

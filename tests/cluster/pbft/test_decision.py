@@ -17,18 +17,21 @@ def voted(digest, view, at=1, *, is_prepared=True, stable=0, checkpoints=((0, NU
     return ViewChange(stable, checkpoints, vote if is_prepared else (), vote)
 
 
-@pytest.mark.parametrize(("changes", "digests"), [
-    ([NOTHING] * 3, ()),
-    ([voted(A, 0), voted(A, 0), NOTHING], (A,)),
-    ([voted(A, 0), voted(A, 0, is_prepared=False), NOTHING], (A,)),
-    ([voted(A, 0), NOTHING, NOTHING], None),  # nobody honest may have it, and it may be final: wait for the fourth
-    ([voted(A, 0), NOTHING, NOTHING, NOTHING], (NULL,)),
-    ([voted(A, 0), voted(A, 0), voted(B, 1)], None),  # B may be final, since view 1
-    ([voted(A, 0), voted(B, 1, is_prepared=False), voted(B, 1)], (B,)),
-    ([voted(A, 0, at=2), voted(A, 0, at=2), NOTHING], (NULL, A)),
-    ([voted(NULL, 3), voted(NULL, 3), NOTHING], (NULL,)),  # an empty place may be final, too
-    ([voted(A, 0, at=1 << 60), NOTHING, NOTHING], ()),  # a liar names what nobody can have
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("changes", "digests"),
+    [
+        ([NOTHING] * 3, ()),
+        ([voted(A, 0), voted(A, 0), NOTHING], (A,)),
+        ([voted(A, 0), voted(A, 0, is_prepared=False), NOTHING], (A,)),
+        ([voted(A, 0), NOTHING, NOTHING], None),  # nobody honest may have it, and it may be final: wait for the fourth
+        ([voted(A, 0), NOTHING, NOTHING, NOTHING], (NULL,)),
+        ([voted(A, 0), voted(A, 0), voted(B, 1)], None),  # B may be final, since view 1
+        ([voted(A, 0), voted(B, 1, is_prepared=False), voted(B, 1)], (B,)),
+        ([voted(A, 0, at=2), voted(A, 0, at=2), NOTHING], (NULL, A)),
+        ([voted(NULL, 3), voted(NULL, 3), NOTHING], (NULL,)),  # an empty place may be final, too
+        ([voted(A, 0, at=1 << 60), NOTHING, NOTHING], ()),  # a liar names what nobody can have
+    ],
+)
 def test_each_place_keeps_what_may_be_final_there(changes, digests):
     assert decide(changes, CONFIG) == (None if digests is None else Decision(0, NULL, digests))
 

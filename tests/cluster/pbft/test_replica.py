@@ -86,13 +86,16 @@ def test_a_batch_runs_after_three_steps():
     assert replica.request(ASKED, NOW_NS) == [reply], "it does not run again"
 
 
-@pytest.mark.parametrize("wrong", [
-    batch(NOW_NS + 2 * SECOND + 1),
-    batch(NOW_NS - 2 * SECOND - 1),
-    batch(NOW_NS, msgspec.structs.replace(ASKED, data=b"y")),
-    batch(NOW_NS, msgspec.structs.replace(ASKED, client="bob")),
-    batch(NOW_NS, *[ASKED] * (CONFIG.batch_max + 1)),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "wrong",
+    [
+        batch(NOW_NS + 2 * SECOND + 1),
+        batch(NOW_NS - 2 * SECOND - 1),
+        batch(NOW_NS, msgspec.structs.replace(ASKED, data=b"y")),
+        batch(NOW_NS, msgspec.structs.replace(ASKED, client="bob")),
+        batch(NOW_NS, *[ASKED] * (CONFIG.batch_max + 1)),
+    ],
+)
 def test_what_no_honest_primary_proposes_is_refused(wrong):
     replica, kept = replica_of(), Kept()
     assert accept(replica, kept, wrong) == []

@@ -52,14 +52,20 @@ def recover(world):
     """Ends all trouble, and sees that the group goes on soon."""
     heal(world)
     began_ns, wanted = world.clock.now_ns, {name: one.done + 2 for name, one in world.clients.items()}
-    await_all(world, RECOVERY_NS, "have no answer", lambda: [
-        name for name, count in wanted.items() if world.clients[name].done < count
-    ])  # fmt: skip
+    await_all(
+        world,
+        RECOVERY_NS,
+        "have no answer",
+        lambda: [name for name, count in wanted.items() if world.clients[name].done < count],
+    )
     world.counts["recovery_ms"] = (world.clock.now_ns - began_ns) // MS
     length, group = len(world.laws.log), world.leader().node.log.group
-    await_all(world, CATCH_UP_NS, "do not catch up", lambda: [
-        name for name in group.all if world.processes[name].applied < length
-    ])  # fmt: skip
+    await_all(
+        world,
+        CATCH_UP_NS,
+        "do not catch up",
+        lambda: [name for name in group.all if world.processes[name].applied < length],
+    )
 
 
 def await_all(world, time_ns, text, late):

@@ -69,9 +69,12 @@ class RaftWorld:
         self.entries_max = rng.choice([10, 60])  # final ones in a log; then it is cut
         self.length_max = self.entries_max + TAIL_MAX + 20
         self.config = RaftConfig(
-            election_ns=theme.election_ms * MS, lag_max=20,
-            batch_bytes=rng.choice(theme.batches), batches_max=3, chunk_bytes=40,
-        )  # fmt: skip
+            election_ns=theme.election_ms * MS,
+            lag_max=20,
+            batch_bytes=rng.choice(theme.batches),
+            batches_max=3,
+            chunk_bytes=40,
+        )
         self.sync_ns = rng.choice([MS, 20 * MS, theme.election_ms * MS // 2])
         self.loss = rng.choice([0, 0.02, 0.2])
         self.slow = rng.choice([0, 0.02, 0.1])  # the share of messages that may take longer than an election

@@ -28,8 +28,11 @@ def test_no_story_of_many_breaks_a_law(first, record_property):
     counts = [play(seed).counts for seed in range(first, first + 2500)]
     final, answers = (sum(one[what] for one in counts) for what in ("final", "answers"))
     slowest = max(one["recovery_ms"] for one in counts) * MS / SECOND
-    record_property("soak", f"2,500 seeds, {final:,} final entries, {answers:,} answers to clients; after the trouble "
-        f"all clients had answers in {slowest:.1f} s ({RECOVERY_NS // SECOND} s are allowed)")  # fmt: skip
+    record_property(
+        "soak",
+        f"2,500 seeds, {final:,} final entries, {answers:,} answers to clients; after the trouble "
+        f"all clients had answers in {slowest:.1f} s ({RECOVERY_NS // SECOND} s are allowed)",
+    )
 
 
 @each("theme", OUTSIDE)

@@ -92,9 +92,13 @@ def play(root, name, move, compression, followed, writer, count):
     stream = log.follow(followed, olddirs=(bytes(root / "far/away"),) if name == "olddir elsewhere" else ())
     try:
         for is_stopped, is_crash, rotations, ends_empty in [
-            (False, False, 1, False), (True, False, 3, False), (False, True, 2, True), (True, False, 2, False),
-            (False, False, 2, False), (True, False, 1, True),
-        ]:  # fmt: skip
+            (False, False, 1, False),
+            (True, False, 3, False),
+            (False, True, 2, True),
+            (True, False, 2, False),
+            (False, False, 2, False),
+            (True, False, 1, True),
+        ]:
             stream.run_on()
             stream.cut()
             for _ in range(rotations):
@@ -163,9 +167,13 @@ def texts(stream):
 
 
 SCHEMES = [
-    ["create"], ["copytruncate"], ["create", "compress"], ["copytruncate", "compress", "delaycompress"],
-    ["create", "compress", *NAMES["date"], *NAMES["olddir"]], ["nocreate", *NAMES["extension"]],
-]  # fmt: skip
+    ["create"],
+    ["copytruncate"],
+    ["create", "compress"],
+    ["copytruncate", "compress", "delaycompress"],
+    ["create", "compress", *NAMES["date"], *NAMES["olddir"]],
+    ["nocreate", *NAMES["extension"]],
+]
 EACH_WAY = list(itertools.product(FOLLOWED, SCHEMES))
 
 
@@ -284,9 +292,15 @@ def test_a_file_that_may_be_a_copy_or_new_rows_is_left_out_with_a_note(tmp_path,
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("followed", "move", "loss"), some(
-    itertools.product(FOLLOWED, ["create", "copytruncate"], ["rotated out", "moved far away", "one deleted"]), 0, 10, 20
-))  # fmt: skip
+@pytest.mark.parametrize(
+    ("followed", "move", "loss"),
+    some(
+        itertools.product(FOLLOWED, ["create", "copytruncate"], ["rotated out", "moved far away", "one deleted"]),
+        0,
+        10,
+        20,
+    ),
+)
 def test_rows_that_cannot_be_found_are_a_gap(tmp_path, followed, move, loss):
     directives = NAMES["olddir elsewhere"] if loss == "moved far away" else []
     log = Log(tmp_path, [move, *directives], kept=2 if loss == "rotated out" else 9)

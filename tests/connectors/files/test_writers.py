@@ -278,9 +278,9 @@ def test_more_rotated_logs_than_are_written_down_of_other_files(log, monkeypatch
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("followed", "is_crash", "has_births"), thinned(
-    [*FOLLOWED, "app*"], [False, True], [False, True]
-))  # fmt: skip
+@pytest.mark.parametrize(
+    ("followed", "is_crash", "has_births"), thinned([*FOLLOWED, "app*"], [False, True], [False, True])
+)
 def test_a_remount_with_another_device_number_repeats_nothing(log, monkeypatch, has_births, followed, is_crash):
     def mount(device):
         def status(file):

@@ -28,11 +28,19 @@ def shadowed(word):
 @pytest.mark.parametrize(
     "function",
     [
-        lambda w: w not in STOP, lambda w: w in ("the", "a"), lambda w: w not in {"the", "a"}, lambda w: w != "the",
-        lambda w: "the" == w, lambda w: w.lower().strip() not in STOP, lambda w, stop=STOP: w not in stop,  # noqa: SIM300
-        lambda w: w not in LISTS.stop, closure(["the"]), closure({"the": 1}), STOP.__contains__,
+        lambda w: w not in STOP,
+        lambda w: w in ("the", "a"),
+        lambda w: w not in {"the", "a"},
+        lambda w: w != "the",
+        lambda w: "the" == w,  # noqa: SIM300
+        lambda w: w.lower().strip() not in STOP,
+        lambda w, stop=STOP: w not in stop,
+        lambda w: w not in LISTS.stop,
+        closure(["the"]),
+        closure({"the": 1}),
+        STOP.__contains__,
     ],
-)  # fmt: skip
+)
 def test_str_against_bytes_is_reported_at_the_line_of_the_call(function):
     with pytest.warns(UserWarning, match="compares bytes with the str .*encoding='utf-8'") as found:
         WORDS.filter(function)
@@ -41,9 +49,10 @@ def test_str_against_bytes_is_reported_at_the_line_of_the_call(function):
 
 def test_keys_of_counts_and_lines_are_bytes_too():
     for elements, function in (
-        (WORDS.count(), lambda pair: pair[0] not in STOP), (WORDS.top(9), lambda pair: pair[0] != "a"),
+        (WORDS.count(), lambda pair: pair[0] not in STOP),
+        (WORDS.top(9), lambda pair: pair[0] != "a"),
         (mr.read_text("a.txt"), lambda line: line != ""),
-    ):  # fmt: skip
+    ):
         with pytest.warns(UserWarning, match="never equal"):
             elements.where(function)
 
@@ -52,12 +61,22 @@ def test_keys_of_counts_and_lines_are_bytes_too():
 @pytest.mark.parametrize(
     "function",
     [
-        lambda w: w.decode() not in STOP, lambda w: w.decode("utf-8").lower() != "the", lambda w: w not in BYTES,
-        lambda w: w not in MIXED, lambda w: str(w, "utf-8") not in STOP, decoded, shadowed, closure(set()),
-        lambda w: (w.decode() if w else w) in STOP, lambda w: w != b"a" and w != "a", lambda w: w[0] in STOP,
-        lambda w: any(w in STOP for w in ["a"]), lambda w: w not in STOP if isinstance(w, str) else True, bytes.isalpha,
+        lambda w: w.decode() not in STOP,
+        lambda w: w.decode("utf-8").lower() != "the",
+        lambda w: w not in BYTES,
+        lambda w: w not in MIXED,
+        lambda w: str(w, "utf-8") not in STOP,
+        decoded,
+        shadowed,
+        closure(set()),
+        lambda w: (w.decode() if w else w) in STOP,
+        lambda w: w != b"a" and w != "a",
+        lambda w: w[0] in STOP,
+        lambda w: any(w in STOP for w in ["a"]),
+        lambda w: w not in STOP if isinstance(w, str) else True,
+        bytes.isalpha,
     ],
-)  # fmt: skip
+)
 def test_other_filters_are_quiet(function):
     assert WORDS.filter(function) != WORDS
 

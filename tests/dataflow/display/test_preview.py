@@ -29,11 +29,22 @@ def folder(tmp_path, monkeypatch):
 
 def test_the_first_rows_of_files(folder):
     assert repr(mr.read_csv("x.csv").limit(2)).splitlines() == [
-        f"{PARENT}.limit(2)>", "k    t       v", "int  string  float", "0    <b>0\\n  0.0", "1    <b>1\\n  0.125"
-    ]  # fmt: skip
+        f"{PARENT}.limit(2)>",
+        "k    t       v",
+        "int  string  float",
+        "0    <b>0\\n  0.0",
+        "1    <b>1\\n  0.125",
+    ]
     (folder / "x.csv.gz").write_bytes(gzip.compress((folder / "x.csv").read_bytes()))
-    shown = [repr(rows).splitlines()[1:] for rows in (
-        mr.read_csv("x.csv"), mr.read_csv("x.csv.gz"), mr.read_parquet("parquet"), mr.read_csv(["x.csv", "x.csv.gz"]))]
+    shown = [
+        repr(rows).splitlines()[1:]
+        for rows in (
+            mr.read_csv("x.csv"),
+            mr.read_csv("x.csv.gz"),
+            mr.read_parquet("parquet"),
+            mr.read_csv(["x.csv", "x.csv.gz"]),
+        )
+    ]
     assert shown[0][-1] == "..." and len(shown[0]) == 2 + 5 + 1
     assert shown == shown[:1] * 4
 
@@ -47,14 +58,22 @@ def test_steps_of_ours_are_taken():
     some = mr.read_csv("x.csv").sample(0.2)
     assert preview.first_rows(some.plan, 99) == [
         row for row in preview.first_rows(mr.read_csv("x.csv").plan, 99) if row in preview.first_rows(some.plan, 99)
-    ]  # fmt: skip
+    ]
 
 
-@pytest.mark.parametrize("make", [
-    lambda rows: rows.group_by("t").agg(n=mr.count()), lambda rows: rows.sort_by("k"), lambda rows: rows.distinct(),
-    lambda rows: rows.filter(lambda row: 1 / 0), lambda rows: rows.map(len).named(n=int), lambda rows: rows.union(rows),
-    lambda rows: rows.join(rows, on="k"), lambda rows: rows.cache(),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "make",
+    [
+        lambda rows: rows.group_by("t").agg(n=mr.count()),
+        lambda rows: rows.sort_by("k"),
+        lambda rows: rows.distinct(),
+        lambda rows: rows.filter(lambda row: 1 / 0),
+        lambda rows: rows.map(len).named(n=int),
+        lambda rows: rows.union(rows),
+        lambda rows: rows.join(rows, on="k"),
+        lambda rows: rows.cache(),
+    ],
+)
 def test_what_needs_a_job_has_columns_alone(make):
     lines = repr(make(mr.read_csv("x.csv"))).splitlines()
     assert len(lines) == 4 and lines[-1] == "no job has run: take(5) gives the first rows"

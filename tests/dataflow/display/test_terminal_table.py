@@ -44,8 +44,10 @@ def test_no_line_is_too_wide_or_has_a_control_code():
 def test_text_is_cut_before_columns_are_left_out():
     cells = [["name", "n", "note"], ["日本語", "1234567890123456", "x" * 50], ["a", "1", ""]]
     assert fit_table(cells, 42, whole=[1]) == [
-        "name                   n  note", "日本語  1234567890123456  xxxxxxxxxxxxxxx…", "a                      1"
-    ]  # fmt: skip
+        "name                   n  note",
+        "日本語  1234567890123456  xxxxxxxxxxxxxxx…",
+        "a                      1",
+    ]
     assert fit_table(cells, 23, whole=[1]) == ["name", "日本語", "a", "and 2 more columns: n,…"]
 
 

@@ -69,8 +69,10 @@ def test_words_counts_and_indexes_by_document(documents):
 def test_ngrams_by_several_columns(documents):
     wanted = [
         (one["lang"], one["id"], " ".join(pair))
-        for one in DOCUMENTS for line in lines_of(one) for pair in itertools.pairwise(line)
-    ]  # fmt: skip
+        for one in DOCUMENTS
+        for line in lines_of(one)
+        for pair in itertools.pairwise(line)
+    ]
     assert values(documents.ngrams(2, column="text", by=["lang", "id"], **HOW)) == wanted
     assert values(documents.words("text", by=("lang", "id"), **HOW).ngrams(2)) == wanted
 

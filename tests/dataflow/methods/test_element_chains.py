@@ -34,7 +34,8 @@ STEPS = {  # on a dataset, and on a list
     "map_values": (lambda d: d.map_values(lambda v: v % 3), lambda xs: [(k, v % 3) for k, v in xs]),
     "sum": (lambda d: d.reduce_by_key(mr.Sum()), lambda xs: [(k, sum(vs)) for k, vs in groups_of(xs)]),
     "partition": (
-        lambda d: d.reduce_by_key(mr.Max()).partition_by(3), lambda xs: [(k, max(vs)) for k, vs in groups_of(xs)]
+        lambda d: d.reduce_by_key(mr.Max()).partition_by(3),
+        lambda xs: [(k, max(vs)) for k, vs in groups_of(xs)],
     ),
     "index": (lambda d: d.keys().with_index(), lambda xs: list(enumerate(map(first, xs)))),
     "union": (lambda d: d.union(d.bottom(3)), lambda xs: xs + sorted(xs)[:3]),
@@ -56,7 +57,7 @@ STEPS = {  # on a dataset, and on a list
         lambda d: as_pairs(as_rows(d).sort(key=lambda row: -row["k"]).group_by("k").agg(v=mr.last("v"))),
         lambda xs: [(k, vs[-1]) for k, vs in groups_of(xs)],
     ),
-}  # fmt: skip
+}
 
 
 @pytest.mark.slow
@@ -71,9 +72,10 @@ def test_a_chain_gives_what_it_gives_on_a_list(seed, monkeypatch, tmp_path):
         pairs = STEPS[name][0](pairs)
         expected = STEPS[name][1](expected)
     ends = [
-        pairs.collect(run=False), pairs.reduce(operator.add, run=False),
+        pairs.collect(run=False),
+        pairs.reduce(operator.add, run=False),
         pairs.sort(key=second).write_tsv(tmp_path / "out", reducers=3, run=False),
-    ]  # fmt: skip
+    ]
     collected, reduced, written = mr.run(ends, executor=mr.Local(2) if seed % 4 == 0 else mr.Inline())
     assert collected.elements == expected, names
     assert reduced.elements == [sum(expected, ())] * bool(expected), names

@@ -63,10 +63,17 @@ def joined(left, right, how):
 # ---- sorts
 
 
-@pytest.mark.parametrize("elements", [
-    [], [3, 1.5, -2, True, 10**30, 1, 1.0], ["b", "", "é", "a\0", "a", "\U0001f600", "\uffff"], [b"b", b"\xff", b""],
-    [(2, "a"), (1, "b", 0), (1, "b"), ()], [[2], [1, 5], [1]],
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "elements",
+    [
+        [],
+        [3, 1.5, -2, True, 10**30, 1, 1.0],
+        ["b", "", "é", "a\0", "a", "\U0001f600", "\uffff"],
+        [b"b", b"\xff", b""],
+        [(2, "a"), (1, "b", 0), (1, "b"), ()],
+        [[2], [1, 5], [1]],
+    ],
+)
 def test_sort_without_a_key_is_sorted(elements):
     for reverse in False, True:
         got = mr.from_items(elements).sort(reverse=reverse).collect(HERE)
@@ -106,10 +113,14 @@ def test_ties_and_folds_follow_the_order_of_collect_also_behind_a_shuffle(chain,
     pairs = eval(chain)
     expected = pairs.collect(HERE)
     assert pairs.sort(key=second, reverse=True).collect(HERE) == sorted(expected, key=second, reverse=True)
-    results = mr.run([
-        pairs.top(9, key=second).collect(run=False), pairs.reduce(operator.add, run=False),
-        pairs.with_index().collect(run=False),
-    ], executor=HERE)  # fmt: skip
+    results = mr.run(
+        [
+            pairs.top(9, key=second).collect(run=False),
+            pairs.reduce(operator.add, run=False),
+            pairs.with_index().collect(run=False),
+        ],
+        executor=HERE,
+    )
     assert results[0].elements == heapq.nlargest(9, expected, key=second)
     assert results[1].elements == [functools.reduce(operator.add, expected)]
     assert results[2].elements == list(enumerate(expected))
@@ -258,11 +269,18 @@ def test_statistics_of_elements_are_values():
     numbers = [3, 1.5, 8, -2]
     items = mr.from_items(numbers)
     for call, expected in {
-        "sum(": sum(numbers), "mean(": statistics.mean(numbers), "median(": statistics.median(numbers),
-        "min(": -2, "max(": 8, "min(abs,": 1.5, "max(key=lambda x: x % 2 == 0,": 8,
-        "var(0,": statistics.pvariance(numbers), "std(ddof=0,": statistics.pstdev(numbers),
-        "var(1,": statistics.variance(numbers), "std(ddof=1,": statistics.stdev(numbers),
-    }.items():  # fmt: skip
+        "sum(": sum(numbers),
+        "mean(": statistics.mean(numbers),
+        "median(": statistics.median(numbers),
+        "min(": -2,
+        "max(": 8,
+        "min(abs,": 1.5,
+        "max(key=lambda x: x % 2 == 0,": 8,
+        "var(0,": statistics.pvariance(numbers),
+        "std(ddof=0,": statistics.pstdev(numbers),
+        "var(1,": statistics.variance(numbers),
+        "std(ddof=1,": statistics.stdev(numbers),
+    }.items():
         assert eval(f"items.{call} executor=HERE)", {"items": items, "HERE": HERE}) == expected, call
 
 
@@ -292,37 +310,49 @@ def test_a_fold_shuffles_one_value_for_each_task():
 # ---- errors and plans
 
 
-@pytest.mark.parametrize(("call", "said"), [
-    ("items.keys().collect(HERE)", "keys() needs (key, value) pairs, got str 'ab'"),
-    ("items.values().collect(HERE)", "values() needs (key, value) pairs, got str 'ab'"),
-    ("items.map_values(len).collect(HERE)", "map_values() needs (key, value) pairs"),
-    ("items.join(items).collect(HERE)", "join() needs (key, value) pairs"),
-    ("items.key_by(len).flat_map_values(str).collect(HERE)", "flat_map_values() returned str"),
-    ("items.sort(key=set).collect(HERE)", "a key of type set"),
-    ("items.sort(key=lambda x: float('nan')).collect(HERE)", "NaN"),
-    ("words.keys()", "keys() needs (key, value) pairs, got str: call key_by()"),
-    ("rows.values()", "values() needs (key, value) pairs, got rows"),
-    ("rows.cogroup(items)", "cogroup() needs (key, value) pairs, got rows"),
-    ("items.join(rows)", "join() needs (key, value) pairs, got rows"),
-    ("rows.join(rows)", "join() needs a key: pass on="),
-    ("items.join(items, maintain_order='left')", "join() of pairs takes no maintain_order="),
-    ("items.sort(key='a')", "the key of sort() must be a function, got 'a'"),
-    ("items.sort(key=len, unique=True)", "sort(key=f) takes only reverse="),
-    ("items.sort_by(len, False)", "sort_by() takes one function"),
-    ("items.sort(len, descending=[True, False])", "one direction"),
-    ("items.reduce(3)", "reduce() needs a function, got 3"),
-    ("items.std()", "write std(ddof=0)"),
-    ("rows.bottom(1)", "bottom_k(1, by='column')"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("call", "said"),
+    [
+        ("items.keys().collect(HERE)", "keys() needs (key, value) pairs, got str 'ab'"),
+        ("items.values().collect(HERE)", "values() needs (key, value) pairs, got str 'ab'"),
+        ("items.map_values(len).collect(HERE)", "map_values() needs (key, value) pairs"),
+        ("items.join(items).collect(HERE)", "join() needs (key, value) pairs"),
+        ("items.key_by(len).flat_map_values(str).collect(HERE)", "flat_map_values() returned str"),
+        ("items.sort(key=set).collect(HERE)", "a key of type set"),
+        ("items.sort(key=lambda x: float('nan')).collect(HERE)", "NaN"),
+        ("words.keys()", "keys() needs (key, value) pairs, got str: call key_by()"),
+        ("rows.values()", "values() needs (key, value) pairs, got rows"),
+        ("rows.cogroup(items)", "cogroup() needs (key, value) pairs, got rows"),
+        ("items.join(rows)", "join() needs (key, value) pairs, got rows"),
+        ("rows.join(rows)", "join() needs a key: pass on="),
+        ("items.join(items, maintain_order='left')", "join() of pairs takes no maintain_order="),
+        ("items.sort(key='a')", "the key of sort() must be a function, got 'a'"),
+        ("items.sort(key=len, unique=True)", "sort(key=f) takes only reverse="),
+        ("items.sort_by(len, False)", "sort_by() takes one function"),
+        ("items.sort(len, descending=[True, False])", "one direction"),
+        ("items.reduce(3)", "reduce() needs a function, got 3"),
+        ("items.std()", "write std(ddof=0)"),
+        ("rows.bottom(1)", "bottom_k(1, by='column')"),
+    ],
+)
 def test_a_wrong_use_is_named(call, said, words, rows):
     with pytest.raises(mr.MrcoreError, match=re.escape(said)):
         eval(call, {"items": mr.from_items(["ab"]), "words": words, "rows": rows, "HERE": HERE})
 
 
-@pytest.mark.parametrize("call", [
-    "top(1, key=len)", "bottom(1)", "reduce(max)", "max(key=len)", "sum()", "cogroup(pairs)", "join(pairs)",
-    "with_index()",
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "call",
+    [
+        "top(1, key=len)",
+        "bottom(1)",
+        "reduce(max)",
+        "max(key=len)",
+        "sum()",
+        "cogroup(pairs)",
+        "join(pairs)",
+        "with_index()",
+    ],
+)
 def test_a_stream_is_refused_by_the_name_of_the_method(call, tmp_path):
     pairs = mr.read_text(tmp_path, follow=True).key_by(len)
     with pytest.raises(mr.UsageError, match=rf"^{call.partition('(')[0]}\(\) needs all elements, which a stream never"):
@@ -333,9 +363,14 @@ def test_explain_shows_the_calls_and_the_shuffles(words):
     counts = words.count()
     text = counts.join(counts.map_values(str), how="left").keys().top(3, key=len).explain(HERE)
     for shown in (
-        "sort(key=len, reverse=True)", "join(how='left')", "map_values(str)", "keys()", "sort-merge join (left)",
-        "sort key(len, descending, first 3 in each task)", "by key range ▸ sort [python]",
-    ):  # fmt: skip
+        "sort(key=len, reverse=True)",
+        "join(how='left')",
+        "map_values(str)",
+        "keys()",
+        "sort-merge join (left)",
+        "sort key(len, descending, first 3 in each task)",
+        "by key range ▸ sort [python]",
+    ):
         assert shown in text
     assert "└ reduce(max)\n" in words.reduce(max, run=False).explain(HERE)
 

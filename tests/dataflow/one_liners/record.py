@@ -64,9 +64,10 @@ def main():
     stored = json.loads(ANSWERS.read_text())
     differences = [
         f"{code}: {answer}, but recorded {stored[library].get(code)}"
-        for library, results in recorded.items() for code, answer in results.items()
+        for library, results in recorded.items()
+        for code, answer in results.items()
         if stored[library].get(code) != answer
-    ]  # fmt: skip
+    ]
     print("\n".join(differences) or f"{sum(map(len, recorded.values()))} answers are as recorded")
     return 1 if differences else 0
 

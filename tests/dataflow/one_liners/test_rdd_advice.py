@@ -46,11 +46,22 @@ def dataset_of(kind, name):
 def follow(message, name, dataset, **more):
     """Runs each piece of code in an error, and returns the results."""
     names = {
-        "mr": mr, "operator": operator, "itertools": itertools, "zlib": zlib, "dataset": dataset, "other": dataset,
+        "mr": mr,
+        "operator": operator,
+        "itertools": itertools,
+        "zlib": zlib,
+        "dataset": dataset,
+        "other": dataset,
         "f": next((f for methods, f in FUNCTIONS.items() if name in methods.split()), lambda x: len(repr(x))),
-        "g": lambda x: len(repr(x)), "n": 2, "key": 0, "zero": 0, "add": lambda n, x: n + 1, "merge": operator.add,
-        "create": lambda x: 1, "fractions": dict.fromkeys(["a", "b", "1", "2", *range(99)], 0.5),
-    }  # fmt: skip
+        "g": lambda x: len(repr(x)),
+        "n": 2,
+        "key": 0,
+        "zero": 0,
+        "add": lambda n, x: n + 1,
+        "merge": operator.add,
+        "create": lambda x: 1,
+        "fractions": dict.fromkeys(["a", "b", "1", "2", *range(99)], 0.5),
+    }
     results = []
     for clause in message.split("; "):
         if code := clause.partition("write ")[2]:
@@ -105,19 +116,35 @@ def test_advice_for_contexts_and_functions_runs(name):
     follow(message, name, dataset_of("elements", name), **{} if name == "to_textfiles" else {"path": "book.txt"})
 
 
-@pytest.mark.parametrize(("call", "name"), [
-    ("numbers.sample(False, 0.5)", "sample"), ("numbers.sample(False, 0.5, 42)", "sample"),
-    ("numbers.sample(withReplacement=False, fraction=0.5)", "sample"), ("numbers.group_by(abs)", "groupBy"),
-    ("numbers.distinct(4)", "distinct"), ("numbers.distinct(key=abs)", "distinct"),
-    ("numbers.distinct(abs)", "distinct"),
-    ("numbers.join([1], abs)", "join"), ("numbers.join([1], on_self=abs)", "join"), ("pairs.join(pairs, 4)", "join"),
-    ("pairs.reduce_by_key(max, 4)", "reduce"), ("pairs.group_by_key(numPartitions=4)", "group"),
-    ("numbers.reduce(max, 0)", "reduce"), ("numbers.reduce(max, initial=0)", "reduce"),
-    ("numbers.top(2, reverse=True)", "top"), ("numbers.sort(keyfunc=abs)", "sort"), ("numbers.map(pow, 2)", "reduce"),
-    ("pairs.partition_by(2, partitionFunc=hash)", "partition"), ("words.pipe('cat')", "pipe"),
-    ("mr.read_text('book.txt', linedelimiter='|')", ""), ("mr.read_text('book.txt', include_path=True)", ""),
-    ("mr.read_text('book.txt', wholetext=True)", ""), ("mr.from_items([1], 4)", ""), ("numbers.stats()", ""),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("call", "name"),
+    [
+        ("numbers.sample(False, 0.5)", "sample"),
+        ("numbers.sample(False, 0.5, 42)", "sample"),
+        ("numbers.sample(withReplacement=False, fraction=0.5)", "sample"),
+        ("numbers.group_by(abs)", "groupBy"),
+        ("numbers.distinct(4)", "distinct"),
+        ("numbers.distinct(key=abs)", "distinct"),
+        ("numbers.distinct(abs)", "distinct"),
+        ("numbers.join([1], abs)", "join"),
+        ("numbers.join([1], on_self=abs)", "join"),
+        ("pairs.join(pairs, 4)", "join"),
+        ("pairs.reduce_by_key(max, 4)", "reduce"),
+        ("pairs.group_by_key(numPartitions=4)", "group"),
+        ("numbers.reduce(max, 0)", "reduce"),
+        ("numbers.reduce(max, initial=0)", "reduce"),
+        ("numbers.top(2, reverse=True)", "top"),
+        ("numbers.sort(keyfunc=abs)", "sort"),
+        ("numbers.map(pow, 2)", "reduce"),
+        ("pairs.partition_by(2, partitionFunc=hash)", "partition"),
+        ("words.pipe('cat')", "pipe"),
+        ("mr.read_text('book.txt', linedelimiter='|')", ""),
+        ("mr.read_text('book.txt', include_path=True)", ""),
+        ("mr.read_text('book.txt', wholetext=True)", ""),
+        ("mr.from_items([1], 4)", ""),
+        ("numbers.stats()", ""),
+    ],
+)
 def test_advice_for_arguments_runs(call, name):
     datasets = {"numbers": mr.from_items([2, 1]), "pairs": mr.from_items([("a", 1)]), "words": mr.from_items(["a"])}
     message = error_of(lambda: eval(call, {"mr": mr, **datasets}))

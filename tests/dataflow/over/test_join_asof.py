@@ -16,20 +16,22 @@ START = datetime.datetime(2026, 3, 1)
 
 def side(rng, rows):
     seconds = rng.choices([*range(0, 400, 4), None], k=rows)
-    return polars.DataFrame({
-        "id": range(rows),
-        "n": seconds,
-        "k": rng.choices([1, 2, None], k=rows),
-        "name": rng.choices(["a", "a longer name"], k=rows),
-        "list": rng.choices([[1], [], None], k=rows),
-    }).with_columns(
+    return polars.DataFrame(
+        {
+            "id": range(rows),
+            "n": seconds,
+            "k": rng.choices([1, 2, None], k=rows),
+            "name": rng.choices(["a", "a longer name"], k=rows),
+            "list": rng.choices([[1], [], None], k=rows),
+        }
+    ).with_columns(
         x=polars.col("n") / 4,
         at=START + polars.duration(seconds="n"),
         day=(START + polars.duration(days="n")).dt.date(),
         price=(polars.col("n") / 4).cast(polars.Decimal(9, 2)),
         text=polars.col("n").cast(str),
         wide=polars.col("k").cast(polars.Decimal(38, 20)),
-    )  # fmt: skip
+    )
 
 
 @pytest.fixture(scope="module")

@@ -175,9 +175,11 @@ def test_python_values_may_have_several_uses():
     clocks = [datetime.time(hour) for hour in (3, 1, 3, 2)]
     frame = polars.DataFrame({"amount": amounts, "clock": clocks}, {"amount": polars.Decimal(38, 1), "clock": None})
     rows = mr.from_arrow(frame.to_arrow()).select(
-        "clock", latest=col("clock").cum_max(), total=col("amount").cum_sum().over("clock"),
+        "clock",
+        latest=col("clock").cum_max(),
+        total=col("amount").cum_sum().over("clock"),
         before=col("clock").shift().over("amount"),
-    )  # fmt: skip
+    )
     assert [tuple(row.values()) for row in rows.collect(HERE)] == [
         (clocks[0], clocks[0], amounts[0], None),
         (clocks[1], clocks[0], amounts[1], None),

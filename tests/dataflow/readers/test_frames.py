@@ -32,18 +32,29 @@ def tmp(tmp_path, monkeypatch):
 def generated(rows=500):
     chance = random.Random(38)
     choices = {
-        "int": [0, -(2**63), 2**63 - 1], "float": [0.5, -0.0, math.inf], "text": ["", "é", "日本" * 9, "a\n,b"],
-        "bool": [True, False], "bytes": [b"", b"\xff\0"], "day": [dt.date(1, 1, 1), dt.date(2026, 2, 28)],
-        "time": [dt.datetime(1969, 12, 31, 23, 59, 59, 999_999)], "money": [Decimal("1.50"), Decimal("-0.01")],
-        "list": [[], ["a", None, "longer than a view holds"]], "struct": [{"a": 1, "b": "é"}, {"a": None, "b": ""}],
-    }  # fmt: skip
+        "int": [0, -(2**63), 2**63 - 1],
+        "float": [0.5, -0.0, math.inf],
+        "text": ["", "é", "日本" * 9, "a\n,b"],
+        "bool": [True, False],
+        "bytes": [b"", b"\xff\0"],
+        "day": [dt.date(1, 1, 1), dt.date(2026, 2, 28)],
+        "time": [dt.datetime(1969, 12, 31, 23, 59, 59, 999_999)],
+        "money": [Decimal("1.50"), Decimal("-0.01")],
+        "list": [[], ["a", None, "longer than a view holds"]],
+        "struct": [{"a": 1, "b": "é"}, {"a": None, "b": ""}],
+    }
     return pa.table({name: [chance.choice([*some, None]) for _ in range(rows)] for name, some in choices.items()})
 
 
-@pytest.mark.parametrize("form", [
-    lambda table: table, lambda table: table.to_batches()[0], lambda table: table.to_batches(7),
-    lambda table: table.to_reader(3),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "form",
+    [
+        lambda table: table,
+        lambda table: table.to_batches()[0],
+        lambda table: table.to_batches(7),
+        lambda table: table.to_reader(3),
+    ],
+)
 def test_arrow_data_comes_back_as_it_was(form):
     table = generated()
     rows = mr.from_arrow(form(table))
@@ -105,18 +116,21 @@ def test_dicts_may_lack_keys_and_mix_ints_with_floats():
     assert mr.DataFrame(expected).collect(INLINE) == mr.DataFrame({"a": (1, 2.5), "b": [None, "x"]}).collect(INLINE)
 
 
-@pytest.mark.parametrize(("call", "message"), [
-    (lambda: mr.from_dict({"a": [1, "x"]}), "the values of column 'a' have no common type"),
-    (lambda: mr.from_dict({"a": [dt.date(2026, 1, 1), dt.datetime(2026, 1, 1, 5)]}), "some are datetime"),
-    (lambda: mr.from_dict({"a": [2**70]}), "the values of column 'a' have no common type"),
-    (lambda: mr.from_dict({"a": [1], "b": [1, 2]}), "'a' has 1, 'b' has 2"),
-    (lambda: mr.from_dict({1: [1], "1": [2]}), "two columns are called '1'"),
-    (lambda: mr.from_dict([1]), "needs columns by name"),
-    (lambda: mr.DataFrame([(1, 2)]), "needs a dict for each row"),
-    (lambda: mr.DataFrame([[1]], columns=["a"]), "name the columns with the keys of a dict"),
-    (lambda: mr.from_pandas("a.csv"), r"got str: .* mr.read_files\(\) a path"),
-    (lambda: mr.from_arrow(pa.chunked_array([[1]])), "needs a data frame or an Arrow table"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("call", "message"),
+    [
+        (lambda: mr.from_dict({"a": [1, "x"]}), "the values of column 'a' have no common type"),
+        (lambda: mr.from_dict({"a": [dt.date(2026, 1, 1), dt.datetime(2026, 1, 1, 5)]}), "some are datetime"),
+        (lambda: mr.from_dict({"a": [2**70]}), "the values of column 'a' have no common type"),
+        (lambda: mr.from_dict({"a": [1], "b": [1, 2]}), "'a' has 1, 'b' has 2"),
+        (lambda: mr.from_dict({1: [1], "1": [2]}), "two columns are called '1'"),
+        (lambda: mr.from_dict([1]), "needs columns by name"),
+        (lambda: mr.DataFrame([(1, 2)]), "needs a dict for each row"),
+        (lambda: mr.DataFrame([[1]], columns=["a"]), "name the columns with the keys of a dict"),
+        (lambda: mr.from_pandas("a.csv"), r"got str: .* mr.read_files\(\) a path"),
+        (lambda: mr.from_arrow(pa.chunked_array([[1]])), "needs a data frame or an Arrow table"),
+    ],
+)
 def test_wrong_data_is_explained(call, message):
     with pytest.raises(mr.UsageError, match=message):
         call()
@@ -125,9 +139,12 @@ def test_wrong_data_is_explained(call, message):
 def test_polars_frames():
     pl = pytest.importorskip("polars")
     frame = pl.from_arrow(generated()).with_columns(
-        kind=pl.col("text").cast(pl.Categorical), kinds=pl.col("list").cast(pl.List(pl.Categorical)),
-        level=pl.lit("low", pl.Enum(["low", "high"])), nan=pl.lit(math.nan).is_nan(), nothing=None,
-    )  # fmt: skip
+        kind=pl.col("text").cast(pl.Categorical),
+        kinds=pl.col("list").cast(pl.List(pl.Categorical)),
+        level=pl.lit("low", pl.Enum(["low", "high"])),
+        nan=pl.lit(math.nan).is_nan(),
+        nothing=None,
+    )
     assert mr.from_polars(frame).collect(INLINE) == mr.from_polars(frame.lazy()).collect(INLINE) == frame.to_dicts()
     assert mr.from_polars(frame["int"]).to_polars(INLINE).equals(frame.select("int"))
     assert math.isnan(mr.from_polars(pl.DataFrame({"a": [math.nan]})).collect(INLINE)[0]["a"])
@@ -138,11 +155,18 @@ def test_polars_frames():
 @pytest.mark.parametrize("nan_to_null", [True, False])
 def test_pandas_frames_are_read_as_polars_reads_them(nan_to_null):
     pd, pl = pytest.importorskip("pandas"), pytest.importorskip("polars")
-    frame = pd.DataFrame({
-        "float": [1.5, math.nan, None], "int": pd.array([1, None, 3], "Int8"), "text": ["é", None, ""], 7: [1, 2, 3],
-        "kind": pd.Categorical(["b", None, "a"]), "flag": pd.array([True, None, False]), "list": [[1], None, []],
-        "time": pd.to_datetime(["2026-01-01 12:00", None, "1960-01-01 00:00"]),
-    })  # fmt: skip
+    frame = pd.DataFrame(
+        {
+            "float": [1.5, math.nan, None],
+            "int": pd.array([1, None, 3], "Int8"),
+            "text": ["é", None, ""],
+            7: [1, 2, 3],
+            "kind": pd.Categorical(["b", None, "a"]),
+            "flag": pd.array([True, None, False]),
+            "list": [[1], None, []],
+            "time": pd.to_datetime(["2026-01-01 12:00", None, "1960-01-01 00:00"]),
+        }
+    )
     found = mr.from_pandas(frame, nan_to_null=nan_to_null).collect(INLINE)
     assert repr(found) == repr(pl.from_pandas(frame, nan_to_null=nan_to_null).to_dicts())
 

@@ -21,14 +21,27 @@ def folder(tmp_path, monkeypatch):
     return tmp_path
 
 
-@pytest.mark.parametrize("arguments", [
-    {"columns": ["name", "id"]}, {"columns": [3, 0], "n_rows": 2}, {"has_header": False}, {"skip_rows": 1, "n_rows": 0},
-    {"has_header": False, "skip_rows": 1, "try_parse_dates": True}, {"try_parse_dates": True}, {"null_values": "NA"},
-    {"new_columns": list("abcd")}, {"new_columns": list("abcd"), "has_header": False}, {"infer_schema": False},
-    {"infer_schema_length": 0}, {"row_index_name": "n", "row_index_offset": 3, "columns": ["id"]},
-    {"schema_overrides": {"id": float}, "ignore_errors": False, "low_memory": True}, {"comment_prefix": "2"},
-    {"encoding": "utf8-lossy"},
-], ids=str)  # fmt: skip
+@pytest.mark.parametrize(
+    "arguments",
+    [
+        {"columns": ["name", "id"]},
+        {"columns": [3, 0], "n_rows": 2},
+        {"has_header": False},
+        {"skip_rows": 1, "n_rows": 0},
+        {"has_header": False, "skip_rows": 1, "try_parse_dates": True},
+        {"try_parse_dates": True},
+        {"null_values": "NA"},
+        {"new_columns": list("abcd")},
+        {"new_columns": list("abcd"), "has_header": False},
+        {"infer_schema": False},
+        {"infer_schema_length": 0},
+        {"row_index_name": "n", "row_index_offset": 3, "columns": ["id"]},
+        {"schema_overrides": {"id": float}, "ignore_errors": False, "low_memory": True},
+        {"comment_prefix": "2"},
+        {"encoding": "utf8-lossy"},
+    ],
+    ids=str,
+)
 def test_csv_equals_polars(arguments):
     pl = pytest.importorskip("polars")
     expected = pl.read_csv("a.csv", **DIALECT, **arguments).to_dicts()
@@ -77,17 +90,29 @@ def test_text_comes_from_an_open_file():
         mr.read_text(closed)
 
 
-@pytest.mark.parametrize(("read", "arguments", "remedy"), [
-    (mr.read_csv, {"sep": ";"}, "write delimiter="), (mr.read_csv, {"header": 0}, "write header=True, or"),
-    (mr.read_csv, {"names": ["a"]}, r"write header=\["), (mr.read_csv, {"usecols": ["id"]}, r"call \.select"),
-    (mr.read_csv, {"nrows": 1}, r"call \.head"), (mr.read_csv, {"dtype": str}, "write types="),
-    (mr.read_csv, {"ignore_errors": True}, "skip_bad="), (mr.read_csv, {"inferSchema": True}, "remove it"),
-    (mr.read_csv, {"separator": ";", "delimiter": ";"}, "got both"), (mr.read_csv, {"delimter": ";"}, "delimiter"),
-    (mr.read_csv, {"null_values": {"id": "NA"}}, "write nulls="), (mr.read_csv, {"columns": [9]}, "indices below 4"),
-    (mr.read_csv, {"schema_overrides": [int]}, "by column"), (mr.read_csv, {"header": 1.5}, "lists of str"),
-    (mr.read_parquet, {"types": {"id": int}}, "cast afterwards"), (mr.read_jsonl, {"lines": True}, "remove it"),
-    (mr.read_files, {"delimiter": ";"}, r"call read_csv\(\)"), (mr.read_text, {"minPartitions": 2}, "remove it"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("read", "arguments", "remedy"),
+    [
+        (mr.read_csv, {"sep": ";"}, "write delimiter="),
+        (mr.read_csv, {"header": 0}, "write header=True, or"),
+        (mr.read_csv, {"names": ["a"]}, r"write header=\["),
+        (mr.read_csv, {"usecols": ["id"]}, r"call \.select"),
+        (mr.read_csv, {"nrows": 1}, r"call \.head"),
+        (mr.read_csv, {"dtype": str}, "write types="),
+        (mr.read_csv, {"ignore_errors": True}, "skip_bad="),
+        (mr.read_csv, {"inferSchema": True}, "remove it"),
+        (mr.read_csv, {"separator": ";", "delimiter": ";"}, "got both"),
+        (mr.read_csv, {"delimter": ";"}, "delimiter"),
+        (mr.read_csv, {"null_values": {"id": "NA"}}, "write nulls="),
+        (mr.read_csv, {"columns": [9]}, "indices below 4"),
+        (mr.read_csv, {"schema_overrides": [int]}, "by column"),
+        (mr.read_csv, {"header": 1.5}, "lists of str"),
+        (mr.read_parquet, {"types": {"id": int}}, "cast afterwards"),
+        (mr.read_jsonl, {"lines": True}, "remove it"),
+        (mr.read_files, {"delimiter": ";"}, r"call read_csv\(\)"),
+        (mr.read_text, {"minPartitions": 2}, "remove it"),
+    ],
+)
 def test_other_arguments_say_what_to_write(read, arguments, remedy):
     with pytest.raises(mr.UsageError, match=remedy):
         read("a.csv", **arguments)

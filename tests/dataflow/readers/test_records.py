@@ -73,11 +73,15 @@ def test_a_record_that_is_no_text_is_located(tmp_path):
     assert mr.read_text(tmp_path / "a", errors="replace", delimiter=";").collect(HERE) == ["one", "t\ufffdo", "three"]
 
 
-@pytest.mark.parametrize(("arguments", "said"), [
-    ({"delimiter": ""}, "1 to 1,024 bytes"), ({"delimiter": None}, "delimiter=None"),
-    ({"delimiter": ";", "follow": True}, "remove follow=True"),
-    ({"delimiter": "¶", "encoding": "ascii"}, "pass it as bytes"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("arguments", "said"),
+    [
+        ({"delimiter": ""}, "1 to 1,024 bytes"),
+        ({"delimiter": None}, "delimiter=None"),
+        ({"delimiter": ";", "follow": True}, "remove follow=True"),
+        ({"delimiter": "¶", "encoding": "ascii"}, "pass it as bytes"),
+    ],
+)
 def test_a_wrong_delimiter_is_refused(arguments, said, tmp_path):
     with pytest.raises(mr.UsageError, match=re.escape(said)):
         mr.read_text(tmp_path, **arguments)

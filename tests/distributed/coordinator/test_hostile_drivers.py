@@ -165,18 +165,21 @@ def is_well(cluster):
 
 
 @pytest.mark.sampled(4)
-@pytest.mark.parametrize("message", [
-    wire.SubmitStep("j1-p0", b"\xc1"),
-    wire.SubmitStep("j1-p0", submission([("../../" + "a" * 64, 5)])),
-    wire.SubmitStep("j1-p0", submission([("a" * 64, -5)])),
-    wire.SubmitStep("j2-p0", submission([])),
-    wire.EndStep("j2-p0"),
-    ["want_output", ["j1-p0", 0, -1, 0]],
-    ["output_published", ["j1-../../x", 0, 0, 0]],
-    wire.OpenJob("j1", ""),
-    ["no_such_message", 1],
-    7,
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "message",
+    [
+        wire.SubmitStep("j1-p0", b"\xc1"),
+        wire.SubmitStep("j1-p0", submission([("../../" + "a" * 64, 5)])),
+        wire.SubmitStep("j1-p0", submission([("a" * 64, -5)])),
+        wire.SubmitStep("j2-p0", submission([])),
+        wire.EndStep("j2-p0"),
+        ["want_output", ["j1-p0", 0, -1, 0]],
+        ["output_published", ["j1-../../x", 0, 0, 0]],
+        wire.OpenJob("j1", ""),
+        ["no_such_message", 1],
+        7,
+    ],
+)
 def test_a_message_out_of_bounds_ends_the_connection(cluster, tmp_path, message):
     driver = Driver(cluster)
     before = sorted(tmp_path.rglob("*"))

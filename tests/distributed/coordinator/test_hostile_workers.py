@@ -88,11 +88,16 @@ def test_a_worker_that_does_not_wait_is_checked_once_and_not_heard_without_an_en
     session, scheduler = SimpleNamespace(worker="w", open=True), SimpleNamespace(is_torn=False)
     coordinator = SimpleNamespace(
         admit=lambda *_: session, scheduler=scheduler, close=lambda *_, **how: closed.append(how)
-    )  # fmt: skip
+    )
     server = SimpleNamespace(
-        coordinator=coordinator, ports=SimpleNamespace(check=lambda *what: checks.append(what)),
-        note=notes.append, ends={}, clock=ProcessClock(), time=time, public_host="",
-    )  # fmt: skip
+        coordinator=coordinator,
+        ports=SimpleNamespace(check=lambda *what: checks.append(what)),
+        note=notes.append,
+        ends={},
+        clock=ProcessClock(),
+        time=time,
+        public_host="",
+    )
     end = WorkerEnd(server, Known(None, None, b""))
     data = FRAMES.encode(wire.FROM_WORKER.encode(register("host:1"))) * 20_000
     while not closed:
@@ -142,9 +147,14 @@ def test_one_who_talks_without_an_end_is_heard_for_a_while_and_then_others_are()
     session = SimpleNamespace(worker="w", open=True)
     coordinator = SimpleNamespace(admit=lambda *_: session, receive=lambda one, data, now_ns: taken.append(data))
     server = SimpleNamespace(
-        coordinator=coordinator, ports=SimpleNamespace(check=lambda worker, addresses, then: then("")), ends={},
-        clock=ProcessClock(), time=time, public_host="", refusals={},
-    )  # fmt: skip
+        coordinator=coordinator,
+        ports=SimpleNamespace(check=lambda worker, addresses, then: then("")),
+        ends={},
+        clock=ProcessClock(),
+        time=time,
+        public_host="",
+        refusals={},
+    )
     beat = FRAMES.encode(wire.FROM_WORKER.encode(wire.Heartbeat(1, 1, (), 0)))
     end = WorkerEnd(server, Known(SimpleNamespace(receive=lambda size_max: beat), None, b""))
     end.take(FRAMES.encode(wire.FROM_WORKER.encode(register())))
@@ -170,9 +180,11 @@ def test_pieces_of_blobs_wait_until_the_worker_takes_them(cluster):
 
 def test_only_the_worker_that_was_asked_for_input_files_can_answer():
     asked, heard = [], []
-    questions = InputQuestions(SimpleNamespace(
-        scheduler=SimpleNamespace(hosts=lambda: {"host": "w"}), say=lambda worker, message: asked.append(message)
-    ))  # fmt: skip
+    questions = InputQuestions(
+        SimpleNamespace(
+            scheduler=SimpleNamespace(hosts=lambda: {"host": "w"}), say=lambda worker, message: asked.append(message)
+        )
+    )
     questions.ask(FindInputs(7, "host", b"/a", is_raw=False), heard.append)
     answer = InputsFound(asked[0].number, b"files")
     questions.hear("another", answer)

@@ -88,11 +88,19 @@ def test_jobs_and_the_transfers_of_workers_are_counted(cluster, tmp_path, capsys
     wanted += ["mrcore_journal_sync_seconds_count", "mrcore_loop_seconds_sum"]
     wait_for(lambda: all(map(series_of(cluster.server).get, wanted)))
     found = printed(capsys, cluster.addresses, str(tmp_path / "token"))
-    assert found.items() >= {
-        "mrcore_cluster_attempts_total map committed": 3, "mrcore_cluster_attempts_total map failed": 1,
-        "mrcore_cluster_input_bytes_total": 33, "mrcore_cluster_job_seconds_count": 2, "mrcore_workers live": 2,
-        "mrcore_slots free": 2, "mrcore_cluster_jobs here": 0, "mrcore_cluster_tasks_running map": 0,
-    }.items()  # fmt: skip
+    assert (
+        found.items()
+        >= {
+            "mrcore_cluster_attempts_total map committed": 3,
+            "mrcore_cluster_attempts_total map failed": 1,
+            "mrcore_cluster_input_bytes_total": 33,
+            "mrcore_cluster_job_seconds_count": 2,
+            "mrcore_workers live": 2,
+            "mrcore_slots free": 2,
+            "mrcore_cluster_jobs here": 0,
+            "mrcore_cluster_tasks_running map": 0,
+        }.items()
+    )
 
 
 def test_of_coordinators_that_share_a_log_the_one_that_leads_tells(tmp_path, capsys):
@@ -153,11 +161,17 @@ def test_series_do_not_grow_with_jobs_and_workers_and_losses_are_counted():
         bare.play(number)
     found = series_in(bare.metrics.text())
     assert found.keys() == first.keys() and len(found) < 120
-    assert found.items() >= {
-        "mrcore_lease_expired_total": 100, "mrcore_outputs_lost_total corrupt": 100, "mrcore_workers lost": 100,
-        "mrcore_cluster_attempts_total map lost": 100, "mrcore_cluster_jobs_finished_total cancelled": 100,
-        "mrcore_fetch_hedged_total": 200,
-    }.items()  # fmt: skip
+    assert (
+        found.items()
+        >= {
+            "mrcore_lease_expired_total": 100,
+            "mrcore_outputs_lost_total corrupt": 100,
+            "mrcore_workers lost": 100,
+            "mrcore_cluster_attempts_total map lost": 100,
+            "mrcore_cluster_jobs_finished_total cancelled": 100,
+            "mrcore_fetch_hedged_total": 200,
+        }.items()
+    )
     assert not (bare.metrics._attempts or bare.metrics._jobs or bare.metrics._beats)
 
 
@@ -243,10 +257,14 @@ class TestPort:
         monkeypatch.setattr(coordinator, "serve", serve)
         assert self.start(tmp_path, "--metrics", "127.0.0.1:0", "--metrics-cert", str(tmp_path / "tls.pem")) == 0
 
-    @pytest.mark.parametrize(("words", "said"), [
-        ("--metrics 0.0.0.0:0", "without TLS"), ("--metrics-cert a", "add --metrics HOST"),
-        ("--metrics localhost --metrics-key a", "add --metrics-cert"),
-    ])  # fmt: skip
+    @pytest.mark.parametrize(
+        ("words", "said"),
+        [
+            ("--metrics 0.0.0.0:0", "without TLS"),
+            ("--metrics-cert a", "add --metrics HOST"),
+            ("--metrics localhost --metrics-key a", "add --metrics-cert"),
+        ],
+    )
     def test_that_cannot_be_is_refused_before_anything_begins(self, tokens, tmp_path, capsys, words, said):
         assert self.start(tmp_path, *words.split()) == 2
         assert said in capsys.readouterr().err and not (tmp_path / "state").exists()

@@ -24,9 +24,13 @@ def test_one_that_is_gone_before_it_is_refused_harms_nobody():
     session, closed, notes = SimpleNamespace(worker="w", open=True), [], []
     server = SimpleNamespace(
         coordinator=SimpleNamespace(admit=lambda *_: session, close=lambda one, now_ns: closed.append(one)),
-        ports=SimpleNamespace(check=lambda worker, addresses, then: then("no answer")), ends={},
-        note_refusal=lambda *refusal: notes.append(refusal), clock=clock, time=time, public_host="",
-    )  # fmt: skip
+        ports=SimpleNamespace(check=lambda worker, addresses, then: then("no answer")),
+        ends={},
+        note_refusal=lambda *refusal: notes.append(refusal),
+        clock=clock,
+        time=time,
+        public_host="",
+    )
     register = wire.Register("w", 0, 1, 1 << 20, "host", ("host:1",))
     WorkerEnd(server, Known(Reset(), None, b"")).take(StampedFrames(clock).encode(wire.FROM_WORKER.encode(register)))
     assert closed == [session] and notes == [("w", "no answer")] and not server.ends

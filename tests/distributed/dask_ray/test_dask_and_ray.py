@@ -71,17 +71,26 @@ class Engine:
     def __init__(self, name, folder, tmp, program):
         self.name, self.folder, self.tmp = name, folder, tmp
         self.environment = {
-            **os.environ, "PYTHONPATH": os.pathsep.join(sys.path), "HOME": str(tmp), "TMPDIR": str(tmp),
+            **os.environ,
+            "PYTHONPATH": os.pathsep.join(sys.path),
+            "HOME": str(tmp),
+            "TMPDIR": str(tmp),
             "RAY_USAGE_STATS_ENABLED": "0",
-        }  # fmt: skip
+        }
         keep_ray_at_home(tmp)
         (folder / "engine.py").write_text(program)
         write_jobs(folder)
         self.log = (folder / "engine.log").open("w")
         self.process = subprocess.Popen(
-            [sys.executable, "-P", "engine.py", str(tmp / "engine")], cwd=folder, env=self.environment,
-            stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=self.log, text=True, start_new_session=True,
-        )  # fmt: skip
+            [sys.executable, "-P", "engine.py", str(tmp / "engine")],
+            cwd=folder,
+            env=self.environment,
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=self.log,
+            text=True,
+            start_new_session=True,
+        )
         self.address = ""
         while not self.address:
             assert self.process.poll() is None, (folder / "engine.log").read_text()
@@ -94,9 +103,14 @@ class Engine:
 
     def _start(self, *arguments):
         return subprocess.Popen(
-            [sys.executable, "-P", "-m", "mrcore", *arguments], cwd=self.folder, env=self.environment,
-            stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
-        )  # fmt: skip
+            [sys.executable, "-P", "-m", "mrcore", *arguments],
+            cwd=self.folder,
+            env=self.environment,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+        )
 
     def finish(self, job):
         """Waits for the end of a job that must succeed."""

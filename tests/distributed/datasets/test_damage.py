@@ -26,7 +26,7 @@ def test_copies_that_are_all_damaged_are_mended_with_each_other(put, say, tmp_pa
 
 @pytest.mark.slow
 def test_a_worker_that_has_lost_checksums_and_key_has_its_only_copy_again(put, cluster, say, tmp_path):
-    path, = put(1)
+    (path,) = put(1)
     number = int(path.parts[-4].removeprefix("machine-"))
     cluster.stop_worker(number)
     sealed = [Path(f"{path}{os.fsdecode(SUMS)}"), path.parent / "key"]
@@ -42,7 +42,7 @@ def test_a_worker_that_has_lost_checksums_and_key_has_its_only_copy_again(put, c
 
 def test_a_single_copy_with_a_flipped_bit_stays(put, cluster, say, tmp_path, monkeypatch):
     monkeypatch.setattr("mrcore.transfer.part_reader.PATIENCE_S", 0.0)
-    path, = put(1)
+    (path,) = put(1)
     flip(path, 1_000_000)
     assert say("get", "logs", tmp_path / "back")[0] == 3
     wait_for(lambda: "0 of 1" in say("ls")[1])
@@ -54,7 +54,7 @@ def test_a_single_copy_with_a_flipped_bit_stays(put, cluster, say, tmp_path, mon
 
 def test_a_single_copy_that_cannot_be_opened_for_a_while_stays(put, say, tmp_path, monkeypatch):
     monkeypatch.setattr("mrcore.transfer.part_reader.PATIENCE_S", 0.0)
-    path, = put(1)
+    (path,) = put(1)
     path.rename(tmp_path / "away")
     assert say("get", "logs", tmp_path / "back")[0] == 3
     wait_for(lambda: "0 of 1" in say("ls")[1])
@@ -65,7 +65,7 @@ def test_a_single_copy_that_cannot_be_opened_for_a_while_stays(put, say, tmp_pat
 def test_the_key_of_a_dataset_that_is_written_gives_no_worker_a_part(put, cluster, tmp_path, monkeypatch):
     """Each reader has it, and each of several coordinators. Tasks would read what is on their own disk."""
     monkeypatch.setattr(part_sender, "PATIENCE_S", 0.0)
-    path, = put(1)
+    (path,) = put(1)
     dataset = path.parent.name
     wait_for(lambda: not any(worker._parts._port._open for worker in cluster.workers))
     for name, end in list(cluster.server.ends.items()):
@@ -78,7 +78,7 @@ def test_the_key_of_a_dataset_that_is_written_gives_no_worker_a_part(put, cluste
 @pytest.mark.slow
 def test_a_reader_hears_that_no_copy_is_sound(put, cluster, say, tmp_path, monkeypatch):
     monkeypatch.setattr(dataset_finder, "PATIENCE_S", 0.0)
-    path, = put(1)
+    (path,) = put(1)
     number = int(path.parts[-4].removeprefix("machine-"))
     cluster.stop_worker(number)
     path.write_bytes(b"other bytes")

@@ -93,7 +93,7 @@ def test_who_has_not_heard_that_his_dataset_was_written_does_not_write_it_again(
 def test_a_part_with_other_bytes_is_missing_and_goes_when_the_right_one_is_there(harness, monkeypatch):
     monkeypatch.setattr(dataset_catalog, "ANSWER_S", 0.0)
     harness.hold("a", held(size=4))  # before the driver says how it should be
-    answer, = harness.ask(commit())
+    (answer,) = harness.ask(commit())
     assert answer.missing == (0,) and harness.records == []
     harness.hold("b", held())
     answers = harness.ask(commit())

@@ -66,7 +66,7 @@ def test_a_flipped_bit_is_never_read_and_the_copy_is_made_anew(cluster, tmp_path
     monkeypatch.setattr(part_upkeep, "AWAY_S", 0.5)  # after a start, nothing is copied for so long
     write(tmp_path / "logs")
     say("put", "logs", tmp_path / "logs", "--replicas", 3)
-    found, = find_parts(cluster_of(cluster, tmp_path), b"logs/a.txt")
+    (found,) = find_parts(cluster_of(cluster, tmp_path), b"logs/a.txt")
     first = int(found.file.hosts[0].removeprefix("host"))  # whom readers ask first
     path = next(path for path in cluster.stored(first) if os.path.getsize(path) > 500_000)
     with open(path, "r+b") as file:
@@ -92,7 +92,7 @@ def test_parts_of_a_lost_host_are_copied_and_go_when_it_is_back(cluster, tmp_pat
     if is_restarted:
         cluster.restart_server()
     wait_for(lambda: len(holders()) == 3)
-    third, = set(range(3)) - {lost, other}
+    (third,) = set(range(3)) - {lost, other}
     assert Path(os.fsdecode(cluster.stored(third)[0])).read_bytes() == bytes(1_000_000)
     wait_for(lambda: "2 of 2" in say("ls")[1])
     cluster.workers[lost] = cluster.start_worker(lost)

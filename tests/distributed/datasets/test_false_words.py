@@ -46,15 +46,20 @@ def test_a_worker_that_has_a_part_that_cannot_be_is_told_to_drop_it(cluster, dri
 
 
 @pytest.mark.sampled(4)
-@pytest.mark.parametrize("message", [
-    datasets.ClaimDataset("../logs", ID), datasets.ClaimDataset("logs", "x"),
-    datasets.CommitDataset("logs", ID, 0, ()), datasets.CommitDataset("logs", ID, 17, ()),
-    datasets.CommitDataset("logs", ID, 1, (datasets.PartFacts("../a", 1, CHECK),)),
-    datasets.CommitDataset("logs", ID, 1, (datasets.PartFacts("a//b", 1, CHECK),)),
-    datasets.CommitDataset("logs", ID, 1, (datasets.PartFacts("a/.", 1, CHECK),)),
-    datasets.CommitDataset("logs", ID, 1, (datasets.PartFacts("/a", 1, CHECK),)),
-    datasets.CommitDataset("logs", ID, 1, (datasets.PartFacts("a\n", 1, CHECK),)),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "message",
+    [
+        datasets.ClaimDataset("../logs", ID),
+        datasets.ClaimDataset("logs", "x"),
+        datasets.CommitDataset("logs", ID, 0, ()),
+        datasets.CommitDataset("logs", ID, 17, ()),
+        datasets.CommitDataset("logs", ID, 1, (datasets.PartFacts("../a", 1, CHECK),)),
+        datasets.CommitDataset("logs", ID, 1, (datasets.PartFacts("a//b", 1, CHECK),)),
+        datasets.CommitDataset("logs", ID, 1, (datasets.PartFacts("a/.", 1, CHECK),)),
+        datasets.CommitDataset("logs", ID, 1, (datasets.PartFacts("/a", 1, CHECK),)),
+        datasets.CommitDataset("logs", ID, 1, (datasets.PartFacts("a\n", 1, CHECK),)),
+    ],
+)
 def test_a_driver_that_breaks_the_bounds_loses_its_connection(driver, say, message):
     driver.say(message)
     assert driver.next() is None

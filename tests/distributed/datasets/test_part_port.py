@@ -45,8 +45,13 @@ class Machine:
 
     def start(self):
         """Starts the worker, perhaps again."""
-        self.store = PartStore(bytes(self.folder / "datasets"), self.disk, self.told.append,
-                               lambda *what: self.gone.append(what), self.notes.append)
+        self.store = PartStore(
+            bytes(self.folder / "datasets"),
+            self.disk,
+            self.told.append,
+            lambda *what: self.gone.append(what),
+            self.notes.append,
+        )
 
     def parts(self):
         """Returns what the coordinator hears of the parts that are here."""

@@ -30,9 +30,12 @@ class StoreHarness:
         self.told, self.gone, self.notes = [], [], []
         self.disk = DiskBudget.create(bytes(self.folder / "disk"), None, replace=True)
         self.store = PartStore(
-            bytes(self.folder / "datasets"), self.disk, self.told.append, lambda *what: self.gone.append(what),
+            bytes(self.folder / "datasets"),
+            self.disk,
+            self.told.append,
+            lambda *what: self.gone.append(what),
             self.notes.append,
-        )  # fmt: skip
+        )
 
     def put(self, data=DATA):
         self.store.keep_key(ID, KEY)
@@ -63,7 +66,7 @@ def harness(tmp_path):
 def test_a_part_whose_checksums_are_lost_gets_new_ones_when_its_own_is_known(harness):
     harness.flip("0.sums")
     harness.start()
-    part, = harness.parts()
+    (part,) = harness.parts()
     assert part.is_damaged and "corrupt" in harness.notes[0] and harness.disk.held == len(DATA)
     assert harness.store.mend(facts())
     assert not harness.told[-1].is_damaged

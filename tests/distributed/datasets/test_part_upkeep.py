@@ -38,12 +38,12 @@ def test_a_part_is_copied_until_enough_hosts_have_it():
     story = Story(3)
     story.hold("a")
     assert story.look() == 1
-    (first, order), = story.said
+    ((first, order),) = story.said
     assert isinstance(order, CopyPart) and order.sources == ("a:1",)
     assert story.look() == 1 and story.said == []  # one at a time
     story.hold(first)
     story.look()
-    (second, _), = story.said
+    ((second, _),) = story.said
     story.hold(second)
     assert story.look() == 0 and {first, second} == {"b", "c"}
 
@@ -88,13 +88,13 @@ def test_another_worker_gets_the_order_of_one_that_could_not_or_has_died(is_gone
     story = Story(2)
     story.hold("a")
     story.look()
-    (first, _), = story.said
+    ((first, _),) = story.said
     if is_gone:
         story.meet(set("abc") - {first})
     else:
         assert story.upkeep.drop(first, ID, 0, story.now)
     story.look()
-    (second, _), = story.said
+    ((second, _),) = story.said
     assert {first, second} == {"b", "c"}
     assert story.upkeep.drop(second, ID, 0, story.now) and story.look() == 1 and story.said == []
     story.look(REFUSED_S)
@@ -115,11 +115,11 @@ def test_a_damaged_copy_is_mended_with_what_all_have():
     story.hold("a", is_damaged=True)
     story.hold("b", is_damaged=True)
     assert story.look() == 1
-    (first, order), = story.said
+    ((first, order),) = story.said
     assert isinstance(order, CopyPart) and sorted(order.sources) == ["a:1", "b:1"]
     story.hold(first)
     assert story.look() == 1
-    (second, order), = story.said
+    ((second, order),) = story.said
     assert {first, second} == {"a", "b"} and order.sources[0] == f"{first}:1"
     story.hold(second)
     assert story.look() == 0 and story.said == []

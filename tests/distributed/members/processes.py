@@ -16,9 +16,12 @@ class Member:
         self.name, self.host, self.killed_ns = name, host, None
         with open(f"{prefix}.errors", "a") as errors:
             self.process = subprocess.Popen(
-                [sys.executable, "-P", PROGRAM, prefix, name, host], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
-                stderr=errors, text=True,
-            )  # fmt: skip
+                [sys.executable, "-P", PROGRAM, prefix, name, host],
+                stdin=subprocess.PIPE,
+                stdout=subprocess.PIPE,
+                stderr=errors,
+                text=True,
+            )
         self.address = self.process.stdout.readline().strip()
 
     def tell(self, *words):

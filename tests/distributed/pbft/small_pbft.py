@@ -39,6 +39,7 @@ class SmallPbft(SmallCluster):
 
     def start_seat(self, number):
         """Starts a coordinator, with what it has written before."""
+
         def note(text):
             self.notes.append(f"{number}: {text}")
 

@@ -33,9 +33,13 @@ SECOND = 10**9
 KEYS = [SigningKey(bytes([number]) * 32) for number in range(7)]
 JOIN, SUBMIT = KEYS[4:6]
 MEMBERS = Membership(
-    1, tuple(f"h:{number}" for number in range(4)), tuple(key.public for key in KEYS[:4]), JOIN.public, SUBMIT.public,
+    1,
+    tuple(f"h:{number}" for number in range(4)),
+    tuple(key.public for key in KEYS[:4]),
+    JOIN.public,
+    SUBMIT.public,
     KEYS[6].public,
-)  # fmt: skip
+)
 
 
 class Outside:

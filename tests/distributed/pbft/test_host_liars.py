@@ -18,8 +18,13 @@ def starts_code_of_its_own(seat):
 
     def lie(client, connection, number, data, *, is_over):
         order = StartAttempt(AttemptId("evil-p0", 0, 0, 1), 1, b"code", 0)
-        say(client, connection, number, StampedFrames(seat.machine._clock).encode(FROM_COORDINATOR.encode(order)),
-            is_over=is_over)  # fmt: skip
+        say(
+            client,
+            connection,
+            number,
+            StampedFrames(seat.machine._clock).encode(FROM_COORDINATOR.encode(order)),
+            is_over=is_over,
+        )
 
     seat.say = lie
 

@@ -99,14 +99,20 @@ def change(output, edit, name="_receipt.json"):
 @pytest.mark.parametrize(
     ("how", "why"),
     [
-        ("another byte", "part-00001 has different contents"), ("a missing part", "part-00000 is missing"),
-        ("a part left out", "the output of task 1 is in no part"), ("another digest", "0 coordinators have signed"),
-        ("too few signatures", "2 coordinators have signed"), ("one signature twice", "2 coordinators have signed"),
-        ("a path", "is not a valid part name"), ("another list", "not signed by its owner"),
-        ("parts that have changed places", "part-00001 is out of order"), ("no base64", "invalid list of coordinators"),
-        ("a part twice", "part-00002 is out of order"), ("a file more", "part-00002 is not in the receipt"),
+        ("another byte", "part-00001 has different contents"),
+        ("a missing part", "part-00000 is missing"),
+        ("a part left out", "the output of task 1 is in no part"),
+        ("another digest", "0 coordinators have signed"),
+        ("too few signatures", "2 coordinators have signed"),
+        ("one signature twice", "2 coordinators have signed"),
+        ("a path", "is not a valid part name"),
+        ("another list", "not signed by its owner"),
+        ("parts that have changed places", "part-00001 is out of order"),
+        ("no base64", "invalid list of coordinators"),
+        ("a part twice", "part-00002 is out of order"),
+        ("a file more", "part-00002 is not in the receipt"),
     ],
-)  # fmt: skip
+)
 def test_a_receipt_that_does_not_hold_says_why(output, how, why):
     match how:
         case "another byte":
@@ -145,13 +151,15 @@ def test_a_receipt_that_does_not_hold_says_why(output, how, why):
 @pytest.mark.parametrize(
     ("edit", "why"),
     [
-        (lambda parts: parts.pop(), "does not list the parts"), (lambda parts: parts.reverse(), "does not list"),
-        (lambda parts: parts[0].clear(), "does not list"), (lambda parts: parts[1].update(bytes=9), "different size"),
+        (lambda parts: parts.pop(), "does not list the parts"),
+        (lambda parts: parts.reverse(), "does not list"),
+        (lambda parts: parts[0].clear(), "does not list"),
+        (lambda parts: parts[1].update(bytes=9), "different size"),
         (lambda parts: parts[1].update(xxh3="0" * 16), "checksum for part-00001"),
         (lambda parts: parts[1].update(records=2), "record count for part-00001"),
     ],
     ids=["a part less", "another order", "damaged", "bytes", "checksum", "records"],
-)  # fmt: skip
+)
 def test_a_manifest_has_to_fit_the_parts(output, edit, why):
     change(output, lambda manifest: edit(manifest["parts"]), "_manifest.json")
     with pytest.raises(CorruptionError, match=why):

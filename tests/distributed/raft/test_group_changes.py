@@ -8,12 +8,15 @@ from mrcore.distributed.raft.group_changes import next_group
 SAME = {"1": "1", "2": "2", "3": "3"}
 
 
-@pytest.mark.parametrize(("here", "steps"), [
-    (SAME, []),
-    ({"1": "1"}, []),  # the others are away
-    (SAME | {"2": "2.x"}, [Group(("1", "3")), Group(("1", "3"), ("2.x",)), Group(("1", "2.x", "3"))]),
-    (SAME | {"4": "4.y"}, [Group(("1", "2", "3"), ("4.y",)), Group(("1", "2", "3", "4.y"))]),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("here", "steps"),
+    [
+        (SAME, []),
+        ({"1": "1"}, []),  # the others are away
+        (SAME | {"2": "2.x"}, [Group(("1", "3")), Group(("1", "3"), ("2.x",)), Group(("1", "2.x", "3"))]),
+        (SAME | {"4": "4.y"}, [Group(("1", "2", "3"), ("4.y",)), Group(("1", "2", "3", "4.y"))]),
+    ],
+)
 def test_steps(here, steps):
     group, found = Group(("1", "2", "3")), []
     while (after := next_group(group, here)) is not None:

@@ -58,9 +58,10 @@ def test_what_it_shows_was_written_in_the_past_by_any_clock(monkeypatch):
     assert waiting.is_over(1)
 
 
-@pytest.mark.parametrize(("known", "wrong_ms"), [
-    (KernelClock(3 * MS, True), 3), (KernelClock(3 * MS, False), 250), (KernelClock(9000 * MS, True), 250),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("known", "wrong_ms"),
+    [(KernelClock(3 * MS, True), 3), (KernelClock(3 * MS, False), 250), (KernelClock(9000 * MS, True), 250)],
+)
 def test_a_clock_is_as_wrong_as_the_system_says_but_not_more_than_a_cluster_bears(monkeypatch, known, wrong_ms):
     monkeypatch.setattr(takeover, "kernel_clock", lambda: known)
     assert uncertainty().uncertainty_ns == wrong_ms * MS

@@ -50,12 +50,16 @@ def context_with(**fields):
     return msgspec.msgpack.encode(msgspec.to_builtins(StepContext("j1", "host"), builtin_types=(bytes,)) | fields)
 
 
-@pytest.mark.parametrize("context", [
-    b"\xc1",
-    context_with(inputs=7),
-    context_with(inputs=[(PATH, PATH, 5, 5, "../../escaped")]),
-    context_with(inputs=[(PATH, PATH, -5, 5, "a" * 64)]),
-], ids=["no msgpack", "other types", "a blob elsewhere", "a size below 0"])  # fmt: skip
+@pytest.mark.parametrize(
+    "context",
+    [
+        b"\xc1",
+        context_with(inputs=7),
+        context_with(inputs=[(PATH, PATH, 5, 5, "../../escaped")]),
+        context_with(inputs=[(PATH, PATH, -5, 5, "a" * 64)]),
+    ],
+    ids=["no msgpack", "other types", "a blob elsewhere", "a size below 0"],
+)
 def test_a_context_that_cannot_be_is_a_failure_of_its_attempt(tmp_path, context):
     machine = Machine(tmp_path)
     machine.there.put(name := name_of_bytes(context), context)

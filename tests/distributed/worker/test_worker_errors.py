@@ -24,11 +24,15 @@ def full(*_, **how):
     raise OSError(errno.ENOSPC, "No space left on device")
 
 
-@pytest.mark.parametrize("message", [
-    wire.HeldKeys(1, (JobKey(STEP, bytes(32)),)),
-    wire.CancelAttempt(AttemptId(STEP, 0, 0, 0), 1, CancelReason.UNKNOWN),
-    wire.AddInputs(AttemptId(STEP, 0, 0, 0), 1, ()),
-], ids=["keys", "cancel", "inputs"])  # fmt: skip
+@pytest.mark.parametrize(
+    "message",
+    [
+        wire.HeldKeys(1, (JobKey(STEP, bytes(32)),)),
+        wire.CancelAttempt(AttemptId(STEP, 0, 0, 0), 1, CancelReason.UNKNOWN),
+        wire.AddInputs(AttemptId(STEP, 0, 0, 0), 1, ()),
+    ],
+    ids=["keys", "cancel", "inputs"],
+)
 def test_what_cannot_be_done_for_one_job_does_not_end_the_worker(tmp_path, monkeypatch, message):
     cluster = SmallCluster(tmp_path, workers=1)
     loop, done = worker_pool().loop, threading.Event()

@@ -97,8 +97,13 @@ def exact_mean(values):
 
 
 AGGREGATES = {
-    "Sum": (mr.Sum(), exact_sum), "Count": (mr.Count(), len), "Mean": (mr.Mean(), exact_mean), "Min": (mr.Min(), min),
-    "Max": (mr.Max(), max), "First": (mr.First(), lambda values: values[0]), "Collect": (mr.Collect(), list),
+    "Sum": (mr.Sum(), exact_sum),
+    "Count": (mr.Count(), len),
+    "Mean": (mr.Mean(), exact_mean),
+    "Min": (mr.Min(), min),
+    "Max": (mr.Max(), max),
+    "First": (mr.First(), lambda values: values[0]),
+    "Collect": (mr.Collect(), list),
     "TopK": (mr.TopK(3), lambda values: sorted(values, reverse=True)[:3]),
     "TopK by key": (mr.TopK(2, key=abs), lambda values: sorted(values, key=abs, reverse=True)[:2]),
     "Var": (mr.Var(), lambda values: column_aggregate("var", values)),
@@ -106,14 +111,16 @@ AGGREGATES = {
     "Distinct": (mr.Distinct(), lambda values: len(set(values))),
     "Quantile": (mr.Quantile(0.9), lambda values: column_aggregate("quantile", values, 0.9)),
     "Quantile between": (
-        mr.Quantile(0.3, interpolate=True), lambda values: column_aggregate("quantile_cont", values, 0.3),
+        mr.Quantile(0.3, interpolate=True),
+        lambda values: column_aggregate("quantile_cont", values, 0.3),
     ),
     "Quantile approx": (
-        mr.Quantile(0.9, approx=True), lambda values: bucket_of(column_aggregate("quantile", values, 0.9)),
+        mr.Quantile(0.9, approx=True),
+        lambda values: bucket_of(column_aggregate("quantile", values, 0.9)),
     ),
     "Reduce": (Reduce(max), max),
     "Aggregate": (mr.Aggregate(list, lambda s, v: [*s, v], lambda a, b: a + b, tuple), tuple),
-}  # fmt: skip
+}
 
 
 @pytest.mark.slow
@@ -161,9 +168,17 @@ def test_value_by_value_it_comes_to_the_states_and_results_of_whole_groups(name)
 def test_of_no_values():
     nothing = {name: aggregate.finish(aggregate.zero()) for name, (aggregate, _) in AGGREGATES.items()}
     assert {name for name, value in nothing.items() if value is None} == {
-        "Mean", "Min", "Max", "First", "Reduce", "Var", "Std", "Quantile", "Quantile between",
+        "Mean",
+        "Min",
+        "Max",
+        "First",
+        "Reduce",
+        "Var",
+        "Std",
+        "Quantile",
+        "Quantile between",
         "Quantile approx",
-    }  # fmt: skip
+    }
     assert [nothing[name] for name in ("Sum", "Count", "Distinct", "Collect", "TopK")] == [0, 0, 0, [], []]
     for name, (aggregate, wanted) in AGGREGATES.items():
         empty = aggregate.decode(aggregate.encode(aggregate.zero()))
@@ -223,24 +238,49 @@ def test_one_value(value):
 LARGEST = 1.7976931348623157e308
 
 
-@each(("values", "total"), [
-    ([0.1] * 10, 1.0), ([1e308, 1e308, -1e308], 1e308), ([LARGEST, LARGEST], math.inf), ([-LARGEST] * 3, -math.inf),
-    ([1 << 53, 1.0, 1], float((1 << 53) + 2)), ([1e-320] * 3, 3e-320), ([(1 << 63) - 1, 1], 1 << 63),
-    ([1 << 2000, 0.5, -(1 << 2000)], 0.5), ([1 << 2000, 0.5], math.inf), ([math.inf, 1], math.inf),
-    ([math.inf, -math.inf], math.nan), ([math.nan, 1], math.nan), ([1e16, 1.0, -1e16], 1.0), ([-0.0, -0.0], 0.0),
-    ([1 << 2000, math.inf], math.inf), ([math.inf, -(1 << 2000)], math.inf),
-])  # fmt: skip
+@each(
+    ("values", "total"),
+    [
+        ([0.1] * 10, 1.0),
+        ([1e308, 1e308, -1e308], 1e308),
+        ([LARGEST, LARGEST], math.inf),
+        ([-LARGEST] * 3, -math.inf),
+        ([1 << 53, 1.0, 1], float((1 << 53) + 2)),
+        ([1e-320] * 3, 3e-320),
+        ([(1 << 63) - 1, 1], 1 << 63),
+        ([1 << 2000, 0.5, -(1 << 2000)], 0.5),
+        ([1 << 2000, 0.5], math.inf),
+        ([math.inf, 1], math.inf),
+        ([math.inf, -math.inf], math.nan),
+        ([math.nan, 1], math.nan),
+        ([1e16, 1.0, -1e16], 1.0),
+        ([-0.0, -0.0], 0.0),
+        ([1 << 2000, math.inf], math.inf),
+        ([math.inf, -(1 << 2000)], math.inf),
+    ],
+)
 def test_sums_at_the_edges_of_numbers(values, total):
     for order in (values, values[::-1]):
         for cuts in ([], range(1, len(values))):
             assert same(aggregated(mr.Sum(), order, list(cuts)), total)
 
 
-@each(("values", "mean"), [
-    ([1, 2], 1.5), ([(1 << 62), (1 << 62) + 2], float((1 << 62) + 1)), ([LARGEST, LARGEST], LARGEST),
-    ([LARGEST, LARGEST, -LARGEST], LARGEST / 3), ([0.1] * 3, 0.1), ([math.inf, 1], math.inf), ([math.nan], math.nan),
-    ([math.inf, -math.inf], math.nan), ([1 << 2000, 1 << 2000], math.inf), ([5e-324, 0], 0.0), ([True, False], 0.5),
-])  # fmt: skip
+@each(
+    ("values", "mean"),
+    [
+        ([1, 2], 1.5),
+        ([(1 << 62), (1 << 62) + 2], float((1 << 62) + 1)),
+        ([LARGEST, LARGEST], LARGEST),
+        ([LARGEST, LARGEST, -LARGEST], LARGEST / 3),
+        ([0.1] * 3, 0.1),
+        ([math.inf, 1], math.inf),
+        ([math.nan], math.nan),
+        ([math.inf, -math.inf], math.nan),
+        ([1 << 2000, 1 << 2000], math.inf),
+        ([5e-324, 0], 0.0),
+        ([True, False], 0.5),
+    ],
+)
 def test_means_at_the_edges_of_numbers(values, mean):
     for cuts in ([], range(1, len(values))):
         assert same(aggregated(mr.Mean(), values, list(cuts)), mean)
@@ -297,19 +337,24 @@ def test_a_zero_that_is_no_function_is_not_shared():
     assert zero == []
 
 
-@each(("made", "said"), [
-    (lambda: mr.TopK(0), "TopK with k=0: use 1 or more"), (lambda: check_aggregate(mr.Sum), "write mr.Sum()"),
-    (lambda: check_aggregate(sum), "not an aggregate: <built-in function sum>: use a built-in"),
-    (lambda: mr.Aggregate(0, 1, max), "Aggregate(add=...) is not a function: 1"),
-    (lambda: mr.Aggregate(0, max, None), "Aggregate(merge=...) is not a function: None"),
-    (lambda: mr.Quantile(1.5), "Quantile at 1.5: write a number from 0 to 1"),
-    (lambda: mr.Quantile(0.5, interpolate=True, approx=True), "an estimate cannot be interpolated: remove one"),
-    (lambda: mr.Quantile(2, approx=True), "Quantile at 2: write a number from 0 to 1"),
-    (lambda: mr.Quantile("v"), "Quantile at None"), (lambda: mr.top_k("v"), "TopK with k=None: use 1 or more"),
-    (lambda: mr.TopK("v", 2, key=abs), "compute a column with with_columns()"),
-    (lambda: mr.corr("v"), "write mr.corr('v', 'another')"),
-    (lambda: check_aggregate(mr.median("v")), "remove the column"),
-])  # fmt: skip
+@each(
+    ("made", "said"),
+    [
+        (lambda: mr.TopK(0), "TopK with k=0: use 1 or more"),
+        (lambda: check_aggregate(mr.Sum), "write mr.Sum()"),
+        (lambda: check_aggregate(sum), "not an aggregate: <built-in function sum>: use a built-in"),
+        (lambda: mr.Aggregate(0, 1, max), "Aggregate(add=...) is not a function: 1"),
+        (lambda: mr.Aggregate(0, max, None), "Aggregate(merge=...) is not a function: None"),
+        (lambda: mr.Quantile(1.5), "Quantile at 1.5: write a number from 0 to 1"),
+        (lambda: mr.Quantile(0.5, interpolate=True, approx=True), "an estimate cannot be interpolated: remove one"),
+        (lambda: mr.Quantile(2, approx=True), "Quantile at 2: write a number from 0 to 1"),
+        (lambda: mr.Quantile("v"), "Quantile at None"),
+        (lambda: mr.top_k("v"), "TopK with k=None: use 1 or more"),
+        (lambda: mr.TopK("v", 2, key=abs), "compute a column with with_columns()"),
+        (lambda: mr.corr("v"), "write mr.corr('v', 'another')"),
+        (lambda: check_aggregate(mr.median("v")), "remove the column"),
+    ],
+)
 def test_what_is_no_aggregate_is_refused(made, said):
     with pytest.raises(UsageError) as caught:
         made()
@@ -360,9 +405,10 @@ class Even(mr.TopK):
         return state if value % 2 else super().add(state, value)
 
 
-@each(("aggregate", "result"), [
-    (Negative(), 3), (Absolute(), 4), (Doubled(), 4), (Joined(), "1+-4"), (Even(3), [-4]), (mr.Sum(), -3),
-])  # fmt: skip
+@each(
+    ("aggregate", "result"),
+    [(Negative(), 3), (Absolute(), 4), (Doubled(), 4), (Joined(), "1+-4"), (Even(3), [-4]), (mr.Sum(), -3)],
+)
 def test_the_engine_calls_what_a_class_of_the_users_replaces(aggregate, result):
     pairs = mr.from_items([("a", 1), ("a", -4)])
     assert pairs.reduce_by_key(aggregate).collect(mr.Inline()) == [("a", result)]

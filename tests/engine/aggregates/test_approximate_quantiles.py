@@ -19,9 +19,23 @@ from mrcore.kernels.python.chain import YieldError
 
 PLACES = (0, 0.01, 0.25, 0.5, 0.9, 1)
 ODD = [
-    0.0, -0.0, math.inf, -math.inf, math.nan, 5e-324, -3e-310, 2.2250738585072014e-308, 9.99e289, -1e290, 1.01e290,
-    1.7976931348623157e308, 1 + 2**-7, 1 - 2**-8, 129 / 128 + 2**-52, -(2.0**53),
-]  # fmt: skip
+    0.0,
+    -0.0,
+    math.inf,
+    -math.inf,
+    math.nan,
+    5e-324,
+    -3e-310,
+    2.2250738585072014e-308,
+    9.99e289,
+    -1e290,
+    1.01e290,
+    1.7976931348623157e308,
+    1 + 2**-7,
+    1 - 2**-8,
+    129 / 128 + 2**-52,
+    -(2.0**53),
+]
 INTS = st.integers(-(1 << 63), (1 << 63) - 1)
 
 
@@ -91,12 +105,16 @@ def test_native_code_and_functions_are_as_near(numbers):
                 assert estimate is None if exact is None else is_near(estimate, exact), (row["k"], name, place)
 
 
-@each("rows", [
-    lambda read: read.with_columns(x=mr.col("x") * 2).where(mr.col("n") > 0),
-    lambda read: read.group_by("k", "n").agg(x=mr.max("x")), lambda read: read.union(read),
-    lambda read: read.filter(lambda row: row["n"]),
-    lambda read: read.join(read.where(mr.col("n") > 9), on="k", how="semi"),
-])  # fmt: skip
+@each(
+    "rows",
+    [
+        lambda read: read.with_columns(x=mr.col("x") * 2).where(mr.col("n") > 0),
+        lambda read: read.group_by("k", "n").agg(x=mr.max("x")),
+        lambda read: read.union(read),
+        lambda read: read.filter(lambda row: row["n"]),
+        lambda read: read.join(read.where(mr.col("n") > 9), on="k", how="semi"),
+    ],
+)
 def test_behind_other_steps(numbers, rows):
     """The exact quantile of the same rows says what comes out."""
     groups = rows(numbers[0]).group_by("k")

@@ -34,11 +34,20 @@ def exact_sum(values):
 
 def drawn(rng):
     """A few numbers of one kind or of several."""
-    kinds = rng.sample([
-        lambda: rng.choice(EDGE), lambda: rng.choice(REAL), lambda: rng.randrange(-9, 9), lambda: rng.getrandbits(62),
-        lambda: -rng.getrandbits(63), lambda: rng.getrandbits(90), lambda: rng.uniform(-1e18, 1e18),
-        lambda: math.ldexp(rng.random() - 0.5, rng.randrange(-1074, 1024)), lambda: 2**53 + rng.randrange(-3, 4),
-    ], rng.randrange(1, 4))  # fmt: skip
+    kinds = rng.sample(
+        [
+            lambda: rng.choice(EDGE),
+            lambda: rng.choice(REAL),
+            lambda: rng.randrange(-9, 9),
+            lambda: rng.getrandbits(62),
+            lambda: -rng.getrandbits(63),
+            lambda: rng.getrandbits(90),
+            lambda: rng.uniform(-1e18, 1e18),
+            lambda: math.ldexp(rng.random() - 0.5, rng.randrange(-1074, 1024)),
+            lambda: 2**53 + rng.randrange(-3, 4),
+        ],
+        rng.randrange(1, 4),
+    )
     return [rng.choice(kinds)() for _ in range(rng.randrange(1, 9))]
 
 

@@ -13,12 +13,26 @@ from mrcore.engine.aggregates.registry import AGGREGATES, Definition, Native, id
 HERE = mr.Inline()
 V, W = [4, 1, 4, 2, 9, 7], [1, 2, 3, 5, 8, 13]
 CASES = {  # the argument, and the result for V
-    "count": ("", 6), "sum": ("", 27), "mean": ("", 4.5), "min": ("", 1), "max": ("", 9), "first": ("", 4),
-    "last": ("", 7), "var": ("", statistics.variance(V)), "std": ("", statistics.stdev(V)),
-    "corr": ("w", pytest.approx(statistics.correlation(V, W))), "median": ("", 4.0), "quantile": ("0.75", 7),
-    "quantile_cont": ("0.75", 6.25), "approx_quantile": ("0.75", pytest.approx(7, rel=1 / 128)), "distinct": ("", 5),
-    "quantile_nearest": ("0.7", 7.0), "approx_distinct": ("", 5), "top": ("2", [9, 7]), "collect": ("", V),
-}  # fmt: skip
+    "count": ("", 6),
+    "sum": ("", 27),
+    "mean": ("", 4.5),
+    "min": ("", 1),
+    "max": ("", 9),
+    "first": ("", 4),
+    "last": ("", 7),
+    "var": ("", statistics.variance(V)),
+    "std": ("", statistics.stdev(V)),
+    "corr": ("w", pytest.approx(statistics.correlation(V, W))),
+    "median": ("", 4.0),
+    "quantile": ("0.75", 7),
+    "quantile_cont": ("0.75", 6.25),
+    "approx_quantile": ("0.75", pytest.approx(7, rel=1 / 128)),
+    "distinct": ("", 5),
+    "quantile_nearest": ("0.7", 7.0),
+    "approx_distinct": ("", 5),
+    "top": ("2", [9, 7]),
+    "collect": ("", V),
+}
 
 
 class MedianLow(Several):

@@ -36,24 +36,30 @@ def own(add, merge, finish=None, zero=0, **promises):
 
 
 SOUND = {
-    "sum": combining(sum), "max": combining(max), "concatenation": combining(lambda values: "".join(map(str, values))),
+    "sum": combining(sum),
+    "max": combining(max),
+    "concatenation": combining(lambda values: "".join(map(str, values))),
     "one by one": Shuffle(combine=lambda key, values, ctx: ((key, value) for value in values)),
-    "native": Shuffle(mr.Sum()), "none": Shuffle(), "lambda": Shuffle(Reduce(lambda a, b: a + b)),
+    "native": Shuffle(mr.Sum()),
+    "none": Shuffle(),
+    "lambda": Shuffle(Reduce(lambda a, b: a + b)),
     "aggregate": own(lambda s, v: s + v, lambda a, b: a + b, commutative=True),
     "set": own(lambda s, v: s | {v}, lambda a, b: a | b, sorted, set, commutative=True, idempotent=True),
     "about": own(lambda s, v: s + v / 3, lambda a, b: a + b, commutative=True, exact=False),
-}  # fmt: skip
+}
 BROKEN = {  # each with what is said of it
     "mean": (combining(lambda values: sum(values) / len(values)), "combine() is not associative"),
     "count": (combining(len), "combine() is not associative"),
     "again": (combining(lambda values: sum(values) + 1), "combine() is not associative"),
-    "pairs": (own(lambda s, v: [*s, v], lambda a, b: a + b if len(b) > 1 or len(a) < 2 else a, zero=list),
-              "the aggregate is not associative"),
+    "pairs": (
+        own(lambda s, v: [*s, v], lambda a, b: a + b if len(b) > 1 or len(a) < 2 else a, zero=list),
+        "the aggregate is not associative",
+    ),
     "minus": (Shuffle(Reduce(lambda a, b: a - b)), "the aggregate is not associative"),
     "merge": (own(lambda s, v: s + v, lambda a, b: a), "the aggregate is not associative"),
     "order": (own(lambda s, v: [*s, v], lambda a, b: a + b, zero=list, commutative=True), "is not commutative"),
     "twice": (own(lambda s, v: s + v, lambda a, b: a + b, commutative=True, idempotent=True), "is not idempotent"),
-}  # fmt: skip
+}
 VALUES = [3, 1, 4, 1, 5, 9, 2, 6]
 
 
@@ -124,9 +130,11 @@ def test_the_jobs_counters_are_the_same_with_and_without(tmp_path):
 
 def in_parts(shuffle, parts, ctx):
     """What a reduce task gets of a key whose values several map tasks had."""
-    fold = shuffle.aggregate.fold if shuffle.combine is None else lambda each: [
-        value for _, value in shuffle.combine("k", each, ctx)
-    ]  # fmt: skip
+    fold = (
+        shuffle.aggregate.fold
+        if shuffle.combine is None
+        else lambda each: [value for _, value in shuffle.combine("k", each, ctx)]
+    )
     return [state for part in parts for state in tried(shuffle, "k", part, ctx, fold)]
 
 
@@ -170,8 +178,7 @@ class Means(mr.MapReduce):
     reduce = combine
 
 
-@each("behind", [lambda data: data, lambda data: data.map(lambda pair: pair),
-                                    lambda data: data.partition_by(2)])  # fmt: skip
+@each("behind", [lambda data: data, lambda data: data.map(lambda pair: pair), lambda data: data.partition_by(2)])
 def test_a_wrong_merge_is_found_among_items_each_in_a_task_of_its_own(behind):
     with pytest.raises(UserCodeError, match=r"not associative: key 'a': the values \[1, 2, 3, 4, 5\]"):
         behind(mr.from_items(PAIRS).verify()).reduce_by_key(DROPS).collect(mr.Inline())

@@ -25,23 +25,32 @@ from mrcore.formats.schemas.column_ranges import Range
 from mrcore.storage.inputs.byte_ranges import FileRanges
 
 TYPES = {"i": "int", "f": "float", "s": "string", "b": "bool", "d": "date", "t": "timestamp", "m": "decimal(2)"}
-SCHEMA = pa.schema([
-    ("i", pa.int64()), ("f", pa.float64()), ("s", pa.string()), ("b", pa.bool_()), ("d", pa.date32()),
-    ("t", pa.timestamp("ns")), ("m", pa.decimal128(20, 2)),
-])  # fmt: skip
+SCHEMA = pa.schema(
+    [
+        ("i", pa.int64()),
+        ("f", pa.float64()),
+        ("s", pa.string()),
+        ("b", pa.bool_()),
+        ("d", pa.date32()),
+        ("t", pa.timestamp("ns")),
+        ("m", pa.decimal128(20, 2)),
+    ]
+)
 BIG = (1 << 53) + 1  # its nearest float is another number
 VALUES: dict[str, st.SearchStrategy[Any]] = {
     "i": st.sampled_from([-1, 0, 1, 2, BIG, BIG + 1]),
     "f": st.sampled_from([-math.inf, -0.0, 0.0, 0.5, 1.0, float(BIG), math.inf, math.nan]),
-    "s": st.sampled_from(["", "a", "ab", "abc", "b", "é", "\U0001f600"]), "b": st.booleans(),
+    "s": st.sampled_from(["", "a", "ab", "abc", "b", "é", "\U0001f600"]),
+    "b": st.booleans(),
     "d": st.integers(1, 3).map(lambda day: datetime.date(1969, 12, day)),
     "t": st.integers(0, 48).map(lambda hour: datetime.datetime(1969, 12, 1 + hour // 24, hour % 24, 0, 0, 7)),
     "m": st.sampled_from(["-1.00", "0.00", "0.50", "1.25"]).map(Decimal),
-}  # fmt: skip
+}
 ROWS = st.lists(
     st.tuples(*[st.none() | values for values in VALUES.values()]).map(lambda row: dict(zip(TYPES, row, strict=True))),
-    min_size=1, max_size=4,
-)  # fmt: skip
+    min_size=1,
+    max_size=4,
+)
 
 
 def compared(name: str) -> st.SearchStrategy[Expression]:
@@ -54,11 +63,18 @@ def compared(name: str) -> st.SearchStrategy[Expression]:
 
 
 CONDITIONS: st.SearchStrategy[Expression] = st.recursive(
-    st.one_of(*map(compared, TYPES), st.sampled_from(list(TYPES)).map(lambda name: Call("is_null", (Col(name),))),
-              st.just(Col("b")), st.sampled_from(["a", "b"]).map(lambda text: Call("contains", (Col("s"), Lit(text))))),
-    lambda inner: st.builds(Call, st.sampled_from(["and", "or"]), st.tuples(inner, inner))
-    | st.builds(Call, st.just("not"), st.tuples(inner)), max_leaves=5,
-)  # fmt: skip
+    st.one_of(
+        *map(compared, TYPES),
+        st.sampled_from(list(TYPES)).map(lambda name: Call("is_null", (Col(name),))),
+        st.just(Col("b")),
+        st.sampled_from(["a", "b"]).map(lambda text: Call("contains", (Col("s"), Lit(text)))),
+    ),
+    lambda inner: (
+        st.builds(Call, st.sampled_from(["and", "or"]), st.tuples(inner, inner))
+        | st.builds(Call, st.just("not"), st.tuples(inner))
+    ),
+    max_leaves=5,
+)
 
 
 def ranges(rows: list[dict[str, Any]]) -> dict[str, Range]:
@@ -81,23 +97,47 @@ def test_no_row_is_lost(condition: Expression, rows: list[dict[str, Any]]) -> No
         assert may_be_true(made, ranges(rows))
 
 
-@pytest.mark.parametrize(("condition", "is_wanted"), [
-    (mr.col("i") > 5, False), (mr.col("i") > 4, True), (mr.col("i") < 1, False), (mr.col("i") == 6, False),
-    (mr.col("i").is_in([0, 9]), False), (mr.col("i").is_in([0, 3]), True), (mr.col("i") != 0, True),
-    (mr.col("i").is_null(), False), (mr.col("n").is_null(), True), (~mr.col("n").is_null(), False),
-    (mr.col("n") == 1, False), (mr.col("n") != 1, False), (mr.col("s") > "b", True), (mr.col("s") >= "c", False),
-    (mr.col("f") < 0.5, False), (mr.col("f") > 9.0, True), (mr.col("f").between(3, 9), False),
-    ((mr.col("i") > 5) | (mr.col("i") < 1), False), ((mr.col("i") > 5) & mr.col("s").contains("a"), False),
-    (mr.col("i") > 5.5, False), (mr.col("i") == mr.col("f"), True), (mr.col("unknown") == 1, True),
-    (mr.col("d") >= "2026-02-01", True), (mr.col("d") > datetime.date(2026, 2, 1), False),
-    (mr.col("d") > "2026-02-01 01:00", False), (mr.col("m") > "2.5", False), (mr.col("m") > 2, True),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("condition", "is_wanted"),
+    [
+        (mr.col("i") > 5, False),
+        (mr.col("i") > 4, True),
+        (mr.col("i") < 1, False),
+        (mr.col("i") == 6, False),
+        (mr.col("i").is_in([0, 9]), False),
+        (mr.col("i").is_in([0, 3]), True),
+        (mr.col("i") != 0, True),
+        (mr.col("i").is_null(), False),
+        (mr.col("n").is_null(), True),
+        (~mr.col("n").is_null(), False),
+        (mr.col("n") == 1, False),
+        (mr.col("n") != 1, False),
+        (mr.col("s") > "b", True),
+        (mr.col("s") >= "c", False),
+        (mr.col("f") < 0.5, False),
+        (mr.col("f") > 9.0, True),
+        (mr.col("f").between(3, 9), False),
+        ((mr.col("i") > 5) | (mr.col("i") < 1), False),
+        ((mr.col("i") > 5) & mr.col("s").contains("a"), False),
+        (mr.col("i") > 5.5, False),
+        (mr.col("i") == mr.col("f"), True),
+        (mr.col("unknown") == 1, True),
+        (mr.col("d") >= "2026-02-01", True),
+        (mr.col("d") > datetime.date(2026, 2, 1), False),
+        (mr.col("d") > "2026-02-01 01:00", False),
+        (mr.col("m") > "2.5", False),
+        (mr.col("m") > 2, True),
+    ],
+)
 def test_what_is_known(condition, is_wanted):
     known = {
-        "i": Range(1, 5, has_nulls=False), "n": Range(has_values=False), "s": Range(b"a", b"b", is_cut=True),
-        "f": Range(0.5, 1.5, has_nan=True), "d": Range(datetime.date(2026, 1, 1), datetime.date(2026, 2, 1)),
+        "i": Range(1, 5, has_nulls=False),
+        "n": Range(has_values=False),
+        "s": Range(b"a", b"b", is_cut=True),
+        "f": Range(0.5, 1.5, has_nan=True),
+        "d": Range(datetime.date(2026, 1, 1), datetime.date(2026, 2, 1)),
         "m": Range(Decimal("1.00"), Decimal("2.50")),
-    }  # fmt: skip
+    }
     types = TYPES | {"n": "int", "unknown": "int"}
     (made,) = conditions_of([Where(typed(condition.made, types))])
     assert may_be_true(made, known) is is_wanted

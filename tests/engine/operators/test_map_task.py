@@ -203,11 +203,15 @@ def test_what_was_passed_over_is_counted_where_enough_was_made_before_the_end(fo
     assert result.skipped == 1
 
 
-@pytest.mark.parametrize(("program", "emit"), [
-    (Program((picky(),), setup=lambda ctx: 1 // 0), "lines"),
-    (Program((picky(),), teardown=lambda ctx: 1 // 0), "lines"),
-    (Program((picky(),), shuffle=Shuffle(combine=lambda key, values, ctx: 1 // 0)), "pairs"),
-], ids=["setup", "teardown", "combine"])  # fmt: skip
+@pytest.mark.parametrize(
+    ("program", "emit"),
+    [
+        (Program((picky(),), setup=lambda ctx: 1 // 0), "lines"),
+        (Program((picky(),), teardown=lambda ctx: 1 // 0), "lines"),
+        (Program((picky(),), shuffle=Shuffle(combine=lambda key, values, ctx: 1 // 0)), "pairs"),
+    ],
+    ids=["setup", "teardown", "combine"],
+)
 def test_a_failure_that_is_no_records_names_none(folder, program, emit):
     path = write(folder, b"in", LINES)
     page = RecordPage.private()

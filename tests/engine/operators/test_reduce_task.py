@@ -43,11 +43,12 @@ def specs_of(folder, program, emit="lines", keys=KEYS, partitions=3):
     code, made = run_files(folder, program, keys, partitions)
     return [
         Placed(
-            python_reduce_spec(code, made.key_type, task=task, form=emit), b"%s.part-%d" % (made.output, task),
+            python_reduce_spec(code, made.key_type, task=task, form=emit),
+            b"%s.part-%d" % (made.output, task),
             (made.output,),
         )
         for task in range(partitions)
-    ]  # fmt: skip
+    ]
 
 
 def run(spec, env):

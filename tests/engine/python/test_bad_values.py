@@ -28,14 +28,21 @@ def job(made, aggregate=None):
 
 
 BAD = {
-    "no pair": (None, None), "a triple": ((1, 2, 3), None), "no key": ((object, 1), None),
+    "no pair": (None, None),
+    "a triple": ((1, 2, 3), None),
+    "no key": ((object, 1), None),
     "another key": ((b"key", 1), None),
-    "a list as key": (([1], 1), None), "a surrogate": (("\ud800", 1), None), "None in a sum": (("key", None), mr.Sum()),
-    "text in a sum": (("key", "1"), mr.Sum()), "None in a mean": (("key", None), mr.Mean()),
-    "text in a mean": (("other", "1"), mr.Mean()), "None in a least": (("key", None), mr.Min()),
-    "NaN in a largest": (("key", float("nan")), mr.Max()), "None in a largest": (("other", None), mr.Max()),
+    "a list as key": (([1], 1), None),
+    "a surrogate": (("\ud800", 1), None),
+    "None in a sum": (("key", None), mr.Sum()),
+    "text in a sum": (("key", "1"), mr.Sum()),
+    "None in a mean": (("key", None), mr.Mean()),
+    "text in a mean": (("other", "1"), mr.Mean()),
+    "None in a least": (("key", None), mr.Min()),
+    "NaN in a largest": (("key", float("nan")), mr.Max()),
+    "None in a largest": (("other", None), mr.Max()),
     "an error": (lambda record: 1 / 0, None),
-}  # fmt: skip
+}
 
 
 @each("name", BAD)
@@ -49,9 +56,9 @@ def test_it_names_the_record(tmp_path, name):
 
 
 @pytest.mark.sampled(4)
-@pytest.mark.parametrize(("kind", "values"), [
-    (type(None), [1, 2, 4]), (mr.Sum, [7]), (mr.Mean, [7 / 3]), (mr.Min, [1]), (mr.Max, [4]),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("kind", "values"), [(type(None), [1, 2, 4]), (mr.Sum, [7]), (mr.Mean, [7 / 3]), (mr.Min, [1]), (mr.Max, [4])]
+)
 def test_each_can_be_skipped(tmp_path, tried_again_at_once, kind, values):
     made = [made for made, aggregate in BAD.values() if type(aggregate) is kind]
     path = tmp_path / "in"

@@ -52,10 +52,16 @@ def test_arrays_are_taken_apart_into_pythons_own_numbers():
     assert {type(part) for pair in made for part in pair} == {int, float, str}
 
 
-@each(("made", "said"), [
-    (None, "got NoneType"), (np.arange(2), "got ndarray"), ([(np.arange(2), np.arange(3))], "equally long"),
-    ([(np.arange(2), 1)], "equally long"), ([(np.zeros((2, 2)), np.zeros((2, 2)))], "equally long"),
-])  # fmt: skip
+@each(
+    ("made", "said"),
+    [
+        (None, "got NoneType"),
+        (np.arange(2), "got ndarray"),
+        ([(np.arange(2), np.arange(3))], "equally long"),
+        ([(np.arange(2), 1)], "equally long"),
+        ([(np.zeros((2, 2)), np.zeros((2, 2)))], "equally long"),
+    ],
+)
 def test_what_is_no_pairs_is_refused(made, said):
     with pytest.raises(TypeError, match=said):
         feed(lambda data, offsets: made)

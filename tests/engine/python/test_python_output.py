@@ -78,10 +78,14 @@ def test_bytes_of_a_class_are_the_same_in_another_process(tmp_path):
     )
     (tmp_path / "thing.py").write_text("class Thing:\n    x = 1\n")
     seen = [
-        subprocess.run([sys.executable, "-P", "-c", program, str(tmp_path), how], capture_output=True, check=True,
-                       env=os.environ | {"PYTHONHASHSEED": seed}).stdout
+        subprocess.run(
+            [sys.executable, "-P", "-c", program, str(tmp_path), how],
+            capture_output=True,
+            check=True,
+            env=os.environ | {"PYTHONHASHSEED": seed},
+        ).stdout
         for how, seed in (("import", "0"), ("import", "1"), ("not", "2"))
-    ]  # fmt: skip
+    ]
     assert seen[0]
     assert seen[0] == seen[1] == seen[2]
 

@@ -69,13 +69,19 @@ def test_an_exception_without_any_frame_of_the_users():
     assert user_traceback(below_ours(int, "x")) == "ValueError: invalid literal for int() with base 10: 'x'"
 
 
-@each(("raised", "said"), [
-    (SystemExit(3), "user code called exit(3)"), (SystemExit("text"), "called exit('text')"),
-    (BaseException("b"), "BaseException: b"), (MemoryError(), "out of memory in user code"),
-    (StopIteration(1), "StopIteration: 1"), (GeneratorExit(2), "GeneratorExit: 2: in"),
-    (ValueError("x" * 5000), "ValueError: " + "x" * 500 + ": in"),
-    (ValueError("a\nb\0\udc80"), r"ValueError: a\nb\x00\udc80: in"),
-])  # fmt: skip
+@each(
+    ("raised", "said"),
+    [
+        (SystemExit(3), "user code called exit(3)"),
+        (SystemExit("text"), "called exit('text')"),
+        (BaseException("b"), "BaseException: b"),
+        (MemoryError(), "out of memory in user code"),
+        (StopIteration(1), "StopIteration: 1"),
+        (GeneratorExit(2), "GeneratorExit: 2: in"),
+        (ValueError("x" * 5000), "ValueError: " + "x" * 500 + ": in"),
+        (ValueError("a\nb\0\udc80"), r"ValueError: a\nb\x00\udc80: in"),
+    ],
+)
 def test_whatever_is_raised_is_one_line(raised, said):
     with pytest.raises(UserCodeError) as caught, UserCode(place):
         raise raised
@@ -83,9 +89,7 @@ def test_whatever_is_raised_is_one_line(raised, said):
     assert "\n" not in str(caught.value)
 
 
-@each(
-    "raised", [KeyboardInterrupt(), Enough(), BudgetError("ours"), UserCodeError("u")]
-)
+@each("raised", [KeyboardInterrupt(), Enough(), BudgetError("ours"), UserCodeError("u")])
 def test_what_is_not_the_users_passes_as_it_is(raised):
     with pytest.raises(type(raised)) as caught, UserCode(place):
         raise raised
@@ -128,10 +132,18 @@ def test_an_exception_that_cannot_be_formatted_still_has_its_place():
     assert "in function" in user_traceback(error.__cause__)
 
 
-@pytest.mark.parametrize("raised", [
-    ZeroDivisionError(), MemoryError(), SystemExit(1), KeyboardInterrupt(), YieldError("no pair"),
-    ValuesReadError("twice"),
-], ids=repr)  # fmt: skip
+@pytest.mark.parametrize(
+    "raised",
+    [
+        ZeroDivisionError(),
+        MemoryError(),
+        SystemExit(1),
+        KeyboardInterrupt(),
+        YieldError("no pair"),
+        ValuesReadError("twice"),
+    ],
+    ids=repr,
+)
 def test_the_error_names_the_record_where_there_is_one(raised, monkeypatch):
     monkeypatch.setattr("signal.getsignal", lambda number: signal.SIG_IGN)  # as a worker has it
     with pytest.raises(UserCodeError) as caught, UserCode(place, 0, lambda: (b"in", 5)):

@@ -20,7 +20,7 @@ STEPS = (
     Lookup(0, NAMES, (("country", "code"),), "inner", (("name", "name"), ("tax", "tax"))),
     Select((("name", Col("name")), ("paid", Call("multiply", (Col("tax"), Call("to_float", (Col("n"),))))))),
     Lookup(1, NAMES, (("name", "name"),), "semi"),
-)  # fmt: skip
+)
 
 
 def left(path, text):

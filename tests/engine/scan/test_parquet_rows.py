@@ -26,18 +26,28 @@ from mrcore.kernels.values.columns import BATCH
 
 EPOCH = datetime.datetime(1970, 1, 1)
 MAKERS = [
-    (pa.bool_(), lambda n: n % 3 == 0), (pa.int8(), lambda n: n % 256 - 128), (pa.uint16(), lambda n: n % 65536),
-    (pa.int32(), lambda n: n - 2**30), (pa.uint32(), lambda n: 2 * n), (pa.int64(), lambda n: n * 2**31 - 2**62),
-    (pa.uint64(), lambda n: n << 31), (pa.float32(), lambda n: n % 999 / 8), (pa.float64(), lambda n: n / 7),
-    (pa.string(), lambda n: f"é{n}" * (n % 4)), (pa.binary(), lambda n: n.to_bytes(5) * (n % 3)),
+    (pa.bool_(), lambda n: n % 3 == 0),
+    (pa.int8(), lambda n: n % 256 - 128),
+    (pa.uint16(), lambda n: n % 65536),
+    (pa.int32(), lambda n: n - 2**30),
+    (pa.uint32(), lambda n: 2 * n),
+    (pa.int64(), lambda n: n * 2**31 - 2**62),
+    (pa.uint64(), lambda n: n << 31),
+    (pa.float32(), lambda n: n % 999 / 8),
+    (pa.float64(), lambda n: n / 7),
+    (pa.string(), lambda n: f"é{n}" * (n % 4)),
+    (pa.binary(), lambda n: n.to_bytes(5) * (n % 3)),
     (pa.date32(), lambda n: EPOCH.date() + datetime.timedelta(n % 60000 - 30000)),
     *[(pa.timestamp(unit, "UTC"), lambda n: EPOCH + datetime.timedelta(seconds=n - 2**30)) for unit in ("ms", "ns")],
     *[(pa.decimal128(digits, 2), lambda n: Decimal(n % 10**8 - 10**7).scaleb(-2)) for digits in (9, 18, 38)],
-]  # fmt: skip
+]
 NULLS = [
-    lambda dice, row: False, lambda dice, row: dice.random() < 0.01, lambda dice, row: dice.random() < 0.9,
-    lambda dice, row: row // 700 % 2 == 0, lambda dice, row: True,
-]  # fmt: skip
+    lambda dice, row: False,
+    lambda dice, row: dice.random() < 0.01,
+    lambda dice, row: dice.random() < 0.9,
+    lambda dice, row: row // 700 % 2 == 0,
+    lambda dice, row: True,
+]
 
 
 @pytest.fixture(autouse=True)
@@ -68,13 +78,21 @@ def by_pyarrow(table, path, dice):
 
     encodings = {field.name: encoding(field.type) for field in table.schema if dice.random() < 0.5}
     pq.write_table(
-        table, path, dice.choice([None, 1500]), use_dictionary=sorted({*table.column_names} - {*encodings}),
-        column_encoding=encodings, compression=dice.choice(["none", "snappy", "gzip", "lz4", "zstd"]),
-        data_page_version=dice.choice(["1.0", "2.0"]), data_page_size=dice.choice([500, None]), write_batch_size=333,
-        dictionary_pagesize_limit=dice.choice([2000, None]), write_page_checksum=dice.random() < 0.5,
-        store_decimal_as_integer=dice.random() < 0.5, use_deprecated_int96_timestamps=dice.random() < 0.3,
+        table,
+        path,
+        dice.choice([None, 1500]),
+        use_dictionary=sorted({*table.column_names} - {*encodings}),
+        column_encoding=encodings,
+        compression=dice.choice(["none", "snappy", "gzip", "lz4", "zstd"]),
+        data_page_version=dice.choice(["1.0", "2.0"]),
+        data_page_size=dice.choice([500, None]),
+        write_batch_size=333,
+        dictionary_pagesize_limit=dice.choice([2000, None]),
+        write_page_checksum=dice.random() < 0.5,
+        store_decimal_as_integer=dice.random() < 0.5,
+        use_deprecated_int96_timestamps=dice.random() < 0.3,
         write_page_index=dice.random() < 0.5,
-    )  # fmt: skip
+    )
 
 
 def by_duckdb(table, path, dice):
@@ -90,9 +108,11 @@ def by_polars(table, path, dice):
     polars = pytest.importorskip("polars")
     frame = polars.from_arrow(table)
     frame.with_columns(category=frame["c9"].cast(polars.Categorical)).write_parquet(
-        path, compression=dice.choice(["uncompressed", "snappy", "gzip", "lz4", "zstd"]),
-        row_group_size=dice.choice([None, 1500]), data_page_size=dice.choice([500, None]),
-    )  # fmt: skip
+        path,
+        compression=dice.choice(["uncompressed", "snappy", "gzip", "lz4", "zstd"]),
+        row_group_size=dice.choice([None, 1500]),
+        data_page_size=dice.choice([500, None]),
+    )
 
 
 def spans_of(path, count):

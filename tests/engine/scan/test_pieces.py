@@ -73,8 +73,11 @@ def test_a_record_may_be_longer_than_what_is_read_at_a_time():
     text = b"a,b\n" + b'1,"' + b"x\n" * 700_000 + b'"\n2,3\n'
     pieces = [piece for piece, _ in cut(text, CSV, [2, 100, 1 << 20])]
     assert [(piece.start, piece.stop, piece.rows) for piece in pieces] == [
-        (0, 4, 0), (4, len(text) - 4, 0), (len(text) - 4, len(text) - 4, 1), (len(text) - 4, len(text), 1)
-    ]  # fmt: skip
+        (0, 4, 0),
+        (4, len(text) - 4, 0),
+        (len(text) - 4, len(text) - 4, 1),
+        (len(text) - 4, len(text), 1),
+    ]
 
 
 @pytest.mark.parametrize("source", [CSV, TextSource(())])

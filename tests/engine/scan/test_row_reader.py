@@ -32,8 +32,11 @@ def quoted(tmp_path):
 def rows_of(source: RowSource, path: bytes, start: int, stop: int, **more) -> tuple[list, RowReader]:
     size = os.path.getsize(path)
     reader = RowReader(source, MEMORY)
-    found = [tuple(row.values()) for batch in reader.batches(Span(path, start, stop, size, **more))
-             for row in batch.dicts(("n", "text"))]  # fmt: skip
+    found = [
+        tuple(row.values())
+        for batch in reader.batches(Span(path, start, stop, size, **more))
+        for row in batch.dicts(("n", "text"))
+    ]
     return found, reader
 
 
@@ -84,15 +87,24 @@ def test_a_row_too_long_for_the_memory_is_named(tmp_path):
         list(reader.batches(Span(path, 0, 5 << 20, os.path.getsize(path))))
 
 
-@pytest.mark.parametrize(("row", "message"), [
-    (b"3\n", "a row with fewer fields than the 2 of the header: .*x.csv, row 3, byte 20"),
-    (b"3,b,c\n", "row with more fields than the 2 of the header: .*x.csv, row 3, byte 22: '3,b,c': name more columns"),
-    (b'3,b"c\n', "a quote inside a field that is not quoted: .*x.csv, row 3, byte 22: .*--quote ''"),
-    (b'3,"b"c\n', "text after the closing quote of a field: .*x.csv, row 3, byte 24"),
-    (b"x,b\n", "not a number of type int: .*x.csv, row 3, byte 19, column n: 'x': .*--type n=string"),
-    (b"007,b\n", "a number with a plus sign or leading zeros, which would be lost: .*x.csv, row 3, byte 19, column n"),
-    (b"3,\xff\n", "text that is not UTF-8: .*x.csv, row 3, byte 21, column text: .*: give the encoding"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("row", "message"),
+    [
+        (b"3\n", "a row with fewer fields than the 2 of the header: .*x.csv, row 3, byte 20"),
+        (
+            b"3,b,c\n",
+            "row with more fields than the 2 of the header: .*x.csv, row 3, byte 22: '3,b,c': name more columns",
+        ),
+        (b'3,b"c\n', "a quote inside a field that is not quoted: .*x.csv, row 3, byte 22: .*--quote ''"),
+        (b'3,"b"c\n', "text after the closing quote of a field: .*x.csv, row 3, byte 24"),
+        (b"x,b\n", "not a number of type int: .*x.csv, row 3, byte 19, column n: 'x': .*--type n=string"),
+        (
+            b"007,b\n",
+            "a number with a plus sign or leading zeros, which would be lost: .*x.csv, row 3, byte 19, column n",
+        ),
+        (b"3,\xff\n", "text that is not UTF-8: .*x.csv, row 3, byte 21, column text: .*: give the encoding"),
+    ],
+)
 def test_a_faulty_row_is_named_or_left_out(tmp_path, row, message):
     path = os.fsencode(tmp_path / "x.csv")
     head = b'n,text\n1,a\n2,"b\nc"\n'

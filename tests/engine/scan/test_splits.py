@@ -41,16 +41,19 @@ def test_small_files_are_packed_as_tightly_as_their_order_allows(sizes, split):
 
 def test_a_large_file_is_cut_at_multiples_of_the_split():
     assert plan_splits(inputs_of([25]), 10) == [
-        (Span(b"0", 0, 10, 25),), (Span(b"0", 10, 20, 25),), (Span(b"0", 20, 25, 25),),
-    ]  # fmt: skip
+        (Span(b"0", 0, 10, 25),),
+        (Span(b"0", 10, 20, 25),),
+        (Span(b"0", 20, 25, 25),),
+    ]
 
 
 def test_tapered_splits_are_halved_from_three_quarters_of_the_bytes_on():
     tasks = plan_splits(inputs_of([50, 30]), 10, taper=True)
     assert [[(span.path, span.start, span.stop) for span in task] for task in tasks] == [
-        *([(b"0", at, at + 10)] for at in range(0, 50, 10)), [(b"1", 0, 10)],
+        *([(b"0", at, at + 10)] for at in range(0, 50, 10)),
+        [(b"1", 0, 10)],
         *([(b"1", at, at + 5)] for at in range(10, 30, 5)),
-    ]  # fmt: skip
+    ]
 
 
 def test_one_task_a_file_even_for_eight_small_ones():

@@ -101,11 +101,16 @@ def test_a_store_serves_task_after_task(path, tmp_path):
 
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize("aggregate", [Sum(), Mean()], ids=["sum", "mean"])
-@pytest.mark.parametrize(("count", "keys", "least", "most"), [  # states and values that reach the buffer
-    (0, 1, 0, 0), (1, 1, 1, 1), (100_000, 100, 100, 100),  # the table holds them all
-    (90_000, 200_000, 70_000, 90_000),  # it is given up after a trial
-    pytest.param(400_000, 45_000, 80_000, 250_000, marks=pytest.mark.slow),  # it is full now and then
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("count", "keys", "least", "most"),
+    [  # states and values that reach the buffer
+        (0, 1, 0, 0),
+        (1, 1, 1, 1),
+        (100_000, 100, 100, 100),  # the table holds them all
+        (90_000, 200_000, 70_000, 90_000),  # it is given up after a trial
+        pytest.param(400_000, 45_000, 80_000, 250_000, marks=pytest.mark.slow),  # it is full now and then
+    ],
+)
 def test_floats_are_added_up_before_the_buffer(tmp_path, aggregate, count, keys, least, most):
     draw = random.Random(count)
     pairs = [(f"key {draw.randrange(keys)}", draw.choice([0.1, 1e-3, 1e9]) * draw.random()) for _ in range(count)]

@@ -76,11 +76,27 @@ def merge(runs, limits, name, **how):
 
 # runs, fan-in, passes, and how many runs went into each intermediate file
 PLANS = [
-    (0, 3, 1, []), (1, 3, 1, []), (2, 3, 1, []), (3, 3, 1, []), (4, 3, 2, [2]), (5, 3, 2, [3]), (6, 3, 2, [3, 2]),
-    (7, 3, 2, [3, 3]), (9, 3, 2, [3, 3, 3]), (10, 3, 3, [3, 3, 3, 6]),
-    (1, 2, 1, []), (2, 2, 1, []), (3, 2, 2, [2]), (4, 2, 2, [2, 2]), (5, 2, 3, [2, 2, 4]),
-    (7, 8, 1, []), (8, 8, 1, []), (9, 8, 2, [2]), (16, 8, 2, [8, 2]), (65, 8, 3, [8] * 8 + [16]),
-]  # fmt: skip
+    (0, 3, 1, []),
+    (1, 3, 1, []),
+    (2, 3, 1, []),
+    (3, 3, 1, []),
+    (4, 3, 2, [2]),
+    (5, 3, 2, [3]),
+    (6, 3, 2, [3, 2]),
+    (7, 3, 2, [3, 3]),
+    (9, 3, 2, [3, 3, 3]),
+    (10, 3, 3, [3, 3, 3, 6]),
+    (1, 2, 1, []),
+    (2, 2, 1, []),
+    (3, 2, 2, [2]),
+    (4, 2, 2, [2, 2]),
+    (5, 2, 3, [2, 2, 4]),
+    (7, 8, 1, []),
+    (8, 8, 1, []),
+    (9, 8, 2, [2]),
+    (16, 8, 2, [8, 2]),
+    (65, 8, 3, [8] * 8 + [16]),
+]
 
 
 @pytest.mark.parametrize(("count", "k", "passes", "merges"), PLANS)
@@ -107,10 +123,19 @@ def expected(runs):
     return reference.encode_lines(reference.merge([decode(b"".join(run)) for run in runs]))
 
 
-@pytest.mark.parametrize("limits", [
-    Limits(MERGE_LEAST, runs=2), Limits(MERGE_LEAST, runs=3), Limits(MERGE_LEAST, runs=7), Limits(MERGE_LEAST, files=2),
-    Limits(MERGE_LEAST, files=3), Limits(64 * MIB), Limits(1024 * MIB),
-], ids=str)  # fmt: skip
+@pytest.mark.parametrize(
+    "limits",
+    [
+        Limits(MERGE_LEAST, runs=2),
+        Limits(MERGE_LEAST, runs=3),
+        Limits(MERGE_LEAST, runs=7),
+        Limits(MERGE_LEAST, files=2),
+        Limits(MERGE_LEAST, files=3),
+        Limits(64 * MIB),
+        Limits(1024 * MIB),
+    ],
+    ids=str,
+)
 @pytest.mark.parametrize("files", [[50], [1] * 50, [7, 1, 13, 1, 28]], ids=str)
 def test_the_same_lines_whatever_the_limits_and_wherever_the_runs_stand(tmp_path, name, files, limits):
     runs = random_runs(sum(files))
@@ -197,9 +222,11 @@ def big_runs(tmp_path, sizes):
     return runs, find_runs(write(tmp_path, [[run] for run in runs]), 1)
 
 
-@pytest.mark.parametrize("sizes", [
-    [300_000] * 12, [60_000] * 60, [5] * 40 + [400_000] * 3 + [5] * 40, [MIB // 2], [400_000, 5, 400_000, 5, 5] * 5,
-], ids=lambda sizes: f"{len(sizes)} to {max(sizes)}")  # fmt: skip
+@pytest.mark.parametrize(
+    "sizes",
+    [[300_000] * 12, [60_000] * 60, [5] * 40 + [400_000] * 3 + [5] * 40, [MIB // 2], [400_000, 5, 400_000, 5, 5] * 5],
+    ids=lambda sizes: f"{len(sizes)} to {max(sizes)}",
+)
 def test_a_merge_holds_no_more_than_its_memory(tmp_path, name, sizes):
     runs, found = big_runs(tmp_path, sizes)
     wanted = expected(runs)
@@ -252,9 +279,11 @@ def test_intermediate_runs_have_blocks_of_the_usual_size(tmp_path, name, monkeyp
 
 
 @pytest.mark.sampled(4)
-@pytest.mark.parametrize(("sizes", "named"), [
-    ([900_000], 0), ([5, 700_000], 1), ([700_000, 5], 0), ([400_000, 600_000], 1), ([5, 5, 5, 600_000, 600_001], 4),
-], ids=str)  # fmt: skip
+@pytest.mark.parametrize(
+    ("sizes", "named"),
+    [([900_000], 0), ([5, 700_000], 1), ([700_000, 5], 0), ([400_000, 600_000], 1), ([5, 5, 5, 600_000, 600_001], 4)],
+    ids=str,
+)
 def test_records_too_large_for_the_memory_are_said(tmp_path, name, sizes, named):
     _, found = big_runs(tmp_path, sizes)
     counter = DiskBudget.create(os.fsencode(tmp_path / "counter"), None)

@@ -59,12 +59,28 @@ def test_text_of_few_words_has_few_partitions(tmp_path, content):
     assert len(plan_splitters(find_inputs([os.fsencode(tmp_path)]), 1000, KeyExtraction())) <= 2
 
 
-@pytest.mark.parametrize("keys", some([
-    KeyExtraction("unicode", True), KeyExtraction("regex:[a-f]+"), KeyExtraction("whitespace", n_max=3),
-    KeyExtraction("unicode", n_min=2, n_max=2),
-    KeyExtraction("lines"), KeyExtraction("ascii", True, 2, 3, True),
-    KeyExtraction("regex:.", n_max=8, cross_lines=True),
-], 0, 1, 2, 3, 4, 5, rest="slow"), ids=str)  # fmt: skip
+@pytest.mark.parametrize(
+    "keys",
+    some(
+        [
+            KeyExtraction("unicode", True),
+            KeyExtraction("regex:[a-f]+"),
+            KeyExtraction("whitespace", n_max=3),
+            KeyExtraction("unicode", n_min=2, n_max=2),
+            KeyExtraction("lines"),
+            KeyExtraction("ascii", True, 2, 3, True),
+            KeyExtraction("regex:.", n_max=8, cross_lines=True),
+        ],
+        0,
+        1,
+        2,
+        3,
+        4,
+        5,
+        rest="slow",
+    ),
+    ids=str,
+)
 def test_every_kind_of_key_is_sampled(inputs, keys):
     splitters = plan_splitters(inputs, 16, keys)
     assert 0 < len(splitters) < 16

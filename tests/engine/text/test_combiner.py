@@ -141,11 +141,17 @@ WAYS = {  # what is patched, so that every token goes this way
     "never past the table": {"BYPASS_RATIO": 2},
     "past the table as soon as it is full": {"BYPASS_RATIO": -1, "FIRST_TOKENS": 1 << 60, "BYPASS_BYTES": 1 << 60},
     "past the table at once": {"BYPASS_RATIO": -1, "FIRST_RATIO": -1, "FIRST_TOKENS": 1, "BYPASS_BYTES": 1 << 60},
-    "to and fro": {"BYPASS_RATIO": -1, "BYPASS_BYTES": 5000, "BYPASS_BYTES_MAX": 5000, "FIRST_TOKENS": 1,
-                   "FIRST_RATIO": -1, "TABLE_BYTES": 2 * MIB},
+    "to and fro": {
+        "BYPASS_RATIO": -1,
+        "BYPASS_BYTES": 5000,
+        "BYPASS_BYTES_MAX": 5000,
+        "FIRST_TOKENS": 1,
+        "FIRST_RATIO": -1,
+        "TABLE_BYTES": 2 * MIB,
+    },
     "through a small table": {"TABLE_BYTES": 2 * MIB, "BYPASS_RATIO": 2},
     "through a small buffer": {"BUFFER_BYTES": MIB},
-}  # fmt: skip
+}
 
 
 @pytest.mark.parametrize(("way", "cut"), thinned(WAYS, [("whitespace", False), ("ascii", True), ("lines", False)]))

@@ -141,7 +141,9 @@ def test_a_feed_is_used_again_for_the_next_file():
 @each(
     "keys",
     [
-        KeyExtraction("unicode"), KeyExtraction("regex:x+"), KeyExtraction(n_max=2),
+        KeyExtraction("unicode"),
+        KeyExtraction("regex:x+"),
+        KeyExtraction(n_max=2),
         KeyExtraction("unicode", n_min=2, n_max=2),
     ],
 )

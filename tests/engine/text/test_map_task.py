@@ -40,9 +40,17 @@ def write(folder, content, name=b"in"):
 
 
 def run(
-    folder, spans, env=None, tokenizer="whitespace", lower=False, reducers=1, splitters=None, task=0, memory=64 * MIB,
+    folder,
+    spans,
+    env=None,
+    tokenizer="whitespace",
+    lower=False,
+    reducers=1,
+    splitters=None,
+    task=0,
+    memory=64 * MIB,
     disk=None,
-):  # fmt: skip
+):
     """Runs a map task; its result and, for each partition, its pairs: equal keys of its runs added."""
     output = os.path.join(folder, b"run-%d" % task)
     keys = KeyExtraction(tokenizer, lower)
@@ -129,9 +137,11 @@ def test_partitions_follow_the_splitters(folder, text):
         assert all(low <= key < high for key, _ in pairs)
 
 
-@pytest.mark.parametrize("content", [
-    b"", b" ", b"a", b" a", b"a ", b"aa bb", b"aaa bb c  dddd\n", b"\n\na\nb\n", b"\0 \0\0 a\0", b"\r\na\r\n",
-], ids=ascii)  # fmt: skip
+@pytest.mark.parametrize(
+    "content",
+    [b"", b" ", b"a", b" a", b"a ", b"aa bb", b"aaa bb c  dddd\n", b"\n\na\nb\n", b"\0 \0\0 a\0", b"\r\na\r\n"],
+    ids=ascii,
+)
 def test_every_cut_of_a_small_text_gives_the_same_counts(folder, content):
     path, size = write(folder, content), len(content)
     for first in range(size + 1):

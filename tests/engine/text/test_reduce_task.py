@@ -27,6 +27,7 @@ LEAST = MERGE_LEAST
 @pytest.fixture
 def fan_in(monkeypatch):
     """Sets how many runs a merge takes."""
+
     def set_most(most):
         monkeypatch.setattr(reduce_input, "Limits", lambda memory, files: merging.Limits(memory, files, most))
 

@@ -67,9 +67,14 @@ def test_the_answer_does_not_depend_on_where_the_text_is_cut(pattern, cut):
     assert expand(RegexExpander(pattern, False, True), [TEXT[:cut], TEXT[cut:]], 16) == expected
 
 
-@given(text=st.lists(st.sampled_from([b"a", b"b", b"\n", b" ", b"\xc3\xa9", b"A", b"\r", b"\0"])).map(b"".join),
-       pattern=st.sampled_from(PATTERNS), lower=st.booleans(), mark=st.booleans(), room=st.integers(1, 9),
-       cut=st.integers(0, 30))  # fmt: skip
+@given(
+    text=st.lists(st.sampled_from([b"a", b"b", b"\n", b" ", b"\xc3\xa9", b"A", b"\r", b"\0"])).map(b"".join),
+    pattern=st.sampled_from(PATTERNS),
+    lower=st.booleans(),
+    mark=st.booleans(),
+    room=st.integers(1, 9),
+    cut=st.integers(0, 30),
+)
 def test_any_text_in_any_pieces(text, pattern, lower, mark, room, cut):
     expected = written_for(tokens_of(text, pattern, lower), mark)
     assert expand(RegexExpander(pattern, lower, mark), [text[:cut], text[cut:]], room) == expected
@@ -86,9 +91,9 @@ def test_no_text_has_no_tokens():
     assert expand(RegexExpander(".", False, True), [b""], 10) == b""
 
 
-@each("pattern", ["(", "[", "a{2,1}", "*", r"\x", "(?u)a", "(?P<a>)(?P<a>)", "(?<=a*)b",
-                                     "a{1,99999999999}",
-                                     "(" * 3000])  # fmt: skip
+@each(
+    "pattern", ["(", "[", "a{2,1}", "*", r"\x", "(?u)a", "(?P<a>)(?P<a>)", "(?<=a*)b", "a{1,99999999999}", "(" * 3000]
+)
 def test_what_does_not_parse_is_refused_by_its_text(pattern):
     with pytest.raises(UsageError, match="not a regular expression") as error:
         compile_tokens(pattern)

@@ -48,18 +48,28 @@ def test_the_estimate_is_near_and_does_not_depend_on_splits(words, tmp_path):
     assert seen.pop() == pytest.approx(100_000, rel=3 * STANDARD_ERROR)
 
 
-@pytest.mark.parametrize("keys", [
-    KeyExtraction(), KeyExtraction("ascii", True), KeyExtraction("unicode"), KeyExtraction("lines"),
-    KeyExtraction("regex:[0-9]+"), KeyExtraction(n_max=2),
-], ids=str)  # fmt: skip
+@pytest.mark.parametrize(
+    "keys",
+    [
+        KeyExtraction(),
+        KeyExtraction("ascii", True),
+        KeyExtraction("unicode"),
+        KeyExtraction("lines"),
+        KeyExtraction("regex:[0-9]+"),
+        KeyExtraction(n_max=2),
+    ],
+    ids=str,
+)
 def test_its_registers_are_those_of_the_keys(tmp_path, keys):
     (tmp_path / "in").write_bytes(b"to be or\nnot 22 33\n\nTO BE")
     (result,) = run(os.fsencode(tmp_path / "in"), [(0, 25)], tmp_path, keys)
     tokens = {
-        "whitespace": b"to be or not 22 33 TO BE".split(), "ascii": b"to be or not 22 33 to be".split(),
-        "unicode": b"to be or not 22 33 TO BE".split(), "lines": [b"to be or", b"not 22 33", b"", b"TO BE"],
+        "whitespace": b"to be or not 22 33 TO BE".split(),
+        "ascii": b"to be or not 22 33 to be".split(),
+        "unicode": b"to be or not 22 33 TO BE".split(),
+        "lines": [b"to be or", b"not 22 33", b"", b"TO BE"],
         "regex:[0-9]+": [b"22", b"33"],
-    }[keys.tokenizer]  # fmt: skip
+    }[keys.tokenizer]
     if keys.ngrams:
         tokens = [*tokens, b"to be", b"be or", b"not 22", b"22 33", b"TO BE"]
     with open(result.output, "rb") as file:

@@ -13,15 +13,17 @@ def copy_of(value):
     return pickle.loads(dump_by_value(value))
 
 
-
 class Local:
     exec("def method(self, text):\n    return int(text)\n")
 
 
-@each(("function", "file", "line"), [
-    (eval(compile("\n\nlambda text: int(text)", "/far/away.py", "eval")), "/far/away.py", 3),
-    (eval("lambda text: (lambda: int(text))()"), "<string>", 1),
-])  # fmt: skip
+@each(
+    ("function", "file", "line"),
+    [
+        (eval(compile("\n\nlambda text: int(text)", "/far/away.py", "eval")), "/far/away.py", 3),
+        (eval("lambda text: (lambda: int(text))()"), "<string>", 1),
+    ],
+)
 def test_code_keeps_its_file_and_line(function, file, line):
     with pytest.raises(ValueError, match="invalid literal") as caught:
         copy_of(function)("soon")

@@ -15,20 +15,28 @@ from mrcore.engine.udf.fingerprint import fingerprint_of
 DEEP = 20_000  # some two times what C's stack holds
 
 ATOMS = st.one_of(
-    st.none(), st.booleans(), st.integers(-3, 3), st.integers(), st.floats(allow_nan=False), st.text(max_size=3),
-    st.binary(max_size=3), st.sampled_from([1, 1.0, True, "1", b"1", 1 + 0j, 0.0, -0.0, ..., "\udc80"]),
-)  # fmt: skip
+    st.none(),
+    st.booleans(),
+    st.integers(-3, 3),
+    st.integers(),
+    st.floats(allow_nan=False),
+    st.text(max_size=3),
+    st.binary(max_size=3),
+    st.sampled_from([1, 1.0, True, "1", b"1", 1 + 0j, 0.0, -0.0, ..., "\udc80"]),
+)
 CONSTANTS = st.recursive(
     ATOMS, lambda inner: st.lists(inner, max_size=3).map(tuple) | st.frozensets(inner, max_size=3), max_leaves=8
 )
 VALUES = st.recursive(
     CONSTANTS,
     lambda inner: st.one_of(
-        st.lists(inner, max_size=3), st.lists(inner, max_size=3).map(tuple), st.sets(CONSTANTS, max_size=3),
+        st.lists(inner, max_size=3),
+        st.lists(inner, max_size=3).map(tuple),
+        st.sets(CONSTANTS, max_size=3),
         st.dictionaries(CONSTANTS, inner, max_size=3),
     ),
     max_leaves=12,
-)  # fmt: skip
+)
 
 
 class Thing:
@@ -141,10 +149,16 @@ def test_cycles_end_and_are_told_apart():
 
 
 @pytest.mark.slow
-@each(("wrap", "depth"), [
-    (lambda inner: [inner], DEEP), (lambda inner: (inner, None), DEEP), (lambda inner: {"k": inner}, DEEP),
-    (lambda inner: frozenset({inner}), DEEP // 5), (lambda inner: frozenset({(inner, 1)}), DEEP // 5),
-])  # fmt: skip
+@each(
+    ("wrap", "depth"),
+    [
+        (lambda inner: [inner], DEEP),
+        (lambda inner: (inner, None), DEEP),
+        (lambda inner: {"k": inner}, DEEP),
+        (lambda inner: frozenset({inner}), DEEP // 5),
+        (lambda inner: frozenset({(inner, 1)}), DEEP // 5),
+    ],
+)
 def test_depth_does_not_exhaust_the_stack(wrap, depth):
     def deep(bottom):
         value = bottom

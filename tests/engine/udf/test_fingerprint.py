@@ -18,7 +18,7 @@ from mrcore.engine.udf.fingerprint import fingerprint, fingerprint_of
 from mrcore.plan.nodes import Write
 from mrcore.plan.physical.lower import graph_of
 
-HELPERS = '''
+HELPERS = """
 import re
 
 WORD = re.compile("[a-z]+", re.IGNORECASE)
@@ -32,9 +32,9 @@ def outer(word):
 class Foundation:
     def below(self):
         return "below"
-'''
+"""
 
-JOB = '''
+JOB = """
 import dataclasses, enum, functools, helpers_of_job, json, typing
 import mrcore as mr
 from helpers_of_job import Foundation
@@ -138,7 +138,7 @@ def made(offset, options):
     return lambda x: (x + offset, [y for y in options], [lambda: offset, cached(x), shown(x)])
 
 PROGRAM = Program((("map", made(9, ("o", {"s", "t", "u"}))),))
-'''
+"""
 
 CHILD = """
 import importlib.util, sys
@@ -165,8 +165,11 @@ def in_another_process(folder, seed="0"):
     environment = {name: value for name, value in os.environ.items() if name != "PYTHONDONTWRITEBYTECODE"}
     run = subprocess.run(
         [sys.executable, "-P", "-c", CHILD, os.fspath(folder)],
-        env=environment | {"PYTHONHASHSEED": seed}, check=True, capture_output=True, text=True,
-    )  # fmt: skip
+        env=environment | {"PYTHONHASHSEED": seed},
+        check=True,
+        capture_output=True,
+        text=True,
+    )
     return run.stdout.split()
 
 
@@ -301,10 +304,15 @@ def test_it_is_another_after_a_change_beside_the_file_of(change, known, tmp_path
     assert loaded(tmp_path, helpers=HELPERS.replace(old, new))[0] != known[0]
 
 
-@pytest.mark.parametrize(("old", "new"), [
-    ("LIMIT = 10", "LIMIT = 5 + 5"), ("def twice_removed", "UNUSED = 5\ndef twice_removed"),
-    ("shown_int(value: int):", "shown_int(value: 'int'):"), ("class Base(", "class Unused: pass\nclass Base("),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("old", "new"),
+    [
+        ("LIMIT = 10", "LIMIT = 5 + 5"),
+        ("def twice_removed", "UNUSED = 5\ndef twice_removed"),
+        ("shown_int(value: int):", "shown_int(value: 'int'):"),
+        ("class Base(", "class Unused: pass\nclass Base("),
+    ],
+)
 def test_what_no_function_reaches_does_not_count(old, new, known, tmp_path):
     assert loaded(tmp_path, JOB.replace(old, new)) == known
 
@@ -314,11 +322,21 @@ def test_each_part_of_a_program_counts():
         return arguments
 
     programs = [
-        Program(), Program((("map", one),)), Program((("filter", one),)), Program((("map", len),)),
-        Program((("map", one), ("map", len))), Program((("map", len), ("map", one))), Program(batches=one),
-        Program(after=(("map", one),)), Program(setup=one), Program(teardown=one), Program(encoding="utf-8"),
-        Program(columns=1), Program(shuffle=Shuffle()), Program(shuffle=Shuffle(each=True)),
+        Program(),
+        Program((("map", one),)),
+        Program((("filter", one),)),
+        Program((("map", len),)),
+        Program((("map", one), ("map", len))),
+        Program((("map", len), ("map", one))),
+        Program(batches=one),
+        Program(after=(("map", one),)),
+        Program(setup=one),
+        Program(teardown=one),
+        Program(encoding="utf-8"),
+        Program(columns=1),
+        Program(shuffle=Shuffle()),
+        Program(shuffle=Shuffle(each=True)),
         *(Program(shuffle=Shuffle(**{name: one})) for name in ("combine", "reduce", "place")),
         *(Program(shuffle=Shuffle(one)) for one in (mr.Sum(), mr.Min(), mr.TopK(1), mr.TopK(2), mr.TopK(1, len))),
-    ]  # fmt: skip
+    ]
     assert len({fingerprint(program) for program in programs}) == len(programs)

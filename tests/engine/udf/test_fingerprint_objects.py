@@ -88,8 +88,10 @@ PAIRS = {
     "a slot": (Slotted(1), Slotted(1, 2)),
     "slots and more": (SlottedAndMore(1, 2), SlottedAndMore(1, 3)),
     "fields": (Fields(1, 2), Fields(1, 3)),
-    "attributes without a pickle": (Raises(1), Raises(2)), "sets of one's own": (Words("abc"), Words("abd")),
-    "lists of one's own": (Numbers([1, 2]), Numbers([2, 1])), "a set and one's own": ({1}, Words({1})),
+    "attributes without a pickle": (Raises(1), Raises(2)),
+    "sets of one's own": (Words("abc"), Words("abd")),
+    "lists of one's own": (Numbers([1, 2]), Numbers([2, 1])),
+    "a set and one's own": ({1}, Words({1})),
     "ranges": (range(3), range(4)),
     "slices": (slice(1, 2), slice(2)),
     "ellipsis": (..., NotImplemented),
@@ -133,7 +135,7 @@ PAIRS = {
     "cells": (types.CellType(1), types.CellType(2)),
     "empty cells": (types.CellType(), types.CellType(None)),
     "class methods": (classmethod(len), staticmethod(len)),
-}  # fmt: skip
+}
 
 
 @each("pair", PAIRS)
@@ -179,11 +181,20 @@ def test_an_array_counts_by_its_values_however_they_lie_in_memory():
 def without_a_pickle():
     thing = Mine()
     return {
-        "lock": threading.Lock(), "generator": (x for x in ()), "file": sys.__stdout__, "reference": weakref.ref(thing),
-        "proxy": weakref.proxy(thing), "frame": sys._getframe(), "local": threading.local(),
-        "weak set": weakref.WeakSet([thing]), "weak table": weakref.WeakValueDictionary({1: thing}),
-        "object": object(), "iterator": iter([1]), "coroutine type": types.CoroutineType, "thread": threading.Thread(),
-    }, thing  # fmt: skip
+        "lock": threading.Lock(),
+        "generator": (x for x in ()),
+        "file": sys.__stdout__,
+        "reference": weakref.ref(thing),
+        "proxy": weakref.proxy(thing),
+        "frame": sys._getframe(),
+        "local": threading.local(),
+        "weak set": weakref.WeakSet([thing]),
+        "weak table": weakref.WeakValueDictionary({1: thing}),
+        "object": object(),
+        "iterator": iter([1]),
+        "coroutine type": types.CoroutineType,
+        "thread": threading.Thread(),
+    }, thing
 
 
 def test_what_has_no_pickle_counts_by_its_type_and_never_by_its_address():

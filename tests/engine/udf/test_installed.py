@@ -27,15 +27,29 @@ class Mine:
 def poses_as_dumps(value):
     return value
 
+
 JSON = vars(json).get("__version__", "")  # it has none from Python 3.15 on
 
 
-@pytest.mark.parametrize(("module", "version"), [
-    ("json", JSON), ("json.decoder", JSON), ("builtins", ""), ("sys", ""), ("os.path", ""),
-    ("numpy", numpy.__version__), ("numpy.linalg", numpy.__version__), ("msgspec.json", msgspec.__version__),
-    ("mrcore.engine.udf.installed", "0.9.0"), (__name__, None), ("__main__", None), ("not.there", None),
-    (None, None), (5, None),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("module", "version"),
+    [
+        ("json", JSON),
+        ("json.decoder", JSON),
+        ("builtins", ""),
+        ("sys", ""),
+        ("os.path", ""),
+        ("numpy", numpy.__version__),
+        ("numpy.linalg", numpy.__version__),
+        ("msgspec.json", msgspec.__version__),
+        ("mrcore.engine.udf.installed", "0.9.0"),
+        (__name__, None),
+        ("__main__", None),
+        ("not.there", None),
+        (None, None),
+        (5, None),
+    ],
+)
 def test_versions_of_modules(module, version, monkeypatch):
     if module == "__main__":  # pytest's own is a library's
         monkeypatch.setitem(sys.modules, "__main__", types.ModuleType("__main__"))
@@ -63,11 +77,19 @@ def test_a_file_of_the_users_with_the_name_of_a_library_is_the_users(tmp_path, m
     assert LibraryModules().version("queue") is None
 
 
-@each(("value", "name"), [
-    (json.dumps, "dumps"), (json.JSONDecoder.decode, "JSONDecoder.decode"), (int, "int"), (TopK, "TopK"),
-    (fractions.Fraction.from_float.__func__, "Fraction.from_float"),
-    (collections.OrderedDict, "OrderedDict"), (numpy.ndarray, "ndarray"), (type(iter([])), "list_iterator"),
-])  # fmt: skip
+@each(
+    ("value", "name"),
+    [
+        (json.dumps, "dumps"),
+        (json.JSONDecoder.decode, "JSONDecoder.decode"),
+        (int, "int"),
+        (TopK, "TopK"),
+        (fractions.Fraction.from_float.__func__, "Fraction.from_float"),
+        (collections.OrderedDict, "OrderedDict"),
+        (numpy.ndarray, "ndarray"),
+        (type(iter([])), "list_iterator"),
+    ],
+)
 def test_what_is_found_in_a_library_has_a_place_there(value, name):
     place = LibraryModules().place(value)
     assert place is not None and place[:2] == (original_name(value.__module__), name)
@@ -77,10 +99,20 @@ def inner_function_of_a_library():
     return collections.namedtuple("made", "a").__repr__
 
 
-@each("value", [
-    Mine, Mine.method, test_versions_of_modules, lambda: 0, poses_as_dumps, 5, None,
-    collections.namedtuple("Made", "a"), inner_function_of_a_library(),
-])  # fmt: skip
+@each(
+    "value",
+    [
+        Mine,
+        Mine.method,
+        test_versions_of_modules,
+        lambda: 0,
+        poses_as_dumps,
+        5,
+        None,
+        collections.namedtuple("Made", "a"),
+        inner_function_of_a_library(),
+    ],
+)
 def test_what_is_the_users_has_none(value):
     assert LibraryModules().place(value) is None
 

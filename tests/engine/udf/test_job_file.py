@@ -109,10 +109,17 @@ def test_one_that_fails_to_run_leaves_no_module():
     sys.argv = before
 
 
-@pytest.mark.parametrize(("path", "name"), [
-    ("/a/visits.py", "visits"), ("/a/queue.py", "job_file_queue"), ("/a/mrcore.py", "job_file_mrcore"),
-    ("/a/my job-2.py", "job_file_my_job_2"), ("/dev/fd/63", "job_file_63"), ("/a/pytest.py", "job_file_pytest"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("path", "name"),
+    [
+        ("/a/visits.py", "visits"),
+        ("/a/queue.py", "job_file_queue"),
+        ("/a/mrcore.py", "job_file_mrcore"),
+        ("/a/my job-2.py", "job_file_my_job_2"),
+        ("/dev/fd/63", "job_file_63"),
+        ("/a/pytest.py", "job_file_pytest"),
+    ],
+)
 def test_its_name_is_no_other_modules(path, name):
     assert module_name(path) == name
 

@@ -38,9 +38,7 @@ def closure_of(part):
     return lambda x: (part, x)
 
 
-@each("function", [
-    len, str.upper, lambda x: x + 1, closure_of(3), functools.partial(max, 1), Holder(a=1).method,
-])  # fmt: skip
+@each("function", [len, str.upper, lambda x: x + 1, closure_of(3), functools.partial(max, 1), Holder(a=1).method])
 def test_functions_travel_and_do_the_same_there(function):
     class Local:
         made = 5
@@ -56,10 +54,14 @@ def test_functions_travel_and_do_the_same_there(function):
 
 
 CULPRITS = {
-    ".held": Holder(fine=1, held=LOCK), ".held[1]": Holder(held=[1, LOCK]), ".held['k']": Holder(held={"k": LOCK}),
-    ".held.two": Holder(held=Fields(1, LOCK)), ".held.deep.lock": Holder(held=Holder(deep=Holder(lock=LOCK))),
-    "'s part": closure_of(LOCK), "'s part.x": closure_of(Holder(x=LOCK)),
-}  # fmt: skip
+    ".held": Holder(fine=1, held=LOCK),
+    ".held[1]": Holder(held=[1, LOCK]),
+    ".held['k']": Holder(held={"k": LOCK}),
+    ".held.two": Holder(held=Fields(1, LOCK)),
+    ".held.deep.lock": Holder(held=Holder(deep=Holder(lock=LOCK))),
+    "'s part": closure_of(LOCK),
+    "'s part.x": closure_of(Holder(x=LOCK)),
+}
 
 
 @each("where", CULPRITS)
@@ -78,8 +80,7 @@ def test_a_global_of_a_function_that_travels_by_value_is_named():
         dump_program(Program((("map", function),)))
 
 
-@each(
-    "value", [None, 1 << 99, "\udc80", {"a": [1.5, {2}]}, range(3), Fields(1, b"2"), ...])
+@each("value", [None, 1 << 99, "\udc80", {"a": [1.5, {2}]}, range(3), Fields(1, b"2"), ...])
 def test_values_travel(value):
     assert loads(dumps(value)) == value and type(loads(dumps(value))) is type(value)
 
@@ -133,10 +134,16 @@ def test_a_value_that_raises_stop_iteration_when_it_is_loaded_does_not_end_its_g
             grouped.collect(mr.Inline())
 
 
-@each("held", [
-    lambda some: some, frozenset, lambda some: [(1, some)], lambda some: {"a": some},
-    lambda some: {(frozenset(some), 1)},
-])  # fmt: skip
+@each(
+    "held",
+    [
+        lambda some: some,
+        frozenset,
+        lambda some: [(1, some)],
+        lambda some: {"a": some},
+        lambda some: {(frozenset(some), 1)},
+    ],
+)
 def test_a_set_has_the_same_bytes_however_it_was_put_together(held):
     one, other = set(range(0, 48, 8)), set(range(40, -8, -8))
     assert one == other

@@ -38,20 +38,25 @@ def raising(error):
     return function
 
 
-@pytest.mark.parametrize("error", [AssertionError(), StopIteration(), ValueError(""), ValueError(" "), KeyError()],
-                         ids=repr)  # fmt: skip
+@pytest.mark.parametrize(
+    "error", [AssertionError(), StopIteration(), ValueError(""), ValueError(" "), KeyError()], ids=repr
+)
 def test_one_without_a_text_says_where_it_was_raised(error):
     line = raising.__code__.co_firstlineno + 2
     said, _ = line_of(raising(error))
     assert said == f"{type(error).__name__} at FILE line {line}, in function: here: see its traceback"
 
 
-@pytest.mark.parametrize(("error", "text"), [
-    (ExitsAsText(), "ExitsAsText: (no message): here: see its traceback"),
-    (TracebackRaises("x"), "TracebackRaises: x: here: see its traceback"),
-    (OfOurs("mine"), "OfOurs: mine: here: see its traceback"),
-    (OfUsage("mine"), "OfUsage: mine: here: see its traceback"),
-], ids=lambda value: type(value).__name__)  # fmt: skip
+@pytest.mark.parametrize(
+    ("error", "text"),
+    [
+        (ExitsAsText(), "ExitsAsText: (no message): here: see its traceback"),
+        (TracebackRaises("x"), "TracebackRaises: x: here: see its traceback"),
+        (OfOurs("mine"), "OfOurs: mine: here: see its traceback"),
+        (OfUsage("mine"), "OfUsage: mine: here: see its traceback"),
+    ],
+    ids=lambda value: type(value).__name__,
+)
 def test_one_that_misbehaves_is_the_users_still(error, text):
     said, caught = line_of(raising(error))
     assert said == text
@@ -71,11 +76,22 @@ def test_a_traceback_of_what_fails_to_be_printed_has_its_frames():
         assert "test_a_traceback_of_what_fails" in user_traceback(error)
 
 
-@pytest.mark.parametrize("function", [
-    lambda: b"a b".split(" "), lambda: b"a" + "b", lambda: b"a".startswith("a"), lambda: "a" in b"a",
-    lambda: b"a".replace("a", "b"), lambda: __import__("re").sub("a", "b", b"a"), lambda: b"a".format(1),
-    lambda: "a" + b"b", lambda: ",".join([b"a"]) or None, lambda: b"a".find("a"), lambda: b"a".strip("a"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "function",
+    [
+        lambda: b"a b".split(" "),
+        lambda: b"a" + "b",
+        lambda: b"a".startswith("a"),
+        lambda: "a" in b"a",
+        lambda: b"a".replace("a", "b"),
+        lambda: __import__("re").sub("a", "b", b"a"),
+        lambda: b"a".format(1),
+        lambda: "a" + b"b",
+        lambda: ",".join([b"a"]) or None,
+        lambda: b"a".find("a"),
+        lambda: b"a".strip("a"),
+    ],
+)
 def test_bytes_taken_for_str_say_encoding(function):
     said, _ = line_of(function)
     assert "records are bytes without encoding='utf-8', in read_text() or in the job's class: see its traceback" in said

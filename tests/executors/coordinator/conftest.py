@@ -95,9 +95,14 @@ class Room(Observer):
 
     def start(self) -> None:
         settings = Settings(
-            TOKEN, lambda: self.rng.randbytes(32), ProcessClock(), SchedulerConfig(),
-            compact_bytes=self.compact_bytes, unauthenticated_max=3, secret=self.secret,
-        )  # fmt: skip
+            TOKEN,
+            lambda: self.rng.randbytes(32),
+            ProcessClock(),
+            SchedulerConfig(),
+            compact_bytes=self.compact_bytes,
+            unauthenticated_max=3,
+            secret=self.secret,
+        )
         self.directory = self.disk.directory(b"/journal")
         self.coordinator = Coordinator(FileLog(self.directory, 7), settings, self, self.now_ns, self)
 

@@ -129,14 +129,18 @@ def test_a_worker_that_says_goodbye_is_gone(room):
     assert len(room.heard(actions.RevokeLease)) == 0, "what came behind the goodbye was not read"
 
 
-@pytest.mark.parametrize("data", [
-    b"\xff" * 9,
-    encode_frame(b"\xc0"),  # without a stamp
-    FRAMES.encode(b"\xc0"),
-    FRAMES.encode(FROM_COORDINATOR.encode(wire.LeaseLost(1))),
-    FRAMES.encode(FROM_WORKER.encode(wire.Register("bob", 0, 1, 0, "h", ()))),
-    FRAMES.encode(FROM_WORKER.encode(wire.OutputLost(1, "x", LossReason.MISSING))),
-], ids=["garbage", "no stamp", "no message", "one of the other side", "an older register", "a false name"])  # fmt: skip
+@pytest.mark.parametrize(
+    "data",
+    [
+        b"\xff" * 9,
+        encode_frame(b"\xc0"),  # without a stamp
+        FRAMES.encode(b"\xc0"),
+        FRAMES.encode(FROM_COORDINATOR.encode(wire.LeaseLost(1))),
+        FRAMES.encode(FROM_WORKER.encode(wire.Register("bob", 0, 1, 0, "h", ()))),
+        FRAMES.encode(FROM_WORKER.encode(wire.OutputLost(1, "x", LossReason.MISSING))),
+    ],
+    ids=["garbage", "no stamp", "no message", "one of the other side", "an older register", "a false name"],
+)
 def test_a_mistake_of_a_peer_closes_its_connection_only(room, data):
     ann, bob = room.peer("ann"), room.peer("bob")
     bob.register()
@@ -319,9 +323,12 @@ def test_what_is_for_a_worker_that_is_gone_is_dropped(room):
     out: Dispatcher = room.coordinator._dispatcher
     attempt = AttemptId("j", 0, 0, 3)
     for action in (
-        actions.GrantLease("ann", 1, 2, 1), actions.RevokeLease("ann", 1), actions.StartAttempt("ann", 1, attempt, 0),
-        actions.AddInputs("ann", 1, attempt, ()), actions.CancelAttempt("ann", 1, attempt, CancelReason.MOVED),
-    ):  # fmt: skip
+        actions.GrantLease("ann", 1, 2, 1),
+        actions.RevokeLease("ann", 1),
+        actions.StartAttempt("ann", 1, attempt, 0),
+        actions.AddInputs("ann", 1, attempt, ()),
+        actions.CancelAttempt("ann", 1, attempt, CancelReason.MOVED),
+    ):
         out.carry_out(action)
     assert out.broken == [] and out.failed == []
 

@@ -36,10 +36,22 @@ def test_the_longest_name_of_an_output_fits_the_wire():
     assert parse_output_name(str(LARGEST)) == LARGEST
 
 
-@each("name", [
-    "", "job", "job.1.2", "job.1.2.3.4", "job.01.2.3", "job.1.2.-3", "job.1.2.3\n", "job.1.2.\u0663", ".1.2.3",
-    "job.1.2.2147483648", "j" * 91 + ".1.2.3",
-])  # fmt: skip
+@each(
+    "name",
+    [
+        "",
+        "job",
+        "job.1.2",
+        "job.1.2.3.4",
+        "job.01.2.3",
+        "job.1.2.-3",
+        "job.1.2.3\n",
+        "job.1.2.\u0663",
+        ".1.2.3",
+        "job.1.2.2147483648",
+        "j" * 91 + ".1.2.3",
+    ],
+)
 def test_what_is_no_name_of_an_output_is_refused(name):
     with pytest.raises(ProtocolError, match="not the name of an output"):
         parse_output_name(name)
@@ -87,11 +99,14 @@ def test_a_message_means_an_event_under_the_generation_that_it_bears(message, ev
     assert event_of(message, "w") == event
 
 
-@each("message", [
-    wire.Register("other", 0, 1, 0, "h", ()),
-    wire.AttemptFinished(ID, 3, "job-1.0.7.2", 12, CHECK, {}),
-    wire.OutputLost(3, "passwd", LossReason.MISSING),
-])  # fmt: skip
+@each(
+    "message",
+    [
+        wire.Register("other", 0, 1, 0, "h", ()),
+        wire.AttemptFinished(ID, 3, "job-1.0.7.2", 12, CHECK, {}),
+        wire.OutputLost(3, "passwd", LossReason.MISSING),
+    ],
+)
 def test_a_message_that_names_what_is_not_the_speakers_is_refused(message):
     with pytest.raises(ProtocolError):
         event_of(message, "w")
@@ -112,15 +127,18 @@ def test_records_to_skip_are_told_as_far_as_a_message_has_room():
     assert FROM_COORDINATOR.decode(FROM_COORDINATOR.encode(message)).skip[-1].offset == fields.SKIPS_MAX - 1
 
 
-@each(("job", "stages"), [
-    ("", (StageSpec(1),)),
-    ("a.b", (StageSpec(1),)),
-    ("../x", (StageSpec(1),)),
-    ("j" * 91, (StageSpec(1),)),
-    ("j", ()),
-    ("j", (StageSpec(1, memory_bytes=-1),)),
-    ("j", (*[StageSpec(1 << 24)] * 65, StageSpec(1, tuple(range(65))))),
-])  # fmt: skip
+@each(
+    ("job", "stages"),
+    [
+        ("", (StageSpec(1),)),
+        ("a.b", (StageSpec(1),)),
+        ("../x", (StageSpec(1),)),
+        ("j" * 91, (StageSpec(1),)),
+        ("j", ()),
+        ("j", (StageSpec(1, memory_bytes=-1),)),
+        ("j", (*[StageSpec(1 << 24)] * 65, StageSpec(1, tuple(range(65))))),
+    ],
+)
 def test_a_job_that_cannot_be_run_is_refused_where_it_is_submitted(job, stages):
     with pytest.raises(UsageError):
         translation.check_submission(job, stages, JobOptions())

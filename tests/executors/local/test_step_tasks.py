@@ -1,6 +1,5 @@
 """The tasks of a step: whose words the error is in that ends it."""
 
-
 import msgspec
 import pytest
 

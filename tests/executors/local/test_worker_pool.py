@@ -57,14 +57,17 @@ def give_and_take(pool, given, wanted, *, fresh=False):
     return same
 
 
-@each(("given", "wanted", "suits"), [
-    (HERE, HERE, True),
-    (HERE, ProcessEnvironment({"A": "1"}, (b"/p",)), True),
-    (HERE, ProcessEnvironment({"A": "2"}, None), False),
-    (ProcessEnvironment({"A": "1"}, (b"/p",)), ProcessEnvironment({"A": "1"}, (b"/p",)), True),
-    (ProcessEnvironment({"A": "1"}, (b"/p",)), ProcessEnvironment({"A": "1"}, (b"/q",)), False),
-    (ProcessEnvironment({"A": "1"}, (b"/p",)), HERE, False),
-])  # fmt: skip
+@each(
+    ("given", "wanted", "suits"),
+    [
+        (HERE, HERE, True),
+        (HERE, ProcessEnvironment({"A": "1"}, (b"/p",)), True),
+        (HERE, ProcessEnvironment({"A": "2"}, None), False),
+        (ProcessEnvironment({"A": "1"}, (b"/p",)), ProcessEnvironment({"A": "1"}, (b"/p",)), True),
+        (ProcessEnvironment({"A": "1"}, (b"/p",)), ProcessEnvironment({"A": "1"}, (b"/q",)), False),
+        (ProcessEnvironment({"A": "1"}, (b"/p",)), HERE, False),
+    ],
+)
 def test_a_warm_process_is_taken_where_its_surroundings_suit(pool, given, wanted, suits):
     assert given.matches(wanted) == suits
     assert give_and_take(pool, given, wanted) == suits
@@ -229,7 +232,7 @@ def test_clones_end_with_their_parent(tmp_path):
     )
     process = subprocess.Popen(
         [sys.executable, "-P", "-c", program, tmp_path / "n.parquet"], stdout=subprocess.PIPE, text=True, cwd=tmp_path
-    )  # fmt: skip
+    )
     workers = [int(pid) for pid in process.stdout.readline().split()]
     process.kill()
     process.communicate()

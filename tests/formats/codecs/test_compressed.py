@@ -27,9 +27,13 @@ else:
 
 TEXT = b"a b\na\n"
 MAKERS: dict[str, Any] = {
-    "gz": gzip.compress, "bz2": bz2.compress, "xz": lzma.compress, "lz4": lz4.frame.compress, "zst": zstd.compress,
+    "gz": gzip.compress,
+    "bz2": bz2.compress,
+    "xz": lzma.compress,
+    "lz4": lz4.frame.compress,
+    "zst": zstd.compress,
     "lzma": lambda text: lzma.compress(text, lzma.FORMAT_ALONE),
-}  # fmt: skip
+}
 FOREIGN = {
     "compress": b"\x1f\x9d\x90a", "7z": b"7z\xbc\xaf\x27\x1c\0\4", "snappy": b"\xff\x06\x00\x00sNaPpY",
     "lzop": b"\x89LZO\0\r\n\x1a\n", "zip": b"PK\x03\x04\x14\0", "lz4 -l": b"\x02\x21\x4c\x18\0",
@@ -109,8 +113,9 @@ def test_whatever_reads_text_reads_it(tmp_path, how):
         case "index":
             files = (os.fsencode(tmp_path / "f"), os.fsencode(tmp_path / "large.gz"))
             assert [(word, tuple(found)) for word, found in data.words().index().collect(HERE)] == [
-                (b"a", files), (b"b", files)
-            ]  # fmt: skip
+                (b"a", files),
+                (b"b", files),
+            ]
         case "run":
             found = dict(mr.run(_Lines, tmp_path, executor=HERE).read())
             assert found == {b"a": count, b"a b": count}

@@ -35,9 +35,9 @@ def entries_of(path, data):
     return find_entries(source)
 
 
-@pytest.mark.parametrize(("name", "data", "kind"), [
-    ("x.gz", BGZIP, "gzip"), ("x.zst", FRAMES, "zstd"),
-], ids=["bgzip", "zstd"])  # fmt: skip
+@pytest.mark.parametrize(
+    ("name", "data", "kind"), [("x.gz", BGZIP, "gzip"), ("x.zst", FRAMES, "zstd")], ids=["bgzip", "zstd"]
+)
 def test_from_each_place_the_rest_can_be_read(tmp_path, name, data, kind):
     entries = entries_of(tmp_path / name, data)
     assert len(entries) > len(TEXT) // APART / 2
@@ -50,12 +50,23 @@ def test_from_each_place_the_rest_can_be_read(tmp_path, name, data, kind):
             assert count and buffer[:count] == TEXT[at.text : at.text + count]
 
 
-@pytest.mark.parametrize(("name", "data"), [
-    ("x.gz", GZIP), ("x.gz", GZIP * 2), ("x.gz", BGZIP[:-1]),
-    ("x.gz", BGZIP + GZIP), ("x.gz", BGZIP[:12]), ("x.gz", bgzip(b"one")),
-    ("x.zst", zstd.compress(TEXT)), ("x.zst", FRAMES[:-1]), ("x.zst", FRAMES[:20]),
-    ("x.zst", streamed(TEXT) * 2), ("x.txt", TEXT),
-], ids=lambda value: value if isinstance(value, str) else len(value))  # fmt: skip
+@pytest.mark.parametrize(
+    ("name", "data"),
+    [
+        ("x.gz", GZIP),
+        ("x.gz", GZIP * 2),
+        ("x.gz", BGZIP[:-1]),
+        ("x.gz", BGZIP + GZIP),
+        ("x.gz", BGZIP[:12]),
+        ("x.gz", bgzip(b"one")),
+        ("x.zst", zstd.compress(TEXT)),
+        ("x.zst", FRAMES[:-1]),
+        ("x.zst", FRAMES[:20]),
+        ("x.zst", streamed(TEXT) * 2),
+        ("x.txt", TEXT),
+    ],
+    ids=lambda value: value if isinstance(value, str) else len(value),
+)
 def test_other_files_have_no_such_place(tmp_path, name, data):
     assert entries_of(tmp_path / name, data) == []
 

@@ -36,25 +36,31 @@ def numbered(pattern, count):
     return "".join(pattern.format(number) for number in range(3, 3 + count))
 
 
-@pytest.mark.parametrize(("text", "name"), [
-    ("paper\tauthors\nP1\tAda,Ben,Cleo,Dov\nP2\tEli,Fay,Gus,Hana\nP3\tIvo,Jo,Kai,Lea\n", "a.tsv"),
-    ("paper\tauthors\nP1\tAda,Ben,Cleo,Dov\nP2\tEli,Fay,Gus,Hana\nP3\tIvo,Jo,Kai,Lea\n", "a.txt"),
-    ("a,b,c\td\ne,f,g\th\n", "a.tsv"),
-    ("id,a|b|c\nx,d|e|f\n", "a.csv"),
-    ("id,path\np,a;b;c;d\nq,e;f;g;h\nr,i;j;k;l\n", "a.csv"),
-    ("tags\na;b;c;d\ne;f;g;h\n", "a.csv"),
-    ("text,label\nhello,a\n# Heading,\nbye,b\n", "a.csv"),
-    ("# one,two\nk,v\na,b\n", "a.csv"),
-    ("word\nx\n# y\n#z\n", "a.csv"),
-    ("id,name,,\nunit,text,kg,m\n" + numbered("{0},a,{0},{0}\n", 4), "a.csv"),
-    ("Q1,,Q2,\nmin,max,min,max\n" + numbered("{0},7,{0},9\n", 4), "a.csv"),
-    ("name,,,\nAda,London,UK,x\nBob,,,\nCy,Rome,IT,y\n", "a.csv"),
-    (",,n\nann,x,y\nbob,z,w\n", "a.csv"),
-    ("id,,\n1,2,3\n4,7,9\n", "a.csv"),
-    ("a,a,a,a\nw,x,y,z\ne,f,g,h\n", "a.csv"),
-    ("guest,cost,,\n" + numbered("g{0},{0},,\n", 2) + ",,,\ntrip,cost,days,km\n" + numbered("t,9,2,{}\n", 9), "a.csv"),
-    ("guest,city,,,\n" + numbered("g{},Rome,,,\n", 5) + "trip,a,b,c,d\n" + numbered("t,9,2,{},1\n", 12), "a.csv"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("text", "name"),
+    [
+        ("paper\tauthors\nP1\tAda,Ben,Cleo,Dov\nP2\tEli,Fay,Gus,Hana\nP3\tIvo,Jo,Kai,Lea\n", "a.tsv"),
+        ("paper\tauthors\nP1\tAda,Ben,Cleo,Dov\nP2\tEli,Fay,Gus,Hana\nP3\tIvo,Jo,Kai,Lea\n", "a.txt"),
+        ("a,b,c\td\ne,f,g\th\n", "a.tsv"),
+        ("id,a|b|c\nx,d|e|f\n", "a.csv"),
+        ("id,path\np,a;b;c;d\nq,e;f;g;h\nr,i;j;k;l\n", "a.csv"),
+        ("tags\na;b;c;d\ne;f;g;h\n", "a.csv"),
+        ("text,label\nhello,a\n# Heading,\nbye,b\n", "a.csv"),
+        ("# one,two\nk,v\na,b\n", "a.csv"),
+        ("word\nx\n# y\n#z\n", "a.csv"),
+        ("id,name,,\nunit,text,kg,m\n" + numbered("{0},a,{0},{0}\n", 4), "a.csv"),
+        ("Q1,,Q2,\nmin,max,min,max\n" + numbered("{0},7,{0},9\n", 4), "a.csv"),
+        ("name,,,\nAda,London,UK,x\nBob,,,\nCy,Rome,IT,y\n", "a.csv"),
+        (",,n\nann,x,y\nbob,z,w\n", "a.csv"),
+        ("id,,\n1,2,3\n4,7,9\n", "a.csv"),
+        ("a,a,a,a\nw,x,y,z\ne,f,g,h\n", "a.csv"),
+        (
+            "guest,cost,,\n" + numbered("g{0},{0},,\n", 2) + ",,,\ntrip,cost,days,km\n" + numbered("t,9,2,{}\n", 9),
+            "a.csv",
+        ),
+        ("guest,city,,,\n" + numbered("g{},Rome,,,\n", 5) + "trip,a,b,c,d\n" + numbered("t,9,2,{},1\n", 12), "a.csv"),
+    ],
+)
 def test_a_valid_file_is_read_as_the_standard_library_reads_it(read, text, name):
     header, *rows = csv.reader(io.StringIO(text), delimiter="\t" if "\t" in text else ",")
     names, *found = lines_of(read(text, name))
@@ -62,10 +68,18 @@ def test_a_valid_file_is_read_as_the_standard_library_reads_it(read, text, name)
     assert [["" if value is None else str(value) for value in row] for row in found] == rows
 
 
-@pytest.mark.parametrize("above", [
-    "Sales,,\n", "Sales,,\n,,\n", "# Sales,,\n# of May,,\n", "Account,123,\nOwner,Ann,\n,,\n", '"Sales"\n',
-    "Account,123\nOwner,Ann\nFrom,2026-01-01\nBalance,5\nRows,2\n\n", "Account:,1\nYear:,2026\nRows:,2\n\n",
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "above",
+    [
+        "Sales,,\n",
+        "Sales,,\n,,\n",
+        "# Sales,,\n# of May,,\n",
+        "Account,123,\nOwner,Ann,\n,,\n",
+        '"Sales"\n',
+        "Account,123\nOwner,Ann\nFrom,2026-01-01\nBalance,5\nRows,2\n\n",
+        "Account:,1\nYear:,2026\nRows:,2\n\n",
+    ],
+)
 @pytest.mark.parametrize("header", [("k", "v", "w"), ("a", "a", "a")])
 def test_titles_are_still_skipped(read, above, header):
     names, *rows = lines_of(read(above + ",".join(header) + "\n" + numbered("x,{},2\n", 9)))
@@ -76,11 +90,17 @@ def test_a_mostly_empty_line_above_text_is_a_title(read):
     assert lines_of(read("Cities,,\nname,land,sea\nRome,IT,no\n")) == [("name", "land", "sea"), ("Rome", "IT", "no")]
 
 
-@pytest.mark.parametrize("upper", [
-    "guest,cost\n" + numbered("g{0},{0}\n", 2), "guest,city\n" + numbered("g{},Rome\n", 2), "n\n5\n7\n",
-    "name,age\nann,31\n", "name,age\n" + numbered("ann,{}\n", 40),
-    "Guests\n\nguest,cost,city\nAnn,5,Rome\n",
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "upper",
+    [
+        "guest,cost\n" + numbered("g{0},{0}\n", 2),
+        "guest,city\n" + numbered("g{},Rome\n", 2),
+        "n\n5\n7\n",
+        "name,age\nann,31\n",
+        "name,age\n" + numbered("ann,{}\n", 40),
+        "Guests\n\nguest,cost,city\nAnn,5,Rome\n",
+    ],
+)
 def test_a_table_above_a_wider_one_is_refused_with_advice_that_works(read, capsys, upper):
     text = upper + "\ntrip,cost,nights,km\n" + numbered("t,100,2,{}\n", 12)
     with pytest.raises(mr.BadRecordError, match="more fields"):
@@ -112,23 +132,38 @@ def test_a_note_names_the_delimiter_that_was_not_chosen(read, capsys, text, name
     assert "delimiter=';'" in capsys.readouterr().err
 
 
-@pytest.mark.parametrize(("values", "expected"), [
-    (["192.168.100.200", "172.217.160.142"], None), (["1.100.200", "2.300.400"], None), (["1,234", "2,500"], None),
-    (["1 234 567", "2 345 678"], None), (["1.234", "2.5"], [1.234, 2.5]), (["1,2", "3"], [1.2, 3.0]),
-    (["1,234.5", "7"], [1234.5, 7.0]), (["1.234,5", "2.000"], [1234.5, 2000.0]), (["1 240,50", "3,5"], [1240.5, 3.5]),
-    (["1\u00a0240,5", "2\u202f000"], [1240.5, 2000.0]), (["1'240.5", "3"], [1240.5, 3.0]),
-    (["1 240.5", "3"], [1240.5, 3.0]),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("values", "expected"),
+    [
+        (["192.168.100.200", "172.217.160.142"], None),
+        (["1.100.200", "2.300.400"], None),
+        (["1,234", "2,500"], None),
+        (["1 234 567", "2 345 678"], None),
+        (["1.234", "2.5"], [1.234, 2.5]),
+        (["1,2", "3"], [1.2, 3.0]),
+        (["1,234.5", "7"], [1234.5, 7.0]),
+        (["1.234,5", "2.000"], [1234.5, 2000.0]),
+        (["1 240,50", "3,5"], [1240.5, 3.5]),
+        (["1\u00a0240,5", "2\u202f000"], [1240.5, 2000.0]),
+        (["1'240.5", "3"], [1240.5, 3.0]),
+        (["1 240.5", "3"], [1240.5, 3.0]),
+    ],
+)
 @pytest.mark.parametrize("others", [["a", "b"], ["1.234,50", "2,50"], ["1,234.50", "0.5"], ["1,2", "3,4"]])
 def test_a_column_is_read_alike_beside_any_other(read, values, expected, others):
     text = "other;v\n" + "".join(f"{other};{value}\n" for other, value in zip(others, values, strict=True))
     assert [row["v"] for row in read(text).collect(INLINE)] == (expected or values)
 
 
-@pytest.mark.parametrize(("name", "values", "kind"), [
-    ("v", "1.9 1.10 1.20", str), ("version", "3.10 3.12", str), ("v", "1.10 1.25", float),
-    ("v", "1.10 1.9 2.05", float),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("name", "values", "kind"),
+    [
+        ("v", "1.9 1.10 1.20", str),
+        ("version", "3.10 3.12", str),
+        ("v", "1.10 1.25", float),
+        ("v", "1.10 1.9 2.05", float),
+    ],
+)
 def test_versions_stay_text(read, name, values, kind):
     rows = read("\n".join([name, *values.split()]) + "\n").collect(INLINE)
     assert [row[name] for row in rows] == [*map(kind, values.split())]
@@ -170,13 +205,28 @@ def test_numbers_with_separators_and_markers_add_up(read):
     assert table.agg(v=mr.sum("v")).collect(INLINE) == [{"v": 2240.5}]
 
 
-@pytest.mark.parametrize("text", [
-    "a,5\nb,7\n", "1.5,20\n2.5,30\n", "7\n8\n3\n", "Ann,1990\nBob,1985\n", "a,1\na,1\n", "a,5,NA\nb,7,2\n",
-    "28/01/2018,00:00,x\n29/01/2018,00:15,y\n", "2026-01-01T10:00:00Z,up\n2026-01-02T10:00:00Z,down\n",
-    '"a","5"\n"b","7"\n', "a;1,5;x,y,z\nb;2,5;z\n", "a\x015\nb\x01\\N\nc\x017\n", "#fff,5\nred,7\n",
-    "12-Jan-2020,a\n13-Feb-2020,b\n", "0.5,7\n", "1,ann,\n2,bob,3.5\n", 'a,"1,234.5"\nb,7\n',
-    "a,5\nb,7,\n",
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "text",
+    [
+        "a,5\nb,7\n",
+        "1.5,20\n2.5,30\n",
+        "7\n8\n3\n",
+        "Ann,1990\nBob,1985\n",
+        "a,1\na,1\n",
+        "a,5,NA\nb,7,2\n",
+        "28/01/2018,00:00,x\n29/01/2018,00:15,y\n",
+        "2026-01-01T10:00:00Z,up\n2026-01-02T10:00:00Z,down\n",
+        '"a","5"\n"b","7"\n',
+        "a;1,5;x,y,z\nb;2,5;z\n",
+        "a\x015\nb\x01\\N\nc\x017\n",
+        "#fff,5\nred,7\n",
+        "12-Jan-2020,a\n13-Feb-2020,b\n",
+        "0.5,7\n",
+        "1,ann,\n2,bob,3.5\n",
+        'a,"1,234.5"\nb,7\n',
+        "a,5\nb,7,\n",
+    ],
+)
 @pytest.mark.parametrize("above", ["", "# exported today\n"])
 def test_a_first_line_like_the_others_is_a_row(read, capsys, above, text):
     table = read(above + text)
@@ -185,12 +235,25 @@ def test_a_first_line_like_the_others_is_a_row(read, capsys, above, text):
     assert read(text, header=True).size(INLINE) == text.count("\n") - 1
 
 
-@pytest.mark.parametrize(("text", "is_told"), [
-    ("land,2025,2026\na,1,2\n", True), ("land,2020,2010\na,1,2\n", True), ("land,2025\na,1\n", True),
-    ("0,1,2\n5,3,9\n", True), (",0\n0,5\n1,7\n", True), ("land,2026-01-01,2026-02-01\na,1,2\n", True),
-    ("land,0-14,15-64\na,1,2\n", True), ("id,10\n1,5\n", False), ('k,"10"\na,5\n', False), ("k,v\na,b\n", False),
-    (",0\na,2\nb,1\n", True), ("name,2020\n", True), ("k,10,\na,1,2\n", True), ('k,"10"\na,"1,234.5"\n', False),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("text", "is_told"),
+    [
+        ("land,2025,2026\na,1,2\n", True),
+        ("land,2020,2010\na,1,2\n", True),
+        ("land,2025\na,1\n", True),
+        ("0,1,2\n5,3,9\n", True),
+        (",0\n0,5\n1,7\n", True),
+        ("land,2026-01-01,2026-02-01\na,1,2\n", True),
+        ("land,0-14,15-64\na,1,2\n", True),
+        ("id,10\n1,5\n", False),
+        ('k,"10"\na,5\n', False),
+        ("k,v\na,b\n", False),
+        (",0\na,2\nb,1\n", True),
+        ("name,2020\n", True),
+        ("k,10,\na,1,2\n", True),
+        ('k,"10"\na,"1,234.5"\n', False),
+    ],
+)
 def test_other_first_lines_stay_the_header(read, capsys, text, is_told):
     assert read(text).size(INLINE) == text.count("\n") - 1
     assert ("header=False" in capsys.readouterr().err) == is_told
@@ -230,12 +293,19 @@ def test_a_stream_keeps_what_it_decided_about_the_header(tmp_path, first, second
     assert len(rows) == 3 and {tuple(row) for row in rows} == {("k", "v") if "k" in first else ("c1", "c2")}
 
 
-@pytest.mark.parametrize(("text", "name", "expected"), [
-    ("mpg\tcyl\nMazda\t21.5\t6\nFiat\t32.5\t4\n", "a.tsv", [("", "mpg", "cyl"), ("Mazda", 21.5, 6), ("Fiat", 32.5, 4)]),
-    ("a,b\n1,x,y\n2,z,w\n", "a.csv", [("", "a", "b"), (1, "x", "y"), (2, "z", "w")]),
-    ("a;b\nr;1,5;y\ns;2,5;w\n", "a.csv", [("", "a", "b"), ("r", 1.5, "y"), ("s", 2.5, "w")]),
-    ("x\n1\t7\n2\t5\n", "a.tsv", [("", "x"), (1, 7), (2, 5)]),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("text", "name", "expected"),
+    [
+        (
+            "mpg\tcyl\nMazda\t21.5\t6\nFiat\t32.5\t4\n",
+            "a.tsv",
+            [("", "mpg", "cyl"), ("Mazda", 21.5, 6), ("Fiat", 32.5, 4)],
+        ),
+        ("a,b\n1,x,y\n2,z,w\n", "a.csv", [("", "a", "b"), (1, "x", "y"), (2, "z", "w")]),
+        ("a;b\nr;1,5;y\ns;2,5;w\n", "a.csv", [("", "a", "b"), ("r", 1.5, "y"), ("s", 2.5, "w")]),
+        ("x\n1\t7\n2\t5\n", "a.tsv", [("", "x"), (1, 7), (2, 5)]),
+    ],
+)
 def test_row_names_of_r_need_no_quotes(read, capsys, text, name, expected):
     assert lines_of(read(text, name)) == expected
     assert "row names" in capsys.readouterr().err
@@ -252,15 +322,25 @@ def test_each_message_shows_the_cell_that_keeps_a_column_from_being_numbers(tmp_
     (other := tmp_path / "b.csv").write_text("k;v\na;1.5\n")
     rows, numbers, value = mr.read_csv(path), mr.read_csv(other), mr.col("v")
     steps = [
-        lambda: rows.agg(n=mr.sum("v")), lambda: rows.group_by("k").agg(n=value.mean()), lambda: rows.filter(value > 3),
-        lambda: rows.select(value * 2), lambda: rows.select(value.round(1)), lambda: rows.filter(value.is_in([1, 2])),
-        lambda: rows.rename({"v": "w"}).agg(n=mr.sum("w")), lambda: rows.join(numbers, on="v"),
-        lambda: rows.select(value.cum_sum()), lambda: rows.select(value.fill_null(0)),
-        lambda: rows.pivot("k", index="k", values="v", aggregate_function="sum"), lambda: rows.select(value.diff()),
-        lambda: rows.select(mr.sum_horizontal("v", "v")), lambda: rows.select(value.sum().over("k")),
-        lambda: rows.sort("v").agg(n=mr.sum("v")), lambda: rows.select(value.rolling_mean(2)),
-        lambda: rows.group_by("k").sum(), lambda: rows.select(value.shift()).agg(n=mr.sum("v")),
-    ]  # fmt: skip
+        lambda: rows.agg(n=mr.sum("v")),
+        lambda: rows.group_by("k").agg(n=value.mean()),
+        lambda: rows.filter(value > 3),
+        lambda: rows.select(value * 2),
+        lambda: rows.select(value.round(1)),
+        lambda: rows.filter(value.is_in([1, 2])),
+        lambda: rows.rename({"v": "w"}).agg(n=mr.sum("w")),
+        lambda: rows.join(numbers, on="v"),
+        lambda: rows.select(value.cum_sum()),
+        lambda: rows.select(value.fill_null(0)),
+        lambda: rows.pivot("k", index="k", values="v", aggregate_function="sum"),
+        lambda: rows.select(value.diff()),
+        lambda: rows.select(mr.sum_horizontal("v", "v")),
+        lambda: rows.select(value.sum().over("k")),
+        lambda: rows.sort("v").agg(n=mr.sum("v")),
+        lambda: rows.select(value.rolling_mean(2)),
+        lambda: rows.group_by("k").sum(),
+        lambda: rows.select(value.shift()).agg(n=mr.sum("v")),
+    ]
     for index, step in enumerate(steps):
         try:
             step()

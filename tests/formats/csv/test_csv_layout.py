@@ -67,17 +67,20 @@ def test_the_header_is_found(above, table, delimiter, line_end):
     assert rows.size(INLINE) == table.count("\n") - 1
 
 
-@pytest.mark.parametrize("text", [
-    "a,500,200\nb,1,2\nc,3,4\n",  # they descend
-    "a,200,500\nb,1,450\nc,3,520\n",  # only one is far
-    "a,200.5,500\nb,1,2\nc,3,4\n",
-    "a,500\nb,1\nc,3\n",
-    "a,5,10\nb,20,40\n",
-    "0,50\n60,450\n120,900\n",  # a series
-    "1,3\n10,30\n100,300\n",
-    'a,500,900\nb,"1,234","2,000"\n',
-    "2026-01-01,200,500\n2026-01-02,1,2\n2026-01-03,3,4\n",
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "text",
+    [
+        "a,500,200\nb,1,2\nc,3,4\n",  # they descend
+        "a,200,500\nb,1,450\nc,3,520\n",  # only one is far
+        "a,200.5,500\nb,1,2\nc,3,4\n",
+        "a,500\nb,1\nc,3\n",
+        "a,5,10\nb,20,40\n",
+        "0,50\n60,450\n120,900\n",  # a series
+        "1,3\n10,30\n100,300\n",
+        'a,500,900\nb,"1,234","2,000"\n',
+        "2026-01-01,200,500\n2026-01-02,1,2\n2026-01-03,3,4\n",
+    ],
+)
 def test_other_first_lines_with_ints_are_rows(text):
     rows = mr.read_csv(io.StringIO(text))
     assert rows.columns[0] == "c1"
@@ -105,9 +108,10 @@ def test_a_repeated_header_of_ints_is_skipped():
     assert mr.read_csv(io.StringIO(STATUSES * 2)).agg(n=mr.sum("200")).collect(INLINE) == [{"n": 34}]
 
 
-@pytest.mark.parametrize(("above", "table"), [
-    ("", STATUSES), (TITLES, TRIPS), ("# Exported on Monday, do not edit\n", "name,city\nAnn,Rome\n"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("above", "table"),
+    [("", STATUSES), (TITLES, TRIPS), ("# Exported on Monday, do not edit\n", "name,city\nAnn,Rome\n")],
+)
 @pytest.mark.parametrize("plain_name", ["0.csv", "2.csv"])
 def test_several_files_and_followed_files_are_read_alike(tmp_path, above, table, plain_name):
     folder = tmp_path / "in"

@@ -23,7 +23,7 @@ def make_rows(rng, least):
     pools = [
         rng.choice([rng.sample(TEXTS, rng.randint(1, 4)), TEXTS, [None], [1, 2, 30, 2020], [None, 0.5, -2.25]])
         for _ in names
-    ]  # fmt: skip
+    ]
     types = {name: str if pool[-1] is None else type(pool[-1]) for name, pool in zip(names, pools, strict=True)}
     rows = [dict(zip(names, map(rng.choice, pools), strict=True)) for _ in range(rng.choice([least, 1, 2, 5, 12]))]
     if set(types.values()) == {str} and rng.random() < 0.3:

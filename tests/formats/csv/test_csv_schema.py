@@ -25,12 +25,28 @@ def types(folder, *texts: bytes, form: Csv = Csv(), stated: dict[str, str] | Non
     return {column.name: column.type for column in columns}
 
 
-@pytest.mark.parametrize(("values", "kind"), [
-    ("1 -2 0", "int"), ("1 2.5", "float"), ("2.5 1", "float"), ("1 x", "string"), ("1 2.5 x", "string"),
-    ("007", "string"), ("1 007", "string"), ("1e5 -1e300", "float"), ("nan 1", "float"), ("nan inf", "string"),
-    ("", "int"), ("'' 1", "int"), ("9223372036854775808 1", "string"), ("1e400 1.5", "string"), ("+5", "string"),
-    ("1,000", "string"), ("2026-01-01", "string"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("values", "kind"),
+    [
+        ("1 -2 0", "int"),
+        ("1 2.5", "float"),
+        ("2.5 1", "float"),
+        ("1 x", "string"),
+        ("1 2.5 x", "string"),
+        ("007", "string"),
+        ("1 007", "string"),
+        ("1e5 -1e300", "float"),
+        ("nan 1", "float"),
+        ("nan inf", "string"),
+        ("", "int"),
+        ("'' 1", "int"),
+        ("9223372036854775808 1", "string"),
+        ("1e400 1.5", "string"),
+        ("+5", "string"),
+        ("1,000", "string"),
+        ("2026-01-01", "string"),
+    ],
+)
 def test_the_first_type_that_all_values_have(tmp_path, values, kind):
     rows = [f'"{value}",z' if "," in value else f"{value.strip(chr(39))},z" for value in values.split()] or [",z"]
     assert types(tmp_path, ("a,b\n" + "\n".join(rows) + "\n").encode())["a"] == kind

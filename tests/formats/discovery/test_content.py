@@ -139,10 +139,17 @@ def test_utf_16_that_grows_by_a_byte_at_a_time():
     assert (found, text.is_cut) == (TEXT.encode(), False)
 
 
-@pytest.mark.parametrize("data", [
-    b"\xff\xfe a b\n", b"\xff\xfeab cd", b"\xff\xfe\n\xc3", b"\xff\xfe\x01\0\x02\0", b"\xfe\xff\xdc\0 a",
-    b"\xff\xfe a\0 b\nccc dd\n",
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "data",
+    [
+        b"\xff\xfe a b\n",
+        b"\xff\xfeab cd",
+        b"\xff\xfe\n\xc3",
+        b"\xff\xfe\x01\0\x02\0",
+        b"\xfe\xff\xdc\0 a",
+        b"\xff\xfe a\0 b\nccc dd\n",
+    ],
+)
 def test_bytes_that_only_begin_as_utf_16_are_bytes(data):
     assert words(put("a", data)) == words("a", compression="none")
 
@@ -175,13 +182,22 @@ def test_errors_of_utf_16_name_what_works():
 # ---- other formats --------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize(("said", "make"), [
-    ("Parquet", lambda: table(pq.write_table)), ("Arrow", lambda: table(pyarrow.feather.write_feather)),
-    ("ORC", lambda: table(pyarrow.orc.write_table)), ("Avro", lambda: b"Obj\x01\x04\x14avro.codec"),
-    ("SequenceFile", lambda: b"SEQ\x06\x19org.apache.hadoop.io.Text"), ("SQLite", database), ("Excel", workbook),
-    ("PDF", lambda: PDF), ("Git LFS", lambda: POINTER), ("HTML", lambda: PAGE),
-    ("XML", lambda: b'<?xml version="1.0"?>\n<Error><Code>NoSuchKey</Code></Error>'),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("said", "make"),
+    [
+        ("Parquet", lambda: table(pq.write_table)),
+        ("Arrow", lambda: table(pyarrow.feather.write_feather)),
+        ("ORC", lambda: table(pyarrow.orc.write_table)),
+        ("Avro", lambda: b"Obj\x01\x04\x14avro.codec"),
+        ("SequenceFile", lambda: b"SEQ\x06\x19org.apache.hadoop.io.Text"),
+        ("SQLite", database),
+        ("Excel", workbook),
+        ("PDF", lambda: PDF),
+        ("Git LFS", lambda: POINTER),
+        ("HTML", lambda: PAGE),
+        ("XML", lambda: b'<?xml version="1.0"?>\n<Error><Code>NoSuchKey</Code></Error>'),
+    ],
+)
 def test_other_formats_are_neither_text_nor_csv(said, make):
     data = make()
     put("a.csv", data)
@@ -325,9 +341,10 @@ def long_xz(text):
 
 
 @pytest.mark.sampled(4)
-@pytest.mark.parametrize(("pack", "verb", "out"), [
-    (long_zstd, ["top", "1"], b"1\t2\n"), (long_xz, ["aggregate", "--agg", "sum:v"], b"sum_v\n2\n"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("pack", "verb", "out"),
+    [(long_zstd, ["top", "1"], b"1\t2\n"), (long_xz, ["aggregate", "--agg", "sum:v"], b"sum_v\n2\n")],
+)
 @pytest.mark.parametrize("path", ["a", "-"])
 def test_a_large_window_is_read_with_the_memory_that_the_error_names(shell, pack, verb, out, path):
     shell.write("a", data := pack(b"v\n1\n1\n"))

@@ -66,11 +66,20 @@ def test_a_pattern_means_the_files_it_matches_by_path_bytes(folder):
     assert names(folder, b"d/*/[f-h].txt", b"?.log") == [b"d/f/g.txt", b"b.log"]
 
 
-@pytest.mark.parametrize(("path", "said"), [
-    (b"missing", "missing: no such file"), (b"*.none", "no file matches"), (b"f/below", "not a directory"),
-    (b"dangling", "dangling: no such file"), (b"loop", "symbolic links"), (b"socket", "is a socket"), (b"a\0b", "NUL"),
-    (b"long" * 100, "name too long"), (b"new\nline", "new\\nline"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("path", "said"),
+    [
+        (b"missing", "missing: no such file"),
+        (b"*.none", "no file matches"),
+        (b"f/below", "not a directory"),
+        (b"dangling", "dangling: no such file"),
+        (b"loop", "symbolic links"),
+        (b"socket", "is a socket"),
+        (b"a\0b", "NUL"),
+        (b"long" * 100, "name too long"),
+        (b"new\nline", "new\\nline"),
+    ],
+)
 def test_what_is_not_there_is_named_on_one_line(folder, path, said, monkeypatch):
     put(folder, b"f")
     os.symlink(b"nowhere", os.path.join(folder, b"dangling"))
@@ -105,8 +114,9 @@ def test_a_fifo_is_a_stream_when_named_and_no_file_of_a_folder(folder):
     os.mkfifo(os.path.join(folder, b"fifo"))
     put(folder, b"f")
     assert find_inputs([os.path.join(folder, b"fifo"), b"/dev/null"]) == [
-        Input(os.path.join(folder, b"fifo"), None), Input(b"/dev/null", None),
-    ]  # fmt: skip
+        Input(os.path.join(folder, b"fifo"), None),
+        Input(b"/dev/null", None),
+    ]
     assert names(folder, b"") == [b"f"]
 
 

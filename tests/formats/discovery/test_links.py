@@ -31,15 +31,33 @@ ALL = ["t/.hidden/i.txt", "t/a/.j.txt", "t/a/b/h.txt", "t/a/g.txt", "t/f.txt"]
 SHOWN = ["t/a/b/h.txt", "t/a/g.txt", "t/f.txt"]
 
 
-@pytest.mark.parametrize(("pattern", "files"), [
-    ("t", ALL), ("t/", ALL), ("t/**", ALL), ("t/**/*.txt", SHOWN), ("t/**/**/*.txt", SHOWN),
-    ("t/*/*.txt", ["t/a/g.txt"]),
-    ("t/*/*/*.txt", ["t/a/b/h.txt"]), ("t/[aou]*/k.txt", None), ("t/*/", ["t/a/.j.txt", "t/a/b/h.txt", "t/a/g.txt"]),
-    ("t/u*", None), ("t/*/f.txt", None), ("**/f.txt", ["t/f.txt"]), ("*/f.txt", ["t/f.txt"]),
-    ("t/*/b/h.txt", SHOWN[:1]),
-    ("t/a/b/t?p/beside/k.txt", None), ("t/.h*/*", ["t/.hidden/i.txt"]), ("t/**/.j*", ["t/a/.j.txt"]),
-    ("[t]/f.txt", ["t/f.txt"]), ("t//**//f.txt", ["t/f.txt"]), ("nowhere/*", None), ("t/f.txt/*", None),
-], ids=str)  # fmt: skip
+@pytest.mark.parametrize(
+    ("pattern", "files"),
+    [
+        ("t", ALL),
+        ("t/", ALL),
+        ("t/**", ALL),
+        ("t/**/*.txt", SHOWN),
+        ("t/**/**/*.txt", SHOWN),
+        ("t/*/*.txt", ["t/a/g.txt"]),
+        ("t/*/*/*.txt", ["t/a/b/h.txt"]),
+        ("t/[aou]*/k.txt", None),
+        ("t/*/", ["t/a/.j.txt", "t/a/b/h.txt", "t/a/g.txt"]),
+        ("t/u*", None),
+        ("t/*/f.txt", None),
+        ("**/f.txt", ["t/f.txt"]),
+        ("*/f.txt", ["t/f.txt"]),
+        ("t/*/b/h.txt", SHOWN[:1]),
+        ("t/a/b/t?p/beside/k.txt", None),
+        ("t/.h*/*", ["t/.hidden/i.txt"]),
+        ("t/**/.j*", ["t/a/.j.txt"]),
+        ("[t]/f.txt", ["t/f.txt"]),
+        ("t//**//f.txt", ["t/f.txt"]),
+        ("nowhere/*", None),
+        ("t/f.txt/*", None),
+    ],
+    ids=str,
+)
 def test_no_pattern_enters_a_link(tree, pattern, files):
     if files is None:
         with pytest.raises(InputError, match="no file matches"):
@@ -48,19 +66,34 @@ def test_no_pattern_enters_a_link(tree, pattern, files):
         assert [path.replace("//", "/") for path in found(pattern)] == files
 
 
-@pytest.mark.parametrize(("argument", "files"), [
-    ("link", [path.replace("t/", "link/", 1) for path in ALL]), ("link/*.txt", ["link/f.txt"]),
-    ("t/out", ["t/out/k.txt"]), ("t/out/*", ["t/out/k.txt"]), ("t/up/up/f.t*", ["t/up/up/f.txt"]),
-    ("t/up/**/g.txt", ["t/up/a/g.txt"]),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("argument", "files"),
+    [
+        ("link", [path.replace("t/", "link/", 1) for path in ALL]),
+        ("link/*.txt", ["link/f.txt"]),
+        ("t/out", ["t/out/k.txt"]),
+        ("t/out/*", ["t/out/k.txt"]),
+        ("t/up/up/f.t*", ["t/up/up/f.txt"]),
+        ("t/up/**/g.txt", ["t/up/a/g.txt"]),
+    ],
+)
 def test_a_link_that_an_argument_names_is_followed(tree, argument, files):
     assert found(argument) == files
 
 
-@pytest.mark.parametrize("arguments", [
-    ("t/f.txt", "t/f.txt"), ("t/f.txt", "./t/f.txt"), ("t/f.txt", "t/../t/f.txt"), ("t/f.txt", "link/f.txt"),
-    ("t/f.txt", "t/up/up/f.txt"), ("t/f.txt", "t/*.txt"), ("t/f.txt", os.fsencode("t/f.txt")),
-], ids=str)  # fmt: skip
+@pytest.mark.parametrize(
+    "arguments",
+    [
+        ("t/f.txt", "t/f.txt"),
+        ("t/f.txt", "./t/f.txt"),
+        ("t/f.txt", "t/../t/f.txt"),
+        ("t/f.txt", "link/f.txt"),
+        ("t/f.txt", "t/up/up/f.txt"),
+        ("t/f.txt", "t/*.txt"),
+        ("t/f.txt", os.fsencode("t/f.txt")),
+    ],
+    ids=str,
+)
 def test_a_file_is_read_once_however_many_ways_lead_to_it(tree, arguments):
     assert found(*arguments) == ["t/f.txt"]
 
@@ -82,12 +115,31 @@ def test_without_links_patterns_match_what_globs_of_python_match(tmp_path, monke
     for path in ("a/x.txt", "a/b/x.txt", "a/b/y", "ab/x.txt", ".d/x.txt", "x.txt", "[z].txt", "a/b/.h", "a/-", "c"):
         os.makedirs(os.path.dirname(path) or ".", exist_ok=True)
         open(path, "w").close()
-    for pattern in ("*", "**/x.txt", "a/**/*", "*/*.txt", "?", "[[]z].txt", "[!a]*", "**/**", ".*", ".d/*", "a*/**/x*",
-                    "**/b/*", "a/?", "*/b/../x.txt", "**/.h", f"{tmp_path}/*/x.txt", "*t"):  # fmt: skip
+    for pattern in (
+        "*",
+        "**/x.txt",
+        "a/**/*",
+        "*/*.txt",
+        "?",
+        "[[]z].txt",
+        "[!a]*",
+        "**/**",
+        ".*",
+        ".d/*",
+        "a*/**/x*",
+        "**/b/*",
+        "a/?",
+        "*/b/../x.txt",
+        "**/.h",
+        f"{tmp_path}/*/x.txt",
+        "*t",
+    ):
         wanted = {path for path in glob.glob(pattern, recursive=True) if os.path.isfile(path)}
         wanted |= {
             os.path.join(root, name)
-            for path in glob.glob(pattern, recursive=True) if os.path.isdir(path)
-            for root, _, names in os.walk(path.rstrip("/")) for name in names
-        }  # fmt: skip
+            for path in glob.glob(pattern, recursive=True)
+            if os.path.isdir(path)
+            for root, _, names in os.walk(path.rstrip("/"))
+            for name in names
+        }
         assert found(pattern) == sorted(wanted, key=os.fsencode), pattern

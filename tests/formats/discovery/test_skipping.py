@@ -75,10 +75,13 @@ def test_the_note_counts_and_is_not_repeated(shell):
     os.chdir(shell.folder)
     put({"in/a.csv": "v\n1\n", "in/_SUCCESS": "", **{f"in/_{number}.csv": "v\n10\n" for number in range(5)}})
     done = shell.run("aggregate", "--agg", "sum:v", "in")
-    assert (done.out, done.err.decode()) == (b"sum_v\n1\n", (
-        "mrcore: note: skipped as not data: in/_0.csv, in/_1.csv, in/_2.csv and 2 more: to read everything, add "
-        "--all-files, in Python all_files=True\n"
-    ))  # fmt: skip
+    assert (done.out, done.err.decode()) == (
+        b"sum_v\n1\n",
+        (
+            "mrcore: note: skipped as not data: in/_0.csv, in/_1.csv, in/_2.csv and 2 more: to read everything, add "
+            "--all-files, in Python all_files=True\n"
+        ),
+    )
     assert shell.run("aggregate", "--agg", "sum:v", "--all-files", "in")[1:3] == (b"sum_v\n51\n", b"")
 
 
@@ -158,10 +161,14 @@ def test_followed_text_skips_bookkeeping_and_unfinished_files(all_files, words, 
     assert ("in/x.crc" in capsys.readouterr().err) != all_files
 
 
-@pytest.mark.parametrize(("kind", "log"), [
-    ("Delta Lake", "_delta_log/0.json"), ("Hudi", ".hoodie/hoodie.properties"),
-    ("Iceberg", "metadata/v1.metadata.json"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("kind", "log"),
+    [
+        ("Delta Lake", "_delta_log/0.json"),
+        ("Hudi", ".hoodie/hoodie.properties"),
+        ("Iceberg", "metadata/v1.metadata.json"),
+    ],
+)
 def test_tables_with_a_log_are_refused_by_name(kind, log, capsys):
     put({"lake/t/data/k=a/new.parquet": {"v": [1]}, "lake/t/data/k=a/old.parquet": {"v": [2]}, f"lake/t/{log}": "{}"})
     for path in ("lake", "lake/t", "lake/t/data/k=a", "lake/t/data/*/*.parquet", "lake/**/*.parquet"):
@@ -182,11 +189,20 @@ def test_a_file_url_is_refused(shell):
 PARTITIONED = {"out/y=1/lang=en/a.csv": "v\n1\n", "out/y=1/lang=de/a.csv": "v\n2\n"}
 
 
-@pytest.mark.parametrize(("path", "how", "names"), [
-    ("out", None, "v y lang"), ("out/*/*/*.csv", None, "v y lang"), ("out/y=1/lang=en/*", None, "v y lang"),
-    ("out/**/*.csv", None, "v y lang"), ("out/*", None, "v y lang"), ("out/y=1", None, "v lang"),
-    ("out/y=1/lang=en/a.csv", None, "v"), ("out/y=1/lang=en/a.csv", True, "v y lang"), ("out/**/*.csv", False, "v"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("path", "how", "names"),
+    [
+        ("out", None, "v y lang"),
+        ("out/*/*/*.csv", None, "v y lang"),
+        ("out/y=1/lang=en/*", None, "v y lang"),
+        ("out/**/*.csv", None, "v y lang"),
+        ("out/*", None, "v y lang"),
+        ("out/y=1", None, "v lang"),
+        ("out/y=1/lang=en/a.csv", None, "v"),
+        ("out/y=1/lang=en/a.csv", True, "v y lang"),
+        ("out/**/*.csv", False, "v"),
+    ],
+)
 def test_which_folders_are_columns(path, how, names):
     put(PARTITIONED)
     whole = {"v": 1, "y": 1, "lang": "en"}
@@ -219,12 +235,21 @@ def test_folders_of_other_columns_name_the_option_that_reads_them(capsys):
     assert "are not read as partition columns" in capsys.readouterr().err
 
 
-@pytest.mark.parametrize(("texts", "wanted"), [
-    ("3.10 3.1", ["3.10", "3.1"]), ("3.10 3.9", ["3.10", "3.9"]), ("007 7", ["007", "7"]), ("1 1.0", ["1", "1.0"]),
-    ("12345678901234567890123 1", ["12345678901234567890123", "1"]), ("1e5 2e5", ["1e5", "2e5"]),
-    ("1.50 2.25", [1.5, 2.25]), ("1.0 2.25 1.0E10", [1.0, 2.25, 1e10]), ("1 __HIVE_DEFAULT_PARTITION__", [1, None]),
-    ("a%20b %C3%A9 100% a+b %E9 %E8", ["a b", "é", "100%", "a+b", "%E9", "%E8"]),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("texts", "wanted"),
+    [
+        ("3.10 3.1", ["3.10", "3.1"]),
+        ("3.10 3.9", ["3.10", "3.9"]),
+        ("007 7", ["007", "7"]),
+        ("1 1.0", ["1", "1.0"]),
+        ("12345678901234567890123 1", ["12345678901234567890123", "1"]),
+        ("1e5 2e5", ["1e5", "2e5"]),
+        ("1.50 2.25", [1.5, 2.25]),
+        ("1.0 2.25 1.0E10", [1.0, 2.25, 1e10]),
+        ("1 __HIVE_DEFAULT_PARTITION__", [1, None]),
+        ("a%20b %C3%A9 100% a+b %E9 %E8", ["a b", "é", "100%", "a+b", "%E9", "%E8"]),
+    ],
+)
 def test_values_of_other_writers_lose_nothing(texts, wanted):
     put({f"out/k={text}/a.csv": f"v\n{number}\n" for number, text in enumerate(texts.split())})
     found = [row["k"] for row in sorted(mr.read_csv("out").collect(HERE), key=lambda row: row["v"])]
@@ -238,10 +263,15 @@ def test_the_note_about_text_names_the_type_that_gives_numbers(capsys):
     assert [row["k"] for row in mr.read_csv("out", types={"k": float}).collect(HERE)] == [3.1, 3.9]
 
 
-@pytest.mark.parametrize(("kind", "given", "wanted"), [
-    ("string", ["1", "2"], ["1", "2"]), ("float", [1, 2], [1.0, 2.0]), ("bool", [False, True], [False, True]),
-    ("date", ["2024-01-02", None], [date(2024, 1, 2), None]),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("kind", "given", "wanted"),
+    [
+        ("string", ["1", "2"], ["1", "2"]),
+        ("float", [1, 2], [1.0, 2.0]),
+        ("bool", [False, True], [False, True]),
+        ("date", ["2024-01-02", None], [date(2024, 1, 2), None]),
+    ],
+)
 def test_a_column_that_mrcore_wrote_comes_back_with_its_type(kind, given, wanted):
     put({"a.jsonl": "".join(json.dumps({"k": one, "v": number}) + "\n" for number, one in enumerate(given))})
     mr.read_jsonl("a.jsonl", types={"k": kind}).write_csv("runs/out", partition_by="k", executor=HERE)

@@ -23,21 +23,35 @@ def types(folder, *texts: bytes, stated: dict[str, str] | None = None) -> tuple[
     return {column.name: column.type for column in found.columns}, {column.name: column.type for column in found.inner}
 
 
-@pytest.mark.parametrize(("values", "kind"), [
-    ("1 2", "int"), ("1 2.5 3", "float"), ("null 2.5 3", "float"), ('"1" 2', "json"), ('1 "x"', "json"),
-    ("1 NaN", "float"), ("1 9007199254740993", "int"), ("0.5 0.5 9007199254740993", "json"), ('"NA" "x"', "string"),
-    ("1 1 -9223372036854775809", "json"), ("true 1", "json"), ("[1] 2", "json"), ('{"a":1}', "json"),
-    ("null null", "json"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("values", "kind"),
+    [
+        ("1 2", "int"),
+        ("1 2.5 3", "float"),
+        ("null 2.5 3", "float"),
+        ('"1" 2', "json"),
+        ('1 "x"', "json"),
+        ("1 NaN", "float"),
+        ("1 9007199254740993", "int"),
+        ("0.5 0.5 9007199254740993", "json"),
+        ('"NA" "x"', "string"),
+        ("1 1 -9223372036854775809", "json"),
+        ("true 1", "json"),
+        ("[1] 2", "json"),
+        ('{"a":1}', "json"),
+        ("null null", "json"),
+    ],
+)
 def test_a_column_has_the_type_that_keeps_all_values(tmp_path, values, kind):
     assert types(tmp_path, "".join(f'{{"a":{value}}}\n' for value in values.split()).encode())[0] == {"a": kind}
 
 
 def test_values_inside_objects_have_the_names_of_their_paths(tmp_path):
     text = b'{"u":{"n":"x","v":{"w":1}}}\n{"u":{"n":null,"m":2.5},"k":1}\n'
-    assert types(tmp_path, text) == ({"u": "json", "k": "int"}, {
-        "u.n": "string", "u.v": "json", "u.v.w": "int", "u.m": "float",
-    })  # fmt: skip
+    assert types(tmp_path, text) == (
+        {"u": "json", "k": "int"},
+        {"u.n": "string", "u.v": "json", "u.v.w": "int", "u.m": "float"},
+    )
     many = "".join(f'{{"u":{{"k{number}":1}}}}\n' for number in range(2 * INNER_MAX)).encode()
     assert len(types(tmp_path, many)[1]) == INNER_MAX
     assert types(tmp_path, b'{"u.n":1,"u":{"n":"x"}}\n') == ({"u.n": "int", "u": "json"}, {})

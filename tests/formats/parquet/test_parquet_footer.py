@@ -25,17 +25,40 @@ from mrcore.formats.schemas.table_columns import find_table_columns
 INTS = [pa.type_for_alias(f"{sign}int{bits}") for sign in ("", "u") for bits in (8, 16, 32, 64)]
 ZONES = (None, "UTC", "+01:00", "Asia/Tokyo", "Europe/Berlin", "America/Argentina/Salta")
 COMMON = [
-    *INTS, pa.bool_(), pa.float32(), pa.float64(), pa.date32(), pa.date64(), pa.null(), pa.binary(5), pa.string(),
-    pa.binary(), pa.large_string(), pa.large_binary(), pa.string_view(), pa.binary_view(), pa.time32("s"),
-    pa.time64("us"), pa.duration("ms"), pa.duration("s"),
+    *INTS,
+    pa.bool_(),
+    pa.float32(),
+    pa.float64(),
+    pa.date32(),
+    pa.date64(),
+    pa.null(),
+    pa.binary(5),
+    pa.string(),
+    pa.binary(),
+    pa.large_string(),
+    pa.large_binary(),
+    pa.string_view(),
+    pa.binary_view(),
+    pa.time32("s"),
+    pa.time64("us"),
+    pa.duration("ms"),
+    pa.duration("s"),
     *[pa.timestamp(unit, zone) for unit in ("s", "ms", "us", "ns") for zone in ZONES],
     *[pa.decimal128(*digits) for digits in [(1, 0), (9, 9), (15, 2), (19, 0), (19, 2), (38, 0), (38, 2), (38, 20)]],
     *[pa.dictionary(index, values, index == pa.int8()) for index in INTS for values in (pa.string(), pa.binary())],
-]  # fmt: skip
+]
 RARE = [
-    pa.float16(), pa.uuid(), pa.json_(), pa.bool8(), pa.decimal256(10, 2), pa.decimal256(50, 2), pa.list_(pa.int64()),
-    pa.struct([("a", pa.int64())]), pa.map_(pa.string(), pa.int64()), pa.dictionary(pa.int32(), pa.int64()),
-]  # fmt: skip
+    pa.float16(),
+    pa.uuid(),
+    pa.json_(),
+    pa.bool8(),
+    pa.decimal256(10, 2),
+    pa.decimal256(50, 2),
+    pa.list_(pa.int64()),
+    pa.struct([("a", pa.int64())]),
+    pa.map_(pa.string(), pa.int64()),
+    pa.dictionary(pa.int32(), pa.int64()),
+]
 OPTIONS = [
     {}, {"store_schema": False}, {"use_deprecated_int96_timestamps": True}, {"store_decimal_as_integer": True},
     {"version": "1.0"}, {"coerce_timestamps": "ms"},
@@ -90,10 +113,11 @@ def test_a_rare_type_is_left_to_pyarrow_but_its_neighbour_is_known(kind):
 
 def test_statistics_decide_whether_numbers_are_wide(tmp_path):
     values = {
-        "small": pa.array([1, None], pa.uint64()), "large": pa.array([1, 1 << 63], pa.uint64()),
+        "small": pa.array([1, None], pa.uint64()),
+        "large": pa.array([1, 1 << 63], pa.uint64()),
         "price": pa.array([Decimal("-1.50"), None], pa.decimal128(38, 2)),
         "debt": pa.array([Decimal("-1e30"), 1], pa.decimal128(38, 2)),
-    }  # fmt: skip
+    }
     pq.write_table(pa.table(values), tmp_path / "a.parquet", row_group_size=1)
     pq.write_table(pa.table({"small": pa.nulls(1), "new": [1.5]}), tmp_path / "b.parquet")
     found = columns_of(tmp_path, open_footer)
@@ -109,15 +133,23 @@ def test_statistics_decide_whether_numbers_are_wide(tmp_path):
 DAY, NOON = datetime.date(1969, 7, 20), datetime.datetime(1969, 7, 20, 12)
 
 
-@each(("array", "kind", "least", "most"), [
-    (pa.array([-3, 7], pa.int8()), "int", -3, 7), (pa.array([1, 2**32 - 1], pa.uint32()), "int", 1, 2**32 - 1),
-    (pa.array([-3, 7]), "float", -3.0, 7.0), (pa.array([-3, 7]), "string", None, None),
-    (pa.array([0.5, -1.5], pa.float32()), "float", -1.5, 0.5), (pa.array([True, False]), "bool", False, True),
-    (pa.array(["é", "a"]), "string", b"a", "é".encode()), (pa.array([DAY]), "date", DAY, DAY),
-    (pa.array([DAY]), "timestamp", None, None), (pa.array([10**7], pa.date32()), "date", None, None),
-    *[(pa.array([NOON], pa.timestamp(unit)), "timestamp", NOON, NOON) for unit in ("s", "us", "ns")],
-    (pa.array([Decimal("-0.01"), Decimal("2.56")]), "decimal(2)", Decimal("-0.01"), Decimal("2.56")),
-])  # fmt: skip
+@each(
+    ("array", "kind", "least", "most"),
+    [
+        (pa.array([-3, 7], pa.int8()), "int", -3, 7),
+        (pa.array([1, 2**32 - 1], pa.uint32()), "int", 1, 2**32 - 1),
+        (pa.array([-3, 7]), "float", -3.0, 7.0),
+        (pa.array([-3, 7]), "string", None, None),
+        (pa.array([0.5, -1.5], pa.float32()), "float", -1.5, 0.5),
+        (pa.array([True, False]), "bool", False, True),
+        (pa.array(["é", "a"]), "string", b"a", "é".encode()),
+        (pa.array([DAY]), "date", DAY, DAY),
+        (pa.array([DAY]), "timestamp", None, None),
+        (pa.array([10**7], pa.date32()), "date", None, None),
+        *[(pa.array([NOON], pa.timestamp(unit)), "timestamp", NOON, NOON) for unit in ("s", "us", "ns")],
+        (pa.array([Decimal("-0.01"), Decimal("2.56")]), "decimal(2)", Decimal("-0.01"), Decimal("2.56")),
+    ],
+)
 def test_the_range_of_a_chunk(array, kind, least, most):
     footer = footer_of(pa.table({"v": array}))
     (found,) = footer.ranges(footer.row_groups[0], [Column("v", kind)]).values()
@@ -150,9 +182,14 @@ def examine(content):
 
 def sound_file():
     values = {
-        "i": [1, None], "s": pa.array(["a", "b"]).dictionary_encode(), "f": [0.5, 1.5], "d": [Decimal("1.5"), None],
-        "t": pa.array([NOON] * 2, pa.timestamp("ns", "Asia/Tokyo")), "day": [DAY] * 2, "l": [[1], []],
-    }  # fmt: skip
+        "i": [1, None],
+        "s": pa.array(["a", "b"]).dictionary_encode(),
+        "f": [0.5, 1.5],
+        "d": [Decimal("1.5"), None],
+        "t": pa.array([NOON] * 2, pa.timestamp("ns", "Asia/Tokyo")),
+        "day": [DAY] * 2,
+        "l": [[1], []],
+    }
     return encoded(pa.table(values), row_group_size=1)
 
 

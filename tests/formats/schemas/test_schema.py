@@ -11,9 +11,10 @@ from mrcore.formats.row_form import Column
 from mrcore.formats.schemas.schema import read_schema, show_schema
 
 COLUMNS = (
-    Column("id", "int", path=("id",)), Column("a name", "string", path=("a name",)),
+    Column("id", "int", path=("id",)),
+    Column("a name", "string", path=("a name",)),
     Column("user.name", "float", path=("user", "name")),
-)  # fmt: skip
+)
 TEXTS = [
     "column     type\nid         int\na name     string\nuser.name  float\n",
     "id int\n\na name\tstring\nuser.name float", "id int, a name string,user.name float",
@@ -36,13 +37,17 @@ def test_what_json_shows_is_read_back():
     assert read_schema({"id": "int"}, is_json=True) == COLUMNS[:1]
 
 
-@pytest.mark.parametrize(("given", "kind", "message"), [
-    ("no file", UsageError, "unknown type 'file': write int, float, string"),
-    ("nofile", InputError, "cannot read: nofile"), ({}, UsageError, "a schema without columns"),
-    ("id int, v", UsageError, "a column without a type: schema, line 2: 'v'"),
-    ("id int, id float", UsageError, "duplicate column name: schema: 'id'"),
-    ('{"columns": 3}', UsageError, "invalid schema: schema: .*mrcore schema --json prints a valid one"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("given", "kind", "message"),
+    [
+        ("no file", UsageError, "unknown type 'file': write int, float, string"),
+        ("nofile", InputError, "cannot read: nofile"),
+        ({}, UsageError, "a schema without columns"),
+        ("id int, v", UsageError, "a column without a type: schema, line 2: 'v'"),
+        ("id int, id float", UsageError, "duplicate column name: schema: 'id'"),
+        ('{"columns": 3}', UsageError, "invalid schema: schema: .*mrcore schema --json prints a valid one"),
+    ],
+)
 def test_what_is_no_schema(given, kind, message):
     with pytest.raises(kind, match=f"^{message}"):
         read_schema(given)

@@ -75,9 +75,12 @@ def test_a_codec_that_a_program_registers_is_tried_too():
         codecs.unregister(find)
 
 
-@pytest.mark.parametrize(("text", "split"), thinned(
-    ["\ufeffa\n\ufeffb\n", "\ufeff\n\ufeff\ufeffx", "a\n\ufeffb", "\ufeff\ufeff"], [None, "1", "5"]
-, rest="slow"))  # fmt: skip
+@pytest.mark.parametrize(
+    ("text", "split"),
+    thinned(
+        ["\ufeffa\n\ufeffb\n", "\ufeff\n\ufeff\ufeffx", "a\n\ufeffb", "\ufeff\ufeff"], [None, "1", "5"], rest="slow"
+    ),
+)
 def test_a_byte_order_mark_is_one_at_the_begin_of_a_file_alone(tmp_path, text, split):
     for name in ("one", "two"):
         (tmp_path / name).write_text(text, encoding="utf-8")

@@ -3,6 +3,7 @@
 The hash has no seed but 0 and the keys are fixed, so every estimate is the same number in
 every run: a bound in standard errors cannot fail by chance.
 """
+
 import math
 import mmap
 import os
@@ -91,8 +92,9 @@ def test_no_text_and_no_tokens(level: str, tokenizer: str) -> None:
 def test_every_byte_value_at_every_position_of_a_token(level: str, tokenizer: str, lower: bool) -> None:
     """Only A-Z fold: 0xC1 is not A, and neither 0x40 nor 0x5B is a letter."""
     for length in (1, 7, 16, 20):
-        data = b" ".join(b"A" * at + bytes([value]) + b"Z" * (length - 1 - at)
-                         for value in range(256) for at in range(length))
+        data = b" ".join(
+            b"A" * at + bytes([value]) + b"Z" * (length - 1 - at) for value in range(256) for at in range(length)
+        )
         check(data, 14, tokenizer, lower)
 
 
@@ -104,7 +106,7 @@ def test_tokens_around_the_border_of_blocks(level: str, tokenizer: str, lower: b
     for length in (1, 2, 17, 64, BLOCK - 1, BLOCK, BLOCK + 1, 2 * BLOCK):
         for after in (b"", b" ", b" B", b" next " * 20):
             check(b" " * (BLOCK + off) + b"Q" * length + after, 10, tokenizer, lower)
-    check((b"x " * (2 * BLOCK))[:3 * BLOCK + off], 10, tokenizer, lower)  # most tokens a block
+    check((b"x " * (2 * BLOCK))[: 3 * BLOCK + off], 10, tokenizer, lower)  # most tokens a block
 
 
 @pytest.mark.slow
@@ -125,9 +127,30 @@ def test_only_a_long_token_that_is_folded_takes_room() -> None:
     assert len(long) <= fed(long, 4, lower=True).memory_bytes - registers_only <= 2 * len(long)
 
 
-texts = st.binary(max_size=200) | st.lists(st.sampled_from(
-    [b"a", b"B", b"ab", b"\0", b"_", b"-", b"\xc1", b" ", b" ", b"\n", b"w" * 8, b"V" * 16, b"u" * 17, b"T" * 240,
-     b"s" * 241, b" " * 60, b"R" * 4090]), max_size=60).map(b"".join)
+texts = st.binary(max_size=200) | st.lists(
+    st.sampled_from(
+        [
+            b"a",
+            b"B",
+            b"ab",
+            b"\0",
+            b"_",
+            b"-",
+            b"\xc1",
+            b" ",
+            b" ",
+            b"\n",
+            b"w" * 8,
+            b"V" * 16,
+            b"u" * 17,
+            b"T" * 240,
+            b"s" * 241,
+            b" " * 60,
+            b"R" * 4090,
+        ]
+    ),
+    max_size=60,
+).map(b"".join)
 
 
 @pytest.mark.sampled(3)
@@ -136,7 +159,8 @@ texts = st.binary(max_size=200) | st.lists(st.sampled_from(
 @given(data=texts, precision=st.integers(4, 12))
 @settings(max_examples=60)
 def test_any_text_has_the_registers_of_the_reference(
-        level: str, tokenizer: str, lower: bool, data: bytes, precision: int) -> None:
+    level: str, tokenizer: str, lower: bool, data: bytes, precision: int
+) -> None:
     check(data, precision, tokenizer, lower)
 
 
@@ -213,10 +237,11 @@ def test_a_window_outside_of_the_data_is_refused(start: int, stop: int) -> None:
 @each_lower
 @each_tokenizer
 def test_text_that_ends_with_its_page_is_not_read_beyond(
-        level: str, tokenizer: str, lower: bool, tmp_path: Path) -> None:
+    level: str, tokenizer: str, lower: bool, tmp_path: Path
+) -> None:
     """The guard against truncation ends where the window does: a read past that would end the process."""
     path = tmp_path / "page"
-    path.write_bytes((b"Mapped text, sixteen_letters_and_more to its end. " * PAGE)[:2 * PAGE])
+    path.write_bytes((b"Mapped text, sixteen_letters_and_more to its end. " * PAGE)[: 2 * PAGE])
     with path.open("r+b") as file, mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as pages:
         os.ftruncate(file.fileno(), PAGE)
         for start in [0, *range(PAGE - 100, PAGE)]:
@@ -228,7 +253,7 @@ def test_text_that_ends_with_its_page_is_not_read_beyond(
 
 def truncation_is_an_error_again_and_again() -> None:
     fd = memfd_create("text")
-    os.write(fd, (b"some words of text and_one_of_more_than_sixteen " * PAGE)[:4 * PAGE])
+    os.write(fd, (b"some words of text and_one_of_more_than_sixteen " * PAGE)[: 4 * PAGE])
     pages = mmap.mmap(fd, 4 * PAGE, access=mmap.ACCESS_READ)
     os.ftruncate(fd, PAGE)
     for name in cpu.available():
@@ -248,8 +273,9 @@ def truncation_is_an_error_again_and_again() -> None:
 def test_a_map_that_is_truncated_is_an_error() -> None:
     """In a process of its own, for where it is none the process ends."""
     environment = os.environ | {"PYTHONPATH": os.pathsep.join(sys.path)}
-    process = subprocess.run([sys.executable, __file__], capture_output=True, text=True, timeout=60, check=False,
-                             env=environment)
+    process = subprocess.run(
+        [sys.executable, __file__], capture_output=True, text=True, timeout=60, check=False, env=environment
+    )
     assert (process.stderr, process.returncode) == ("", 0)
 
 
@@ -364,7 +390,8 @@ def test_estimates_at_both_ends(precision: int) -> None:
     nearly_full.merge(bytes([most - 1]) + bytes([most]) * (m - 1))
     assert 2**60 < nearly_full.estimate() < math.inf
     assert nearly_full.estimate() == pytest.approx(
-        reference.hyperloglog_estimate(list(nearly_full.registers)), rel=1e-12)
+        reference.hyperloglog_estimate(list(nearly_full.registers)), rel=1e-12
+    )
     full.merge(bytes([most]) * m)
     assert full.estimate() == reference.hyperloglog_estimate([most] * m) == math.inf
 

@@ -68,8 +68,9 @@ def test_a_reader_puts_arrays_behind_the_columns_that_it_carries():
     batch = next(batches_of([{"a": 1, "b": "x"}, {"a": 2, "b": None}], {"a": "int", "b": "string"}).batches)
     array = filled(workspace_of(), [{"v": value} for value in (0.5, None, 2.5)], "float")
     assert ArrayReader([array], batch.types, [1]).read(1, 2, batch).dicts(("b", "v")) == [
-        {"b": "x", "v": None}, {"b": None, "v": 2.5},
-    ]  # fmt: skip
+        {"b": "x", "v": None},
+        {"b": None, "v": 2.5},
+    ]
 
 
 @each("count", [0, 1, 1024, 1025])

@@ -1,4 +1,5 @@
 """Choosing a CPU path: what the machine has, forcing, and the environment variable."""
+
 import os
 import platform
 import subprocess
@@ -11,8 +12,13 @@ from mrcore.kernels.base import cpu
 
 
 def active_in_a_new_process(level: str) -> subprocess.CompletedProcess[str]:
-    return subprocess.run([sys.executable, "-P", "-c", "from mrcore.kernels.base import cpu; print(cpu.active())"],
-                          env=os.environ | {"MRCORE_CPU": level}, capture_output=True, text=True, check=False)
+    return subprocess.run(
+        [sys.executable, "-P", "-c", "from mrcore.kernels.base import cpu; print(cpu.active())"],
+        env=os.environ | {"MRCORE_CPU": level},
+        capture_output=True,
+        text=True,
+        check=False,
+    )
 
 
 def test_scalar_is_always_available_and_comes_first() -> None:

@@ -2,6 +2,7 @@
 
 Each scenario is a process of its own, for one that goes wrong ends it.
 """
+
 import faulthandler
 import mmap
 import os
@@ -28,7 +29,7 @@ PAGE = mmap.PAGESIZE
 def truncated_map() -> mmap.mmap:
     """Four pages of text of which the file has only the first."""
     fd = memfd_create("text")
-    os.write(fd, (b"some words of text and one_of_more_than_fifteen " * PAGE)[:4 * PAGE])
+    os.write(fd, (b"some words of text and one_of_more_than_fifteen " * PAGE)[: 4 * PAGE])
     pages = mmap.mmap(fd, 4 * PAGE, access=mmap.ACCESS_READ)
     os.ftruncate(fd, PAGE)
     os.close(fd)
@@ -100,8 +101,9 @@ def truncation_is_an_error_of_align() -> None:
 def truncation_is_an_error_in_each_of_many_threads() -> None:
     pages = truncated_map()
     found = []
-    threads = [threading.Thread(target=lambda: found.extend(refused(CountTable(), pages) for _ in range(50)))
-               for _ in range(4)]
+    threads = [
+        threading.Thread(target=lambda: found.extend(refused(CountTable(), pages) for _ in range(50))) for _ in range(4)
+    ]
     for thread in threads:
         thread.start()
     for thread in threads:
@@ -161,31 +163,38 @@ def signal_that_was_ignored_is_ignored() -> None:
 
 def run(scenario: str) -> subprocess.CompletedProcess[str]:
     environment = os.environ | {"PYTHONPATH": os.pathsep.join(sys.path), "PYTHONFAULTHANDLER": ""}
-    return subprocess.run([sys.executable, __file__, scenario], capture_output=True, text=True, timeout=60, check=False,
-                          env=environment)
+    return subprocess.run(
+        [sys.executable, __file__, scenario], capture_output=True, text=True, timeout=60, check=False, env=environment
+    )
 
 
-@each("scenario", [
-    truncation_is_an_error_on_every_cpu_path_again_and_again,
-    truncation_is_an_error_of_the_sort_buffer_which_clear_makes_sound,
-    truncation_is_an_error_of_align,
-    truncation_is_an_error_in_each_of_many_threads,
-    signal_that_was_sent_reaches_the_handler_in_python,
-    signal_that_was_ignored_is_ignored,
-])
+@each(
+    "scenario",
+    [
+        truncation_is_an_error_on_every_cpu_path_again_and_again,
+        truncation_is_an_error_of_the_sort_buffer_which_clear_makes_sound,
+        truncation_is_an_error_of_align,
+        truncation_is_an_error_in_each_of_many_threads,
+        signal_that_was_sent_reaches_the_handler_in_python,
+        signal_that_was_ignored_is_ignored,
+    ],
+)
 def test_process_goes_on_where(scenario) -> None:
     process = run(scenario.__name__)
     assert (process.stderr, process.returncode) == ("", 0)
 
 
 @pytest.mark.slow
-@each("scenario", [
-    other_fault_ends_the_process,
-    other_fault_ends_the_process_with_the_traceback_of_faulthandler,
-    other_fault_where_faulthandler_came_later,
-    other_fault_where_faulthandler_came_between_two_tables,
-    signal_that_was_sent_ends_the_process,
-])
+@each(
+    "scenario",
+    [
+        other_fault_ends_the_process,
+        other_fault_ends_the_process_with_the_traceback_of_faulthandler,
+        other_fault_where_faulthandler_came_later,
+        other_fault_where_faulthandler_came_between_two_tables,
+        signal_that_was_sent_ends_the_process,
+    ],
+)
 def test_process_ends_by_sigbus_where(scenario) -> None:
     process = run(scenario.__name__)
     assert process.stdout == "touching\n"

@@ -1,4 +1,5 @@
 """XXH3-64 against the xxhash package, which is its oracle: the partition of a key hangs on it."""
+
 import array
 import mmap
 import random
@@ -57,15 +58,18 @@ def test_any_bytes_and_any_seed_equal_the_xxhash_package(data, seed):
 
 @given(start=st.integers(0, 127), length=st.integers(0, 700), seed=uint64s)
 def test_an_unaligned_view_hashes_as_its_copy(start, length, seed):
-    view = memoryview(BYTES)[start:start + length]
+    view = memoryview(BYTES)[start : start + length]
     assert xxh3_64(view, seed) == xxhash.xxh3_64_intdigest(bytes(view), seed)
 
 
-@each(("data", "seed", "expected"), [
-    (b"", 0, 0x2D06800538D394C2),
-    (b"a", 0, 0xE6C632B61E964E1F),
-    (b"abc", 0, 0x78AF5F94892F3950),
-])
+@each(
+    ("data", "seed", "expected"),
+    [
+        (b"", 0, 0x2D06800538D394C2),
+        (b"a", 0, 0xE6C632B61E964E1F),
+        (b"abc", 0, 0x78AF5F94892F3950),
+    ],
+)
 def test_known_answers_that_no_package_can_change(data, seed, expected):
     assert xxh3_64(data, seed) == expected
 
@@ -92,8 +96,8 @@ def test_keys_at_the_very_end_of_a_mapped_page_are_not_over_read(tmp_path):
     with path.open("rb") as file, mmap.mmap(file.fileno(), 4096, access=mmap.ACCESS_READ) as mapped:
         wrong = []
         for length in range(4097):
-            with memoryview(mapped) as whole, whole[4096 - length:] as tail:
-                if xxh3_64(tail, 5) != xxhash.xxh3_64_intdigest(BYTES[4096 - length:4096], 5):
+            with memoryview(mapped) as whole, whole[4096 - length :] as tail:
+                if xxh3_64(tail, 5) != xxhash.xxh3_64_intdigest(BYTES[4096 - length : 4096], 5):
                     wrong.append(length)
         assert wrong == []
 
@@ -133,8 +137,10 @@ def test_a_view_with_gaps_is_refused():
         xxh3_64(memoryview(b"abcdef")[::2])
 
 
-@each(("seed", "error"), [(-1, OverflowError), (2**64, OverflowError), (1.5, TypeError),
-                                             ("1", TypeError), (None, TypeError)])
+@each(
+    ("seed", "error"),
+    [(-1, OverflowError), (2**64, OverflowError), (1.5, TypeError), ("1", TypeError), (None, TypeError)],
+)
 def test_a_seed_that_is_no_uint64_is_refused(seed, error):
     with pytest.raises(error):
         xxh3_64(b"key", seed)
@@ -156,7 +162,7 @@ def test_keys_spread_evenly_over_the_reducers():
     assert min(sizes) > 850 and max(sizes) < 1150  # 1000 each, and five standard deviations are 153
 
 
-@each("reducers", [0, -1, -2**70])
+@each("reducers", [0, -1, -(2**70)])
 def test_fewer_than_one_reducer_is_refused(reducers):
     for function in (partition, reference.partition):
         with pytest.raises(ValueError, match="at least 1"):

@@ -66,29 +66,57 @@ def test_random_texts_are_masked_as_by_the_reference(is_email):
     assert addresses > 1000
 
 
-@pytest.mark.parametrize(("text", "wanted"), [
-    ("Write to jo.doe+news@mail.example.co.uk.", "Write to #."),
-    ("<a@example.org>,b@example.org", "<#>,#"),
-    ("see...a@example.org ...b@example.org", "# ...#"),
-    ("m\u00fcller@b\u00fccher.example \u044f@\u044f.\u0440\u0444", "# #"),
-    ("a@example.xn--p1ai A@EXAMPLE.XN--P1AI", "# #"),
-    ("\u8bf7\u5199a@example.org\u8c22\u8c22", "\u8bf7\u5199#\u8c22\u8c22"),
-    ("x@y@example.org", "x@#"),
-    ("ann@2x.com ann@163.com logo@png.org ann@mail.jsp ann@example.woff22", "# # # # #22"),
-    ("ann@example.org.png ann@163.com.pdf", "# #"),
-    ("git@example.org git@example.org: write git@example.org/ann git@example.org:", "# #: write #/ann #:"),
-    ("ann@example.org:secret digit@example.org:a", "#:secret #:a"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("text", "wanted"),
+    [
+        ("Write to jo.doe+news@mail.example.co.uk.", "Write to #."),
+        ("<a@example.org>,b@example.org", "<#>,#"),
+        ("see...a@example.org ...b@example.org", "# ...#"),
+        ("m\u00fcller@b\u00fccher.example \u044f@\u044f.\u0440\u0444", "# #"),
+        ("a@example.xn--p1ai A@EXAMPLE.XN--P1AI", "# #"),
+        ("\u8bf7\u5199a@example.org\u8c22\u8c22", "\u8bf7\u5199#\u8c22\u8c22"),
+        ("x@y@example.org", "x@#"),
+        ("ann@2x.com ann@163.com logo@png.org ann@mail.jsp ann@example.woff22", "# # # # #22"),
+        ("ann@example.org.png ann@163.com.pdf", "# #"),
+        ("git@example.org git@example.org: write git@example.org/ann git@example.org:", "# #: write #/ann #:"),
+        ("ann@example.org:secret digit@example.org:a", "#:secret #:a"),
+    ],
+)
 def test_email_addresses_are_replaced(text, wanted):
     assert masked(text, True) == wanted
 
 
-@pytest.mark.parametrize("text", [
-    "", "@", "@example.org", "...@example.org", "a@", "user@localhost", "a@b.c", "a@b.\u00e9", "a@.org", "a@b..org",
-    "a @example.org", "react@18.2.0", "a@192.0.2.1", "logo@2x.png", "img/Icon-60@3X.PNG", "a@1.5x.webp?v=2",
-    "logo@2x.3f9a.min.jpg.", "logo@2x-dark.svg", "icon@dark.gif", "font@bold.woff2", "clip@2x.mp4", "vue@2.6.min.js",
-    "git@github.com:ann/mill.git", "git@host.example:~/mill", "ssh://git@host.example:22/a", "ssh://git@host.example/a",
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "text",
+    [
+        "",
+        "@",
+        "@example.org",
+        "...@example.org",
+        "a@",
+        "user@localhost",
+        "a@b.c",
+        "a@b.\u00e9",
+        "a@.org",
+        "a@b..org",
+        "a @example.org",
+        "react@18.2.0",
+        "a@192.0.2.1",
+        "logo@2x.png",
+        "img/Icon-60@3X.PNG",
+        "a@1.5x.webp?v=2",
+        "logo@2x.3f9a.min.jpg.",
+        "logo@2x-dark.svg",
+        "icon@dark.gif",
+        "font@bold.woff2",
+        "clip@2x.mp4",
+        "vue@2.6.min.js",
+        "git@github.com:ann/mill.git",
+        "git@host.example:~/mill",
+        "ssh://git@host.example:22/a",
+        "ssh://git@host.example/a",
+    ],
+)
 def test_what_is_no_email_address_stays(text):
     assert masked(text, True) == text
 
@@ -98,10 +126,29 @@ def test_public_addresses_are_replaced_in_their_usual_surroundings():
     assert masked(text, False) == "#, http://#:80/ (#/24) #-# or #."
 
 
-@pytest.mark.parametrize("text", [
-    "", ".", "1.2.3", "1.2.3.", "1.2.3.4.5", "1.2.3.4.5.6.7.8", "v1.2.3.4", "1.2.3.4rc1", "1.2.3.256", "01.2.3.4",
-    "1.2.3.04", "10001.2.3.4", "1.2.3.10001", "1..2.3.4", "10.1.2.3", "127.0.0.1", "192.168.0.1", "255.255.255.0",
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "text",
+    [
+        "",
+        ".",
+        "1.2.3",
+        "1.2.3.",
+        "1.2.3.4.5",
+        "1.2.3.4.5.6.7.8",
+        "v1.2.3.4",
+        "1.2.3.4rc1",
+        "1.2.3.256",
+        "01.2.3.4",
+        "1.2.3.04",
+        "10001.2.3.4",
+        "1.2.3.10001",
+        "1..2.3.4",
+        "10.1.2.3",
+        "127.0.0.1",
+        "192.168.0.1",
+        "255.255.255.0",
+    ],
+)
 def test_what_is_no_public_address_stays(text):
     assert masked(text, False) == text
 
@@ -115,9 +162,11 @@ def test_the_borders_of_all_special_ranges():
         assert masked(address, False) == ("#" if is_public(address) else address)
 
 
-@pytest.mark.parametrize(("is_email", "replacement"), [
-    (True, "a@b.org"), (True, ""), (True, "\u00e9" * 50), (False, "1.1.1.1"), (False, ""), (False, "#" * 100),
-], ids=range(6))  # fmt: skip
+@pytest.mark.parametrize(
+    ("is_email", "replacement"),
+    [(True, "a@b.org"), (True, ""), (True, "\u00e9" * 50), (False, "1.1.1.1"), (False, ""), (False, "#" * 100)],
+    ids=range(6),
+)
 def test_a_batch_is_masked_but_for_removed_documents_and_the_replacement_itself(is_email, replacement):
     chance = random.Random(2)
     texts = [random_text(chance, is_email) + chance.choice(["", " a@b.org 1.1.1.1"]) for _ in range(2000)]

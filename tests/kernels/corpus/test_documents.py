@@ -46,12 +46,16 @@ def test_long_texts_are_checked_for_utf8(level):
                 assert (parsed(b'{"text":"%b"}' % text) is None) == ("\ufffd" in text.decode(errors="replace"))
 
 
-@pytest.mark.parametrize(("line", "name", "text"), [
-    (rb'{"t\u0065xt": "a", "m": {"text": "b"}, "l": [{"text": "c"}]}', b"text", "a"),
-    (rb'{"text": "a", "m": {"text": "b"}, "mm": {"text": 1}}', b"m.text", "b"),
-    (rb'{"m.text": "\ud800 \udc00\ud83d\ude00"}', b"m.text", "\ufffd \ufffd\U0001f600"),
-    (rb'{"text": "a", "text": "b"}', b"text", None),
-    (b'{"text": "a", "deep": ' + b"[" * 100_000, b"text", None),
-], ids=range(5))  # fmt: skip
+@pytest.mark.parametrize(
+    ("line", "name", "text"),
+    [
+        (rb'{"t\u0065xt": "a", "m": {"text": "b"}, "l": [{"text": "c"}]}', b"text", "a"),
+        (rb'{"text": "a", "m": {"text": "b"}, "mm": {"text": 1}}', b"m.text", "b"),
+        (rb'{"m.text": "\ud800 \udc00\ud83d\ude00"}', b"m.text", "\ufffd \ufffd\U0001f600"),
+        (rb'{"text": "a", "text": "b"}', b"text", None),
+        (b'{"text": "a", "deep": ' + b"[" * 100_000, b"text", None),
+    ],
+    ids=range(5),
+)
 def test_fields(line, name, text):
     assert parsed(line, name) == text

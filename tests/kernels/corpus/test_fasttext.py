@@ -25,10 +25,23 @@ ALPHABETS = [
 ]  # fmt: skip
 BLANKS = [" "] * 8 + ["\t", "\0", "\n", "\r\n", "\v", "\f", "   "]
 ODD_TEXTS = [
-    "", " \t\n", "\0", "q", "quux zork", "</s>", "a </s> b", "a</s> </s>b <s>", "__label__0", "a __label__1 b",
-    "a __label__none b", "a __label__ b __label_", "ab" * 700, "\u4e2d" * 300, "a b " * 200,
+    "",
+    " \t\n",
+    "\0",
+    "q",
+    "quux zork",
+    "</s>",
+    "a </s> b",
+    "a</s> </s>b <s>",
+    "__label__0",
+    "a __label__1 b",
+    "a __label__none b",
+    "a __label__ b __label_",
+    "ab" * 700,
+    "\u4e2d" * 300,
+    "a b " * 200,
     *(" ".join("a" * size + last for last in "bcb") for size in (6, 7, 8, 15, 16, 23, 24, 30, 31, 32)),
-]  # fmt: skip
+]
 
 
 @functools.cache
@@ -131,10 +144,21 @@ class PlainModel:
     def write_head(self):
         shape = self.shape
         arguments = {
-            "magic": MAGIC, "version": shape.version, "dim": shape.dim, "ws": 5, "epoch": 5, "minCount": 1, "neg": 5,
-            "wordNgrams": shape.word_ngrams, "loss": LOSSES[shape.loss], "model": 3, "bucket": shape.buckets,
-            "minn": shape.min_n, "maxn": shape.max_n, "lrUpdateRate": 100,
-        }  # fmt: skip
+            "magic": MAGIC,
+            "version": shape.version,
+            "dim": shape.dim,
+            "ws": 5,
+            "epoch": 5,
+            "minCount": 1,
+            "neg": 5,
+            "wordNgrams": shape.word_ngrams,
+            "loss": LOSSES[shape.loss],
+            "model": 3,
+            "bucket": shape.buckets,
+            "minn": shape.min_n,
+            "maxn": shape.max_n,
+            "lrUpdateRate": 100,
+        }
         for name, number in arguments.items():
             self.put(name, "i", number)
         self.put("t", "d", 1e-4)
@@ -358,33 +382,41 @@ def test_each_truncation_and_trailing_bytes_are_refused(shape):
         Model(file + b"\0")
 
 
-@pytest.mark.parametrize(("field", "numbers", "message"), [
-    ("magic", [0, MAGIC + 1], "no fastText model"),
-    ("version", [-1, 10, 13], "neither version"),
-    ("model", [0, 1, 2], "no classifier"),
-    ("dim", [-1, 0, 2**31 - 1], "arguments"),
-    ("dim", [2, 4], "matrices"),
-    ("loss", [0, 5], "arguments"),
-    ("bucket", [-1, 0], "arguments"),
-    ("bucket", [8], "dictionary"),
-    ("maxn", [65], "arguments"),
-    ("wordNgrams", [17], "arguments"),
-    ("entries", [-1, 0, 2**31 - 1], "dictionary"),
-    ("words", [-1, 0, 2**31 - 1], "dictionary"),
-    ("labels", [-1, 0, 4], "dictionary"),
-    ("pruned", [-2, 8, 71, 2**62], "dictionary"),
-    ("is_label 0", [1, 2], "dictionary"),
-    ("bucket 0", [-1, 70], "dictionary"),
-    ("row 0", [-1, 9], "dictionary"),
-    *((f"{matrix} {size}", [-1, 0, 2**62], "matrices") for matrix in ("input", "output") for size in ("rows", "dim")),
-    ("input size", [-1, 0], "matrices"),
-    ("input size", [2**31 - 1], "truncated"),
-    *(
-        (f"{quantizer} {size}", [-1, 0, 2**31 - 1], "matrices")
-        for quantizer in ("input quantizer", "output norms") for size in ("dim", "parts", "last_dim")
-    ),
-    ("output quantizer part_dim", [-1, 0, 1, 3, 2**31 - 1], "matrices"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("field", "numbers", "message"),
+    [
+        ("magic", [0, MAGIC + 1], "no fastText model"),
+        ("version", [-1, 10, 13], "neither version"),
+        ("model", [0, 1, 2], "no classifier"),
+        ("dim", [-1, 0, 2**31 - 1], "arguments"),
+        ("dim", [2, 4], "matrices"),
+        ("loss", [0, 5], "arguments"),
+        ("bucket", [-1, 0], "arguments"),
+        ("bucket", [8], "dictionary"),
+        ("maxn", [65], "arguments"),
+        ("wordNgrams", [17], "arguments"),
+        ("entries", [-1, 0, 2**31 - 1], "dictionary"),
+        ("words", [-1, 0, 2**31 - 1], "dictionary"),
+        ("labels", [-1, 0, 4], "dictionary"),
+        ("pruned", [-2, 8, 71, 2**62], "dictionary"),
+        ("is_label 0", [1, 2], "dictionary"),
+        ("bucket 0", [-1, 70], "dictionary"),
+        ("row 0", [-1, 9], "dictionary"),
+        *(
+            (f"{matrix} {size}", [-1, 0, 2**62], "matrices")
+            for matrix in ("input", "output")
+            for size in ("rows", "dim")
+        ),
+        ("input size", [-1, 0], "matrices"),
+        ("input size", [2**31 - 1], "truncated"),
+        *(
+            (f"{quantizer} {size}", [-1, 0, 2**31 - 1], "matrices")
+            for quantizer in ("input quantizer", "output norms")
+            for size in ("dim", "parts", "last_dim")
+        ),
+        ("output quantizer part_dim", [-1, 0, 1, 3, 2**31 - 1], "matrices"),
+    ],
+)
 def test_a_damaged_field_is_refused(field, numbers, message):
     plain = PlainModel(QUANTIZED)
     for number in numbers:
@@ -452,12 +484,16 @@ def check_against_fasttext(peer, path):
 
 
 @pytest.mark.parametrize("loss", LOSSES)
-@pytest.mark.parametrize(("training", "quantizing"), [
-    ({"dim": 16}, {}),
-    ({"dim": 7, **CHARACTERS}, {"qnorm": True, "cutoff": 500}),
-    ({"dim": 21, **WORDS}, {"dsub": 8, "cutoff": 400}),
-    ({"dim": 3, **BOTH}, {"dsub": 4, "qnorm": True}),
-], ids=["plain", "characters", "words", "both"])  # fmt: skip
+@pytest.mark.parametrize(
+    ("training", "quantizing"),
+    [
+        ({"dim": 16}, {}),
+        ({"dim": 7, **CHARACTERS}, {"qnorm": True, "cutoff": 500}),
+        ({"dim": 21, **WORDS}, {"dsub": 8, "cutoff": 400}),
+        ({"dim": 3, **BOTH}, {"dsub": 4, "qnorm": True}),
+    ],
+    ids=["plain", "characters", "words", "both"],
+)
 @pytest.mark.sampled(5)
 def test_predictions_are_those_of_fasttext(tmp_path, loss, training, quantizing):
     peer = trained(tmp_path, 7, {"loss": loss, **training})

@@ -57,9 +57,15 @@ def test_documents_come_in_the_order_of_their_keys():
         reader.skip(1)
 
 
-@pytest.mark.parametrize("record", [
-    b"short", struct.pack("<QIQ", 0, 9, 0), struct.pack("<QIQ", 0, 0, 4) + b"ab", struct.pack("<QIQ", 0, 0, 0) + b"ab",
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "record",
+    [
+        b"short",
+        struct.pack("<QIQ", 0, 9, 0),
+        struct.pack("<QIQ", 0, 0, 4) + b"ab",
+        struct.pack("<QIQ", 0, 0, 0) + b"ab",
+    ],
+)
 def test_a_damaged_document_is_refused(record):
     with pytest.raises(CorruptionError):
         streams_of(shuffled(lambda to: send(to, 0, 0, record)), [])

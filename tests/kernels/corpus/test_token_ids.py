@@ -48,9 +48,10 @@ def test_an_id_out_of_range_is_named(width, token):
         TokenPacker(width, 10, ()).pack(vector(1, token))
 
 
-@pytest.mark.parametrize(("shape", "dtype"), [
-    (2, "int32"), (2, "uint64"), (2, "float64"), (2, "bool"), (0, "int32"), ((), "int64"), ((1, 2), "int64"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("shape", "dtype"),
+    [(2, "int32"), (2, "uint64"), (2, "float64"), (2, "bool"), (0, "int32"), ((), "int64"), ((1, 2), "int64")],
+)
 def test_other_tensors_are_refused(shape, dtype):
     with pytest.raises(ValueError, match="a vector of int64"):
         TokenPacker(2, 10, ()).pack(np.zeros(shape, dtype))

@@ -70,9 +70,12 @@ def header_with(*lines, version=b"WARC/1.0"):
 
 def test_a_header_gives_its_fields_and_ignores_the_content():
     header = header_with(
-        b"WARC-Type: conversion", b"WARC-Target-URI: https://example.org/", b"WARC-Date: 2024-01-02T03:04:05Z",
-        b"WARC-Record-ID: <urn:uuid:1>", b"Content-Length: 18",
-    )  # fmt: skip
+        b"WARC-Type: conversion",
+        b"WARC-Target-URI: https://example.org/",
+        b"WARC-Date: 2024-01-02T03:04:05Z",
+        b"WARC-Record-ID: <urn:uuid:1>",
+        b"Content-Length: 18",
+    )
     fields = (b"conversion", b"<urn:uuid:1>", b"https://example.org/", b"2024-01-02T03:04:05Z", b"")
     assert parse_header(memoryview(header + b"Content-Length: 1\n\r\n\r\n")) == (len(header), 18, *fields)
 
@@ -122,18 +125,44 @@ def test_a_length_has_up_to_18_digits(length):
     assert parse_header(header_with(b"WARC-Type: a", b"Content-Length: " + length))[1] == int(length)
 
 
-@pytest.mark.parametrize("length", [
-    b"", b"-1", b"+1", b"1.0", b"0x10", b"1 2", b"1_0", b"1" + b"0" * 18, b"%d" % (2**64 + 1), "\u0663".encode(),
-    b"1\r\nContent-Length: 1", b"1\r\ncontent-length: 2", b"1\r\n 1",
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "length",
+    [
+        b"",
+        b"-1",
+        b"+1",
+        b"1.0",
+        b"0x10",
+        b"1 2",
+        b"1_0",
+        b"1" + b"0" * 18,
+        b"%d" % (2**64 + 1),
+        "\u0663".encode(),
+        b"1\r\nContent-Length: 1",
+        b"1\r\ncontent-length: 2",
+        b"1\r\n 1",
+    ],
+)
 def test_other_lengths_are_refused(length):
     assert parse_header(header_with(b"WARC-Type: a", b"Content-Length: " + length)) == BAD_LENGTH
 
 
-@pytest.mark.parametrize("version", [
-    b"", b"HTTP/1.1", b" WARC/1.0", b"WARC/", b"WARC/1", b"WARC/100", b"WARC/10.", b"WARC/.10",
-    b"WARC/1..0", b"WARC/1.0.0", b"WARC/1.0a",
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "version",
+    [
+        b"",
+        b"HTTP/1.1",
+        b" WARC/1.0",
+        b"WARC/",
+        b"WARC/1",
+        b"WARC/100",
+        b"WARC/10.",
+        b"WARC/.10",
+        b"WARC/1..0",
+        b"WARC/1.0.0",
+        b"WARC/1.0a",
+    ],
+)
 def test_a_version_is_two_numbers(version):
     assert parse_header(header_with(b"WARC-Type: a", b"Content-Length: 0", version=version)) == NO_VERSION
 

@@ -33,8 +33,27 @@ EDGES: dict[str, list[Any]] = {
     "int": [None, 0, 1, -1, 2, -3, 7, 1 << 53, (1 << 53) + 1, TOP, -TOP - 1],
     "float": [None, 0.0, -0.0, 1.0, -1.5, 2.5, 0.1, 1e300, -1e300, 5e-324, 2.675, -1234567.125, 1e22, 2.0**63, 1e-23],
     "string": [
-        None, "", "a", "ab", "é", "aé", "%", "a%b", "日本", "b\n", "b,aé,,a,", " \t a b\x0b\xa0 ", "Straße ǅİɐ",
-        "-12", "1.5", " 1", "1e999", "-inf", "NaN", str(TOP), str(TOP + 1),
+        None,
+        "",
+        "a",
+        "ab",
+        "é",
+        "aé",
+        "%",
+        "a%b",
+        "日本",
+        "b\n",
+        "b,aé,,a,",
+        " \t a b\x0b\xa0 ",
+        "Straße ǅİɐ",
+        "-12",
+        "1.5",
+        " 1",
+        "1e999",
+        "-inf",
+        "NaN",
+        str(TOP),
+        str(TOP + 1),
     ],
     "bool": [None, True, False],
     "binary": [None, b"", b"a", b"ab", "é".encode(), "é".encode()[:1], b"\0", b"\xff\0"],
@@ -67,8 +86,7 @@ def expressions(kind: str, depth: int = 2) -> st.SearchStrategy[Expression]:
             if gives != kind or any(like not in LIKE.get(one, EDGES) for one in known.takes):
                 continue
             wanted = [
-                like if one in ("same", "any", *LIKE) or (one, like) == ("float", "int") else one
-                for one in known.takes
+                like if one in ("same", "any", *LIKE) or (one, like) == ("float", "int") else one for one in known.takes
             ]
             parts = st.tuples(*[expressions(one, depth - 1) for one in wanted])
             made.append(parts.map(lambda arguments, name=name: Call(name, arguments)))
@@ -114,8 +132,10 @@ def test_a_call_on_a_sum_with_null_is_null():
 @given(expressions("bool", 2), expressions("int", 1), expressions("string", 1), expressions("bool", 1), ROWS)
 def test_steps_leave_rows_out_and_rename(condition, whole, text, later, rows):
     steps: tuple[RowStep, ...] = (
-        Where(condition), Select((("x", whole), ("s", text), ("b", later), ("i", Col("i")))), Where(Col("b"))
-    )  # fmt: skip
+        Where(condition),
+        Select((("x", whole), ("s", text), ("b", later), ("i", Col("i")))),
+        Where(Col("b")),
+    )
     functions = [function_of(typed(one, TYPES), dict.get) for one in (condition, whole, text, later, Col("i"))]
     try:
         assert [column.name for column in columns_after(COLUMNS, steps)] == ["x", "s", "b", "i"]
@@ -170,18 +190,21 @@ def test_whole_batches_one_after_the_other():
         assert (found.values(0), found.values(1)) == (wanted, [1] * len(wanted))
 
 
-@pytest.mark.parametrize(("expression", "said"), [
-    (Call("add", (Col("i"), Col("s"))), r"\(i \+ s\): not defined for string"),
-    (Call("equal", (Col("i"), Col("s"))), r"\(i == s\): got int and string: both sides must have the same type"),
-    (Call("and", (Col("i"), Col("b"))), r"\(i & b\): not defined for int"),
-    (Col("z"), "no column 'z': the columns are i, j"),
-    (Call("length", (Lit(1),)), r"length\(1\): not defined for int"),
-    (Call("upper", (Col("x"),)), r"upper\(x\): not defined for binary: convert it with cast\(str\)"),
-    (Call("equal", (Col("x"), Col("s"))), "got binary and string"),
-    (Call("add", (Col("x"), Lit(1))), "not defined for binary$"),
-    (Call("to_int", (Col("x"),)), "not defined for binary: convert it"),
-    (Call("to_binary", (Col("i"),)), "not defined for int"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("expression", "said"),
+    [
+        (Call("add", (Col("i"), Col("s"))), r"\(i \+ s\): not defined for string"),
+        (Call("equal", (Col("i"), Col("s"))), r"\(i == s\): got int and string: both sides must have the same type"),
+        (Call("and", (Col("i"), Col("b"))), r"\(i & b\): not defined for int"),
+        (Col("z"), "no column 'z': the columns are i, j"),
+        (Call("length", (Lit(1),)), r"length\(1\): not defined for int"),
+        (Call("upper", (Col("x"),)), r"upper\(x\): not defined for binary: convert it with cast\(str\)"),
+        (Call("equal", (Col("x"), Col("s"))), "got binary and string"),
+        (Call("add", (Col("x"), Lit(1))), "not defined for binary$"),
+        (Call("to_int", (Col("x"),)), "not defined for binary: convert it"),
+        (Call("to_binary", (Col("i"),)), "not defined for int"),
+    ],
+)
 def test_types_that_do_not_fit_are_refused(expression, said):
     with pytest.raises(UsageError, match=said):
         type_of(expression, TYPES)

@@ -89,12 +89,19 @@ def test_long_sets_that_differ_in_one_value_have_different_texts():
     assert len({show(x.is_in([*range(999), last]).made, SHOWN_WHOLE) for last in (-1, -2)}) == 2
 
 
-@pytest.mark.parametrize(("condition", "is_wanted"), [
-    (x.is_in(range(0, 9000, 10)), False), (x.is_in(range(0, 9000, 5)), True), (x.is_in([0.5, 11.0]), True),
-    (x.is_in([1, None]), False), (~x.is_in([1, None]), False), (~x.is_in([11, 19]), True),
-    (functools.reduce(operator.or_, [x == n for n in range(0, 9000, 10)]), False),
-    (functools.reduce(operator.or_, [x == n for n in range(0, 900, 5)]), True),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("condition", "is_wanted"),
+    [
+        (x.is_in(range(0, 9000, 10)), False),
+        (x.is_in(range(0, 9000, 5)), True),
+        (x.is_in([0.5, 11.0]), True),
+        (x.is_in([1, None]), False),
+        (~x.is_in([1, None]), False),
+        (~x.is_in([11, 19]), True),
+        (functools.reduce(operator.or_, [x == n for n in range(0, 9000, 10)]), False),
+        (functools.reduce(operator.or_, [x == n for n in range(0, 900, 5)]), True),
+    ],
+)
 def test_large_conditions_prune(condition, is_wanted):
     assert may_be_true(typed(condition.made, {"x": "int"}), {"x": Range(11, 19)}) is is_wanted
 

@@ -88,10 +88,11 @@ OF_TIMES = {
     "from_epoch": (from_epoch(x.dt.epoch("ms"), "ms"), lambda at: at - at.microsecond % 1000 * US),
     "iso": (x.dt.to_string(), lambda at: at.isoformat(" ", "microseconds")),
     "names": (
-        x.dt.to_string("é%A %a %B %b %j %U %W %V %I%p %w%%"), lambda at: f"{at:é%A %a %B %b %j %U %W %V %I%p %w%%}"
+        x.dt.to_string("é%A %a %B %b %j %U %W %V %I%p %w%%"),
+        lambda at: f"{at:é%A %a %B %b %j %U %W %V %I%p %w%%}",
     ),
     "there and back": (x.dt.to_string("%v %r%.f").str.to_datetime("%v %r%.f"), lambda at: at),
-}  # fmt: skip
+}
 
 
 @pytest.mark.parametrize("name", OF_TIMES)
@@ -137,21 +138,27 @@ def test_zones(name):
         check(made, "timestamp", values, lambda at, choose=choose: choose(moments(at), default=None))
 
 
-@pytest.mark.parametrize(("expression", "kind", "good", "bad", "message"), [
-    (x.dt.offset_by("1d"), "date", date.min, date.max, "9999-12-31 is out of range"),
-    (x.dt.offset_by("-35000y"), "timestamp", None, datetime.min, "0001-01-01 00:00:00 is out of range"),
-    (x.dt.truncate("3y"), "timestamp", datetime.max, datetime.min, "0001-01-01 00:00:00 is out of range"),
-    (x.dt.epoch("ns"), "timestamp", EPOCH, datetime(2263, 1, 1), "2263-01-01 00:00:00 is out of range"),
-    (from_epoch(x), "int", 0, 1 << 62, "4611686018427387904 is out of range"),
-    (from_epoch(x), "float", 0.5, 1e300, r"1e\+300 is out of range"),
-    (x.dt.total_days(), "float", 0.5, 1e13, "is out of range"),
-    (x.str.to_date("%F"), "string", "2024-02-29", "2023-02-29", "'2023-02-29' is not a date .* strict=False"),
-    (x.str.to_datetime(), "string", "2024-02-29", "", "'' is not a timestamp .* give its format"),
-    (
-        x.dt.replace_time_zone("Europe/Berlin").dt.epoch(), "timestamp", EPOCH, datetime(2026, 10, 25, 2, 30),
-        "2026-10-25 02:30:00 is a time that clocks in Europe/Berlin show twice or never",
-    ),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("expression", "kind", "good", "bad", "message"),
+    [
+        (x.dt.offset_by("1d"), "date", date.min, date.max, "9999-12-31 is out of range"),
+        (x.dt.offset_by("-35000y"), "timestamp", None, datetime.min, "0001-01-01 00:00:00 is out of range"),
+        (x.dt.truncate("3y"), "timestamp", datetime.max, datetime.min, "0001-01-01 00:00:00 is out of range"),
+        (x.dt.epoch("ns"), "timestamp", EPOCH, datetime(2263, 1, 1), "2263-01-01 00:00:00 is out of range"),
+        (from_epoch(x), "int", 0, 1 << 62, "4611686018427387904 is out of range"),
+        (from_epoch(x), "float", 0.5, 1e300, r"1e\+300 is out of range"),
+        (x.dt.total_days(), "float", 0.5, 1e13, "is out of range"),
+        (x.str.to_date("%F"), "string", "2024-02-29", "2023-02-29", "'2023-02-29' is not a date .* strict=False"),
+        (x.str.to_datetime(), "string", "2024-02-29", "", "'' is not a timestamp .* give its format"),
+        (
+            x.dt.replace_time_zone("Europe/Berlin").dt.epoch(),
+            "timestamp",
+            EPOCH,
+            datetime(2026, 10, 25, 2, 30),
+            "2026-10-25 02:30:00 is a time that clocks in Europe/Berlin show twice or never",
+        ),
+    ],
+)
 def test_an_error_names_the_first_value_that_fails(expression, kind, good, bad, message):
     native(expression, kind, [good, None])
     with pytest.raises(OverflowError, match=message) as of_batch:

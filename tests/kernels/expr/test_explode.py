@@ -47,11 +47,18 @@ def test_batches_that_repeat_long_strings_are_short() -> None:
     assert sizes[:2] == [BATCH, BATCH] and max(sizes[3:]) == 4 and sizes[-1] == 1
 
 
-@pytest.mark.parametrize(("v", "w", "said"), [
-    ([1, 2], [1], r"explode\('w'\): lists of different lengths"), ([], [1], "different lengths"),
-    ([1], None, "different lengths"), ([1] * BATCH, [1] * (BATCH + 1), "different lengths"),
-    ([1], ["a"], r"explode\('w'\): an element that does not fit type int: \"a\""), (5, [], r"\('v'\): not a list: 5"),
-], ids=range(6))  # fmt: skip
+@pytest.mark.parametrize(
+    ("v", "w", "said"),
+    [
+        ([1, 2], [1], r"explode\('w'\): lists of different lengths"),
+        ([], [1], "different lengths"),
+        ([1], None, "different lengths"),
+        ([1] * BATCH, [1] * (BATCH + 1), "different lengths"),
+        ([1], ["a"], r"explode\('w'\): an element that does not fit type int: \"a\""),
+        (5, [], r"\('v'\): not a list: 5"),
+    ],
+    ids=range(6),
+)
 def test_faults(v: Any, w: Any, said: str) -> None:
     row, step = {"v": v, "w": w}, Explode((Column("v", "int"), Column("w", "int")))
     with pytest.raises(OverflowError, match=said):

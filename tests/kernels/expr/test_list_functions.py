@@ -82,22 +82,25 @@ def test_elements_of_any_type() -> None:
         check(expression, types, rows)
 
 
-@pytest.mark.parametrize(("values", "expression", "kind", "expected"), [
-    (["1", 2, None], mr.col("v").cast(list[int]), "", [1, 2, None]),
-    (["1.5", 2], mr.col("v").cast(list[float]), "", [1.5, 2.0]),
-    (["a", -2], mr.col("v").cast(list[str]), "", ["a", "-2"]),
-    ([TOP, 1, -2], mr.col("v").list.sum(), "int", TOP - 1),
-    ([TOP, 1], mr.col("v").list.sum(), "int", "overflowed int64"),
-    (["x"], mr.col("v").cast(list[int]), "", 'does not fit type int: "x": cast to another'),
-    ([1, 1.5], mr.col("v").list.max(), "int", r"does not fit type int: 1.5: .*cast\(list\[float\]\)"),
-    ([TOP + 1], mr.col("v").list.first(), "int", "does not fit type int"),
-    ([1], mr.col("v").list.join(""), "string", "does not fit type string: 1"),
-    (["true"], mr.col("v").list.sum(), "bool", "does not fit type bool"),
-    ("a", mr.col("v").list.len(), "json", 'not a list: "a"'),
-    ({"a": 1}, mr.col("v").list.first(), "json", "not a list"),
-    ([1], mr.col("v").list.get(-2), "int", r"index -2 is out of bounds: \[1\]: pass null_on_oob=True"),
-    (["a b"], mr.col("v").list[0].str.split(" ").list[2], "string", 'index 2 is out of bounds: ."a","b".'),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("values", "expression", "kind", "expected"),
+    [
+        (["1", 2, None], mr.col("v").cast(list[int]), "", [1, 2, None]),
+        (["1.5", 2], mr.col("v").cast(list[float]), "", [1.5, 2.0]),
+        (["a", -2], mr.col("v").cast(list[str]), "", ["a", "-2"]),
+        ([TOP, 1, -2], mr.col("v").list.sum(), "int", TOP - 1),
+        ([TOP, 1], mr.col("v").list.sum(), "int", "overflowed int64"),
+        (["x"], mr.col("v").cast(list[int]), "", 'does not fit type int: "x": cast to another'),
+        ([1, 1.5], mr.col("v").list.max(), "int", r"does not fit type int: 1.5: .*cast\(list\[float\]\)"),
+        ([TOP + 1], mr.col("v").list.first(), "int", "does not fit type int"),
+        ([1], mr.col("v").list.join(""), "string", "does not fit type string: 1"),
+        (["true"], mr.col("v").list.sum(), "bool", "does not fit type bool"),
+        ("a", mr.col("v").list.len(), "json", 'not a list: "a"'),
+        ({"a": 1}, mr.col("v").list.first(), "json", "not a list"),
+        ([1], mr.col("v").list.get(-2), "int", r"index -2 is out of bounds: \[1\]: pass null_on_oob=True"),
+        (["a b"], mr.col("v").list[0].str.split(" ").list[2], "string", 'index 2 is out of bounds: ."a","b".'),
+    ],
+)
 def test_conversions_and_faults(values: Any, expression: mr.Expr, kind: str, expected: Any) -> None:
     rows, types, made = [{"v": values}], {"v": "json"}, of_elements(expression, kind)
     for compute in (lambda: natively(made, types, rows)[0], lambda: in_python(made, types, rows)):
@@ -113,8 +116,9 @@ def test_damaged_text_is_an_error_or_gives_some_value() -> None:
     rng, pieces = random.Random(2), [*'[]{}",:\\ ', '"a"', "null", "1", "\\u00", "1e999", '"12345678']
     programs = [
         program_of(of_elements(method(mr, "list", call), kind), {"v": "json"})
-        for call in ("len()", "sort()", "tail(2)", "last()") for kind in ("string", "float", "binary")
-    ]  # fmt: skip
+        for call in ("len()", "sort()", "tail(2)", "last()")
+        for kind in ("string", "float", "binary")
+    ]
     programs.append(program_of(Call("list.field", (Col("v"), Lit("a"), Lit(True), Lit("string"))), {"v": "json"}))
     faults, one_row = 0, Columns(())
     one_row.rows = 1

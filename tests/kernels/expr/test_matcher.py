@@ -54,21 +54,57 @@ def test_texts_of_several_vectors(level: str) -> None:
                 assert [[data[span].decode() for span in spans] for spans in matcher.spans(data)] == expected
 
 
-@pytest.mark.parametrize("pattern", [
-    r"a{,2}b", r"a{", r"a{}", r"a{1,2", r"a{ 1}", r"a{,}b", "(?x) a \\  b # comment\n +", r"(?x)[ #]a", r"[]]",
-    r"[^]]+", r"[\]a]+", r"\N{DIGIT ONE}", r"(?i)(?s)A.", r"(?P<é>a)}", r"\-\é", r"[\b]", r"a$\n", r"\U0001F600",
-    r"(?a)\bb",
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "pattern",
+    [
+        r"a{,2}b",
+        r"a{",
+        r"a{}",
+        r"a{1,2",
+        r"a{ 1}",
+        r"a{,}b",
+        "(?x) a \\  b # comment\n +",
+        r"(?x)[ #]a",
+        r"[]]",
+        r"[^]]+",
+        r"[\]a]+",
+        r"\N{DIGIT ONE}",
+        r"(?i)(?s)A.",
+        r"(?P<é>a)}",
+        r"\-\é",
+        r"[\b]",
+        r"a$\n",
+        r"\U0001F600",
+        r"(?a)\bb",
+    ],
+)
 def test_rare_spellings(pattern: str) -> None:
     matcher = matcher_of(pattern, [0], is_python=True)
     for text in ("aaab", "a{ 1}a{}a{1,2", "a bb #a", "]]1\b", "a\n", "a}-é\U0001f600", "éb"):
         assert matcher.spans(text.encode()) == spans_by_re(re.compile(pattern), text, [0])
 
 
-@pytest.mark.parametrize("pattern", [
-    r"(?=a)", r"(?<!a)b", r"(a)\1", r"(?P<a>a)(?P=a)", r"(a)?(?(1)b|c)", r"(?>a)", r"a++", r"a{1,2}+", r"(a*)*",
-    r"(a|)+", r"\B", r"(?a:\W)", r"(?#c)a", r"\012", "(" * 60 + ")" * 60, "(?x)a#\\\nb",
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "pattern",
+    [
+        r"(?=a)",
+        r"(?<!a)b",
+        r"(a)\1",
+        r"(?P<a>a)(?P=a)",
+        r"(a)?(?(1)b|c)",
+        r"(?>a)",
+        r"a++",
+        r"a{1,2}+",
+        r"(a*)*",
+        r"(a|)+",
+        r"\B",
+        r"(?a:\W)",
+        r"(?#c)a",
+        r"\012",
+        "(" * 60 + ")" * 60,
+        "(?x)a#\\\nb",
+    ],
+)
 def test_other_patterns_are_left_to_re(pattern: str) -> None:
     assert re.compile(pattern) and python_pattern(pattern) is None
 

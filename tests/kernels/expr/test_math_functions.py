@@ -15,8 +15,33 @@ from mrcore.engine.expr.expressions import INT_MAX, Col, function_of
 a, b, c = map(Col, "abc")
 EDGES = {
     "float": [
-        None, 0.0, -0.0, 1.0, -1.0, 0.5, -0.5, 2.0, 3.0, -3.0, 9.0, 10.0, 2.5, -1.5, 0.1, 1e3, 1e300, -1e300, 5e-324,
-        2.0**52 - 0.5, 0.5 - 2.0**52, 2.0**52 + 1, 2.0**63, -(2.0**63), math.inf, -math.inf, math.nan,
+        None,
+        0.0,
+        -0.0,
+        1.0,
+        -1.0,
+        0.5,
+        -0.5,
+        2.0,
+        3.0,
+        -3.0,
+        9.0,
+        10.0,
+        2.5,
+        -1.5,
+        0.1,
+        1e3,
+        1e300,
+        -1e300,
+        5e-324,
+        2.0**52 - 0.5,
+        0.5 - 2.0**52,
+        2.0**52 + 1,
+        2.0**63,
+        -(2.0**63),
+        math.inf,
+        -math.inf,
+        math.nan,
     ],
     "int": [None, 0, 1, -1, 2, -3, 63, (1 << 53) + 1, INT_MAX, -INT_MAX - 1],
     "decimal(2)": [None, *map(Decimal, ("0.00", "1.00", "-1.50", "0.01", "-0.01", "12345.67"))],
@@ -25,7 +50,7 @@ EDGES = {
     "timestamp": [None, datetime.datetime(1969, 1, 1), datetime.datetime(2026, 1, 31, 1, 2, 3, 4)],
     "bool": [None, True, False],
     "binary": [None, b"", b"\xff"],
-}  # fmt: skip
+}
 NUMBERS = ("float", "int", "decimal(2)")
 OF_ONE = ("sqrt", "exp", "log10", "log1p", "floor", "ceil", "sign", "is_nan", "is_finite", "is_infinite", "to_bool")
 

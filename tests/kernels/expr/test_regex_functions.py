@@ -59,7 +59,7 @@ def test_batches_give_what_single_values_do(monkeypatch: pytest.MonkeyPatch) -> 
 
 
 def test_results_larger_than_the_first_room() -> None:
-    check(r'(\d)"', ['1"\\' * 40_000, None, *["2\"é"] * 1100])
+    check(r'(\d)"', ['1"\\' * 40_000, None, *['2"é'] * 1100])
 
 
 def test_a_template_cannot_name_a_missing_group() -> None:

@@ -34,9 +34,17 @@ CALLS = [
     *[(f"strip_chars{side}", s, some) for side in ("", "_start", "_end") for some in (None, "", "aé日", "\xa0")],
     *[(name, s, size, fill) for name in ("pad_start", "pad_end") for size, fill in ((0, " "), (20, "."), (99, "日"))],
     *[(name, s, t, separator) for name in ("join", "join_present") for separator in ("", ", ")],
-    ("zfill", s, 9), ("concat", s, t), ("concat", "é", s), ("strip_prefix", s, t), ("strip_suffix", s, t),
-    ("slice", s, i, j), ("slice", "héllo, wörld", i, 3), ("head", s, i), ("tail", s, i), ("join_present", None, s, "-"),
-]  # fmt: skip
+    ("zfill", s, 9),
+    ("concat", s, t),
+    ("concat", "é", s),
+    ("strip_prefix", s, t),
+    ("strip_suffix", s, t),
+    ("slice", s, i, j),
+    ("slice", "héllo, wörld", i, 3),
+    ("head", s, i),
+    ("tail", s, i),
+    ("join_present", None, s, "-"),
+]
 
 
 @pytest.mark.parametrize("given", CALLS, ids=lambda given: given[0])

@@ -28,8 +28,11 @@ def model(text, keys):
     lines = [[word for line in lines for word in line]] if keys.cross_lines else lines
     return [
         " ".join(line[at : at + n])
-        for line in lines for at in range(len(line)) for n in range(keys.n_min, keys.n_max + 1) if at + n <= len(line)
-    ]  # fmt: skip
+        for line in lines
+        for at in range(len(line))
+        for n in range(keys.n_min, keys.n_max + 1)
+        if at + n <= len(line)
+    ]
 
 
 @pytest.mark.parametrize("tokenizer", PATTERNS)

@@ -42,10 +42,17 @@ def check(types, rows, steps, lookups):
     assert results == [tuple([function(row) for function in functions]) for row in dicts]
 
 
-@each(("key_type", "value_type"), [
-    ("int", "string"), ("string", "float"), ("date", "decimal(2)"), ("decimal(2)", "bool"), ("string", "string"),
-    ("float", "int"),
-])  # fmt: skip
+@each(
+    ("key_type", "value_type"),
+    [
+        ("int", "string"),
+        ("string", "float"),
+        ("date", "decimal(2)"),
+        ("decimal(2)", "bool"),
+        ("string", "string"),
+        ("float", "int"),
+    ],
+)
 def test_a_chain_of_when_is_looked_up(key_type, value_type):
     rng = random.Random(1)
     key_of = VALUES[key_type]

@@ -59,8 +59,10 @@ def decoded(data, rows, wanted=(0, 1, 2)):
 
 def some_rows(count, least=0, span=1000, nulls=0.1, longest=40):
     rng = random.Random(count)
-    made = [(least + rng.choice((0, span, rng.randint(0, span))), "é" * rng.randrange(longest), rng.random())
-            for _ in range(count)]  # fmt: skip
+    made = [
+        (least + rng.choice((0, span, rng.randint(0, span))), "é" * rng.randrange(longest), rng.random())
+        for _ in range(count)
+    ]
     return [tuple(None if rng.random() < nulls else value for value in row) for row in made]
 
 
@@ -72,8 +74,9 @@ def test_rows_come_back(count, nulls):
     assert [row for _, some, data in batches for row in decoded(data, some, (2, 1))] == [row[:0:-1] for row in rows]
 
 
-@pytest.mark.parametrize(("span", "width"), [(0, 0), (255, 1), (256, 2), (65535, 2), (65536, 4), (2**32 - 1, 4),
-                                             (2**32, 8), (2**64 - 1, 8)])  # fmt: skip
+@pytest.mark.parametrize(
+    ("span", "width"), [(0, 0), (255, 1), (256, 2), (65535, 2), (65536, 4), (2**32 - 1, 4), (2**32, 8), (2**64 - 1, 8)]
+)
 def test_ints_take_the_bytes_that_their_range_needs(span, width):
     for least in -(2**63), 2**63 - 1 - span:
         rows = some_rows(50, least, span, nulls=0)

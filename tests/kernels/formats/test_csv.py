@@ -52,10 +52,30 @@ def same(found: tuple[list[tuple], str], wanted: tuple[list[tuple], str]) -> boo
     return repr(found) == repr(wanted)
 
 
-PIECES = st.sampled_from([
-    b",", b",", b"\n", b"\n", b"\r\n", b'"', b'""', b'"a,b"', b'"x\ny"', b"1", b"-7", b"2.5", b"1e3", b"ab", b" ",
-    b"nan", b"\xc3\xa9", b"\r", b"\0", b"\xff",
-])  # fmt: skip
+PIECES = st.sampled_from(
+    [
+        b",",
+        b",",
+        b"\n",
+        b"\n",
+        b"\r\n",
+        b'"',
+        b'""',
+        b'"a,b"',
+        b'"x\ny"',
+        b"1",
+        b"-7",
+        b"2.5",
+        b"1e3",
+        b"ab",
+        b" ",
+        b"nan",
+        b"\xc3\xa9",
+        b"\r",
+        b"\0",
+        b"\xff",
+    ]
+)
 KINDS = st.sampled_from(["string", "binary"])
 
 
@@ -66,9 +86,11 @@ def test_any_text_is_read_as_the_reference_reads_it(text, fields, kind, window):
 
 
 FIELDS = st.one_of(
-    st.integers(-(1 << 64), 1 << 64).map(str), st.floats(allow_nan=False).map(repr), st.text(max_size=9),
+    st.integers(-(1 << 64), 1 << 64).map(str),
+    st.floats(allow_nan=False).map(repr),
+    st.text(max_size=9),
     st.sampled_from(["", "nan", "inf", "-Infinity", "007", " 5 ", "+3", "1_0", "1e999", ".5", "5."]),
-)  # fmt: skip
+)
 
 
 def quoted(text: str) -> str:
@@ -101,13 +123,21 @@ def test_more_rows_than_a_batch_and_fields_than_a_scan():
     assert (found, reader.fault) == ([7, 8], "")
 
 
-@pytest.mark.parametrize(("text", "fault", "at", "column"), [
-    (b"1,x\n2\n", "few fields", 5, -1), (b"1,x\n2,3,4\n", "many fields", 7, -1), (b'1,x\n2,x"y\n', "bare quote", 7, -1),
-    (b'1,x\n2,"x"y\n', "after quote", 9, -1), (b'1,x\n2,"y\n', "open quote", 6, -1),
-    (b"1,x\nz,y\n", "other type", 4, 0),
-    (b"1,x\n9223372036854775808,y\n", "too large", 4, 0), (b"1,x\n2,a\xff\n", "not utf-8", 7, 1),
-    (b"1,x\n007,y\n", "zeros first", 4, 0), (b"1,x\n+7,y\n", "zeros first", 4, 0),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("text", "fault", "at", "column"),
+    [
+        (b"1,x\n2\n", "few fields", 5, -1),
+        (b"1,x\n2,3,4\n", "many fields", 7, -1),
+        (b'1,x\n2,x"y\n', "bare quote", 7, -1),
+        (b'1,x\n2,"x"y\n', "after quote", 9, -1),
+        (b'1,x\n2,"y\n', "open quote", 6, -1),
+        (b"1,x\nz,y\n", "other type", 4, 0),
+        (b"1,x\n9223372036854775808,y\n", "too large", 4, 0),
+        (b"1,x\n2,a\xff\n", "not utf-8", 7, 1),
+        (b"1,x\n007,y\n", "zeros first", 4, 0),
+        (b"1,x\n+7,y\n", "zeros first", 4, 0),
+    ],
+)
 def test_faults_name_row_byte_and_column(text, fault, at, column):
     columns = Columns(("int", "string"))
     reader = CsvReader(columns, 2, (0, 1), (True, True))
@@ -120,9 +150,10 @@ def test_faults_name_row_byte_and_column(text, fault, at, column):
     assert fault in FAULTS
 
 
-@pytest.mark.parametrize(("kind", "plain", "padded"), [
-    ("int", b"0", b"007"), ("int", b"-10", b"-07"), ("float", b"0.5", b"00.5"), ("float", b"-0.25", b"-01.5"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("kind", "plain", "padded"),
+    [("int", b"0", b"007"), ("int", b"-10", b"-07"), ("float", b"0.5", b"00.5"), ("float", b"-0.25", b"-01.5")],
+)
 def test_zeros_in_front_are_found_behind_many_plain_numbers(kind, plain, padded):
     columns, text = Columns((kind,)), (plain + b"\r\n") * 40 + padded + b"\r\n"
     reader = CsvReader(columns, 1, (0,), (True,))
@@ -291,16 +322,43 @@ def test_times_that_come_again():
     assert read(b"2026-03-02,1\n2026-03-0x,1\n", ("date", "int"))[0] == [(first, 1)]
 
 
-DIALECT_PIECES = st.sampled_from([
-    b",", b",", b"\t", b"\n", b"\n", b"\r\n", b'"', b'""', b'"a,b"', b'"x\ny"', b'\\"', b"\\", b"#", b"h,i\n", b" ",
-    b"1",
-    b"a,b\n" * 20, b"x" * 70,
-])  # fmt: skip
-DIALECTS = st.fixed_dictionaries({}, optional={
-    "delimiter": st.just(b"\t"), "escape": st.just(b"\\"), "comment": st.just(b"#"), "lazy_quotes": st.just(True),
-    "skip_spaces": st.just(True), "drop_empty": st.just(True), "leading": st.just(1), "trailing": st.just(2),
-    "header": st.just(b"h,i"), "keeps_rows": st.just(True),
-})  # fmt: skip
+DIALECT_PIECES = st.sampled_from(
+    [
+        b",",
+        b",",
+        b"\t",
+        b"\n",
+        b"\n",
+        b"\r\n",
+        b'"',
+        b'""',
+        b'"a,b"',
+        b'"x\ny"',
+        b'\\"',
+        b"\\",
+        b"#",
+        b"h,i\n",
+        b" ",
+        b"1",
+        b"a,b\n" * 20,
+        b"x" * 70,
+    ]
+)
+DIALECTS = st.fixed_dictionaries(
+    {},
+    optional={
+        "delimiter": st.just(b"\t"),
+        "escape": st.just(b"\\"),
+        "comment": st.just(b"#"),
+        "lazy_quotes": st.just(True),
+        "skip_spaces": st.just(True),
+        "drop_empty": st.just(True),
+        "leading": st.just(1),
+        "trailing": st.just(2),
+        "header": st.just(b"h,i"),
+        "keeps_rows": st.just(True),
+    },
+)
 
 
 @given(st.lists(DIALECT_PIECES, max_size=30).map(b"".join), DIALECTS, st.sampled_from([1, 70, 200]))

@@ -46,15 +46,17 @@ FLOATS = st.floats(allow_nan=False, allow_infinity=False)
 LEAVES = st.none() | st.booleans() | st.integers() | FLOATS | st.text(max_size=9)
 VALUES = st.recursive(
     LEAVES, lambda some: st.lists(some, max_size=3) | st.dictionaries(KEYS, some, max_size=4), max_leaves=9
-)  # fmt: skip
+)
 OBJECTS = st.dictionaries(KEYS, VALUES)
 
 
 @pytest.mark.sampled(3)
 @given(
-    st.lists(OBJECTS, max_size=6), st.booleans(), st.sampled_from([(",", ":"), (", ", ": "), (" ,\t", "  :\r")]),
+    st.lists(OBJECTS, max_size=6),
+    st.booleans(),
+    st.sampled_from([(",", ":"), (", ", ": "), (" ,\t", "  :\r")]),
     st.sampled_from([0, 1, 70]),
-)  # fmt: skip
+)
 def test_any_objects_are_read_as_they_were_written(rows, ascii_only, separators, window):
     text = "\n".join(json.dumps(row, ensure_ascii=ascii_only, separators=separators) for row in rows).encode()
     types = ("json",) * len(PATHS)
@@ -63,16 +65,43 @@ def test_any_objects_are_read_as_they_were_written(rows, ascii_only, separators,
     assert (len(found), fault) == (len(rows), "")
 
 
-PIECES = st.sampled_from([
-    "{", "}", "[", "]", ":", ",", "\n", " ", '"a"', '"b"', '"u"', '"x\\"\\\\"', '"', "\\", "1", "-2.5", "1e3", "01",
-    "1.", "-", "null", "true", "nul", '{"a":1}', '{"a":"x","b":2.0}', '{"u":{"a":null,"v":[{}]}}',
-])  # fmt: skip
+PIECES = st.sampled_from(
+    [
+        "{",
+        "}",
+        "[",
+        "]",
+        ":",
+        ",",
+        "\n",
+        " ",
+        '"a"',
+        '"b"',
+        '"u"',
+        '"x\\"\\\\"',
+        '"',
+        "\\",
+        "1",
+        "-2.5",
+        "1e3",
+        "01",
+        "1.",
+        "-",
+        "null",
+        "true",
+        "nul",
+        '{"a":1}',
+        '{"a":"x","b":2.0}',
+        '{"u":{"a":null,"v":[{}]}}',
+    ]
+)
 
 
 @given(
-    st.lists(PIECES, max_size=16), st.permutations(["int", "float", "string", "bool", "json"]),
+    st.lists(PIECES, max_size=16),
+    st.permutations(["int", "float", "string", "bool", "json"]),
     st.sampled_from([0, 1, 70]),
-)  # fmt: skip
+)
 def test_any_text_is_refused_where_the_standard_library_refuses_it(pieces, types, window):
     text = "".join(pieces).encode()
     paths = [*PATHS[:3], ("c",), ("u", "v")]
@@ -103,9 +132,13 @@ BAD += ["inf", "9007199254740993"]
 
 
 @given(
-    st.data(), st.permutations(["int", "float", "string", "bool"]), st.sampled_from([("a", "b", "c"), ("b", "x", "d")]),
-    st.sampled_from(["", " "]), st.sampled_from(["\n", "\r\n"]), st.sampled_from([0, 130]),
-)  # fmt: skip
+    st.data(),
+    st.permutations(["int", "float", "string", "bool"]),
+    st.sampled_from([("a", "b", "c"), ("b", "x", "d")]),
+    st.sampled_from(["", " "]),
+    st.sampled_from(["\n", "\r\n"]),
+    st.sampled_from([0, 130]),
+)
 def test_lines_that_are_like_the_one_before(data, types, keys, blank, end, window):
     """Most need no marks. A line of which a value is another one, or faulty, must be found all the same."""
     kinds = dict(zip("abcd", types, strict=True))  # of strings that are no column, nobody checks the characters
@@ -140,13 +173,24 @@ def test_more_rows_than_a_batch_and_keys_than_are_remembered():
     assert read(text[:-2] + b',"k0":5}', ("int",), [("k0",)]) == ([(0,)], "duplicate")
 
 
-@pytest.mark.parametrize(("line", "fault", "at", "column"), [
-    (b'{"n":1', "structure", 6, -1), (b'{"n":1}{"n":2}', "structure", 7, -1), (b"[1]", "structure", 0, -1),
-    (b'{"n":1,}', "structure", 7, -1), (b'{"n":nan}', "other type", 5, 0), (b'{"n":"1"}', "other type", 5, 0),
-    (b'{"n":9223372036854775808}', "too large", 5, 0), (b'{"n":1,"n":2}', "duplicate", 8, -1),
-    (b'{"t":"a\xff"}', "not utf-8", 7, 1), (b'{"t":"\\ud800x"}', "bad escape", 6, -1), (b'{"t":7}', "other type", 5, 1),
-    (b'{"t":"a\tb"}', "control", 6, 1), (b'{"t":' + b"[" * 300 + b"]" * 300 + b"}", "too deep", 205, -1),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("line", "fault", "at", "column"),
+    [
+        (b'{"n":1', "structure", 6, -1),
+        (b'{"n":1}{"n":2}', "structure", 7, -1),
+        (b"[1]", "structure", 0, -1),
+        (b'{"n":1,}', "structure", 7, -1),
+        (b'{"n":nan}', "other type", 5, 0),
+        (b'{"n":"1"}', "other type", 5, 0),
+        (b'{"n":9223372036854775808}', "too large", 5, 0),
+        (b'{"n":1,"n":2}', "duplicate", 8, -1),
+        (b'{"t":"a\xff"}', "not utf-8", 7, 1),
+        (b'{"t":"\\ud800x"}', "bad escape", 6, -1),
+        (b'{"t":7}', "other type", 5, 1),
+        (b'{"t":"a\tb"}', "control", 6, 1),
+        (b'{"t":' + b"[" * 300 + b"]" * 300 + b"}", "too deep", 205, -1),
+    ],
+)
 def test_faults_name_line_byte_and_column(line, fault, at, column):
     reader, columns = reader_of(("int", "string"), [("n",), ("t",)])
     head = b'{"n":1,"t":"x"}\n'
@@ -163,19 +207,33 @@ def test_faults_name_line_byte_and_column(line, fault, at, column):
     assert (columns.values(0), reader.starts(100)) == ([3], [100 + text.index(b'{"n":3}')])
 
 
-@pytest.mark.parametrize("other", [
-    b'"z":NaN', b'"z":[Infinity,{"y":-Infinity}]', b'"z":1e999', b'"z":"\\q\\ud800\xff"', b'"\\ud800":1', b'"\\q":1',
-    b'"z":1,"z":2', b'"z":' + b'[{"a":' * 300 + b"1" + b"}]" * 300, b'"u":{"z":1,"z":2}',
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "other",
+    [
+        b'"z":NaN',
+        b'"z":[Infinity,{"y":-Infinity}]',
+        b'"z":1e999',
+        b'"z":"\\q\\ud800\xff"',
+        b'"\\ud800":1',
+        b'"\\q":1',
+        b'"z":1,"z":2',
+        b'"z":' + b'[{"a":' * 300 + b"1" + b"}]" * 300,
+        b'"u":{"z":1,"z":2}',
+    ],
+)
 def test_a_key_that_is_not_wanted_is_no_fault(other):
     text = b'{%b,"n":1}\n{"n":2,%b}\n' % (other, other) * 3
     assert read(text, ("int", "int"), [("n",), ("u", "n")]) == ([(1, None), (2, None)] * 3, "")
 
 
-@pytest.mark.parametrize(("line", "fault"), [
-    (b'{"z":1,"n":1,"z":2}', "duplicate"), (b'{"z":' + b"[" * 300 + b"]" * 300 + b"}", "too deep"),
-    (b'{"u":{},"u":{"n":1}}', "duplicate"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("line", "fault"),
+    [
+        (b'{"z":1,"n":1,"z":2}', "duplicate"),
+        (b'{"z":' + b"[" * 300 + b"]" * 300 + b"}", "too deep"),
+        (b'{"u":{},"u":{"n":1}}', "duplicate"),
+    ],
+)
 def test_whole_lines_are_checked_in_all_keys(line, fault):
     found = read(b'{"z":1}\n' + line, ("int", "int", "json"), [("n",), ("u", "n"), ()])
     assert found == ([(None, None, {"z": 1})], fault)

@@ -14,10 +14,16 @@ from mrcore.formats.row_form import Column, Parquet
 from mrcore.kernels.formats.parquet_scan import BATCH_BYTES
 
 
-@each(("width", "sample", "options"), [
-    (1, None, {}), (1, Sampling(0.3, 1), {}), (150, None, {}), (150, Sampling(0.6, 1), {"compression": "none"}),
-    (1, None, {"use_dictionary": False, "column_encoding": "DELTA_BYTE_ARRAY"}),
-])  # fmt: skip
+@each(
+    ("width", "sample", "options"),
+    [
+        (1, None, {}),
+        (1, Sampling(0.3, 1), {}),
+        (150, None, {}),
+        (150, Sampling(0.6, 1), {"compression": "none"}),
+        (1, None, {"use_dictionary": False, "column_encoding": "DELTA_BYTE_ARRAY"}),
+    ],
+)
 def test_batches_for_a_function_end_where_those_of_pyarrow_do(tmp_path, monkeypatch, width, sample, options):
     """The function sees where they end, so its result could depend on the reader."""
     monkeypatch.setattr("mrcore.formats.parquet.parquet_footer.RECORD_BATCH_BYTES", 2_000_000)

@@ -57,16 +57,18 @@ def files(tmp_path_factory):
     def some(make):
         return [None if dice.random() < 0.1 else make() for _ in range(ROWS)]
 
-    table = pa.table({
-        "id": range(ROWS),
-        "k": some(lambda: dice.randrange(-50, 50)),
-        "f": some(lambda: dice.choice([float("nan"), -0.0, 1.5, dice.random()])),
-        "s": some(lambda: dice.choice(["", "ab", "Éa", "12", "x,y"])),
-        "t": some(lambda: f"text {dice.randrange(3000)}"),
-        "d": some(lambda: DAY + datetime.timedelta(dice.randrange(1200))),
-        "m": pa.array(some(lambda: Decimal(dice.randrange(999)) / 100), pa.decimal128(9, 2)),
-        "b": some(lambda: dice.random() < 0.5),
-    })  # fmt: skip
+    table = pa.table(
+        {
+            "id": range(ROWS),
+            "k": some(lambda: dice.randrange(-50, 50)),
+            "f": some(lambda: dice.choice([float("nan"), -0.0, 1.5, dice.random()])),
+            "s": some(lambda: dice.choice(["", "ab", "Éa", "12", "x,y"])),
+            "t": some(lambda: f"text {dice.randrange(3000)}"),
+            "d": some(lambda: DAY + datetime.timedelta(dice.randrange(1200))),
+            "m": pa.array(some(lambda: Decimal(dice.randrange(999)) / 100), pa.decimal128(9, 2)),
+            "b": some(lambda: dice.random() < 0.5),
+        }
+    )
     for name, options in WRITERS.items():
         pq.write_table(table, folder / name, row_group_size=4000, **options)
     return folder
@@ -163,9 +165,13 @@ def test_columns_that_only_conditions_read_are_not_fetched(files):
 
 def test_expressions_of_coded_columns_agree_with_python(files):
     made = {
-        "a": col("s").upper().length(), "b": col("s").cast(int), "c": col("t").substr(1, 6).is_in(["text 1"]),
-        "d": col("d").year(), "e": col("k").cast(str), "f": col("s").replace("a", "zz") < "b",
-    }  # fmt: skip
+        "a": col("s").upper().length(),
+        "b": col("s").cast(int),
+        "c": col("t").substr(1, 6).is_in(["text 1"]),
+        "d": col("d").year(),
+        "e": col("k").cast(str),
+        "f": col("s").replace("a", "zz") < "b",
+    }
     steps = [where(col("id") % 50 != 0), select(**made), where(col("a") != 3)]
     with Findings():
         rows = [row for row in pq.read_table(files / "plain").to_pylist() if row["id"] % 50]

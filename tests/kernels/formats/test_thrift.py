@@ -33,10 +33,15 @@ def test_an_incomplete_struct_is_an_error(size):
             read_struct(ENCODED[:size], 0, shape)
 
 
-@each(("encoded", "shape"), [
-    *[(ENCODED, (kind,)) for kind in (BOOL, BINARY, INT_SET, STRUCTS, ())], (ENCODED, (None, None, None, STRUCTS)),
-    (bytes.fromhex("19 fc ffffffff0f 00"), (STRUCTS,)), (b"\x1c" * 100 + bytes(101), ()),
-])  # fmt: skip
+@each(
+    ("encoded", "shape"),
+    [
+        *[(ENCODED, (kind,)) for kind in (BOOL, BINARY, INT_SET, STRUCTS, ())],
+        (ENCODED, (None, None, None, STRUCTS)),
+        (bytes.fromhex("19 fc ffffffff0f 00"), (STRUCTS,)),
+        (b"\x1c" * 100 + bytes(101), ()),
+    ],
+)
 def test_other_types_huge_lists_and_deep_nesting_are_errors(encoded, shape):
     with pytest.raises(ValueError, match="invalid Thrift"):
         read_struct(encoded, 0, shape)

@@ -27,12 +27,30 @@ from mrcore.kernels.values.columns import encode_key
 
 COLUMNS = tuple([Column(name, kind) for name, kind in zip("ifs", TYPES, strict=True)])
 WHAT = [
-    ("var", "i"), ("std", "i"), ("var", "f"), ("std", "f"), ("corr", "i", "f"), ("corr", "f", "f"), ("median", "i"),
-    ("median", "f"), ("quantile_cont", "f", "0.3"), ("quantile", "i", "0"), ("quantile", "f", "0.5"),
-    ("quantile", "s", "0.9"), ("distinct", "i"), ("distinct", "f"), ("distinct", "s"), ("top", "i", "2"),
-    ("top", "f", str(TOP_MAX)), ("top", "f", str(TOP_MAX + 1)), ("top", "s", "1"), ("top", "s", "40"),
-    ("collect", "i"), ("collect", "f"), ("collect", "s"),
-]  # fmt: skip
+    ("var", "i"),
+    ("std", "i"),
+    ("var", "f"),
+    ("std", "f"),
+    ("corr", "i", "f"),
+    ("corr", "f", "f"),
+    ("median", "i"),
+    ("median", "f"),
+    ("quantile_cont", "f", "0.3"),
+    ("quantile", "i", "0"),
+    ("quantile", "f", "0.5"),
+    ("quantile", "s", "0.9"),
+    ("distinct", "i"),
+    ("distinct", "f"),
+    ("distinct", "s"),
+    ("top", "i", "2"),
+    ("top", "f", str(TOP_MAX)),
+    ("top", "f", str(TOP_MAX + 1)),
+    ("top", "s", "1"),
+    ("top", "s", "40"),
+    ("collect", "i"),
+    ("collect", "f"),
+    ("collect", "s"),
+]
 AGGREGATES = tuple([RowAggregate("_".join(one), *one) for one in WHAT])
 
 
@@ -85,9 +103,12 @@ class Series:
 
     def rows(self, room: int = 4096, **how) -> list[tuple]:
         reader = GroupReader(
-            [column.type for column in self.grouping.results[: len(self.grouping.by)]], self.states,
-            self.layout.results, apart=True, **how,
-        )  # fmt: skip
+            [column.type for column in self.grouping.results[: len(self.grouping.by)]],
+            self.states,
+            self.layout.results,
+            apart=True,
+            **how,
+        )
         merge = Merge(self.runs, "records", room=room, kind="states", states=self.states)
         found = []
         for columns in itertools.chain(*(reader.read(bytes(block)) for block in merge), reader.finish()):
@@ -116,10 +137,14 @@ def grouped(rows: list[Row], by: str, aggregates=AGGREGATES) -> list[tuple]:
 
 TEXTS = st.sampled_from(["", "a", "b\0c", "b", "é\n", "a long text of many bytes, and more"])
 ROWS = st.lists(
-    st.tuples(st.none() | st.integers(-3, 3) | st.integers(-(1 << 63) + 1, (1 << 63) - 1), st.none() | FLOATS,
-              st.none() | TEXTS),
-    min_size=1, max_size=50,
-)  # fmt: skip
+    st.tuples(
+        st.none() | st.integers(-3, 3) | st.integers(-(1 << 63) + 1, (1 << 63) - 1),
+        st.none() | FLOATS,
+        st.none() | TEXTS,
+    ),
+    min_size=1,
+    max_size=50,
+)
 
 
 @settings(deadline=None)
@@ -135,9 +160,7 @@ def test_results_are_those_of_python_however_the_rows_are_divided(rows, by, task
 def many_rows(count: int, keys: int, seed: int = 1) -> list[Row]:
     rng = random.Random(seed)
     texts = [None, *("x" * n + '"' for n in range(60))]
-    return [
-        (rng.randrange(keys), rng.choice([None, rng.gauss(0, 1e6), 0.5]), rng.choice(texts)) for _ in range(count)
-    ]  # fmt: skip
+    return [(rng.randrange(keys), rng.choice([None, rng.gauss(0, 1e6), 0.5]), rng.choice(texts)) for _ in range(count)]
 
 
 @pytest.mark.sampled(2)
@@ -220,9 +243,15 @@ def test_damaged_series_are_corruption():
 
     assert read(sound) == [[1.5]]
     for damaged in (
-        sound[:2], sound[1:], sound[:1], [*sound, sound[2]], [sound[0], (values[0], b"\x00"), sound[2]],
-        [sound[0], (values[0][:-1], once), sound[2]], [sound[0], (key, once)], [(key, b"")],
-    ):  # fmt: skip
+        sound[:2],
+        sound[1:],
+        sound[:1],
+        [*sound, sound[2]],
+        [sound[0], (values[0], b"\x00"), sound[2]],
+        [sound[0], (values[0][:-1], once), sound[2]],
+        [sound[0], (key, once)],
+        [(key, b"")],
+    ):
         with pytest.raises(CorruptionError):
             read(damaged)
 

@@ -14,11 +14,15 @@ from mrcore.kernels.shuffle.merge import Merge
 from tests.kernels.shuffle.test_flat_rows import TABLES, TYPES, Runs
 
 ROWS = ("rows", "int", 0)
-STATES = States([
-    ROWS, *[(kind, TYPES[column], column) for kind in ("nulls", "sum", "squares") for column in (0, 1)],
-    *[(kind, TYPES[column], column) for kind in ("min", "max", "first", "last") for column in (0, 1, 2)],
-    *[("top", TYPES[column], column, column, 2) for column in (1, 2)], ("products", "int", 0, 1, 0),
-])  # fmt: skip
+STATES = States(
+    [
+        ROWS,
+        *[(kind, TYPES[column], column) for kind in ("nulls", "sum", "squares") for column in (0, 1)],
+        *[(kind, TYPES[column], column) for kind in ("min", "max", "first", "last") for column in (0, 1, 2)],
+        *[("top", TYPES[column], column, column, 2) for column in (1, 2)],
+        ("products", "int", 0, 1, 0),
+    ]
+)
 
 
 def written(write):

@@ -20,9 +20,11 @@ from mrcore.kernels.shuffle.radix import SortBuffer
 from mrcore.kernels.values.columns import encode_key
 
 STATES = [("rows", "int", 0)] + [
-    (kind, of, column) for column, of in enumerate(TYPES)
-    for kind in ("nulls", "sum", "min", "max", "first", "last") if (kind, of) != ("sum", "string")
-]  # fmt: skip
+    (kind, of, column)
+    for column, of in enumerate(TYPES)
+    for kind in ("nulls", "sum", "min", "max", "first", "last")
+    if (kind, of) != ("sum", "string")
+]
 
 
 def results_of(states: list[tuple[str, str, int]], keys: int) -> list[tuple[str, int, int]]:
@@ -84,8 +86,9 @@ class Groups:
 KEYS = st.sampled_from(["", "a", "b\0c", "a long key of many bytes"])
 ROWS = st.lists(
     st.tuples(st.none() | st.integers(-3, 3) | st.integers(-(1 << 60), 1 << 60), st.none() | FLOATS, st.none() | KEYS),
-    min_size=1, max_size=60,
-)  # fmt: skip
+    min_size=1,
+    max_size=60,
+)
 
 
 @given(ROWS, st.sampled_from([[0], [1], [2], [2, 0], [0, 2, 1]]), st.integers(1, 4))

@@ -16,10 +16,12 @@ from mrcore.kernels.values.columns import BATCH, Columns
 
 TYPES = ("int", "float", "string", "bool", "binary")
 VALUES = (
-    st.sampled_from([None, 0, 1, -1, 255, 2**63 - 1]), st.sampled_from([None, 0.0, -0.0, 1.5, 1e300]),
-    st.sampled_from([None, "", "a", "ab", "b\0", "é", "x" * 300]), st.sampled_from([None, True, False]),
+    st.sampled_from([None, 0, 1, -1, 255, 2**63 - 1]),
+    st.sampled_from([None, 0.0, -0.0, 1.5, 1e300]),
+    st.sampled_from([None, "", "a", "ab", "b\0", "é", "x" * 300]),
+    st.sampled_from([None, True, False]),
     st.sampled_from([None, b"", b"a", b"\xff\0", b"\xff" * 300]),
-)  # fmt: skip
+)
 TABLES = st.lists(st.tuples(*VALUES), max_size=12)
 
 
@@ -65,11 +67,17 @@ def test_more_partners_than_a_batch_has_rows(how: str) -> None:
 
 
 @pytest.mark.parametrize("copies", [1, 3])
-@pytest.mark.parametrize(("kind", "keys"), [
-    ("direct", range(-70, 70)), ("direct", [key for key in range(200) if key % 3]), ("ranked", range(5, 9000, 63)),
-    ("direct", range(2**63 - 64, 2**63)), ("ranked", range(-(2**63), -(2**63) + 640, 10)),
-    ("hashed", range(-(2**62), 2**62, 2**56)),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("kind", "keys"),
+    [
+        ("direct", range(-70, 70)),
+        ("direct", [key for key in range(200) if key % 3]),
+        ("ranked", range(5, 9000, 63)),
+        ("direct", range(2**63 - 64, 2**63)),
+        ("ranked", range(-(2**63), -(2**63) + 640, 10)),
+        ("hashed", range(-(2**62), 2**62, 2**56)),
+    ],
+)
 def test_each_index(kind: str, keys: range, copies: int) -> None:
     draw = random.Random(5)
     right = rows_of(draw.sample([*keys] * copies, len(keys) * copies))

@@ -1,4 +1,5 @@
 """Floats of users' pairs through a table into the sort buffer, against the fold of each key's values."""
+
 import itertools
 import math
 import random

@@ -1,4 +1,5 @@
 """Keys and values as bytes: keys ascend as their bytes do, values come back, and no bytes do harm."""
+
 import pytest
 
 from mrcore.errors import CorruptionError

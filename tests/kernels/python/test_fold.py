@@ -1,4 +1,5 @@
 """Sums, means, least, largest and first of groups: exact, in whatever order and grouping."""
+
 import itertools
 import random
 import tracemalloc
@@ -63,12 +64,30 @@ def expansion(values: list[float]) -> list[float]:
     return found or [0.0]
 
 
-@each("values", [
-    [0.0], [-0.0], [TINY], [TINY, -TINY], [MOST, MOST, -MOST], [MOST, MOST], [-MOST, -MOST, 1.0],
-    [1e308, 1e308, -1e308],
-    [1.0, 2.0**-74], [1.0, 2.0**-1074], [2.0**126, 1.0], [2.0**127, 1.0], [2.0**127, 2.0**127, 1.0], [-(2.0**126)] * 4,
-    [2.0**1023, TINY, -(2.0**1023)], [1e300, 1e-300, 1.0, -1e300], [0.1] * 10, [1.0, 2.0**-53], [1.0, -(2.0**-54)],
-])  # fmt: skip
+@each(
+    "values",
+    [
+        [0.0],
+        [-0.0],
+        [TINY],
+        [TINY, -TINY],
+        [MOST, MOST, -MOST],
+        [MOST, MOST],
+        [-MOST, -MOST, 1.0],
+        [1e308, 1e308, -1e308],
+        [1.0, 2.0**-74],
+        [1.0, 2.0**-1074],
+        [2.0**126, 1.0],
+        [2.0**127, 1.0],
+        [2.0**127, 2.0**127, 1.0],
+        [-(2.0**126)] * 4,
+        [2.0**1023, TINY, -(2.0**1023)],
+        [1e300, 1e-300, 1.0, -1e300],
+        [0.1] * 10,
+        [1.0, 2.0**-53],
+        [1.0, -(2.0**-54)],
+    ],
+)
 def test_a_sum_is_stored_as_its_expansion_whatever_way_it_was_added(values: list[float]) -> None:
     wanted = encode_values(expansion(values), None)
     for order in set(itertools.islice(itertools.permutations(values), 24)):

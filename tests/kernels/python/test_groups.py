@@ -1,4 +1,5 @@
 """Groups out of blocks of records: each key's values once, in their order, however records and blocks cut them."""
+
 import itertools
 import pickle
 import random

@@ -43,19 +43,32 @@ class Day(datetime.date):
 
 
 ADVICE = [
-    (Color.RED, "key.value", "red"), (Number.ONE, "key.value", 1), (Tagged.A, "key.value", (1, "a")),
-    (Text("x"), "str(key)", "x"), (Other("x"), "str.__str__(key)", "x"), (Row(1), "tuple(key)", (1,)),
-    ([1, None], "tuple(key)", (1, None)), ({2, 1}, "tuple(sorted(key))", (1, 2)),
-    ({"b": 1, "a": 2}, "tuple(sorted(key.items()))", (("a", 2), ("b", 1))), (bytearray(b"x"), "bytes(key)", b"x"),
-    (np.int64(3), "int(key)", 3), (np.uint8(3), "int(key)", 3), (np.bool_(True), "bool(key)", True),
-    (np.float32(1.5), "float(key)", 1.5), (np.float64(1.5), "float(key)", 1.5), (np.str_("x"), "str(key)", "x"),
-    (np.array([1], "u1"), "key.tobytes()", b"\1"), (Day(2020, 1, 1), "key.isoformat()", "2020-01-01"),
+    (Color.RED, "key.value", "red"),
+    (Number.ONE, "key.value", 1),
+    (Tagged.A, "key.value", (1, "a")),
+    (Text("x"), "str(key)", "x"),
+    (Other("x"), "str.__str__(key)", "x"),
+    (Row(1), "tuple(key)", (1,)),
+    ([1, None], "tuple(key)", (1, None)),
+    ({2, 1}, "tuple(sorted(key))", (1, 2)),
+    ({"b": 1, "a": 2}, "tuple(sorted(key.items()))", (("a", 2), ("b", 1))),
+    (bytearray(b"x"), "bytes(key)", b"x"),
+    (np.int64(3), "int(key)", 3),
+    (np.uint8(3), "int(key)", 3),
+    (np.bool_(True), "bool(key)", True),
+    (np.float32(1.5), "float(key)", 1.5),
+    (np.float64(1.5), "float(key)", 1.5),
+    (np.str_("x"), "str(key)", "x"),
+    (np.array([1], "u1"), "key.tobytes()", b"\1"),
+    (Day(2020, 1, 1), "key.isoformat()", "2020-01-01"),
     (datetime.time(1, tzinfo=datetime.UTC), "key.isoformat()", "01:00:00+00:00"),
-    (np.datetime64("2020-01-01"), "key.item()", datetime.date(2020, 1, 1)), (np.datetime64("NaT", "s"), "None", None),
+    (np.datetime64("2020-01-01"), "key.item()", datetime.date(2020, 1, 1)),
+    (np.datetime64("NaT", "s"), "None", None),
     (np.datetime64(1, "ns"), "str(key)", "1970-01-01T00:00:00.000000001"),
     (fractions.Fraction(1, 2), "str(key)", "1/2"),
-    (uuid.UUID(int=3), "str(key)", "00000000-0000-0000-0000-000000000003"), (pathlib.Path("x"), "str(key)", "x"),
-]  # fmt: skip
+    (uuid.UUID(int=3), "str(key)", "00000000-0000-0000-0000-000000000003"),
+    (pathlib.Path("x"), "str(key)", "x"),
+]
 
 
 @pytest.mark.parametrize(("key", "advice", "made"), ADVICE, ids=lambda value: type(value).__name__)
@@ -69,9 +82,13 @@ def test_the_advice_is_a_key(key, advice, made):
 def test_the_advice_for_scalars_of_pandas_loses_no_nanosecond():
     pd = pytest.importorskip("pandas")
     for key, advice in [
-        (pd.Timestamp(1000), "key.to_pydatetime()"), (pd.Timestamp(1), "key.value"), (pd.NaT, "None"), (pd.NA, "None"),
-        (pd.Timedelta(1000), "key.to_pytimedelta()"), (pd.Timedelta(1), "key.value"),
-    ]:  # fmt: skip
+        (pd.Timestamp(1000), "key.to_pydatetime()"),
+        (pd.Timestamp(1), "key.value"),
+        (pd.NaT, "None"),
+        (pd.NA, "None"),
+        (pd.Timedelta(1000), "key.to_pytimedelta()"),
+        (pd.Timedelta(1), "key.value"),
+    ]:
         test_the_advice_is_a_key(key, advice, eval(advice, {"key": key}))
 
 

@@ -77,13 +77,21 @@ def test_the_keys_of_earlier_releases_keep_their_bytes():
         assert decode_key(*encode_key(key)) == key
 
 
-@pytest.mark.parametrize(("key", "letters", "stored"), [
-    (None, "n", NONE.hex()), (True, "?", "01"), (date(1970, 1, 1), "d", "000af93a"),
-    (("a", None), "(sn)", "610000" + NONE[:-1].hex() + "fd"), (datetime(1, 1, 1, 0, 0, 1), "t", "00000000000f4240"),
-    (datetime(1, 1, 1, 14, 0, 1, tzinfo=ZONES[1]), "z", "00000000000f4240"), (time(0, 0, 1), "h", "00000f4240"),
-    (timedelta(-1, 1), "l", "3b9ac9ff00000f4240"), (Decimal("12.50"), "m", "04800000000000000131323500"),
-    (Decimal("-0.5"), "m", "028000000000000000caff"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("key", "letters", "stored"),
+    [
+        (None, "n", NONE.hex()),
+        (True, "?", "01"),
+        (date(1970, 1, 1), "d", "000af93a"),
+        (("a", None), "(sn)", "610000" + NONE[:-1].hex() + "fd"),
+        (datetime(1, 1, 1, 0, 0, 1), "t", "00000000000f4240"),
+        (datetime(1, 1, 1, 14, 0, 1, tzinfo=ZONES[1]), "z", "00000000000f4240"),
+        (time(0, 0, 1), "h", "00000f4240"),
+        (timedelta(-1, 1), "l", "3b9ac9ff00000f4240"),
+        (Decimal("12.50"), "m", "04800000000000000131323500"),
+        (Decimal("-0.5"), "m", "028000000000000000caff"),
+    ],
+)
 def test_the_stored_bytes_are_those_of_the_manual(key, letters, stored):
     assert encode_key(key) == (bytes.fromhex(stored), letters)
 
@@ -107,12 +115,21 @@ def test_a_key_that_imitates_none_is_refused():
             encode_key(key)
 
 
-@pytest.mark.parametrize(("first", "second", "remedy"), [
-    (1, True, r"int\(x\) for the bool"), (1, 1.0, r"float\(x\) for the int"), (Decimal(1), 1, r"Decimal\(x\)"),
-    (date.min, datetime.min, r"x.date\(\)"), (datetime.min, NOON, "give each datetime a zone"), ("a", b"a", "encode"),
-    ((None, 1), ("a", False), r"int\(x\)"), ("a", ("a",), "one type"), (((1,), 2), ((1, 1), 2), "fill the shorter"),
-    ((1,), (1, ()), "fill the shorter"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("first", "second", "remedy"),
+    [
+        (1, True, r"int\(x\) for the bool"),
+        (1, 1.0, r"float\(x\) for the int"),
+        (Decimal(1), 1, r"Decimal\(x\)"),
+        (date.min, datetime.min, r"x.date\(\)"),
+        (datetime.min, NOON, "give each datetime a zone"),
+        ("a", b"a", "encode"),
+        ((None, 1), ("a", False), r"int\(x\)"),
+        ("a", ("a",), "one type"),
+        (((1,), 2), ((1, 1), 2), "fill the shorter"),
+        ((1,), (1, ()), "fill the shorter"),
+    ],
+)
 def test_types_that_do_not_mix_are_refused_in_either_order(first, second, remedy):
     for before, key in (first, second), (second, first):
         with pytest.raises(KeyTypeError, match=f"a key of type .*, but earlier keys were of type .*: .*{remedy}"):

@@ -18,8 +18,14 @@ from tests.sharing.random_keys import VALUES
 
 Point = namedtuple("Point", "x y")
 
-scalars = st.none() | st.booleans() | st.integers() | st.floats(allow_nan=False) | st.binary() | st.text(
-    st.characters(exclude_categories=()))
+scalars = (
+    st.none()
+    | st.booleans()
+    | st.integers()
+    | st.floats(allow_nan=False)
+    | st.binary()
+    | st.text(st.characters(exclude_categories=()))
+)
 values = st.recursive(
     scalars, lambda inner: st.lists(inner) | st.tuples(inner, inner) | st.dictionaries(st.text(), inner)
 )
@@ -59,8 +65,27 @@ def test_lists_and_tuples_are_python_literals_however_they_are_written(values: l
     assert types == ("literal",)
 
 
-@each("value", [[], (), ("a",), ["a"], ("a", 1), [-(2**63) + 1, 2**63 - 1, 2**63], [True], [["a"]],
-                                   ["it's"], ["\\"], ["\x7f"], ["\x1f\t"], ["é"], ["~ "], ["\udc80"], ["a", 1.5, "b"]])
+@each(
+    "value",
+    [
+        [],
+        (),
+        ("a",),
+        ["a"],
+        ("a", 1),
+        [-(2**63) + 1, 2**63 - 1, 2**63],
+        [True],
+        [["a"]],
+        ["it's"],
+        ["\\"],
+        ["\x7f"],
+        ["\x1f\t"],
+        ["é"],
+        ["~ "],
+        ["\udc80"],
+        ["a", 1.5, "b"],
+    ],
+)
 def test_lists_at_the_edge_of_what_is_plain(value: object) -> None:
     assert written([value], columns=1)[0] == literal(value, False) + b"\n"
     assert written([1, value], columns=1)[0] == b"1\n" + literal(value, True) + b"\n"

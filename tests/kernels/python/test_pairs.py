@@ -1,4 +1,5 @@
 """The writer and the feed of records: pairs of users' functions through table and sort buffer, against a dict."""
+
 import pickle
 import random
 from collections.abc import Iterable
@@ -22,8 +23,14 @@ Groups = list[tuple[Any, list[Any]]]
 class Owner:
     """Owns a writer as a map task does: spills are kept as runs, each partition's blocks by themselves."""
 
-    def __init__(self, table_bytes: int | None = 1 << 20, buffer_bytes: int = 4 << 20, partitions: int = 1,
-                 splitters: list[bytes] | None = None, **how: Any) -> None:
+    def __init__(
+        self,
+        table_bytes: int | None = 1 << 20,
+        buffer_bytes: int = 4 << 20,
+        partitions: int = 1,
+        splitters: list[bytes] | None = None,
+        **how: Any,
+    ) -> None:
         self.table = None if table_bytes is None else CountTable("lines", False, table_bytes)
         self.buffer = SortBuffer(buffer_bytes, partitions, splitters, kind="values", tag=TAG_INT)
         codecs = KeyCodec(), ValueCodec(pickle.dumps, pickle.loads)
@@ -51,8 +58,9 @@ class Owner:
 
     def write(self) -> None:
         while self.buffer.begin_run():
-            self.runs.append([[bytes(block) for block in self.buffer.blocks(p, 1 << 16)]
-                              for p in range(self.buffer.partitions)])
+            self.runs.append(
+                [[bytes(block) for block in self.buffer.blocks(p, 1 << 16)] for p in range(self.buffer.partitions)]
+            )
         self.buffer.clear()
 
     def take(self, pairs: Iterable[Any]) -> "Owner":
@@ -117,8 +125,11 @@ def cell_of(value: int = -7) -> memoryview:
 def test_the_cell_says_where_each_record_begins_and_nothing_between_two_texts(step: int | None) -> None:
     text, cell = b"ab\n\ncdefgh\ni", cell_of()
     seen: list[tuple[bytes, int, int]] = []
-    feed = RecordFeed(Chain([("map", lambda record: seen.append((record, cell[0], feed.offset)) or (0, 0))],
-                            Owner().writer), "lines", cell=cell)
+    feed = RecordFeed(
+        Chain([("map", lambda record: seen.append((record, cell[0], feed.offset)) or (0, 0))], Owner().writer),
+        "lines",
+        cell=cell,
+    )
     feed.base = at = stop = 0
     while stop < len(text):
         stop = len(text) if step is None else min(len(text), stop + step)
@@ -130,11 +141,15 @@ def test_the_cell_says_where_each_record_begins_and_nothing_between_two_texts(st
 @each("skip", [{0}, {1000}, {5, 0}, {0, 3, 4, 5, 7}, set(), None])
 def test_records_at_the_offsets_to_skip_are_neither_decoded_nor_run(skip: set[int] | None) -> None:
     text = b"\xffa\nb\n\ncc\nd"  # at 0, 3, 5, 6, 9; the first is no UTF-8
-    wanted = [(at, line) for at, line in [(0, "bad"), (3, "b"), (5, ""), (6, "cc"), (9, "d")]
-              if at + 100 not in {100 + offset for offset in skip or ()}]
+    wanted = [
+        (at, line)
+        for at, line in [(0, "bad"), (3, "b"), (5, ""), (6, "cc"), (9, "d")]
+        if at + 100 not in {100 + offset for offset in skip or ()}
+    ]
     seen: list[str] = []
-    feed = RecordFeed(Chain([("map", lambda record: seen.append(record) or (0, 0))], Owner().writer), "lines",
-                      encoding="utf-8")
+    feed = RecordFeed(
+        Chain([("map", lambda record: seen.append(record) or (0, 0))], Owner().writer), "lines", encoding="utf-8"
+    )
     feed.base = 100
     feed.skip = None if skip is None else {100 + offset for offset in skip}
     if wanted[0][1] == "bad":
@@ -163,8 +178,9 @@ def test_after_an_error_the_cell_still_says_at_which_record() -> None:
 def test_elements_are_counted_over_all_lists_and_passed_over_by_their_index() -> None:
     cell = cell_of()
     seen: list[tuple[str, int]] = []
-    feed = ElementFeed(Chain([("map", lambda element: seen.append((element, cell[0])) or (0, 0))], Owner().writer),
-                       cell=cell)
+    feed = ElementFeed(
+        Chain([("map", lambda element: seen.append((element, cell[0])) or (0, 0))], Owner().writer), cell=cell
+    )
     feed.skip = {1, 3, 9}
     for elements in (["a", "b", "c"], [], ["d"], ["e"]):
         feed.feed(elements)

@@ -13,10 +13,12 @@ from mrcore.kernels.python.pairs import ElementFeed
 from mrcore.kernels.python.pull import Partition, ScanBuffer, elements_returned
 
 STEPS = [
-    ("map", lambda element: hash(element) % 11), ("filter", lambda element: hash(element) % 3),
-    ("flat_map", lambda element: range(hash(element) % 3)), ("key_by", lambda element: hash(element) % 2),
+    ("map", lambda element: hash(element) % 11),
+    ("filter", lambda element: hash(element) % 3),
+    ("flat_map", lambda element: range(hash(element) % 3)),
+    ("key_by", lambda element: hash(element) % 2),
     ("map_record", lambda element, ctx: [element] * ctx),
-]  # fmt: skip
+]
 
 
 def new_cell() -> memoryview:
@@ -26,10 +28,12 @@ def new_cell() -> memoryview:
 def reference(elements, steps):
     for kind, function in steps:
         results = {
-            "map": lambda x, f=function: [f(x)], "filter": lambda x, f=function: [x] * bool(f(x)),
-            "flat_map": function, "key_by": lambda x, f=function: [(f(x), x)],
+            "map": lambda x, f=function: [f(x)],
+            "filter": lambda x, f=function: [x] * bool(f(x)),
+            "flat_map": function,
+            "key_by": lambda x, f=function: [(f(x), x)],
             "map_record": lambda x, f=function: f(x, 2),
-        }[kind]  # fmt: skip
+        }[kind]
         elements = [result for element in elements for result in results(element)]
     return list(elements)
 

@@ -1,4 +1,5 @@
 """Groups through aggregate, reducer and chain into the output."""
+
 import sys
 from typing import Any
 
@@ -35,14 +36,15 @@ def reducer_of(keys: list[bytes], **how: Any) -> tuple[Reducer, list[bytes], byt
 
     output = Output(lambda view: None, columns=2, literal=lambda value, marked: b"None")
     block = reference.encode_bytes_records([(key, b"\0\0") for key in keys])
-    reducer = Reducer([block], KeyCodec("b"), ValueCodec(None, None), Chain([], output), output, reduce=reduce,
-                      page=page, **how)
+    reducer = Reducer(
+        [block], KeyCodec("b"), ValueCodec(None, None), Chain([], output), output, reduce=reduce, page=page, **how
+    )
     return reducer, seen, page
 
 
 def name_on(page: bytearray) -> bytes:
     size = int.from_bytes(page[:4], sys.byteorder)
-    return bytes(page[4:4 + size])
+    return bytes(page[4 : 4 + size])
 
 
 def test_the_page_names_the_group_at_work_and_none_at_the_end() -> None:
@@ -70,8 +72,14 @@ def test_a_group_whose_key_does_not_decode_can_be_passed_over() -> None:
     block = reference.encode_bytes_records([(b"\xff", b"\0"), (b"\xff\xff", b"\0\0")])
     with pytest.raises(CorruptionError):
         Reducer([block], KeyCodec("s"), ValueCodec(None, None), Chain([], output), output).run(9)
-    reducer = Reducer([block], KeyCodec("s"), ValueCodec(None, None), Chain([], output), output,
-                      skip={group_name(b"\xff"), group_name(b"\xff\xff")})
+    reducer = Reducer(
+        [block],
+        KeyCodec("s"),
+        ValueCodec(None, None),
+        Chain([], output),
+        output,
+        skip={group_name(b"\xff"), group_name(b"\xff\xff")},
+    )
     assert not reducer.run(9)
     assert reducer.skipped == 2
 
@@ -85,5 +93,6 @@ def test_the_partition_before_a_key_is_no_part_of_its_name() -> None:
 def test_a_page_that_is_too_small_is_refused() -> None:
     output = Output(lambda view: None)
     with pytest.raises(IndexError):
-        Reducer([], KeyCodec("b"), ValueCodec(None, None), Chain([], output), output,
-                page=bytearray(3 + NAME_BYTES_MAX))
+        Reducer(
+            [], KeyCodec("b"), ValueCodec(None, None), Chain([], output), output, page=bytearray(3 + NAME_BYTES_MAX)
+        )

@@ -17,10 +17,19 @@ from mrcore.kernels.python.sort_keys import sort_key
 from tests.sharing.random_keys import VALUES, none_last, random_key, random_type
 
 NUMBERS = [
-    *VALUES["i"], *VALUES["f"], *VALUES["?"], *VALUES["m"], 0.1, Decimal("0.1"), Decimal.from_float(0.1),
+    *VALUES["i"],
+    *VALUES["f"],
+    *VALUES["?"],
+    *VALUES["m"],
+    0.1,
+    Decimal("0.1"),
+    Decimal.from_float(0.1),
     *[sign * (base + step) for base in (1 << 53, 1 << 64, 10**400) for step in (-1, 0, 1, 2) for sign in (1, -1)],
-    float(1 << 53), float(1 << 64), Decimal((1 << 64) + 1), Decimal("18446744073709551616.5"),
-]  # fmt: skip
+    float(1 << 53),
+    float(1 << 64),
+    Decimal((1 << 64) + 1),
+    Decimal("18446744073709551616.5"),
+]
 
 
 def check_order(values):
@@ -79,12 +88,23 @@ def test_subclasses_and_scalars_of_libraries_are_the_values_that_they_equal():
     pd = pytest.importorskip("pandas")
     day = datetime(2026, 1, 2)
     for value, plain in [
-        (Level.HIGH, 2), (Color.RED, "red"), (collections.namedtuple("Row", "a b")(1, Level.HIGH), (1, 2)),
-        (bytearray(b"x"), b"x"), (Moment(2026, 1, 2), day), (np.uint64(1 << 63), 1 << 63), (np.float32(0.5), 0.5),
-        (np.float64(0.1), 0.1), (np.True_, 1), (np.str_("x"), "x"), (np.datetime64("2026-01-02"), day),
-        (np.datetime64(day, "ns"), day), (np.timedelta64(2, "h"), timedelta(hours=2)), (pd.Timestamp(day), day),
-        (pd.Timestamp("2026-01-02 01:00+01:00"), day.replace(tzinfo=UTC)), (pd.Timedelta(days=1), timedelta(1)),
-    ]:  # fmt: skip
+        (Level.HIGH, 2),
+        (Color.RED, "red"),
+        (collections.namedtuple("Row", "a b")(1, Level.HIGH), (1, 2)),
+        (bytearray(b"x"), b"x"),
+        (Moment(2026, 1, 2), day),
+        (np.uint64(1 << 63), 1 << 63),
+        (np.float32(0.5), 0.5),
+        (np.float64(0.1), 0.1),
+        (np.True_, 1),
+        (np.str_("x"), "x"),
+        (np.datetime64("2026-01-02"), day),
+        (np.datetime64(day, "ns"), day),
+        (np.timedelta64(2, "h"), timedelta(hours=2)),
+        (pd.Timestamp(day), day),
+        (pd.Timestamp("2026-01-02 01:00+01:00"), day.replace(tzinfo=UTC)),
+        (pd.Timedelta(days=1), timedelta(1)),
+    ]:
         assert sort_key(value) == sort_key(plain), value
     for value in pd.Timestamp(1), pd.Timedelta(1), np.datetime64(1, "ns"), pd.NaT, pd.NA, np.datetime64("NaT", "s"):
         with pytest.raises(KeyTypeError, match="; write "):

@@ -14,9 +14,29 @@ from mrcore.kernels.shuffle.merge import Merge, encode_bytes_record
 from mrcore.kernels.shuffle.radix import SortBuffer, bytes_min
 
 PIECES = [
-    b"a", b"b", b"\t", b"\t", b".", b",", b",,", b"0", b"1", b"12", b"-3", b" ", b"\0", b"\x09\x01", b"\xff", b"\xc3",
-    "é".encode(), "€".encode(), "😀".encode(), b"\xf0\x9f", b"\xe0\x80", b"x" * 17,
-]  # fmt: skip
+    b"a",
+    b"b",
+    b"\t",
+    b"\t",
+    b".",
+    b",",
+    b",,",
+    b"0",
+    b"1",
+    b"12",
+    b"-3",
+    b" ",
+    b"\0",
+    b"\x09\x01",
+    b"\xff",
+    b"\xc3",
+    "é".encode(),
+    "€".encode(),
+    "😀".encode(),
+    b"\xf0\x9f",
+    b"\xe0\x80",
+    b"x" * 17,
+]
 
 
 def split_line(line, split):
@@ -96,10 +116,13 @@ def random_job(rng):
         )
 
     return StreamingJob(
-        (b"cat",), reducers=rng.choice((1, 2, 7)), field_separator=rng.choice((b"\t", b".")), sort_fields=fields(0),
+        (b"cat",),
+        reducers=rng.choice((1, 2, 7)),
+        field_separator=rng.choice((b"\t", b".")),
+        sort_fields=fields(0),
         map_output=KeySplit(rng.choice((b"\t", b",", b",,")), rng.randint(1, 3)),
         partition_fields=rng.choice((None, fields(0))),
-    )  # fmt: skip
+    )
 
 
 def check_shuffle(lines, job, **sizes):

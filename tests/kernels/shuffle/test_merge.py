@@ -1,4 +1,5 @@
 """The merge of sorted runs against heapq.merge and sums, and what it does with bytes that are no records."""
+
 import itertools
 import random
 from collections.abc import Iterable, Iterator
@@ -13,17 +14,37 @@ from mrcore.errors import CorruptionError, MrcoreError
 from mrcore.kernels.shuffle.merge import EMITS, Merge, decode
 
 Pair = tuple[bytes, int]
-INT64_MIN, INT64_MAX = -2**63, 2**63 - 1
+INT64_MIN, INT64_MAX = -(2**63), 2**63 - 1
 ROOM_MIN = 64  # one of less than 128 bytes is made that large
-EDGE_VALUES = [0, 1, -1, 9, 10, -9, -10, 63, 64, -64, -65, 127, 128, 2**31, -2**31, 2**53 + 1,
-               INT64_MAX, INT64_MAX - 1, INT64_MIN, INT64_MIN + 1]
+EDGE_VALUES = [
+    0,
+    1,
+    -1,
+    9,
+    10,
+    -9,
+    -10,
+    63,
+    64,
+    -64,
+    -65,
+    127,
+    128,
+    2**31,
+    -(2**31),
+    2**53 + 1,
+    INT64_MAX,
+    INT64_MAX - 1,
+    INT64_MIN,
+    INT64_MIN + 1,
+]
 
 WRITTEN = {"lines": reference.encode_lines, "records": reference.encode_records, "nothing": lambda pairs: b""}
 
 # Few pieces: keys that tie in their first seven bytes, extend each other, or differ in NULs only.
 pieces = st.sampled_from([b"", b"\0", b"a", b"b", b"\xff", b"a" * 6, b"a" * 7, b"a" * 8, b"b" * 30])
 keys = st.lists(pieces, max_size=3).map(b"".join)
-small_values = st.integers(-3, 3) | st.integers(-2**40, 2**40)
+small_values = st.integers(-3, 3) | st.integers(-(2**40), 2**40)
 
 
 def sorted_runs(values: st.SearchStrategy[int], runs_max: int = 6) -> st.SearchStrategy[list[list[Pair]]]:
@@ -34,7 +55,7 @@ def sorted_runs(values: st.SearchStrategy[int], runs_max: int = 6) -> st.SearchS
 def blocks_of(run: list[Pair], size: int) -> Iterator[bytes]:
     """A run's blocks of ``size`` records."""
     for at in range(0, len(run), size):
-        yield reference.encode_records(run[at:at + size])
+        yield reference.encode_records(run[at : at + size])
 
 
 def output(merge: Iterable[memoryview]) -> bytes:
@@ -57,8 +78,9 @@ def check(runs: list[list[Pair]], block_records: int = 3, room: int = 1 << 20) -
 def random_runs(k: int, size: int, vocabulary: int) -> list[list[Pair]]:
     draw = random.Random(k * size)
     words = [draw.randbytes(draw.choice([0, 1, 3, 6, 7, 8, 9, 15, 40])) for _ in range(vocabulary)]
-    return [sorted((draw.choice(words), draw.randrange(-9, 99)) for _ in range(draw.randrange(size + 1)))
-            for _ in range(k)]
+    return [
+        sorted((draw.choice(words), draw.randrange(-9, 99)) for _ in range(draw.randrange(size + 1))) for _ in range(k)
+    ]
 
 
 @each("vocabulary", [1, 5, 300])
@@ -142,8 +164,8 @@ def test_a_producer_may_use_its_buffer_again_when_it_is_asked_for_more() -> None
         buffer = bytearray(1000)
         for block in blocks_of(run, 7):
             buffer[:] = b"\xff" * 1000
-            buffer[:len(block)] = block
-            yield memoryview(buffer)[:len(block)]
+            buffer[: len(block)] = block
+            yield memoryview(buffer)[: len(block)]
 
     assert merged([reusing(), reusing(), reusing()], room=ROOM_MIN) == [(key, 3 * value) for key, value in run]
 
@@ -165,7 +187,7 @@ def test_values_at_the_edges(value: int) -> None:
         check([[(b"k", value), (b"k", -value)]])
 
 
-@given(runs=sorted_runs(st.sampled_from([INT64_MAX, INT64_MIN, 1, -1, 0, 2**62, -2**62]), runs_max=4))
+@given(runs=sorted_runs(st.sampled_from([INT64_MAX, INT64_MIN, 1, -1, 0, 2**62, -(2**62)]), runs_max=4))
 def test_a_sum_that_leaves_int64_is_an_error_and_none_that_stays_inside(runs: list[list[Pair]]) -> None:
     try:
         reference.merge(runs)
@@ -200,7 +222,7 @@ def test_value_min_raised_between_chunks_holds_for_all_that_follows() -> None:
         chunks.append(reference.decode_records(bytes(chunk)))
         merge.value_min = min(18, 2 * len(chunks))
     found = list(itertools.chain.from_iterable(chunks))
-    assert chunks[0] == [(key, 2 * value) for key, value in run[:len(chunks[0])]]
+    assert chunks[0] == [(key, 2 * value) for key, value in run[: len(chunks[0])]]
     assert all(value >= min(18, 2 * i) for i, chunk in enumerate(chunks) for _, value in chunk)
     assert [pair for pair in found if pair[1] == 18] == [(key, 18) for key, value in run if value == 9]
     assert found == sorted(found)
@@ -228,7 +250,7 @@ def test_equal_keys_one_after_the_other_in_a_run_are_in_order() -> None:
 
 
 def test_a_block_cut_off_anywhere_but_at_a_record_border_is_corrupt() -> None:
-    run = [(b"a", 1), (b"b" * 200, -2**40), (b"c" * 9, INT64_MAX), (b"d", 300)]
+    run = [(b"a", 1), (b"b" * 200, -(2**40)), (b"c" * 9, INT64_MAX), (b"d", 300)]
     whole = reference.encode_records(run)
     borders = {len(reference.encode_records(run[:count])): run[:count] for count in range(len(run) + 1)}
     for size in range(len(whole) + 1):
@@ -243,8 +265,18 @@ def test_a_block_cut_off_anywhere_but_at_a_record_border_is_corrupt() -> None:
 
 
 MANY = b"\x80" * 9  # the low 63 bits of a number, all zero
-BAD_NUMBERS = [b"\x80", MANY, MANY + b"\x80", MANY + b"\x80\x00", MANY + b"\x02", MANY + b"\x7f", MANY + b"\x81\x00",
-               b"\xff" * 10, b"\xff" * 11, b"\xff" * 20 + b"\x00"]
+BAD_NUMBERS = [
+    b"\x80",
+    MANY,
+    MANY + b"\x80",
+    MANY + b"\x80\x00",
+    MANY + b"\x02",
+    MANY + b"\x7f",
+    MANY + b"\x81\x00",
+    b"\xff" * 10,
+    b"\xff" * 11,
+    b"\xff" * 20 + b"\x00",
+]
 
 
 @each("number", BAD_NUMBERS)
@@ -290,7 +322,7 @@ def damaged(block: bytes, edits: list[tuple[int, int, int]]) -> bytes:
     out = bytearray(block)
     for at, how, byte in edits:
         at %= len(out) + 1
-        out[at:at + (how != 0)] = b"" if how == 1 else bytes([byte])
+        out[at : at + (how != 0)] = b"" if how == 1 else bytes([byte])
     return bytes(out)
 
 

@@ -13,7 +13,8 @@ small_groups = st.dictionaries(st.sampled_from([b"a", b"b", b"c" * 9]), st.lists
 
 
 def records_of(groups: dict[bytes, list[bytes]]) -> bytes:
-    """Groups of a row for each value, and their series (``csrc/aggregates/mr_series.h``): how often each value occurs.
+    """Groups of a row for each value, and their series (``csrc/aggregates/mr_series.h``): how often each value
+    occurs.
     """
     made = []
     for key, values in sorted(groups.items()):
@@ -30,8 +31,11 @@ def test_only_groups_that_are_in_the_last_runs(runs: list[dict[bytes, list[bytes
         parts = [run[key] for run in runs if key in run]
         wanted[key] = b"".join(
             [encode_bytes_record(key, bytes([sum(1 + len(part) for part in parts)]))]
-            + [encode_bytes_record(key + one, bytes([0, sum(part.count(one) for part in parts)]))
-               for one in sorted({value for part in parts for value in part})])
+            + [
+                encode_bytes_record(key + one, bytes([0, sum(part.count(one) for part in parts)]))
+                for one in sorted({value for part in parts for value in part})
+            ]
+        )
     merge = Merge([[records_of(run)] for run in runs], "records", kind="states", states=COUNTS, changed_from=first)
     assert b"".join(map(bytes, merge)) == b"".join([wanted[key] for key in sorted(wanted)])
 

@@ -1,4 +1,5 @@
 """The merge of posting lists: groups of a key one after the other, in the order of the runs; ties of equal words."""
+
 import itertools
 import random
 from collections.abc import Iterable, Iterator
@@ -20,7 +21,7 @@ COUNTS = [1, 2, 3, 5, 64, 500]  # of runs
 def blocks_of(run: list[Record], size: int) -> Iterator[bytes]:
     """A run's blocks of ``size`` records."""
     for at in range(0, len(run), size):
-        yield reference.encode_bytes_records(run[at:at + size])
+        yield reference.encode_bytes_records(run[at : at + size])
 
 
 def joined(runs: list[list[Record]]) -> list[Record]:
@@ -52,8 +53,10 @@ def random_runs(k: int, size: int, vocabulary: list[bytes], value_max: int) -> l
     def value(run: int, at: int) -> bytes:
         return b"<%d.%d>" % (run, at) + draw.randbytes(draw.randrange(value_max))
 
-    return [[(key, value(run, at)) for at, key in enumerate(sorted(draw.choices(vocabulary, k=draw.randrange(size))))]
-            for run in range(k)]
+    return [
+        [(key, value(run, at)) for at, key in enumerate(sorted(draw.choices(vocabulary, k=draw.randrange(size))))]
+        for run in range(k)
+    ]
 
 
 TIES = {  # where words, and the words behind them, are equal
@@ -76,8 +79,9 @@ def test_values_of_a_key_follow_one_another_in_the_order_of_runs(k: int, vocabul
 @each("k", COUNTS)
 def test_sums_of_equal_words_are_added_whichever_runs_they_stand_in(k: int) -> None:
     draw = random.Random(k)
-    runs = [sorted((key, draw.randrange(-9, 99)) for key in TIES["equal words"] if draw.random() < 0.7)
-            for _ in range(k)]
+    runs = [
+        sorted((key, draw.randrange(-9, 99)) for key in TIES["equal words"] if draw.random() < 0.7) for _ in range(k)
+    ]
     expected = reference.merge(runs)
     for room in (0, 300, 1 << 20):
         for emit, written in (("records", reference.encode_records(expected)), ("nothing", b"")):
@@ -89,8 +93,10 @@ def test_sums_of_equal_words_are_added_whichever_runs_they_stand_in(k: int) -> N
 @each("room", [0, ROOM_MIN + 1, 200, 1000, 1 << 20])
 def test_a_list_that_grows_while_it_is_pending_takes_a_larger_buffer(room: int) -> None:
     """Lists far larger than the output, between finished keys that the buffer still holds when it must grow."""
-    runs = [[(b"a%d" % run, b"x"), (b"m" * 20, b"%05d" % run * 300), (b"m" * 21, b"s"), (b"z%d" % run, b"y" * 90)]
-            for run in range(64)]
+    runs = [
+        [(b"a%d" % run, b"x"), (b"m" * 20, b"%05d" % run * 300), (b"m" * 21, b"s"), (b"z%d" % run, b"y" * 90)]
+        for run in range(64)
+    ]
     check(runs, room=room)
     check(runs, block_records=1, room=room)
 
@@ -106,8 +112,9 @@ def test_values_and_keys_around_and_past_the_room(length: int) -> None:
 pieces = st.sampled_from([b"", b"\0", b"a", b"b", b"\xff", b"a" * 6, b"a" * 7, b"a" * 8, b"b" * 30])
 keys = st.lists(pieces, max_size=3).map(b"".join)
 values = st.binary(max_size=4) | st.binary(min_size=100, max_size=140)
-drawn = st.lists(st.lists(st.tuples(keys, values), max_size=8).map(lambda run: sorted(run, key=lambda r: r[0])),
-                 max_size=6)
+drawn = st.lists(
+    st.lists(st.tuples(keys, values), max_size=8).map(lambda run: sorted(run, key=lambda r: r[0])), max_size=6
+)
 
 
 @given(runs=drawn, block_records=st.integers(1, 4), room=st.integers(0, 400))
@@ -186,15 +193,15 @@ def test_lines_are_of_sums_only() -> None:
         Merge([], kind="posting")
 
 
-@given(st.binary(max_size=300), st.integers(-2**63, 2**63 - 1))
+@given(st.binary(max_size=300), st.integers(-(2**63), 2**63 - 1))
 def test_encode_record_equals_the_reference(key: bytes, value: int) -> None:
     assert encode_record(key, value) == reference.encode_record(key, value)
     assert encode_bytes_record(key, key[::-1]) == reference.encode_bytes_records([(key, key[::-1])])
 
 
-@each("value", [0, 1, -1, 63, 64, -64, -65, 2**63 - 1, -2**63])
+@each("value", [0, 1, -1, 63, 64, -64, -65, 2**63 - 1, -(2**63)])
 @each("length", [0, 127, 128, 16384])
 def test_encode_record_at_the_edges(length: int, value: int) -> None:
     assert encode_record(b"k" * length, value) == reference.encode_record(b"k" * length, value)
     with pytest.raises(OverflowError):
-        encode_record(b"k", value + (2**64 if value >= 0 else -2**64))
+        encode_record(b"k", value + (2**64 if value >= 0 else -(2**64)))

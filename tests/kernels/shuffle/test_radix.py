@@ -2,6 +2,7 @@
 
 Whatever was spilled, all runs of a partition merged are the partition.
 """
+
 import functools
 import itertools
 import random
@@ -27,8 +28,19 @@ BLOCK = 4096  # MR_TOKEN_BLOCK
 CHUNK = 4096  # MR_RADIX_CHUNK
 KEY_MAX = 2048  # MR_RADIX_KEY_MAX: longer tokens are the table's to count
 LENGTHS = [1, 2, 6, 7, 8, 9, 14, 15, 16, 17, 31, 32, 33]
-LONG_LENGTHS = [KEY_MAX - 1, KEY_MAX, KEY_MAX + 1, CHUNK - 60, CHUNK, CHUNK + 1, 3 * CHUNK,
-                65534, 65535, 65536, 200_000]  # from 65535 on, a length stands before the key
+LONG_LENGTHS = [
+    KEY_MAX - 1,
+    KEY_MAX,
+    KEY_MAX + 1,
+    CHUNK - 60,
+    CHUNK,
+    CHUNK + 1,
+    3 * CHUNK,
+    65534,
+    65535,
+    65536,
+    200_000,
+]  # from 65535 on, a length stands before the key
 SPLITTERS = [b"", b"a", b"a\0", b"aaaaaaa", b"aaaaaaaa", b"b" * 20, b"c", b"m", b"x" * 70_000, b"\xff"]
 WAYS: list[tuple[int, list[bytes] | None]] = [(1, None), (2, None), (7, None), (1, []), (1, SPLITTERS)]
 
@@ -53,8 +65,16 @@ def table_of(data: bytes, tokenizer: str = "whitespace", lower: bool = False) ->
 class Spills:
     """A sort buffer, spilled when it is full as a map task does, and the runs that came out."""
 
-    def __init__(self, bytes_max: int, partitions: int = 1, splitters: list[bytes] | None = None, *,
-                 tokenizer: str = "whitespace", lower: bool = False, kind: str = "sum") -> None:
+    def __init__(
+        self,
+        bytes_max: int,
+        partitions: int = 1,
+        splitters: list[bytes] | None = None,
+        *,
+        tokenizer: str = "whitespace",
+        lower: bool = False,
+        kind: str = "sum",
+    ) -> None:
         self.buffer = SortBuffer(bytes_max, partitions, splitters, tokenizer=tokenizer, lower=lower, kind=kind)
         self.bytes_max, self.tokenizer, self.kind = bytes_max, tokenizer, kind
         self.long = CountTable(tokenizer, lower)
@@ -136,7 +156,8 @@ MIXED = b"a bb ccc\tdddddddd eeeeeeeeeeeeeee\nFFFFFFFFFFFFFFFF  a\0 \xc3\xa9t\xc
 @each_lower
 @each_tokenizer
 def test_tokens_of_every_length_are_sorted_and_added_in_their_partition(
-        level: str, tokenizer: str, lower: bool, partitions: int, splitters: list[bytes] | None) -> None:
+    level: str, tokenizer: str, lower: bool, partitions: int, splitters: list[bytes] | None
+) -> None:
     tokens = random_words(1500, [*range(1, 41), 100], letters=b"abAB") + random_words(30, LONG_LENGTHS) + ODD * 2
     data = b"\n".join(tokens) + b"\n\n\n" + b" ".join(tokens[::3])
     spills = Spills(8 << 20, partitions, splitters, tokenizer=tokenizer, lower=lower)
@@ -177,7 +198,8 @@ def test_windows_of_any_size_are_as_one(level: str, tokenizer: str, window: int)
 
 @each_way
 def test_keys_of_a_table_go_to_their_partition_with_their_counts(
-        partitions: int, splitters: list[bytes] | None) -> None:
+    partitions: int, splitters: list[bytes] | None
+) -> None:
     tokens = random_words(4000, [*range(1, 41)], letters=b"abc") + random_words(20, LONG_LENGTHS) * 2 + ODD * 3
     data = b"\n\n".join(tokens)
     spills = Spills(4 << 20, partitions, splitters)
@@ -239,7 +261,8 @@ def documents_and_their_postings() -> tuple[list[tuple[int, bytes]], list[tuple[
 @each("bytes_max", [bytes_min(7), 32 << 20])
 @each_way
 def test_postings_of_many_documents_and_a_document_in_pieces(
-        partitions: int, splitters: list[bytes] | None, bytes_max: int) -> None:
+    partitions: int, splitters: list[bytes] | None, bytes_max: int
+) -> None:
     """A document's table may be taken in pieces: then it stands twice in a list, or once where a run has both."""
     spills = Spills(bytes_max, partitions, splitters, kind="posting")
     documents, postings = documents_and_their_postings()
@@ -256,7 +279,8 @@ def test_postings_of_many_documents_and_a_document_in_pieces(
 @each_way
 @each("has_ranges", [False, True])
 def test_a_small_buffer_is_full_many_times_and_its_runs_are_the_whole(
-        level: str, has_ranges: bool, partitions: int, splitters: list[bytes] | None) -> None:
+    level: str, has_ranges: bool, partitions: int, splitters: list[bytes] | None
+) -> None:
     data = many_words()
     spills = Spills(bytes_min(7), partitions, splitters)
     if has_ranges:
@@ -380,7 +404,8 @@ tokens_drawn = st.lists(st.lists(pieces, min_size=1, max_size=3).map(b"".join), 
 @given(tokens=tokens_drawn, more=tokens_drawn, cuts=tokens_drawn, by_range=st.booleans(), partitions=st.integers(1, 5))
 @settings(max_examples=60, deadline=None)
 def test_any_tokens_in_any_partitions_and_ranges(
-        tokens: list[bytes], more: list[bytes], cuts: list[bytes], by_range: bool, partitions: int) -> None:
+    tokens: list[bytes], more: list[bytes], cuts: list[bytes], by_range: bool, partitions: int
+) -> None:
     splitters = sorted(set(cuts)) if by_range else None
     spills = Spills(bytes_min(5), partitions, splitters)
     spills.buffer.choose_ranges(table_of(b" ".join(cuts)), 2**40)

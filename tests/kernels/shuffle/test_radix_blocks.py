@@ -1,4 +1,5 @@
 """What the sort buffer gives out: blocks of whole records, in the order of partitions; and calls in a wrong order."""
+
 import itertools
 import random
 
@@ -34,8 +35,9 @@ def filled(data: bytes, partitions: int = 1, splitters: list[bytes] | None = Non
 def pairs_of(buffer: SortBuffer, block_size: int = 1 << 16) -> list[list[Pair]]:
     """The pairs of each partition of the one run that there is."""
     assert buffer.begin_run()
-    found = [[pair for block in buffer.blocks(p, block_size) for pair in decode(block)]
-             for p in range(buffer.partitions)]
+    found = [
+        [pair for block in buffer.blocks(p, block_size) for pair in decode(block)] for p in range(buffer.partitions)
+    ]
     assert not buffer.begin_run()
     buffer.clear()
     return found
@@ -115,8 +117,11 @@ def test_a_group_of_postings_stands_in_one_block_with_counts_of_a_document_added
         buffer.take(table_of(b"all all" + b" few" * (document % 1000 == 0)), document)
     assert buffer.begin_run()
     blocks = [bytes(block) for block in buffer.blocks(0, 100)]
-    found = {key: reference.decode_postings(value) for block in blocks
-             for key, value in reference.decode_bytes_records(block)}
+    found = {
+        key: reference.decode_postings(value)
+        for block in blocks
+        for key, value in reference.decode_bytes_records(block)
+    }
     assert len(blocks) == 2
     assert found == {b"all": [*((d, 2) for d in range(2999)), (2999, 4)], b"few": [(0, 1), (1000, 1), (2000, 1)]}
 

@@ -1,4 +1,5 @@
 """Where feeding the sort buffer stops: at an open token, at one for the table, at the end of mapped text."""
+
 import mmap
 import os
 from collections.abc import Iterator
@@ -68,11 +69,12 @@ def test_two_windows_cut_anywhere_are_as_one(level: str, tokenizer: str) -> None
 @each_lower
 @each_tokenizer
 def test_text_that_ends_with_its_page_is_not_read_beyond(
-        level: str, tokenizer: str, lower: bool, tmp_path: Path) -> None:
+    level: str, tokenizer: str, lower: bool, tmp_path: Path
+) -> None:
     """The guard against truncation ends where the window does: a read past that would end the process."""
     buffer = SortBuffer(1 << 20, tokenizer=tokenizer, lower=lower)
     path = tmp_path / "page"
-    path.write_bytes((b"Mapped text, sixteen_letters_and_more\nto its\n\nend.\n" * PAGE)[:2 * PAGE])
+    path.write_bytes((b"Mapped text, sixteen_letters_and_more\nto its\n\nend.\n" * PAGE)[: 2 * PAGE])
     with path.open("r+b") as file, mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as pages:
         os.ftruncate(file.fileno(), PAGE)
         for start in [0, *range(PAGE - 100, PAGE)]:

@@ -2,6 +2,7 @@
 
 Values come in through a writer, the one way that there is from Python.
 """
+
 import itertools
 import random
 from typing import Any
@@ -28,8 +29,13 @@ REF_LONG = 65535  # MR_REF_LONG
 class Sorter:
     """A buffer behind a writer; each run's blocks are kept, by partition."""
 
-    def __init__(self, bytes_max: int = 4 << 20, partitions: int = 1, splitters: list[bytes] | None = None,
-                 block_size: int = 1 << 16) -> None:
+    def __init__(
+        self,
+        bytes_max: int = 4 << 20,
+        partitions: int = 1,
+        splitters: list[bytes] | None = None,
+        block_size: int = 1 << 16,
+    ) -> None:
         self.buffer = SortBuffer(bytes_max, partitions, splitters, kind="values", tag=TAG_INT)
         self.writer = PairWriter(self, KeyCodec("b"), ValueCodec(None, None), self.buffer)
         self.chain = Chain([], self.writer)
@@ -90,7 +96,7 @@ some_values = st.integers() | st.binary(max_size=3) | st.sampled_from([b"v" * 12
 @given(st.lists(st.tuples(keys, some_values), max_size=40), st.integers(1, 5))
 def test_values_of_any_pairs_by_hash_and_by_range(pairs: list[Pair], partitions: int) -> None:
     assert Sorter(partitions=partitions).take(pairs).parts() == expected(pairs, partitions)
-    splitters = [b"", b"a" * 7, b"b"][:partitions - 1]
+    splitters = [b"", b"a" * 7, b"b"][: partitions - 1]
     assert Sorter(splitters=splitters).take(pairs).parts() == expected(pairs, 1, splitters)
 
 
@@ -129,8 +135,26 @@ def test_long_keys(size: int) -> None:
     assert Sorter(8 << 20).take(pairs).parts() == expected(pairs)
 
 
-@each("size", [0, 1, 126, 127, 128, CHUNK - 60, CHUNK - 50, CHUNK - 20, CHUNK, CHUNK + 1,
-                                  SHARED_MAX - 1, SHARED_MAX, SHARED_MAX + 1, 65536, 500_000])  # fmt: skip
+@each(
+    "size",
+    [
+        0,
+        1,
+        126,
+        127,
+        128,
+        CHUNK - 60,
+        CHUNK - 50,
+        CHUNK - 20,
+        CHUNK,
+        CHUNK + 1,
+        SHARED_MAX - 1,
+        SHARED_MAX,
+        SHARED_MAX + 1,
+        65536,
+        500_000,
+    ],
+)
 def test_values_of_all_sizes(size: int) -> None:
     pairs = [(b"k%d" % (i % 2), b"%d" % i + b"v" * size) for i in range(5)] + [(b"k0", 1)]
     assert Sorter(8 << 20).take(pairs).parts() == expected(pairs)
@@ -146,9 +170,7 @@ def test_blocks_hold_whole_records_and_no_more_than_their_size(block_size: int) 
         assert len(block) <= max(block_size, 64) or len(reference.decode_bytes_records(block)) == 1
 
 
-@each(
-    "sizes", [[100] * 400, [SHARED_MAX - 3, 1], [SHARED_MAX, 1, 1], [1, SHARED_MAX, 1], [5000] * 9]
-)
+@each("sizes", [[100] * 400, [SHARED_MAX - 3, 1], [SHARED_MAX, 1, 1], [1, SHARED_MAX, 1], [5000] * 9])
 def test_values_of_a_key_share_records_up_to_a_size(sizes: list[int]) -> None:
     """Few records, so that there are few keys to compare; none so large that it needs more than a block."""
     pairs = [(b"key", b"v" * size) for size in sizes]

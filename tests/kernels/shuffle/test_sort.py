@@ -1,4 +1,5 @@
 """The stable radix sort of ``mr_sort.c`` against sorted(): the order of bytes, equal keys in their order."""
+
 import random
 
 import reference
@@ -109,8 +110,9 @@ def test_keys_whose_length_stands_before_their_bytes(length: int) -> None:
 
 
 # Many keys from few pieces, so that groups of more than SMALL share words at several depths.
-pieces = st.sampled_from([b"", b"\0", b"a", b"b", b"\xff", b"\0" * 7, b"a" * 6, b"a" * 7, b"a" * 8, b"a" * 105,
-                          b"q" * 40])
+pieces = st.sampled_from(
+    [b"", b"\0", b"a", b"b", b"\xff", b"\0" * 7, b"a" * 6, b"a" * 7, b"a" * 8, b"a" * 105, b"q" * 40]
+)
 keys = st.lists(pieces, max_size=5).map(b"".join)
 
 

@@ -1,4 +1,5 @@
 """The combiner table on every CPU path of this machine, against a Counter of the tokens of bytes.split() and re."""
+
 import bisect
 import itertools
 import mmap
@@ -54,8 +55,13 @@ def check_counts(table: CountTable, expected: list[Pair]) -> None:
     assert counted(table) == expected
 
 
-def check(table: CountTable, data: bytes, tokenizer: str = "whitespace", lower: bool = False,
-          expected: list[Pair] | None = None) -> None:
+def check(
+    table: CountTable,
+    data: bytes,
+    tokenizer: str = "whitespace",
+    lower: bool = False,
+    expected: list[Pair] | None = None,
+) -> None:
     table.clear()
     assert table.feed(data, 0, len(data), True) == len(data)
     check_counts(table, reference.table(data, tokenizer, lower) if expected is None else expected)
@@ -79,8 +85,18 @@ def feed_windows(table: CountTable, data: bytes, window: int) -> None:
 @each_tokenizer
 def test_tokens_of_every_length(level: str, tables: dict, tokenizer: str, lower: bool) -> None:
     """Of each length: a token, the same in the other case, and ones that differ in the first or last byte only."""
-    tokens = [token for length in range(1, 41) for head in [b"kEy9" * 10] for token in (
-        head[:length], head[:length].swapcase(), b"z" + head[:length - 1], head[:length - 1] + b"q", head[:length])]
+    tokens = [
+        token
+        for length in range(1, 41)
+        for head in [b"kEy9" * 10]
+        for token in (
+            head[:length],
+            head[:length].swapcase(),
+            b"z" + head[: length - 1],
+            head[: length - 1] + b"q",
+            head[:length],
+        )
+    ]
     for separator in (b" ", b"\n", b"\r\n\t ", b"\v\f", b"\n\n"):
         data = separator.join(tokens)
         for text in (data, separator + data, data + separator, separator + data + separator):
@@ -126,8 +142,12 @@ def test_every_byte_value_at_every_position_of_a_token(level: str, tables: dict,
 
 @each_lower
 def test_keys_padded_with_nuls_are_keys_of_their_own(level: str, tables: dict, lower: bool) -> None:
-    tokens = [head + b"\0" * nuls for head in (b"", b"a", b"A", b"a" * 6, b"a" * 7, b"a" * 8, b"a" * 14, b"a" * 15)
-              for nuls in range(20) if head or nuls]
+    tokens = [
+        head + b"\0" * nuls
+        for head in (b"", b"a", b"A", b"a" * 6, b"a" * 7, b"a" * 8, b"a" * 14, b"a" * 15)
+        for nuls in range(20)
+        if head or nuls
+    ]
     data = b" ".join(tokens + tokens[::-2])
     check(tables["whitespace", lower], data, "whitespace", lower)
     check(tables["whitespace", lower], b"a a\0 a\0\0 a\0 a\0\0 a\0\0", "whitespace", lower)
@@ -137,7 +157,8 @@ def test_keys_padded_with_nuls_are_keys_of_their_own(level: str, tables: dict, l
 @each_lower
 @each("length", [*LONG_LENGTHS, 3 * BLOCK - 1, 3 * BLOCK, 3 * BLOCK + 1, 200_000])
 def test_tokens_longer_than_blocks_and_than_a_reference_holds(
-        level: str, tables: dict, length: int, lower: bool) -> None:
+    level: str, tables: dict, length: int, lower: bool
+) -> None:
     long = (b"Long" * (length // 4 + 1))[:length]
     others = [long.swapcase(), long[:-1] + b"!", b"!" + long[1:], long[:-1], long + b"x"]
     for gap in (b" ", b" short middle-sized " * 5):
@@ -155,7 +176,7 @@ def test_tokens_around_the_border_of_blocks(level: str, tables: dict, tokenizer:
                 data = (b" " * (BLOCK + off) + b"Q" * length + after).replace(b" ", separator)
                 check(tables[tokenizer, lower], data, tokenizer, lower)
     for most in (b"x ", b"x\n", b"\n"):  # tokens in a block
-        check(tables[tokenizer, lower], (most * (3 * BLOCK))[:3 * BLOCK + off], tokenizer, lower)
+        check(tables[tokenizer, lower], (most * (3 * BLOCK))[: 3 * BLOCK + off], tokenizer, lower)
 
 
 def test_middle_keys_that_all_hash_to_one_slot(level: str, tables: dict) -> None:
@@ -163,9 +184,32 @@ def test_middle_keys_that_all_hash_to_one_slot(level: str, tables: dict) -> None
     check(tables["whitespace", False], b" ".join(tokens * 2))
 
 
-texts = st.binary(max_size=200) | st.lists(st.sampled_from(
-    [b"a", b"B", b"ab", b"\0", b"_", b"-", b"\xc1", b" ", b" ", b"\n", b"\n" * 70, b"w" * 6, b"W" * 7, b"v" * 8,
-     b"u" * 15, b"T" * 16, b"s" * 100, b" " * 60, b"r" * 4090]), max_size=60).map(b"".join)
+texts = st.binary(max_size=200) | st.lists(
+    st.sampled_from(
+        [
+            b"a",
+            b"B",
+            b"ab",
+            b"\0",
+            b"_",
+            b"-",
+            b"\xc1",
+            b" ",
+            b" ",
+            b"\n",
+            b"\n" * 70,
+            b"w" * 6,
+            b"W" * 7,
+            b"v" * 8,
+            b"u" * 15,
+            b"T" * 16,
+            b"s" * 100,
+            b" " * 60,
+            b"r" * 4090,
+        ]
+    ),
+    max_size=60,
+).map(b"".join)
 
 
 @pytest.mark.sampled(3)
@@ -174,7 +218,8 @@ texts = st.binary(max_size=200) | st.lists(st.sampled_from(
 @given(data=texts)
 @settings(max_examples=60)
 def test_any_text_has_the_counts_of_the_reference(
-        level: str, tables: dict, tokenizer: str, lower: bool, data: bytes) -> None:
+    level: str, tables: dict, tokenizer: str, lower: bool, data: bytes
+) -> None:
     check(tables[tokenizer, lower], data, tokenizer, lower)
 
 
@@ -246,11 +291,12 @@ def test_a_window_outside_of_the_data_is_refused(start: int, stop: int) -> None:
 @each_lower
 @each_tokenizer
 def test_text_that_ends_with_its_page_is_not_read_beyond(
-        level: str, tables: dict, tokenizer: str, lower: bool, tmp_path: Path) -> None:
+    level: str, tables: dict, tokenizer: str, lower: bool, tmp_path: Path
+) -> None:
     """The guard against truncation ends where the window does: a read past that would end the process."""
     table = tables[tokenizer, lower]
     path = tmp_path / "page"
-    path.write_bytes((b"Mapped text, sixteen_letters_and_more\nto its\n\nend.\n" * PAGE)[:2 * PAGE])
+    path.write_bytes((b"Mapped text, sixteen_letters_and_more\nto its\n\nend.\n" * PAGE)[: 2 * PAGE])
     with path.open("r+b") as file, mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as pages:
         os.ftruncate(file.fileno(), PAGE)
         for start in [0, *range(PAGE - 100, PAGE)]:
@@ -316,8 +362,24 @@ def test_clear_forgets_everything(tables: dict) -> None:
 
 
 @each_tokenizer
-@each("data", [MIXED, b"", b"x", b" ", b"one", b" a", b"a ", b"a" * 300 + b" " * 300 + b"b" * 300,
-                                  b"-a--bb-- c", b"\n", b"\n\n", b"\na\n\nb", b"a\n" + b"\n" * 130 + b"c\n"])
+@each(
+    "data",
+    [
+        MIXED,
+        b"",
+        b"x",
+        b" ",
+        b"one",
+        b" a",
+        b"a ",
+        b"a" * 300 + b" " * 300 + b"b" * 300,
+        b"-a--bb-- c",
+        b"\n",
+        b"\n\n",
+        b"\na\n\nb",
+        b"a\n" + b"\n" * 130 + b"c\n",
+    ],
+)
 def test_any_two_splits_own_each_token_once(level: str, tables: dict, tokenizer: str, data: bytes) -> None:
     table = tables[tokenizer, False]
     expected = reference.tokenize(data, tokenizer)
@@ -331,12 +393,13 @@ def test_any_two_splits_own_each_token_once(level: str, tables: dict, tokenizer:
         skipped = data[cut:border].removesuffix(b"\n") if tokenizer == "lines" else data[cut:border]
         assert reference.tokenize(data[cut:border], tokenizer) in ([], [skipped])
         if tokenizer == "lines":
-            assert border in (0, len(data)) or data[border - 1:border] == b"\n"
+            assert border in (0, len(data)) or data[border - 1 : border] == b"\n"
 
 
 @given(data=texts, cuts=st.lists(st.integers(0, 7000), max_size=6), tokenizer=st.sampled_from(TOKENIZERS))
 def test_any_splits_own_each_token_once_and_by_its_first_byte(
-        tables: dict, data: bytes, cuts: list[int], tokenizer: str) -> None:
+    tables: dict, data: bytes, cuts: list[int], tokenizer: str
+) -> None:
     table = tables[tokenizer, False]
     cuts = sorted({0, len(data), *(cut for cut in cuts if cut < len(data))})
     begins = []

@@ -1,4 +1,5 @@
 """The combiner table inside a limit of memory: full, emptied and cleared, it forgets no token."""
+
 import functools
 from collections import Counter
 

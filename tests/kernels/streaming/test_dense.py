@@ -17,9 +17,11 @@ from mrcore.kernels.streaming.windows import Clock
 from mrcore.kernels.values.columns import BATCH
 
 KINDS = [("rows", "int", 0)] + [
-    (kind, of, column) for column, of in enumerate(TYPES)
-    for kind in ("nulls", "sum", "min", "max") if (kind, of) != ("sum", "string")
-]  # fmt: skip
+    (kind, of, column)
+    for column, of in enumerate(TYPES)
+    for kind in ("nulls", "sum", "min", "max")
+    if (kind, of) != ("sum", "string")
+]
 BOUNDS = (-5, 17)
 
 

@@ -61,9 +61,21 @@ class Driver:
         self.skipped = []
         encoder = row_encoder([Column(str(index), kind) for index, kind in enumerate(schema)])
         self.calls = KeyedCalls(
-            on_row, on_timer, list(map(str, range(len(types)))), types, key, self.table, self.wake_ups,
-            ValueCodec(pickle.dumps, pickle.loads), encoder, self.output, memory, ttl, self.on_error, self.on_unfit,
-        )  # fmt: skip
+            on_row,
+            on_timer,
+            list(map(str, range(len(types)))),
+            types,
+            key,
+            self.table,
+            self.wake_ups,
+            ValueCodec(pickle.dumps, pickle.loads),
+            encoder,
+            self.output,
+            memory,
+            ttl,
+            self.on_error,
+            self.on_unfit,
+        )
 
     def on_error(self, error, key, argument):
         if not self.calls.may_skip:

@@ -21,7 +21,7 @@ from mrcore.windowing.watermarks import PartitionClock
 TYPES = ("int", "int", "string", "float")
 IDS = st.tuples(
     st.none() | st.integers(-2, 2), st.none() | st.sampled_from(["", "a", "b" * 300]), st.sampled_from([0.0, -0.0, 1.5])
-)  # fmt: skip
+)
 ROWS = st.lists(st.tuples(st.integers(0, 90), IDS), max_size=60)
 
 

@@ -22,9 +22,7 @@ from mrcore.windowing.times import CLOSE_DELAY
 EPOCH = datetime.datetime(1970, 1, 1)
 TYPES = ("string", "int", "int", "int")  # key, value, time, watermark
 ROWS, NULLS = ("rows", "int", 0), ("nulls", "int", 1)
-PIECE = States([
-    ROWS, ("min", "int", 5), ("max", "int", 5), NULLS, ("first", "int", 1, 6, 0), ("last", "int", 1, 6, 0)
-])  # fmt: skip
+PIECE = States([ROWS, ("min", "int", 5), ("max", "int", 5), NULLS, ("first", "int", 1, 6, 0), ("last", "int", 1, 6, 0)])
 SESSION = States([ROWS, NULLS, ("first", "int", 1), ("last", "int", 1)])
 RESULTS = [
     ("key", 2, 0), ("key", 1, 0), ("key", 0, 0), ("rows", 0, 0), ("state", 2, 1), ("state", 3, 1),
@@ -95,7 +93,7 @@ def test_sessions_of_partitions(partitions, gap, grace, disorder):
     tasks = [
         [(one.key, numbers[one[1:3]], one.time, one.watermark) for one in sorted(events) if one.partition == str(at)]
         for at in range(len(partitions))
-    ]  # fmt: skip
+    ]
     assert sessions_of(pieces_of(tasks, gap, grace + CLOSE_DELAY), gap) == wanted(events, gap, grace, numbers)
 
 
@@ -127,9 +125,11 @@ def test_rows_whose_session_is_not_decided_need_memory():
 def test_what_cannot_be():
     buffer = SortBuffer(1 << 20, kind="values")
     for make in (
-        lambda: Pieces(("int", "string"), (0, 1), (), 1), lambda: Pieces(("int", "int"), (0, 1), (), 0),
-        lambda: SessionWriter(1, SESSION, 1, 1 << 20), lambda: SessionWriter(1, PIECE, 0, 1 << 20),
-    ):  # fmt: skip
+        lambda: Pieces(("int", "string"), (0, 1), (), 1),
+        lambda: Pieces(("int", "int"), (0, 1), (), 0),
+        lambda: SessionWriter(1, SESSION, 1, 1 << 20),
+        lambda: SessionWriter(1, PIECE, 0, 1 << 20),
+    ):
         with pytest.raises(ValueError):
             make()
     with pytest.raises(ValueError, match="columns of"):

@@ -1,4 +1,5 @@
 """Running totals against a dict."""
+
 import random
 
 import pytest
@@ -12,7 +13,7 @@ from mrcore.kernels.shuffle.merge import Merge
 from mrcore.kernels.streaming.totals import Totals, first_key, leave_out, match, seek
 
 KEYS = [b"", b"\0", b"a", b"a" * 7, b"a" * 8, b"a" * 16, b"b" * 300, b"c" * 70_000]
-changes = st.dictionaries(st.sampled_from(KEYS) | st.binary(max_size=3), st.integers(-2**40, 2**40), max_size=200)
+changes = st.dictionaries(st.sampled_from(KEYS) | st.binary(max_size=3), st.integers(-(2**40), 2**40), max_size=200)
 
 
 def add(totals, block):
@@ -44,7 +45,10 @@ def test_new_totals_come_in_the_order_of_changes(lines, epochs):
 def test_small_sums_are_kept_and_not_given():
     totals = Totals(1 << 20, lines=True, least=3)
     assert [add(totals, reference.encode_records([(b"a", 1), (b"b", 3)])) for _ in range(3)] == [
-        b"b\t3\n", b"b\t6\n", b"a\t3\nb\t9\n"]  # fmt: skip
+        b"b\t3\n",
+        b"b\t6\n",
+        b"a\t3\nb\t9\n",
+    ]
 
 
 def test_what_does_not_fit_is_left():
@@ -52,9 +56,9 @@ def test_what_does_not_fit_is_left():
     pairs = sorted({draw.randbytes(draw.randrange(30)): 1 for _ in range(20_000)}.items())
     block = reference.encode_records(pairs)
     found = reference.decode_records(b"".join(map(bytes, totals.add(block))))
-    assert found == reference.totals(held, pairs[:len(found)])
+    assert found == reference.totals(held, pairs[: len(found)])
     assert 2000 < len(found) == len(totals) < len(pairs)
-    assert reference.decode_records(block[totals.added:]) == pairs[len(found):]
+    assert reference.decode_records(block[totals.added :]) == pairs[len(found) :]
     assert not totals.put(block)
     assert len(reference.decode_records(totals.missing(block))) == len(pairs) - len(totals)
     totals.clear()
@@ -69,7 +73,8 @@ def test_written_totals_come_back():
     assert totals.changed == 0
     assert reference.decode_records(totals.missing(reference.encode_records([(b"a", 1), (b"x", 1)]))) == [(b"x", 1)]
     assert add(totals, reference.encode_records([(b"a", 1), (b"b", 1), (b"c", 1)])) == reference.encode_records(
-        [(b"a", 6), (b"b", 3), (b"c", -1)])
+        [(b"a", 6), (b"b", 3), (b"c", -1)]
+    )
 
 
 def of_rows(rows, largest):
@@ -104,7 +109,7 @@ def test_records_are_found_in_sorted_blocks():
     assert reference.decode_records(rest) == [pair for pair in here if pair not in there]
     assert match(b"", other, "sum") == match(block, b"", "sum") == leave_out(b"", b"", "sum") == b""
     for key, _ in there:
-        rest = reference.decode_records(block[seek(block, 0, key, "sum"):])
+        rest = reference.decode_records(block[seek(block, 0, key, "sum") :])
         assert rest == [pair for pair in here if pair[0] >= key]
     assert first_key(block) == here[0][0]
 
@@ -112,8 +117,13 @@ def test_records_are_found_in_sorted_blocks():
 def test_bad_records_and_sums_have_an_error():
     totals = Totals(1 << 20)
     block = reference.encode_records([(b"word", 1)])
-    for call in (totals.put, totals.missing, lambda block: list(totals.add(block)), lambda one: match(one, one, "sum"),
-                 lambda one: leave_out(one, b"", "states")):
+    for call in (
+        totals.put,
+        totals.missing,
+        lambda block: list(totals.add(block)),
+        lambda one: match(one, one, "sum"),
+        lambda one: leave_out(one, b"", "states"),
+    ):
         with pytest.raises(CorruptionError):
             call(block[:-1])
     add(totals, reference.encode_records([(b"a", 2**63 - 1)]))

@@ -53,9 +53,14 @@ def windows(rows, layout, grace):
 
 
 @given(
-    TIMES, st.none() | st.integers(0, 20), st.none() | st.integers(0, 20), st.integers(1, 12), st.integers(1, 12),
-    st.integers(0, 12), st.integers(0, 20),
-)  # fmt: skip
+    TIMES,
+    st.none() | st.integers(0, 20),
+    st.none() | st.integers(0, 20),
+    st.integers(1, 12),
+    st.integers(1, 12),
+    st.integers(0, 12),
+    st.integers(0, 20),
+)
 def test_rows_in_their_windows(times, disorder, future, size, every, offset, grace):
     size = max(size, every)
     clock = Clock(TYPES, 0, 1, 1, -1 if disorder is None else disorder, -1 if future is None else future)
@@ -95,9 +100,11 @@ def test_windows_that_were_closed_before_their_row(times, size, every, disorder,
         for batch in made.run(columns):
             found += zip(batch.values(0), count_of(batch, 3), strict=True)
     wanted = [
-        (row[0], end) for row in rows for _, _, _, end in windows([row], Lattice(size, every), grace)[0]
+        (row[0], end)
+        for row in rows
+        for _, _, _, end in windows([row], Lattice(size, every), grace)[0]
         if end - 1 <= row[3]
-    ]  # fmt: skip
+    ]
     assert found == wanted
     assert made.due == min([end - 1 for _, end in wanted], default=TIME_MAX)
 
@@ -151,12 +158,17 @@ def test_a_row_in_more_windows_than_a_batch_has_rows():
     assert found == [(BATCH, "a"), (BATCH, "a"), (20, "b")]
 
 
-@pytest.mark.parametrize(("kind", "unit", "values", "times"), [
-    ("int", (1000, 1), [1, -1], [1000, -1000]), ("int", (1, 1000), [1999, -1, 2000], [1, -1, 2]),
-    ("float", (1_000_000, 1), [0.0000015, -1.25, 1e300], [2, -1_250_000]), ("int", (1_000_000, 1), [2**62], []),
-    ("date", (86_400_000_000, 1), ["1970-01-02"], [86_400_000_000]),
-    ("timestamp", (1, 1), ["1970-01-01T00:00:01"], [1_000_000]),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("kind", "unit", "values", "times"),
+    [
+        ("int", (1000, 1), [1, -1], [1000, -1000]),
+        ("int", (1, 1000), [1999, -1, 2000], [1, -1, 2]),
+        ("float", (1_000_000, 1), [0.0000015, -1.25, 1e300], [2, -1_250_000]),
+        ("int", (1_000_000, 1), [2**62], []),
+        ("date", (86_400_000_000, 1), ["1970-01-02"], [86_400_000_000]),
+        ("timestamp", (1, 1), ["1970-01-01T00:00:01"], [1_000_000]),
+    ],
+)
 def test_units(kind, unit, values, times):
     columns = next(json_batches([(value,) for value in values], (kind,)))
     assert Clock((kind,), 0, *unit).run(columns).values(1) == times
@@ -173,9 +185,12 @@ def test_a_clock_begins_anew_with_each_file():
 
 def test_what_cannot_be():
     for make in (
-        lambda: Clock(("string",), 0), lambda: Clock(("int",), 1), lambda: Clock(("int",), 0, 0),
-        lambda: Windows(("int", "string"), (0, 1), (), 1, 1), lambda: Windows(("int", "int"), (0, 1), (), 0, 1),
-    ):  # fmt: skip
+        lambda: Clock(("string",), 0),
+        lambda: Clock(("int",), 1),
+        lambda: Clock(("int",), 0, 0),
+        lambda: Windows(("int", "string"), (0, 1), (), 1, 1),
+        lambda: Windows(("int", "int"), (0, 1), (), 0, 1),
+    ):
         with pytest.raises(ValueError):
             make()
     with pytest.raises(ValueError, match="columns of"):

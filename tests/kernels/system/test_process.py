@@ -1,4 +1,5 @@
 """Counters that processes share: added to and raised in one step. Most system calls are tested where they are used."""
+
 import mmap
 import os
 import select
@@ -12,7 +13,7 @@ from each import each
 
 from mrcore.kernels.system.process import atomic_add, atomic_add_below, atomic_max, memfd_create, pidfd_open, signal_if
 
-INT64_MIN, INT64_MAX = -2**63, 2**63 - 1
+INT64_MIN, INT64_MAX = -(2**63), 2**63 - 1
 
 
 def counters(shared: mmap.mmap | bytearray, count: int) -> list[int]:

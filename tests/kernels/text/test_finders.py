@@ -25,10 +25,14 @@ def reference(sequences, text):
     for line in text.removesuffix(b"\n").split(b"\n"):
         padded = b"\n" + line + b"\n"
         lengths = [
-            [len(sets) - 2 for sets in sequences if start + len(sets) <= len(padded)
-             and all(members >> byte & 1 for members, byte in zip(sets, padded[start:], strict=False))]
+            [
+                len(sets) - 2
+                for sets in sequences
+                if start + len(sets) <= len(padded)
+                and all(members >> byte & 1 for members, byte in zip(sets, padded[start:], strict=False))
+            ]
             for start in range(len(line) + 1)
-        ]  # fmt: skip
+        ]
         count += any(lengths)
         start = 0
         while start < len(line):
@@ -105,18 +109,21 @@ def test_tables_for_one_or_more_a():
         found(DfaFinder(anywhere), b"a")
 
 
-@pytest.mark.parametrize("make", [
-    lambda: LiteralFinder(b""),
-    lambda: LiteralFinder(b"a\nb"),
-    lambda: SequenceFinder([]),
-    lambda: SequenceFinder([(ALL, ALL)] * 65),
-    lambda: SequenceFinder([(ALL, ALL, ALL)]),
-    lambda: SequenceFinder([(1,) * 131]),
-    lambda: TrieFinder(b"a\nb", ALL, ALL, False),
-    lambda: Dfa([LF, ALL], [0, 0], [[(0, False)] * 2]),
-    lambda: Dfa([LF, ALL & ~LF], [0, 0], [[(0, False), (1, False)]]),
-    lambda: Dfa([LF, ALL & ~LF], [1, 1], [[(0, False)] * 2, [(1, False)] * 2]),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "make",
+    [
+        lambda: LiteralFinder(b""),
+        lambda: LiteralFinder(b"a\nb"),
+        lambda: SequenceFinder([]),
+        lambda: SequenceFinder([(ALL, ALL)] * 65),
+        lambda: SequenceFinder([(ALL, ALL, ALL)]),
+        lambda: SequenceFinder([(1,) * 131]),
+        lambda: TrieFinder(b"a\nb", ALL, ALL, False),
+        lambda: Dfa([LF, ALL], [0, 0], [[(0, False)] * 2]),
+        lambda: Dfa([LF, ALL & ~LF], [0, 0], [[(0, False), (1, False)]]),
+        lambda: Dfa([LF, ALL & ~LF], [1, 1], [[(0, False)] * 2, [(1, False)] * 2]),
+    ],
+)
 def test_what_would_lead_outside_a_table_or_a_line_is_refused(make):
     with pytest.raises(ValueError):
         make()

@@ -60,11 +60,14 @@ def test_a_full_list_ends_the_text():
     assert search.find(None, text, 16, len(text), 2) == len(text)
 
 
-@pytest.mark.parametrize(("form", "expected"), [
-    (PLAIN, [b"a b", b"", b"\xe9_"]),
-    (TERMINATED, [b"a b\n", b"\n", b"\xe9_\n"]),
-    (WRAPPED, [b"a\n \nb", b"", b"\n\xe9\n_"]),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("form", "expected"),
+    [
+        (PLAIN, [b"a b", b"", b"\xe9_"]),
+        (TERMINATED, [b"a b\n", b"\n", b"\xe9_\n"]),
+        (WRAPPED, [b"a\n \nb", b"", b"\n\xe9\n_"]),
+    ],
+)
 def test_gathered_lines(form, expected):
     data, offsets = listed(b"a b\n\n\xe9_").gather(b"a b\n\n\xe9_", form)
     assert [bytes(data[start:stop]) for start, stop in itertools.pairwise(offsets)] == expected

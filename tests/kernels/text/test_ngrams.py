@@ -1,4 +1,5 @@
 """The n-gram kernel on every CPU path of this machine, against slices of lists of tokens."""
+
 import mmap
 import os
 from collections.abc import Iterator
@@ -19,8 +20,10 @@ LANE = 64  # MR_LANE
 BLOCK = 4096  # MR_TOKEN_BLOCK
 PAGE = mmap.PAGESIZE
 ROOM = 1 << 16
-MIXED = (b"to be, or not  to be\nthat\tis the QUESTION\n\n\nwhether 'tis\r\n nobler_in a" + b"g" * 70 + b" mind\n \n"
-         b"one\n\n\ntwo\n" + b"h" * 20 + b" end of\nit")
+MIXED = (
+    b"to be, or not  to be\nthat\tis the QUESTION\n\n\nwhether 'tis\r\n nobler_in a" + b"g" * 70 + b" mind\n \n"
+    b"one\n\n\ntwo\n" + b"h" * 20 + b" end of\nit"
+)
 RANGES = [(1, 1), (2, 2), (1, 3), (3, 5), (NGRAMS_MAX, NGRAMS_MAX), (1, NGRAMS_MAX)]
 
 each_tokenizer = each("tokenizer", TOKENIZERS)
@@ -35,8 +38,9 @@ def level(request: pytest.FixtureRequest) -> Iterator[str]:
         yield request.param
 
 
-def expand_window(expander: NgramExpander, data: bytes, start: int, stop: int, final: bool,
-                  room: int = ROOM) -> tuple[int, bytes]:
+def expand_window(
+    expander: NgramExpander, data: bytes, start: int, stop: int, final: bool, room: int = ROOM
+) -> tuple[int, bytes]:
     """Expands one window whole, with a larger output when a token's n-grams are larger than it."""
     found, out = b"", bytearray(room)
     while True:
@@ -74,22 +78,25 @@ def check(data: bytes, *rule: object, room: int = ROOM) -> None:
 # ---- what is an n-gram -------------------------------------------------------------------
 
 
-@each(("data", "rule", "grams"), [
-    (b"a b c", ("whitespace", 2, 2), [b"a b", b"b c"]),
-    (b"a  b\tc", ("whitespace", 2, 2), [b"a b", b"b c"]),
-    (b"a b\nc d", ("whitespace", 2, 2), [b"a b", b"c d"]),
-    (b"a b\nc d", ("whitespace", 2, 2, False, 0), [b"a b", b"b c", b"c d"]),
-    (b"a b\nc\n\nd", ("whitespace", 2, 2, False, 2), [b"a b", b"b c"]),
-    (b"a b c", ("whitespace", 1, 2), [b"a", b"a b", b"b", b"b c", b"c"]),
-    (b"a b c", ("whitespace", 2, 9), [b"a b", b"a b c", b"b c"]),
-    (b"a b c", ("whitespace", 4, 9), []),
-    (b"a-b\r\nc", ("ascii", 1, 2), [b"a", b"a b", b"b", b"c"]),
-    (b"A-B", ("ascii", 2, 2, True), [b"a b"]),
-    (b"a\nb c\n\nd\n", ("lines", 1, 2, False, 2), [b"a", b"a b c", b"b c", b"d"]),
-    (b"a\n\nb\n\n\nc", ("lines", 1, 2, False, 3), [b"a", b"a b", b"b", b"c"]),
-    (b"a\nb", ("lines", 1, 2), [b"a", b"b"]),
-    (b"\n\n\na", ("lines", 1, 1, False, 2), [b"a"]),
-])  # fmt: skip
+@each(
+    ("data", "rule", "grams"),
+    [
+        (b"a b c", ("whitespace", 2, 2), [b"a b", b"b c"]),
+        (b"a  b\tc", ("whitespace", 2, 2), [b"a b", b"b c"]),
+        (b"a b\nc d", ("whitespace", 2, 2), [b"a b", b"c d"]),
+        (b"a b\nc d", ("whitespace", 2, 2, False, 0), [b"a b", b"b c", b"c d"]),
+        (b"a b\nc\n\nd", ("whitespace", 2, 2, False, 2), [b"a b", b"b c"]),
+        (b"a b c", ("whitespace", 1, 2), [b"a", b"a b", b"b", b"b c", b"c"]),
+        (b"a b c", ("whitespace", 2, 9), [b"a b", b"a b c", b"b c"]),
+        (b"a b c", ("whitespace", 4, 9), []),
+        (b"a-b\r\nc", ("ascii", 1, 2), [b"a", b"a b", b"b", b"c"]),
+        (b"A-B", ("ascii", 2, 2, True), [b"a b"]),
+        (b"a\nb c\n\nd\n", ("lines", 1, 2, False, 2), [b"a", b"a b c", b"b c", b"d"]),
+        (b"a\n\nb\n\n\nc", ("lines", 1, 2, False, 3), [b"a", b"a b", b"b", b"c"]),
+        (b"a\nb", ("lines", 1, 2), [b"a", b"b"]),
+        (b"\n\n\na", ("lines", 1, 1, False, 2), [b"a"]),
+    ],
+)
 def test_what_is_an_ngram(level: str, data: bytes, rule: tuple, grams: list[bytes]) -> None:
     assert reference.ngrams(data, *rule) == grams
     check(data, *rule)
@@ -147,12 +154,35 @@ def test_as_many_tokens_as_blocks_can_hold_and_as_can_wait(level: str) -> None:
         check(head + b"z" * (BLOCK - len(head)) + b" x" * BLOCK, "whitespace", NGRAMS_MAX, NGRAMS_MAX)
 
 
-texts = st.lists(st.sampled_from(
-    [b"a", b"B", b"cd", b"_", b"-", b"\xc1", b" ", b" ", b" ", b"\n", b"\n\n", b"\r\n", b"e" * 15, b"F" * 16, b"g" * 70,
-     b" " * 60, b"\n" * 40, b"h" * 4090]), max_size=60).map(b"".join) | st.binary(max_size=200)
+texts = st.lists(
+    st.sampled_from(
+        [
+            b"a",
+            b"B",
+            b"cd",
+            b"_",
+            b"-",
+            b"\xc1",
+            b" ",
+            b" ",
+            b" ",
+            b"\n",
+            b"\n\n",
+            b"\r\n",
+            b"e" * 15,
+            b"F" * 16,
+            b"g" * 70,
+            b" " * 60,
+            b"\n" * 40,
+            b"h" * 4090,
+        ]
+    ),
+    max_size=60,
+).map(b"".join) | st.binary(max_size=200)
 ranges = st.sampled_from([(1, 1), (2, 2), (1, 2), (2, 4), (5, 7), (NGRAMS_MAX - 1, NGRAMS_MAX)])
 rules = st.tuples(st.sampled_from(TOKENIZERS), ranges, st.booleans(), st.integers(0, 3)).map(
-    lambda drawn: (drawn[0], *drawn[1], *drawn[2:]))
+    lambda drawn: (drawn[0], *drawn[1], *drawn[2:])
+)
 
 
 @given(data=texts, rule=rules)
@@ -168,12 +198,13 @@ def test_any_text_has_the_ngrams_of_the_reference(level: str, data: bytes, rule:
 @each_break
 @each(("n_min", "n_max"), [(1, 1), (2, 2), (1, 3), (4, 6)])
 def test_two_windows_cut_anywhere_are_one(
-        level: str, tokenizer: str, n_min: int, n_max: int, newlines_break: int) -> None:
+    level: str, tokenizer: str, n_min: int, n_max: int, newlines_break: int
+) -> None:
     rule = (tokenizer, n_min, n_max, False, newlines_break)
     expander = NgramExpander(*rule)
     for cut in range(len(MIXED) + 1):
         at, first = expand_window(expander, MIXED, 0, cut, False)
-        assert first == expected(MIXED, *rule)[:len(first)]
+        assert first == expected(MIXED, *rule)[: len(first)]
         reached, rest = expand_window(expander, MIXED, at, len(MIXED), True)
         assert (reached, first + rest) == (len(MIXED), expected(MIXED, *rule))
 
@@ -196,23 +227,27 @@ def test_windows_cut_anywhere_are_one(data: bytes, rule: tuple, cuts: list[int],
     assert (at, found) == (len(data), expected(data, *rule))
 
 
-@each(("data", "rule", "reached", "written"), [
-    (b"ab cd", ("whitespace", 1, 1), 3, b"ab\n"),  # more of the token may come
-    (b"ab cd ", ("whitespace", 1, 1), 6, b"ab\ncd\n"),
-    (b"ab cd ", ("whitespace", 1, 2), 3, b"ab\nab cd\n"),
-    (b"ab cd ", ("whitespace", 1, 3), 0, b""),
-    (b"ab cd ef", ("whitespace", 2, 2), 3, b"ab cd\n"),
-    (b"ab cd\n", ("whitespace", 2, 2), 6, b"ab cd\n"),  # the line ended
-    (b"ab cd\n", ("whitespace", 3, 3), 6, b""),
-    (b"ab cd\n", ("whitespace", 2, 2, False, 0), 3, b"ab cd\n"),
-    (b"ab cd\n", ("whitespace", 2, 2, False, 2), 3, b"ab cd\n"),
-    (b"ab cd\ne", ("whitespace", 3, 3), 6, b""),
-    (b"ab\n \n", ("whitespace", 2, 2, False, 2), 5, b""),
-    (b"ab\n\ncd", ("lines", 1, 2, False, 2), 4, b"ab\n"),
-    (b"  \n", ("whitespace", 2, 2), 3, b""),
-])  # fmt: skip
+@each(
+    ("data", "rule", "reached", "written"),
+    [
+        (b"ab cd", ("whitespace", 1, 1), 3, b"ab\n"),  # more of the token may come
+        (b"ab cd ", ("whitespace", 1, 1), 6, b"ab\ncd\n"),
+        (b"ab cd ", ("whitespace", 1, 2), 3, b"ab\nab cd\n"),
+        (b"ab cd ", ("whitespace", 1, 3), 0, b""),
+        (b"ab cd ef", ("whitespace", 2, 2), 3, b"ab cd\n"),
+        (b"ab cd\n", ("whitespace", 2, 2), 6, b"ab cd\n"),  # the line ended
+        (b"ab cd\n", ("whitespace", 3, 3), 6, b""),
+        (b"ab cd\n", ("whitespace", 2, 2, False, 0), 3, b"ab cd\n"),
+        (b"ab cd\n", ("whitespace", 2, 2, False, 2), 3, b"ab cd\n"),
+        (b"ab cd\ne", ("whitespace", 3, 3), 6, b""),
+        (b"ab\n \n", ("whitespace", 2, 2, False, 2), 5, b""),
+        (b"ab\n\ncd", ("lines", 1, 2, False, 2), 4, b"ab\n"),
+        (b"  \n", ("whitespace", 2, 2), 3, b""),
+    ],
+)
 def test_a_token_waits_until_no_text_can_add_to_its_ngrams(
-        level: str, data: bytes, rule: tuple, reached: int, written: bytes) -> None:
+    level: str, data: bytes, rule: tuple, reached: int, written: bytes
+) -> None:
     assert expand_window(NgramExpander(*rule), data, 0, len(data), False) == (reached, written)
 
 
@@ -251,10 +286,11 @@ def test_no_ngrams_need_no_room() -> None:
 @each_tokenizer
 @pytest.mark.parametrize("lower", [False, True], ids=["cased", "lower"])
 def test_text_that_ends_with_its_page_is_not_read_beyond(
-        level: str, tokenizer: str, lower: bool, tmp_path: Path) -> None:
+    level: str, tokenizer: str, lower: bool, tmp_path: Path
+) -> None:
     """The guard against truncation ends where the window does: a read past that would end the process."""
     path = tmp_path / "page"
-    path.write_bytes((b"Mapped text,\nto its\n\nEnd_and_no_further.\n" * PAGE)[:2 * PAGE])
+    path.write_bytes((b"Mapped text,\nto its\n\nEnd_and_no_further.\n" * PAGE)[: 2 * PAGE])
     expander = NgramExpander(tokenizer, 1, 2, lower)
     with path.open("r+b") as file, mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as pages:
         os.ftruncate(file.fileno(), PAGE)

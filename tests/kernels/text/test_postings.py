@@ -1,4 +1,5 @@
 """Posting lists: packing, decoding and their text against the references, and bytes that are no posting lists."""
+
 import random
 import re
 from collections.abc import Iterable, Iterator
@@ -97,25 +98,28 @@ def test_padded_numbers_are_read_and_packed_to_their_shortest_form() -> None:
     assert pack(padded) == encode([(5, 1), (6, 2)])
 
 
-@each(("value", "what"), [
-    (b"", "cut off"),
-    (b"\x00", "without"),
-    (b"\x00\x01\x01\x01", "without"),
-    (b"\x01\x05\x01\x00", "without"),
-    (b"\x01\x05\x00", "count"),
-    (b"\x01\x05" + reference.encode_varint(2**63), "count"),
-    (b"\x01\x05" + reference.encode_varint(2**64), "too large"),
-    (b"\x01\x05" + b"\x80" * 10 + b"\x00", "too large"),
-    (b"\x02\x05\x01\x00\x01", "ascend"),
-    (b"\x01\x05\x01\x01\x04\x01", "ascend"),
-    (b"\x01" + reference.encode_varint(2**32) + b"\x01", "document id"),
-    (b"\x01" + reference.encode_varint(2**64 - 1) + b"\x01", "document id"),
-    (b"\x02" + reference.encode_varint(ID_MAX) + b"\x01\x01\x01", "document id"),
-    (b"\x02\x01\x01" + reference.encode_varint(2**64 - 1) + b"\x01", "document id"),
-    (b"\x02\x01\x01", "cut off"),
-    (reference.encode_varint(2**64 - 1) + b"\x01\x01\x01\x01", "cut off"),
-    (b"\xff" * 11, "too large"),
-])
+@each(
+    ("value", "what"),
+    [
+        (b"", "cut off"),
+        (b"\x00", "without"),
+        (b"\x00\x01\x01\x01", "without"),
+        (b"\x01\x05\x01\x00", "without"),
+        (b"\x01\x05\x00", "count"),
+        (b"\x01\x05" + reference.encode_varint(2**63), "count"),
+        (b"\x01\x05" + reference.encode_varint(2**64), "too large"),
+        (b"\x01\x05" + b"\x80" * 10 + b"\x00", "too large"),
+        (b"\x02\x05\x01\x00\x01", "ascend"),
+        (b"\x01\x05\x01\x01\x04\x01", "ascend"),
+        (b"\x01" + reference.encode_varint(2**32) + b"\x01", "document id"),
+        (b"\x01" + reference.encode_varint(2**64 - 1) + b"\x01", "document id"),
+        (b"\x02" + reference.encode_varint(ID_MAX) + b"\x01\x01\x01", "document id"),
+        (b"\x02\x01\x01" + reference.encode_varint(2**64 - 1) + b"\x01", "document id"),
+        (b"\x02\x01\x01", "cut off"),
+        (reference.encode_varint(2**64 - 1) + b"\x01\x01\x01\x01", "cut off"),
+        (b"\xff" * 11, "too large"),
+    ],
+)
 def test_values_that_do_not_parse_are_corrupt_and_say_why(value: bytes, what: str) -> None:
     with pytest.raises(ValueError):
         reference.decode_postings(value)
@@ -132,11 +136,22 @@ def test_decode_says_at_which_byte_the_bad_posting_begins() -> None:
         decode(good + b"\x01\x05")
 
 
-@each(("pairs", "error"), [
-    ([], ValueError), ([(1, 0)], ValueError), ([(1, -1)], ValueError), ([(2, 1), (2, 1)], ValueError),
-    ([(0, 1), (0, 1)], ValueError), ([(2, 1), (1, 1)], ValueError), ([(-1, 1)], OverflowError),
-    ([(2**32, 1)], OverflowError), ([(1, 2**63)], OverflowError), ([(1.5, 1)], TypeError), ([(1,)], ValueError),
-])
+@each(
+    ("pairs", "error"),
+    [
+        ([], ValueError),
+        ([(1, 0)], ValueError),
+        ([(1, -1)], ValueError),
+        ([(2, 1), (2, 1)], ValueError),
+        ([(0, 1), (0, 1)], ValueError),
+        ([(2, 1), (1, 1)], ValueError),
+        ([(-1, 1)], OverflowError),
+        ([(2**32, 1)], OverflowError),
+        ([(1, 2**63)], OverflowError),
+        ([(1.5, 1)], TypeError),
+        ([(1,)], ValueError),
+    ],
+)
 def test_encode_refuses_what_would_not_decode(pairs: list[Posting], error: type) -> None:
     with pytest.raises(error):
         encode(pairs)
@@ -162,10 +177,14 @@ def test_paths_and_words_around_the_stores_that_copy_them(length: int) -> None:
     check_text(lines, paths, rooms)
 
 
-@given(st.lists(st.tuples(st.binary(max_size=70), lists, st.lists(st.integers(0, 20))), max_size=5),
-       st.lists(st.binary(max_size=80), min_size=1, max_size=12), st.integers(1, 300))
-def test_any_records_equal_the_reference(drawn: list[tuple[bytes, list[Posting], list[int]]], paths: list[bytes],
-                                         room: int) -> None:
+@given(
+    st.lists(st.tuples(st.binary(max_size=70), lists, st.lists(st.integers(0, 20))), max_size=5),
+    st.lists(st.binary(max_size=80), min_size=1, max_size=12),
+    st.integers(1, 300),
+)
+def test_any_records_equal_the_reference(
+    drawn: list[tuple[bytes, list[Posting], list[int]]], paths: list[bytes], room: int
+) -> None:
     records = []
     for word, pairs, cuts in drawn:
         few = sorted({document % len(paths): count for document, count in pairs}.items())
@@ -275,9 +294,9 @@ def test_any_byte_changed_cut_or_added_is_refused_or_read_as_the_reference_reads
     paths = [b"path %d" % i for i in range(300)]
     for at in range(len(value)):
         check_value(value[:at], paths)
-        check_value(value[:at] + value[at + 1:], paths)
+        check_value(value[:at] + value[at + 1 :], paths)
         for byte in (0, 1, 2, 5, 0x7F, 0x80, 0x81, 0xFF):
-            check_value(value[:at] + bytes([byte]) + value[at + 1:], paths)
+            check_value(value[:at] + bytes([byte]) + value[at + 1 :], paths)
             check_value(value[:at] + bytes([byte]) + value[at:], paths)
 
 

@@ -8,8 +8,22 @@ import pytest
 from mrcore.kernels.text.stop_words import StopExpander
 
 PATTERNS = {"whitespace": rb"\S+", "ascii": rb"\w+"}
-WORDS = [b"a", b"A", b"the", b"The", b"a\0", b"eight888", b"eight8889", b"eight888x", b"x" * 16, b"x" * 17, b"\xc3\x89",
-         b"y" * 5000, b"y" * 4999 + b"z", b"a-b"]  # fmt: skip
+WORDS = [
+    b"a",
+    b"A",
+    b"the",
+    b"The",
+    b"a\0",
+    b"eight888",
+    b"eight8889",
+    b"eight888x",
+    b"x" * 16,
+    b"x" * 17,
+    b"\xc3\x89",
+    b"y" * 5000,
+    b"y" * 4999 + b"z",
+    b"a-b",
+]
 
 
 def expanded(expander, text, window, room):

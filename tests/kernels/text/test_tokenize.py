@@ -2,6 +2,7 @@
 
 The texts that part tokens with a blank say little of lines, so these have tests of their own too.
 """
+
 import itertools
 import mmap
 import os
@@ -20,8 +21,10 @@ from mrcore.kernels.text import tokenize
 LANE = 64  # MR_LANE: bytes that a kernel looks at together
 BLOCK = 4096  # MR_TOKEN_BLOCK: bytes of one call
 PAGE = mmap.PAGESIZE
-BORDER_SIZES = sorted({0, 1, 2, 7, 8, 9, 3 * BLOCK + 17} | {
-    unit * times + off for unit in (LANE, BLOCK) for times in (1, 2, 3) for off in (-1, 0, 1)})
+BORDER_SIZES = sorted(
+    {0, 1, 2, 7, 8, 9, 3 * BLOCK + 17}
+    | {unit * times + off for unit in (LANE, BLOCK) for times in (1, 2, 3) for off in (-1, 0, 1)}
+)
 SEPARATORS = b"\t\n\v\f\r "
 
 each_tokenizer = each("tokenizer", tokenize.TOKENIZERS)
@@ -80,8 +83,16 @@ def test_lanes_with_any_number_of_empty_lines(level: str, empty: int) -> None:
 
 
 def test_what_is_a_line(level: str) -> None:
-    for data, lines in ((b"", []), (b"\n", [b""]), (b"a", [b"a"]), (b"a\n", [b"a"]), (b"a\n\nb", [b"a", b"", b"b"]),
-                        (b"\na", [b"", b"a"]), (b"a\n\n", [b"a", b""]), (b" a\r\nb\0\n", [b" a\r", b"b\0"])):
+    for data, lines in (
+        (b"", []),
+        (b"\n", [b""]),
+        (b"a", [b"a"]),
+        (b"a\n", [b"a"]),
+        (b"a\n\nb", [b"a", b"", b"b"]),
+        (b"\na", [b"", b"a"]),
+        (b"a\n\n", [b"a", b""]),
+        (b" a\r\nb\0\n", [b" a\r", b"b\0"]),
+    ):
         assert [data[start:stop] for start, stop in tokenize.spans(data, "lines")] == lines
         assert reference.tokenize(data, "lines") == lines
         assert tokenize.count(data, "lines") == len(lines)
@@ -131,10 +142,34 @@ def test_count_beyond_one_step_without_the_gil(level: str) -> None:
 
 
 @each_tokenizer
-@given(data=st.binary(max_size=3 * LANE) | st.lists(
-    st.sampled_from([b"a", b"Z", b"_", b"9", b" ", b"\n", b"-", b"\x00", b"\x85", b"\xa0", b"\xff",
-                     b"\n\n", b"\n" * 40, b"w" * 61, b" " * 63, b"v" * 64, b"\t" * 129, b"u" * 4093]),
-    max_size=40).map(b"".join))
+@given(
+    data=st.binary(max_size=3 * LANE)
+    | st.lists(
+        st.sampled_from(
+            [
+                b"a",
+                b"Z",
+                b"_",
+                b"9",
+                b" ",
+                b"\n",
+                b"-",
+                b"\x00",
+                b"\x85",
+                b"\xa0",
+                b"\xff",
+                b"\n\n",
+                b"\n" * 40,
+                b"w" * 61,
+                b" " * 63,
+                b"v" * 64,
+                b"\t" * 129,
+                b"u" * 4093,
+            ]
+        ),
+        max_size=40,
+    ).map(b"".join)
+)
 def test_random_bytes_agree_with_the_reference(level: str, tokenizer: str, data: bytes) -> None:
     check(data, tokenizer)
 
@@ -142,7 +177,7 @@ def test_random_bytes_agree_with_the_reference(level: str, tokenizer: str, data:
 @each_tokenizer
 def test_buffer_that_ends_with_its_page_is_not_read_beyond(level: str, tokenizer: str, tmp_path: Path) -> None:
     path = tmp_path / "page"
-    path.write_bytes((b"mapped text,\nto its end.\n\n" * PAGE)[:2 * PAGE])
+    path.write_bytes((b"mapped text,\nto its end.\n\n" * PAGE)[: 2 * PAGE])
     with path.open("r+b") as file, mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as pages:
         os.ftruncate(file.fileno(), PAGE)  # from here on, reading the second page kills the process
         for start in [*range(0, PAGE, 97), *range(PAGE - 2 * LANE, PAGE + 1)]:
@@ -164,11 +199,14 @@ def test_tokenizers_of_words_leave_lines_out() -> None:
     assert (*tokenize.WORD_TOKENIZERS, "lines") == tokenize.TOKENIZERS
 
 
-@each("call", [
-    lambda name: tokenize.spans(b"a", name),
-    lambda name: tokenize.count(b"a", name),
-    lambda name: tokenize.is_token(name, 65),
-])
+@each(
+    "call",
+    [
+        lambda name: tokenize.spans(b"a", name),
+        lambda name: tokenize.count(b"a", name),
+        lambda name: tokenize.is_token(name, 65),
+    ],
+)
 def test_unknown_tokenizer_is_refused_and_the_known_ones_are_named(call: Callable[[str], object]) -> None:
     with pytest.raises(ValueError, match="'words' is unknown; the known ones are whitespace, ascii, lines"):
         call("words")

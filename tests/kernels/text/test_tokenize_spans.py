@@ -1,4 +1,5 @@
 """Spans of tokens: as many as there is room for, from any window, and on from where the last call ended."""
+
 import re
 
 import numpy as np

@@ -1,4 +1,5 @@
 """The Unicode tokenizer against str, unicodedata and the digests of Unicode 16.0 itself."""
+
 import hashlib
 import itertools
 import mmap
@@ -28,29 +29,71 @@ TOKENS_OF_16 = (145_440, "b03b54b0c8645fb85548f5743aabcc71c396844d6b8eac3121a238
 FOLDINGS_OF_16 = (1_484, "20fd784df02393a52db45578334f996a0746cde8710960447bbfa73077c2f9eb")
 
 NEW_IN_16 = {  # code point -> its folding, for those in tokens
-    0x10D40: 0x10D40, 0x10D4E: 0x10D4E, 0x10D69: 0x10D69,  # Garay digit, modifier letter, mark
+    0x10D40: 0x10D40,
+    0x10D4E: 0x10D4E,
+    0x10D69: 0x10D69,  # Garay digit, modifier letter, mark
     **{point: point + 0x20 for point in range(0x10D50, 0x10D66)},  # Garay capitals
-    0x105C0: 0x105C0, 0x11380: 0x11380, 0x113E1: 0x113E1,  # Todhri, Tulu-Tigalari
-    0x11BC0: 0x11BC0, 0x11BF0: 0x11BF0, 0x16100: 0x16100, 0x16D40: 0x16D40, 0x1E5D0: 0x1E5D0,
-    0x13460: 0x13460, 0x1CCF0: 0x1CCF0, 0x10EC2: 0x10EC2,
-    0x1C89: 0x1C8A, 0xA7CB: 0x264, 0xA7CC: 0xA7CD, 0xA7DA: 0xA7DB, 0xA7DC: 0x19B,
-}  # fmt: skip
+    0x105C0: 0x105C0,
+    0x11380: 0x11380,
+    0x113E1: 0x113E1,  # Todhri, Tulu-Tigalari
+    0x11BC0: 0x11BC0,
+    0x11BF0: 0x11BF0,
+    0x16100: 0x16100,
+    0x16D40: 0x16D40,
+    0x1E5D0: 0x1E5D0,
+    0x13460: 0x13460,
+    0x1CCF0: 0x1CCF0,
+    0x10EC2: 0x10EC2,
+    0x1C89: 0x1C8A,
+    0xA7CB: 0x264,
+    0xA7CC: 0xA7CD,
+    0xA7DA: 0xA7DB,
+    0xA7DC: 0x19B,
+}
 OUTSIDE_IN_16 = (0x10D6E, 0x113D4, 0x11BE1, 0x1E5FF, 0x1CC00, 0x10D66, 0x1C8B)  # punctuation, symbols, unassigned
 
-EDGES = bytes([0x00, 0x0A, 0x20, 0x41, 0x7F, 0x80, 0x8F, 0x90, 0x9F, 0xA0, 0xBF, 0xC0, 0xC2, 0xDF, 0xE0, 0xED, 0xF0,
-               0xF4, 0xFF])
-PIECES = [b"a", b"Z", b"0", b" ", b"\n", b"\n\n", b"-", b"\0", "é".encode(), "\u0301".encode(), "\u023a".encode(),
-          "Ж".encode(), "\u212a".encode(), "中".encode(), "\U00010400".encode(), "🙂".encode(), "\u2028".encode(),
-          b"\x80", b"\xc3", b"\xe4\xb8", b"\xf0\x90\x90", b"\xed\xa0\x80", b"\xff", b"w" * 8, b"Wxyz" * 4, b" " * 9]
+EDGES = bytes(
+    [0x00, 0x0A, 0x20, 0x41, 0x7F, 0x80, 0x8F, 0x90, 0x9F, 0xA0, 0xBF, 0xC0, 0xC2, 0xDF, 0xE0, 0xED, 0xF0, 0xF4, 0xFF]
+)
+PIECES = [
+    b"a",
+    b"Z",
+    b"0",
+    b" ",
+    b"\n",
+    b"\n\n",
+    b"-",
+    b"\0",
+    "é".encode(),
+    "\u0301".encode(),
+    "\u023a".encode(),
+    "Ж".encode(),
+    "\u212a".encode(),
+    "中".encode(),
+    "\U00010400".encode(),
+    "🙂".encode(),
+    "\u2028".encode(),
+    b"\x80",
+    b"\xc3",
+    b"\xe4\xb8",
+    b"\xf0\x90\x90",
+    b"\xed\xa0\x80",
+    b"\xff",
+    b"w" * 8,
+    b"Wxyz" * 4,
+    b" " * 9,
+]
 texts = st.lists(
     st.sampled_from(PIECES)
     | st.text(st.characters(codec="utf-8", max_codepoint=0x7FF, exclude_categories=["Cn"]), max_size=9).map(str.encode)
     | st.binary(max_size=6),
-    max_size=30).map(b"".join)  # fmt: skip
+    max_size=30,
+).map(b"".join)
 
 
-def expanded(data: bytes, fold: bool = False, mark_lines: bool = False, cuts: tuple[int, ...] = (),
-             room: int = 1 << 16) -> bytes:
+def expanded(
+    data: bytes, fold: bool = False, mark_lines: bool = False, cuts: tuple[int, ...] = (), room: int = 1 << 16
+) -> bytes:
     """What a caller gets that is given the text up to each of ``cuts``, then whole, and empties ``room`` bytes."""
     expander, got, at = UnicodeExpander(fold, mark_lines), bytearray(), 0
     for stop in (*cuts, len(data)):
@@ -147,7 +190,16 @@ def test_folding_changes_length_both_ways() -> None:
 def test_tokens_keep_their_marks_and_numbers() -> None:
     text = "don't e\u0301t\u00e9_2½ नमस्ते ๑๒ x\u200dy"
     assert expanded(text.encode()).decode().split("\n") == [
-        "don", "t", "e\u0301t\u00e9", "2½", "नमस्ते", "๑๒", "x", "y", ""]
+        "don",
+        "t",
+        "e\u0301t\u00e9",
+        "2½",
+        "नमस्ते",
+        "๑๒",
+        "x",
+        "y",
+        "",
+    ]
 
 
 def test_lines_are_marked_after_their_tokens() -> None:
@@ -189,17 +241,23 @@ def test_a_sequence_that_may_go_on_waits_for_the_rest_and_no_other() -> None:
     sequences = [chr(point).encode() for point in range(0x80, 0x110000, 64) if not 0xD800 <= point < 0xE000]
     beginnings = {sequence[:size] for sequence in sequences for size in range(1, len(sequence))}
     expander, out = UnicodeExpander(), bytearray(32)
-    endings = [*itertools.product(range(256)), *itertools.product(range(256), repeat=2),
-               *itertools.product(range(0xE0, 256), EDGES, EDGES), *itertools.product(range(0xEF, 256), *[EDGES] * 3)]
+    endings = [
+        *itertools.product(range(256)),
+        *itertools.product(range(256), repeat=2),
+        *itertools.product(range(0xE0, 256), EDGES, EDGES),
+        *itertools.product(range(0xEF, 256), *[EDGES] * 3),
+    ]
     for data in map(bytes, endings):
         cut = next((size for size in (3, 2, 1) if size <= len(data) and data[-size:] in beginnings), 0)
-        chars = data[:len(data) - cut].decode(errors="replace")
+        chars = data[: len(data) - cut].decode(errors="replace")
         token = "".join(itertools.takewhile(lambda char: unicode.is_token(ord(char)), reversed(chars)))
         assert expander.expand(data, 0, len(data), False, out)[0] == len(data) - cut - len(token.encode()), data
 
 
-TALE = ("Ünïcode, e\u0301 \u023a\u023eX\n\n中文。字 🙂 \U00010400z ".encode()
-        + b"A\xe4\xb8B\xf0\x9f\x99 \xed\xa0\x80C\xff\xffd plain ascii text of_words 12345678 end")  # fmt: skip
+TALE = (
+    "Ünïcode, e\u0301 \u023a\u023eX\n\n中文。字 🙂 \U00010400z ".encode()
+    + b"A\xe4\xb8B\xf0\x9f\x99 \xed\xa0\x80C\xff\xffd plain ascii text of_words 12345678 end"
+)
 
 
 @each("mark_lines", BOTH)
@@ -251,7 +309,7 @@ def test_a_mark_that_does_not_fit_wants_one_byte() -> None:
 
 
 def test_a_buffer_that_ends_with_its_page_is_not_read_beyond() -> None:
-    with memory_file((TALE * PAGE)[:2 * PAGE]) as pages:
+    with memory_file((TALE * PAGE)[: 2 * PAGE]) as pages:
         text = pages[:PAGE]
         os.ftruncate(pages.fd, PAGE)  # from here on, reading the second page raises
         for start in [*range(0, PAGE, 97), *range(PAGE - 20, PAGE)]:
@@ -262,7 +320,7 @@ def test_a_buffer_that_ends_with_its_page_is_not_read_beyond() -> None:
 
 def test_a_truncated_file_is_an_error_again_and_again_and_for_the_table_too() -> None:
     expander, table, out = UnicodeExpander(), CountTable(), bytearray(8 * PAGE)
-    with memory_file((b"some words " * PAGE)[:4 * PAGE]) as pages:
+    with memory_file((b"some words " * PAGE)[: 4 * PAGE]) as pages:
         os.ftruncate(pages.fd, PAGE)
         for _ in range(3):
             with pytest.raises(TruncatedError):

@@ -14,9 +14,12 @@ from mrcore.kernels.values.arrow import LAYOUTS, ArrowReader
 from mrcore.kernels.values.columns import BATCH, Columns
 
 VALUES = {
-    "int": st.integers(-(1 << 63), (1 << 63) - 1), "float": st.floats(allow_nan=False), "bool": st.booleans(),
-    "string": st.text(max_size=9), "binary": st.binary(max_size=9),
-}  # fmt: skip
+    "int": st.integers(-(1 << 63), (1 << 63) - 1),
+    "float": st.floats(allow_nan=False),
+    "bool": st.booleans(),
+    "string": st.text(max_size=9),
+    "binary": st.binary(max_size=9),
+}
 DTYPES = {"int": np.int64, "float": np.float64}
 STRINGS = {"string": st.text(max_size=14), "binary": st.binary(max_size=14)}
 
@@ -53,8 +56,9 @@ def buffers_of(kind: str, values: list[Any], offset: int) -> tuple[tuple[int, in
 @given(
     st.sampled_from(sorted(VALUES)).flatmap(
         lambda kind: st.tuples(st.just(kind), st.lists(st.none() | VALUES[kind], max_size=30))
-    ), st.integers(0, 20),
-)  # fmt: skip
+    ),
+    st.integers(0, 20),
+)
 def test_what_is_in_the_buffers_comes_out(column, offset):
     kind, values = column
     columns = Columns((kind,))

@@ -24,10 +24,14 @@ def random_rows(count, first_null=0):
     rows = []
     for number in range(count):
         row = [
-            rng.randint(-(1 << 63), (1 << 63) - 1), rng.random(), rng.random() < 0.5, "é" * rng.randint(0, 20),
-            datetime.date.fromordinal(rng.randint(1, 3_000_000)), datetime.datetime(1960 + number % 40, 1, 2, 3),
+            rng.randint(-(1 << 63), (1 << 63) - 1),
+            rng.random(),
+            rng.random() < 0.5,
+            "é" * rng.randint(0, 20),
+            datetime.date.fromordinal(rng.randint(1, 3_000_000)),
+            datetime.datetime(1960 + number % 40, 1, 2, 3),
             decimal.Decimal(rng.randint(-999, 999)).scaleb(-2),
-        ]  # fmt: skip
+        ]
         rows.append(tuple([None if number >= first_null and rng.random() < 0.1 else value for value in row]))
     return rows
 
@@ -55,9 +59,10 @@ def test_the_rows_come_out(count, first_null):
     assert [tuple(row.values()) for row in batch.to_pylist()] == rows
 
 
-@each(("rows_max", "bytes_max", "sizes"), [
-    (1500, UNLIMITED, [1500, 1500, 500]), (UNLIMITED, 1, [1024, 1024, 1024, 428]), (3000, 100_000, [2048, 952, 500]),
-])  # fmt: skip
+@each(
+    ("rows_max", "bytes_max", "sizes"),
+    [(1500, UNLIMITED, [1500, 1500, 500]), (UNLIMITED, 1, [1024, 1024, 1024, 428]), (3000, 100_000, [2048, 952, 500])],
+)
 def test_bytes_and_ends_do_not_depend_on_the_batches_of_the_rows(rows_max, bytes_max, sizes):
     rows = random_rows(3500)
     whole = record_batches([rows], TYPES, rows_max, bytes_max)

@@ -44,10 +44,15 @@ def draw_type(rng, depth):
     if not depth:
         return rng.choice(list(LEAVES))
     inner = [draw_type(rng, rng.randrange(depth)) for _ in range(rng.randint(1, 3))]
-    return rng.choice([
-        pa.list_(inner[0]), pa.large_list(inner[0]), pa.list_(inner[0], 2), pa.map_(pa.int8(), inner[0]),
-        pa.struct([(f"f{number}", kind) for number, kind in enumerate(inner)]),
-    ])  # fmt: skip
+    return rng.choice(
+        [
+            pa.list_(inner[0]),
+            pa.large_list(inner[0]),
+            pa.list_(inner[0], 2),
+            pa.map_(pa.int8(), inner[0]),
+            pa.struct([(f"f{number}", kind) for number, kind in enumerate(inner)]),
+        ]
+    )
 
 
 def draw_value(rng, kind):

@@ -108,10 +108,14 @@ def test_columns_of_numbers_are_written_as_single_ones_are(room, digits):
     rng, low = random.Random(digits), -(10**digits) * (digits > 8)
     odd = [0.0, -0.0, 1e-4, 9.9e-5, 1e7, 9999999.99999999, 0.1 + 0.2, math.inf, None]
     rows = [
-        (rng.randrange(low, 10**digits), round(rng.uniform(-1, 1) * 10 ** rng.randrange(9), rng.randrange(10)),
-         "x" * rng.randrange(40) + rng.choice(["", "", ",", '"']) * (at > 300), b"y")
+        (
+            rng.randrange(low, 10**digits),
+            round(rng.uniform(-1, 1) * 10 ** rng.randrange(9), rng.randrange(10)),
+            "x" * rng.randrange(40) + rng.choice(["", "", ",", '"']) * (at > 300),
+            b"y",
+        )
         for at in range(450)
-    ] + [(None, value, None, None) for value in odd]  # fmt: skip
+    ] + [(None, value, None, None) for value in odd]
     assert lines_of(columns_of(rows), room=room) == b"".join(map(encode_row, rows))
 
 
@@ -119,8 +123,11 @@ def rank(value: object) -> tuple:
     return (0,) if value is None else (1, value.encode()) if isinstance(value, str) else (1, value)
 
 
-@given(st.one_of([st.lists(st.tuples(of, other), min_size=2, max_size=2) for of in VALUES.values()
-                  for other in VALUES.values()]))  # fmt: skip
+@given(
+    st.one_of(
+        [st.lists(st.tuples(of, other), min_size=2, max_size=2) for of in VALUES.values() for other in VALUES.values()]
+    )
+)
 def test_keys_sort_as_their_values(pair):
     first, second = pair
     keys = encode_key(list(first)), encode_key(list(second))

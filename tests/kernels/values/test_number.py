@@ -1,4 +1,5 @@
 """Decimal text to int64 and float64 and back, against int(), float(), str() and repr()."""
+
 import itertools
 import math
 import random
@@ -66,12 +67,60 @@ def test_all_lengths_and_places_of_the_point_behind_any_bytes(before):
                 check(sign + DIGITS[:place] + b"." + DIGITS[place:size], float, before)
 
 
-@each("text", [
-    b"", b"-", b"+", b".", b"-.", b"+.", b" 1", b"1 ", b"1\0", b"\xb9", b"--1", b"+-1", b"-+1", b"1-", b"1_0", b"0x1",
-    b"1/2", b"1:2", b"1,5", b"1..5", b"1.5.2", b".1.", b"..", b"e5", b".e5", b"1e", b"1e+", b"1e-", b"1e5.", b"1e5e5",
-    b"1e 5", b"1e--5", b"1f", b"in", b"infi", b"infinit", b"infinityx", b"na", b"nann", b"nan1", b"1inf", b"i", b"n",
-    b"123456789012345a", b"a123456789012345", b"1234567a", b"a1234567", b"1234567.a", b"1234567890123456789012345a",
-])
+@each(
+    "text",
+    [
+        b"",
+        b"-",
+        b"+",
+        b".",
+        b"-.",
+        b"+.",
+        b" 1",
+        b"1 ",
+        b"1\0",
+        b"\xb9",
+        b"--1",
+        b"+-1",
+        b"-+1",
+        b"1-",
+        b"1_0",
+        b"0x1",
+        b"1/2",
+        b"1:2",
+        b"1,5",
+        b"1..5",
+        b"1.5.2",
+        b".1.",
+        b"..",
+        b"e5",
+        b".e5",
+        b"1e",
+        b"1e+",
+        b"1e-",
+        b"1e5.",
+        b"1e5e5",
+        b"1e 5",
+        b"1e--5",
+        b"1f",
+        b"in",
+        b"infi",
+        b"infinit",
+        b"infinityx",
+        b"na",
+        b"nann",
+        b"nan1",
+        b"1inf",
+        b"i",
+        b"n",
+        b"123456789012345a",
+        b"a123456789012345",
+        b"1234567a",
+        b"a1234567",
+        b"1234567.a",
+        b"1234567890123456789012345a",
+    ],
+)
 def test_what_is_no_number_is_refused(text):
     for kind in (int, float):
         for before in BEFORE:
@@ -92,15 +141,17 @@ def test_any_text_is_a_number_or_refused_as_by_python(text):
     check(text, int)
 
 
-@given(st.integers(-2**65, 2**65) | st.integers(0, 40).map(lambda n: 10**n) | st.integers(-99999, 99999),
-       st.integers(0, 30))
+@given(
+    st.integers(-(2**65), 2**65) | st.integers(0, 40).map(lambda n: 10**n) | st.integers(-99999, 99999),
+    st.integers(0, 30),
+)
 def test_any_integer_with_zeros_before_it(value, zeros):
     sign = "-" if value < 0 else ""
     check(f"{sign}{'0' * zeros}{abs(value)}".encode(), int)
 
 
 def test_the_ends_of_int64():
-    for value in (2**63 - 1, 2**63, -2**63, -2**63 - 1, 2**64, 2**64 + 5, 10**19, 10**40):
+    for value in (2**63 - 1, 2**63, -(2**63), -(2**63) - 1, 2**64, 2**64 + 5, 10**19, 10**40):
         check(b"%d" % value, int)
 
 
@@ -109,10 +160,27 @@ def test_any_decimal_is_rounded_as_by_python(text):
     check(text.encode(), float)
 
 
-@each("value", [
-    1.0, 0.1, 2.0**53, 2.0**53 - 1, 2.0**-30, 1e22, 1e23, 123456.789, SMALLEST, 3 * SMALLEST, 1e-310, 2.0**-1022,
-    next_float(2.0**-1022, -1), next_float(2.0**-1021, -1), next_float(LARGEST, -1), LARGEST,
-])
+@each(
+    "value",
+    [
+        1.0,
+        0.1,
+        2.0**53,
+        2.0**53 - 1,
+        2.0**-30,
+        1e22,
+        1e23,
+        123456.789,
+        SMALLEST,
+        3 * SMALLEST,
+        1e-310,
+        2.0**-1022,
+        next_float(2.0**-1022, -1),
+        next_float(2.0**-1021, -1),
+        next_float(LARGEST, -1),
+        LARGEST,
+    ],
+)
 def test_the_middle_between_two_floats_and_its_neighbours(value):
     """Middles have up to 767 digits, and the last of them decides, or one far behind it."""
     ulp = Fraction(math.ulp(value))
@@ -126,14 +194,41 @@ def test_the_middle_between_two_floats_and_its_neighbours(value):
                 check(f"{text}{tail}e-{places + len(tail)}".encode(), float)
 
 
-@each("text", [
-    "9007199254740993", "9007199254740992.99999999999999999999", "9007199254740993.00000000000000000001",
-    "1.7976931348623158e308", "1.7976931348623159e308", "-1.7976931348623159e308", "1e308", "1e309", "-1e400",
-    "2.4703282292062327e-324", "2.4703282292062328e-324", "1e-400", "-1e-400", "0e400", "1" + "0" * 400 + "e-400",
-    "0." + "0" * 400 + "1e401", "1e-" + "9" * 40, "1e" + "9" * 40, "0e" + "9" * 40, "1e" + "0" * 40 + "5",
-    "0" * 30 + "1.5", "0" * 30 + ".0" + "0" * 30, "9" * 19, "9" * 20, "0." + "9" * 800, "18446744073709551615e-10",
-    "7.2057594037927933e+16", "2.2250738585072011e-308", "6.631236846766476e-316", "1" * 5000 + "e-4800",
-])
+@each(
+    "text",
+    [
+        "9007199254740993",
+        "9007199254740992.99999999999999999999",
+        "9007199254740993.00000000000000000001",
+        "1.7976931348623158e308",
+        "1.7976931348623159e308",
+        "-1.7976931348623159e308",
+        "1e308",
+        "1e309",
+        "-1e400",
+        "2.4703282292062327e-324",
+        "2.4703282292062328e-324",
+        "1e-400",
+        "-1e-400",
+        "0e400",
+        "1" + "0" * 400 + "e-400",
+        "0." + "0" * 400 + "1e401",
+        "1e-" + "9" * 40,
+        "1e" + "9" * 40,
+        "0e" + "9" * 40,
+        "1e" + "0" * 40 + "5",
+        "0" * 30 + "1.5",
+        "0" * 30 + ".0" + "0" * 30,
+        "9" * 19,
+        "9" * 20,
+        "0." + "9" * 800,
+        "18446744073709551615e-10",
+        "7.2057594037927933e+16",
+        "2.2250738585072011e-308",
+        "6.631236846766476e-316",
+        "1" * 5000 + "e-4800",
+    ],
+)
 def test_floats_that_are_hard_to_round(text):
     check(text.encode(), float)
 
@@ -150,7 +245,7 @@ def test_the_time_for_a_million_digits_is_that_of_reading_them():
 @each("words", [False, True])
 def test_many_numbers_of_one_text(words):
     draw = random.Random(7)
-    integers = [draw.randrange(-10 ** draw.randrange(1, 19), 10 ** draw.randrange(1, 19)) for _ in range(5000)]
+    integers = [draw.randrange(-(10 ** draw.randrange(1, 19)), 10 ** draw.randrange(1, 19)) for _ in range(5000)]
     assert list(parse_ints(*spans(list(map(str, integers))), words)) == integers
     floats = [round(draw.gauss(0, 1000), draw.randrange(12)) for _ in range(5000)]
     assert list(parse_floats(*spans(list(map(repr, floats))), words)) == floats
@@ -174,7 +269,7 @@ def test_starts_without_ends():
 # ---- writing ----------------------------------------------------------------------------------------
 
 
-@given(st.floats() | st.integers(-2**60, 2**60).map(float) | st.floats(-1e6, 1e6).map(lambda value: round(value, 3)))
+@given(st.floats() | st.integers(-(2**60), 2**60).map(float) | st.floats(-1e6, 1e6).map(lambda value: round(value, 3)))
 def test_any_float_is_written_as_by_repr(value):
     assert format_float(value) == repr(value).encode()
 
@@ -186,14 +281,14 @@ def test_powers_and_their_neighbours_are_written_as_by_repr():
     assert [value for value in [*values, 0.0, -0.0, SMALLEST] if format_float(-value) != repr(-value).encode()] == []
 
 
-@given(st.integers(-2**63, 2**63 - 1) | st.integers(-99999, 99999))
+@given(st.integers(-(2**63), 2**63 - 1) | st.integers(-99999, 99999))
 def test_any_integer_is_written_as_by_str(value):
     assert format_int(value) == b"%d" % value
 
 
 def test_integers_of_all_lengths():
     values = [sign * (10**size + more) for size in range(19) for more in (-1, 0, 1) for sign in (1, -1)]
-    values += [2**63 - 1, -2**63]
+    values += [2**63 - 1, -(2**63)]
     assert [value for value in values if format_int(value) != b"%d" % value] == []
 
 

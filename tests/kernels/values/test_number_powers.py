@@ -4,6 +4,7 @@ Multiplying by a rounded power is wrong if a border lies between the true produc
 to 2**64 factors for each power, but all products are multiples of one number. An algorithm like Euclid's finds the
 first of them that comes close to a border. So these tests are proofs.
 """
+
 import math
 import runpy
 from fractions import Fraction
@@ -78,7 +79,8 @@ def test_the_powers_are_rounded_up():
 
 @pytest.mark.exhaustive
 def test_no_rounded_power_leads_to_another_double():
-    """``nearest`` in csrc/values/mr_number.c: borders are half a unit of the fraction apart, which is bit 137 or 138.
+    """``nearest`` in csrc/values/mr_number.c: borders are half a unit of the fraction apart, which is bit 137 or
+    138.
     """
     factors = range(2**63, 2**64)
     for e in range(LOWEST, 309):

@@ -75,20 +75,44 @@ def test_what_python_writes_comes_back():
         assert [read_value("timestamp", text.encode()) for text in texts] == [time] * len(texts)
 
 
-@pytest.mark.parametrize(("order", "text", "wanted"), [
-    ("DMY", "03/02/2026", "2026-02-03"), ("MDY", "03/02/2026", "2026-03-02"), ("YMD", "03.02.01", "2003-02-01"),
-    ("DMY", "3.2.26 9:05", "2026-02-03T09:05"), ("MDY", "1/31/69, 12:05:01 AM", "1969-01-31T00:05:01"),
-    ("DMY", "01-Feb-03", "2003-02-01"), ("MDY", "2026-02-03T10:00Z", "2026-02-03T10:00"), ("MDY", "25/12/2025", None),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("order", "text", "wanted"),
+    [
+        ("DMY", "03/02/2026", "2026-02-03"),
+        ("MDY", "03/02/2026", "2026-03-02"),
+        ("YMD", "03.02.01", "2003-02-01"),
+        ("DMY", "3.2.26 9:05", "2026-02-03T09:05"),
+        ("MDY", "1/31/69, 12:05:01 AM", "1969-01-31T00:05:01"),
+        ("DMY", "01-Feb-03", "2003-02-01"),
+        ("MDY", "2026-02-03T10:00Z", "2026-02-03T10:00"),
+        ("MDY", "25/12/2025", None),
+    ],
+)
 def test_an_order_takes_dates_of_three_numbers_and_the_common_spellings(order, text, wanted):
     assert read_time("timestamp", text.encode(), order.encode()) == (wanted and datetime.datetime.fromisoformat(wanted))
 
 
-@pytest.mark.parametrize("form", [
-    "%d/%m/%Y %H:%M", "%Y%m%d%H%M%S", "%m/%d/%y %I:%M:%S %p", "%A, %d %B %Y", "%a %b %d %H:%M:%S.%f %Y", "%Y-%j",
-    "%G-W%V-%u", "%Y %U %w", "%Y %W %a", "%Y-%m-%dT%H:%M:%S%z", "%d.%m.%Y %H Uhr %Z", "%H:%M", "%b %d", "%c", "%x %X",
-    "%Y年%m月%d日 100%%",
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "form",
+    [
+        "%d/%m/%Y %H:%M",
+        "%Y%m%d%H%M%S",
+        "%m/%d/%y %I:%M:%S %p",
+        "%A, %d %B %Y",
+        "%a %b %d %H:%M:%S.%f %Y",
+        "%Y-%j",
+        "%G-W%V-%u",
+        "%Y %U %w",
+        "%Y %W %a",
+        "%Y-%m-%dT%H:%M:%S%z",
+        "%d.%m.%Y %H Uhr %Z",
+        "%H:%M",
+        "%b %d",
+        "%c",
+        "%x %X",
+        "%Y年%m月%d日 100%%",
+    ],
+)
 def test_formats_give_what_strptime_gives_also_of_damaged_text(form):
     dice, native = random.Random(form), checked_format(form).encode()
     zone = datetime.timezone(datetime.timedelta(hours=5.5)) if "%z" in form else datetime.UTC

@@ -61,36 +61,72 @@ def test_written_and_read_as_a_column(pair, form):
     assert found == wanted
 
 
-@pytest.mark.parametrize(("kind", "text", "wanted"), [
-    ("timestamp", "2026-01-31", "2026-01-31T00:00:00"), ("timestamp", "2026-01-31 10:20", "2026-01-31T10:20:00"),
-    ("timestamp", "2026-01-31T10:20:30.1234567Z", "2026-01-31T10:20:30.123456"),
-    ("timestamp", "2026-01-01T00:20:30+01:30", "2025-12-31T22:50:30"),
-    ("timestamp", "2026-01-01 00:20:30-0200", "2026-01-01T02:20:30"),
-    ("timestamp", "2026-01-01T00:20:30.5+02", "2025-12-31T22:20:30.500000"),
-    ("decimal(2)", "1", "1.00"), ("decimal(2)", "-.5", "-0.50"), ("decimal(2)", "+1.500", "1.50"),
-    ("bool", "TRUE", "True"), ("bool", "f", "False"), ("bool", "1", "True"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("kind", "text", "wanted"),
+    [
+        ("timestamp", "2026-01-31", "2026-01-31T00:00:00"),
+        ("timestamp", "2026-01-31 10:20", "2026-01-31T10:20:00"),
+        ("timestamp", "2026-01-31T10:20:30.1234567Z", "2026-01-31T10:20:30.123456"),
+        ("timestamp", "2026-01-01T00:20:30+01:30", "2025-12-31T22:50:30"),
+        ("timestamp", "2026-01-01 00:20:30-0200", "2026-01-01T02:20:30"),
+        ("timestamp", "2026-01-01T00:20:30.5+02", "2025-12-31T22:20:30.500000"),
+        ("decimal(2)", "1", "1.00"),
+        ("decimal(2)", "-.5", "-0.50"),
+        ("decimal(2)", "+1.500", "1.50"),
+        ("bool", "TRUE", "True"),
+        ("bool", "f", "False"),
+        ("bool", "1", "True"),
+    ],
+)
 def test_other_ways_to_write_a_value(kind, text, wanted):
     found = read_value(kind, text.encode())
     assert (text_of(found) if kind != "bool" else str(found)) == wanted
 
 
-@pytest.mark.parametrize(("kind", "text"), [
-    ("date", "2026-02-29"), ("date", "2026-1-32"), ("date", "2026-13-01"), ("date", "0000-01-01"), ("date", ""),
-    ("date", "2026-01-31T00:00"), ("timestamp", "2026-01-31T24:01"), ("timestamp", "2026-01-31T1"),
-    ("timestamp", "2026-01-31T10:00:61"), ("timestamp", "2026-01-31T10:00:00.Z"), ("timestamp", "2026-01-31T10:00+1"),
-    ("timestamp", "0001-01-01T00:00+01:00"), ("decimal(2)", "1.505"), ("decimal(2)", "."), ("decimal(2)", "1e3"),
-    ("decimal(2)", "92233720368547758.08"), ("decimal(0)", "--1"), ("bool", "tru"), ("bool", "yes"), ("bool", ""),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("kind", "text"),
+    [
+        ("date", "2026-02-29"),
+        ("date", "2026-1-32"),
+        ("date", "2026-13-01"),
+        ("date", "0000-01-01"),
+        ("date", ""),
+        ("date", "2026-01-31T00:00"),
+        ("timestamp", "2026-01-31T24:01"),
+        ("timestamp", "2026-01-31T1"),
+        ("timestamp", "2026-01-31T10:00:61"),
+        ("timestamp", "2026-01-31T10:00:00.Z"),
+        ("timestamp", "2026-01-31T10:00+1"),
+        ("timestamp", "0001-01-01T00:00+01:00"),
+        ("decimal(2)", "1.505"),
+        ("decimal(2)", "."),
+        ("decimal(2)", "1e3"),
+        ("decimal(2)", "92233720368547758.08"),
+        ("decimal(0)", "--1"),
+        ("bool", "tru"),
+        ("bool", "yes"),
+        ("bool", ""),
+    ],
+)
 def test_what_is_no_value(kind, text):
     with pytest.raises(ValueError, match="no " + kind.partition("(")[0]):
         read_value(kind, text.encode())
 
 
-@pytest.mark.parametrize("value", [
-    Decimal("NaN"), Decimal("-0.0"), Decimal("1e3"), Decimal("1e-19"), Decimal("9223372036854775808"),
-    datetime.datetime(2026, 1, 1, tzinfo=datetime.UTC), datetime.datetime(2026, 1, 1, fold=1), 1, "a",
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "value",
+    [
+        Decimal("NaN"),
+        Decimal("-0.0"),
+        Decimal("1e3"),
+        Decimal("1e-19"),
+        Decimal("9223372036854775808"),
+        datetime.datetime(2026, 1, 1, tzinfo=datetime.UTC),
+        datetime.datetime(2026, 1, 1, fold=1),
+        1,
+        "a",
+    ],
+)
 def test_what_no_column_has_stays_an_object(value: Any):
     import pickle
 

@@ -82,10 +82,16 @@ def test_a_stream_gets_workers_for_its_reduce_tasks_once_it_was_long():
     assert size_reduce(graph, options._replace(workers=0), sizing, 0, 16, 2 * config.SMALL_INPUT) == sizing
 
 
-@pytest.mark.parametrize(("job", "ordered", "partitions", "by"), [
-    (counts, True, 64, "range"), (counts, False, 16, "hash"), (index, True, 64, "range"), (distinct, False, 16, "hash"),
-    (lambda paths: counts(paths, top=3), True, 16, "hash"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("job", "ordered", "partitions", "by"),
+    [
+        (counts, True, 64, "range"),
+        (counts, False, 16, "hash"),
+        (index, True, 64, "range"),
+        (distinct, False, 16, "hash"),
+        (lambda paths: counts(paths, top=3), True, 16, "hash"),
+    ],
+)
 def test_partitions_are_ranges_only_where_lines_come_out_in_order(large, job, ordered, partitions, by):
     graph = graph_for(job((large,)), ordered=ordered)
     assert (size_graph(graph, DEFAULT).partitions, graph.stages[0].exchange.by) == ({0: partitions}, by)
@@ -107,20 +113,34 @@ def test_ngrams_across_lines_do_not_cut_files(source):
         assert len(sizing.splits[0, 0].tasks) == (5 if cross_lines else 25)
 
 
-@each(("size", "split"), [
-    (0, PYTHON_SPLIT_MIN), (1, PYTHON_SPLIT_MIN), (8 * MIB, MIB), (8 * MIB + 1, MIB + 1), (800 * MIB, 64 * MIB),
-    (1 << 40, PYTHON_SPLIT_MAX),
-])  # fmt: skip
+@each(
+    ("size", "split"),
+    [
+        (0, PYTHON_SPLIT_MIN),
+        (1, PYTHON_SPLIT_MIN),
+        (8 * MIB, MIB),
+        (8 * MIB + 1, MIB + 1),
+        (800 * MIB, 64 * MIB),
+        (1 << 40, PYTHON_SPLIT_MAX),
+    ],
+)
 def test_a_split_for_python_functions_is_an_eighth_of_the_input_within_its_bounds(size, split):
     assert python_split(size) == split
 
 
-@each(("how", "read", "known", "partitions"), [
-    ({"parts": 7}, 0, True, 7), ({}, MIB, True, 1), ({}, GIB, True, 4), ({"ordered": True}, 1000 * MIB, True, 62),
-    ({"ordered": True}, 5 * MIB, True, 4),
-    ({"ordered": True}, 0, False, STREAM_RANGES), ({"ordered": True}, 1 << 50, True, 64),
-    ({"ordered": True, "parts": 9}, 0, True, 1),
-])  # fmt: skip
+@each(
+    ("how", "read", "known", "partitions"),
+    [
+        ({"parts": 7}, 0, True, 7),
+        ({}, MIB, True, 1),
+        ({}, GIB, True, 4),
+        ({"ordered": True}, 1000 * MIB, True, 62),
+        ({"ordered": True}, 5 * MIB, True, 4),
+        ({"ordered": True}, 0, False, STREAM_RANGES),
+        ({"ordered": True}, 1 << 50, True, 64),
+        ({"ordered": True, "parts": 9}, 0, True, 1),
+    ],
+)
 def test_partitions_of_a_stage_with_python_functions(how, read, known, partitions):
     graph = graph_for(of_lines("in").plan, **how)
     assert python_partitions(graph, 0, read, known=known) == partitions
@@ -141,38 +161,58 @@ def test_items_need_no_input():
 
 
 @each("make", [lambda keys: counts(("/x",), keys), lambda keys: distinct(("/x",), keys)])
-@each(("keys", "said"), [
-    (KeyExtraction("french"), "unknown tokenizer: french: choose one of whitespace, ascii, unicode, or regex:PATTERN$"),
-    (KeyExtraction(""), "unknown tokenizer: : choose"), (KeyExtraction("regex"), "unknown tokenizer: regex"),
-    (KeyExtraction("regex:("), r"not a regular expression: '\(': .*see Python's re module"),
-    (KeyExtraction("regex:\udcff+"), r"not UTF-8: 'regex:\\udcff\+': write other bytes of a pattern as \\xff"),
-    (KeyExtraction("\udcff"), "not UTF-8"), (KeyExtraction("regex:(?u)a"), "not a regular expression"),
-    (KeyExtraction("regex:a{1,99999999999}"), "not a regular expression"),
-    (KeyExtraction("regex:" + "(" * 5000), "not a regular expression"),
-    (KeyExtraction(n_min=0, n_max=0), "n-grams out of range: 0 to 0: write 1 to 64"),
-    (KeyExtraction(n_min=3, n_max=2), "3 to 2"),
-    (KeyExtraction(n_max=65), "1 to 65"), (KeyExtraction(n_min=-1), "-1 to 1"),
-    (KeyExtraction("lines", n_max=2), "n-grams need words"),
-])  # fmt: skip
+@each(
+    ("keys", "said"),
+    [
+        (
+            KeyExtraction("french"),
+            "unknown tokenizer: french: choose one of whitespace, ascii, unicode, or regex:PATTERN$",
+        ),
+        (KeyExtraction(""), "unknown tokenizer: : choose"),
+        (KeyExtraction("regex"), "unknown tokenizer: regex"),
+        (KeyExtraction("regex:("), r"not a regular expression: '\(': .*see Python's re module"),
+        (KeyExtraction("regex:\udcff+"), r"not UTF-8: 'regex:\\udcff\+': write other bytes of a pattern as \\xff"),
+        (KeyExtraction("\udcff"), "not UTF-8"),
+        (KeyExtraction("regex:(?u)a"), "not a regular expression"),
+        (KeyExtraction("regex:a{1,99999999999}"), "not a regular expression"),
+        (KeyExtraction("regex:" + "(" * 5000), "not a regular expression"),
+        (KeyExtraction(n_min=0, n_max=0), "n-grams out of range: 0 to 0: write 1 to 64"),
+        (KeyExtraction(n_min=3, n_max=2), "3 to 2"),
+        (KeyExtraction(n_max=65), "1 to 65"),
+        (KeyExtraction(n_min=-1), "-1 to 1"),
+        (KeyExtraction("lines", n_max=2), "n-grams need words"),
+    ],
+)
 def test_keys_that_do_not_exist(make, keys, said):
     with pytest.raises(UsageError, match=said):
         size(make(keys))
 
 
-@each(("job", "said"), [
-    ({"least": 0}, "minimum count out of range: 0"), ({"least": 1 << 63}, "minimum count out of range"),
-    ({"least": -5}, "minimum count out of range: -5"), ({"top": 0}, "top out of range: 0"),
-    ({"top": 1 << 64}, "top out of range"), ({"top": -1}, "top out of range"),
-])  # fmt: skip
+@each(
+    ("job", "said"),
+    [
+        ({"least": 0}, "minimum count out of range: 0"),
+        ({"least": 1 << 63}, "minimum count out of range"),
+        ({"least": -5}, "minimum count out of range: -5"),
+        ({"top": 0}, "top out of range: 0"),
+        ({"top": 1 << 64}, "top out of range"),
+        ({"top": -1}, "top out of range"),
+    ],
+)
 def test_selections_that_make_no_sense(job, said):
     with pytest.raises(UsageError, match=said):
         size(counts(("/missing",), **job))
 
 
-@each(("options", "said"), [
-    ({"workers": -1}, "workers out of range: -1: write 0 to 1024"), ({"workers": 1025}, "workers out of range"),
-    ({"task": TaskResources(cpu=0)}, "CPUs out of range"), ({"task": TaskResources(0)}, "memory out of range"),
-])  # fmt: skip
+@each(
+    ("options", "said"),
+    [
+        ({"workers": -1}, "workers out of range: -1: write 0 to 1024"),
+        ({"workers": 1025}, "workers out of range"),
+        ({"task": TaskResources(cpu=0)}, "CPUs out of range"),
+        ({"task": TaskResources(0)}, "memory out of range"),
+    ],
+)
 def test_options_that_make_no_sense(options, said):
     with pytest.raises(UsageError, match=said):
         check_options(Options(**options))
@@ -232,11 +272,19 @@ class TestMemory:
     @each("ordered", [False, True])
     @each("parts", [None, 1, 64, 300, 4096])
     @each("workers", [0, 1, 2])
-    @each("job", [
-        counts, index, distinct, lambda paths: distinct(paths, approx=True),
-        lambda paths: counts(paths, KeyExtraction("unicode")), lambda paths: counts(paths, KeyExtraction(n_max=3)),
-        lambda paths: counts(paths, top=50_000), lambda paths: of_lines(paths[0]).plan,
-    ])  # fmt: skip
+    @each(
+        "job",
+        [
+            counts,
+            index,
+            distinct,
+            lambda paths: distinct(paths, approx=True),
+            lambda paths: counts(paths, KeyExtraction("unicode")),
+            lambda paths: counts(paths, KeyExtraction(n_max=3)),
+            lambda paths: counts(paths, top=50_000),
+            lambda paths: of_lines(paths[0]).plan,
+        ],
+    )
     def test_the_least_is_exact(self, large, job, workers, parts, ordered):
         graph, options = graph_for(job((large,)), ordered=ordered, parts=parts), Options(workers, memory=40 * GIB)
         least = size_graph(graph, options).memory_least
@@ -259,10 +307,22 @@ class TestMemory:
         assert least(counts((source, str(tmp_path)))) >= least(counts((source,))) + 1000 * 512
 
 
-@each(("size", "shown"), [
-    (0, "0B"), (1, "1B"), (1023, "1023B"), (KIB, "1KiB"), (KIB + 1, "2KiB"), (4 * MIB, "4MiB"),
-    (4 * MIB + 1, "4097KiB"), (10 * MIB + 1, "11MiB"), (GIB, "1GiB"), (GIB + 1, "1025MiB"), (10 * GIB + 1, "11GiB"),
-])  # fmt: skip
+@each(
+    ("size", "shown"),
+    [
+        (0, "0B"),
+        (1, "1B"),
+        (1023, "1023B"),
+        (KIB, "1KiB"),
+        (KIB + 1, "2KiB"),
+        (4 * MIB, "4MiB"),
+        (4 * MIB + 1, "4097KiB"),
+        (10 * MIB + 1, "11MiB"),
+        (GIB, "1GiB"),
+        (GIB + 1, "1025MiB"),
+        (10 * GIB + 1, "11GiB"),
+    ],
+)
 def test_a_size_is_shown_rounded_up_so_that_it_does(size, shown):
     assert config.show_size(size) == shown
     assert size <= config.parse_size(shown) <= max(size * 1.1 + KIB, size + KIB if size > KIB else size)
@@ -293,14 +353,17 @@ def test_it_says_that_the_workers_are_those_of_a_cluster(source):
     assert "workers    those of the cluster; the tasks above assume 1" in lines
 
 
-@pytest.mark.parametrize(("job", "said"), [
-    (index, ("with the files they are in", "merge, join lists of files", "by key range")),
-    (distinct, ("merge, count keys", "by key hash")),
-    (lambda p: distinct(p, KeyExtraction("lines", True)), ("lines (lower)",)),
-    (lambda p: distinct(p, approx=True), ("sketched (HyperLogLog)",)),
-    (lambda p: counts(p, top=7), ("merge, add, top 7",)),
-    (lambda p: counts(p, KeyExtraction(n_min=2, n_max=2)), ("2-grams (whitespace)",)),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("job", "said"),
+    [
+        (index, ("with the files they are in", "merge, join lists of files", "by key range")),
+        (distinct, ("merge, count keys", "by key hash")),
+        (lambda p: distinct(p, KeyExtraction("lines", True)), ("lines (lower)",)),
+        (lambda p: distinct(p, approx=True), ("sketched (HyperLogLog)",)),
+        (lambda p: counts(p, top=7), ("merge, add, top 7",)),
+        (lambda p: counts(p, KeyExtraction(n_min=2, n_max=2)), ("2-grams (whitespace)",)),
+    ],
+)
 def test_of_every_native_verb(source, job, said):
     graph = graph_for(job((source,)), ordered=True)
     text = show_sizing(graph, size_graph(graph, Options(tmp_limit=7 * MIB)))

@@ -81,11 +81,20 @@ def test_a_collected_aggregation_loads_no_sink_and_no_python_operator(rows, tmp_
     done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, timeout=120, check=True)
     loaded = {name.removeprefix("mrcore.") for name in done.stdout.split()}
     assert "engine.rows.group_tasks" in loaded
-    assert loaded.isdisjoint([
-        "engine.aggregates.column_fallbacks", "engine.aggregates.value_aggregates", "engine.functions.row_functions",
-        "engine.operators.row_shuffles", "engine.python.literals", "engine.python.text_records",
-        "engine.shuffle.collector", "runtime.finished", "runtime.sinks.dataset", "runtime.sinks.single",
-    ])  # fmt: skip
+    assert loaded.isdisjoint(
+        [
+            "engine.aggregates.column_fallbacks",
+            "engine.aggregates.value_aggregates",
+            "engine.functions.row_functions",
+            "engine.operators.row_shuffles",
+            "engine.python.literals",
+            "engine.python.text_records",
+            "engine.shuffle.collector",
+            "runtime.finished",
+            "runtime.sinks.dataset",
+            "runtime.sinks.single",
+        ]
+    )
 
 
 def test_workers_that_are_asked_for_are_started(rows, tmp_path):

@@ -52,16 +52,21 @@ def stages(plan, **how):
     return lower(rewrite(plan), **how).stages
 
 
-@each(("plan", "stage"), [
-    (Write(COUNTS, partitions=3), Stage(READ, Exchange(), reducers.Count(), emit=Lines("tsv", 3))),
-    (Write(COUNTS, single=True), Stage(READ, Exchange("range"), reducers.Count(), emit=Lines(), ordered=True)),
-    (Collect(Sort(COUNTS, 5)), Stage(READ, Exchange(), reducers.Count(), emit=Top(5), ordered=True)),
-    (Size(COUNTS), Stage(READ, Exchange(), reducers.Distinct(), emit=Number())),
-    (Size(Distinct(WORDS, True)), Stage(READ, Exchange(), reducers.Distinct(True), emit=Number())),
-    (Size(WORDS), Stage(READ, reducer=reducers.Size(), emit=Number())),
-    (Write(Group(Tokens(TEXT, document=True), Postings())),
-     Stage((Source(Text(("in",), KeyExtraction())),), Exchange(), reducers.Index(), emit=Lines())),
-])  # fmt: skip
+@each(
+    ("plan", "stage"),
+    [
+        (Write(COUNTS, partitions=3), Stage(READ, Exchange(), reducers.Count(), emit=Lines("tsv", 3))),
+        (Write(COUNTS, single=True), Stage(READ, Exchange("range"), reducers.Count(), emit=Lines(), ordered=True)),
+        (Collect(Sort(COUNTS, 5)), Stage(READ, Exchange(), reducers.Count(), emit=Top(5), ordered=True)),
+        (Size(COUNTS), Stage(READ, Exchange(), reducers.Distinct(), emit=Number())),
+        (Size(Distinct(WORDS, True)), Stage(READ, Exchange(), reducers.Distinct(True), emit=Number())),
+        (Size(WORDS), Stage(READ, reducer=reducers.Size(), emit=Number())),
+        (
+            Write(Group(Tokens(TEXT, document=True), Postings())),
+            Stage((Source(Text(("in",), KeyExtraction())),), Exchange(), reducers.Index(), emit=Lines()),
+        ),
+    ],
+)
 def test_native_verbs_are_one_stage(plan, stage):
     assert stages(plan) == (stage,)
     assert not any(made.is_fused for made in stages(plan, native=False))
@@ -114,23 +119,40 @@ def test_a_long_chain_is_no_deep_one():
 
 def test_stages_show_their_tiers():
     plan = Collect(Sort(Apply(COUNTS, "filter", stages), 3))
-    assert show_stages(lower(rewrite(plan))) == """\
+    assert (
+        show_stages(lower(rewrite(plan)))
+        == """\
 stage 0    native
   map      text ▸ words(lower=True) ▸ count in each task
   reduce   by key hash ▸ count ▸ elements
 stage 1    python: filter() calls a Python function
   map      stage 0 ▸ filter(stages) [python] ▸ top 3 in each task [python]
   reduce   by key hash in 1 ▸ top 3 [python] ▸ elements"""
+    )
 
 
 def test_equal_nodes_have_one_digest_and_others_another():
     assert Apply(TEXT, "map", len) == Apply(Scan(("in",)), "map", len)
     different = [
-        TEXT, Scan((b"in",)), Scan(("in",), raw=True), WORDS, Tokens(TEXT), Apply(TEXT, "map", len),
-        Apply(TEXT, "filter", len), Apply(TEXT, "map", max), Group(TEXT), Group(TEXT, Counting()),
-        Group(TEXT, Counting(2)), Distinct(TEXT),
-        Items((1,)), Items((1.0,)), Union((TEXT, TEXT)), Union((TEXT,)), Sort(COUNTS, 1), Sort(COUNTS, 2),
-    ]  # fmt: skip
+        TEXT,
+        Scan((b"in",)),
+        Scan(("in",), raw=True),
+        WORDS,
+        Tokens(TEXT),
+        Apply(TEXT, "map", len),
+        Apply(TEXT, "filter", len),
+        Apply(TEXT, "map", max),
+        Group(TEXT),
+        Group(TEXT, Counting()),
+        Group(TEXT, Counting(2)),
+        Distinct(TEXT),
+        Items((1,)),
+        Items((1.0,)),
+        Union((TEXT, TEXT)),
+        Union((TEXT,)),
+        Sort(COUNTS, 1),
+        Sort(COUNTS, 2),
+    ]
     assert len({node.digest for node in different}) == len(different)
     with pytest.raises(AttributeError):
         TEXT.paths = ()

@@ -45,11 +45,12 @@ def test_the_map_phase_has_a_task_for_every_worker(tmp_path, size, workers):
     table = sparse(tmp_path / "a.csv", size, b"k,v\n" + b"a,1\n" * 999_999)
     lines = sparse(tmp_path / "a.jsonl", size, b'{"k":"a","v":1}\n' * 299_999)
     for result in (
-        mr.read_text(text).words().count(), pairs(text).reduce_by_key(mr.Sum()),
+        mr.read_text(text).words().count(),
+        pairs(text).reduce_by_key(mr.Sum()),
         mr.read_csv(table, schema="k string, v int").group_by("k").agg(n=mr.count()),
         mr.read_csv(table, schema="k string, v int").sort_by("v"),
         mr.read_jsonl(lines, schema="k string, v int").group_by("k").agg(n=mr.count()),
-    ):  # fmt: skip
+    ):
         assert len(tasks_of(result.collect(run=False), workers)) in (workers, 2 * workers)
 
 
@@ -62,34 +63,40 @@ def test_splits_taper_if_there_are_several_waves(tmp_path):
     assert sizes(3000 * MIB) == [450] * 6 + [150] * 2
 
 
-@each("make", [
-    lambda path: pairs(path).collect(run=False),
-    lambda path: pairs(path).write_tsv("out", single=True, run=False),
-    lambda path: pairs(path).group_by_key().map(repr).write_text("out", run=False),
-    lambda path: pairs(path).reduce_by_key(mr.Var()).write_tsv("out", run=False),
-    lambda path: pairs(path).checkpoint().reduce_by_key(mr.Sum()).collect(run=False),
-    lambda path: of_class(path, combine=mr.Sum()),
-])  # fmt: skip
+@each(
+    "make",
+    [
+        lambda path: pairs(path).collect(run=False),
+        lambda path: pairs(path).write_tsv("out", single=True, run=False),
+        lambda path: pairs(path).group_by_key().map(repr).write_text("out", run=False),
+        lambda path: pairs(path).reduce_by_key(mr.Var()).write_tsv("out", run=False),
+        lambda path: pairs(path).checkpoint().reduce_by_key(mr.Sum()).collect(run=False),
+        lambda path: of_class(path, combine=mr.Sum()),
+    ],
+)
 def test_python_functions_get_splits_by_the_slots(text, make):
     assert len(tasks_of(make(text), 50)) == 100
 
 
-@each("make", [
-    lambda path: pairs(path).write_tsv("out", run=False),
-    lambda path: pairs(path).checkpoint().map(repr).write_text("out", run=False),
-    lambda path: pairs(path).union(pairs(path)).write_tsv("out", run=False),
-    lambda path: pairs(path).cache().size(run=False),
-    lambda path: pairs(path).take(3, run=False),
-    lambda path: pairs(path).reduce_by_key(operator.add).collect(run=False),
-    lambda path: pairs(path).checkpoint().reduce_by_key(operator.add).collect(run=False),
-    lambda path: pairs(path).reduce_by_key(mr.Aggregate(0, operator.add, operator.add)).collect(run=False),
-    lambda path: mr.read_text(path).map_batches(lambda data, offsets: [(0, len(offsets))]).collect(run=False),
-    lambda path: of_class(path, teardown=lambda self, ctx: [(b"", 1)]),
-    lambda path: of_class(path, combine=lambda *_: (), reduce=lambda *_: ()),
-    lambda path: of_class(path, map=lambda self, record, ctx: [(record, ctx.task)]),
-    lambda path: of_class(path, map=lambda self, record, ctx: [(record, self.seen) for _ in record]),
-    lambda path: of_class(path, map=lambda *arguments: [(b"", arguments[2].task)]),
-])  # fmt: skip
+@each(
+    "make",
+    [
+        lambda path: pairs(path).write_tsv("out", run=False),
+        lambda path: pairs(path).checkpoint().map(repr).write_text("out", run=False),
+        lambda path: pairs(path).union(pairs(path)).write_tsv("out", run=False),
+        lambda path: pairs(path).cache().size(run=False),
+        lambda path: pairs(path).take(3, run=False),
+        lambda path: pairs(path).reduce_by_key(operator.add).collect(run=False),
+        lambda path: pairs(path).checkpoint().reduce_by_key(operator.add).collect(run=False),
+        lambda path: pairs(path).reduce_by_key(mr.Aggregate(0, operator.add, operator.add)).collect(run=False),
+        lambda path: mr.read_text(path).map_batches(lambda data, offsets: [(0, len(offsets))]).collect(run=False),
+        lambda path: of_class(path, teardown=lambda self, ctx: [(b"", 1)]),
+        lambda path: of_class(path, combine=lambda *_: (), reduce=lambda *_: ()),
+        lambda path: of_class(path, map=lambda self, record, ctx: [(record, ctx.task)]),
+        lambda path: of_class(path, map=lambda self, record, ctx: [(record, self.seen) for _ in record]),
+        lambda path: of_class(path, map=lambda *arguments: [(b"", arguments[2].task)]),
+    ],
+)
 def test_splits_that_show_in_the_result_are_the_same_for_any_workers(text, make):
     sink = make(text)
     tasks = tasks_of(sink, 1)

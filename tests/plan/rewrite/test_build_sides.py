@@ -9,19 +9,34 @@ from mrcore.plan.selectivity import selectivity
 from mrcore.runtime.stages import table_steps
 
 
-@pytest.mark.parametrize(("condition", "least", "most"), [
-    (col("a") == 1, 0.1, 0.1), (col("a") != 1, 0.9, 0.9), ((col("a") >= 1) & (col("a") < 9), 0.2, 0.25),
-    (col("a").is_in([1, 2, 3]), 0.2, 0.3), (col("a").is_in([]), 0, 0), (~col("t").like("x%"), 0.9, 0.9),
-    (col("flag"), 0.5, 0.5),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("condition", "least", "most"),
+    [
+        (col("a") == 1, 0.1, 0.1),
+        (col("a") != 1, 0.9, 0.9),
+        ((col("a") >= 1) & (col("a") < 9), 0.2, 0.25),
+        (col("a").is_in([1, 2, 3]), 0.2, 0.3),
+        (col("a").is_in([]), 0, 0),
+        (~col("t").like("x%"), 0.9, 0.9),
+        (col("flag"), 0.5, 0.5),
+    ],
+)
 def test_guesses(condition, least, most):
     assert least <= selectivity(expression_of(condition).made) <= most
 
 
-@pytest.mark.parametrize(("condition", "expected"), [
-    (col("a") < 10, 0.1), (col("a") > 89, 0.1), (col("a").is_between(20, 29), 0.1), (col("a") == 5, 0.01),
-    (col("a") < -5, 0), ((col("a") < 10) & (col("a") > 50), 0), ((col("a") < 50) & (col("b") == 1), 0.05),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("condition", "expected"),
+    [
+        (col("a") < 10, 0.1),
+        (col("a") > 89, 0.1),
+        (col("a").is_between(20, 29), 0.1),
+        (col("a") == 5, 0.01),
+        (col("a") < -5, 0),
+        ((col("a") < 10) & (col("a") > 50), 0),
+        ((col("a") < 50) & (col("b") == 1), 0.05),
+    ],
+)
 def test_estimates_within_the_bounds_of_a_column(condition, expected):
     assert selectivity(expression_of(condition).made, {"a": (0, 99)}.get) == pytest.approx(expected)
 

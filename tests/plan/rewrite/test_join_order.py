@@ -110,11 +110,20 @@ class RandomJoins:
     def step(self, rows):
         first, second = col(self.column(rows, "int")), col(self.column(rows, "int"))
         self.names += 1
-        return self.rng.choice([
-            rows, rows, rows, rows, rows.filter(first <= second), rows.filter((first > 0) | (second == 0)),
-            rows.filter(first * 2 >= second), rows.with_columns(**{f"a{self.names}": first}),
-            rows.select(*reversed(rows.columns)), rows.with_columns(**{f"v{self.names}": first * 2}),
-        ])  # fmt: skip
+        return self.rng.choice(
+            [
+                rows,
+                rows,
+                rows,
+                rows,
+                rows.filter(first <= second),
+                rows.filter((first > 0) | (second == 0)),
+                rows.filter(first * 2 >= second),
+                rows.with_columns(**{f"a{self.names}": first}),
+                rows.select(*reversed(rows.columns)),
+                rows.with_columns(**{f"v{self.names}": first * 2}),
+            ]
+        )
 
 
 def read_all(tables):
@@ -219,12 +228,16 @@ def test_the_written_order_stays_if_no_other_is_far_cheaper(shop, large):
     assert shape_of(sales(shop).group_by("day").agg(n=mr.count())) == WRITTEN
 
 
-@pytest.mark.parametrize("ending", [
-    lambda rows: rows,
-    lambda rows: rows.sort("day").head(3),
-    lambda rows: rows.group_by("day").agg(price=mr.first("price")),
-    lambda rows: rows.with_row_index().group_by("day").agg(n=mr.max("index")),
-], ids=["rows", "ties", "first", "row numbers"])  # fmt: skip
+@pytest.mark.parametrize(
+    "ending",
+    [
+        lambda rows: rows,
+        lambda rows: rows.sort("day").head(3),
+        lambda rows: rows.group_by("day").agg(price=mr.first("price")),
+        lambda rows: rows.with_row_index().group_by("day").agg(n=mr.max("index")),
+    ],
+    ids=["rows", "ties", "first", "row numbers"],
+)
 def test_the_written_order_stays_if_a_result_shows_it(shop, large, ending):
     assert shape_of(ending(sales(shop).filter(col("age") == 7))) == WRITTEN
 

@@ -26,10 +26,15 @@ def folder(tmp_path_factory):
     folder = tmp_path_factory.mktemp("tables")
     days = range(100)
     a = {
-        "day": days, "k": [day % 3 for day in days], "f": [day / 2 for day in days], "s": ["1", "x"] * 50,
-        "big": [*range(99), 1 << 62], "price": [Decimal("1.50")] * 100, "tags": [[1, 2]] * 100,
+        "day": days,
+        "k": [day % 3 for day in days],
+        "f": [day / 2 for day in days],
+        "s": ["1", "x"] * 50,
+        "big": [*range(99), 1 << 62],
+        "price": [Decimal("1.50")] * 100,
+        "tags": [[1, 2]] * 100,
         "ts": [datetime.datetime(2026, 1, 1) + datetime.timedelta(day) for day in days],
-    }  # fmt: skip
+    }
     b = {"day": range(5, 105), "w": [day % 7 for day in days], "late": days}
     for name, columns in (("a", a), ("b", b)):
         table = pa.table({column: list(values) for column, values in columns.items()})
@@ -189,9 +194,10 @@ JOIN_FILTERS = {  # in both languages, and the row groups that are skipped in th
     "right or null": (col("late").fill_null(0) < 10, "coalesce(late, 0) < 10", [0, 0, 0, 0]),
     "or of both": (
         ((col("f") < 3) & (col("late") < 1)) | ((col("f") < 9) & (col("late") == 12)),
-        "(f < 3 AND late < 1) OR (f < 9 AND late = 12)", [16, 16, 16, 16],
+        "(f < 3 AND late < 1) OR (f < 9 AND late = 12)",
+        [16, 16, 16, 16],
     ),
-}  # fmt: skip
+}
 JOIN_CASES = [(name, *pair) for name, case in JOIN_FILTERS.items() for pair in zip(HOWS, case[2], strict=False)]
 
 

@@ -108,24 +108,35 @@ def test_the_current_span_of_the_thread_that_submits_is_the_parent(collector, te
 def test_the_variables_say_where_and_how(collector, text, monkeypatch):
     for name, value in {
         "EXPORTER_OTLP_TRACES_ENDPOINT": collector.url.replace("//", "//ann:s%40me@") + "/own?a=b",
-        "EXPORTER_OTLP_HEADERS": "x-key=a%20b, x-team = c", "EXPORTER_OTLP_PROTOCOL": "http/protobuf",
-        "EXPORTER_OTLP_COMPRESSION": "gzip", "SERVICE_NAME": "nightly",
+        "EXPORTER_OTLP_HEADERS": "x-key=a%20b, x-team = c",
+        "EXPORTER_OTLP_PROTOCOL": "http/protobuf",
+        "EXPORTER_OTLP_COMPRESSION": "gzip",
+        "SERVICE_NAME": "nightly",
         "RESOURCE_ATTRIBUTES": "team=a%2Cb,service.name=x",
-    }.items():  # fmt: skip
+    }.items():
         monkeypatch.setenv(f"OTEL_{name}", value)
     monkeypatch.setattr(export, "DELAY_S", 600)  # one request, however slow the job is
     count(text)
     (request,), ((path, headers, _),) = collector.requests(), collector.taken
     assert [path, *map(headers.get, ["x-key", "x-team", "authorization", "content-type"])] == [
-        "/own?a=b", "a b", "c", "Basic YW5uOnNAbWU=", "application/x-protobuf"
-    ]  # fmt: skip
+        "/own?a=b",
+        "a b",
+        "c",
+        "Basic YW5uOnNAbWU=",
+        "application/x-protobuf",
+    ]
     assert attributes_of(request.resource_spans[0].resource) == {"service.name": "nightly", "team": "a,b"}
 
 
-@pytest.mark.parametrize("setting", [
-    "OTEL_SDK_DISABLED=TRUE", "OTEL_TRACES_EXPORTER=none", "OTEL_TRACES_SAMPLER=always_off",
-    f"TRACEPARENT=00-{TRACE}-{SPAN}-00",
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "setting",
+    [
+        "OTEL_SDK_DISABLED=TRUE",
+        "OTEL_TRACES_EXPORTER=none",
+        "OTEL_TRACES_SAMPLER=always_off",
+        f"TRACEPARENT=00-{TRACE}-{SPAN}-00",
+    ],
+)
 def test_nothing_is_sent_if_that_is_not_wanted(collector, text, monkeypatch, setting):
     monkeypatch.setenv(*setting.split("="))
     count(text)
@@ -138,20 +149,35 @@ def test_a_ratio_goes_by_the_id_of_the_trace(monkeypatch):
     assert [is_sampled("7" * 32, None), is_sampled("8" * 32, None), is_sampled("8" * 32, ("", "", True))] == [1, 0, 1]
 
 
-@pytest.mark.parametrize("wrong", [
-    "", "00", f"ff-{TRACE}-{SPAN}-01", f"00-{TRACE}-{SPAN}-01-x", f"00-{'0' * 32}-{SPAN}-01",
-    f"00-{TRACE}-{'0' * 16}-01", f"00-{TRACE.upper()}-{SPAN}-01", f"00-{TRACE}-{SPAN[:8]}g{SPAN[9:]}-01",
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "wrong",
+    [
+        "",
+        "00",
+        f"ff-{TRACE}-{SPAN}-01",
+        f"00-{TRACE}-{SPAN}-01-x",
+        f"00-{'0' * 32}-{SPAN}-01",
+        f"00-{TRACE}-{'0' * 16}-01",
+        f"00-{TRACE.upper()}-{SPAN}-01",
+        f"00-{TRACE}-{SPAN[:8]}g{SPAN[9:]}-01",
+    ],
+)
 def test_a_wrong_traceparent_names_no_span(wrong):
     assert parse_traceparent(f"01-{TRACE}-{SPAN}-03-later") == (TRACE, SPAN, True)
     assert parse_traceparent(wrong) is None
 
 
-@pytest.mark.parametrize(("name", "value", "said"), [
-    ("ENDPOINT", "host:4318", "write http://"), ("ENDPOINT", "http://u:secret@:1", "write http://"),
-    ("ENDPOINT", "http://host:99999", "write http://"), ("PROTOCOL", "grpc", "set it to http/protobuf"),
-    ("HEADERS", "key=secret%0D%0Ax: y", "comma-separated name=value"), ("ENDPOINT", "http://secret:1/x@host", "%2F"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("name", "value", "said"),
+    [
+        ("ENDPOINT", "host:4318", "write http://"),
+        ("ENDPOINT", "http://u:secret@:1", "write http://"),
+        ("ENDPOINT", "http://host:99999", "write http://"),
+        ("PROTOCOL", "grpc", "set it to http/protobuf"),
+        ("HEADERS", "key=secret%0D%0Ax: y", "comma-separated name=value"),
+        ("ENDPOINT", "http://secret:1/x@host", "%2F"),
+    ],
+)
 def test_a_wrong_variable_is_one_line_and_the_job_goes_on(collector, text, monkeypatch, capsys, name, value, said):
     monkeypatch.setenv(f"OTEL_EXPORTER_OTLP_{name}", value)
     count(text)
@@ -159,12 +185,18 @@ def test_a_wrong_variable_is_one_line_and_the_job_goes_on(collector, text, monke
     assert line.startswith("mrcore: no spans are sent") and name in line and said in line and "secret" not in line
 
 
-@pytest.mark.parametrize(("answer", "said"), [
-    (b"HTTP/1.1 401 No\r\n\r\n", "status 401"), (b"\x00\xff" * 9000, "not HTTP"), (b"", "not HTTP"),
-    (b"HTTP/1.1 100 Soon\r\n\r\n" * 1000, "not HTTP"),
-    (b"HTTP/1.1 103 Hints\r\n\r\nHTTP/1.1 403 No\r\n\r\n", "status 403"),
-    (b"HTTP/1.1 100 Soon\r\n\r\n" * 5000 + b"HTTP/1.1 200 OK\r\n\r\n", "not HTTP"),
-], ids=["refusal", "nonsense", "nothing", "promises", "interim", "too-long"])  # fmt: skip
+@pytest.mark.parametrize(
+    ("answer", "said"),
+    [
+        (b"HTTP/1.1 401 No\r\n\r\n", "status 401"),
+        (b"\x00\xff" * 9000, "not HTTP"),
+        (b"", "not HTTP"),
+        (b"HTTP/1.1 100 Soon\r\n\r\n" * 1000, "not HTTP"),
+        (b"HTTP/1.1 103 Hints\r\n\r\nHTTP/1.1 403 No\r\n\r\n", "status 403"),
+        (b"HTTP/1.1 100 Soon\r\n\r\n" * 5000 + b"HTTP/1.1 200 OK\r\n\r\n", "not HTTP"),
+    ],
+    ids=["refusal", "nonsense", "nothing", "promises", "interim", "too-long"],
+)
 def test_a_collector_that_takes_nothing_is_one_line(collector, text, capsys, answer, said):
     collector.answers = [answer] * 9
     count(text)
@@ -178,14 +210,20 @@ PROTOBUF = b"\x0a\x0a\x08\xac\x02\x12\x05quota"
 REJECTED = "it rejected 300 of them: quota"
 
 
-@pytest.mark.parametrize(("rest", "said"), [
-    (b"Content-Type: application/json\r\nContent-Length: %d\r\n\r\n%s" % (len(JSON), JSON), REJECTED),
-    (b"Content-Type: application/x-protobuf\r\n\r\n" + PROTOBUF, REJECTED),
-    (b"Transfer-Encoding: chunked\r\n\r\n2\r\n%s\r\na\r\n%s\r\n0\r\n\r\n" % (PROTOBUF[:2], PROTOBUF[2:]), REJECTED),
-    (b"Content-Encoding: gzip\r\n\r\n" + gzip.compress(JSON), REJECTED),
-    (b'\r\n{"partialSuccess":{"errorMessage":"old\\u001b"}}', "with a warning: old\\x1b"),
-    (b'\r\n{"partialSuccess":{}}', ""), (b'\r\n{"partialSuccess":[1]}', ""), (b"\r\n\x0a" + b"\xff" * 20, ""),
-], ids=["json", "protobuf", "chunked", "gzip", "warning", "empty", "wrong", "damaged"])  # fmt: skip
+@pytest.mark.parametrize(
+    ("rest", "said"),
+    [
+        (b"Content-Type: application/json\r\nContent-Length: %d\r\n\r\n%s" % (len(JSON), JSON), REJECTED),
+        (b"Content-Type: application/x-protobuf\r\n\r\n" + PROTOBUF, REJECTED),
+        (b"Transfer-Encoding: chunked\r\n\r\n2\r\n%s\r\na\r\n%s\r\n0\r\n\r\n" % (PROTOBUF[:2], PROTOBUF[2:]), REJECTED),
+        (b"Content-Encoding: gzip\r\n\r\n" + gzip.compress(JSON), REJECTED),
+        (b'\r\n{"partialSuccess":{"errorMessage":"old\\u001b"}}', "with a warning: old\\x1b"),
+        (b'\r\n{"partialSuccess":{}}', ""),
+        (b'\r\n{"partialSuccess":[1]}', ""),
+        (b"\r\n\x0a" + b"\xff" * 20, ""),
+    ],
+    ids=["json", "protobuf", "chunked", "gzip", "warning", "empty", "wrong", "damaged"],
+)
 def test_a_partial_success_is_reported_and_not_sent_again(collector, capsys, rest, said):
     collector.answers = [b"HTTP/1.1 200 OK\r\n" + rest]
     export.start_export("job", {}).end(is_hurried=False)

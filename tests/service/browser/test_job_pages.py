@@ -197,8 +197,10 @@ def test_the_time_line_zooms_and_moves_by_keys_and_mouse(page, service, monkeypa
 
 
 def test_a_plan_that_branches_has_an_arrow_for_each_stage_that_is_read(page, service, monkeypatch):
-    plan = [{"tier": "native", "maps": ["x" * 200], "reduce": None, "emit": "rows", "reads": reads}
-            for reads in ([], [], [0, 1], [0, 2])]  # fmt: skip
+    plan = [
+        {"tier": "native", "maps": ["x" * 200], "reduce": None, "emit": "rows", "reads": reads}
+        for reads in ([], [], [0, 1], [0, 2])
+    ]
     go(page, f"#/jobs/{written_job(service, monkeypatch, 1, plan=plan)}?tab=plan")
     page.get_by_role("listitem", name="Stage 3, reads stage 0, reads stage 2").wait_for()
     assert page.locator(".plan path").count() == 4

@@ -29,8 +29,10 @@ def test_a_stream_is_watched_stopped_started_drained_and_deleted(page, service):
     see(page, "planning", "pre")
     check_looks(page)
     for buttons, state in (
-        (["Stop"], "stopped"), (["Start again"], "running"), (["Drain", "Drain the stream"], "drained")
-    ):  # fmt: skip
+        (["Stop"], "stopped"),
+        (["Start again"], "running"),
+        (["Drain", "Drain the stream"], "drained"),
+    ):
         for name in buttons:
             press(page, name)
         has_state(page, state)
@@ -84,16 +86,36 @@ def test_a_cluster_shows_who_waits_and_then_its_host(window, start, tmp_path):
 def test_a_ring_is_drawn_and_coordinators_that_lag_are_named(page, service):
     """A real cluster of this size takes too long for a test, so the answer is the real one of a machine, added to."""
     hosts = ["a", "b", "c"]
-    seats = [{"place": place * 16, "host": hosts[at], "predecessor": hosts[at - 1], "successors": [hosts[at - 2]],
-              "share": 1 / 3} for at, place in enumerate("17c")]  # fmt: skip
+    seats = [
+        {
+            "place": place * 16,
+            "host": hosts[at],
+            "predecessor": hosts[at - 1],
+            "successors": [hosts[at - 2]],
+            "share": 1 / 3,
+        }
+        for at, place in enumerate("17c")
+    ]
     answer = service.get("cluster") | {
-        "coordinator": "x,y,z", "log": {"final": 9, "term": None, "view": 0},
-        "coordinators": [{"address": name, "leads": name == "x", "behind": behind}
-                         for name, behind in (("x", 0), ("y", 2), ("z", None))],
+        "coordinator": "x,y,z",
+        "log": {"final": 9, "term": None, "view": 0},
+        "coordinators": [
+            {"address": name, "leads": name == "x", "behind": behind}
+            for name, behind in (("x", 0), ("y", 2), ("z", None))
+        ],
         "ring": {"hosts": 3, "hosts_min": 3, "seats": seats, "fault": "b has no successor"},
-        "datasets": [{"name": "words", "written": "2026-01-01T00:00:00Z", "parts": 2, "bytes": 9, "replicas": 2,
-                      "least": 1, "holders": [{"host": "a", "parts": 2, "bytes": 9}]}],
-    }  # fmt: skip
+        "datasets": [
+            {
+                "name": "words",
+                "written": "2026-01-01T00:00:00Z",
+                "parts": 2,
+                "bytes": 9,
+                "replicas": 2,
+                "least": 1,
+                "holders": [{"host": "a", "parts": 2, "bytes": 9}],
+            }
+        ],
+    }
     go(page, "#/cluster")
     see(page, "Jobs run on the machine of the service.")
     page.route("**/api/v1/cluster", lambda route: route.fulfill(json=answer))

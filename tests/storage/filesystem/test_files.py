@@ -48,8 +48,10 @@ def test_publish_to_a_place_that_is_not_there(tmp_path):
 
 
 def test_a_standard_descriptor_that_was_closed_is_there_for_other_programs():
-    script = "import os, sys; from mrcore.storage.filesystem.files import open_standard; " \
-        "os.close(1); open_standard(); sys.exit(os.waitstatus_to_exitcode(os.system('echo text')))"  # fmt: skip
+    script = (
+        "import os, sys; from mrcore.storage.filesystem.files import open_standard; "
+        "os.close(1); open_standard(); sys.exit(os.waitstatus_to_exitcode(os.system('echo text')))"
+    )
     assert subprocess.run([sys.executable, "-P", "-c", script], stderr=subprocess.PIPE).stderr == b""
 
 

@@ -53,12 +53,16 @@ def in_place_of(path, what):
         os.chown(path, NOBODY, NOBODY)
 
 
-@pytest.mark.parametrize("what", ["link", "fifo", "socket", "folder", "second name",
-                                  pytest.param("another's", marks=needs_root)])  # fmt: skip
+@pytest.mark.parametrize(
+    "what", ["link", "fifo", "socket", "folder", "second name", pytest.param("another's", marks=needs_root)]
+)
 def test_what_is_in_its_place_is_refused(path, what):
     in_place_of(path, what)
-    with pytest.raises(OSError, match=r"untrusted file: it (is a link|is not a regular|has 2 hard links|"
-                                      r"belongs to user 65534)|Is a directory|No such device"):  # fmt: skip
+    with pytest.raises(
+        OSError,
+        match=r"untrusted file: it (is a link|is not a regular|has 2 hard links|"
+        r"belongs to user 65534)|Is a directory|No such device",
+    ):
         open_own_file(path, os.O_RDWR)
     if what not in ("second name", "another's"):
         with pytest.raises(OSError, match=r"it is a link|it is not a regular|No such device"):

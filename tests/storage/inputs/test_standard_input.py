@@ -59,9 +59,10 @@ def test_a_fork_finds_nothing_on_either_descriptor():
     assert read_all() == b"one\ntwo\n"
 
 
-@pytest.mark.parametrize(("path", "is_it"), [
-    (b"/dev/stdin", True), (b"/dev/fd/0", True), (b"/proc/self/fd/0", True), (b"/dev/fd/3", False), (b"-", False),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("path", "is_it"),
+    [(b"/dev/stdin", True), (b"/dev/fd/0", True), (b"/proc/self/fd/0", True), (b"/dev/fd/3", False), (b"-", False)],
+)
 def test_it_has_other_names(path, is_it):
     assert standard_input.is_named(path) is is_it
     assert standard_input.is_named(b"/proc/%d/fd/0" % os.getpid())

@@ -42,8 +42,10 @@ def write(path, content, block_records=20, **how):
             for partition, runs in enumerate(content):
                 if index < len(runs):
                     pairs = runs[index]
-                    blocks = [reference.encode_records(pairs[at : at + block_records])
-                              for at in range(0, len(pairs), block_records)]  # fmt: skip
+                    blocks = [
+                        reference.encode_records(pairs[at : at + block_records])
+                        for at in range(0, len(pairs), block_records)
+                    ]
                     run.segment(partition, map(memoryview, blocks), pairs.__len__)
     return read(path)
 
@@ -64,8 +66,10 @@ def content(path):
         by_order = reader.check_footer()
         by_partition = [reader.segments(p) for p in range(reader.partitions)]
         assert list(itertools.chain(*by_partition)) == by_order
-        return [[[pair for block in reader.blocks(segment) for pair in decode(block)] for segment in runs]
-                for runs in by_partition]  # fmt: skip
+        return [
+            [[pair for block in reader.blocks(segment) for pair in decode(block)] for segment in runs]
+            for runs in by_partition
+        ]
 
 
 @pytest.fixture

@@ -46,8 +46,9 @@ def forge(path, blocks, segments=None, *, footer=None, count=None, partitions=1,
     head = b"mrcrun" + struct.pack("<HQ", VERSION, kind)
     body = head + b"".join(blocks)
     segments = [(0, HEAD, len(body) - HEAD, 1, 5, 5)] if segments is None else segments
-    places = struct.pack("<QQQ", len(body) if footer is None else footer, len(segments) if count is None else count,
-                         partitions)  # fmt: skip
+    places = struct.pack(
+        "<QQQ", len(body) if footer is None else footer, len(segments) if count is None else count, partitions
+    )
     entries = b"".join(checked(struct.pack("<QQQQQQ", *segment)) for segment in segments)
     check = struct.pack("<Q", xxhash.xxh3_64_intdigest(head + places))
     with open(path, "wb") as file:
@@ -65,10 +66,14 @@ LIES = {
     "both sizes beyond all": {"blocks": [block(HUGE, b"abcde", HUGE - 1)]},
     "a stored size above the raw one": {"blocks": [block(4, b"abcde")]},
     "a stored size that ends in the trailer": {"blocks": [block(40, b"abcde", 40)]},
-    "more than LZ4 can": {"blocks": [block(256 * len(ZEROS), ZEROS)],
-                          "segments": [(0, 16, 24 + len(ZEROS), 1, 256 * len(ZEROS), 256 * len(ZEROS))]},
-    "as much as LZ4 can": {"blocks": [block(255 * len(ZEROS), ZEROS)],
-                           "segments": [(0, 16, 24 + len(ZEROS), 1, 255 * len(ZEROS), 255 * len(ZEROS))]},
+    "more than LZ4 can": {
+        "blocks": [block(256 * len(ZEROS), ZEROS)],
+        "segments": [(0, 16, 24 + len(ZEROS), 1, 256 * len(ZEROS), 256 * len(ZEROS))],
+    },
+    "as much as LZ4 can": {
+        "blocks": [block(255 * len(ZEROS), ZEROS)],
+        "segments": [(0, 16, 24 + len(ZEROS), 1, 255 * len(ZEROS), 255 * len(ZEROS))],
+    },
     "less than is inside": {"blocks": [block(999, ZEROS)], "segments": [(0, 16, 24 + len(ZEROS), 1, 999, 999)]},
     "what is not LZ4": {"blocks": [block(9, b"\xff\xff\xff\xff")], "segments": [(0, 16, 28, 1, 9, 9)]},
     "a block larger than block_max": {"blocks": [ONE], "segments": [(0, 16, 29, 1, 5, 4)]},
@@ -93,12 +98,20 @@ LIES = {
     "no partitions": {"blocks": [ONE], "partitions": 0},
     "the same segment twice": {"blocks": [ONE], "segments": [(0, 16, 29, 1, 5, 5)] * 2},
     "the same segment in two partitions": {
-        "blocks": [ONE], "segments": [(0, 16, 29, 1, 5, 5), (1, 16, 29, 1, 5, 5)], "partitions": 2},
+        "blocks": [ONE],
+        "segments": [(0, 16, 29, 1, 5, 5), (1, 16, 29, 1, 5, 5)],
+        "partitions": 2,
+    },
     "segments that overlap": {"blocks": [ONE, ONE], "segments": [(0, 16, 58, 2, 10, 5), (0, 45, 29, 1, 5, 5)]},
     "segments of a partition in the wrong order": {
-        "blocks": [ONE, ONE], "segments": [(0, 45, 29, 1, 5, 5), (0, 16, 29, 1, 5, 5)]},
+        "blocks": [ONE, ONE],
+        "segments": [(0, 45, 29, 1, 5, 5), (0, 16, 29, 1, 5, 5)],
+    },
     "a footer in the wrong order": {
-        "blocks": [ONE, ONE], "segments": [(1, 16, 29, 1, 5, 5), (0, 45, 29, 1, 5, 5)], "partitions": 2},
+        "blocks": [ONE, ONE],
+        "segments": [(1, 16, 29, 1, 5, 5), (0, 45, 29, 1, 5, 5)],
+        "partitions": 2,
+    },
     "a block of no segment": {"blocks": [ONE, ONE], "segments": [(0, 16, 29, 1, 5, 5)]},
     "a block before the first segment": {"blocks": [ONE, ONE], "segments": [(0, 45, 29, 1, 5, 5)]},
     "a footer beyond all": {"blocks": [ONE], "footer": HUGE},
@@ -108,7 +121,7 @@ LIES = {
     "segments beyond all": {"blocks": [ONE], "count": 1 << 59},
     "segments whose size wraps": {"blocks": [ONE], "count": (1 << 61) + 1},
     "a kind that there is not": {"blocks": [ONE], "kind": 4},
-}  # fmt: skip
+}
 
 
 def test_the_forger_can_write_the_truth(path):
@@ -143,10 +156,16 @@ def merged(path):
         return b"".join(map(bytes, merging.final("lines", None)))
 
 
-@pytest.mark.parametrize(("stored", "said"), [
-    (b"\xff" * 9, "does not parse or is out of order"), (b"\1b\2\1a\2", "does not parse or is out of order"),
-    (b"\1a\2\4", "does not parse"), (b"\1a" + b"\xff" * 9 + b"\2", "does not parse"),
-], ids=["no number", "out of order", "cut off", "a number past 64 bits"])  # fmt: skip
+@pytest.mark.parametrize(
+    ("stored", "said"),
+    [
+        (b"\xff" * 9, "does not parse or is out of order"),
+        (b"\1b\2\1a\2", "does not parse or is out of order"),
+        (b"\1a\2\4", "does not parse"),
+        (b"\1a" + b"\xff" * 9 + b"\2", "does not parse"),
+    ],
+    ids=["no number", "out of order", "cut off", "a number past 64 bits"],
+)
 def test_records_that_lie_under_right_checksums_are_noticed_by_the_merge(path, stored, said):
     forge(path, [block(len(stored), stored)], [(0, 16, 24 + len(stored), 1, len(stored), len(stored))])
     with pytest.raises(CorruptionError, match=f"run, segment at byte 16: a record that {said}"):

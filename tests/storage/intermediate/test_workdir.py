@@ -93,9 +93,7 @@ def test_the_sweep_takes_what_a_dead_job_left(tmp):
         assert os.listdir(tmp) == [os.path.basename(work.path)]
 
 
-@pytest.mark.parametrize("how", [
-    {"age": 0}, {"name": b"mrcor-1"}, {"name": b"other"}, {"lock": b"no-lock"},
-], ids=str)  # fmt: skip
+@pytest.mark.parametrize("how", [{"age": 0}, {"name": b"mrcor-1"}, {"name": b"other"}, {"lock": b"no-lock"}], ids=str)
 def test_the_sweep_leaves_the_young_and_what_is_not_ours(tmp, how):
     left = os.path.dirname(leave_behind(tmp, **how))
     temporary(tmp).remove()

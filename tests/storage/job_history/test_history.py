@@ -57,9 +57,16 @@ class TestARecord:
         (about,) = read(record, "job.json")
         assert about.pop("started")[:4] == time.strftime("%Y", time.localtime(before))
         assert about == {
-            "format": "mrcore-job", "version": 4, "id": record.id, "pid": os.getpid(), "verb": "run",
-            "argv": ["mrcore", "run"], "output": "/out\\xff", "name": "a\\udcffb", "big": 1 << 90,
-        }  # fmt: skip
+            "format": "mrcore-job",
+            "version": 4,
+            "id": record.id,
+            "pid": os.getpid(),
+            "verb": "run",
+            "argv": ["mrcore", "run"],
+            "output": "/out\\xff",
+            "name": "a\\udcffb",
+            "big": 1 << 90,
+        }
         assert ID.fullmatch(record.id)
         assert record.folder == os.fsencode(state / record.id)
         record.end("succeeded")
@@ -184,8 +191,13 @@ class TestStatus:
         record.say("phase", name="map", step="p0", stage=0, tasks=3)
         record.say("phase", name="reduce", step=0, stage=1, tasks=1)
         record.say("phase", name="map", step=1, stage=0, tasks=2)
-        for attempt, outcome in (("p0.0.0.0", "committed"), ("p0.0.1.0", "failed"), ("p1.0.0.7", "committed"), (
-            "p0.1.0.0", "committed"), ("p9.0.0.0", "committed")):  # fmt: skip
+        for attempt, outcome in (
+            ("p0.0.0.0", "committed"),
+            ("p0.0.1.0", "failed"),
+            ("p1.0.0.7", "committed"),
+            ("p0.1.0.0", "committed"),
+            ("p9.0.0.0", "committed"),
+        ):
             record.say("end", attempt=attempt, outcome=outcome)
         record.end("failed", "no more", counters={"words": 3})
         (status,) = read(record, "status.json")
@@ -362,9 +374,7 @@ class TestPruning:
         (state / "20200101-000000-00000x").mkdir()
         (state / "notes").write_bytes(b"mine")
         prune(jobs_folder(), jobs_max=0)
-        assert sorted(os.listdir(os.fsencode(state))) == [
-            b".pruned", b"20200101-000000-00000x", b"notes", b"\xff\n",
-        ]  # fmt: skip
+        assert sorted(os.listdir(os.fsencode(state))) == [b".pruned", b"20200101-000000-00000x", b"notes", b"\xff\n"]
 
     def test_sweeps_what_a_crash_left_half_made_or_half_removed(self, state):
         ended()

@@ -91,19 +91,37 @@ def test_a_torn_last_line_is_no_event_and_no_damage(record):
 
 def test_lines_that_do_not_parse_are_passed_over_and_counted(record):
     lines = [
-        b"", b"[]", b"{}", b'{"t":-1,"event":"x"}', b'{"t":true,"event":"x"}', b'{"t":1,"event":2}', b"\xff\xfe",
-        b"null", b"[" * 100_000, b'{"t":1.5,"event":"x"}', b'{"t":1,"event":"\xff"}',
-    ]  # fmt: skip
+        b"",
+        b"[]",
+        b"{}",
+        b'{"t":-1,"event":"x"}',
+        b'{"t":true,"event":"x"}',
+        b'{"t":1,"event":2}',
+        b"\xff\xfe",
+        b"null",
+        b"[" * 100_000,
+        b'{"t":1.5,"event":"x"}',
+        b'{"t":1,"event":"\xff"}',
+    ]
     write(record, "events.jsonl", b"\n".join([*lines, b'{"t":1,"event":"good"}', b""]))
     job = find_job("last")
     assert [event.name for event in job.events()] == ["good"]
     assert job.damage == [f"events.jsonl: {len(lines)} lines do not parse"]
 
 
-@each("content", [
-    b"", b"{", b"[1]", b"\xff", b'{"a":' * 9999, b'{"verb":["x"],"output":{},"pid":"1"}',
-    b'{"started":"never","name":5,"verb":null}', b'{"started":99999999999999}',
-])  # fmt: skip
+@each(
+    "content",
+    [
+        b"",
+        b"{",
+        b"[1]",
+        b"\xff",
+        b'{"a":' * 9999,
+        b'{"verb":["x"],"output":{},"pid":"1"}',
+        b'{"started":"never","name":5,"verb":null}',
+        b'{"started":99999999999999}',
+    ],
+)
 def test_a_damaged_job_json_costs_no_more_than_what_it_says(record, content):
     record.end("succeeded")
     write(record, "job.json", content)
@@ -145,8 +163,9 @@ def test_folders_with_odd_names_are_no_jobs(record, state):
     (state / "20200101-000000-abcdef").write_bytes(b"a file")
     os.mkdir(state / "20200101-000000-000000")  # and this is one, of which nothing is left
     assert [(job.id, job.state, job.what) for job in list_jobs()] == [
-        ("20200101-000000-000000", "crashed", "?"), (record.id, "running", "wordcount"),
-    ]  # fmt: skip
+        ("20200101-000000-000000", "crashed", "?"),
+        (record.id, "running", "wordcount"),
+    ]
 
 
 class TestFinding:
@@ -196,9 +215,9 @@ def test_logs_are_read_by_worker_and_range(record):
 
 class TestReplay:
     def test_an_attempt_without_an_end_reaches_to_the_last_event(self):
-        replay = Replay([
-            Event(1, "start", {"attempt": "p0.0.0.0", "worker": "w0"}), Event(9, "worker_ended", {"worker": "w0"}),
-        ])  # fmt: skip
+        replay = Replay(
+            [Event(1, "start", {"attempt": "p0.0.0.0", "worker": "w0"}), Event(9, "worker_ended", {"worker": "w0"})]
+        )
         (attempt,) = replay.attempts
         assert (attempt.start_ns, attempt.end_ns, attempt.outcome) == (1, 9, "")
         assert replay.workers[0].end_ns == 9

@@ -20,8 +20,13 @@ def subjects(lines):
 def test_a_sound_topic(shell, clicks):
     lines = findings(shell, 0, clicks)
     assert subjects(lines) == [
-        "ok connection", "ok login", "ok advertised addresses", "ok topic", "ok retention", "ok transactions",
-    ]  # fmt: skip
+        "ok connection",
+        "ok login",
+        "ok advertised addresses",
+        "ok topic",
+        "ok retention",
+        "ok transactions",
+    ]
     assert lines[3].endswith("2 partitions, 1 replica, up to 6 messages") and lines[4].endswith("kept for 7 d")
 
 

@@ -41,9 +41,12 @@ def test_a_stream_with_its_state_in_a_store(serve, monkeypatch, minio, kafka, da
     service = serve(kafka.url, shop, store.url)
     topic = clicks.rpartition("/")[2]
     new = {
-        "verb": "convert", "state": f"{store.url}/copy", "inputs": [clicks], "output": shop,
+        "verb": "convert",
+        "state": f"{store.url}/copy",
+        "inputs": [clicks],
+        "output": shop,
         "options": {"table": "clicks", "create": True, "epoch": "50ms"},
-    }  # fmt: skip
+    }
     identity = post(service, "streams", new)["id"]
     stream = seen(service, identity, state="running", rows_out=6, lag_messages=0, outages=[])
     assert sorted((one["offset"], one["lag_messages"]) for one in stream["partitions"]) == [(2, 0), (4, 0)]

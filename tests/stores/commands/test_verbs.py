@@ -48,11 +48,17 @@ def name_of(url):
 def test_head_and_schema_look_at_a_topic(run, clicks):
     assert run("head", "-n", "2", clicks) == ["user,n,note", "a,0,to be", "b,1,to be"]
     assert [line.split() for line in run("schema", "--type", "n=float", "--metadata-prefix", "k_", clicks)[1:6]] == [
-        ["user", "string"], ["n", "float"], ["note", "string"], ["k_key", "string"], ["k_timestamp", "timestamp"],
-    ]  # fmt: skip
+        ["user", "string"],
+        ["n", "float"],
+        ["note", "string"],
+        ["k_key", "string"],
+        ["k_timestamp", "timestamp"],
+    ]
     assert [line.split(",")[-2:] for line in run("head", "--metadata", "--partitions", "1", clicks)] == [
-        ["partition", "offset"], ["1", "0"], ["1", "1"],
-    ]  # fmt: skip
+        ["partition", "offset"],
+        ["1", "0"],
+        ["1", "1"],
+    ]
     assert run("head", "--start", "latest", clicks) == ["user,n,note"]
 
 
@@ -76,8 +82,9 @@ def test_verbs_read_topics(run, shell, kafka, clicks):
     assert run("top", "1", "--tokenizer", "ascii", url) == ["y\t2"]
     assert run("top", "1", "--tokenizer", "regex:[x-z]", url) == ["y\t2"]
     assert run("convert", "--format", "csv", "--delimiter", ";", "--schema", "k string, v string", url)[1:] == [
-        "a,x y", "b,y",
-    ]  # fmt: skip
+        "a,x y",
+        "b,y",
+    ]
     (shell.folder / "users.csv").write_text("user,name\nb,Bob\n")
     assert sorted(run("join", "--on", "user", "--type", "n=float", clicks, "users.csv")[1:]) == [
         f"b,{n}.0,to be,Bob" for n in (1, 3, 5)
@@ -123,8 +130,21 @@ def test_streams_write_to_topics_tables_and_folders(run, shell, kafka, database,
     assert database.run("select count(*), sum(n) from clicks") == [(6, 15)]
     run("stream", "run", "jobs.py:followed", clicks, "--drain", "--state", "2", "-o", target, "--format", "text")
     assert sorted(kafka.rows(name_of(target))) == [0, 1, 2, 3, 4, 5]
-    run("wordcount", "--follow", "--drain", "--state", "3", "--field", "note", clicks, "-o", shop, "--table", "words",
-        "--create")  # fmt: skip
+    run(
+        "wordcount",
+        "--follow",
+        "--drain",
+        "--state",
+        "3",
+        "--field",
+        "note",
+        clicks,
+        "-o",
+        shop,
+        "--table",
+        "words",
+        "--create",
+    )
     assert database.run("select * from words order by 1") == [("be", 6), ("to", 6)]
     run("convert", "--follow", "--drain", "--state", "4", clicks, "-o", "out", "--to", "parquet")
     assert run("aggregate", "--agg", "sum:n", "out")[1:] == ["15"]

@@ -195,20 +195,24 @@ def stored(name="runs/1-0.run", key="1-1"):
     return Contents(files=(StoredFile(name, key, 5, 0),))
 
 
-@pytest.mark.parametrize(("key", "data", "message"), [
-    ("files/1-1", None, "it is missing, and holds runs/1-0.run"),
-    ("files/1-1", b"stat", "it has 4 bytes, expected 5"),
-    ("files/1-1", b"State", "fail their checksum"),
-    (entry_name(3), None, "it is missing, and entry 4 needs it"),
-    (entry_name(3), b"", "fail their checksum"),
-    (entry_name(3), encode_entry(Entry(3, 2, "", epoch(b"x")))[:-1], "fail their checksum"),
-    (entry_name(3), encode_entry(Entry(9, 2, "", epoch(b"x"))), "it is entry 9"),
-    (entry_name(3), encode_entry(Entry(3, 1, "", epoch(b"x"))), "it follows entry 1, but entry 4 follows entry 2"),
-    (entry_name(4), encode_entry(Entry(4, 4, "", stored(name="runs/1-/../../../x"))), r"files\[0\].name"),
-    (entry_name(4), encode_entry(Entry(4, 4, "", stored(key="../stream.json"))), r"files\[0\].key"),
-    (entry_name(4), encode_entry(Entry(4, 4, "", Contents(notes={"../x": b""}))), "notes"),
-    ("journal/", None, "it is empty, although there is files/1-1"),
-], ids=lambda value: value if isinstance(value, str) else "")  # fmt: skip
+@pytest.mark.parametrize(
+    ("key", "data", "message"),
+    [
+        ("files/1-1", None, "it is missing, and holds runs/1-0.run"),
+        ("files/1-1", b"stat", "it has 4 bytes, expected 5"),
+        ("files/1-1", b"State", "fail their checksum"),
+        (entry_name(3), None, "it is missing, and entry 4 needs it"),
+        (entry_name(3), b"", "fail their checksum"),
+        (entry_name(3), encode_entry(Entry(3, 2, "", epoch(b"x")))[:-1], "fail their checksum"),
+        (entry_name(3), encode_entry(Entry(9, 2, "", epoch(b"x"))), "it is entry 9"),
+        (entry_name(3), encode_entry(Entry(3, 1, "", epoch(b"x"))), "it follows entry 1, but entry 4 follows entry 2"),
+        (entry_name(4), encode_entry(Entry(4, 4, "", stored(name="runs/1-/../../../x"))), r"files\[0\].name"),
+        (entry_name(4), encode_entry(Entry(4, 4, "", stored(key="../stream.json"))), r"files\[0\].key"),
+        (entry_name(4), encode_entry(Entry(4, 4, "", Contents(notes={"../x": b""}))), "notes"),
+        ("journal/", None, "it is empty, although there is files/1-1"),
+    ],
+    ids=lambda value: value if isinstance(value, str) else "",
+)
 def test_damage_is_an_error(holding, bucket, key, data, message):
     first = holding()
     checkpoint(first, with_run(first, "1-0.run", b"state"))
@@ -221,11 +225,18 @@ def test_damage_is_an_error(holding, bucket, key, data, message):
         holding().download()
 
 
-@pytest.mark.parametrize(("key", "data", "message"), [
-    ("data.csv", b"", "not a stream state: .* it contains data.csv"),
-    ("stream.json", b"[]", "not the state of a stream"),
-    ("stream.json", b'{"format": "mrcore-stream-store", "version": 2}', "version 2, and this release reads version 1"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("key", "data", "message"),
+    [
+        ("data.csv", b"", "not a stream state: .* it contains data.csv"),
+        ("stream.json", b"[]", "not the state of a stream"),
+        (
+            "stream.json",
+            b'{"format": "mrcore-stream-store", "version": 2}',
+            "version 2, and this release reads version 1",
+        ),
+    ],
+)
 def test_another_prefix_is_refused_and_stays_as_it_is(holding, bucket, key, data, message):
     bucket.put(key, data)
     with pytest.raises(mr.MrcoreError, match=message):

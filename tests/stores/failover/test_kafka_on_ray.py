@@ -60,10 +60,14 @@ def test_each_count_comes_once_although_a_node_is_lost(kafka, bucket, shell):
         stack.callback(shutil.rmtree, tmp)
         keep_ray_at_home(tmp)
         env = os.environ | {
-            "PYTHONPATH": shell.env["PYTHONPATH"], "HOME": tmp, "TMPDIR": tmp, "RAY_USAGE_STATS_ENABLED": "0",
-            "RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER": "0", "RAY_raylet_start_wait_time_s": "200",
+            "PYTHONPATH": shell.env["PYTHONPATH"],
+            "HOME": tmp,
+            "TMPDIR": tmp,
+            "RAY_USAGE_STATS_ENABLED": "0",
+            "RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER": "0",
+            "RAY_raylet_start_wait_time_s": "200",
             "RAY_health_check_period_ms": "500",
-        }  # fmt: skip
+        }
         # Ray's workers import from the working directory, and a checkout has no kernels.
         how = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "text": True, "cwd": tmp}
         cluster = stack.enter_context(subprocess.Popen([sys.executable, "-P", "-c", CLUSTER], env=env, **how))

@@ -124,10 +124,13 @@ def test_debezium(kafka, registry, got, state, form):
     if form == "avro":
         value = record("Value", id="int", price=logical("bytes", "decimal", precision=10, scale=2))
         envelope = record(
-            "db.public.items.Envelope", before=["null", value], after=["null", "Value"],
-            source=record("io.debezium.connector.postgresql.Source", lsn=["null", "long"]), op="string",
+            "db.public.items.Envelope",
+            before=["null", value],
+            after=["null", "Value"],
+            source=record("io.debezium.connector.postgresql.Source", lsn=["null", "long"]),
+            op="string",
             ts_ms=["null", "long"],
-        )  # fmt: skip
+        )
         kafka.send(topic, [*serialized(registry, topic, envelope, events), None])
         changed = mr.read_kafka(kafka.brokers, topic, format="avro", registry=registry.url, follow=True)
     elif form == "json":
@@ -136,9 +139,12 @@ def test_debezium(kafka, registry, got, state, form):
     else:
         kafka.send(topic, [*[{"schema": {"type": "struct"}, "payload": event} for event in events], None])
         changed = mr.read_kafka(
-            kafka.brokers, topic, decode=lambda value: json.loads(value)["payload"], follow=True,
+            kafka.brokers,
+            topic,
+            decode=lambda value: json.loads(value)["payload"],
+            follow=True,
             types={"after.price": "decimal(2)"},
-        )  # fmt: skip
+        )
     current = changed.filter(mr.col("op") != "d").select("op", id=mr.col("after.id"), price=mr.col("after.price"))
     got.start(current, state).drain()
     assert got.rows == [{"op": "c", "id": 1, "price": Decimal("1.50")}, {"op": "u", "id": 1, "price": Decimal("2.25")}]

@@ -126,11 +126,18 @@ def test_the_login_of_the_file_goes_only_to_its_url(registry, tmp_path, monkeypa
 @pytest.mark.parametrize(
     "given",
     [
-        "http://ann:hunter2/x@127.0.0.1", "http://ann:1/hunter2@127.0.0.1", "http://ann:1#hunter2@127.0.0.1",
-        "ann:hunter2@127.0.0.1", "http://[hunter2", "file:///hunter2", "", None, ["http://ann:hunter2@127.0.0.1"],
+        "http://ann:hunter2/x@127.0.0.1",
+        "http://ann:1/hunter2@127.0.0.1",
+        "http://ann:1#hunter2@127.0.0.1",
+        "ann:hunter2@127.0.0.1",
+        "http://[hunter2",
+        "file:///hunter2",
+        "",
+        None,
+        ["http://ann:hunter2@127.0.0.1"],
         {"url": "http://127.0.0.1", "password": "hunter2"},
     ],
-)  # fmt: skip
+)
 def test_an_invalid_registry_is_refused_and_not_shown(logs, given):
     with pytest.raises(mr.UsageError, match="registry") as caught:
         numbers(logs, given)
@@ -145,12 +152,30 @@ def test_a_registry_needs_the_format(logs):
 def test_tls_checks_both_certificates(tmp_path):
     subprocess.run(
         [
-            "openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-passout",
-            "pass:hunter2", "-days", "2", "-subj", "/CN=registry", "-addext", "subjectAltName=IP:127.0.0.1", "-keyout",
-            "key.pem", "-out", "certificate.pem",
+            "openssl",
+            "req",
+            "-x509",
+            "-newkey",
+            "ec",
+            "-pkeyopt",
+            "ec_paramgen_curve:P-256",
+            "-passout",
+            "pass:hunter2",
+            "-days",
+            "2",
+            "-subj",
+            "/CN=registry",
+            "-addext",
+            "subjectAltName=IP:127.0.0.1",
+            "-keyout",
+            "key.pem",
+            "-out",
+            "certificate.pem",
         ],
-        cwd=tmp_path, check=True, capture_output=True,
-    )  # fmt: skip
+        cwd=tmp_path,
+        check=True,
+        capture_output=True,
+    )
     certificate = tmp_path / "certificate.pem"
     tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=certificate)
     tls.load_cert_chain(certificate, tmp_path / "key.pem", "hunter2")

@@ -38,7 +38,9 @@ FIELDS = {  # Avro's type, what is written, our type, what is read
     "day": (logical("int", "date"), MOMENT.date(), "date", MOMENT.date()),
     "time": (logical("int", "time-millis"), MOMENT.time(), "string", "23:59:58.123000"),
     "price": (
-        logical("bytes", "decimal", precision=18, scale=2), Decimal("-9999999999999999.99"), "decimal(2)",
+        logical("bytes", "decimal", precision=18, scale=2),
+        Decimal("-9999999999999999.99"),
+        "decimal(2)",
         Decimal("-9999999999999999.99"),
     ),
     "tiny": (logical("bytes", "decimal", precision=12, scale=12), Decimal("1e-12"), "decimal(12)", Decimal("1e-12")),
@@ -47,7 +49,7 @@ FIELDS = {  # Avro's type, what is written, our type, what is read
     "items": ({"type": "array", "items": record("Item", n="int")}, [{"n": 1}], "json", [{"n": 1}]),
     "tags": ({"type": "map", "values": "double"}, {"a": 0.5}, "json", {"a": 0.5}),
     "user": (record("User", name="string"), {"name": "ann"}, "json", {"name": "ann"}),
-}  # fmt: skip
+}
 NUMBER = record(n="long")
 
 
@@ -72,7 +74,8 @@ def test_every_type(logs, registry, got, state, writer):
         (logical("long", "local-timestamp-nanos"), -1_876_999_001, MOMENT),
         (logical("fixed", "uuid", name="Id", size=16), UUID.bytes, str(UUID)),
         (
-            logical("fixed", "duration", name="Span", size=12), b"\1\0\0\0\2\0\0\0\3\0\0\0",
+            logical("fixed", "duration", name="Span", size=12),
+            b"\1\0\0\0\2\0\0\0\3\0\0\0",
             {"months": 1, "days": 2, "milliseconds": 3},
         ),
         (logical("fixed", "decimal", name="D", size=2, precision=2, scale=1), (12345).to_bytes(2), Decimal("1234.5")),
@@ -80,7 +83,7 @@ def test_every_type(logs, registry, got, state, writer):
         ("string", b"\2a", "a"),
         (logical("long", "stardate"), 7, 7),
     ],
-)  # fmt: skip
+)
 def test_messages_that_are_no_records_and_rare_types(logs, registry, got, state, kind, body, expected):
     schema_id = registry.register("logs-value", kind if isinstance(kind, dict) else f'"{kind}"')
     logs.append([header(schema_id) + (body if isinstance(body, bytes) else encoded("long", body))])

@@ -107,8 +107,10 @@ def test_a_time_some_partitions_and_several_topics_with_metadata(kafka):
     got = mr.read_kafka(kafka.brokers, topics, start=start, partitions=[0, 2], metadata=True).collect(HERE)
     assert [(row["topic"], row["partition"], row["offset"], row["key"], row["n"]) for row in got] == [
         (topic, one.partition(), one.offset(), one.key().decode(), one.offset())
-        for topic in topics for one in kafka.messages(topic) if one.partition() != 1 and one.offset() >= 4
-    ]  # fmt: skip
+        for topic in topics
+        for one in kafka.messages(topic)
+        if one.partition() != 1 and one.offset() >= 4
+    ]
 
 
 def test_a_large_message_needs_memory(kafka):

@@ -266,10 +266,13 @@ def test_tls_and_sasl_and_the_password_is_nowhere(kafka, got, state, tmp_path, c
     assert not [path for path in tmp_path.rglob("*") if path.is_file() and PASSWORD.encode() in path.read_bytes()]
 
 
-@pytest.mark.parametrize(("setting", "complaint"), [
-    ({"sasl.password": "a-wrong-password"}, "login refused"),
-    ({"ssl.ca.location": "probe"}, "TLS has failed"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("setting", "complaint"),
+    [
+        ({"sasl.password": "a-wrong-password"}, "login refused"),
+        ({"ssl.ca.location": "probe"}, "TLS has failed"),
+    ],
+)
 def test_a_refused_login_is_no_outage(kafka, got, state, setting, complaint):
     dataset = numbers(kafka.secure_brokers, kafka.new_topic(), config=kafka.secure_config | setting)
     with pytest.raises(mr.AuthenticationError, match=complaint) as failure:

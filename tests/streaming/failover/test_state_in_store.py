@@ -345,15 +345,24 @@ def test_a_store_that_ignores_conditions_is_refused(tmp_path, objects):
     assert not list(objects.iterdir())
 
 
-@pytest.mark.parametrize(("start", "message"), [
-    (lambda at: mr.read_text(at / "log", follow=True).submit(Chain(at), state=URL), "a local input .*log and mine:"),
-    (lambda at: mr.listen(f"unix:{at}/in", spool=at / "sp", format="text").submit(Chain(at), state=URL), r"listen\("),
-    (lambda at: clicks(at).write_csv(at / "out", state=URL), "a local output .*out and .*or use a local state"),
-    (lambda at: counts(clicks(at)).submit(mr.View("v", at=at / "view"), state=URL), "a local output .*view and"),
-    (lambda at: submit(at, state=URL, skipped=at / "bad"), f"skipped= .*{URL}skipped/"),
-    (lambda at: submit(at, state="s3://me:secret@bucket/x"), r"invalid state URL: s3://\.\.\.@bucket/x"),
-    (lambda at: submit(at, state="file:///state"), "use the plain path"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("start", "message"),
+    [
+        (
+            lambda at: mr.read_text(at / "log", follow=True).submit(Chain(at), state=URL),
+            "a local input .*log and mine:",
+        ),
+        (
+            lambda at: mr.listen(f"unix:{at}/in", spool=at / "sp", format="text").submit(Chain(at), state=URL),
+            r"listen\(",
+        ),
+        (lambda at: clicks(at).write_csv(at / "out", state=URL), "a local output .*out and .*or use a local state"),
+        (lambda at: counts(clicks(at)).submit(mr.View("v", at=at / "view"), state=URL), "a local output .*view and"),
+        (lambda at: submit(at, state=URL, skipped=at / "bad"), f"skipped= .*{URL}skipped/"),
+        (lambda at: submit(at, state="s3://me:secret@bucket/x"), r"invalid state URL: s3://\.\.\.@bucket/x"),
+        (lambda at: submit(at, state="file:///state"), "use the plain path"),
+    ],
+)
 def test_what_another_machine_lacks_is_refused(tmp_path, objects, start, message):
     Log(tmp_path).send_clicks(1)
     with pytest.raises(mr.UsageError, match=message):

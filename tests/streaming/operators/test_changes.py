@@ -24,10 +24,16 @@ def last_counts(out):
     return found
 
 
-@pytest.mark.parametrize("keys", [
-    lambda text: text.words(lower=True), lambda text: text.words(tokenizer="unicode"), lambda text: text.ngrams(2),
-    lambda text: text,
-], ids=["words", "unicode", "ngrams", "lines"])  # fmt: skip
+@pytest.mark.parametrize(
+    "keys",
+    [
+        lambda text: text.words(lower=True),
+        lambda text: text.words(tokenizer="unicode"),
+        lambda text: text.ngrams(2),
+        lambda text: text,
+    ],
+    ids=["words", "unicode", "ngrams", "lines"],
+)
 def test_the_last_numbers_are_those_of_files(tmp_path, keys):
     draw, log = random.Random(7), tmp_path / "a.log"
     lines = [" ".join(draw.choices(["The", "the", "cat", "sät", "on"], k=draw.randrange(6))) for _ in range(900)]
@@ -51,12 +57,14 @@ def double(row):
 
 GROUPS = {
     "states": lambda rows: rows.group_by("shop").agg(
-        n=mr.count(), s=mr.sum("v"), m=mr.mean("v"), d=mr.std("v"), longest=mr.max("note"), top=mr.top_k("v", 3)),
+        n=mr.count(), s=mr.sum("v"), m=mr.mean("v"), d=mr.std("v"), longest=mr.max("note"), top=mr.top_k("v", 3)
+    ),
     "order": lambda rows: rows.where(mr.col("v") > 5).group_by("day", "shop").agg(a=mr.first("note"), b=mr.last("v")),
     "series": lambda rows: rows.group_by("shop").agg(
-        m=mr.median("v"), d=mr.distinct("note"), all=mr.collect("v"), q=mr.quantile("v", 0.8, approx=True)),
+        m=mr.median("v"), d=mr.distinct("note"), all=mr.collect("v"), q=mr.quantile("v", 0.8, approx=True)
+    ),
     "functions": lambda rows: rows.map(double).with_time("day", unit="s").group_by("shop").agg(s=mr.sum("v")),
-}  # fmt: skip
+}
 
 
 @pytest.mark.sampled(4)
@@ -65,8 +73,10 @@ def test_the_last_rows_of_groups_are_those_of_files(tmp_path, monkeypatch, name)
     monkeypatch.setattr("mrcore.streaming.worker.followed_rows.WINDOW", 1024)
     for part in range(2):
         draw = random.Random(part)
-        rows = [f"{draw.randrange(3)},s{draw.randrange(40)},{draw.randrange(99)},{'x' * draw.randrange(30)}\n"
-                for _ in range(1500)]  # fmt: skip
+        rows = [
+            f"{draw.randrange(3)},s{draw.randrange(40)},{draw.randrange(99)},{'x' * draw.randrange(30)}\n"
+            for _ in range(1500)
+        ]
         (tmp_path / f"{part}.csv").write_text("day,shop,v,note\n" + "".join(rows))
     GROUPS[name](sales(tmp_path)).changes().write_jsonl(tmp_path / "batch", executor=mr.Inline())
     stream = GROUPS[name](sales(tmp_path, follow=True)).changes(every="1ms")
@@ -120,9 +130,9 @@ def users_in_files(folder):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("action", "where"), thinned(
-    ["Close", "WriteJournal", "Publish", "Seal", "Compact"], ["before", "behind"]
-))  # fmt: skip
+@pytest.mark.parametrize(
+    ("action", "where"), thinned(["Close", "WriteJournal", "Publish", "Seal", "Compact"], ["before", "behind"])
+)
 def test_groups_of_a_stream_that_dies_at_an_action(tmp_path, action, where):
     """Twice, so that a run begins with several files of state."""
     observer = Observer(tmp_path / "out")

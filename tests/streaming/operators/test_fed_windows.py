@@ -33,14 +33,25 @@ VALUES = {
     "truths": [True, False, True, True, False, True],
 }
 OF_ANY = {
-    "n": mr.count(), "k": mr.count("v"), "least": mr.min("v"), "most": mr.max("v"), "f": mr.first("v"),
-    "l": mr.last("v"), "all": mr.collect("v"), "top": mr.top_k("v", 2), "q": mr.quantile("v", 0.6),
+    "n": mr.count(),
+    "k": mr.count("v"),
+    "least": mr.min("v"),
+    "most": mr.max("v"),
+    "f": mr.first("v"),
+    "l": mr.last("v"),
+    "all": mr.collect("v"),
+    "top": mr.top_k("v", 2),
+    "q": mr.quantile("v", 0.6),
     "d": mr.distinct("v"),
-}  # fmt: skip
+}
 OF_NUMBERS = {
-    "s": mr.sum("v"), "mean": mr.mean("v"), "var": mr.var("v"), "std": mr.std("v"), "m": mr.median("v"),
+    "s": mr.sum("v"),
+    "mean": mr.mean("v"),
+    "var": mr.var("v"),
+    "std": mr.std("v"),
+    "m": mr.median("v"),
     "about": mr.quantile("v", 0.8, approx=True),
-}  # fmt: skip
+}
 FUNCTIONS = {
     "filter": lambda rows: rows.filter(lambda row: row["v"] != 2).with_columns(v=mr.col("v") * 2),
     "map": lambda rows: rows.map(lambda row: {**row, "user": {"a": 1, "b": "b"}.get(row["user"])}),

@@ -89,9 +89,10 @@ def both(folder):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("kill", "workers"), thinned(
-    [("WriteJournal", "behind", 2), ("Publish", "behind", 1), ("Compact", "behind", 1)], [1, 2]
-))  # fmt: skip
+@pytest.mark.parametrize(
+    ("kill", "workers"),
+    thinned([("WriteJournal", "behind", 2), ("Publish", "behind", 1), ("Compact", "behind", 1)], [1, 2]),
+)
 def test_late_rows_come_once_whatever_dies(tmp_path, kill, workers):
     make_inputs(tmp_path, 2000)
     assert ended(start(tmp_path, kill, drains=True, ends=both, workers=workers)) == -signal.SIGKILL

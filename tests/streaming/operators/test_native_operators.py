@@ -82,9 +82,7 @@ def table_of(closings):
 @pytest.mark.sampled(3)
 @pytest.mark.parametrize("windows", WINDOWS)
 def test_early_rows_are_replaced_by_those_that_come_without_them(tmp_path, windows):
-    sinks = [
-        program(windows, "lists", "9ms", early).write_jsonl(tmp_path / "out", run=False) for early in ("1s", "0s")
-    ]  # fmt: skip
+    sinks = [program(windows, "lists", "9ms", early).write_jsonl(tmp_path / "out", run=False) for early in ("1s", "0s")]
     for seed in range(SEEDS):
         draw = random.Random(seed)
         steps = story(draw)

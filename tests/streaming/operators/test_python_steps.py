@@ -37,23 +37,27 @@ PAIRS = {
     "in order": lambda text, rows: text.key_by(lambda line: line[:1].decode()).reduce_by_key(mr.Last()),
     "lists": lambda text, rows: text.map(lambda line: (line[:1], len(line))).reduce_by_key(mr.Collect()),
     "own": lambda text, rows: text.key_by(len).reduce_by_key(
-        mr.Aggregate(list, lambda held, line: [*held, line][-2:], lambda held, more: [*held, *more][-2:], len)),
+        mr.Aggregate(list, lambda held, line: [*held, line][-2:], lambda held, more: [*held, *more][-2:], len)
+    ),
     "batches": lambda text, rows: text.words().map_batches(upper).reduce_by_key(mr.Sum()),
     "rows": lambda text, rows: rows.map(lambda row: (row["user"], row["v"])).reduce_by_key(mr.Max()),
     "files": lambda text, rows: text.words().index(counts=True),
-}  # fmt: skip
+}
 ROWS = {
-    "groups": lambda text, rows: rows.filter(lambda row: row["v"] != 7).group_by("user").agg(
-        n=mr.count(), s=mr.sum("v"), m=mr.mean("v"), last=mr.last("v"), most=mr.top_k("v", 2), d=mr.std("v")),
+    "groups": lambda text, rows: (
+        rows.filter(lambda row: row["v"] != 7)
+        .group_by("user")
+        .agg(n=mr.count(), s=mr.sum("v"), m=mr.mean("v"), last=mr.last("v"), most=mr.top_k("v", 2), d=mr.std("v"))
+    ),
     "batches": lambda text, rows: rows.where(mr.col("v") > 3).map_batches(doubled).group_by("user").agg(s=mr.sum("v")),
     "lines": lambda text, rows: text.extract(r"(?P<first>\w+).* (?P<last>\w+)$").group_by("last").agg(n=mr.count()),
-}  # fmt: skip
+}
 WINDOWS = {
     "map": lambda text, rows: rows.map(lambda row: {**row, "v": 2 * row["v"]}),
     "flat_map": lambda text, rows: rows.flat_map(lambda row: [row, row]),
     "batches": lambda text, rows: rows.map_batches(doubled),
     "lines": lambda text, rows: text.map(lambda line: {"ts": len(line), "user": line[:1].decode(), "v": 1}),
-}  # fmt: skip
+}
 
 
 @pytest.fixture(autouse=True)
@@ -120,8 +124,10 @@ def test_functions_stand_before_windows(tmp_path, name):
 
     run(tmp_path, counts(follow=True).write_jsonl(tmp_path / "out", run=False))
     counts().write_jsonl(tmp_path / "batch", executor=mr.Inline())
-    made = [sorted("".join([path.read_text() for path in (tmp_path / out).rglob("part-*")]).splitlines())
-            for out in ("out", "batch")]  # fmt: skip
+    made = [
+        sorted("".join([path.read_text() for path in (tmp_path / out).rglob("part-*")]).splitlines())
+        for out in ("out", "batch")
+    ]
     assert made[0] == made[1] != []
 
 
@@ -212,17 +218,25 @@ def fail_late(first, second):
 
 
 @pytest.mark.sampled(4)
-@pytest.mark.parametrize(("make", "place"), [
-    (lambda text, rows: text.map(fail).words().count().changes(), r"a\.log, byte 0"),
-    (lambda text, rows: text.filter(fail), r"a\.log, byte 0"),
-    (lambda text, rows: text.words().key_by(len).reduce_by_key(fail_late).changes(), r"\(fail_late\) of key"),
-    (lambda text, rows: text.words().count().changes().map(fail), "key b'"),
-    (lambda text, rows: rows.map(fail).group_by("user").agg(n=mr.count()).changes(), r"a\.csv, row 1"),
-    (lambda text, rows: rows.map(fail).with_time("ts", unit="s").window(mr.Tumbling("9s")).agg(n=mr.count()),
-     r"a\.csv, row 1"),
-    (lambda text, rows: rows.with_time("ts", unit="s").window(mr.Tumbling("9s")).agg(n=mr.count()).map(fail),
-     "window from 1970-01-01T00:00:"),
-], ids=["text", "elements", "aggregate", "behind changes", "groups", "before windows", "behind windows"])  # fmt: skip
+@pytest.mark.parametrize(
+    ("make", "place"),
+    [
+        (lambda text, rows: text.map(fail).words().count().changes(), r"a\.log, byte 0"),
+        (lambda text, rows: text.filter(fail), r"a\.log, byte 0"),
+        (lambda text, rows: text.words().key_by(len).reduce_by_key(fail_late).changes(), r"\(fail_late\) of key"),
+        (lambda text, rows: text.words().count().changes().map(fail), "key b'"),
+        (lambda text, rows: rows.map(fail).group_by("user").agg(n=mr.count()).changes(), r"a\.csv, row 1"),
+        (
+            lambda text, rows: rows.map(fail).with_time("ts", unit="s").window(mr.Tumbling("9s")).agg(n=mr.count()),
+            r"a\.csv, row 1",
+        ),
+        (
+            lambda text, rows: rows.with_time("ts", unit="s").window(mr.Tumbling("9s")).agg(n=mr.count()).map(fail),
+            "window from 1970-01-01T00:00:",
+        ),
+    ],
+    ids=["text", "elements", "aggregate", "behind changes", "groups", "before windows", "behind windows"],
+)
 def test_an_error_of_a_function_names_it_and_its_record(tmp_path, monkeypatch, make, place):
     monkeypatch.syspath_prepend(Path(__file__).parents[3])  # where workers find this module
     sink = program(make, tmp_path, follow=True).write_jsonl(tmp_path / "out", run=False)
@@ -243,12 +257,16 @@ def test_a_view_answers_for_pairs_of_any_type(tmp_path):
 
 
 @pytest.mark.sampled(4)
-@pytest.mark.parametrize(("make", "remedy"), [
-    (lambda text, rows: text.words().count(), lambda dataset, stream: dataset.changes()),
-    (lambda text, rows: text.words().distinct(), lambda dataset, stream: dataset.changes()),
-    (lambda text, rows: rows.group_by("user").agg(n=mr.count()), lambda dataset, stream: dataset.changes()),
-    (lambda text, rows: text.words().top(3), lambda dataset, stream: dataset.upto(stream.cut())),
-], ids=["count", "distinct", "groups", "top"])  # fmt: skip
+@pytest.mark.parametrize(
+    ("make", "remedy"),
+    [
+        (lambda text, rows: text.words().count(), lambda dataset, stream: dataset.changes()),
+        (lambda text, rows: text.words().distinct(), lambda dataset, stream: dataset.changes()),
+        (lambda text, rows: rows.group_by("user").agg(n=mr.count()), lambda dataset, stream: dataset.changes()),
+        (lambda text, rows: text.words().top(3), lambda dataset, stream: dataset.upto(stream.cut())),
+    ],
+    ids=["count", "distinct", "groups", "top"],
+)
 def test_what_has_no_end_is_refused_with_a_remedy_that_works(tmp_path, make, remedy):
     dataset = program(make, tmp_path, follow=True)
     with pytest.raises(mr.UsageError, match=r"never has a final result.*upto\(stream\.cut\(\)\)") as refusal:

@@ -163,13 +163,16 @@ def test_the_horizon_ends_when_time_has_gone_on_for_so_long():
     assert driver.late() == [{"id": 4, "ts": 599}]
 
 
-@pytest.mark.parametrize(("wrong", "said"), [
-    (lambda rows: rows.distinct("id"), "needs columns and within"),
-    (lambda rows: rows.distinct(within="1h"), "needs columns and within"),
-    (lambda rows: rows.distinct("id", within="1h"), r"directly after with_time\(\)"),
-    (lambda rows: rows.with_time("ts", unit="s", disorder=None).distinct("id", within="1h"), "needs a watermark"),
-    (lambda rows: rows.with_time("ts", unit="s").distinct("no", within="1h"), "no column 'no'"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("wrong", "said"),
+    [
+        (lambda rows: rows.distinct("id"), "needs columns and within"),
+        (lambda rows: rows.distinct(within="1h"), "needs columns and within"),
+        (lambda rows: rows.distinct("id", within="1h"), r"directly after with_time\(\)"),
+        (lambda rows: rows.with_time("ts", unit="s", disorder=None).distinct("id", within="1h"), "needs a watermark"),
+        (lambda rows: rows.with_time("ts", unit="s").distinct("no", within="1h"), "no column 'no'"),
+    ],
+)
 def test_what_cannot_be_is_said_at_once(tmp_path, wrong, said):
     (tmp_path / "a.csv").write_text("id,ts\n1,1\n")
     with pytest.raises(mr.UsageError, match=said):

@@ -70,9 +70,9 @@ class Shared(Played):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("windows", "aggregates", "times"), thinned(
-    WINDOWS, AGGREGATES, [("0s", "0s"), ("9ms", "1s")]
-))  # fmt: skip
+@pytest.mark.parametrize(
+    ("windows", "aggregates", "times"), thinned(WINDOWS, AGGREGATES, [("0s", "0s"), ("9ms", "1s")])
+)
 def test_several_workers_give_the_rows_of_one_at_each_moment(tmp_path, windows, aggregates, times):
     grace, early = times
     sink = program(windows, aggregates, grace, early).write_jsonl(tmp_path / "out", run=False)

@@ -69,10 +69,13 @@ def test_the_values_of_several_files_stay_in_their_order(tmp_path, kind):
         "pairs": lambda: rows().map(lambda row: (row["user"], [row["ts"]])).reduce_by_key(operator.add),
         "groups": lambda: rows().group_by("user").agg(all=mr.collect("ts")),
         "once": lambda: (
-            rows().with_time("ts", unit="ms", disorder="1h").distinct("ts", "user", within="1d")
-            .group_by("user").agg(all=mr.collect("ts"))
+            rows()
+            .with_time("ts", unit="ms", disorder="1h")
+            .distinct("ts", "user", within="1d")
+            .group_by("user")
+            .agg(all=mr.collect("ts"))
         ),
-    }[kind]().changes()  # fmt: skip
+    }[kind]().changes()
     for seed, steps, closings, read in stories():
         expected, events = {}, [(partition, *row[:2]) for partition, row in read]
         for _, time, user in dict.fromkeys(events) if kind == "once" else events:

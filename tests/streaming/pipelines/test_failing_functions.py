@@ -85,13 +85,17 @@ def test_state_that_is_too_large_for_one_key(tmp_path, follow):
         run(tmp_path, on_row, follow=follow)
 
 
-@pytest.mark.parametrize(("on_row", "said"), [
-    (lambda self, key, row, ctx: {"sene": 1}, "the column 'sene' is not in schema=, which has seen"),
-    (lambda self, key, row, ctx: 5, "returned int: yield rows"),
-    (lambda self, key, row, ctx: ctx.watermark, "ctx has no 'watermark': it has state, time"),
-    (lambda self, key, row, ctx: ctx.set_timer("a", 5), "needs a str and a datetime"),
-    (lambda self, key, row, ctx: ctx.set_timer("a", ctx.time), r"must define on_timer\(self, key, name, ctx\)"),
-], ids=["column", "result", "context", "time", "timer"])  # fmt: skip
+@pytest.mark.parametrize(
+    ("on_row", "said"),
+    [
+        (lambda self, key, row, ctx: {"sene": 1}, "the column 'sene' is not in schema=, which has seen"),
+        (lambda self, key, row, ctx: 5, "returned int: yield rows"),
+        (lambda self, key, row, ctx: ctx.watermark, "ctx has no 'watermark': it has state, time"),
+        (lambda self, key, row, ctx: ctx.set_timer("a", 5), "needs a str and a datetime"),
+        (lambda self, key, row, ctx: ctx.set_timer("a", ctx.time), r"must define on_timer\(self, key, name, ctx\)"),
+    ],
+    ids=["column", "result", "context", "time", "timer"],
+)
 def test_a_mistake_has_its_remedy(tmp_path, on_row, said):
     with pytest.raises(mr.UserCodeError, match=said):
         run(tmp_path, on_row, follow=True)

@@ -78,12 +78,22 @@ def test_the_rows_of_a_function_may_get_other_columns(tmp_path, end, capsys):
     assert "wait for 'count' have None in 'extra'" in capsys.readouterr().err
 
 
-@pytest.mark.parametrize(("new", "said"), [
-    (lambda rows: counted(rows, name="other"), "operator 'count': it is not in the new program"),
-    (lambda rows: counted(rows, key="ts", name="count"), "the types of its key: string -> int; its key: user -> ts"),
-    (lambda rows: counted(rows.with_columns(ts=mr.col("ts") * 1.0), name="count"), "wait for it: ts int -> float"),
-    (lambda rows: rows.window(mr.Tumbling("1s"), name="count").agg(n=mr.count()), r"kind: process\(\) -> window\(\)"),
-], ids=["name", "key", "type", "kind"])  # fmt: skip
+@pytest.mark.parametrize(
+    ("new", "said"),
+    [
+        (lambda rows: counted(rows, name="other"), "operator 'count': it is not in the new program"),
+        (
+            lambda rows: counted(rows, key="ts", name="count"),
+            "the types of its key: string -> int; its key: user -> ts",
+        ),
+        (lambda rows: counted(rows.with_columns(ts=mr.col("ts") * 1.0), name="count"), "wait for it: ts int -> float"),
+        (
+            lambda rows: rows.window(mr.Tumbling("1s"), name="count").agg(n=mr.count()),
+            r"kind: process\(\) -> window\(\)",
+        ),
+    ],
+    ids=["name", "key", "type", "kind"],
+)
 def test_a_change_that_state_cannot_survive_is_refused_with_the_difference(tmp_path, new, said):
     first_run(counted(timed(tmp_path), name="count"), tmp_path)
     before = (tmp_path / "state" / "program.json").read_bytes()

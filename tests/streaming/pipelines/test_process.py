@@ -60,9 +60,14 @@ def test_a_timer_outlives_the_state_of_its_key(tmp_path):
 
     sources = {"a": [rows((0, "x", 1), (1000, "y", 2), (2000, "y", 3), (9000, "z", 4))]}
     wanted = results(
-        ("x", "soon", 99, 1), ("y", "soon", 1099, 2), ("y", "soon", 2099, 3), ("z", "soon", 9099, 4),
-        ("x", "later", 5000, None), ("y", "later", 7000, None), ("z", "later", 14000, None),
-    )  # fmt: skip
+        ("x", "soon", 99, 1),
+        ("y", "soon", 1099, 2),
+        ("y", "soon", 2099, 3),
+        ("z", "soon", 9099, 4),
+        ("x", "later", 5000, None),
+        ("y", "later", 7000, None),
+        ("z", "later", 14000, None),
+    )
     check(tmp_path, lambda a: processed(a, Remind(), ttl="100ms"), wanted, sources, workers=(1, 1, 1), pieces=2)
 
 

@@ -44,28 +44,67 @@ def doubled(row):
 PROGRAMS = {
     "counts": lambda rows: rows.with_time("ts", **MS).window(T).group_by("user").agg(n=mr.count()),
     "ids": lambda rows: rows.with_time("ts", **MS).window(T).group_by("v").agg(n=mr.count(), most=mr.max("page")),
-    "ids in overlapping windows": lambda rows: rows.with_time("ts", **MS).window(mr.Sliding("4s", every="1s"))
-        .group_by("v").agg(s=mr.sum("ts"), least=mr.min("page")),
+    "ids in overlapping windows": lambda rows: (
+        rows.with_time("ts", **MS)
+        .window(mr.Sliding("4s", every="1s"))
+        .group_by("v")
+        .agg(s=mr.sum("ts"), least=mr.min("page"))
+    ),
     "all rows": lambda rows: rows.with_time("ts", unit="ms", disorder=None).window(T).agg(n=mr.count(), s=mr.sum("v")),
-    "overlapping": lambda rows: rows.with_time("ts", **MS).window(mr.Sliding("4s", every="1s")).group_by("user").agg(
-        s=mr.sum("v"), least=mr.min("v"), mean=mr.mean("v")),
-    "steps": lambda rows: rows.where(mr.col("v") > 9).with_time("ts", **MS).with_columns(w=mr.col("v") * 2).window(T)
-        .group_by("user").agg(s=mr.sum("w")).where(mr.col("s") > 50).with_columns(half=mr.col("s") / 2),
-    "lists": lambda rows: rows.with_time("ts", **MS).window(T).group_by("user").agg(
-        m=mr.median("v"), d=mr.distinct("v"), c=mr.collect("page")),
-    "ends": lambda rows: rows.with_time("ts", **MS).window(mr.Sliding("4s", every="2s")).group_by("user").agg(
-        f=mr.first("page"), l=mr.last("v"), c=mr.collect("v")),
+    "overlapping": lambda rows: (
+        rows.with_time("ts", **MS)
+        .window(mr.Sliding("4s", every="1s"))
+        .group_by("user")
+        .agg(s=mr.sum("v"), least=mr.min("v"), mean=mr.mean("v"))
+    ),
+    "steps": lambda rows: (
+        rows.where(mr.col("v") > 9)
+        .with_time("ts", **MS)
+        .with_columns(w=mr.col("v") * 2)
+        .window(T)
+        .group_by("user")
+        .agg(s=mr.sum("w"))
+        .where(mr.col("s") > 50)
+        .with_columns(half=mr.col("s") / 2)
+    ),
+    "lists": lambda rows: (
+        rows.with_time("ts", **MS)
+        .window(T)
+        .group_by("user")
+        .agg(m=mr.median("v"), d=mr.distinct("v"), c=mr.collect("page"))
+    ),
+    "ends": lambda rows: (
+        rows.with_time("ts", **MS)
+        .window(mr.Sliding("4s", every="2s"))
+        .group_by("user")
+        .agg(f=mr.first("page"), l=mr.last("v"), c=mr.collect("v"))
+    ),
     "last": lambda rows: rows.with_time("ts", **MS).window(T).group_by("user").agg(f=mr.first("v"), l=mr.last("page")),
-    "sessions": lambda rows: rows.with_time("ts", **MS).window(mr.Sessions("60ms")).group_by("user").agg(
-        n=mr.count(), pages=mr.collect("page")),
+    "sessions": lambda rows: (
+        rows.with_time("ts", **MS)
+        .window(mr.Sessions("60ms"))
+        .group_by("user")
+        .agg(n=mr.count(), pages=mr.collect("page"))
+    ),
     "sessions of all rows": lambda rows: rows.with_time("ts", **MS).window(mr.Sessions("9ms")).agg(n=mr.count()),
-    "days": lambda rows: rows.with_time("ts", unit="s", disorder="1h").window(mr.Tumbling("1d", zone="Europe/Berlin"))
-        .group_by("user").agg(n=mr.count()),
-    "functions": lambda rows: rows.map(doubled).filter(lambda row: row["v"] % 3).with_time("ts", **MS).window(T)
-        .group_by("user").agg(s=mr.sum("v")),
-    "functions behind": lambda rows: rows.with_time("ts", **MS).window(T).group_by("user").agg(v=mr.sum("v"))
-        .map(doubled),
-}  # fmt: skip
+    "days": lambda rows: (
+        rows.with_time("ts", unit="s", disorder="1h")
+        .window(mr.Tumbling("1d", zone="Europe/Berlin"))
+        .group_by("user")
+        .agg(n=mr.count())
+    ),
+    "functions": lambda rows: (
+        rows.map(doubled)
+        .filter(lambda row: row["v"] % 3)
+        .with_time("ts", **MS)
+        .window(T)
+        .group_by("user")
+        .agg(s=mr.sum("v"))
+    ),
+    "functions behind": lambda rows: (
+        rows.with_time("ts", **MS).window(T).group_by("user").agg(v=mr.sum("v")).map(doubled)
+    ),
+}
 
 
 def rows_of(folder):
@@ -143,8 +182,10 @@ def test_rows_that_change_end_as_those_of_files(tmp_path, monkeypatch, windows):
 def test_files_of_columns(tmp_path, form, grace):
     pytest.importorskip("pyarrow")
     make_files(tmp_path)
-    rows = [read.with_time("ts", **MS).window(T, grace=grace).group_by("user").agg(n=mr.count())
-            for read in (csv(tmp_path), csv(tmp_path, follow=True))]  # fmt: skip
+    rows = [
+        read.with_time("ts", **MS).window(T, grace=grace).group_by("user").agg(n=mr.count())
+        for read in (csv(tmp_path), csv(tmp_path, follow=True))
+    ]
     run(getattr(rows[1], f"write_{form}")(tmp_path / "out", run=False), tmp_path / "state")
     found = getattr(mr, f"read_{form}")(tmp_path / "out").collect(mr.Inline())
     last = {(row["window_start"], row["user"]): row["n"] for row in found if row.get("pane") != "late"}

@@ -19,12 +19,15 @@ def test_the_command_names_arguments_in_errors_and_notes(tmp_path, monkeypatch, 
     assert "--type" not in told and "--no-detect" not in told
 
 
-@pytest.mark.parametrize(("text", "expected"), [
-    ("1,a\n2\n", "null using fill=True"),
-    ("1,a\nn/a,b\n", "nulls=['n/a'] if"),
-    ("1,a\n#x\n", "write comment='#';"),
-    ("1,a\n2,b,c\n", "skip_lines=1, header=['a', 'b', 'c'], fill=True"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [
+        ("1,a\n2\n", "null using fill=True"),
+        ("1,a\nn/a,b\n", "nulls=['n/a'] if"),
+        ("1,a\n#x\n", "write comment='#';"),
+        ("1,a\n2,b,c\n", "skip_lines=1, header=['a', 'b', 'c'], fill=True"),
+    ],
+)
 def test_a_stream_of_python_names_arguments(tmp_path, text, expected):
     (tmp_path / "a.csv").write_text(f"id,k\n{text}")
     rows = mr.read_csv(tmp_path / "a.csv", schema="id int, k string", detect=False, follow=True)

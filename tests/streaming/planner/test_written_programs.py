@@ -37,9 +37,10 @@ def run(program):
 
 def rows_of(form):
     rows = {
-        "tsv": lambda: mr.read_csv("out/", delimiter="\t"), "parquet": lambda: mr.read_parquet("out/"),
+        "tsv": lambda: mr.read_csv("out/", delimiter="\t"),
+        "parquet": lambda: mr.read_parquet("out/"),
         "jsonl": lambda: mr.read_jsonl("out/"),
-    }[form]()  # fmt: skip
+    }[form]()
     found = rows.collect(mr.Inline())
     return sorted([{name: row[name] for name in row if name not in ("pane", "replaces")} for row in found], key=str)
 

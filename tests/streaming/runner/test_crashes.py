@@ -53,10 +53,14 @@ def check(folder, observer, least=6):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("point", "count"), [
-    *thinned([point for point in POINTS if point[0] not in RARE], [1, 2, 7]),
-    *[case for point in POINTS if point[0] in RARE for case in some([(point, 1), (point, 2), (point, 7)], 0)],
-], ids=str)  # fmt: skip
+@pytest.mark.parametrize(
+    ("point", "count"),
+    [
+        *thinned([point for point in POINTS if point[0] not in RARE], [1, 2, 7]),
+        *[case for point in POINTS if point[0] in RARE for case in some([(point, 1), (point, 2), (point, 7)], 0)],
+    ],
+    ids=str,
+)
 def test_a_stream_that_dies_at_an_action(tmp_path, observer, point, count):
     make_inputs(tmp_path, 2000)
     status = ended(start(tmp_path, kill=(*point, count), drains=True, snapshot="1ms"))

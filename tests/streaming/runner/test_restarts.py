@@ -123,10 +123,16 @@ def test_a_link_to_the_log_is_followed_when_rotation_points_it_elsewhere(folder)
 
 @pytest.mark.slow
 @BOTH_ENDS
-@pytest.mark.parametrize(("first", "then"), [
-    ("logs/a.log", ["logs/b.txt", "logs/a.log"]), ("logs/*.log", ["logs/*.txt", "logs/*.log", "logs/a.log"]),
-    ("logs/a.log", ["logs/"]), ("logs/*.log", ["logs/*"]),
-], ids=str)  # fmt: skip
+@pytest.mark.parametrize(
+    ("first", "then"),
+    [
+        ("logs/a.log", ["logs/b.txt", "logs/a.log"]),
+        ("logs/*.log", ["logs/*.txt", "logs/*.log", "logs/a.log"]),
+        ("logs/a.log", ["logs/"]),
+        ("logs/*.log", ["logs/*"]),
+    ],
+    ids=str,
+)
 def test_inputs_can_be_added_and_each_file_is_read_once(folder, end, first, then):
     write(folder / "logs" / "b.txt", 4)
     until(lambda: (folder / "clock").touch() or os.stat("clock").st_ctime > os.stat("logs/b.txt").st_ctime + 0.11)

@@ -37,12 +37,16 @@ def without(user, lock=None):
 
 @pytest.mark.sampled(4)
 @BOTH_ENDS
-@pytest.mark.parametrize(("old", "new", "bob"), [
-    (lambda rows: rows, lambda rows: rows.where(mr.col("user") != "bob"), 2),
-    (lambda rows: rows.filter(without("bob")), lambda rows: rows.filter(without("eve")), 1),
-    (lambda rows: rows.filter(without("bob")), lambda rows: rows, 1),
-    (lambda rows: rows, lambda rows: rows.filter(without("bob")), 2),
-], ids=["where", "body", "without filter", "with filter"])  # fmt: skip
+@pytest.mark.parametrize(
+    ("old", "new", "bob"),
+    [
+        (lambda rows: rows, lambda rows: rows.where(mr.col("user") != "bob"), 2),
+        (lambda rows: rows.filter(without("bob")), lambda rows: rows.filter(without("eve")), 1),
+        (lambda rows: rows.filter(without("bob")), lambda rows: rows, 1),
+        (lambda rows: rows, lambda rows: rows.filter(without("bob")), 2),
+    ],
+    ids=["where", "body", "without filter", "with filter"],
+)
 def test_rows_that_were_read_stay_as_the_old_program_had_them(tmp_path, end, old, new, bob):
     first_run(counts(timed(old(rows(tmp_path)))), tmp_path, end)
     start(counts(timed(new(rows(tmp_path)))), tmp_path, upgrade=True).stop()
@@ -111,11 +115,15 @@ def test_a_crash_during_the_upgrade_does_no_harm(tmp_path, monkeypatch, writes):
     assert totals(tmp_path) == {"ann": 3, "bob": 2}
 
 
-@pytest.mark.parametrize(("change", "difference"), [
-    (lambda rows: counts(timed(rows), mr.Tumbling("1m")), r"window\(.*10s.*\) -> window\(.*1m"),
-    (lambda rows: timed(rows).window(mr.Tumbling("10s")).group_by("user").agg(n=mr.max("ts")), r"-> agg\(n=max"),
-    (lambda rows: counts(timed(rows.with_columns(user=mr.col("ts")))), "user string -> user int"),
-], ids=["window", "aggregate", "type"])  # fmt: skip
+@pytest.mark.parametrize(
+    ("change", "difference"),
+    [
+        (lambda rows: counts(timed(rows), mr.Tumbling("1m")), r"window\(.*10s.*\) -> window\(.*1m"),
+        (lambda rows: timed(rows).window(mr.Tumbling("10s")).group_by("user").agg(n=mr.max("ts")), r"-> agg\(n=max"),
+        (lambda rows: counts(timed(rows.with_columns(user=mr.col("ts")))), "user string -> user int"),
+    ],
+    ids=["window", "aggregate", "type"],
+)
 def test_what_the_state_cannot_survive_is_refused_and_changes_nothing(tmp_path, change, difference):
     first_run(counts(timed(rows(tmp_path))), tmp_path, crash)
     with pytest.raises(mr.UsageError, match=f"{difference}.*incompatible with this: use a new state"):

@@ -67,15 +67,19 @@ def test_each_number_of_workers_goes_on_with_the_state_of_another(tmp_path, name
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("message", "where"), thinned(
-    ["Given", "Cut", "Close", "Merge", "Seal"], ["before", "behind"]
-))  # fmt: skip
+@pytest.mark.parametrize(
+    ("message", "where"), thinned(["Given", "Cut", "Close", "Merge", "Seal"], ["before", "behind"])
+)
 def test_a_worker_that_dies(tmp_path, monkeypatch, observer, message, where):
     make_inputs(tmp_path, 2000)
     count = 2 if where == "behind" and message != "Given" else 1
     monkeypatch.setenv(DEATH, f"1 {message} {where} {count} {tmp_path / 'died'}")
-    stream = mr.submit([clicks(tmp_path, follow=True).write_csv(tmp_path / "out", run=False)],
-                       state=tmp_path / "state", executor=mr.Local(workers=2), **HOW)  # fmt: skip
+    stream = mr.submit(
+        [clicks(tmp_path, follow=True).write_csv(tmp_path / "out", run=False)],
+        state=tmp_path / "state",
+        executor=mr.Local(workers=2),
+        **HOW,
+    )
     result = stream.drain()
     assert result.counters["workers_lost"] == 1
     check(tmp_path, observer)
@@ -86,8 +90,12 @@ def test_a_worker_that_dies(tmp_path, monkeypatch, observer, message, where):
 def test_workers_that_die_of_the_same_row(tmp_path, monkeypatch):
     make_inputs(tmp_path, 100)
     monkeypatch.setenv(DEATH, "0 Cut before 1")
-    stream = mr.submit([clicks(tmp_path, follow=True).write_csv(tmp_path / "out", run=False)],
-                       state=tmp_path / "state", executor=mr.Local(workers=2), **HOW)  # fmt: skip
+    stream = mr.submit(
+        [clicks(tmp_path, follow=True).write_csv(tmp_path / "out", run=False)],
+        state=tmp_path / "state",
+        executor=mr.Local(workers=2),
+        **HOW,
+    )
     with pytest.raises(mr.WorkerLostError, match="5 workers died in a row, all in epoch 1: check their output"):
         stream.drain()
 
@@ -144,9 +152,9 @@ def play(folder, observer, draw, rounds, ends):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("turns", "ends"), some(
-    itertools.product([1, 4], [files_of, sessions_in_files, changes_in_files]), 0, 2
-))  # fmt: skip
+@pytest.mark.parametrize(
+    ("turns", "ends"), some(itertools.product([1, 4], [files_of, sessions_in_files, changes_in_files]), 0, 2)
+)
 def test_workers_and_coordinators_that_are_killed_at_random(tmp_path, observer, ends, turns):
     assert play(tmp_path, observer, random.Random(15), turns * (2, 4, 1), ends) == 7 * turns
 
@@ -199,9 +207,10 @@ def test_a_stopped_worker_is_not_idle(tmp_path, rests):
 
 TOTALS = {
     "words": lambda folder, **how: mr.read_text(sorted(folder.glob("*.log")), **how).words().count(),
-    "groups": lambda folder, **how: mr.read_csv(sorted(folder.glob("*.log")), types={"a b": str}, **how)
-        .group_by("a b").agg(n=mr.count()),
-}  # fmt: skip
+    "groups": lambda folder, **how: (
+        mr.read_csv(sorted(folder.glob("*.log")), types={"a b": str}, **how).group_by("a b").agg(n=mr.count())
+    ),
+}
 
 
 def add_words(folder, draw):

@@ -77,16 +77,25 @@ def ask_on(folder):
 
 
 KILLS = [
-    *[{"kill": (action, where, count)} for action, where in (("Publish", "before"), ("Publish", "behind"),
-      ("Compact", "before"), ("Compact", "behind"), ("WriteJournal", "behind")) for count in (1, 3)],
+    *[
+        {"kill": (action, where, count)}
+        for action, where in (
+            ("Publish", "before"),
+            ("Publish", "behind"),
+            ("Compact", "before"),
+            ("Compact", "behind"),
+            ("WriteJournal", "behind"),
+        )
+        for count in (1, 3)
+    ],
     *[{"ends": lambda folder, dies=dies: all_ends(folder, dies)} for dies in (-1, 1, -4, 4)],
-]  # fmt: skip
+]
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("how", some(
-    KILLS, 0, 3, 4, 7, 9, 10, 13
-), ids=lambda how: "-".join(map(str, how.get("kill", ["function"]))))  # fmt: skip
+@pytest.mark.parametrize(
+    "how", some(KILLS, 0, 3, 4, 7, 9, 10, 13), ids=lambda how: "-".join(map(str, how.get("kill", ["function"])))
+)
 def test_each_end_goes_on_after_a_kill(tmp_path, how):
     make_inputs(tmp_path, 300)
     asker, writer = ask_on(tmp_path), GrowingInputs(tmp_path)

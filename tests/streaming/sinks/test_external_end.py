@@ -132,10 +132,13 @@ def test_a_database_that_loses_epochs_behind_the_checkpoint_gets_them_again(tmp_
     assert stored_ids(tmp_path / "db") == list(range(15))
 
 
-@pytest.mark.parametrize(("change", "message"), [
-    ("update cursors set checksum = 'other'", r"other rows .* with checksum other, but .* has checksum \w{16}"),
-    ("delete from cursors", "lost rows: sqlite has no epoch"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("change", "message"),
+    [
+        ("update cursors set checksum = 'other'", r"other rows .* with checksum other, but .* has checksum \w{16}"),
+        ("delete from cursors", "lost rows: sqlite has no epoch"),
+    ],
+)
 def test_a_foreign_cursor_is_refused(tmp_path, change, message):
     run(tmp_path, range(5))
     query(tmp_path / "db", change)
@@ -243,10 +246,15 @@ def test_a_single_sink_needs_no_list(tmp_path):
     assert stored_ids(tmp_path / "db") == [0, 1, 2]
 
 
-@pytest.mark.parametrize(("attributes", "message"), [
-    ({"name": ""}, "name is ''"), ({"format": "xml"}, "format is 'xml'"), ({"cursor_kind": None}, "cursor_kind is"),
-    ({"open": lambda stream_id: (1, "a")}, r"open\(\) returned \(1, 'a'\)"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("attributes", "message"),
+    [
+        ({"name": ""}, "name is ''"),
+        ({"format": "xml"}, "format is 'xml'"),
+        ({"cursor_kind": None}, "cursor_kind is"),
+        ({"open": lambda stream_id: (1, "a")}, r"open\(\) returned \(1, 'a'\)"),
+    ],
+)
 def test_a_faulty_sink_is_explained(tmp_path, attributes, message):
     add_input(tmp_path, range(3))
     with pytest.raises(mr.UsageError, match=message):

@@ -122,8 +122,13 @@ WRITERS = {
     "parquet": lambda rows, out: rows.write_parquet(out, run=False),
     "arrow": lambda rows, out: rows.write_ipc(out, run=False),
 }
-READERS = {"csv": mr.read_csv, "jsonl": mr.read_jsonl, "tsv": mr.read_csv, "parquet": mr.read_parquet,
-           "arrow": mr.read_ipc}  # fmt: skip
+READERS = {
+    "csv": mr.read_csv,
+    "jsonl": mr.read_jsonl,
+    "tsv": mr.read_csv,
+    "parquet": mr.read_parquet,
+    "arrow": mr.read_ipc,
+}
 
 
 def test_each_form(tmp_path):

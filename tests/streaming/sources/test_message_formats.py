@@ -67,13 +67,16 @@ def test_good_and_bad_messages_in_any_order(logs, got, state, form, metadata):
     assert result.counters == {"records_skipped": len(bad), "tombstones_skipped": tombstones}
 
 
-@pytest.mark.parametrize(("arguments", "good", "letters"), [
-    ({"format": "csv", "schema": {"a": str}}, b"x", b' \t",x\r\n#\0'),
-    ({"format": "csv", "schema": {"a": str, "b": str}}, b"x,y", b' \t",x\r\n#\0'),
-    ({"format": "csv", "schema": {"a": str, "b": str}, "delimiter": "\t"}, b"x\ty", b' \t",x\r\n\f'),
-    ({"format": "csv", "schema": {"a": str, "b": str}, "delimiter": " "}, b"x y", b' \t",x\r\n\f'),
-    ({"schema": {"a": str}}, b'{"a":"x"}', b' {}"\\\r\n,\0'),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("arguments", "good", "letters"),
+    [
+        ({"format": "csv", "schema": {"a": str}}, b"x", b' \t",x\r\n#\0'),
+        ({"format": "csv", "schema": {"a": str, "b": str}}, b"x,y", b' \t",x\r\n#\0'),
+        ({"format": "csv", "schema": {"a": str, "b": str}, "delimiter": "\t"}, b"x\ty", b' \t",x\r\n\f'),
+        ({"format": "csv", "schema": {"a": str, "b": str}, "delimiter": " "}, b"x y", b' \t",x\r\n\f'),
+        ({"schema": {"a": str}}, b'{"a":"x"}', b' {}"\\\r\n,\0'),
+    ],
+)
 def test_no_short_message_disturbs_its_neighbours(logs, state, got, arguments, good, letters):
     odd = [bytes(message) for size in range(4) for message in itertools.product(letters, repeat=size)]
     logs.batch = 3
@@ -155,14 +158,17 @@ def test_inferred_columns_are_kept_when_the_messages_change(logs, got, state):
     assert list(map(repr, got.column("n"))) == ["1.5", "2.0"]
 
 
-@pytest.mark.parametrize(("values", "arguments", "complaint"), [
-    ([], {}, "no messages to infer the columns from: source://logs: state them"),
-    ([b"a,1"], {}, "no sampled message is a row: source://logs: .*a,1: set format="),
-    ([b"a,1"], {"format": "csv"}, "messages of CSV have no header"),
-    ([{"offset": 1}], {"metadata": True}, "have a column 'offset'.*metadata='kafka_'"),
-    ([{"n": 1}], {"format": "jsonn"}, "did you mean 'jsonl'"),
-    ([{"n": 1}], {}, r"select\('n'\), or state schema="),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("values", "arguments", "complaint"),
+    [
+        ([], {}, "no messages to infer the columns from: source://logs: state them"),
+        ([b"a,1"], {}, "no sampled message is a row: source://logs: .*a,1: set format="),
+        ([b"a,1"], {"format": "csv"}, "messages of CSV have no header"),
+        ([{"offset": 1}], {"metadata": True}, "have a column 'offset'.*metadata='kafka_'"),
+        ([{"n": 1}], {"format": "jsonn"}, "did you mean 'jsonl'"),
+        ([{"n": 1}], {}, r"select\('n'\), or state schema="),
+    ],
+)
 def test_what_cannot_be_read_is_refused(logs, got, state, values, arguments, complaint):
     logs.append(values)
     with pytest.raises(mr.MrcoreError, match=complaint):
@@ -170,9 +176,10 @@ def test_what_cannot_be_read_is_refused(logs, got, state, values, arguments, com
     assert not state.exists()
 
 
-@pytest.mark.parametrize(("schema", "doubted"), [
-    ("ID int, p float", "ID in"), ("number int, price float", "number, price in"), ("id int, rare float", None),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("schema", "doubted"),
+    [("ID int, p float", "ID in"), ("number int, price float", "number, price in"), ("id int, rare float", None)],
+)
 def test_a_schema_that_does_not_fit_the_keys_gets_a_note(logs, got, state, capfd, schema, doubted):
     logs.append([{"id": 1, "p": 1.5}])
     got.start(mr.read_source(logs, schema=schema, follow=True), state).drain()

@@ -285,12 +285,15 @@ def test_another_source_needs_an_upgrade(logs, got, state, tmp_path):
     assert got.column("n") == list(range(7))
 
 
-@pytest.mark.parametrize(("answer", "complaint"), [
-    (None, "returned NoneType"),
-    (mr.Messages([b"{}"], [5], 5), r"returned 1 values, the offsets \[5\]"),
-    (mr.Messages([{}], [0], 1), "a value of type dict: return bytes"),
-    (KeyError("x"), r"KeyError: 'x': in LogReader.read\(\)"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("answer", "complaint"),
+    [
+        (None, "returned NoneType"),
+        (mr.Messages([b"{}"], [5], 5), r"returned 1 values, the offsets \[5\]"),
+        (mr.Messages([{}], [0], 1), "a value of type dict: return bytes"),
+        (KeyError("x"), r"KeyError: 'x': in LogReader.read\(\)"),
+    ],
+)
 def test_a_reader_that_breaks_its_contract_is_named(logs, got, state, answer, complaint, monkeypatch):
     def read(self, partition):
         if isinstance(answer, Exception):

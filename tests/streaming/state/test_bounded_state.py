@@ -10,9 +10,10 @@ KEYS = 300  # of each window
 GROUPS = {
     "windows": lambda rows: rows.window(mr.Tumbling("10s")).group_by("user").agg(n=mr.count()),
     "sessions": lambda rows: rows.window(mr.Sessions("2s")).group_by("user").agg(n=mr.count()),
-    "no rows come out": lambda rows: rows.window(mr.Tumbling("10s")).group_by("user").agg(n=mr.count())
-        .where(mr.col("n") > KEYS),
-}  # fmt: skip
+    "no rows come out": lambda rows: (
+        rows.window(mr.Tumbling("10s")).group_by("user").agg(n=mr.count()).where(mr.col("n") > KEYS)
+    ),
+}
 
 
 @pytest.mark.sampled(3)

@@ -50,12 +50,10 @@ def keys_of(kind: str, draw: random.Random, time: int) -> int:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("kind", "size", "memory"), thinned(
-    ["dense", "sums", "sparse", "moving"], [10, 100], [1 << 22, 1 << 25]
-))  # fmt: skip
-def test_groups_of_windows(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, kind: str, size: int, memory: int
-) -> None:  # fmt: skip
+@pytest.mark.parametrize(
+    ("kind", "size", "memory"), thinned(["dense", "sums", "sparse", "moving"], [10, 100], [1 << 22, 1 << 25])
+)
+def test_groups_of_windows(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, kind: str, size: int, memory: int) -> None:
     """While rows come and windows close, snapshots are written in slices and merged, or memory is given back."""
     monkeypatch.setattr(pane_parts, "FAN", 3)
     draw, lattice = random.Random(f"{kind} {size}"), Lattice(size, 10)

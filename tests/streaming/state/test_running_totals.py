@@ -1,4 +1,5 @@
 """Totals that do not fit in memory, against a dict."""
+
 import os
 import random
 

@@ -88,8 +88,9 @@ def test_a_table_answers_as_if_rows_had_come_alone(tmp_path, monkeypatch, seed):
     for n in range(60):
         window += rng.choice([0, 1, 1, 1, 2])
         late = window - rng.choice([0] * 9 + [1, 5])
-        text = b"".join([text_of(one, sorted(rng.sample(users, rng.randrange(1, 9))), n)
-                         for one in dict.fromkeys([late, window])])  # fmt: skip
+        text = b"".join(
+            [text_of(one, sorted(rng.sample(users, rng.randrange(1, 9))), n) for one in dict.fromkeys([late, window])]
+        )
         in_blocks += both.take(text, tmp_path / "part") is not None
         if rng.random() < 0.2:
             before = (window - 10) * SECOND

@@ -109,8 +109,12 @@ def test_sessions_that_grow_replace_others(tmp_path):
     add(4, 41, 60, 90)  # the first one joins two of them
     stream.drain()
     assert [(row["window_start"].second, row["n"]) for row in stream.view.scan()] == [
-        (0, 3), (30, 1), (41, 1), (0, 1), (30, 1)
-    ]  # fmt: skip
+        (0, 3),
+        (30, 1),
+        (41, 1),
+        (0, 1),
+        (30, 1),
+    ]
 
 
 def test_what_no_view_can_be(tmp_path, monkeypatch):

@@ -19,16 +19,22 @@ def counted(rows):
     return rows.with_time("ts", unit="s").window(mr.Tumbling("10s")).group_by("user").agg(n=mr.count())
 
 
-@pytest.mark.parametrize(("end", "said"), [
-    (lambda rows, out: counted(rows).collect(), "is unbounded: write it"),
-    (lambda rows, out: counted(rows).write_csv(out), "give a state directory: state='DIR'"),
-    (lambda rows, out: rows.group_by("user").agg(n=mr.count()).write_csv(out, state=out), "without a window"),
-    (lambda rows, out: counted(rows).write_csv(out, state=out / "s", sync="often"), "'epoch', 'interval' or 'none'"),
-    (lambda rows, out: counted(rows).write_csv(out, state=out / "s", snapshot=10), "is not a duration"),
-    (lambda rows, out: counted(rows).write_csv(out, state=out / "s", executor=mr.Inline("1MiB")), "needs 16 MiB"),
-    (lambda rows, out: mr.submit(2 * [counted(rows).write_csv(out, run=False)], state=out / "s"), "the same name"),
-    (lambda rows, out: mr.run([counted(rows).write_csv(out, run=False)]), "mr.submit"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("end", "said"),
+    [
+        (lambda rows, out: counted(rows).collect(), "is unbounded: write it"),
+        (lambda rows, out: counted(rows).write_csv(out), "give a state directory: state='DIR'"),
+        (lambda rows, out: rows.group_by("user").agg(n=mr.count()).write_csv(out, state=out), "without a window"),
+        (
+            lambda rows, out: counted(rows).write_csv(out, state=out / "s", sync="often"),
+            "'epoch', 'interval' or 'none'",
+        ),
+        (lambda rows, out: counted(rows).write_csv(out, state=out / "s", snapshot=10), "is not a duration"),
+        (lambda rows, out: counted(rows).write_csv(out, state=out / "s", executor=mr.Inline("1MiB")), "needs 16 MiB"),
+        (lambda rows, out: mr.submit(2 * [counted(rows).write_csv(out, run=False)], state=out / "s"), "the same name"),
+        (lambda rows, out: mr.run([counted(rows).write_csv(out, run=False)]), "mr.submit"),
+    ],
+)
 def test_what_a_stream_cannot_do_is_said_at_once(tmp_path, rows, end, said):
     with pytest.raises((mr.UsageError, TypeError), match=said):
         end(rows, tmp_path / "out")
@@ -57,10 +63,19 @@ def test_another_program_does_not_go_on_with_a_state(tmp_path, rows):
         run(rows.where(mr.col("user") != "bob"), tmp_path).drain()
 
 
-@pytest.mark.parametrize(("read", "time", "window"), [
-    ({}, {"disorder": None}, {}), ({}, {"unit": "ms"}, {}), ({}, {}, {"grace": "1m"}), ({}, {}, {"early": "1s"}),
-    ({"types": {"user": "binary"}}, {}, {}), ({"schema": "ts int, user string"}, {}, {}), ({"nulls": ["ann"]}, {}, {}),
-], ids=str)  # fmt: skip
+@pytest.mark.parametrize(
+    ("read", "time", "window"),
+    [
+        ({}, {"disorder": None}, {}),
+        ({}, {"unit": "ms"}, {}),
+        ({}, {}, {"grace": "1m"}),
+        ({}, {}, {"early": "1s"}),
+        ({"types": {"user": "binary"}}, {}, {}),
+        ({"schema": "ts int, user string"}, {}, {}),
+        ({"nulls": ["ann"]}, {}, {}),
+    ],
+    ids=str,
+)
 def test_other_arguments_are_another_program(tmp_path, rows, read, time, window):
     run(rows, tmp_path).stop()
     timed = mr.read_csv(tmp_path / "a.csv", follow=True, **read).with_time("ts", **{"unit": "s", **time})
@@ -69,9 +84,15 @@ def test_other_arguments_are_another_program(tmp_path, rows, read, time, window)
         mr.submit([counts.write_csv(tmp_path / "out", run=False)], state=tmp_path / "state").wait()
 
 
-@pytest.mark.parametrize(("path", "out", "state"), [
-    ("in", "in/out", "state"), ("in", "out", "in/a/state"), ("in/*", "out", "in/state"), ("in/**", "in/out", "state"),
-])
+@pytest.mark.parametrize(
+    ("path", "out", "state"),
+    [
+        ("in", "in/out", "state"),
+        ("in", "out", "in/a/state"),
+        ("in/*", "out", "in/state"),
+        ("in/**", "in/out", "state"),
+    ],
+)
 def test_a_stream_does_not_read_what_it_writes(tmp_path, monkeypatch, path, out, state):
     monkeypatch.chdir(tmp_path)
     (tmp_path / "in").mkdir()
@@ -158,13 +179,19 @@ def test_a_state_of_another_version_is_refused(tmp_path, rows, monkeypatch):
 
 
 @pytest.mark.sampled(4)
-@pytest.mark.parametrize(("size", "users", "seconds", "place"), [
-    (300, 9000, 90, "program.json"), (10_000, 9000, 1, "state/runs"), (3000, 9, 90, "state/journal"),
-    (30_000, 9000, 1, "out/_staged"),
-], ids=["program", "snapshot", "journal", "output"])  # fmt: skip
+@pytest.mark.parametrize(
+    ("size", "users", "seconds", "place"),
+    [
+        (300, 9000, 90, "program.json"),
+        (10_000, 9000, 1, "state/runs"),
+        (3000, 9, 90, "state/journal"),
+        (30_000, 9000, 1, "out/_staged"),
+    ],
+    ids=["program", "snapshot", "journal", "output"],
+)
 def test_a_full_disk_ends_the_stream_and_it_goes_on_when_there_is_room(
     tmp_path, monkeypatch, size, users, seconds, place
-):  # fmt: skip
+):
     """No file can be larger than a size, which is reached at one place first."""
     if place == "state/journal":  # which needs many epochs
         monkeypatch.setattr("mrcore.streaming.worker.followed_rows.WINDOW", 1024)

@@ -82,12 +82,15 @@ def test_a_compressed_file_that_somebody_still_writes(folder):
     assert sum(int(line.split(",")[-1]) for line in lines_of(folder / "out")) == 3000
 
 
-@pytest.mark.parametrize(("data", "said"), [
-    (gzip.compress(text_of(0).encode())[:-100], r"truncated gzip data: .*a\.csv\.gz, in the [\d,]+ bytes"),
-    (gzip.compress(text_of(0).encode())[:-5] + b"12345", r"damaged gzip data: .*a\.csv\.gz, in the [\d,]+ bytes"),
-    (gzip.compress(text_of(0).encode() + b"three,cat\n"), r"a\.csv\.gz, row 3001, byte 20678, column ts"),
-    (gzip.compress(text_of(0).encode() + b"three,cat"), r"a\.csv\.gz, row 3001, byte 20678, column ts"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("data", "said"),
+    [
+        (gzip.compress(text_of(0).encode())[:-100], r"truncated gzip data: .*a\.csv\.gz, in the [\d,]+ bytes"),
+        (gzip.compress(text_of(0).encode())[:-5] + b"12345", r"damaged gzip data: .*a\.csv\.gz, in the [\d,]+ bytes"),
+        (gzip.compress(text_of(0).encode() + b"three,cat\n"), r"a\.csv\.gz, row 3001, byte 20678, column ts"),
+        (gzip.compress(text_of(0).encode() + b"three,cat"), r"a\.csv\.gz, row 3001, byte 20678, column ts"),
+    ],
+)
 def test_a_damaged_file_is_named(folder, monkeypatch, data, said):
     monkeypatch.setattr("mrcore.streaming.worker.followed_rows.WINDOW", 2048)
     (folder / "a.csv.gz").write_bytes(data)

@@ -146,10 +146,14 @@ def test_windows_and_a_batch_job_up_to_a_cut_leave_out_the_same_rows(tmp_path, b
     assert {"2,x", f"3,{HUGE}", "11,3,3"} <= {one["text"] for one in letters(tmp_path)}
 
 
-@pytest.mark.parametrize("behind", [
-    lambda rows: rows.filter(lambda row: 1 / (row["total"] - 8)),
-    lambda rows: rows.where(mr.col("total") % 12 * HUGE >= 0),
-], ids=["function", "expression"])  # fmt: skip
+@pytest.mark.parametrize(
+    "behind",
+    [
+        lambda rows: rows.filter(lambda row: 1 / (row["total"] - 8)),
+        lambda rows: rows.where(mr.col("total") % 12 * HUGE >= 0),
+    ],
+    ids=["function", "expression"],
+)
 def test_a_failure_behind_windows_skips_the_row_of_the_window(tmp_path, behind):
     (tmp_path / "a.csv").write_text("ts,n\n1,3\n11,2\n21,6\n")
     with pytest.raises(mr.MrcoreError, match="skip_bad=100"):
@@ -188,9 +192,11 @@ def test_only_the_word_that_fails_is_left_out_of_its_line(tmp_path):
     assert (ids_in(tmp_path), [one["text"] for one in letters(tmp_path)]) == ([1, 2, 3, 4, 5], ["3 x 4 y"])
 
 
-@pytest.mark.parametrize(("bad", "good_rows"), [
-    (range(10), None), (range(0, 150_000, 101), None), (range(11), 0), (range(149_000, 150_000), 149_000),
-], ids=["at the start", "steady", "too many at the start", "all from some time on"])  # fmt: skip
+@pytest.mark.parametrize(
+    ("bad", "good_rows"),
+    [(range(10), None), (range(0, 150_000, 101), None), (range(11), 0), (range(149_000, 150_000), 149_000)],
+    ids=["at the start", "steady", "too many at the start", "all from some time on"],
+)
 def test_a_rate_is_a_share_of_the_last_rows(tmp_path, bad, good_rows):
     count, bad = max(1000, bad.stop), set(bad)
     (tmp_path / "a.log").write_text("".join(["?\n" if row in bad else '{"id":1}\n' for row in range(count)]))
@@ -282,9 +288,10 @@ def killed(run, action, count, *, is_behind):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("action", "is_behind"), [
-    ("letters", False), ("letters", True), ("WriteJournal", True), ("Publish", True), ("Compact", True),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("action", "is_behind"),
+    [("letters", False), ("letters", True), ("WriteJournal", True), ("Publish", True), ("Compact", True)],
+)
 def test_kills_neither_lose_nor_repeat_a_letter(tmp_path, monkeypatch, action, is_behind):
     monkeypatch.setattr("mrcore.streaming.worker.followed_rows.WINDOW", 256)
     bad = {0: b"?\n", 3: TOO_LARGE}

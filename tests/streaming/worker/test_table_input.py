@@ -40,12 +40,15 @@ def read_at_once(monkeypatch, rows):
 def put(folder, name, form, first=0, rows=3000, group=700):
     """Writes rows of a partition, some of which are late."""
     numbers = range(first, first + rows)
-    table = arrow.table({
-        "at": arrow.array([(number // 3 - 40 * (number % 50 == 7)) * 1_000_000 for number in numbers],
-                          arrow.timestamp("us")),
-        "user": arrow.array([f"u{number % 7}" for number in numbers]).dictionary_encode(),
-        "v": arrow.array([number % 100 for number in numbers], arrow.int32()),
-    })  # fmt: skip
+    table = arrow.table(
+        {
+            "at": arrow.array(
+                [(number // 3 - 40 * (number % 50 == 7)) * 1_000_000 for number in numbers], arrow.timestamp("us")
+            ),
+            "user": arrow.array([f"u{number % 7}" for number in numbers]).dictionary_encode(),
+            "v": arrow.array([number % 100 for number in numbers], arrow.int32()),
+        }
+    )
     path = folder / f"{name}.{form}"
     if form == "parquet":
         parquet.write_table(table, path, row_group_size=group)
@@ -71,9 +74,9 @@ def stream(folder, form, program=counts, **how):
 
 
 @pytest.mark.sampled(3)
-@pytest.mark.parametrize(("form", "program"), thinned(
-    FORMS, [counts, lambda rows: counts(rows.filter(lambda row: row["v"] % 3))]
-))  # fmt: skip
+@pytest.mark.parametrize(
+    ("form", "program"), thinned(FORMS, [counts, lambda rows: counts(rows.filter(lambda row: row["v"] % 3))])
+)
 def test_the_rows_are_those_of_a_batch_job(folder, monkeypatch, form, program):
     read_at_once(monkeypatch, 100)
     for partition in range(3):
@@ -176,9 +179,11 @@ def test_a_replay_reads_exactly_the_rows_between_two_positions(folder, compressi
     source = RowSource((), Parquet(), (Column("n", "int"),))
     with path.open("rb") as opened:
         lineage = SimpleNamespace(
-            fd=opened.fileno(), path=os.fsencode(path), open=lambda position: path.stat().st_size,
+            fd=opened.fileno(),
+            path=os.fsencode(path),
+            open=lambda position: path.stat().st_size,
             offset_of=lambda position: position.inner,
-        )  # fmt: skip
+        )
         file = FollowedTables(lineage, source, 64 << 20, SimpleNamespace(inner=start))
         until = SimpleNamespace(inner=stop, passed=None)
         numbers = [number for _ in range(5) for columns in file.read(0, until) for number in columns.values(0)]

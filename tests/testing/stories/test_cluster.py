@@ -119,9 +119,8 @@ def test_a_seed_tells_the_same_story_in_every_process():
     for hash_seed in ("0", "4242"):
         environment = {**os.environ, "PYTHONHASHSEED": hash_seed, "PYTHONPATH": str(Path(mrcore.__file__).parents[1])}
         done = subprocess.run(
-            [sys.executable, "-P", __file__, "1", "2"],
-            env=environment, capture_output=True, text=True, check=True,
-        )  # fmt: skip
+            [sys.executable, "-P", __file__, "1", "2"], env=environment, capture_output=True, text=True, check=True
+        )
         told_by.append(done.stdout)
     assert told_by[0].count("coordinator.start\n") == 2 and told_by[0] == told_by[1]
 

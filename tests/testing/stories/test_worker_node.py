@@ -26,9 +26,15 @@ def story(*, seed: int = 9, witnesses=(), calm_s: int = 60, **plan):
         for job in drawn.jobs
     )
     scenario = dataclasses.replace(
-        drawn, faults=CALM, workers=workers, jobs=jobs, crashes=(), shared_crashes_ns=(), calm_ns=calm_s * S,
+        drawn,
+        faults=CALM,
+        workers=workers,
+        jobs=jobs,
+        crashes=(),
+        shared_crashes_ns=(),
+        calm_ns=calm_s * S,
         bound_ns=(calm_s + 200) * S,
-    )  # fmt: skip
+    )
     played = play_scenario(scenario, witnesses)
     assert played.is_over, played.trace.text()
     return played

@@ -26,11 +26,8 @@ def test_a_table_shows_declared_names_that_never_happened():
     total.merge(counted(["disk.flip"] * 1200))
     total.merge(counted(["disk.flip"], declared=["disk.full"]))
     assert total.table() == (
-        "count  seeds  name\n"
-        "1,201      2  disk.flip\n"
-        "    0      0  disk.full\n"
-        "    0      0  network.heal\n"
-    )  # fmt: skip
+        "count  seeds  name\n1,201      2  disk.flip\n    0      0  disk.full\n    0      0  network.heal\n"
+    )
     assert total.below(1) == ["disk.full", "network.heal"]
     assert total.below(1202) == ["disk.flip", "disk.full", "network.heal"]
 

@@ -190,8 +190,11 @@ def test_power_is_cut_at_any_operation_and_a_part_of_it_is_done():
         with pytest.raises(PowerCutError):
             file = directory.open("x")
             for operation, *arguments in (
-                (file.append, b"x" * 100), (file.sync,), (directory.sync_directory,), (file.truncate, 0)
-            ):  # fmt: skip
+                (file.append, b"x" * 100),
+                (file.sync,),
+                (directory.sync_directory,),
+                (file.truncate, 0),
+            ):
                 done += 1
                 operation(*arguments)
         with pytest.raises(OSError, match=r"\[Errno 9\]"):

@@ -101,9 +101,11 @@ def test_where_nobody_listens_a_connection_is_refused():
 
 
 @given(
-    seed=st.integers(0, 2**32), sizes=st.lists(st.tuples(st.booleans(), st.integers(0, 50)), max_size=30),
-    ending=st.sampled_from(["", "close", "abort", "crash", "silent"]), faulty=st.booleans(),
-)  # fmt: skip
+    seed=st.integers(0, 2**32),
+    sizes=st.lists(st.tuples(st.booleans(), st.integers(0, 50)), max_size=30),
+    ending=st.sampled_from(["", "close", "abort", "crash", "silent"]),
+    faulty=st.booleans(),
+)
 def test_what_arrives_is_a_prefix_of_what_was_sent(seed, sizes, ending, faulty):
     pair, rng = Pair(HARSH if faulty else CALM_NETWORK, seed), random.Random(seed)
     pair.network.start_faults()
@@ -132,9 +134,12 @@ def test_what_arrives_is_a_prefix_of_what_was_sent(seed, sizes, ending, faulty):
 
 
 @given(
-    seed=st.integers(0, 2**32), both_ways=st.booleans(), faulty=st.booleans(),
-    lasts_ms=st.integers(1, 5000), late=st.integers(0, 3),
-)  # fmt: skip
+    seed=st.integers(0, 2**32),
+    both_ways=st.booleans(),
+    faulty=st.booleans(),
+    lasts_ms=st.integers(1, 5000),
+    late=st.integers(0, 3),
+)
 def test_nothing_is_delivered_across_a_partition_and_what_it_held_up_arrives_after(
     seed, both_ways, faulty, lasts_ms, late
 ):
