@@ -48,7 +48,8 @@ def recorded(path: str) -> list[str]:
 
 
 def differences(path: str) -> list[str]:
-    here, there = set(installed()), set(recorded(path))
+    here = set(installed())
+    there = set(recorded(path))
     missing = [f"installed, not in {path}: {each}" for each in sorted(here - there)]
     return missing + [f"in {path}, not installed: {each}" for each in sorted(there - here)]
 

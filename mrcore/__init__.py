@@ -160,7 +160,9 @@ class DataType(str):
 Int8, Int16, Int32, Int64 = [DataType("int", width=f"int{bits}") for bits in (8, 16, 32, 64)]
 UInt8, UInt16, UInt32, UInt64 = [DataType("int", width=f"uint{bits}") for bits in (8, 16, 32, 64)]
 Float32, Float64 = [DataType("float", width=f"float{bits}") for bits in (32, 64)]
-String = Utf8 = Categorical = DataType("string")
+String = DataType("string")
+Utf8 = String
+Categorical = String
 Boolean, Date, Binary = map(DataType, ("bool", "date", "binary"))
 Datetime = DataType("timestamp", "Datetime")
 Decimal = DataType("decimal(0)", "Decimal")

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from mrcore.errors import UsageError
 
-KIB, MIB, GIB = 1 << 10, 1 << 20, 1 << 30
+KIB = 1 << 10
+MIB = 1 << 20
+GIB = 1 << 30
 
 _UNITS = {
     "": 1,
@@ -23,11 +25,14 @@ _UNITS = {
     "TB": 10**12,
 }
 
-SPLIT_MIN, SPLIT_MAX, SPLITS_AIM = 64 * MIB, 512 * MIB, 8
+SPLIT_MIN = 64 * MIB
+SPLIT_MAX = 512 * MIB
+SPLITS_AIM = 8
 EQUAL_SPLIT_MIN = 4 * MIB  # a smaller split combines little, and takes about as long as it takes to schedule
 SECOND_WAVE = 8  # a slot gets two splits only if each is this many times the smallest: every task repeats the keys
 TAPER = 3  # the last of several waves of splits is smaller by this factor, so that the slots end together
-BYTES_A_REDUCER, REDUCERS_MAX = 256 * MIB, 256
+BYTES_A_REDUCER = 256 * MIB
+REDUCERS_MAX = 256
 PARTITIONS_LIMIT = 4096  # the largest number that -R takes
 
 SMALL_INPUT = 32 * MIB

@@ -248,7 +248,8 @@ def shorten_traceback(error: BaseException) -> None:
     link: BaseException | None = error
     field = BaseException.__dict__["__traceback__"]  # a user's exception may override the attribute
     while link is not None and (entry := field.__get__(link)) and _package_of(entry.tb_frame) == "mrcore":
-        entries, kept = [], None
+        entries = []
+        kept = None
         while entry is not None:
             entries.append(entry)
             entry = entry.tb_next

@@ -21,7 +21,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
 KINDS_MAX = 100  # of a task, so that its result fits a message; further kinds are counted together
-VALUE_LETTERS, TEXT_LETTERS = 80, 600
+VALUE_LETTERS = 80
+TEXT_LETTERS = 600
 
 
 class Kind(msgspec.Struct, frozen=True, array_like=True, order=True):
@@ -105,7 +106,10 @@ class Findings:
         """Returns what was found since the last call, sorted by kind."""
         if not self._counts:
             return ()
-        counts, examples, self._counts, self._examples = self._counts, self._examples, {}, {}
+        counts = self._counts
+        examples = self._examples
+        self._counts = {}
+        self._examples = {}
         return tuple(
             [
                 Finding(

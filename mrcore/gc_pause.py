@@ -13,7 +13,8 @@ class PausedGC:
     """
 
     def __enter__(self) -> None:
-        self._was_enabled, self._modules = gc.isenabled(), len(sys.modules)
+        self._was_enabled = gc.isenabled()
+        self._modules = len(sys.modules)
         gc.disable()
 
     def __exit__(self, *error: object) -> None:

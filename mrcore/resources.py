@@ -38,7 +38,8 @@ def cores() -> int:
     for group in _groups("cpu"):
         quota, _, period = _read(f"{group}/cpu.max").partition(" ")
         if not quota:
-            quota, period = _read(f"{group}/cpu.cfs_quota_us"), _read(f"{group}/cpu.cfs_period_us")
+            quota = _read(f"{group}/cpu.cfs_quota_us")
+            period = _read(f"{group}/cpu.cfs_period_us")
         if quota.isdigit() and period.isdigit() and int(period):
             count = min(count, -(-int(quota) // int(period)))
     return max(1, count)
@@ -249,13 +250,16 @@ def open_files() -> dict[int, str]:
 
 def _mount_of(path: str | bytes) -> tuple[str, str]:
     """Returns the type and the options of the mount that a path is on."""
-    inside, found, longest = os.fsdecode(os.path.realpath(path)).rstrip("/") + "/", ("", ""), -1
+    inside = os.fsdecode(os.path.realpath(path)).rstrip("/") + "/"
+    found = ("", "")
+    longest = -1
     for line in _read(MOUNTS).splitlines():
         _, mount, kind, options = [*line.split(" "), "", "", ""][:4]
         for escaped in " \t\n\\":
             mount = mount.replace(f"\\{ord(escaped):03o}", escaped)
         if len(mount) >= longest and inside.startswith(mount.rstrip("/") + "/"):  # a later mount hides an earlier one
-            found, longest = (kind, options), len(mount)
+            found = (kind, options)
+            longest = len(mount)
     return found
 
 

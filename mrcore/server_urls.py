@@ -7,7 +7,8 @@ import re
 from mrcore.errors import UsageError, shown
 from mrcore.tuples import NamedTuple
 
-KAFKA, POSTGRES = "kafka", "postgresql"
+KAFKA = "kafka"
+POSTGRES = "postgresql"
 TOPIC_FORM = "kafka://HOST:PORT/TOPIC"
 DATABASE_FORM = "postgresql://USER@HOST:PORT/DATABASE"
 IN_KAFKA_CONFIG = "into a file, and name that with --kafka-config or MRCORE_KAFKA_CONFIG"

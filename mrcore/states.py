@@ -40,7 +40,10 @@ class Table:
     """
 
     def __init__(self, name: str, initial: str, final: Sequence[str], rows: Sequence[Row]) -> None:
-        self.name, self.initial, self.final, self.rows = name, initial, tuple(final), tuple(rows)
+        self.name = name
+        self.initial = initial
+        self.final = tuple(final)
+        self.rows = tuple(rows)
         self.states = tuple(dict.fromkeys([initial, *(state for row in rows for state in (row.source, row.target))]))
         self.events = tuple(dict.fromkeys(row.event for row in rows))
         if len({(row.source, row.event) for row in rows}) != len(rows):

@@ -47,7 +47,8 @@ else:
     def _template(count):
         """Returns the code of a constructor, and the getters, for all classes with so many fields."""
         names = [f"field{index}" for index in range(count)]
-        listed, getters = "".join([f"{name}, " for name in names]), collections.namedtuple("Template", names)
+        listed = "".join([f"{name}, " for name in names])
+        getters = collections.namedtuple("Template", names)
         return eval(f"lambda cls, {listed}: new(cls, ({listed}))").__code__, [getattr(getters, name) for name in names]
 
     class _Definition(type):
@@ -61,7 +62,8 @@ else:
             code, getters = _template(len(fields))
             code = code.replace(co_varnames=("_cls", *fields))
             new = types.FunctionType(code, {"new": tuple.__new__}, "__new__", tuple(defaults.values()))
-            new.__qualname__, new.__annotations__ = f"{name}.__new__", namespace.get("__annotations__", {})
+            new.__qualname__ = f"{name}.__new__"
+            new.__annotations__ = namespace.get("__annotations__", {})
             namespace |= zip(fields, getters, strict=True)
             namespace.update(__new__=new, __slots__=(), __match_args__=fields, _fields=fields, _field_defaults=defaults)
             return type(name, (tuple,), _METHODS | namespace)

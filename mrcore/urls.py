@@ -142,7 +142,8 @@ def refuse_url(path: str | bytes | os.PathLike[str], what: str = "path") -> None
         what: the role of the path, for the message, such as the option that names it.
     """
     if is_url(text := os.fsdecode(unfolded(path))):
-        scheme, key = text.partition("://")[0], split_url(text)[1]
+        scheme = text.partition("://")[0]
+        key = split_url(text)[1]
         remedy = f"use the plain path: /{shown(key)}" if scheme.lower() == "file" else "use a local path"
         local = f"for a local folder named {scheme}: put ./ before it"
         raise UsageError(f"{what} cannot be a URL: {shown(without_secrets(text))}: {remedy}; {local}")

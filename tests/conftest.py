@@ -92,7 +92,8 @@ def make_text(size: int, seed: int = 1) -> bytes:
     common = [rng.randbytes(rng.randint(1, 9)).hex().encode() for _ in range(200)]
     odd = [b"\0", b"a", b"a\0", b"a\0\0", b"\xff\xfe", b"\xc3\xa9t\xc3\xa9", b"x" * 15, b"x" * 16, b"y" * 70_000]
     gaps = [b" ", b" ", b"\n", b"\r\n", b"\t", b"  ", b"\x0b", b"\x0c"]
-    pieces, total = [], 0
+    pieces = []
+    total = 0
     while total < size:
         kind = rng.random()
         word = rng.choice(common) if kind < 0.7 else b"%x" % rng.getrandbits(40) if kind < 0.999 else rng.choice(odd)
@@ -160,7 +161,8 @@ class Shell:
         self._mark = f"{os.getpid()}-{time.monotonic_ns()}"
         root = os.path.dirname(os.path.dirname(os.path.abspath(mrcore.__file__)))
         self.env = {**os.environ, "PYTHONPATH": root, "TMPDIR": os.fspath(self.tmp), MARK: self._mark}
-        self.command = self._usual = [sys.executable, "-P", "-m", "mrcore"]
+        self.command = [sys.executable, "-P", "-m", "mrcore"]
+        self._usual = self.command
 
     def start(self, *args: str | bytes, prefix: Sequence[str] = (), **how: object) -> subprocess.Popen[bytes]:
         """Starts ``mrcore ARGS``, in a session and process group of its own."""

@@ -36,8 +36,10 @@ def test_the_collector_is_paused_while_any_of_our_modules_loads(tmp_path):
 
 
 def test_garbage_is_still_collected_and_nothing_is_frozen_or_unfrozen(monkeypatch):
-    garbage, frozen = types.ModuleType("garbage"), gc.get_freeze_count()
-    garbage.cycle, reference = garbage, weakref.ref(garbage)
+    garbage = types.ModuleType("garbage")
+    frozen = gc.get_freeze_count()
+    garbage.cycle = garbage
+    reference = weakref.ref(garbage)
     with PausedGC():
         monkeypatch.setitem(sys.modules, "loaded_in_a_pause", sys)
         del garbage

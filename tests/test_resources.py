@@ -247,7 +247,8 @@ class Kernel:
     """A C library whose kernel says something of the clock."""
 
     def __init__(self, error_us, status, result=0):
-        self.content, self.result = struct.pack("@I4li", 0, 1, 2, error_us, 3, status), result
+        self.content = struct.pack("@I4li", 0, 1, 2, error_us, 3, status)
+        self.result = result
 
     def adjtimex(self, state):
         assert not any(state.raw), "it is asked, and not told anything"

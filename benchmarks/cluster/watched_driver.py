@@ -15,7 +15,8 @@ from mrcore.ids import AttemptId
 
 def main() -> None:
     """Ends the process with the status of the command."""
-    path, find = sys.argv.pop(1), ArrivingOutputs.find
+    path = sys.argv.pop(1)
+    find = ArrivingOutputs.find
 
     def watched(self: ArrivingOutputs, output: AttemptId, size: int) -> bool:
         is_there = find(self, output, size)

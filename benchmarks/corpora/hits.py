@@ -25,8 +25,12 @@ from pyarrow import parquet
 
 GROUP_ROWS = 450_000  # as in the original file
 SITES = 2_000
-BUSY_SITE, BUSY_RANK = 62, 1  # the site that queries 37 to 43 read is the second largest
-FIRST_DAY, DAYS = 15_887, 31  # July 2013
+# the site that queries 37 to 43 read is the second largest
+BUSY_SITE = 62
+BUSY_RANK = 1
+# July 2013
+FIRST_DAY = 15_887
+DAYS = 31
 VOCABULARY = 20_000
 
 # The constants of queries 20, 41 and 42.

@@ -70,7 +70,8 @@ def numbered(name: str, text: bytes) -> bytes:
 
 def write_tree(archive: Path, target: Path, file_count: int) -> None:
     """Files and folders as they are, of every second C file the first ``file_count``."""
-    seen = written = 0
+    seen = 0
+    written = 0
     with closing(text_files(archive)) as files:
         for name, text in files:
             if not TREE_NAME.fullmatch(name) or len(text) > TREE_FILE_BYTES_MAX:

@@ -35,7 +35,8 @@ import xxhash
 
 HERE = Path(__file__).resolve().parent
 BLOCK_BYTES = 4 << 20
-MIB, GIB = 1 << 20, 1 << 30
+MIB = 1 << 20
+GIB = 1 << 30
 
 # Package version -> corpus -> digest, the newest version first.
 LINUX_DIGESTS = {
@@ -125,7 +126,8 @@ def remove(path: Path) -> None:
 
 def measure(path: Path) -> tuple[str, int]:
     """Digest (16 hexadecimal digits) and size in bytes of a file or directory."""
-    hasher, size_bytes = xxhash.xxh3_64(), 0
+    hasher = xxhash.xxh3_64()
+    size_bytes = 0
     if not path.is_dir():
         return hash_file(hasher, path).hexdigest(), path.stat().st_size
     files = {os.fsencode(file.relative_to(path)): file for file in path.rglob("*") if file.is_file()}
@@ -193,7 +195,8 @@ def db_benchmark(millions: int, digest: str, about: str) -> Corpus:
 
 
 def edges(millions: int, digest: str, about: str) -> Corpus:
-    name, count = f"edges-{millions}m", millions * 1_000_000
+    name = f"edges-{millions}m"
+    count = millions * 1_000_000
     return whole_output(name, f"{name}.csv", digest, about, "edges", count // 10, count, 8)
 
 

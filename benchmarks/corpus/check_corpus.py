@@ -22,14 +22,17 @@ import corpus_reference as reference
 
 def closest_kept(texts, kept):
     """Returns the highest similarity of each text to another one that is kept."""
-    numbers, columns, ends = {}, [], [0]
+    numbers = {}
+    columns = []
+    ends = [0]
     for text in texts:
         found = reference.words(text)
         columns += [
             numbers.setdefault(hash(one), len(numbers)) for one in reference.grams(found, 5) or [tuple(found) or text]
         ]
         ends.append(len(columns))
-    sets, sizes = csr_array((np.ones(len(columns), np.int32), columns, ends)), np.diff(ends)
+    sets = csr_array((np.ones(len(columns), np.int32), columns, ends))
+    sizes = np.diff(ends)
     shared = (sets @ sets[kept].T).tocoo()
     others = np.array(kept)[shared.col]
     best = np.zeros(len(texts))
@@ -41,7 +44,9 @@ def closest_kept(texts, kept):
 
 def main(folder):
     rows = [json.loads(line) for path in sorted(folder.iterdir()) for line in path.read_bytes().splitlines()]
-    texts, docs, first = [row["text"] for row in rows], mr.read_jsonl(folder), {}
+    texts = [row["text"] for row in rows]
+    docs = mr.read_jsonl(folder)
+    first = {}
     near = reference.near_duplicates(reference.signatures(texts))
     examples = [row["text"] for row in reference.listed(folder.parent, "evals.jsonl")]
     hits = reference.contaminated(texts, examples)
@@ -62,7 +67,9 @@ def main(folder):
         print(f"{job.plan.step}: {len(wanted):,} of {len(rows):,} kept: {'equal' if is_equal else 'DIFFERENT'}")
         failed |= not is_equal
     best = closest_kept(texts, kept := [at for at in range(len(rows)) if at not in near])
-    far, lowest, highest = (best[[*near]] < 0.7).sum(), best[[*near]].min(), best[kept].max()
+    far = (best[[*near]] < 0.7).sum()
+    lowest = best[[*near]].min()
+    highest = best[kept].max()
     print(f"{far} of {len(near):,} removals lack a kept document at 0.7, lowest {lowest:.3f}")
     print(f"the closest kept pair is at {highest:.3f}")
     return int(failed or far > 0.002 * len(near) or highest >= 0.9)

@@ -110,11 +110,13 @@ def main():
     parser.add_argument("--spacy", action="store_true", help="let datatrove split words with spaCy, as it ships")
     options = parser.parse_args()
     peer_limits = FINEWEB_C4_LIMITS if options.preset == "c4" else {}  # datatrove has these for C4 too
-    rules, tokenizer = quality_rules([options.preset], peer_limits, None, None), SpaCyTokenizer("en")
+    rules = quality_rules([options.preset], peer_limits, None, None)
+    tokenizer = SpaCyTokenizer("en")
     split = str.split if rules.words == "blanks" else reference.split_punctuation
     if not options.spacy:
         tokenizer.word_tokenize = split
-    quality, chain = QualityFilter(rules, reference.dirty_memory), peer_chain(options.preset, tokenizer)
+    quality = QualityFilter(rules, reference.dirty_memory)
+    chain = peer_chain(options.preset, tokenizer)
     texts = (json.loads(line)["text"] for path in options.paths for line in path.read_bytes().splitlines())
     counts = Counter()
     for whole in texts if options.paths else map(reference.random_text, map(random.Random, range(10_000))):

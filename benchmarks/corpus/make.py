@@ -28,7 +28,8 @@ def rows_in(archive):
     with subprocess.Popen(command, stdout=subprocess.PIPE) as unpack, tarfile.open(None, "r|", unpack.stdout) as files:
         for file in files:
             if file.isfile() and folder in file.name and file.name.endswith(suffix):
-                content, path = files.extractfile(file).read(), PurePath(package, file.name)
+                content = files.extractfile(file).read()
+                path = PurePath(package, file.name)
                 text = str(gzip.decompress(content) if suffix == ".gz" else content, errors="replace")
                 about = {"package": package, "tags": path.parent.parts[-2:]}
                 yield {"id": str(path), "text": text, "lang": LANGUAGES[package], "meta": about}
@@ -50,7 +51,8 @@ def main(folder):
     for name, rows in ("long", long), ("short", short):
         for shard, (start, stop) in enumerate(itertools.pairwise(len(rows) * end // 8 for end in range(9))):
             write(folder / name / f"part-{shard}.jsonl", rows[start:stop])
-    chance, examples = random.Random(1), []
+    chance = random.Random(1)
+    examples = []
     english = [row["text"] for row in long if row["lang"] == "en" and len(row["text"].split()) > 200]
     for number, words in enumerate(map(str.split, chance.choices(english, k=10_000))):
         some = chance.sample(words, 30) if number % 10 else words[chance.randrange(len(words) - 30) :][:30]

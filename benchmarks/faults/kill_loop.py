@@ -80,8 +80,11 @@ class Loop:
     """
 
     def __init__(self, folder: Path, job: str, seed: int, pause_s: float, mib: int) -> None:
-        self.folder, self.draw, self.counts = folder, random.Random(seed), Counter[str]()
-        self.words, self.out = JOBS[job].split(), folder / "out"
+        self.folder = folder
+        self.draw = random.Random(seed)
+        self.counts = Counter[str]()
+        self.words = JOBS[job].split()
+        self.out = folder / "out"
         self._write_input(job, mib)
         (folder / "tmp").mkdir()
         self.names = {*os.listdir(folder), "out", "state"}

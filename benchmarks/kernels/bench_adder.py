@@ -20,7 +20,8 @@ PAIRS = 200_000
 @pytest.mark.parametrize("distinct", [1000, 1_000_000])
 def test_adder(benchmark, report, distinct: int, adds: bool) -> None:
     benchmark.group = f"{distinct} keys"
-    draw, found = random.Random(6), []
+    draw = random.Random(6)
+    found = []
     pairs = [(draw.randrange(distinct), draw.random()) for _ in range(PAIRS)]
 
     def run() -> None:

@@ -24,8 +24,10 @@ def read(reader: ArrowReader, arrays: list[tuple[int, int, int, int]], owner: ob
 @pytest.mark.parametrize("has_nulls", [False, True], ids=["whole", "nulls"])
 def test_take(benchmark, report, has_nulls: bool) -> None:
     benchmark.group = "take columns of Arrow"
-    numbers, floats = np.arange(ROWS), np.arange(ROWS) / 8
-    starts, text = np.arange(ROWS + 1, dtype=np.int32) * 5, np.frombuffer(b"words" * ROWS, np.uint8)
+    numbers = np.arange(ROWS)
+    floats = np.arange(ROWS) / 8
+    starts = np.arange(ROWS + 1, dtype=np.int32) * 5
+    text = np.frombuffer(b"words" * ROWS, np.uint8)
     valid = np.packbits(numbers % 7 > 0, bitorder="little")
     null = valid.ctypes.data if has_nulls else 0
     arrays = [
@@ -34,7 +36,8 @@ def test_take(benchmark, report, has_nulls: bool) -> None:
         (0, null, starts.ctypes.data, text.ctypes.data),
     ]
     columns = Columns(("int", "float", "string"))
-    reader, owner = ArrowReader(columns), [numbers, floats, starts, text, valid]
+    reader = ArrowReader(columns)
+    owner = [numbers, floats, starts, text, valid]
     assert benchmark.pedantic(read, (reader, arrays, owner), rounds=9, warmup_rounds=1) == ROWS
     reader.begin(ROWS, arrays, owner)
     digest = xxhash.xxh3_64()

@@ -15,7 +15,8 @@ TIMES = 200
 
 
 def write(columns: Columns, form: str) -> str:
-    writer, digest = LineWriter(form, ["a", "b", "c"]), xxhash.xxh3_64()
+    writer = LineWriter(form, ["a", "b", "c"])
+    digest = xxhash.xxh3_64()
     for _ in range(TIMES):
         for chunk in writer.write(columns):
             digest.update(chunk)

@@ -20,7 +20,8 @@ STATES = States([("rows", "int", 0), ("nulls", "int", 1), ("sum", "int", 1)])
 
 def read(keys: int) -> list[tuple[Columns, CsvReader]]:
     """Batches of an int below ``keys`` and another int, with what owns their text."""
-    draw, batches = random.Random(1949), []
+    draw = random.Random(1949)
+    batches = []
     for _ in range(ROWS // BATCH):
         text = "".join(f"{draw.randrange(keys)},{draw.randrange(1000)}\n" for _ in range(BATCH))
         columns = Columns(("int", "int"))
@@ -34,7 +35,8 @@ def read(keys: int) -> list[tuple[Columns, CsvReader]]:
 @pytest.mark.parametrize("keys", [1000, 100_000])
 def test_add(benchmark, report, keys: int) -> None:
     benchmark.group = f"group rows by one of {keys:,} ints that lie close together"
-    table, batches = DenseTable(0, STATES, 0, keys), read(keys)
+    table = DenseTable(0, STATES, 0, keys)
+    batches = read(keys)
 
     def fill() -> None:
         table.clear()

@@ -14,16 +14,19 @@ from mrcore.kernels.shuffle.bucket_sort import BucketSorter
 from mrcore.kernels.shuffle.distribute import Distributor
 from mrcore.kernels.shuffle.line_key import LineKeys
 
-TEXT_BYTES, MEMORY = 8 << 20, 64 << 20
+TEXT_BYTES = 8 << 20
+MEMORY = 64 << 20
 KEYS = {"tokens": (b"", 4), "tokens with one prefix": (b"session-id-", 4), "lines": (b"", 50)}  # prefix, random bytes
 
 
 def distributed(name, ranges):
-    draw, (prefix, size) = random.Random(35), KEYS[name]
+    draw = random.Random(35)
+    (prefix, size) = KEYS[name]
     keys = [prefix + draw.randbytes(size).hex().encode() for _ in range(TEXT_BYTES // (len(prefix) + 2 * size))]
     lines = LineKeys(LineOrder()) if name == "lines" else None
     splitters = tuple(sorted(keys[: 4 * ranges])[4::4])
-    buckets, text = Distributor(MEMORY, Buckets(1, splitters, (), (), MEMORY), lines=lines), b"\n".join(keys)
+    buckets = Distributor(MEMORY, Buckets(1, splitters, (), (), MEMORY), lines=lines)
+    text = b"\n".join(keys)
 
     def feed():
         buckets.clear()
@@ -53,7 +56,8 @@ def test_sort_and_write(benchmark, name):
     blocks = list(map(bytes, buckets.blocks(0)))
 
     def sort():
-        sorter, digest = BucketSorter([blocks], MEMORY, 1 << 16, lines=lines), xxhash.xxh3_64()
+        sorter = BucketSorter([blocks], MEMORY, 1 << 16, lines=lines)
+        digest = xxhash.xxh3_64()
         while sorter.load():
             for chunk in sorter.chunks("lines", 1 << 18):
                 digest.update(chunk)

@@ -12,7 +12,8 @@ import xxhash
 from mrcore.kernels.python.codec import ValueCodec, encode_values
 from mrcore.kernels.python.fold import KINDS, Folder, fold_blocks
 
-GROUPS, EACH = 2_000, 20
+GROUPS = 2_000
+EACH = 20
 
 
 class Counter:

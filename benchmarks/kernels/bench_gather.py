@@ -17,13 +17,16 @@ from mrcore.kernels.groupby.grouping import States
 from mrcore.kernels.shuffle.merge import encode_bytes_record
 from mrcore.kernels.values.columns import encode_key
 
-GROUPS, VALUES = 100, 1000  # values of a group
+# values of a group
+GROUPS = 100
+VALUES = 1000
 ONCE = b"\x00\x01"
 
 
 def blocks(place: str) -> list[bytes]:
     """Groups by an int, and a series of floats behind each."""
-    draw, made = random.Random(1949), []
+    draw = random.Random(1949)
+    made = []
     for group in range(GROUPS):
         key = encode_key([group])
         values = sorted(draw.random() for _ in range(VALUES))
@@ -48,6 +51,7 @@ def read(grouping: Grouping, made: list[bytes], digest: xxhash.xxh3_64) -> None:
 def test_read(benchmark, report, function: str) -> None:
     benchmark.group = f"{function} of {VALUES:,} floats in each of {GROUPS} groups"
     grouping = Grouping((Column("k", "int"), Column("v", "float")), ("k",), (RowAggregate("r", function, "v"),))
-    made, digest = blocks("row" if function == "collect" else ""), xxhash.xxh3_64()
+    made = blocks("row" if function == "collect" else "")
+    digest = xxhash.xxh3_64()
     benchmark.pedantic(read, (grouping, made, digest), rounds=4, warmup_rounds=1)
     report(digest.hexdigest(), GROUPS * VALUES)

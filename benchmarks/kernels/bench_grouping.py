@@ -20,7 +20,9 @@ STATES = [("rows", "int", 0), ("sum", "int", 2), ("sum", "float", 1), ("nulls", 
 
 def read(keys: int) -> tuple[list[Columns], list[CsvReader]]:
     """Batches of an int below ``keys``, a float and another int, and what owns their text."""
-    draw, batches, readers = random.Random(1949), [], []
+    draw = random.Random(1949)
+    batches = []
+    readers = []
     for _ in range(ROWS // BATCH):
         text = "".join(f"{draw.randrange(keys)},{draw.random():.3f},{draw.randrange(1000)}\n" for _ in range(BATCH))
         columns = Columns(("int", "float", "int"))
@@ -62,7 +64,8 @@ def sort(table: SeriesTable, batches: list[Columns], buffer: SortBuffer, digest:
 def test_series(benchmark, report, past: bool) -> None:
     benchmark.group = f"sort floats by group, {'past' if past else 'through'} the table"
     batches, _readers = read(100)
-    table, buffer = SeriesTable([0], [("sorted", 1)], 64 << 20), SortBuffer(64 << 20, kind="values")
+    table = SeriesTable([0], [("sorted", 1)], 64 << 20)
+    buffer = SortBuffer(64 << 20, kind="values")
     digest = xxhash.xxh3_64()
     benchmark.pedantic(sort, (table, batches, buffer, digest, past), rounds=4, warmup_rounds=1)
     report(digest.hexdigest(), ROWS)

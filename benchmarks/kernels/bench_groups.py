@@ -8,7 +8,8 @@ import reference
 from mrcore.kernels.python.codec import encode_values
 from mrcore.kernels.python.groups import read_groups
 
-GROUPS, EACH = 5_000, 20
+GROUPS = 5_000
+EACH = 20
 
 
 def test_groups(benchmark, report) -> None:

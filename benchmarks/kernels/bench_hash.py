@@ -32,7 +32,8 @@ def run_all(function, keys, calls):
 @pytest.mark.parametrize("name", FUNCTIONS)
 @pytest.mark.parametrize("length", [5, 12, 40, 200, 4096, 65536])
 def test_hash(benchmark, length, name):
-    function, keys = FUNCTIONS[name], inputs(length)
+    function = FUNCTIONS[name]
+    keys = inputs(length)
     calls = max(len(keys), (CALLS if length < 4096 else 200) // len(keys) * len(keys))
     benchmark.group = f"xxh3_64 of {length} bytes"
     benchmark.pedantic(run_all, args=(function, keys, calls), rounds=20, warmup_rounds=2)

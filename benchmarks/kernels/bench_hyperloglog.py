@@ -64,7 +64,8 @@ def test_feed(benchmark, text: bytes, precision: int, lower: bool, level: str) -
 def test_merge(benchmark, precision: int) -> None:
     benchmark.group = f"merge precision {precision}"
     text = make_numbers()
-    sketch, others = fed(text[: TEXT_BYTES // 2], precision, False), fed(text, precision, False).registers
+    sketch = fed(text[: TEXT_BYTES // 2], precision, False)
+    others = fed(text, precision, False).registers
     benchmark.pedantic(sketch.merge, (others,), rounds=20, warmup_rounds=1)
     report(benchmark, xxhash.xxh3_64_hexdigest(sketch.registers))
 

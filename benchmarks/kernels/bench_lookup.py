@@ -31,7 +31,8 @@ def batches(kind: str, keys: list[int]) -> list[Columns]:
 @pytest.mark.parametrize("kind", KEYS)
 def test_lookup(benchmark, report, kind: str) -> None:
     benchmark.group = "rows looked up"
-    draw, held = random.Random(1019), batches(kind, list(range(HELD)))
+    draw = random.Random(1019)
+    held = batches(kind, list(range(HELD)))
     table = build_table(lambda with_values: held, (kind, "float"), (0,), (1,), "inner", 1 << 30)
     rows = batches(kind, [draw.randrange(2 * HELD) for _ in range(64 * BATCH)])
     lookup = Lookup(table, (kind, "float"), (0,), "inner")

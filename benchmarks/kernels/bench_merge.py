@@ -32,7 +32,8 @@ def runs_of(lengths: range, shared: bool) -> list[list[bytes]]:
 
 
 def merged(runs: list[list[bytes]], emit: str) -> tuple[str, Merge]:
-    merge, hasher = Merge(runs, emit=emit), xxhash.xxh3_64()
+    merge = Merge(runs, emit=emit)
+    hasher = xxhash.xxh3_64()
     for chunk in merge:
         hasher.update(chunk)
     return hasher.hexdigest(), merge
@@ -55,7 +56,8 @@ def test_merge(benchmark, kind: str, shared: bool, emit: str) -> None:
 
 def lists_of(values: range) -> list[list[bytes]]:
     """Runs of posting lists; run after run its documents are higher, as those of map tasks are."""
-    draw, made = random.Random(542), []
+    draw = random.Random(542)
+    made = []
     vocabulary = [bytes(draw.choices(LETTERS, k=draw.randrange(1, 13))) for _ in range(2 * RECORDS)]
     for run in range(RUNS):
         lists = [
@@ -78,7 +80,8 @@ def test_merge_postings(benchmark, postings: int) -> None:
     runs = lists_of(range(1, postings + 1))
 
     def joined() -> tuple[str, Merge]:
-        merge, hasher = Merge(runs, emit="records", kind="posting"), xxhash.xxh3_64()
+        merge = Merge(runs, emit="records", kind="posting")
+        hasher = xxhash.xxh3_64()
         for chunk in merge:
             hasher.update(chunk)
         return hasher.hexdigest(), merge

@@ -34,7 +34,8 @@ def test_parse(benchmark, report, kind, type_, way):
     benchmark.group = f"parse {kind} as {type_.__name__}"
     texts = make_texts(kind)
     ends = array("Q", itertools.accumulate(map(len, texts), lambda end, size: end + 1 + size, initial=BEFORE - 1))
-    text, starts = (" " * BEFORE + ",".join(texts)).encode(), array("Q", [end + 1 for end in ends[:-1]])
+    text = (" " * BEFORE + ",".join(texts)).encode()
+    starts = array("Q", [end + 1 for end in ends[:-1]])
     code = "q" if type_ is int else "d"
 
     def parse():

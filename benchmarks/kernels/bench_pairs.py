@@ -15,7 +15,8 @@ from mrcore.kernels.python.pairs import PairWriter, RecordFeed
 from mrcore.kernels.shuffle.radix import SortBuffer
 from mrcore.kernels.shuffle.table import CountTable
 
-WORDS, LINES = 100_000, 10_000
+WORDS = 100_000
+LINES = 10_000
 
 
 def pairs(record, ctx):
@@ -32,7 +33,8 @@ def text() -> bytes:
 
 @pytest.mark.parametrize("adds", [True, False], ids=["table", "buffer"])
 def test_pair_writer(benchmark, report, adds: bool) -> None:
-    data, found = text(), []
+    data = text()
+    found = []
 
     def run() -> None:
         buffer = SortBuffer(32 << 20, kind="values", tag=TAG_INT)

@@ -33,7 +33,8 @@ def paths() -> list[bytes]:
 
 def blocks_of(words: int, postings_max: int) -> list[bytes]:
     draw = random.Random(7)
-    blocks, block = [], bytearray()
+    blocks = []
+    block = bytearray()
     for number in range(words):
         size = draw.randrange(1, postings_max + 1)
         documents = sorted(draw.sample(range(DOCUMENTS), size))
@@ -54,7 +55,9 @@ def formatted(text: PostingsText, blocks: list[bytes]) -> int:
 @pytest.mark.parametrize("kind", WORDS)
 def test_format(benchmark, kind: str, counts: bool) -> None:
     benchmark.group = f"posting lists as text: {kind}"
-    blocks, text, hasher = blocks_of(*WORDS[kind]), PostingsText(paths(), counts), xxhash.xxh3_64()
+    blocks = blocks_of(*WORDS[kind])
+    text = PostingsText(paths(), counts)
+    hasher = xxhash.xxh3_64()
     for chunk in text.lines(blocks):
         hasher.update(chunk)
     size = benchmark.pedantic(formatted, (text, blocks), rounds=7, warmup_rounds=1)
@@ -67,7 +70,8 @@ def test_format(benchmark, kind: str, counts: bool) -> None:
 @pytest.mark.parametrize("repeats", [1, 3], ids=["once", "three-times"])
 def test_pack(benchmark, repeats: int) -> None:
     benchmark.group = "posting lists: pack"
-    draw, postings = random.Random(11), 100_000
+    draw = random.Random(11)
+    postings = 100_000
     ids = sorted(draw.sample(range(10 * postings), postings // repeats)) * repeats
     value = b"".join(encode([(document, draw.randrange(1, 40))]) for document in sorted(ids))
     packed = benchmark.pedantic(pack, (value,), rounds=7, warmup_rounds=1)

@@ -29,7 +29,8 @@ def text_of(head: bytes) -> bytes:
 
 def has_ranges(partitions: int, text: bytes) -> SortBuffer:
     """An empty buffer whose ranges suit the text, as a map task would choose them."""
-    sample, buffer = CountTable(), SortBuffer(BUFFER_BYTES, partitions)
+    sample = CountTable()
+    buffer = SortBuffer(BUFFER_BYTES, partitions)
     sample.feed(text, 0, text.index(b" ", len(text) // 20), True)
     buffer.choose_ranges(sample, TOKENS)
     return buffer
@@ -42,7 +43,8 @@ def fed(buffer: SortBuffer, text: bytes) -> None:
 
 def written(buffer: SortBuffer) -> tuple[int, str]:
     """Records and digest of the runs, partition by partition."""
-    hasher, records = xxhash.xxh3_64(), 0
+    hasher = xxhash.xxh3_64()
+    records = 0
     while buffer.begin_run():
         for p in range(buffer.partitions):
             for block in buffer.blocks(p, BLOCK_BYTES):
@@ -73,7 +75,9 @@ def test_feed(benchmark, head: str, partitions: int, level: str) -> None:
 @pytest.mark.parametrize("kind", ["sum", "posting"])
 def test_take(benchmark, kind: str) -> None:
     benchmark.group = "take a table's keys"
-    table, buffer, text = CountTable(), SortBuffer(BUFFER_BYTES, kind=kind), text_of(b"")
+    table = CountTable()
+    buffer = SortBuffer(BUFFER_BYTES, kind=kind)
+    text = text_of(b"")
     table.feed(text, 0, len(text), True)
     buffer.choose_ranges(table, TOKENS)
 

@@ -28,7 +28,8 @@ def test_reduce(benchmark, report, function) -> None:
 
     def run() -> None:
         chunks.clear()
-        output, codec = Output(lambda view: chunks.append(bytes(view))), ValueCodec(None, None)
+        output = Output(lambda view: chunks.append(bytes(view)))
+        codec = ValueCodec(None, None)
         fold = None if function else Folder("sum", codec)
         reducer = Reducer([block], KeyCodec("b"), codec, Chain([], output), output, fold=fold, reduce=function)
         while reducer.run(1000):

@@ -38,7 +38,8 @@ def shuffled(*uses: str) -> list[bytes]:
     reader = CsvReader(columns, 3, range(3), [False] * 3, delimiter=b",", quote=b'"', nulls=[])
     reader.begin(text)
     assert reader.read(len(text), len(text), True) == BATCH
-    run, writer = Run(), BucketWriter((1, 32 << 20))
+    run = Run()
+    writer = BucketWriter((1, 32 << 20))
     writer.begin(run)
     for use in uses:
         packer = RowPacker(writer, layout(use))
@@ -63,7 +64,8 @@ def test_out_of_a_shuffle(benchmark, report, how: str) -> None:
     def read() -> int:
         reader = BucketReader([blocks], max(map(len, blocks)), 512 << 10, 0)
         inputs = (layout("left"), layout("right"), how, (1, 2)) if how else (layout("sorted"),)
-        groups, rows = ShuffledRows(reader, *inputs), 0
+        groups = ShuffledRows(reader, *inputs)
+        rows = 0
         while found := groups.read():
             rows += found
         return rows

@@ -20,7 +20,8 @@ TYPES = ("int", "int", "string")
 
 def batches(rows: int, every: int) -> list[tuple[Columns, CsvReader]]:
     """Rows with a time, a number and a text of 36 bytes, with what owns their text."""
-    draw, found = random.Random(1978), []
+    draw = random.Random(1978)
+    found = []
     for first in range(0, rows, SIZE):
         ids = [row if draw.random() < 0.9 else draw.randrange(row + 1) for row in range(first, first + SIZE)]
         text = "".join([f"{one * every},{one},{one * 0x9E3779B97F4A7C15 % 2**64:036x}\n" for one in ids]).encode()

@@ -23,7 +23,9 @@ PIECE = States([("rows", "int", 0), ("min", "int", 4), ("max", "int", 4), ("sum"
 
 def batches() -> list[Columns]:
     """Rows 100 ms apart, of which a few are doubtful."""
-    draw, found, greatest = random.Random(1022), [], 5 * S
+    draw = random.Random(1022)
+    found = []
+    greatest = 5 * S
     for first in range(0, ROWS, BATCH):
         lines = []
         for row in range(first, first + BATCH):
@@ -49,7 +51,8 @@ def written(buffer: SortBuffer) -> list[bytes]:
 
 def pieces(gap: int) -> tuple[list[bytes], int]:
     """Merged pieces, and how many there are."""
-    step, groups = Pieces(TYPES, (1, 2), (0,), gap), GroupTable([0, 1, 2, 3], PIECE, 256 << 20, inner=3)
+    step = Pieces(TYPES, (1, 2), (0,), gap)
+    groups = GroupTable([0, 1, 2, 3], PIECE, 256 << 20, inner=3)
     for columns in batches():
         assert groups.add(step.run(columns)) == columns.rows
     buffer = SortBuffer(256 << 20, kind="values")
@@ -60,7 +63,8 @@ def pieces(gap: int) -> tuple[list[bytes], int]:
 
 def test_pieces(benchmark, report) -> None:
     benchmark.group = "pieces of sessions"
-    step, rows = Pieces(TYPES, (1, 2), (0,), 60 * S), batches()
+    step = Pieces(TYPES, (1, 2), (0,), 60 * S)
+    rows = batches()
     found = benchmark.pedantic(lambda: sum(step.run(columns).rows for columns in rows), rounds=9, warmup_rounds=1)
     report(xxhash.xxh3_64_hexdigest(str(found).encode()), ROWS)
 
@@ -68,7 +72,8 @@ def test_pieces(benchmark, report) -> None:
 @pytest.mark.parametrize("gap", [60, 600])
 def test_sessions(benchmark, report, gap: int) -> None:
     benchmark.group = f"sessions with a gap of {gap} s"
-    (blocks, count), buffer = pieces(gap * S), SortBuffer(64 << 20, kind="values")
+    (blocks, count) = pieces(gap * S)
+    buffer = SortBuffer(64 << 20, kind="values")
 
     def find() -> SessionWriter:
         buffer.clear()

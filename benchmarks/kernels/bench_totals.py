@@ -10,7 +10,8 @@ import xxhash
 
 from mrcore.kernels.streaming.totals import Totals
 
-WORDS, CHANGED = 1_000_000, 100_000
+WORDS = 1_000_000
+CHANGED = 100_000
 
 
 def test_totals(benchmark, report) -> None:

@@ -16,7 +16,8 @@ from mrcore.kernels.text.unicode import UnicodeExpander
 TEXT_BYTES = 4 << 20
 OUT_BYTES = 1 << 20
 
-LATIN, CYRILLIC = "etaoinshrdlucmfwypvbgkETAOIN", "оеаинтсрвлкмдпуяызьбгОЕАИН"
+LATIN = "etaoinshrdlucmfwypvbgkETAOIN"
+CYRILLIC = "оеаинтсрвлкмдпуяызьбгОЕАИН"
 SCRIPTS = {
     "ascii": (LATIN, [" ", " ", ", ", ".\n"]),
     "german": (LATIN + "äöüß", [" ", " ", ", ", ".\n"]),
@@ -34,7 +35,8 @@ def make_text(letters: str, gaps: list[str]) -> bytes:
 
 
 def expanded(expander: UnicodeExpander, text: bytes, out: bytearray) -> str:
-    digest, at = xxhash.xxh3_64(), 0
+    digest = xxhash.xxh3_64()
+    at = 0
     with memoryview(out) as view:
         while at < len(text):
             at, written = expander.expand(text, at, len(text), True, out)

@@ -36,7 +36,8 @@ def test_parse(benchmark, report, kind, way):
     benchmark.group = f"read {kind}"
     draw = random.Random(1013)
     texts = [DRAWN[kind](draw) for _ in range(BATCH)]
-    text, columns = "\n".join([*texts, ""]).encode(), Columns([kind])
+    text = "\n".join([*texts, ""]).encode()
+    columns = Columns([kind])
     reader = CsvReader(columns, 1, [0], delimiter=b",", quote=b'"', nulls=[])
 
     def parse():
@@ -66,7 +67,8 @@ SPELLINGS = {  # how each is written, and the format with which it is read
 @pytest.mark.parametrize("spelling", SPELLINGS)
 def test_spelling(benchmark, report, spelling):
     benchmark.group = "read spellings of timestamps"
-    draw, (written, form) = random.Random(1013), SPELLINGS[spelling]
+    draw = random.Random(1013)
+    (written, form) = SPELLINGS[spelling]
     times = [START + datetime.timedelta(seconds=draw.randrange(10**8)) for _ in range(BATCH)]
     text = "".join([time.strftime(written) + "\n" for time in times]).encode()
     columns = Columns(["timestamp"], formats=[form])
@@ -85,7 +87,8 @@ def test_base64(benchmark, report, way):
     benchmark.group = "read base64"
     draw = random.Random(7)
     texts = [base64.b64encode(draw.randbytes(48)).decode() for _ in range(BATCH)]
-    text, columns = "".join([f'{{"x":"{one}"}}\n' for one in texts]).encode(), Columns(["binary"])
+    text = "".join([f'{{"x":"{one}"}}\n' for one in texts]).encode()
+    columns = Columns(["binary"])
     reader = JsonReader(columns, [(b"x",)], [False])
 
     def parse():

@@ -17,7 +17,8 @@ WINDOWS = {"tumbling 10 s": (10 * S, 10 * S), "sliding 60 s every 10 s": (60 * S
 
 
 def batches(rows: int) -> list[Columns]:
-    draw, found = random.Random(1020), []
+    draw = random.Random(1020)
+    found = []
     for first in range(0, rows, BATCH):
         times = [max(0, row * 100 - draw.randrange(5 * S)) for row in range(first, first + BATCH)]
         text = "".join([f"{time},{time % 1000}\n" for time in times]).encode()
@@ -35,7 +36,8 @@ def test_windows(benchmark, report, kind: str) -> None:
     rows = batches(256 * BATCH)
 
     def place() -> int:
-        clock, windows = Clock(("int", "int"), 0, disorder=5 * S), Windows(("int",) * 4, (2, 3), (0, 1), *WINDOWS[kind])
+        clock = Clock(("int", "int"), 0, disorder=5 * S)
+        windows = Windows(("int",) * 4, (2, 3), (0, 1), *WINDOWS[kind])
         return sum(made.rows for columns in rows for made in windows.run(clock.run(columns)))
 
     found = benchmark.pedantic(place, rounds=9, warmup_rounds=1)

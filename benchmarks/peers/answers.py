@@ -96,7 +96,8 @@ def read_top(_: Path, output: Path, __: Path) -> Answer:
 
 def read_bytes(_: Path, output: Path, __: Path) -> Answer:
     """Any output whose bytes must be the same, in the same order."""
-    hasher, files = xxhash.xxh3_64(), parts(output)
+    hasher = xxhash.xxh3_64()
+    files = parts(output)
     for file in files:
         with file.open("rb", buffering=0) as source:
             while block := source.read(READ_BYTES):

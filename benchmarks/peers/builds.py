@@ -21,7 +21,9 @@ from run import ROOT, find_corpus
 from xxhash import xxh3_64
 
 HERE = Path(__file__).resolve().parent
-CPU_LEAST, WALL_LEAST, DOUBTFUL_LEAST = 0.98, 0.95, 0.95
+CPU_LEAST = 0.98
+WALL_LEAST = 0.95
+DOUBTFUL_LEAST = 0.95
 MORE_PAIRS = 10
 NOTHING = HERE.parent / "faults" / "jobs.py"
 TO_PARQUET = HERE.parent / "corpora" / "to_parquet.py"

@@ -38,7 +38,8 @@ def aggregate(column: np.ndarray, starts: np.ndarray, function: str) -> np.ndarr
     if column.dtype.kind == "i":
         sums = np.add.reduceat(column.astype(np.int64), starts)
     else:
-        values, ends = column.tolist(), (starts + counts).tolist()
+        values = column.tolist()
+        ends = (starts + counts).tolist()
         sums = np.array([math.fsum(values[start:end]) for start, end in zip(starts.tolist(), ends, strict=True)])
     return sums / counts if function == "mean" else sums
 
@@ -60,7 +61,8 @@ def group(path: str, by: list[str], aggregates: list[str]) -> pa.Table:
 def page_ranks(path: str) -> pa.Table:
     """Returns the rank of each node; nodes are the numbers from 0 on, and each is the source of an edge."""
     edges = read(path, ["source", "target"])
-    source, target = edges["source"].to_numpy(), edges["target"].to_numpy()
+    source = edges["source"].to_numpy()
+    target = edges["target"].to_numpy()
     degrees = np.bincount(source)
     count = len(degrees)
     ranks = np.full(count, 1 / count)

@@ -108,7 +108,8 @@ class Laboratory:
             return replace(run, answer=answer)
 
     def run_in(self, folder: Path, subject: Subject) -> Run:
-        output, errors = folder / subject.output, folder / "stderr"
+        output = folder / subject.output
+        errors = folder / "stderr"
         with (
             open(output if subject.to_stdout else os.devnull, "wb") as stdout,
             errors.open("wb") as stderr,

@@ -11,7 +11,8 @@ import chdb
 LINES = "file('{input}', LineAsString)"
 # Blocks of lines that stay in the cache after they have been split.
 SMALL = " settings max_block_size = 16384"
-WHITESPACE, CHAR = "splitByWhitespace(line)", "splitByChar(' ', line)"
+WHITESPACE = "splitByWhitespace(line)"
+CHAR = "splitByChar(' ', line)"
 
 COUNT = f"select arrayJoin({{}}) as w, count() as n from {LINES} group by w"
 

@@ -18,7 +18,8 @@ Chunk = tuple[str, int, int]  # path, offset, bytes; ends at a line end
 
 
 def chunks(path: str, chunk_bytes: int = CHUNK_BYTES) -> Iterator[Chunk]:
-    size_bytes, start = os.path.getsize(path), 0
+    size_bytes = os.path.getsize(path)
+    start = 0
     with open(path, "rb") as source:
         while start < size_bytes:
             source.seek(min(start + chunk_bytes, size_bytes))

@@ -92,7 +92,8 @@ def is_promising(bench: Bench, run: Run, first: dict[str, Run]) -> bool:
 
 
 def print_first(bench: Bench, name: str, first: dict[str, Run], corpus: Corpus) -> None:
-    run, answer = first[name], next(iter(first.values())).answer
+    run = first[name]
+    answer = next(iter(first.values())).answer
     bench.failed |= run.answer != answer
     print_row(
         name,

@@ -127,13 +127,15 @@ def parse_options() -> argparse.Namespace:
 
 def play(name: str, options: argparse.Namespace) -> Profiles:
     """Prints the rows of a workload, and returns its runs of median time."""
-    workload, found = WORKLOADS[name], dict[tuple[int, int], Profile]()
+    workload = WORKLOADS[name]
+    found = dict[tuple[int, int], Profile]()
     for mib in options.mib:
         with tempfile.TemporaryDirectory(prefix="mrcore-scaling-", dir=options.work) as work:
             source = generate(workload, mib, Path(work).resolve())
             for workers in options.workers:
                 runs = [profile(workload, options, source, workers) for _ in range(options.runs)]
-                run = found[mib, workers] = sorted(runs, key=lambda run: run.seconds)[len(runs) // 2]
+                run = sorted(runs, key=lambda run: run.seconds)[len(runs) // 2]
+                found[mib, workers] = run
                 print_row(
                     name,
                     f"{mib}",
@@ -161,7 +163,8 @@ def figures_of(name: str, profiles: Profiles) -> Iterator[Comparison]:
 
 
 def generate(workload: Workload, mib: int, work: Path) -> Path:
-    program, is_csv = work / workload.generator, workload.generator == "rows"
+    program = work / workload.generator
+    is_csv = workload.generator == "rows"
     compile_c(program, HERE.parent / "corpora" / f"{workload.generator}.c")
     size = ["csv", f"{mib * MIB / CSV_ROW_BYTES:.0f}"] if is_csv else [f"{mib * MIB}"]
     source = work / ("input.csv" if is_csv else "input.txt")
@@ -173,7 +176,8 @@ def generate(workload: Workload, mib: int, work: Path) -> Path:
 def profile(workload: Workload, options: argparse.Namespace, source: Path, workers: int) -> Profile:
     prepare([source], options.touch << 30)
     with tempfile.TemporaryDirectory(dir=source.parent) as name:
-        folder, command = Path(name), workload.command(options.mrcore, source, str(workers))
+        folder = Path(name)
+        command = workload.command(options.mrcore, source, str(workers))
         used = measure(command, cwd=folder, env=environment(folder) | {"XDG_STATE_HOME": name})
         if used.status:
             raise SystemExit(f"scaling.py: exit status {used.status}: {' '.join(map(str, command))}")

@@ -24,7 +24,8 @@ from turns import time_in_turns
 
 from mrcore.bench.measure import files_in, prepare
 
-OURS, THREADS = "mrcore", 2
+OURS = "mrcore"
+THREADS = 2
 SCRIPTS = {"duckdb": "ask_duckdb.py", "polars": "ask_polars.py", "pyspark": "ask_pyspark.py", OURS: "ask_mrcore.py"}
 NOT_THERE_YET = 3  # exit status of ask_mrcore.py
 
@@ -65,7 +66,8 @@ class Suite:
             peers = [name for name in peers if name != "pyspark"]
         if not peers and not bench.options.alone:
             raise SubjectError("neither DuckDB nor Polars is installed: --install brings them, --alone does without")
-        tables, wanted = self.find(bench, corpus), bench.options.questions
+        tables = self.find(bench, corpus)
+        wanted = bench.options.questions
         titles = [f"{name}, s (CPU s)" for name in (OURS, *peers)]
         ratio_titles = ["time, best peer / ours", "CPU, best peer / ours"]
         if bench.options.started:
@@ -131,7 +133,8 @@ class Contest:
         """
         if OURS not in self.runs or len(self.runs) == 1:
             return ()
-        ours, best = self.runs[OURS], self.runs[self._best()]
+        ours = self.runs[OURS]
+        best = self.runs[self._best()]
         wall = statistics.median(theirs.seconds / run.seconds for run, theirs in zip(ours, best, strict=True))
         cpu = min(median_cpu_s(self.runs[name]) for name in self.runs if name != OURS)
         ratios = (wall, cpu / median_cpu_s(ours))
@@ -189,7 +192,8 @@ class Contest:
         """Makes the right answer, if there is another way than to ask a peer."""
         first = next(iter(self.tables.values()))
         if self.question.exact and self.peers:
-            python, script = self.bench.options.peer_python, HERE / "exact_answers.py"
+            python = self.bench.options.peer_python
+            script = HERE / "exact_answers.py"
             subprocess.run([python, script, self._right, first, *self.question.exact], check=True)
 
     def _read(self, sum_lines: Path, output: Path, _: Path) -> Answer:

@@ -116,7 +116,9 @@ KEY_GROUPS = (
 )
 
 
-NAMES, KEYS = 1_000, 100_000  # of the rows of rows-20m
+# of the rows of rows-20m
+NAMES = 1_000
+KEYS = 100_000
 
 
 def csv_tables(*names: str) -> Find:
@@ -149,7 +151,8 @@ def tpch_tables(scale: str) -> Find:
     def find(bench: Bench, _: Corpus) -> Tables:
         folder = bench.options.corpora / f"tpch-{scale}"
         if not folder.exists():
-            program, partial = Path(bench.options.peer_python).with_name("tpchgen-cli"), folder.with_suffix(".partial")
+            program = Path(bench.options.peer_python).with_name("tpchgen-cli")
+            partial = folder.with_suffix(".partial")
             if not program.exists():
                 raise SubjectError(f"no {program}, which makes the tables of TPC-H: --install brings it")
             subprocess.run([program, "parquet", "--quiet", "-s", scale, "--output-dir", partial], check=True)

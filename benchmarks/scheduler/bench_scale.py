@@ -87,12 +87,14 @@ class RandomLengths:
 
     def due(self, now_ns: int) -> list[Event]:
         """See :class:`fleet.Load`."""
-        events, self._fetched = self._fetched, []
+        events = self._fetched
+        self._fetched = []
         for name in self._wheel.pop(now_ns // self._tick_ns, ()):
             if attempt := self._remove(name):
                 self.finished[name.stage] = self.finished.get(name.stage, 0) + 1
                 events.append(AttemptFinished(attempt.worker, attempt.generation, name, TASK_BYTES, now_ns))
-        stopped, self._stopped = self._stopped, []
+        stopped = self._stopped
+        self._stopped = []
         return events + [
             AttemptFailed(attempt.worker, attempt.generation, name, FailureClass.CANCELLED)
             for name in stopped

@@ -16,8 +16,10 @@ def columns(rows: int, rng: Any) -> pl.DataFrame:
     def some(values: Any) -> pl.Series:
         return pl.Series(values).gather(rng.integers(0, len(values), rows))
 
-    level, domain = some(["INFO", "INFO", "DEBUG", "WARN", "ERROR"]), some(["com", "com", "org", "net"])
-    number, unit = pl.Series(rng.integers(0, 20_000, rows)), some(["ms", "ms", "s", "rows"])
+    level = some(["INFO", "INFO", "DEBUG", "WARN", "ERROR"])
+    domain = some(["com", "com", "org", "net"])
+    number = pl.Series(rng.integers(0, 20_000, rows))
+    unit = some(["ms", "ms", "s", "rows"])
     drawn = [some(words) for _ in range(8)]
     made = {
         "text": pl.format("{} {} {} {} in {} {}, {} {}", level, *drawn[:3], number, unit, *drawn[3:5]),

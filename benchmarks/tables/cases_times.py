@@ -15,7 +15,8 @@ def columns(rows: int, rng: Any) -> pl.DataFrame:
     is_kept = pl.Series(rng.random(rows) > 0.02)
     drawn = {name: pl.when(is_kept).then(pl.Series(rng.integers(8 * 10**14, 18 * 10**14, rows))) for name in "tu"}
     made = pl.select(**{name: one.cast(pl.Datetime("us")) for name, one in drawn.items()})
-    t, log = pl.col("t"), pl.from_epoch(pl.int_range(rows) // 20 + 17 * 10**8)
+    t = pl.col("t")
+    log = pl.from_epoch(pl.int_range(rows) // 20 + 17 * 10**8)
     return made.with_columns(
         d=t.dt.date(),
         n=t.dt.epoch("s"),

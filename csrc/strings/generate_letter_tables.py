@@ -28,7 +28,9 @@ SPECIAL = 0x80
 
 def write(folder: Path) -> None:
     """Writes the file."""
-    characters, properties, specials = "".join(map(chr, range(POINTS))), [0] * POINTS, []
+    characters = "".join(map(chr, range(POINTS)))
+    properties = [0] * POINTS
+    specials = []
     for number, pattern in enumerate(BREAKS, 1):
         for found in regex.finditer(pattern, characters):
             properties[found.start()] = number

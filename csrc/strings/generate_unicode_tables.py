@@ -120,7 +120,8 @@ def array(declaration: str, numbers: Sequence[int], form: str = "{}") -> list[st
 
 def write(unicode_data: list[str], case_folding: list[str], folder: Path) -> None:
     """Writes both files."""
-    token, step = tokens_of(unicode_data), folds_of(case_folding)
+    token = tokens_of(unicode_data)
+    step = folds_of(case_folding)
     words = [
         int(token[at : at + 64][::-1].translate(bytes.maketrans(b"\0\1", b"01")), 2) for at in range(0, POINTS, 64)
     ]

@@ -12,7 +12,8 @@ from pathlib import Path
 
 # The parser multiplies up to 19 digits by a power. With one below 10^-342 the product is less than half of the smallest
 # double, and with one above 10^308 it is more than the largest. The formatter needs 10^-292 to 10^324.
-LOWEST, HIGHEST = -342, 324
+LOWEST = -342
+HIGHEST = 324
 
 HEADER = """\
 /* The powers of ten as 128-bit numbers.
@@ -50,7 +51,8 @@ def exponent(e: int) -> int:
 
 def power(e: int) -> int:
     """The 128 highest bits of 10^e, rounded up."""
-    numerator, denominator = 10 ** max(e, 0) << 2000, 10 ** max(-e, 0) << 2000 - 127 + exponent(e)
+    numerator = 10 ** max(e, 0) << 2000
+    denominator = 10 ** max(-e, 0) << 2000 - 127 + exponent(e)
     return -(-numerator // denominator)
 
 

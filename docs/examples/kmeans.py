@@ -64,7 +64,8 @@ def kmeans(inputs, centres, executor=None):
 
 
 if __name__ == "__main__":
-    count, points = int(sys.argv[1]), sys.argv[2:]
+    count = int(sys.argv[1])
+    points = sys.argv[2:]
     first = mr.read_text(points).filter(bytes.strip).map(parse).take(count)
     for centre in kmeans(points, first):
         print(*centre)

@@ -57,7 +57,8 @@ def receive(group):
     ``math.fsum`` is exact, so the last digits do not depend on the order in which shares arrive.
     """
     page, told = group
-    targets, shares = (), []
+    targets = ()
+    shares = []
     for value in told:
         if isinstance(value, tuple):
             targets = value

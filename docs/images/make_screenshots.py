@@ -86,7 +86,9 @@ class Camera:
     """Takes pictures of one service."""
 
     def __init__(self, page, service: RunningService, folder: Path | None) -> None:
-        self.page, self.service, self._folder = page, service, folder
+        self.page = page
+        self.service = service
+        self._folder = folder
         self._names = [
             [str(service.data), "/data"],
             [str(service.folder), "/srv"],
@@ -119,7 +121,8 @@ def _save(picture: bytes, path: Path) -> None:
 
 def _write_visits(folder: Path, files: int, last: str) -> None:
     folder.mkdir()
-    rng, parts = random.Random(files), ["shop", "blog", "help", "cart", "news", "jobs", "docs"]
+    rng = random.Random(files)
+    parts = ["shop", "blog", "help", "cart", "news", "jobs", "docs"]
     for number in range(files):
         rows = rng.randrange(2500, 5000) * (5 if number == 17 else 1)
         lines = [f"/{rng.choice(parts)}/{rng.randrange(900)} {rng.randrange(300)}\n" for _ in range(rows)]
@@ -158,7 +161,8 @@ def jobs(camera: Camera) -> None:
     rows = service.ended(service.submit(ann, verb="aggregate", inputs=["orders.csv"], options=options))["id"]
     service.python("revenue.py").check_returncode()
     local = wait_for(lambda: service.get("jobs?search=users.csv")["jobs"])[0]["id"]
-    running, queued = visits(ann, "may"), service.submit(bob, inputs=["may"], name="Words of May")
+    running = visits(ann, "may")
+    queued = service.submit(bob, inputs=["may"], name="Words of May")
     wait_for(lambda: any(one["done"] == 13 for one in service.get(f"jobs/{running}")["phases"]))
     camera.take("jobs", "#/jobs", ".jobs .meter")
     camera.take("job", f"#/jobs/{good}", "canvas")
@@ -183,7 +187,9 @@ def jobs(camera: Camera) -> None:
 
 
 def streams(camera: Camera) -> None:
-    service, rng, is_over = camera.service, random.Random(1), threading.Event()
+    service = camera.service
+    rng = random.Random(1)
+    is_over = threading.Event()
 
     def click(turn: int) -> None:
         times = [time.time() - (30 if rng.random() < 0.001 else 0) for _ in range(600 + 24 * abs(turn % 90 - 45))]
@@ -230,7 +236,8 @@ def cluster(camera: Camera) -> None:
 @contextlib.contextmanager
 def _cluster_in(folder: Path) -> Iterator[list[str]]:
     """Yields the options of a service for a coordinator and some workers, which each say that they are a host."""
-    command, token = [sys.executable, "-P", "-m", "mrcore"], ["--token-file", str(folder / "token")]
+    command = [sys.executable, "-P", "-m", "mrcore"]
+    token = ["--token-file", str(folder / "token")]
     subprocess.run([*command, "token", "new", *token], check=True, capture_output=True)
     with socket.create_server(("127.0.0.1", 0)) as free:
         address = f"127.0.0.1:{free.getsockname()[1]}"

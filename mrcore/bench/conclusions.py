@@ -47,7 +47,8 @@ def _compare_peer(report: Report, theirs: Result) -> None:
     theirs.summary["ratio"] = Spread.of(run.seconds / own.seconds for run, own in pairs)
     theirs.summary["cpu_ratio"] = Spread.of(run.cpu_s / own.cpu_s for run, own in pairs)
     for run, own in pairs:
-        run.documents, run.documents_per_s = own.documents, own.documents and own.documents / run.seconds
+        run.documents = own.documents
+        run.documents_per_s = own.documents and own.documents / run.seconds
     if any(own.output_bytes and not run.output_bytes for run, own in pairs):
         report.warnings.append(f"a peer wrote no output: {theirs.setting}: check its command")
 
@@ -81,7 +82,8 @@ def _compare_baseline(report: Report, baseline: Report) -> None:
     earlier = {one.setting: one.runs for one in baseline.results}
     for result in _own(report):
         if runs := earlier.get(result.setting):
-            before = result.summary["baseline_s"] = Spread.of(run.seconds for run in runs)
+            before = Spread.of(run.seconds for run in runs)
+            result.summary["baseline_s"] = before
             now = result.summary["seconds"]
             cpu_before = Spread.of(run.cpu_s for run in runs)
             result.summary["baseline_cpu_s"] = cpu_before

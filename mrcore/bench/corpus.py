@@ -35,13 +35,17 @@ class Content:
 
 def content_of(files: Iterable[Path]) -> Content:
     """Reads the files once."""
-    digest, size, lines = xxhash.xxh3_64(), 0, 0
+    digest = xxhash.xxh3_64()
+    size = 0
+    lines = 0
     for path in files:
         is_open = False
         with reading(bytes(path)), path.open("rb", buffering=0) as file:
             while block := file.read(BLOCK_BYTES):
                 digest.update(block)
-                size, lines, is_open = size + len(block), lines + block.count(b"\n"), not block.endswith(b"\n")
+                size = size + len(block)
+                lines = lines + block.count(b"\n")
+                is_open = not block.endswith(b"\n")
         lines += is_open
     return Content(size, lines, digest.hexdigest())
 
@@ -58,7 +62,9 @@ class Corpus:
     """
 
     def __init__(self, paths: Paths, *, has_roles: bool = False, has_lines: bool = True) -> None:
-        self._model, self._has_roles, self._has_lines = paths, has_roles, has_lines
+        self._model = paths
+        self._has_roles = has_roles
+        self._has_lines = has_lines
         self.paths = [os.fsdecode(path) for path in paths]
         self._found = {path: self._find(path) for path in self.paths}
         named = [one for path in self.paths for one in self._found[path]]
@@ -103,16 +109,21 @@ class Corpus:
 
     def fraction(self, share: float, folder: Path) -> Corpus:
         """Copies the beginning of the corpus into a folder. Only plain files are cut; others are taken whole or not."""
-        paths, wanted, copied = [], int(share * _size_of(self.inputs)), 0
+        paths = []
+        wanted = int(share * _size_of(self.inputs))
+        copied = 0
         for index, path in enumerate(self.paths):
-            found, place = self._found[path], folder / str(index)
+            found = self._found[path]
+            place = folder / str(index)
             if self._has_roles:
-                wanted, copied = int(share * _size_of(found)), 0
+                wanted = int(share * _size_of(found))
+                copied = 0
             fixed = path if os.path.exists(path) else os.path.dirname(re.split(r"[*?[]", path)[0])
             names = [os.path.abspath(_path_of(one)) for one in found]
             root = Path(os.path.commonpath([os.path.abspath(fixed), *names]))
             for source, name in zip(found, names, strict=True):
-                size, is_plain = source.size or 0, self.is_plain(source)
+                size = source.size or 0
+                is_plain = self.is_plain(source)
                 if not copied or wanted - copied > (0 if is_plain else size / 2):
                     target = place / root.name / Path(name).relative_to(root)
                     copied += _copy(source, target, max(1, wanted - copied) if is_plain else size)
@@ -122,7 +133,9 @@ class Corpus:
 
 def _copy(source: Input, target: Path, size: int) -> int:
     """Copies so many bytes and the rest of their last record, which in CSV may span lines. Returns the bytes copied."""
-    is_csv, quotes, block = _format_of(source) == "csv", 0, b""
+    is_csv = _format_of(source) == "csv"
+    quotes = 0
+    block = b""
     with reading(source.path), open(source.path, "rb") as file, writing(bytes(target)):
         target.parent.mkdir(parents=True, exist_ok=True)
         with target.open("wb") as copy:

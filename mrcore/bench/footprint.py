@@ -19,7 +19,8 @@ _INTERVAL_S = 0.005
 
 def memory_below(pid: int) -> tuple[int, int]:
     """Returns the bytes of memory of all descendants of a process, and how many of them have any."""
-    sizes, waiting = [], resources.children(pid)
+    sizes = []
+    waiting = resources.children(pid)
     while waiting:
         child = waiting.pop()
         waiting += resources.children(child)
@@ -46,7 +47,8 @@ def peak_of(sample: Callable[[], tuple[int, ...]], share: float) -> Iterator[lis
     Args:
         share: of one core that the thread may use. With 0, there is only the last sample.
     """
-    peak, done = list[int](), threading.Event()
+    peak = list[int]()
+    done = threading.Event()
 
     def look() -> None:
         cost_s = 0.0

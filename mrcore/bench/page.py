@@ -29,7 +29,8 @@ _AXES: dict[str, tuple[str, str, Callable[[Result], tuple[float, str]]]] = {  # 
 
 def page_of(report: Report) -> str:
     """Returns the page."""
-    corpus, repeat = report.corpus, report.options.repeat
+    corpus = report.corpus
+    repeat = report.options.repeat
     paths = ", ".join(corpus.paths[:_PATHS_SHOWN] + ["..."] * (len(corpus.paths) > _PATHS_SHOWN))
     files = f"{corpus.files:,} {'file' if corpus.files == 1 else 'files'}"
     facts = {
@@ -91,7 +92,8 @@ def _peers(results: list[Result], colours: dict[str, str]) -> str:
 
 def _stages(results: list[Result]) -> str:
     own = [one for one in _along(results, "workers", "memory", "cache") if not one.setting.peer]
-    colours, bars = colours_of(name for one in own for run in one.runs for name in run.stages), []
+    colours = colours_of(name for one in own for run in one.runs for name in run.stages)
+    bars = []
     for one in own:
         segments = {name: statistics.median(run.stages.get(name, 0) for run in one.runs) for name in colours}
         segments[_OUTSIDE] = max(0, one.summary["seconds"].median - sum(segments.values()))

@@ -13,7 +13,10 @@ from mrcore.bench.report import Spread, number
 
 _COLOURS = ("#2a7fc9", "#e08a1e", "#2a9d75", "#c9568f", "#8468d1", "#d1503c", "#45b5cf", "#9a9a26", "#96674a")
 _GREY = "#8b949e"
-_LEFT, _RIGHT, _TOP, _BOTTOM = 48, 330, 26, 190
+_LEFT = 48
+_RIGHT = 330
+_TOP = 26
+_BOTTOM = 190
 _CHARACTER_WIDTH = 7.5
 _STYLE = """\
 :root { color-scheme: light dark; --line: #8b949e55 }
@@ -96,7 +99,8 @@ def line_plot(
             parts.append(_text(x_of(value), _BOTTOM + 18, label))
             free = x_of(value) + half
     for name, points in series.items():
-        colour, dashes = colours.get(name, _GREY), "none" if name in colours else "5 4"
+        colour = colours.get(name, _GREY)
+        dashes = "none" if name in colours else "5 4"
         line = " ".join(f"{x_of(x)},{y_of(spread.median)}" for x, spread in points)
         parts.append(f'<polyline points="{line}" stroke="{colour}" stroke-dasharray="{dashes}"/>')
         parts += [

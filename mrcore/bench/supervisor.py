@@ -38,7 +38,8 @@ def supervise(
         peak_of(lambda: memory_below(os.getpid()), sampling) as memory,
         peak_of(lambda: (sum(map(folder_bytes, folders)),), sampling) as disk,
     ):
-        busy_s, start_s = _busy_s(), time.perf_counter()
+        busy_s = _busy_s()
+        start_s = time.perf_counter()
         process = subprocess.Popen(command, cwd=cwd, process_group=0)  # so that a script's `kill 0` spares us
         try:
             threading.Thread(target=guard, daemon=True).start()

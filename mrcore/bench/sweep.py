@@ -151,7 +151,8 @@ def _empty_report(corpus: Corpus, content: Content, options: Options) -> Report:
 
 
 def _fractions(corpus: Corpus, whole: Content, shares: list[float], work: Path) -> dict[float, tuple[Corpus, Content]]:
-    made, by_size = {1.0: (corpus, whole)}, {whole.size: 1.0}
+    made = {1.0: (corpus, whole)}
+    by_size = {whole.size: 1.0}
     for share in [share for share in shares if share < 1]:
         part = corpus.fraction(share, work / f"fraction-{share}")
         made[share] = part, (content := content_of(part.files))

@@ -34,7 +34,8 @@ class Trial(NamedTuple):
 
     def command(self, folder: Path) -> list[str]:
         """Returns the command that writes into a folder."""
-        setting, output = self.setting, str(folder / "output")
+        setting = self.setting
+        output = str(folder / "output")
         if isinstance(self.program, str):
             return peer_command(setting.peer or "", self.program, self.corpus.expanded_paths(), output, setting.workers)
         return self.program(self.corpus.paths, output, setting)

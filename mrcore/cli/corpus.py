@@ -215,7 +215,8 @@ def _add_shards(parser: Parser, about_layouts: str) -> None:
 def _add(
     verbs: Commands, verb: str, examples: str, about: str, notes: str = _RECORDS, operands: str = "[PATH ...]"
 ) -> Parser:
-    usage, summary = f"{verb} [options] {operands}", COMMANDS["corpora"][verb]
+    usage = f"{verb} [options] {operands}"
+    summary = COMMANDS["corpora"][verb]
     parser = add_verb(verbs, usage, summary, examples, notes, about=about, takes_bytes=verb == "shuffle")
     if verb == "score":
         parser.add_argument("job", metavar="FILE.py[:NAME]", help="Python file, and the class or function in it")
@@ -245,7 +246,9 @@ def _add_against(group: argparse._ActionsContainer, what: str, *, required: bool
 
 
 def _add_common(parser: Parser, verb: str) -> None:
-    add, output, given = parser.common.add_argument, parser.group("output"), parser.group("input")
+    add = parser.common.add_argument
+    output = parser.group("output")
+    given = parser.group("input")
     if verb not in ("shuffle", "extract", "block"):
         add("--field", metavar="COLUMN", help="the text column, such as page.body, or several a,b (default: text)")
     if verb != "shuffle":

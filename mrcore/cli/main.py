@@ -185,7 +185,8 @@ def _get_ready(arguments: argparse.Namespace) -> None:
 
 
 def _run(argv: list[str] | None, requests: Requests, run: Perform) -> int:
-    verbose, failure_status = False, 0
+    verbose = False
+    failure_status = 0
     words = sys.argv[1:] if argv is None else argv
 
     def fail(text: str, status: int, error: Exception) -> int:
@@ -201,7 +202,8 @@ def _run(argv: list[str] | None, requests: Requests, run: Perform) -> int:
         from mrcore.cli.parsing import parse
 
         arguments = parse(words)
-        arguments.command, arguments.requests = ("mrcore", *words), requests
+        arguments.command = ("mrcore", *words)
+        arguments.requests = requests
         verbose = getattr(arguments, "verbose", False)
         failure_status = getattr(arguments, "failure_status", 0)  # of a command that has one for all errors
         return run(arguments, closed)

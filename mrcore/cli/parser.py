@@ -39,7 +39,8 @@ class Parser(argparse.ArgumentParser):
     def __init__(self, *, is_grouped: bool = False, help_flags: Sequence[str] = _HELP, **settings: Any) -> None:
         formatter = functools.partial(argparse.RawDescriptionHelpFormatter, width=WIDTH, max_help_position=26)
         super().__init__(formatter_class=formatter, allow_abbrev=False, add_help=False, **settings)
-        self.summary = self.examples = ""
+        self.summary = ""
+        self.examples = ""
         self.optional_numbers: tuple[tuple[str, str], ...] = ()
         self.parse_words: Callable[[Parser, Sequence[str]], argparse.Namespace] | None = None
         self._titled: dict[str, argparse._ArgumentGroup] = {}
@@ -126,7 +127,8 @@ def add_command(
         is_grouped=is_grouped,
         help_flags=help_flags,
     )
-    parser.summary, parser.examples = summary, examples
+    parser.summary = summary
+    parser.examples = examples
     return parser
 
 

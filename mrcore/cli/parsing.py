@@ -93,7 +93,8 @@ def parse_with(parser: Parser, given: Sequence[str]) -> argparse.Namespace:
             if start > 1:  # the options of submit may also stand before its verb
                 outer = below(parser)[given[0]].parse_args(given[1 : start - 1])
                 arguments = argparse.Namespace(**vars(outer) | vars(arguments) | {"action": given[start - 1]})
-            arguments.verb, arguments.parser = given[0], parser
+            arguments.verb = given[0]
+            arguments.parser = parser
             return _with_executor(arguments)
         # argparse puts all paths before the first option into `paths`, and does not recognise those after it.
         arguments, more = parser.parse_known_args(_with_count(_with_numbers(named, given[:cut])))
@@ -118,12 +119,14 @@ def parse_with(parser: Parser, given: Sequence[str]) -> argparse.Namespace:
 
 def _command_in(parser: Parser, words: Sequence[str]) -> tuple[Parser, int]:
     """Returns the parser of the innermost command that the words name, and the index of the word behind its name."""
-    start = at = 0
+    start = 0
+    at = 0
     while at < len(words) and below(parser):
         option = parser._option_string_actions.get(words[at].partition("=")[0])
         if words[at] in below(parser):
             parser = below(parser)[words[at]]
-            start = at = at + 1
+            start = at + 1
+            at = start
         elif option is not None and start:
             at += 1 if option.nargs == 0 or "=" in words[at] else 2
         else:

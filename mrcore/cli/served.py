@@ -24,7 +24,8 @@ if TYPE_CHECKING:
     from mrcore.storage.job_history.history_served import ServedRecord
 
 LOOK_S = 0.1
-POLITE_S, PATIENT_S = 2.0, 10.0
+POLITE_S = 2.0
+PATIENT_S = 10.0
 """After a request to cancel, the job gets SIGTERM after the first of these times, and is killed after both."""
 
 
@@ -32,7 +33,8 @@ class ServedJob:
     """Runs the command of an order, and ends its record."""
 
     def __init__(self, order: JobOrder, record: ServedRecord) -> None:
-        self._order, self._record = order, record
+        self._order = order
+        self._record = record
         self._error: BaseException | None = None
         self._ending = threading.Lock()
 

@@ -30,7 +30,8 @@ class ServedStream:
     """Runs the command of an order."""
 
     def __init__(self, folder: StreamFolder, order: StreamOrder) -> None:
-        self._folder, self._order = folder, order
+        self._folder = folder
+        self._order = order
         self._error: BaseException | None = None
         self._has_held_store = False
         self._is_drained = False  # a state in a store leaves no record that would say so
@@ -111,7 +112,8 @@ class ServedStream:
         from mrcore.service.stream_folder import StreamEnd
         from mrcore.storage.job_history.stream_records import record_by_id
 
-        error, record = self._error, record_by_id(self._folder.id)
+        error = self._error
+        record = record_by_id(self._folder.id)
         if not status or (is_asked and not isinstance(error, Exception)):
             is_drained = self._is_drained or (record is not None and record.outcome == "drained")
             return StreamEnd("drained") if is_drained else StreamEnd("stopped", is_signalled=is_asked)

@@ -48,7 +48,8 @@ class Requests:
     """
 
     def __init__(self) -> None:
-        self.number = self.count = 0
+        self.number = 0
+        self.count = 0
         self.is_installed = False
         self.at_end: list[Callable[[], None]] = []
         self.status: int | None = None
@@ -98,7 +99,8 @@ class Requests:
                 end_something()
             os._exit(self.status)
         self.count += 1
-        is_first, self.number = not self.number, self.number or number
+        is_first = not self.number
+        self.number = self.number or number
         if is_first and not self._is_held:
             self._stop()
 

@@ -97,7 +97,8 @@ def _is_tool(path: str) -> bool:
 
 
 def _zip(folder: str, files: Mapping[str, bytes]) -> bytes:
-    found, size = dict(files), sum(map(len, files.values()))
+    found = dict(files)
+    size = sum(map(len, files.values()))
     for name in _modules(folder):
         if name not in found and size <= BYTES_MAX:
             found[name] = read_source(os.fsencode(os.path.join(folder, name)))

@@ -130,13 +130,13 @@ class Client:
             verb,
             [self._path(one) for one in paths],
             None if output is None else self._path(output),
-            dict(options),
+            dict(options),  # type: ignore[arg-type]
             file,
             bundle,
             list(arguments),
             reducers,
             combiner,
-            priority,  # type: ignore[arg-type]
+            priority,
             Resources(workers, memory),
             name,
             os.getcwd() if file and bundle and self.is_local else None,
@@ -165,7 +165,8 @@ class Client:
                 return verb, given, None
             packed, file = bundle_of_file(given, files)
         else:
-            packed, file = bundle_of_object(self._checked(job), files), OBJECT_FILE
+            packed = bundle_of_object(self._checked(job), files)
+            file = OBJECT_FILE
         return verb, file, self._upload(packed)
 
     def _shipped(
@@ -239,13 +240,15 @@ class Client:
             ...     print(job.id, job.name)
             ...
         """
-        cursor, left = None, sys.maxsize if limit is None else limit
+        cursor = None
+        left = sys.maxsize if limit is None else limit
         while left > 0:
             page = self._requests.get(
                 "jobs", JobPage, state=state, owner=owner, search=search, limit=min(left, 1000), cursor=cursor
             )
             yield from page.jobs
-            cursor, left = page.next, 0 if page.next is None else left - len(page.jobs)
+            cursor = page.next
+            left = 0 if page.next is None else left - len(page.jobs)
 
     def __repr__(self) -> str:
         return f"<Client {self.url}>"

@@ -86,7 +86,9 @@ class ServedHandle(JobHandle[Any]):
     """
 
     def __init__(self, requests: Requests, identity: str) -> None:  # that of the base class prepares a job to run here
-        self._requests, self._id, self._path = requests, identity, f"jobs/{quote(identity, safe='')}"
+        self._requests = requests
+        self._id = identity
+        self._path = f"jobs/{quote(identity, safe='')}"
 
     @property
     def id(self) -> str:
@@ -296,7 +298,8 @@ def _event_of(line: dict[str, Any]) -> job_events.JobEvent | None:
             case "start":
                 return job_events.AttemptBegan(parse_attempt(line["attempt"]), line["worker"], line["speculative"])
             case "end":
-                attempt, numbers = parse_attempt(line["attempt"]), {one: line[one] for one in _NUMBERS if one in line}
+                attempt = parse_attempt(line["attempt"])
+                numbers = {one: line[one] for one in _NUMBERS if one in line}
                 return job_events.AttemptEnded(attempt, line["worker"], line["outcome"], line.get("error", ""), numbers)
             case "note":
                 return job_events.Noted(line["kind"], line["text"], parse_attempt(line["attempt"]), line.get("at", 0))

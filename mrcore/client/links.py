@@ -16,7 +16,8 @@ def public_url(url: str, proxied: str = "") -> str:
         proxied: the URL of a proxy, if the service knows of one.
     """
     parts = urlsplit(url)
-    link, hub = os.environ.get("MRCORE_LINK"), os.environ.get("JUPYTERHUB_SERVICE_PREFIX")
+    link = os.environ.get("MRCORE_LINK")
+    hub = os.environ.get("JUPYTERHUB_SERVICE_PREFIX")
     if not link and hub and is_loopback(parts.hostname or ""):
         link = f"{proxied}{hub.rstrip('/')}/proxy/{{port}}"
     return (link or proxied or url).replace("{port}", str(parts.port)).rstrip("/") + "/"

@@ -32,7 +32,9 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 SERVER_VARIABLE = "MRCORE_SERVER"
-SILENCE_S, AGAIN_S, FIRST_S = 330.0, 60.0, 3.0
+SILENCE_S = 330.0
+AGAIN_S = 60.0
+FIRST_S = 3.0
 """How long an answer may take; how long a service that has answered may be away; and one that never has."""
 PIECE_BYTES = 1 << 20
 UPLOAD_BYTES = 64 << 10  # no proxy is likely to refuse a smaller body
@@ -101,10 +103,12 @@ class Requests:
 
     def pieces(self, path: str) -> Iterator[bytes]:
         """Yields the bytes of a file. If it has an ETag, it goes on behind a broken connection."""
-        got, tag = 0, ""
+        got = 0
+        tag = ""
         while True:
             for _ in self._tries():
-                headers, before = {"Range": f"bytes={got}-", "If-Range": tag} if got else {}, got
+                headers = {"Range": f"bytes={got}-", "If-Range": tag} if got else {}
+                before = got
                 with self._lost_is_noted(), self._open("GET", path, None, headers) as response:
                     if got and response.status != 206:
                         raise InputError(f"changed while it was read: {self.url}: {path}: read it again")
@@ -122,11 +126,13 @@ class Requests:
         end = None if seconds is None else time.monotonic() + seconds
         while True:
             for _ in self._tries():
-                kind, has_heard = "", False
+                kind = ""
+                has_heard = False
                 with self._lost_is_noted(), self._open("GET", path, None, {}) as response:
                     for line in _lines(response, end):
                         name, _, value = line.rstrip(b"\r\n").partition(b": ")
-                        kind, has_heard = value.decode(errors="replace") if name == b"event" else kind, True
+                        kind = value.decode(errors="replace") if name == b"event" else kind
+                        has_heard = True
                         if name == b"data" and line.endswith(b"\n"):
                             yield kind, value
                 if end is not None and time.monotonic() >= end:
@@ -137,7 +143,8 @@ class Requests:
 
     def _tries(self) -> Iterator[None]:
         """Yields until the service has been away for too long, and then raises what was wrong last."""
-        pause_s, end = 0.05, None
+        pause_s = 0.05
+        end = None
         while True:
             yield
             end = time.monotonic() + self._patience_s if end is None else end
@@ -171,7 +178,8 @@ class Requests:
             connection.connect()
             connection.sock.settimeout(SILENCE_S)
             line = connection.sock
-            size, sent = len(body or b""), {"Authorization": f"Bearer {self._token}", **headers}
+            size = len(body or b"")
+            sent = {"Authorization": f"Bearer {self._token}", **headers}
             try:
                 with contextlib.suppress(*_CLOSED):  # a proxy answers and closes without reading a body that it refuses
                     connection.request(method, f"{self._base}/api/v1/{path}", body, sent)
@@ -184,7 +192,8 @@ class Requests:
             with response:
                 if response.status >= 300:
                     raise self._error_of(response, size)
-                self._patience_s, response.line = AGAIN_S, line  # type: ignore[attr-defined]
+                self._patience_s = AGAIN_S
+                response.line = line  # type: ignore[attr-defined]
                 yield response
 
     def _error_of(self, response: http.client.HTTPResponse, size: int) -> Exception:
@@ -244,9 +253,13 @@ def _lines(response: Any, end: float | None) -> Iterator[bytes]:
 def _parts(url: str) -> tuple[str, str, int | None, str]:
     try:
         parts = urlsplit(url)
-        scheme, host, port = parts.scheme, parts.hostname, parts.port
+        scheme = parts.scheme
+        host = parts.hostname
+        port = parts.port
     except ValueError:
-        scheme, host, port = "", None, None
+        scheme = ""
+        host = None
+        port = None
     if scheme not in ("http", "https") or not host or parts.username is not None or parts.query or parts.fragment:
         raise UsageError("invalid service URL: write http://127.0.0.1:7463 or https://HOST:7463, and nothing after it")
     if scheme == "http" and not is_loopback(host):

@@ -139,7 +139,8 @@ class Attributor:
                     self._events.append((index, number, reason, [1, 0, self._tokens_at(number, index, text)], text))
             elif step.rewrites and (edits := batch.edits.get(index, [])[self._edits.get(index, 0) :]):
                 self._edits[index] = len(batch.edits[index])
-                self._texts[index] = shorter = rewritten[index] or ""
+                shorter = rewritten[index] or ""
+                self._texts[index] = shorter
                 lost = 0 if isinstance(step, Mask) else self._tokens(index, text) - self._tokens(index, shorter)
                 self._events += [(index, number, edit, [0, 1, lost], text) for edit in edits]
 

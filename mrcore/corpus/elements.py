@@ -21,12 +21,15 @@ def line_of(element: Any) -> bytes:
     """Returns a line without LF: a row as it is, and a text as a row with the column ``text``."""
     if isinstance(element, dict):
         return json_line(element)[:-1]
-    kind, row = _STR, {"text": element} if isinstance(element, str) else None
+    kind = _STR
+    row = {"text": element} if isinstance(element, str) else None
     if isinstance(element, bytes):
         with contextlib.suppress(UnicodeDecodeError):
-            kind, row = _BYTES, {"text": element.decode()}
+            row = {"text": element.decode()}
+            kind = _BYTES
     if row is None:
-        kind, row = _OTHER, {type(element).__name__: base64.b64encode(cloudpickle.dumps(element)).decode()}
+        kind = _OTHER
+        row = {type(element).__name__: base64.b64encode(cloudpickle.dumps(element)).decode()}
     return b" " * kind + json.dumps(row).encode()
 
 
@@ -44,7 +47,8 @@ def same_row(row: dict[str, Any]) -> dict[str, Any]:
 
 def element_of(line: bytes) -> Any:
     """Undoes :func:`line_of`, on a temporary file of this program."""
-    row, kind = json.loads(line), line.index(b"{")
+    row = json.loads(line)
+    kind = line.index(b"{")
     if kind == _OTHER:
         return pickle.loads(base64.b64decode(*row.values()))
     return row if not kind else row["text"] if kind == _STR else row["text"].encode()

@@ -67,17 +67,21 @@ def _members(**values: Any) -> bytes:
 
 
 def _verdicts(scan: Scan, number: int, step: Dedup | Decontaminate) -> Callable[[], None]:
-    batch, verdicts, places = scan.batch, scan.task.records(f"verdicts {number}"), scan.task.places()
+    batch = scan.batch
+    verdicts = scan.task.records(f"verdicts {number}")
+    places = scan.task.places()
     if isinstance(step, Decontaminate):
         return lambda: batch.apply(verdicts, places, [b',"rule":"contaminated","example":'], False)
-    heads, hashes = [b',"rule":"duplicate","kept":'], step.bands * step.rows
+    heads = [b',"rule":"duplicate","kept":']
+    hashes = step.bands * step.rows
     if step.near:
         limit = step.near if step.least else None
         shares = [round(equal / hashes, 4) for equal in range(hashes + 1)]
         heads = [_members(rule="near_duplicate", value=share, limit=limit) + b',"kept":' for share in shares]
     if not step.rewrites:
         return lambda: batch.apply(verdicts, places, heads, bool(scan.task.job.mark))
-    repeats, head = scan.task.records(f"repeats {number}"), _members(rule=f"duplicate_{step.of}") + b',"value":'
+    repeats = scan.task.records(f"repeats {number}")
+    head = _members(rule=f"duplicate_{step.of}") + b',"value":'
 
     def cut() -> None:
         scan.decode(step.field)
@@ -87,14 +91,16 @@ def _verdicts(scan: Scan, number: int, step: Dedup | Decontaminate) -> Callable[
 
 
 def _quality(scan: Scan, step: Quality) -> Callable[[], None]:
-    batch, arena = scan.batch, Arena(scan.task.allocate)
+    batch = scan.batch
+    arena = Arena(scan.task.allocate)
 
     def scratch(size: int) -> memoryview:
         arena.reserve(size)
         return arena.view
 
     rules = QualityFilter(step.rules, scratch)
-    names, notes = [name for name, _ in rules.rules], bool(scan.task.job.mark and scan.task.arguments.outputs)
+    names = [name for name, _ in rules.rules]
+    notes = bool(scan.task.job.mark and scan.task.arguments.outputs)
     texts = [
         (_members(rule=name) + b',"value":', _members(limit=most), type(most) is int) for name, most in rules.rules
     ]
@@ -114,7 +120,8 @@ def _quality(scan: Scan, step: Quality) -> Callable[[], None]:
 
 
 def _sample(scan: Scan, step: Sample) -> Callable[[], None]:
-    batch, reason = scan.batch, _members(rule="sample", limit=step.sample.fraction)
+    batch = scan.batch
+    reason = _members(rule="sample", limit=step.sample.fraction)
 
     def apply() -> None:
         scan.decode()
@@ -157,10 +164,13 @@ class _Where:
         return self._next[1] if self._next[0] == place else None
 
     def apply(self) -> None:
-        scan, reasons = self._scan, self._scan.batch.reasons
+        scan = self._scan
+        reasons = self._scan.batch.reasons
         scan.decode()
         if self._span is not scan.span:
-            self._span, self._rows, self._next = scan.span, self._read(), (-1, None)
+            self._span = scan.span
+            self._rows = self._read()
+            self._next = (-1, None)
         added = {name: scan.column(name) for name in self._added}
         for index, place in enumerate(scan.batch.places):
             row = self._row_at(place)

@@ -41,13 +41,16 @@ if TYPE_CHECKING:
     from mrcore.plan.physical.stages import Stage
 
 FRAME = MIB  # compressed frames end before the first record from each multiple of this offset of the input on
-SPLIT_LEAST, SPLIT_MOST, FILE_MOST = 4 * MIB, 256 * MIB, 16 * GIB
+SPLIT_LEAST = 4 * MIB
+SPLIT_MOST = 256 * MIB
+FILE_MOST = 16 * GIB
 TASKS_MAX = 1 << 16  # each has a partition of the verdicts
 TASK_LEAST = 16 * MIB
 SCORE_SPLIT_MOST = 16 * MIB  # a neural model takes minutes for that, and a resumed job repeats whole tasks
 EXTRACTION_BYTES = {"warc": 48 * MIB}  # the HTML parser, and the tree of an ordinary page
 READERS = {"warc": "read_warc", "files": "read_documents"}  # by the kind of extraction
-_SAMPLED_FILES, _SAMPLED_BYTES = 4, 256 << 10
+_SAMPLED_FILES = 4
+_SAMPLED_BYTES = 256 << 10
 
 
 class CorpusJob(MultiPass, frozen=True):
@@ -218,7 +221,8 @@ class CorpusJob(MultiPass, frozen=True):
         if found.size // size > TASKS_MAX:
             raise UsageError(f"too many map tasks: splits of {size:,} bytes: write a larger --split")
         largest = found.size if split == 0 else split or min(share + share // 2, FILE_MOST)
-        tasks, first = list[tuple["Span", ...]](), 0
+        tasks = list[tuple["Span", ...]]()
+        first = 0
         for large, group in itertools.groupby(found.inputs, lambda one: one.bytes > largest and one.path):
             inputs = list(group)
             can_enter = kind_of(inputs[0].packing) in READABLE and not form.encoding
@@ -271,7 +275,9 @@ def _estimate_counts(found: Splits, form: RowForm) -> tuple[int, int]:
     from mrcore.formats.parquet.parquet_footer import open_footer
     from mrcore.formats.row_form import Parquet
 
-    size = documents = lines = 0
+    size = 0
+    documents = 0
+    lines = 0
     for source in spread([one for one in found.inputs if one.size and not one.is_stream], _SAMPLED_FILES):
         if isinstance(form, Parquet):
             with open_input(source.path) as fd:
@@ -280,6 +286,7 @@ def _estimate_counts(found: Splits, form: RowForm) -> tuple[int, int]:
         elif not isinstance(form, Columnar) and not form.encoding:
             with open_start(source, _SAMPLED_BYTES) as read:
                 text = read_up_to(read, _SAMPLED_BYTES)
-            size, documents = size + len(text), documents + text.count(b"\n")
+            size = size + len(text)
+            documents = documents + text.count(b"\n")
             lines += text.count(b"\\n") - text.count(b"\\n\\n")
     return documents * found.size // max(1, size), (documents + lines) * found.size // max(1, size)

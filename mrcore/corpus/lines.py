@@ -24,7 +24,8 @@ if TYPE_CHECKING:
     from mrcore.formats.row_form import RowForm
     from mrcore.kernels.corpus.documents import Documents
 
-WINDOW, LINE_MAX = 256 << 10, 1 << 30
+WINDOW = 256 << 10
+LINE_MAX = 1 << 30
 NOT_UTF8 = 4
 NO_TEXT = 6
 FAULTS = {  # by mr_document_fault, with remedies
@@ -48,12 +49,18 @@ class LineReader:
     unit = "line"
 
     def __init__(self, batch: Documents, fd: int, span: Span, form: RowForm) -> None:
-        self._batch, self._fd, self._span, self._form = batch, fd, span, form
-        self.frame, self.lacks_newline = 0, False
+        self._batch = batch
+        self._fd = fd
+        self._span = span
+        self._form = form
+        self.frame = 0
+        self.lacks_newline = False
 
     def batches(self, progress: Callable[[int], None]) -> Iterator[None]:
         """Fills the batch again and again. Of a file that ends too early, the incomplete line is left out."""
-        span, raw, held = self._span, self._batch.raw, 0
+        span = self._span
+        raw = self._batch.raw
+        held = 0
         with reading(span.path):
             head = b"" if span.start > len(BOM) else read_at(self._fd, WARC_HEAD_BYTES, 0)
             check_not_warc(span.path, head)
@@ -71,8 +78,11 @@ class LineReader:
             elif span.cut:
                 return
             else:
-                raw.view[held], count, self.lacks_newline = ord("\n"), 1, True
-            held, at = held + count, 0
+                raw.view[held] = ord("\n")
+                count = 1
+                self.lacks_newline = True
+            held = held + count
+            at = 0
             while True:
                 self.frame = (base + at) // FRAME
                 behind = self._batch.split(at, min(span.stop, (self.frame + 1) * FRAME) - base, held, base)
@@ -83,7 +93,8 @@ class LineReader:
             progress(min(at, span.stop - base))
             if at:
                 raw.view[: held - at] = raw.view[at:held]
-            base, held = base + at, held - at
+            base = base + at
+            held = held - at
 
     def decode(self, field: int) -> list[tuple[int, int]]:
         """Makes the values of a field the texts of the batch; returns the index and fault of each bad record."""
@@ -118,9 +129,11 @@ class LineWriter:
     """Writes a file or a piece of one, whose compressed frames end where the frames of its input do."""
 
     def __init__(self, write: Callable[[Any], object], compression: str, *, is_piece: bool = False) -> None:
-        self._write, self._is_piece = write, is_piece
+        self._write = write
+        self._is_piece = is_piece
         self._compressor = Compressor(compression) if compression else None
-        self._frame, self._is_empty = 0, True
+        self._frame = 0
+        self._is_empty = True
 
     def add(self, batch: Documents, reader: LineReader, key: str, marks: list[bytes | None] | None) -> int:
         """Writes the records of a batch, and returns how many."""

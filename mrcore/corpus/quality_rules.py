@@ -106,7 +106,8 @@ def _parse_limit(name: str, value: object, default: int | float) -> int | float 
     except ValueError:
         number = math.nan
     is_count = isinstance(default, int)
-    least, most = int(name in LINE_RULES), COUNT_MAX if is_count or name in UNBOUNDED_RATIOS else 1
+    least = int(name in LINE_RULES)
+    most = COUNT_MAX if is_count or name in UNBOUNDED_RATIOS else 1
     if not least <= number <= most or (is_count and not number.is_integer()):
         wanted = f"{'a whole' if is_count else 'a'} number from {least} to {most:,}"
         raise UsageError(f"{name}={value!r} is not valid: use 'off' or {wanted}, such as {default}")

@@ -21,7 +21,9 @@ if TYPE_CHECKING:
     Totals = dict[tuple[bytes, bool], list[int]]  # documents and bytes, by rule and whether they stay
 
 VERSION = 1
-LOSS_MAX, WARNINGS_MAX, COMPONENT_MAX = 0.9, 10, 1000
+LOSS_MAX = 0.9
+WARNINGS_MAX = 10
+COMPONENT_MAX = 1000
 GROUPS_MAX = 10_000
 _CHOSEN = (b"where", b"sample", b"mix")  # rules that remove what the user has asked them to, however much that is
 
@@ -132,7 +134,8 @@ def _summary(totals: Totals) -> dict[str, Any]:
     def summed(keys: list[tuple[bytes, bool]]) -> dict[str, int]:
         return {name: sum(totals[key][at] for key in keys) for at, name in enumerate(("documents", "bytes"))}
 
-    kept, removed = [key for key in totals if not key[0]], sorted([key for key in totals if not key[1]])
+    kept = [key for key in totals if not key[0]]
+    removed = sorted([key for key in totals if not key[1]])
     return {
         "input": summed(kept + removed),
         "kept": summed(kept),

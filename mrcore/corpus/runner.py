@@ -57,7 +57,9 @@ def _deduplicate(task: Task, step: Dedup) -> tuple[int, ...]:
                 forest.add(task.records("runs", partition, stack))
         forest.label(task.writer)
         return ()
-    records, to, counts = task.records("runs"), task.writer, bool(task.job.mark) and not step.rewrites
+    records = task.records("runs")
+    to = task.writer
+    counts = bool(task.job.mark) and not step.rewrites
     match task.function:
         case "compare":
             return dedup.keep_first(records, to, counts)
@@ -76,15 +78,19 @@ def _decontaminate(task: Task, step: Decontaminate) -> None:
     if task.function == "common":
         contamination.find_common(task.records("runs"), task.writer, step.ignore_common or 0)
     elif task.function == "index":
-        (size,), number = task.arguments.numbers, task.spec.task
+        (size,) = task.arguments.numbers
+        number = task.spec.task
         contamination.write_index(
             task.records("runs"), task.allocate, number * size, (number + 1) * size, task.output.write
         )
     else:
-        places, file, count = task.places(), task.output, 0
+        places = task.places()
+        file = task.output
+        count = 0
         for key, group in itertools.groupby(task.records("runs"), lambda record: record[0]):
             values = [value for _, value in group]
-            documents, name = sum(int.from_bytes(value[:8]) for value in values), values[0][8:]
+            documents = sum(int.from_bytes(value[:8]) for value in values)
+            name = values[0][8:]
             more = (name and b',"id":' + name) + (b',"documents":%d' % documents if documents else b"")
             file.write(places.head_of(int.from_bytes(key)) + more + b"}\n")
             count += 1

@@ -80,12 +80,17 @@ class Scan:
 
     def __init__(self, task: Task) -> None:
         assert isinstance(task.spec.source, RowSource)
-        self.task, self.source, self._job, self._step = task, task.spec.source, task.job, task.step
-        self._is_reference, self._is_first = task.function == "against", task.arguments.logged < 0
+        self.task = task
+        self.source = task.spec.source
+        self._job = task.job
+        self._step = task.step
+        self._is_reference = task.function == "against"
+        self._is_first = task.arguments.logged < 0
         self._option = "against-field" if self._is_reference else "field"
         self._has_page = task.job.html and task.function in ("write", "report")
         self._choose_fields()
-        form, outputs = self.source.form, task.arguments.outputs
+        form = self.source.form
+        outputs = task.arguments.outputs
         held = ARROW_MEMORY if isinstance(form, Columnar) else held_by_unpacking(self.source, task.memory)
         held += max([MEMORY[one] for one, _ in outputs], default=0) + EXTRACTION_BYTES.get(task.job.extracts, 0)
         if "tokenizer" in task.reads:
@@ -105,7 +110,10 @@ class Scan:
         self.languages: list[bytes | None] | None = None
         self.counted: list[bytes | None] = []
         self._attributor: Attributor | None = None
-        self._start = self._skipped = self._documents = self._bytes = 0
+        self._start = 0
+        self._skipped = 0
+        self._documents = 0
+        self._bytes = 0
         self._present: set[str] = set()  # columns that some document has
         self._groups: set[bytes] = set()
         self._field_texts: list[list[bytes | None]] = []  # of each joined reference document; None: null or absent
@@ -115,7 +123,8 @@ class Scan:
         values = [*self._step.columns, self._job.end.by, self._job.mark, *self._columns_of_steps()]
         self._is_joined = False  # the text is made of any values, in Python
         if self._is_reference:
-            texts, values = list(self._step.against_field), [getattr(self._step, "within", "")]
+            texts = list(self._step.against_field)
+            values = [getattr(self._step, "within", "")]
             self._is_joined = len(texts) > 1 or isinstance(self._step, Decontaminate)
             self._is_joined &= not isinstance(self.source.form, TextLines)
         elif self._has_page:
@@ -124,7 +133,8 @@ class Scan:
             texts.append(attribution.text_field_of(self._job))
             values += attribution.COLUMNS
         if self._is_joined:
-            texts, values = [], texts + values
+            values = texts + values
+            texts = []
         values += [part for name in texts for part in parts_of(name)]
         self.names = list(dict.fromkeys(filter(None, ["id", *texts, *values])))
         if len(self.names) > FIELDS_MAX:
@@ -151,7 +161,8 @@ class Scan:
 
     def run(self) -> None:
         """Reads all spans."""
-        task, step = self.task, self._step
+        task = self.task
+        step = self._step
         if task.function in _PASSES:
             module, _, name = _PASSES[task.function].rpartition(".")
             getattr(importlib.import_module(module), name)(self)
@@ -177,7 +188,9 @@ class Scan:
 
     def spans(self) -> Iterator[Iterator[None]]:
         """Yields the same for each span."""
-        task, log, counts = self.task, self.task.env.left_out, []
+        task = self.task
+        log = self.task.env.left_out
+        counts = []
         filters = self._filters()
         stack = task.stack.enter_context(contextlib.ExitStack())
         for planned in self.source.spans[:1] if self._job.extracts == "files" else self.source.spans:
@@ -190,7 +203,8 @@ class Scan:
             if span.cut and self._is_first:
                 if self._skipped >= self.source.skips:
                     raise InputError(span.cut)
-                self._skipped, self._documents = self._skipped + 1, self._documents + 1
+                self._skipped = self._skipped + 1
+                self._documents = self._documents + 1
                 log.add(SkippedRow(span.path, span.stop, -1, counts[-1], "line", "", span.cut.partition(":")[0], b""))
             log.end(counts[-1])
             stack.close()
@@ -221,7 +235,8 @@ class Scan:
             self.span = planned
             self.reader = WarcReader(self) if self._job.extracts == "warc" else FilesReader(self)
             return
-        self.span = span = stack.enter_context(plain(planned, self.source, self.task.env))
+        span = stack.enter_context(plain(planned, self.source, self.task.env))
+        self.span = span
         fd = stack.enter_context(open_input(span.place, span.state))
         self.count_bytes(span.stop - span.start)
         if not isinstance(form := self.source.form, Columnar):
@@ -241,7 +256,9 @@ class Scan:
         self._bytes += size
 
     def _filtered(self, filters: list[tuple[int, Callable[[], None]]]) -> Iterator[None]:
-        task, job, batch = self.task, self._job, self.batch
+        task = self.task
+        job = self._job
+        batch = self.batch
         checks = self._is_first and (bool(job.filters) or job.shuffle is None) and not job.extracts
         needs_text = hasattr(self._step, "field") and task.function not in ("report", "scatter epochs")
         for _ in self.reader.batches(task.env.progress):
@@ -312,16 +329,20 @@ class Scan:
     def skip(self, index: int, fault: int | tuple[str, str], column: str = "") -> None:
         """Leaves out a malformed record if that is allowed; else raises ``BadRecordError``."""
         what, remedy = FAULTS[fault] if isinstance(fault, int) else fault
-        (position, at, line), log = self.batch.record(index), self.task.env.left_out
+        (position, at, line) = self.batch.record(index)
+        log = self.task.env.left_out
         if self._skipped >= self.source.skips:
             is_misnamed = fault == NO_TEXT and column not in (known := self.reader.keys(index))
             remedy = other_field(column, known, self._option) if is_misnamed else f": {remedy}"
             place = self.reader.place(index) + f", column {shown(column)}" * bool(column)
             place += f": {shown(line[:60].rstrip())}{'...' * (len(line) > 61)}" * bool(line)
             raise BadRecordError(f"{what}: {place}{remedy}; {_OR_SKIP}")
-        self.batch.reasons[index], self._skipped = SKIPPED, self._skipped + 1
+        self.batch.reasons[index] = SKIPPED
+        self._skipped = self._skipped + 1
         if not log.is_full:
-            byte, before, text = at if line else -1, position - self._start, line[:TEXT_BYTES].rstrip(b"\r\n")
+            byte = at if line else -1
+            before = position - self._start
+            text = line[:TEXT_BYTES].rstrip(b"\r\n")
             log.add(SkippedRow(self.span.path, at, byte, before, self.reader.unit, column, what, text))
 
     def skip_input(self, path: bytes, offset: int, fault: tuple[str, str]) -> None:
@@ -431,11 +452,13 @@ class Scan:
         return contamination.add_examples(self.batch, self.task.writer, OWN, FIRST, step.n, count, skips_fields)
 
     def _search(self, step: Decontaminate) -> None:
-        task, to = self.task, self.task.writer
+        task = self.task
+        to = self.task.writer
         if self._is_reference:
             task.found["payload"] = sum(self._add_examples(step) for _ in self.batches())
             return
-        index, judges = contamination.Index(task.mapped("index"), task.allocate), task.function == "search"
+        index = contamination.Index(task.mapped("index"), task.allocate)
+        judges = task.function == "search"
         if "common" in task.reads:
             index.ignore(task.records("common"))
         for _ in self.batches():
@@ -454,7 +477,9 @@ class Scan:
             file.write(statistics.encode())
 
     def _write(self) -> None:
-        task, batch, key = self.task, self.batch, self._job.mark
+        task = self.task
+        batch = self.batch
+        key = self._job.mark
         totals: Totals = {}
         masks = [step for step in self._job.filters if isinstance(step, Mask)]
         if self._has_page:
@@ -465,7 +490,8 @@ class Scan:
         with contextlib.nullcontext() if task.is_stored else task.part(REMOVED) as removed:
             for number, batches in enumerate(self.spans()):
                 with contextlib.ExitStack() as stack:
-                    counts, layout = list[int](), getattr(self.reader, "layout", None)
+                    counts = list[int]()
+                    layout = getattr(self.reader, "layout", None)
                     if task.arguments.outputs:
                         writer = stack.enter_context(_writing(task, number, self.span.document, layout, counts))
                     for _ in batches:
@@ -528,7 +554,9 @@ def write_shuffled(task: Task) -> None:
     """Runs a task that writes a partition of a shuffle."""
     inputs = task.arguments.inputs
     descriptor_of = [task.stack.enter_context(open_input(*one)) for one in inputs].__getitem__
-    records, counts, layout = task.records("runs"), list[int](), None
+    records = task.records("runs")
+    counts = list[int]()
+    layout = None
     if task.arguments.layout:
         from mrcore.corpus.tables import Layout
 

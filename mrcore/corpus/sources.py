@@ -74,7 +74,8 @@ def documents_in(
     if form in ("warc", "files"):
         return extracted(given, form, all_files=all_files, raw=raw)
     paths = table_paths(given, all_files=all_files)
-    paths.is_quiet, paths.listing = True, []
+    paths.is_quiet = True
+    paths.listing = []
     doubtful = b""
     is_stated = form is not None
     try:

@@ -25,14 +25,16 @@ if TYPE_CHECKING:
 SUMS = ("documents", "bytes", "characters", "words", "empty")
 PERCENTILES = (10, 50, 90, 99)
 BINS = 64  # for each power of two, so a length is off by less than 1 / 128
-_COUNTERS, _GROUP_BYTES = len(SUMS) + 26 * BINS, 96 << 10
+_COUNTERS = len(SUMS) + 26 * BINS
+_GROUP_BYTES = 96 << 10
 
 
 class Statistics:
     """Those of a task or of the job, which may take so many bytes of memory."""
 
     def __init__(self, step: Stats, memory: int) -> None:
-        self._step, self._memory = step, memory
+        self._step = step
+        self._memory = memory
         self.groups: dict[bytes, tuple[bytearray, HyperLogLog]] = {}
         self._tokens = collections.Counter[bytes]()
         self._count: Callable[[str], int] | None = None
@@ -87,7 +89,8 @@ class Statistics:
         counters = memoryview(numbers).cast("Q")
         row: dict[str, Any] = dict(zip(SUMS, counters, strict=False))
         row |= {"tokens": self._tokens[key]} if self._step.tokens else {}
-        count, below = counters[0], list(itertools.accumulate(counters[len(SUMS) :]))
+        count = counters[0]
+        below = list(itertools.accumulate(counters[len(SUMS) :]))
         row["duplicate_share"] = round(max(0.0, 1 - round(sketch.estimate()) / count), 3) if count else 0.0
         for percent in PERCENTILES:
             at = bisect.bisect_left(below, -(-count * percent // 100))

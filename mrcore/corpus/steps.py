@@ -24,7 +24,10 @@ if TYPE_CHECKING:
 
 
 TOKENIZER_BYTES = 128 * MIB  # for the tokenizer of statistics, and what it needs for an ordinary document
-HASHES, HASHES_MAX, WORDS_MAX, SEED_MAX = 112, 1120, 64, (1 << 64) - 1
+HASHES = 112
+HASHES_MAX = 1120
+WORDS_MAX = 64
+SEED_MAX = (1 << 64) - 1
 SELECTED_FIELDS_MAX = 8  # of reference documents; every selection of so many fields is compared, which makes 255
 _MULTIPLES = {"": 1, "K": 10**3, "M": 10**6, "B": 10**9, "G": 10**9, "T": 10**12}
 _ROWS_LEAST = 4  # without a check, the 16 bits of fewer hashes would link unrelated documents

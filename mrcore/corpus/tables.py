@@ -33,7 +33,8 @@ if TYPE_CHECKING:
     from mrcore.formats.row_form import RowForm
     from mrcore.kernels.corpus.documents import Documents
 
-BATCH_BYTES, GROUP_BYTES = 1 << 20, 8 << 20
+BATCH_BYTES = 1 << 20
+GROUP_BYTES = 8 << 20
 _encode = msgspec.json.Encoder(enc_hook=str, decimal_format="number").encode
 
 
@@ -120,7 +121,8 @@ class TableReader:
         copying_job: the job, if it writes the rows, so that all their columns are read.
     """
 
-    unit, lacks_newline = "row", False
+    unit = "row"
+    lacks_newline = False
 
     def __init__(
         self, batch: Documents, fd: int, span: Span, form: RowForm, fields: Fields, copying_job: CorpusJob | None
@@ -163,7 +165,8 @@ class TableReader:
         """Fills the batch again and again."""
         groups = owned_groups(self._file.row_groups, self._span)
         for group in groups:
-            self.frame, first = group.number, group.first_row
+            self.frame = group.number
+            first = group.first_row
             for rows in self._file.batches(group, self._read):
                 rows = _cast(rows, _plain(rows.schema, is_coded=True))
                 count = max(1, min(BATCH, BATCH_BYTES * rows.num_rows // max(1, size_of(rows))))
@@ -203,7 +206,8 @@ class TableReader:
         if field in self._composed:
             self._batch.set_texts(field, b"", memoryview(bytes(8 * (self._batch.count + 1))).cast("q"))
             return [(index, NO_TEXT) for index, reason in enumerate(self._batch.reasons) if reason is None]
-        array, reasons = self._text(field), self._batch.reasons
+        array = self._text(field)
+        reasons = self._batch.reasons
         _, ends, data = [memoryview(one or b"").cast("B") for one in array.buffers()]
         faults = self._batch.set_texts(
             field, data, ends[8 * array.offset : 8 * (array.offset + len(array) + 1)].cast("q")
@@ -229,7 +233,8 @@ class TableReader:
 
     def rows(self, *, is_edited: bool = True) -> Any:
         """Returns the record batch with the columns of models; with ``is_edited``, with the texts as they are now."""
-        batch, rows = self._batch, self._rows
+        batch = self._batch
+        rows = self._rows
         if is_edited and batch.edits:
             buffers = map(arrow.py_buffer, (bytes(batch.offsets), bytes(batch.texts.view[: batch.offsets[-1]])))
             texts = arrow.Array.from_buffers(arrow.large_string(), batch.count, [None, *buffers])
@@ -293,7 +298,8 @@ def _as_type(value: Any, kind: Any) -> Any:
 
 
 def _mark_type(job: CorpusJob) -> Any:
-    text, number = arrow.string(), arrow.float64()
+    text = arrow.string()
+    number = arrow.float64()
     cause = arrow.struct({"file": text, "row": arrow.int64(), "id": text})
     fields = {"keep": arrow.bool_(), "rule": text, "value": number, "limit": number}
     if any(isinstance(step, Dedup) for step in job.filters):
@@ -343,7 +349,8 @@ class TableWriter:
             self._schema = self._schema.append(field)
         if job.mark:
             self._schema = self._schema.append(arrow.field(job.mark, _mark_type(job)))
-        self._output, kind = _Output(write), "stream" if is_piece else layout.kind
+        self._output = _Output(write)
+        kind = "stream" if is_piece else layout.kind
         file = arrow.PythonFile(self._output, mode="w")
         # The readers of Hive partitions refuse a column that is both in the folder's name and in the file.
         self._in_folder = self._schema.get_field_index(job.partition_by) if job.partition_by else -1
@@ -355,7 +362,8 @@ class TableWriter:
         else:
             self._file = parquet_writer(file, schema, {"compression": kind, "write_page_checksum": True})
         self._held: list[Any] = []
-        self._bytes = self._frame = 0
+        self._bytes = 0
+        self._frame = 0
 
     def add(self, batch: Documents, reader: TableReader, key: str, marks: list[bytes | None] | None) -> int:
         """Writes the rows of a batch, and returns how many."""
@@ -373,13 +381,16 @@ class TableWriter:
 
     def add_shuffled(self, records: Iterable[tuple[bytes, bytes]]) -> int:
         """Writes the rows of a shuffle, and returns how many."""
-        schema, data, count = _plain(self._schema, is_coded=False), bytearray(), 0
+        schema = _plain(self._schema, is_coded=False)
+        data = bytearray()
+        count = 0
         for _, piece in records:
             data += piece
             if len(data) == 8 + int.from_bytes(data[:8]):
                 rows = arrow.ipc.read_record_batch(arrow.py_buffer(bytes(data[8:])), schema)
                 self._hold(rows, len(data) + 256 * len(schema))
-                data, count = bytearray(), count + 1
+                data = bytearray()
+                count = count + 1
         return count
 
     def _hold(self, rows: Any, size: int) -> None:
@@ -389,7 +400,9 @@ class TableWriter:
             self._flush()
 
     def _flush(self) -> None:
-        held, self._held, self._bytes = self._held, [], 0
+        held = self._held
+        self._held = []
+        self._bytes = 0
         if held:
             self._write(_cast(arrow.concat_batches(held), self._schema))
 

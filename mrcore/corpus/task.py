@@ -44,12 +44,19 @@ if TYPE_CHECKING:
     Read = tuple[str, tuple[bytes, ...], int]  # an input of a task: the name it asks for, the files, the partition
     T = TypeVar("T")
 
-LOG, OWN, FIRST = 0, 1, 2
+LOG = 0
+OWN = 1
+FIRST = 2
 """The partitions of a pass: its removals, records for the task with the same number, and then those of the shuffle."""
-REMOVED, SUMMARY = "removed", "summary"  # kinds of listed files
+# kinds of listed files
+REMOVED = "removed"
+SUMMARY = "summary"
 NAMED = "/"  # begins the kind of a listed file whose name in the output follows
 _MODEL = "corpus model"  # the kind of what a worker keeps from task to task
-_BUFFER_SHARE, _RUNS_SHARE, _WRITER_SHARE = 3, 5, 3  # of the memory
+# of the memory
+_BUFFER_SHARE = 3
+_RUNS_SHARE = 5
+_WRITER_SHARE = 3
 
 
 class Arguments(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -145,17 +152,22 @@ class Task:
 
     def __init__(self, spec: TaskSpec, env: TaskEnv, stack: contextlib.ExitStack) -> None:
         assert isinstance(spec.operator, CorpusTask)
-        self.spec, self.env, self.stack, self.function = spec, env, stack, spec.operator.function
+        self.spec = spec
+        self.env = env
+        self.stack = stack
+        self.function = spec.operator.function
         self.reads = {name: (files, partition) for name, files, partition in spec.operator.reads}
         self.arguments = msgspec.msgpack.decode(spec.operator.arguments, type=Arguments)
-        self.job, self.memory = self.arguments.job, spec.memory
+        self.job = self.arguments.job
+        self.memory = spec.memory
         self.step: Any = self.job.steps[self.arguments.step]
         self.found: dict[str, Any] = {}
         self.is_stored = getattr(self.job.end, "is_stored", False)
         self.summary = Summary()
         self._run: RunWriter
         self._writer: BucketWriter | None = None
-        self._held = self._peak = 0
+        self._held = 0
+        self._peak = 0
         self._numbers = itertools.count()
         if spec.code is None and self.reads.keys().isdisjoint(("model", "tokenizer")):
             self.model(None, lambda: None)  # the memory of the last one is this task's now
@@ -190,7 +202,8 @@ class Task:
     def records(self, name: str, partition: int | None = None, stack: contextlib.ExitStack | None = None) -> Records:
         """Returns the sorted records of an input."""
         files, own = self.reads[name]
-        partition, count = own if partition is None else partition, len(self.reads)
+        partition = own if partition is None else partition
+        count = len(self.reads)
         free = resources.descriptors() - len(resources.open_files()) - DESCRIPTORS_KEPT
         limits = Limits(max(2 << 20, self.memory // _RUNS_SHARE // count), max(2, free // count))
         merging = _Merging([], limits, self.env.output, kind="buckets", disk=self.env.disk, numbers=self._numbers)
@@ -219,7 +232,8 @@ class Task:
     def writer(self) -> BucketWriter:
         """Writes the output, if that is a run file."""
         if self._writer is None:
-            spec, target = self.spec, self.spec.target
+            spec = self.spec
+            target = self.spec.target
             assert isinstance(target, ShuffleWrite)
             self._run = self.stack.enter_context(
                 RunWriter(

@@ -107,9 +107,11 @@ def warn(text: str) -> None:
     """Issues a ``UserWarning`` for the line of the user's program that called mrcore."""
     import warnings
 
-    level, frame = 2, sys._getframe(1)
+    level = 2
+    frame = sys._getframe(1)
     while frame.f_back is not None and frame.f_globals.get("__name__", "").partition(".")[0] == "mrcore":
-        level, frame = level + 1, frame.f_back
+        level = level + 1
+        frame = frame.f_back
     warnings.warn(text, stacklevel=level)
 
 

@@ -217,8 +217,19 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
                 _refuse(COUNTS_ARE_NO_TOTAL)
             return NotImplemented
 
-        __lt__ = __le__ = __gt__ = __ge__ = __radd__ = __sub__ = __rsub__ = __mul__ = __rmul__ = _as_number
-        __truediv__ = __rtruediv__ = __floordiv__ = __rfloordiv__ = _as_number
+        __lt__ = _as_number
+        __le__ = _as_number
+        __gt__ = _as_number
+        __ge__ = _as_number
+        __radd__ = _as_number
+        __sub__ = _as_number
+        __rsub__ = _as_number
+        __mul__ = _as_number
+        __rmul__ = _as_number
+        __truediv__ = _as_number
+        __rtruediv__ = _as_number
+        __floordiv__ = _as_number
+        __rfloordiv__ = _as_number
 
         def __int__(self):
             from mrcore.dataflow.diagnostics.counts_as_numbers import COUNTS_ARE_NO_TOTAL, is_counts
@@ -628,7 +639,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         if type(seed) is not int:
             raise UsageError(f"the seed of sample() must be an integer, got {seed!r}")
         if n is None and type(given) is int and given > 1:
-            fraction, n = None, given
+            fraction = None
+            n = given
         if fraction is None and n is not None:
             from mrcore.dataflow.methods.row_methods import sampled
 
@@ -753,7 +765,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             >>> book.ngrams(2, tokenizer="ascii", lower=True).count().top(3).collect()
             [('the river', 3), ('and the', 2), ('the mill', 2)]
         """
-        text, plan = Dataset[Any](self.plan), self.plan
+        text = Dataset[Any](self.plan)
+        plan = self.plan
         keys = word_keys(tokenizer, lower, stop_words, is_bytes=element_type(plan) == "bytes")
         if isinstance(plan, nodes.Explode) and column is None and not by and keys == KeyExtraction():
             from mrcore.plan.word_rows import documents_of
@@ -763,7 +776,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         elif isinstance(plan, nodes.Tokens) and plan.keys.tokenizer != "lines":
             if keys != KeyExtraction():
                 raise UsageError("ngrams() after words() takes no tokenizer, lower or stop_words: pass them to words()")
-            text, keys = Dataset(plan.input), plan.keys
+            text = Dataset(plan.input)
+            keys = plan.keys
         elif isinstance(plan, nodes.Tokens) and self._is_text() and plan.keys == nodes.LINES:
             text = Dataset(plan.input)
         if cross_lines and was_text(text.plan):
@@ -885,7 +899,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             "i": ignore_nonprinting,
         }
         if key is None and len(keys) == 1 and callable(keys[0]):
-            key, keys = keys[0], ()
+            key = keys[0]
+            keys = ()
         is_for_text = unique or separator is not None or any(flags[letter] for letter in flags if letter != "r")
         is_lines = element_type(self._plan) in ("bytes", "str") and not isinstance(maker_of(self._plan), nodes.Apply)
         has_own_order = columns_of(self._plan) is None and not is_lines
@@ -945,9 +960,11 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
                 "index() must directly follow read_text(), or its words(), ngrams() or lines(); of rows, it follows "
                 "words('text', by='id')"
             )
-        plan, keys = self.plan, nodes.LINES
+        plan = self.plan
+        keys = nodes.LINES
         if isinstance(plan, nodes.Tokens):
-            keys, plan = plan.keys, plan.input
+            keys = plan.keys
+            plan = plan.input
         return Dataset(nodes.Group(nodes.Tokens(plan, keys, document=True), nodes.Postings(bool(counts))))
 
     # ---- transformations: keys -------------------------------------------------------------------
@@ -1279,7 +1296,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         columns = [column.name for column in columns_of(self._plan) or ()]
         if columns and names and not types:  # rows, such as the counts of words("text"), whose types are all known
             return self._named_rows(columns, names)
-        many, known = len(names) + len(types), known_part_types(self._plan)
+        many = len(names) + len(types)
+        known = known_part_types(self._plan)
         if known is not None and many != len(known):
             raise UsageError(f"named() got {many} names for elements with {len(known)} parts: name each part once")
         given = dict(zip(names, known or [None] * many, strict=False)) | types_of(types)
@@ -1335,7 +1353,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             from mrcore.dataflow.methods.aggregation import where_aggregated
 
             return where_aggregated(rows, condition)
-        made, known = fit_expression(rows.plan, condition.made), schema_of(rows.plan)
+        made = fit_expression(rows.plan, condition.made)
+        known = schema_of(rows.plan)
         if known is not None:
             if isinstance(made, Col) and made.name in known and known[made.name].type == "string":
                 from mrcore.dataflow.expr.selection import is_bool
@@ -2107,7 +2126,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             return timed[0].union(*timed[1:])  # the branches differ, so each has the column in a type of its own
         check_column(column, types)
         kind = None if types is None else types[column]
-        counts, form = kind == "string" and unit in UNITS, ""
+        counts = kind == "string" and unit in UNITS
+        form = ""
         if format is not None:
             form = checked_format(format)
             if unit is not None or kind not in ("string", "int", None):
@@ -2220,7 +2240,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         """
         from mrcore.windowing.times import parse_duration
 
-        groups, steps = self._plan, []
+        groups = self._plan
+        steps = []
         while isinstance(groups, nodes.Select):  # agg() of expressions ends in one
             steps.append(groups)
             groups = groups.input
@@ -3305,7 +3326,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         from mrcore.dataflow.expr.selection import named_columns
         from mrcore.plan.coercion import fit_expression
 
-        method, plan = "with_columns" if keeps else "select", self._plan
+        method = "with_columns" if keeps else "select"
+        plan = self._plan
         found = named_columns(method, plan, unnamed, named)
         if not found:
             raise UsageError(f"{method}() needs at least one column")
@@ -3427,7 +3449,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         place = None
         if path is not None:
             sink = self._sink(name, "", path, how)
-            end, place = sink.end, sink.place()
+            end = sink.end
+            place = sink.place()
         return graph_of(end, "", options.memory, options.attachments), options, [place]
 
     def _sink(self, name: str, form: str, path: Path, how: WriteOptions) -> Sink:

@@ -264,7 +264,8 @@ def steps_of(job: MapReduce, records: Node, *, is_map_only: bool = False, partit
         _check_map_only(job, name, partitions)
     if is_map_only or job.map_only:
         return pairs
-    aggregate = combine = None
+    aggregate = None
+    combine = None
     if job.combine is not None:
         if hasattr(job.combine, "__func__"):
             combine = job.combine

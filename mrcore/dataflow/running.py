@@ -281,7 +281,9 @@ def _ends_in(job: Any) -> list[Sink]:
 
 
 def _of_class(made: MapReduce, inputs: Path | Iterable[Path], output: Path | None, how: Mapping[str, Any]) -> Job:
-    single, resume, reducers = how.get("single", False), how.get("resume", False), how.get("reducers")
+    single = how.get("single", False)
+    resume = how.get("resume", False)
+    reducers = how.get("reducers")
     if single and output is None:
         raise UsageError("single=True requires an output: give the file")
     if resume and output is None:

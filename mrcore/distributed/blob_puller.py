@@ -36,7 +36,8 @@ class BlobPuller:
     """
 
     def __init__(self, store: BlobStore, ask: Callable[[AskPiece], None]) -> None:
-        self._store, self._ask = store, ask
+        self._store = store
+        self._ask = ask
         self._wanted: dict[str, _Wanted] = {}
         self._writer: BlobWriter | None = None  # of the first one that is wanted
         self.turn: Callable[[str], bool] = lambda name: False
@@ -97,7 +98,8 @@ class BlobPuller:
                 self._tell(name, None)
                 continue
             try:
-                self._writer, self._asked = self._store.begin(name, wanted.size), 0
+                self._writer = self._store.begin(name, wanted.size)
+                self._asked = 0
             except MrcoreError as error:
                 self._tell(name, error)
             else:

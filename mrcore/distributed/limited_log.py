@@ -21,16 +21,21 @@ class LimitedLog:
     """
 
     def __init__(self, note: Callable[[str], None], clock: Callable[[], float] = time.monotonic) -> None:
-        self._note, self._clock = note, clock
-        self._room, self._seen, self._left_out = float(LINES_MAX), clock(), 0
+        self._note = note
+        self._clock = clock
+        self._room = float(LINES_MAX)
+        self._seen = clock()
+        self._left_out = 0
 
     def __call__(self, text: str) -> None:
         """Takes a line."""
         now = self._clock()
-        self._room, self._seen = min(LINES_MAX, self._room + (now - self._seen) * LINES_PER_S), now
+        self._room = min(LINES_MAX, self._room + (now - self._seen) * LINES_PER_S)
+        self._seen = now
         if self._room < 1:
             self._left_out += 1
             return
-        more, self._left_out = self._left_out, 0
+        more = self._left_out
+        self._left_out = 0
         self._room -= 1
         self._note(f"{text} ({more} earlier lines were suppressed)" if more else text)

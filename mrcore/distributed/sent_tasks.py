@@ -189,7 +189,8 @@ def placed(span: Span, sent: SentInput | None, host: str, folder: bytes, nearer:
 
 def no_such_input(sent: SentInput, host: str) -> InputError:
     """Returns the error for an input file that is not on this machine, or not as the driver has seen it on ``host``."""
-    here, how = os.uname().nodename, "put it on storage that all machines share"
+    here = os.uname().nodename
+    how = "put it on storage that all machines share"
     try:
         size = os.stat(sent.place).st_size
     except OSError as error:
@@ -217,7 +218,8 @@ def read_task(tasks: bytes | mmap.mmap, number: int) -> bytes:
     Raises:
         CorruptionError: the blob is none of tasks, or has none of this number.
     """
-    head, places = _NUMBER.size, _NUMBER.size * (number + 1)
+    head = _NUMBER.size
+    places = _NUMBER.size * (number + 1)
     count = _NUMBER.unpack_from(tasks)[0] if len(tasks) >= head else 0
     start, stop = _TWO.unpack_from(tasks, places) if 0 <= number < count <= len(tasks) // head - 2 else (0, 0)
     if not 0 < start < stop <= len(tasks):

@@ -23,7 +23,9 @@ if TYPE_CHECKING:
 
 TEXT_MAX = 4096  # characters of a log line or a status
 COUNT_MAX = (1 << 63) - 1
-NAME_MAX, COUNTERS_MAX = 256, 2000  # characters of a counter's name, and counters of a task: as many as a message holds
+# characters of a counter's name, and counters of a task: as many as a message holds
+NAME_MAX = 256
+COUNTERS_MAX = 2000
 
 
 RESERVED = frozenset(
@@ -214,7 +216,9 @@ class Context:
     """
 
     def __init__(self, task: int, phase: str, note: Callable[[str, str], None], traceparent: str = "") -> None:
-        self.task, self.phase, self.traceparent = task, phase, traceparent
+        self.task = task
+        self.phase = phase
+        self.traceparent = traceparent
         self.input = RecordInput(lambda: 0)
         self._note = note
         self._counters: dict[str, Counter] = {}
@@ -260,7 +264,8 @@ class Context:
                 raise UsageError(f"a task may have {COUNTERS_MAX} counters, with names of up to {NAME_MAX} characters")
             if name in RESERVED:
                 raise UsageError(f"counter name is reserved by mrcore: {name}: choose another one")
-            counter = self._counters[name] = self._counter_class()
+            counter = self._counter_class()
+            self._counters[name] = counter
         return counter
 
     def count(self, name: str, n: int) -> None:
@@ -329,7 +334,8 @@ class Context:
     def on_trial(self) -> Context:
         """Returns a context for trial calls: same record, own counters, no reports (for the engine)."""
         other = Context(self.task, self.phase, lambda kind, text: None, self.traceparent)
-        other.input, other._partition = self.input, self._partition
+        other.input = self.input
+        other._partition = self._partition
         return other
 
     def counts(self) -> tuple[tuple[str, int], ...]:

@@ -18,7 +18,8 @@ if TYPE_CHECKING:
 def run_copy(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     """Writes the target's head and the content of the spans; see :func:`mrcore.engine.task.run_task`."""
     env.drop()
-    operator, target = spec.operator, spec.target
+    operator = spec.operator
+    target = spec.target
     assert isinstance(operator, CopyText) and isinstance(target, PartWrite)
     types = operator.types[0] if operator.types else ()
     with open_part(env.output, target, sync=spec.sync, disk=env.disk) as part:

@@ -64,11 +64,15 @@ class TaskEnv:
         skip: Collection[Record] = (),
         page: RecordPage | None = None,
     ) -> None:
-        self.progress, self.note, self.skip, self.page = progress, note, skip, page
+        self.progress = progress
+        self.note = note
+        self.skip = skip
+        self.page = page
         self._kept: Kept | None = None
         self._shared: dict[str, tuple[object, Any]] = {}
         self.contain: Callable[[Code], None] = lambda code: None
-        self.folder = self.output = b""
+        self.folder = b""
+        self.output = b""
         self.is_apart = False
         self.runs: tuple[bytes, ...] = ()
         self.disk: DiskBudget | None = None
@@ -78,7 +82,8 @@ class TaskEnv:
 
     def take(self, kind: Callable[[S], K], scheme: S) -> K:
         """Returns an empty ``kind``, if possible in memory used before. Give it back only if the task had no error."""
-        kept, self._kept = self._kept, None
+        kept = self._kept
+        self._kept = None
         if kept is not None and type(kept) is kind and kept.scheme == scheme:
             return kept  # type: ignore[return-value]  # it is a K: `kind` is its class
         del kept  # its memory must be free before the next one takes as much

@@ -13,7 +13,9 @@ COMBINER_LEAST = 4 << 20
 EXPANDED_BYTES = 1 << 20  # for the buffers into which expanders write keys before they are counted
 GROUPS_SHARE = 2  # the groups that a reduce task makes of its rows may take half of the memory
 SESSION_SHARES = 3  # for the merge, for the sort buffer, and for rows of a key whose session is not decided
-READ_AHEAD_LEAST, READ_AHEAD_MOST, READ_AHEAD_SHARE = 2 << 20, 96 << 20, 8
+READ_AHEAD_LEAST = 2 << 20
+READ_AHEAD_MOST = 96 << 20
+READ_AHEAD_SHARE = 8
 UPLOAD_BYTES = 20 << 20  # the parts of an upload that are in flight, when the task holds nothing else
 
 

@@ -578,7 +578,8 @@ def _computed(name: str, expression: Expression, kind: str) -> Column:
 
 def with_last_named(columns: Iterable[Column], steps: Sequence[RowStep]) -> tuple[RowStep, ...]:
     """Returns the same steps on these columns, in which the last :class:`Select` of each chain names all it keeps."""
-    made, known = list(steps), {column.name: column for column in columns}
+    made = list(steps)
+    known = {column.name: column for column in columns}
     if not any(isinstance(step, Select) and step.keeps for step in steps):
         return tuple(steps)
     others = [at for at, step in enumerate(steps) if not isinstance(step, Where)]

@@ -90,8 +90,10 @@ class SkipLog:
 
     def __init__(self) -> None:
         self._skipped: list[tuple[int, SkippedRow]] = []  # with the number of the span
-        self._size = self._spans = 0
-        self._goes_on = self._last = b""
+        self._size = 0
+        self._spans = 0
+        self._goes_on = b""
+        self._last = b""
         self._rows = -1
 
     @property
@@ -104,7 +106,8 @@ class SkipLog:
         if not self._spans and goes_on:
             self._goes_on = path
         self._spans += 1
-        self._last, self._rows = path, -1
+        self._last = path
+        self._rows = -1
 
     def end(self, rows: int) -> None:
         """Ends the span, which was read completely and has so many rows or lines."""
@@ -135,7 +138,9 @@ def first_rows(skipped: Iterable[SkippedRow]) -> Iterator[SkippedRow]:
 
 def numbered(reports: Iterable[SkipReport]) -> Iterator[SkippedRow]:
     """Yields the rows of all reports, which are in the order of the tasks, with their numbers in their files."""
-    path, before = b"", 0  # the file that the last task read last, and how many of its rows were read; -1: unknown
+    # the file that the last task read last, and how many of its rows were read; -1: unknown
+    path = b""
+    before = 0
     for report in reports:
         first = (before if path == report.goes_on else -1) if report.goes_on else 0
         for row in report.skipped:
@@ -143,4 +148,5 @@ def numbered(reports: Iterable[SkipReport]) -> Iterator[SkippedRow]:
             number = -1 if min(start, row.before) < 0 else start + row.before
             yield msgspec.structs.replace(row, before=number)
         start = first if report.last == report.goes_on else 0
-        path, before = report.last, -1 if min(start, report.rows) < 0 else start + report.rows
+        path = report.last
+        before = -1 if min(start, report.rows) < 0 else start + report.rows

@@ -80,7 +80,8 @@ def _ranges_of(spec: TaskSpec, *, is_columnar: bool) -> list[Range]:
         if is_columnar:
             from mrcore.formats.parquet.parquet_footer import TAIL_BYTES
 
-            start, stop = one.size - (WHOLE_BYTES if one.size <= WHOLE_BYTES else TAIL_BYTES), one.size
+            start = one.size - (WHOLE_BYTES if one.size <= WHOLE_BYTES else TAIL_BYTES)
+            stop = one.size
         if ranges and ranges[-1][0] == one and ranges[-1][1] <= start <= ranges[-1][2]:
             start = ranges.pop()[1]
         ranges.append((one, start, stop))
@@ -95,7 +96,8 @@ def expect_chunks(
 
     if one.size <= WHOLE_BYTES:
         return contextlib.nullcontext()
-    leaves, window = leaves_under(footer, columns), 2 * min([ahead.window for ahead in announced.get()], default=0)
+    leaves = leaves_under(footer, columns)
+    window = 2 * min([ahead.window for ahead in announced.get()], default=0)
     chunks = [[footer.chunk(group, leaf) for leaf in leaves] for group in groups]
     ranges = [[(one, chunk.start, chunk.start + chunk.size) for chunk in some] for some in chunks]
     return expecting(ranges, window or READ_AHEAD_LEAST)

@@ -83,7 +83,8 @@ def run_task(spec: TaskSpec, env: TaskEnv) -> TaskResult:
         return TaskResult(spec.task, env.output, 0, 0, 0, 0, keys=NO_KEYS)
     if env.disk is not None:
         env.disk.begin()
-    env.left_out, token = SkipLog(), TASK_MEMORY.set(spec.memory)
+    env.left_out = SkipLog()
+    token = TASK_MEMORY.set(spec.memory)
     try:
         if any(span.left for span in spec.spans):
             spec = _with_intermediate_files(spec, env)

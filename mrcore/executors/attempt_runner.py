@@ -100,13 +100,16 @@ class Runner:
         trace: Trace | None = None,
     ) -> None:
         self._env = TaskEnv(page=page)
-        self._env.folder, self._env.is_apart = folder, is_apart
+        self._env.folder = folder
+        self._env.is_apart = is_apart
         if is_apart:
             from mrcore.transfer.part_reader import open_reader  # for workers of clusters alone
 
             set_reader(open_reader)
-        self._quota, self._slot = quota, slot
-        self._modules, self.has_user_code = modules, False
+        self._quota = quota
+        self._slot = slot
+        self._modules = modules
+        self.has_user_code = False
         self._container: Container | None = None
         self._trace = trace
         self._compared: set[Library] = set()
@@ -115,7 +118,8 @@ class Runner:
     def run(self, start: StartAttempt, progress: Callable[[int], None], note: Callable[[str, str], None]) -> Outcome:
         """Runs an attempt to its end. It raises only exceptions that are meant to stop the attempt."""
         env = self._env
-        env.progress, env.note = progress, note
+        env.progress = progress
+        env.note = note
         env.skip = tuple([(position.path, position.offset) for position in start.skip])
         paths: dict[str, bytes] = {}  # of the inputs
         try:
@@ -179,7 +183,9 @@ class Runner:
         Args:
             told_ns, began_ns: when this process was told to start it, and when it began to run it.
         """
-        synced, moved, self._moved = take_sync_times(), self._moved, None
+        synced = take_sync_times()
+        moved = self._moved
+        self._moved = None
         if synced and synced[0] < began_ns:  # this thread did that before the attempt
             synced = None
         if synced and moved and synced[1] > moved[0]:  # a copy to another disk has syncs of its own
@@ -264,7 +270,8 @@ def _move(output: bytes, place: tuple[bytes, bytes, bytes]) -> tuple[int, int] |
     """Moves a finished output into the driver's folder if this machine sees that; returns from when to when."""
     from mrcore.storage.outputs.marked_folder import MarkedFolder, find_mark, move_into  # for workers of clusters alone
 
-    folder, began_ns = MarkedFolder(*place), time.monotonic_ns()
+    folder = MarkedFolder(*place)
+    began_ns = time.monotonic_ns()
     with uninterrupted((INTERRUPT,)):  # otherwise the mark might stay open
         mark = find_mark(folder)
     if mark is None:

@@ -25,7 +25,8 @@ class SignalsGivenBack:
     """
 
     def __init__(self, is_ours: Callable[[object], bool], numbers: Iterable[int]) -> None:
-        self._is_ours, self._numbers = is_ours, (*ASKING, *numbers)
+        self._is_ours = is_ours
+        self._numbers = (*ASKING, *numbers)
         self._blocked: dict[int, set[int]] = {}  # before the fork, by thread
         os.register_at_fork(before=self._block, after_in_parent=self._unblock, after_in_child=self._give_back)
 

@@ -55,7 +55,9 @@ class Inline:
         attachments: Attachments | None = None,
     ) -> None:
         self._variables = {} if attachments is None else attachments.place(folder)
-        self._folder, self._disk, self._trace = folder, disk, trace
+        self._folder = folder
+        self._disk = disk
+        self._trace = trace
         self._skips_left = skip_bad
         self._steps = 0
         self._definitions: LoadedDefinitions | None = None
@@ -67,7 +69,8 @@ class Inline:
 
     def run(self, step: Step, watcher: Watcher = NOBODY) -> Iterator[tuple[int, TaskResult]]:
         """See :meth:`mrcore.executors.base.Executor.run`."""
-        name, self._steps = f"i{self._steps if step.number is None else step.number}", self._steps + 1
+        name = f"i{self._steps if step.number is None else step.number}"
+        self._steps = self._steps + 1
 
         def progress(count: int) -> None:
             watcher.check()
@@ -75,7 +78,8 @@ class Inline:
                 watcher.say(Consumed(count))
 
         env = TaskEnv(progress)
-        env.folder, env.disk = self._folder, self._disk
+        env.folder = self._folder
+        env.disk = self._disk
         first: list[TaskResult] = []
         watcher.say(StageBegan(step.name, name, 0, len(step.tasks)))
         for spec in step.tasks:
@@ -93,7 +97,8 @@ class Inline:
     def _run(
         self, spec: TaskSpec, attempt: AttemptId, runs: tuple[bytes, ...], env: TaskEnv, watcher: Watcher
     ) -> TaskResult:
-        env.output, env.runs = os.path.join(self._folder, attempt.task_name.encode()), runs
+        env.output = os.path.join(self._folder, attempt.task_name.encode())
+        env.runs = runs
         env.note = lambda kind, text: watcher.say(Noted(kind, text, attempt))
         env.traceparent = traceparent_of(self._trace, attempt)
         if spec.code is not None and spec.code.places:  # only a plan with objects of the user's has places

@@ -63,7 +63,8 @@ def kill_below(pid: int, spared: Collection[int] = ()) -> None:
 def _let_tracker_end(own: int, others: Collection[int]) -> None:
     """Waits for multiprocessing's resource tracker, which removes forgotten shared memory and then ends by itself."""
     tracker = getattr(sys.modules.get("multiprocessing.resource_tracker"), "_resource_tracker", None)
-    pid, pipe = getattr(tracker, "_pid", None), getattr(tracker, "_fd", None)
+    pid = getattr(tracker, "_pid", None)
+    pipe = getattr(tracker, "_fd", None)
     if not isinstance(pid, int) or not isinstance(pipe, int):
         return
     kill_below(own, {*others, pid})  # they keep its pipe open

@@ -74,7 +74,8 @@ def fork_worker(release: Callable[[], None]) -> WorkerProcess:
 
 
 def _fork(control: int, page: int, variables: Mapping[str, str], release: Callable[[], None]) -> int:
-    parent, was_enabled = os.getpid(), gc.isenabled()
+    parent = os.getpid()
+    was_enabled = gc.isenabled()
     gc.disable()
     try:
         with uninterrupted(tuple(signal.valid_signals())):  # no handler of the program may run in the worker

@@ -35,7 +35,8 @@ class TaskLog:
 
     def __init__(self) -> None:
         self._own = os.dup(2)
-        self._is_file = self._is_full = False
+        self._is_file = False
+        self._is_full = False
         self._full_bytes = 0  # size of the file, once it is full
 
     def take_streams(self) -> None:

@@ -69,7 +69,8 @@ class Worker:
     """
 
     def __init__(self, control: socket.socket, page: RecordPage | None) -> None:
-        self._control, self._page = control, page
+        self._control = control
+        self._page = page
         self._parent = os.getppid()
         self._passed: list[int] = []  # descriptors that came with a question
         self._log = TaskLog()
@@ -77,7 +78,8 @@ class Worker:
         self._session = -1
         self._modules = UserModules()
         self._state = process_state()
-        self._pid, self._forks_in_main_thread = os.getpid(), False
+        self._pid = os.getpid()
+        self._forks_in_main_thread = False
         SignalsGivenBack(_is_ours, (INTERRUPT,))
         os.register_at_fork(before=self._note_fork, after_in_child=self._detach)
 
@@ -103,7 +105,8 @@ class Worker:
         question = decode_question(payload)
         if question.main_module:
             self._hand_over(question.main_module)
-        passed, self._passed = self._passed, []
+        passed = self._passed
+        self._passed = []
         for name in (PYARROW,) if question.is_asked else question.modules:
             self._load(name)
         lines = list(zip(question.clones, passed[::2], passed[1::2], strict=True))
@@ -150,7 +153,8 @@ class Worker:
         """Takes up the line with the parent that was made for this process, and leaves that of its clone."""
         self._control.close()
         self._control = socket.socket(fileno=control)
-        self._page, self._pid = _map_page(page), os.getpid()
+        self._page = _map_page(page)
+        self._pid = os.getpid()
         mark_process(f"{MARK_VARIABLE}={mark}".encode())
         os.environ[MARK_VARIABLE] = mark
         if "random" in sys.modules:

@@ -55,7 +55,10 @@ class WorkerClient:
     """
 
     def __init__(self, peer: socket.socket, attach: Attach, runner: Runner, log: TaskLog) -> None:
-        self._peer, self._attach, self._runner, self._log = peer, attach, runner, log
+        self._peer = peer
+        self._attach = attach
+        self._runner = runner
+        self._log = log
         self._pid = os.getpid()
         self._sending = threading.Lock()
         self._frames = StampedFrames(process_clock(), FROM_COORDINATOR_BYTES_MAX)
@@ -92,10 +95,13 @@ class WorkerClient:
         listener.join()
 
     def _run(self, start: wire.StartAttempt) -> None:
-        attempt, generation = start.attempt, start.generation
-        self._current, self._consumed = attempt, 0
+        attempt = start.attempt
+        generation = start.generation
+        self._current = attempt
+        self._consumed = 0
         told_ns = self._wanted.get(attempt, 0)
-        began, began_ns = self._log.position(), time.monotonic_ns()
+        began = self._log.position()
+        began_ns = time.monotonic_ns()
         try:
             try:
                 self._interruptible = True
@@ -262,7 +268,8 @@ class WorkerClient:
     def _take(self, message: object) -> None:
         match message:
             case wire.Registered():
-                self._generation, self._heartbeat_s = message.generation, message.heartbeat_ns / 1e9
+                self._generation = message.generation
+                self._heartbeat_s = message.heartbeat_ns / 1e9
             case wire.StartAttempt():
                 self._wanted[message.attempt] = time.monotonic_ns()
                 self._waiting[message.attempt] = message

@@ -115,7 +115,8 @@ class WorkerProcess:
     ) -> None:
         self._status: int | None = None
         self._is_killed = False  # by us, together with all that it started
-        self.jobs, self.refuses_user_code = 0, False
+        self.jobs = 0
+        self.refuses_user_code = False
         if clone is not None:
             self._channel, self.pid = clone
             self.jobs = 1
@@ -311,7 +312,8 @@ def _memory_file() -> int:
     except OSError:
         return -1
     if fd < 3:  # a program may have closed the standard three
-        low, fd = fd, fcntl.fcntl(fd, fcntl.F_DUPFD_CLOEXEC, 3)
+        low = fd
+        fd = fcntl.fcntl(fd, fcntl.F_DUPFD_CLOEXEC, 3)
         os.close(low)
     os.ftruncate(fd, RECORD_PAGE_BYTES)
     return fd

@@ -87,7 +87,7 @@ class _MapTask:
         buffer_bytes = max(min(BUFFER_BYTES, memory), bytes_min(job.reducers))
         buffer = SortBuffer(buffer_bytes, job.reducers, kind="values")
         with contextlib.ExitStack() as stack:
-            run = mappers_run = stack.enter_context(
+            run = stack.enter_context(
                 RunWriter(
                     env.output,
                     job.reducers,
@@ -97,6 +97,7 @@ class _MapTask:
                     compress=spec.target.compress,
                 )
             )
+            mappers_run = run
             with contextlib.ExitStack() as mapping:
                 if job.combiner:
                     path = env.output + b".merge-0"
@@ -105,7 +106,8 @@ class _MapTask:
                     )
                     stack.callback(self._remove, path)
                     mapping.enter_context(mappers_run)
-                mapped = written = _SortedRuns(buffer, buffer_bytes, job, job.map_output, mappers_run)
+                mapped = _SortedRuns(buffer, buffer_bytes, job, job.map_output, mappers_run)
+                written = mapped
                 self._run_mapper(mapped.add)
                 mapped.finish()
             if job.combiner:

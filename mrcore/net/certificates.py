@@ -135,7 +135,8 @@ def _made_by_cryptography() -> bytes:
     made = x509.CertificateBuilder().subject_name(name).issuer_name(name).public_key(key.public_key())
     made = made.serial_number(x509.random_serial_number())
     made = made.not_valid_before(now).not_valid_after(now + datetime.timedelta(days=_DAYS))
-    encoding, plain = serialization.Encoding.PEM, serialization.NoEncryption()
+    encoding = serialization.Encoding.PEM
+    plain = serialization.NoEncryption()
     key_text: bytes = key.private_bytes(encoding, serialization.PrivateFormat.PKCS8, plain)
     text: bytes = made.sign(key, hashes.SHA256()).public_bytes(encoding)
     return key_text + text

@@ -86,12 +86,18 @@ class Dialler:
     ) -> None:
         assert endpoints
         self._context = None if is_plain else dialler_context()
-        self._left, self._begin, self._pin, self._lease_s = list(endpoints), begin, pin, lease_s
-        self._watch, self._connected, self._failed = watch, connected, failed
+        self._left = list(endpoints)
+        self._begin = begin
+        self._pin = pin
+        self._lease_s = lease_s
+        self._watch = watch
+        self._connected = connected
+        self._failed = failed
         self._in_small_packets = in_small_packets
         self._link: socket.socket | None = None  # while TCP connects
         self._greeting: Greeting | None = None  # after that
-        self._deadline_ns, self._silence = 0, ""
+        self._deadline_ns = 0
+        self._silence = ""
         self._errors: list[MrcoreError] = []
         self._dial_next()
 
@@ -119,7 +125,8 @@ class Dialler:
             self._link.close()
         if self._greeting is not None:
             self._greeting.connection.abort()
-        self._link = self._greeting = None
+        self._link = None
+        self._greeting = None
 
     # ---- TCP ------------------------------------------------------------------------------------
 
@@ -133,12 +140,14 @@ class Dialler:
         set_options(link, self._lease_s)
         if self._in_small_packets:
             link.setsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG, SEGMENT_BYTES)
-        self._deadline_ns, self._silence = time.monotonic_ns() + CONNECT_NS, "no answer"
+        self._deadline_ns = time.monotonic_ns() + CONNECT_NS
+        self._silence = "no answer"
         number = link.connect_ex(endpoint.place)
         if number in (0, errno.EINPROGRESS):
             self._watch(link.fileno(), select.POLLOUT, lambda mask: self._look_at(link))
         else:  # `tick` gives it up: nobody is called before our maker has us
-            self._deadline_ns, self._silence = 0, os.strerror(number).lower()
+            self._deadline_ns = 0
+            self._silence = os.strerror(number).lower()
 
     def _look_at(self, link: socket.socket) -> None:
         """Notices that TCP has connected, or has not."""
@@ -147,10 +156,12 @@ class Dialler:
             self._give_up_link(os.strerror(number).lower())
             return
         now_ns = time.monotonic_ns()
-        self._link, self._deadline_ns = None, now_ns + TIMEOUT_NS
+        self._link = None
+        self._deadline_ns = now_ns + TIMEOUT_NS
         tls = None if self._context is None else TlsFilter(self._context, pin=self._pin)
         connection = TcpConnection(link, self._watch, tls)
-        greeting = self._greeting = Greeting(connection, str(self._left[0]), self._begin, self._deadline_ns)
+        greeting = Greeting(connection, str(self._left[0]), self._begin, self._deadline_ns)
+        self._greeting = greeting
         self._watch(connection.fd, select.POLLIN, lambda mask: self._stir(greeting, mask))
         self._guarded(lambda: greeting.start(now_ns))
 

@@ -28,7 +28,8 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 STOPPED = "the event loop thread has stopped. Run the job again."
-_CLOSE_S, _POLL_S = 2.0, 0.25
+_CLOSE_S = 2.0
+_POLL_S = 0.25
 
 
 class LoopClient(Protocol):
@@ -84,7 +85,9 @@ class EventLoop:
 
     def call(self, work: Callable[[], T]) -> T:
         """Runs ``work`` on the thread, and returns its result or raises its error; MrcoreError if the thread stops."""
-        done, results, errors = threading.Event(), list[T](), list[BaseException]()
+        done = threading.Event()
+        results = list[T]()
+        errors = list[BaseException]()
 
         def run() -> None:
             try:

@@ -83,7 +83,9 @@ class Greeting:
     def __init__(
         self, connection: TcpConnection, who: str, begin: Callable[[bytes, int], Exchange], deadline_ns: int
     ) -> None:
-        self.connection, self.who, self.deadline_ns = connection, who, deadline_ns
+        self.connection = connection
+        self.who = who
+        self.deadline_ns = deadline_ns
         self._begin = begin
         self._exchange: Exchange | None = None  # as soon as TLS has agreed on keys
 
@@ -140,7 +142,8 @@ class Greeting:
         return None if step.peer is None else Known(self.connection, step.peer, step.rest)
 
     def _why_ended(self) -> AuthenticationError | ProtocolError:
-        end, error = self.connection.end, self.connection.error
+        end = self.connection.end
+        error = self.connection.error
         if end in (End.RESET, End.SILENT):
             error = interrupted(f"the connection ended before the peer authenticated: {end.value}")
         error = error or self._any_exchange().handle_end().error

@@ -48,7 +48,8 @@ if TYPE_CHECKING:
 UNAUTHENTICATED_MAX = 256
 _ACCEPTS_MAX = 16  # in one round of the loop, so that those who are known are heard, too
 _PORTS_TRIED = 64
-_REST_NS = NOTE_NS = 1_000_000_000
+_REST_NS = 1_000_000_000
+NOTE_NS = 1_000_000_000
 _NO_ROOM = (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM)
 _SPARE_FILES = 64
 """Descriptors that connections leave to the rest of the process, which may end if it cannot write its journal."""
@@ -106,12 +107,18 @@ class Listener:
         or_next: bool | None = None,
     ) -> None:
         self._certificate = certificate
-        self._begin, self._watch, self._admit, self._note = begin, watch, admit, note
-        self._unauthenticated_max, self._lease_s = unauthenticated_max, lease_s
+        self._begin = begin
+        self._watch = watch
+        self._admit = admit
+        self._note = note
+        self._unauthenticated_max = unauthenticated_max
+        self._lease_s = lease_s
         self._unauthenticated: dict[int, Greeting] = {}  # by descriptor, the oldest first
         self._sockets: list[socket.socket] = []
         self._resting_until_ns = 0
-        self.refused = self._refused_noted = self._noted_ns = 0
+        self.refused = 0
+        self._refused_noted = 0
+        self._noted_ns = 0
         endpoints = [_checked(address, certificate) for address in addresses]
         try:
             for endpoint in endpoints:
@@ -236,7 +243,8 @@ class Listener:
         if now_ns - self._noted_ns >= NOTE_NS:
             more = self.refused - self._refused_noted - 1
             self._note(f"refused {who}: {why}" + (f" ({more} more were refused before)" if more else ""))
-            self._noted_ns, self._refused_noted = now_ns, self.refused
+            self._noted_ns = now_ns
+            self._refused_noted = self.refused
 
     def _drop(self, pending: Greeting) -> None:
         del self._unauthenticated[pending.connection.fd]

@@ -44,7 +44,9 @@ class ProcessClock:
 
     def __init__(self, time_ns: Callable[[], int] = time.time_ns, last: int = 0) -> None:
         self.wrong_ms = 0
-        self._time_ns, self._clock, self._lock = time_ns, HybridClock(last), threading.Lock()
+        self._time_ns = time_ns
+        self._clock = HybridClock(last)
+        self._lock = threading.Lock()
         self._files: dict[ClockFile, Callable[[str], None]] = {}  # and who hears that one cannot be written
         self._writing = threading.Lock()
         self._bound = 0  # in the files: no stamp is given that has reached it
@@ -90,7 +92,8 @@ class ProcessClock:
         now_ms = self._time_ns() // 1_000_000
         first = file.first(now_ms)
         with self._lock:
-            last = self._clock.last = max(self._clock.last, first)
+            last = max(self._clock.last, first)
+            self._clock.last = last
         with self._writing:
             bound = self._next_bound(last, now_ms)
             file.write(bound, last, now_ms)
@@ -122,11 +125,13 @@ class ProcessClock:
 
     def _raise_bound(self, old: int) -> None:
         """Makes a larger bound durable, unless another thread has just done that."""
-        errors, had_failed = [], self._has_failed
+        errors = []
+        had_failed = self._has_failed
         with self._writing:
             if self._bound != old:
                 return
-            last, now_ms = self._clock.last, self._time_ns() // 1_000_000
+            last = self._clock.last
+            now_ms = self._time_ns() // 1_000_000
             bound = self._next_bound(last, now_ms)
             for file, note in self._files.items():
                 try:
@@ -142,7 +147,8 @@ class ProcessClock:
         return max(self._bound, max(last, now_ms << COUNTER_BITS) + (LEAD_MS << COUNTER_BITS))
 
     def _set_bound(self, bound: int) -> None:
-        self._bound, self._near = bound, bound - (LEAD_MS // 2 << COUNTER_BITS)
+        self._bound = bound
+        self._near = bound - (LEAD_MS // 2 << COUNTER_BITS)
 
 
 _clock = ProcessClock()

@@ -107,7 +107,8 @@ class ReconnectingConnection(abc.ABC):
             self._on_disconnected(reason, pause_s)
 
     def _adopt(self, known: Known) -> None:
-        self.connection, self._frames = known.connection, self._new_frames()
+        self.connection = known.connection
+        self._frames = self._new_frames()
         self._loop.watch(known.connection.fd, select.POLLIN, self._on_ready)
         self._on_connected(known)
         self._feed(known.rest)
@@ -176,7 +177,9 @@ class ReplicaConnection(ReconnectingConnection):
     def __init__(
         self, loop: EventLoop, address: Address, me: tuple[Role, str], tokens: TokenSource, handler: ReplicaHandler
     ) -> None:
-        self.address, self._handler, self._connected_at = address, handler, 0.0
+        self.address = address
+        self._handler = handler
+        self._connected_at = 0.0
         super().__init__(loop, lambda *callbacks: Redialler(loop, (address,), me, tokens, *callbacks), FRAME_MAX)
         loop.soon(lambda: loop.add(self))
 

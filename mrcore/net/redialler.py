@@ -27,7 +27,9 @@ if TYPE_CHECKING:
     from mrcore.wire.greetings import Role
 
 _DICE = random.Random()  # not the generator of the program, whose numbers may be those of a seed
-FIRST_PAUSE_S, LAST_PAUSE_S = 0.2, 1.5  # work goes on within 2 seconds after the coordinator is back
+# work goes on within 2 seconds after the coordinator is back
+FIRST_PAUSE_S = 0.2
+LAST_PAUSE_S = 1.5
 TURN_S = 0.02
 NEVER = float("inf")
 
@@ -80,19 +82,28 @@ class Redialler:
         failed: Callable[[MrcoreError], None],
         pin: bytes | None = None,
     ) -> None:
-        self._loop, self._addresses, self._me, self._tokens, self._pin = loop, addresses, me, tokens, pin
-        self._tell_connected, self._tell_failed = connected, failed
+        self._loop = loop
+        self._addresses = addresses
+        self._me = me
+        self._tokens = tokens
+        self._pin = pin
+        self._tell_connected = connected
+        self._tell_failed = failed
         self._dialler: Dialler | None = None
-        self._pause_s, self._next = FIRST_PAUSE_S, time.monotonic()
-        self._is_closed = self._has_connected = False
-        self._turns, self._turned = 0, 0.0
+        self._pause_s = FIRST_PAUSE_S
+        self._next = time.monotonic()
+        self._is_closed = False
+        self._has_connected = False
+        self._turns = 0
+        self._turned = 0.0
 
     def turn_to(self, where: str) -> None:
         """Has another address dialled first, and soon: there is the coordinator that leads.
 
         When that connection has ended, the address comes last, because it may have died.
         """
-        address, now = parse_addresses(where, COORDINATOR_PORT)[0], time.monotonic()
+        address = parse_addresses(where, COORDINATOR_PORT)[0]
+        now = time.monotonic()
         self._turns = self._turns + 1 if now - self._turned < LAST_PAUSE_S else 0  # two may take each other for it
         self._turned = now
         self._addresses = [address, *(one for one in self._addresses if one != address)]
@@ -107,7 +118,8 @@ class Redialler:
 
     def close(self) -> None:
         """Dials no more."""
-        self._is_closed, self._next = True, NEVER
+        self._is_closed = True
+        self._next = NEVER
         if self._dialler is not None:
             self._dialler.close()
 
@@ -160,7 +172,9 @@ class Redialler:
             self._fail(error)
 
     def _connected(self, known: Known) -> None:
-        self._dialler, self._pause_s, self._has_connected = None, FIRST_PAUSE_S, True
+        self._dialler = None
+        self._pause_s = FIRST_PAUSE_S
+        self._has_connected = True
         self._tell_connected(known)
 
     def _fail(self, error: MrcoreError) -> None:

@@ -85,7 +85,9 @@ class TcpConnection:
         self.end: End | None = None
         self.error: AuthenticationError | ProtocolError | None = None
         self.received = 0
-        self._link, self._watch, self._tls = link, watch, tls
+        self._link = link
+        self._watch = watch
+        self._tls = tls
         self._queue = bytearray()  # bytes of the protocol
         self._sealed: bytes | bytearray = b""  # the next ones as they go over the network
         self._closing = False
@@ -98,7 +100,8 @@ class TcpConnection:
         if self._link.family not in (socket.AF_INET, socket.AF_INET6):
             return None
         try:
-            here, there = self._link.getsockname()[0], self._link.getpeername()[0]
+            here = self._link.getsockname()[0]
+            there = self._link.getpeername()[0]
         except OSError:
             return None
         return here.removeprefix("::ffff:"), there.removeprefix("::ffff:")
@@ -179,7 +182,8 @@ class TcpConnection:
         try:
             plain = tls.decrypt(data)
         except (AuthenticationError, ProtocolError) as error:
-            self.error, self.end = error, End.GARBLED
+            self.error = error
+            self.end = End.GARBLED
             plain = b""
         self.go_on()  # TLS may have to answer
         return plain or (None if self.error is None else b"")

@@ -16,7 +16,8 @@ class ThreadPool(Executor):
     """Starts calls in order on daemon threads. Its owner must call ``shutdown()``, which waits for all of them."""
 
     def __init__(self, size: int, name: str) -> None:
-        self._size, self._name = size, name
+        self._size = size
+        self._name = name
         self._calls: queue.SimpleQueue[tuple[Future[Any], Callable[[], Any]] | None] = queue.SimpleQueue()
         self._threads: list[threading.Thread] = []
 
@@ -30,7 +31,8 @@ class ThreadPool(Executor):
         return future
 
     def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:
-        threads, self._threads = self._threads, []
+        threads = self._threads
+        self._threads = []
         for _ in threads:
             self._calls.put(None)
         for thread in threads:

@@ -54,8 +54,10 @@ class TlsFilter:
 
     def __init__(self, context: ssl.SSLContext, binding: bytes | None = None, pin: bytes | None = None) -> None:
         self.binding: bytes | None = None
-        self._own_binding, self._pin = binding, pin
-        self._incoming, self._outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
+        self._own_binding = binding
+        self._pin = pin
+        self._incoming = ssl.MemoryBIO()
+        self._outgoing = ssl.MemoryBIO()
         self._tls = context.wrap_bio(self._incoming, self._outgoing, server_side=binding is not None)
         self._agree()  # a dialler speaks first
 

@@ -44,9 +44,14 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
-FILE_VARIABLE, VARIABLE = "MRCORE_TOKEN_FILE", "MRCORE_TOKEN"
-JOIN, SUBMIT, PEER = "join", "submit", "peer"
-SIGN, GROUP, STATE = "sign", "group", "state"
+FILE_VARIABLE = "MRCORE_TOKEN_FILE"
+VARIABLE = "MRCORE_TOKEN"
+JOIN = "join"
+SUBMIT = "submit"
+PEER = "peer"
+SIGN = "sign"
+GROUP = "group"
+STATE = "state"
 METRICS = "metrics"
 OF_A_KIND_MAX = 2
 

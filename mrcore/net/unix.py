@@ -27,9 +27,12 @@ class LocalConnection:
 
     def __init__(self, peer: socket.socket, watch: Callable[[int, int], None]) -> None:
         self.fd = peer.fileno()
-        self._peer, self._watch, self._pid = peer, watch, os.getpid()
+        self._peer = peer
+        self._watch = watch
+        self._pid = os.getpid()
         self._queue = bytearray()
-        self._open, self._ending = True, False
+        self._open = True
+        self._ending = False
         watch(self.fd, select.POLLIN)
 
     def send(self, data: bytes) -> None:

@@ -38,10 +38,14 @@ class WriteThread(Generic[W]):
         name: str,
         stop_on_error: bool,
     ) -> None:
-        self._loop, self._write, self._done, self._stop_on_error = loop, write, done, stop_on_error
+        self._loop = loop
+        self._write = write
+        self._done = done
+        self._stop_on_error = stop_on_error
         self._queue: queue.SimpleQueue[W | None] = queue.SimpleQueue()
         self._results: collections.deque[tuple[list[W], Exception | None, int]] = collections.deque()
-        self._unreported = self.took_ns = 0
+        self._unreported = 0
+        self.took_ns = 0
         self._thread = threading.Thread(target=self._run, name=name, daemon=True)
         self._thread.start()
 
@@ -69,7 +73,8 @@ class WriteThread(Generic[W]):
 
     def _run(self) -> None:
         while (item := self._queue.get()) is not None:
-            items, error = [item], None
+            items = [item]
+            error = None
             while not self._queue.empty() and (item := self._queue.get()) is not None:
                 items.append(item)
             began_ns = time.monotonic_ns()

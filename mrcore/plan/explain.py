@@ -42,7 +42,9 @@ _TimeNode = (
     | nodes.LateForDays
     | nodes.LateForSessions
 )
-_DISORDER, _FUTURE = 5 * UNITS["s"], UNITS["h"]  # the defaults of with_time()
+# the defaults of with_time()
+_DISORDER = 5 * UNITS["s"]
+_FUTURE = UNITS["h"]
 _LATER_OPTIONS = (
     "fills", "skip_lines", "escape", "comment", "lazy_quotes", "skip_spaces", "decimal", "thousands", "drop_empty_rows"
 )  # fmt: skip
@@ -94,7 +96,8 @@ def show_steps(plan: Node) -> str:
 def show_tree(plan: Node) -> str:
     """Returns one line per node, root first. A shared node is expanded only at its first occurrence."""
     lines: list[str] = []
-    left, seen = [(plan, 0)], dict[bytes, None]()
+    left = [(plan, 0)]
+    seen = dict[bytes, None]()
     while left:
         node, depth = left.pop()
         is_known = node.digest in seen and node.inputs

@@ -52,7 +52,8 @@ def find_folder_columns(
         InputError: a file is in other such folders than the first one.
         UsageError: a type is ``binary``, because names of folders are text.
     """
-    options, given = options_of(paths), [os.fsencode(path) for path in paths]
+    options = options_of(paths)
+    given = [os.fsencode(path) for path in paths]
     folders: dict[bytes, bytes] = {}  # each with its first file
     for source in inputs:
         folders.setdefault(source.path[: source.path.rfind(b"/") + 1], source.path)
@@ -70,7 +71,8 @@ def find_folder_columns(
     for name in names:
         if types.get(name) == "binary":
             raise UsageError(f"partition column {name!r} cannot be binary: state its type as string")
-    written, firm = _written_columns(folders), {*next(iter(sure.values())), *types}
+    written = _written_columns(folders)
+    firm = {*next(iter(sure.values())), *types}
     typed = [one for one in inside if one.type in PLAIN_TYPES and one.type != "binary" and not one.is_empty]
     written = {one.name: Column(one.name, one.type, arrow=one.arrow) for one in typed} | written
     columns = []
@@ -120,7 +122,8 @@ def _roots_of_patterns(given: Sequence[bytes], options: Paths) -> list[bytes]:
 
 def _columns_below(files: Iterable[bytes], roots: Sequence[bytes]) -> dict[bytes, dict[str, str | None]]:
     """Returns for each file the columns below the outermost root that it is in."""
-    known, found = set(roots), {}
+    known = set(roots)
+    found = {}
     for file in files:
         names = file.split(b"/")[:-1]
         inside = itertools.accumulate(names, lambda path, name: path + name + b"/", initial=b"")

@@ -47,7 +47,8 @@ def write_in_folders(
         UsageError: there is no such column, or it is named twice, or no other column is left.
     """
     if any(column.name in by and column.type in _NARROW for column in columns):
-        rows, columns = rebuild(rows, lambda node: _with_narrow(node, by)), [_narrow(one, by) for one in columns]
+        rows = rebuild(rows, lambda node: _with_narrow(node, by))
+        columns = [_narrow(one, by) for one in columns]
     known = {column.name: column for column in columns}
     for name in by:
         if name not in known:
@@ -61,7 +62,8 @@ def write_in_folders(
         raise UsageError(f"cannot partition by {', '.join(by)}: name each column once, and leave one for the files")
     order = tuple([(name, False) for name in by])
     if isinstance(rows, Order) and rows == Order(rows.input, rows.by, rows.names):  # and nothing else is asked of it
-        order, partitions = (*order, *[one for one in rows.by if one[0] not in by]), 1
+        order = (*order, *[one for one in rows.by if one[0] not in by])
+        partitions = 1
         rows = rows.input
     left = tuple([column for column in columns if column.name not in by])
     folders = tuple([known[name] for name in by])

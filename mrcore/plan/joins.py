@@ -85,9 +85,11 @@ def check_keys(left: dict[str, str], right: dict[str, str], node: Join) -> tuple
         if node.how not in ("right", "outer") or kinds[0] in WIDE_TYPES:  # keys of wide values are those of narrow ones
             kinds = narrow_type(left.get(a, "")), narrow_type(right.get(b, ""))
         if kinds[0] != kinds[1] and not all(kind in (JOINED_TYPES if "json" in kinds else NUMBERS) for kind in kinds):
-            other, kind = b if kinds[0] == "string" else a, "string"
+            other = b if kinds[0] == "string" else a
+            kind = "string"
             if "bool" in kinds and "string" in kinds:  # true and false of CSV
-                other, kind = a if kinds[0] == "string" else b, "bool"
+                other = a if kinds[0] == "string" else b
+                kind = "bool"
             raise UsageError(
                 f"join keys differ in type: {a!r} is {kinds[0]}, and {b!r} is {kinds[1]}: declare one type for both "
                 f"where the files are read, as in --type {other}={kind} or types={{{other!r}: {kind!r}}}; for Parquet "

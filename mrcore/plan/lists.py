@@ -35,7 +35,8 @@ def explode(rows: Node, names: Sequence[str], empty_as_null: bool = False, keep_
     if (schema := schema_of(rows)) is None:
         unknown = tuple([Column(name, "json") for name in names])
         return Explode(rows, row_spec.Explode(unknown, empty_as_null, keep_nulls))
-    made, inner = list[Column](), list[Column]()
+    made = list[Column]()
+    inner = list[Column]()
     for name in names:
         if name not in schema:
             known = ", ".join(schema)

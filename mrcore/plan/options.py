@@ -115,7 +115,8 @@ def check_options(options: Options) -> None:
     Raises:
         UsageError: the message names the value and what to write instead.
     """
-    retries, task = options.retries, options.task
+    retries = options.retries
+    task = options.task
     if options.workers is not None:
         check_number("workers", options.workers, 0, WORKERS_MAX)
     check_number("attempts", retries.attempts_max, 1, ATTEMPTS_MAX)

@@ -102,12 +102,15 @@ def _required_of_sides(join: nodes.Join, of_output: Required) -> tuple[Required,
     if of_output is Required.NOTHING:
         return of_output, of_output
     if join.maintain_order:
-        of_left = of_right = Required.LOGICAL
+        of_left = Required.LOGICAL
+        of_right = of_left
     elif join.how == "cross":  # the program's sorts show in part files, too
         of_left = max(of_output, Required.ARRIVAL)
         of_right = Required.LOGICAL
     else:
-        of_left = of_right = min(of_output, Required.ARRIVAL)  # the rows of one key stay in their order of arrival
+        # the rows of one key stay in their order of arrival
+        of_left = min(of_output, Required.ARRIVAL)
+        of_right = of_left
     hides_right = join.how in ("semi", "anti") or (has_unique_right_keys(join) and join.maintain_order != "right")
     return of_left, Required.NOTHING if hides_right else of_right
 

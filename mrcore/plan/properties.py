@@ -243,7 +243,8 @@ def part_types(node: Node) -> tuple[str | None, ...] | None:
 
     A type is None, and so are all together, where only the user's functions know them.
     """
-    kind, maker = element_type(node), maker_of(node)
+    kind = element_type(node)
+    maker = maker_of(node)
     if kind != "pairs":
         return None if kind is None else ("string",)
     while isinstance(maker, nodes.Sort | nodes.Repartition):

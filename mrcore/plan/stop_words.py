@@ -8,7 +8,9 @@ from collections.abc import Iterable
 
 from mrcore.errors import UsageError, shown
 
-WORDS_MAX, BYTES_MAX = 50_000, 1 << 20  # every task spec has the list
+# every task spec has the list
+WORDS_MAX = 50_000
+BYTES_MAX = 1 << 20
 
 ENGLISH = """
     a an the this that these those each every either neither some any no all both such other another

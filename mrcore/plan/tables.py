@@ -261,11 +261,13 @@ def columnar_table(
     from mrcore.formats.schemas.table_columns import as_growing, columns_and_inner
 
     if stated := _stated(schema, types or {}, is_json=True, is_wide=True):
-        found, is_sample = tuple[Column, ...](), False
+        found = tuple[Column, ...]()
+        is_sample = False
         if not may_grow:
             with suppress_unless_outage(InputError):  # a job says so, if it reads the file
                 some = sampled(inputs := find_inputs(paths))
-                found, is_sample = find(some, form, stated), len(some) < len(inputs)
+                found = find(some, form, stated)
+                is_sample = len(some) < len(inputs)
         if is_sample:  # the other objects may have wider types, and lack any column
             found = tuple([msgspec.structs.replace(column, arrow="") for column in found])
         columns, inner = columns_and_inner(stated, found)
@@ -278,14 +280,16 @@ def columnar_table(
         if not inputs:
             raise InputError("no file is complete yet: state the columns, such as schema='ts timestamp, user string'")
     some = inputs if options_of(paths).unites_columns else sampled(inputs)
-    (columns, inner), size = columns_and_inner((), find(some, form, ())), _text_bytes(inputs)
+    (columns, inner) = columns_and_inner((), find(some, form, ()))
+    size = _text_bytes(inputs)
     if len(some) < len(inputs):
         _have_checked(paths, _names_in(some, form))
     folders = _folders(paths, inputs, types or {}, (), columns)
     if other := next((name for name in types or () if name not in folders), None):
         raise UsageError(f"--type is for CSV, JSON and partition columns: state the type of {other!r} in --schema")
     if may_grow:
-        columns, inner = tuple(map(as_growing, columns)), tuple(map(as_growing, inner))
+        columns = tuple(map(as_growing, columns))
+        inner = tuple(map(as_growing, inner))
     size = size * EXPANSION if size and kind.is_compressed else size
     return Table(paths, form, _beside_folders(folders, columns), inner=inner, size=size)
 

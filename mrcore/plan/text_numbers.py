@@ -226,7 +226,8 @@ def fit_numbers(rows: Node, expression: Expression) -> Expression:
     from mrcore.plan.rewrite.json_columns import plain_operands
     from mrcore.plan.text_samples import first_text
 
-    types, truths = TypesOf(schema), set[str]()
+    types = TypesOf(schema)
+    truths = set[str]()
 
     def of_call(call: Call, arguments: list[_Typed]) -> _Typed:
         is_cast = call.operation in ("to_int", "to_float")
@@ -241,7 +242,8 @@ def fit_numbers(rows: Node, expression: Expression) -> Expression:
                 truths.add(value.name)
         may_join = call.operation == "add" and all(one.type in ("string", "null", "json") for one in arguments)
         if may_join and any(_is_text(one, schema) for one in arguments):
-            call, may_join = Call(CONCAT, call.arguments), False
+            call = Call(CONCAT, call.arguments)
+            may_join = False
         arguments = [_Typed(*one) for one in plain_operands(call.operation, arguments, schema)]
         columns = [schema[one.expression.name] if isinstance(one.expression, Col) else None for one in arguments]
         tested = _column_of(schema, columns[0].name) if call.operation == "is_null" and columns[0] else None
@@ -335,7 +337,8 @@ def _numeric_places(call: Call, arguments: Sequence[_Typed], columns: Sequence[C
 
 def fit_aggregates(rows: Node, aggregates: Sequence[RowAggregate]) -> tuple[Node, tuple[RowAggregate, ...]]:
     """Returns rows with a parsed column for each text column that aggregates read as numbers, and these aggregates."""
-    schema, made = schema_of(rows) or NO_COLUMNS, dict[str, "Expression"]()
+    schema = schema_of(rows) or NO_COLUMNS
+    made = dict[str, "Expression"]()
 
     def column_for(aggregate: RowAggregate, name: str) -> str:
         column = _column_of(schema, name)
@@ -359,7 +362,8 @@ def fit_aggregates(rows: Node, aggregates: Sequence[RowAggregate]) -> tuple[Node
             if compares:
                 _tell_of_text(rows, name, column)
             return name
-        value, new = as_number(rows, column), f"{PARSED}number{HIDDEN}{name}"
+        value = as_number(rows, column)
+        new = f"{PARSED}number{HIDDEN}{name}"
         is_count = (definition.takes, definition.returns) == ("any", "int")
         if is_count and (column.type, aggregate.function) != ("json", "count"):  # texts that differ stay apart
             text = Call("json_key", (Col(name),)) if column.type == "json" else Col(name)

@@ -98,7 +98,9 @@ def known_part_types(plan: Node) -> tuple[str | None, ...] | None:
 
 def _of_union(union: Node) -> tuple[Column, ...] | None:
     """Returns the columns that all branches imply. Loops nest unions deeply, so this does not recurse into those."""
-    found, left, seen = set[tuple[Column, ...] | None](), [union], set[bytes]()
+    found = set[tuple[Column, ...] | None]()
+    left = [union]
+    seen = set[bytes]()
     while left and len(found) < 2:
         node = maker_of(left.pop())
         if not isinstance(node, nodes.Union):

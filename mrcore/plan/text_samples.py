@@ -32,7 +32,9 @@ if TYPE_CHECKING:
 
     FileForm = Csv | JsonLines | ColumnarForm
 
-SAMPLE_BYTES, FILES_MAX = 1 << 20, 64  # of each file, as for the types of columns
+# of each file, as for the types of columns
+SAMPLE_BYTES = 1 << 20
+FILES_MAX = 64
 SEARCH_BYTES = 64 << 20  # of all files together, while they have no value, or leave the order of day and month open
 VALUES_ENOUGH = 1000  # say whether a column has times
 FIRST_VALUES = 8  # among which one must be a time
@@ -130,9 +132,11 @@ def sample_of(origins: Sequence[tuple[Table, Column]]) -> ColumnSample:
     """Returns what the first values of some columns show, and further ones while these are not enough."""
     if not origins:
         return ColumnSample()
-    known, key = _samples_of(origins[0][0]), tuple([(table.digest, column.name) for table, column in origins])
+    known = _samples_of(origins[0][0])
+    key = tuple([(table.digest, column.name) for table, column in origins])
     if key not in known:
-        known[key] = sample = ColumnSample(origins)
+        sample = ColumnSample(origins)
+        known[key] = sample
         with suppress_unless_outage(InputError):  # the job says so, or the files are there by then
             for batches in _files(origins, sample):
                 for (texts,) in batches:

@@ -48,7 +48,8 @@ class Display:
     ) -> None:
         self._bar = bar
         self.line = None if out is None else StatusLine(out)
-        self._meter, self._after_s = control.meter, after_s
+        self._meter = control.meter
+        self._after_s = after_s
         self._notes: queue.SimpleQueue[str | threading.Event | None] = queue.SimpleQueue()
         self._stack = contextlib.ExitStack()
         self._thread: threading.Thread | None = None

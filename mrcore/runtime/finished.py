@@ -100,7 +100,8 @@ def _find(sink: Sink, identity: Callable[[], Identity], graph: StageGraph) -> Fi
     if known is None:
         raise cannot_resume(sink.path, "it is complete, but has no record of its inputs", sink.spelling.overwrite)
     check_not_narrower(known, graph, sink.path)
-    known, now = _undivided(known), _undivided(identity())
+    known = _undivided(known)
+    now = _undivided(identity())
     older = upgraded_from(known, now)
     if older:  # the output may be replaced, so all must be the same but the code, and files that are skipped now
         paths = {state.path for state in now.inputs}

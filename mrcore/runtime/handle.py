@@ -206,10 +206,13 @@ class JobHandle(Generic[R]):
             follower.put(event)
 
     def _run(self) -> R:
-        work, self._work = self._work, None  # so that a handle does not keep the job's data in memory
+        # so that a handle does not keep the job's data in memory
+        work = self._work
+        self._work = None
         assert work is not None
         try:
-            self._result = result = work(self.control)
+            result = work(self.control)
+            self._result = result
         except BaseException as error:
             self._error = error
             self._end(outcome_of(error), str(error))
@@ -239,7 +242,9 @@ class JobHandle(Generic[R]):
         from mrcore.runtime.display import progress_text
         from mrcore.runtime.progress.notebook_bar import bar_html, share_of
 
-        now, status, name = self.progress, self.status, escape(self.id or "job")
+        now = self.progress
+        status = self.status
+        name = escape(self.id or "job")
         if url := getattr(self, "url", ""):
             name = f'<a href="{escape(url)}" target="_blank">{name}</a>'
         bar = bar_html(1.0 if status == "succeeded" else share_of(now), progress_text(now))

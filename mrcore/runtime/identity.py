@@ -372,7 +372,8 @@ def _is_plain(path: bytes) -> bool:
 
 def upgrade_note(old: Identity, new: Identity, kept: Collection[int]) -> str:
     """Returns what the user is told about a job that is resumed after an upgrade."""
-    begun, why = f"the job was started with {upgraded_from(old, new)}", "because the upgrade may change the result"
+    begun = f"the job was started with {upgraded_from(old, new)}"
+    why = "because the upgrade may change the result"
     if len(kept) == len(new.stages):
         return f"{begun}: its finished tasks are reused"
     if kept:
@@ -385,7 +386,8 @@ def changed_code(old: Identity, new: Identity) -> str | None:
     """Returns one line that names the first stage whose code has changed; None: no code has changed."""
     if old.stages == new.stages:
         return None
-    count, same = len(new.stages), kept_stages(old, new)
+    count = len(new.stages)
+    same = kept_stages(old, new)
     if count == 1 or len(old.stages) != count:
         return "the code of the job changed"
     return f"the code of the job changed, in stage {min(set(range(count)) - same) + 1} of {count}"
@@ -393,7 +395,8 @@ def changed_code(old: Identity, new: Identity) -> str | None:
 
 def _changed_job(old: dict[str, Any], new: dict[str, Any]) -> str | None:
     for name in ("verb", "name", *new, *old):
-        before, now = old.get(name), new.get(name)
+        before = old.get(name)
+        now = new.get(name)
         if before == now:
             continue
         if name == "steps" and isinstance(before, list) and isinstance(now, list) and len(before) == len(now):
@@ -406,7 +409,8 @@ def _changed_job(old: dict[str, Any], new: dict[str, Any]) -> str | None:
         what = {"verb": "the job", "name": "the job", "n": "-n"}.get(name, f"--{name.replace('_', '-')}")
         if name in ("digest", "digests"):
             return f"the model, list or tokenizer of {new.get('verb')} changed"
-        before, now = _value(name, before), _value(name, now)
+        before = _value(name, before)
+        now = _value(name, now)
         return f"{what} changed" if before == now else f"{what} is {now}, was {before}"
     return None
 
@@ -431,7 +435,8 @@ def _changed_inputs(old: tuple[InputState, ...], new: tuple[InputState, ...]) ->
             return f"input cannot be read again: {shown(state.path)}: it is a pipe"
     if old == new:
         return None
-    before, now = {state.path for state in old}, {state.path for state in new}
+    before = {state.path for state in old}
+    now = {state.path for state in new}
     for was, found in zip(old, new, strict=False):
         if was.path == found.path:
             if was != found:

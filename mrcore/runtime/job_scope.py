@@ -53,7 +53,9 @@ if TYPE_CHECKING:
     from mrcore.storage.job_history.history import JobRecord
 
 _IDENTITY = "identity"
-_STACK_LEAST, _STACK_BYTES = 1 << 20, 8 << 20  # stack of threads that run tasks: compressors keep tables there
+# stack of threads that run tasks: compressors keep tables there
+_STACK_LEAST = 1 << 20
+_STACK_BYTES = 8 << 20
 
 
 class JobScope:
@@ -88,8 +90,13 @@ class JobScope:
         control: JobControl,
         graph: StageGraph,
     ) -> None:
-        self._about, self._options, self._sinks, self._inputs = about, options, sinks, inputs
-        self._snapshots, self._make_identity, self.control = snapshots, identity, control
+        self._about = about
+        self._options = options
+        self._sinks = sinks
+        self._inputs = inputs
+        self._snapshots = snapshots
+        self._make_identity = identity
+        self.control = control
         self._graph = graph
         self._identity: Identity | None = None
         self.tmp = b""
@@ -168,7 +175,8 @@ class JobScope:
     def _open(self) -> None:
         if (room := make_stack(_STACK_LEAST, _STACK_BYTES)) < _STACK_LEAST:
             raise MrcoreError(f"not enough stack: {room:,} bytes: raise the limit (ulimit -s {_STACK_BYTES >> 10})")
-        sinks, main = self._sinks, self._sinks.main
+        sinks = self._sinks
+        main = self._sinks.main
         limit, remedy = self._choose_tmp()
         with contextlib.ExitStack() as stack:
             stack.push(self._end_record)
@@ -197,7 +205,9 @@ class JobScope:
 
     def _choose_tmp(self) -> tuple[int | None, str]:
         """Chooses where intermediate files go; returns their limit in bytes, and the advice for when it is too low."""
-        main, asked, limit = self._sinks.main, self._options.tmp, self._options.tmp_limit
+        main = self._sinks.main
+        asked = self._options.tmp
+        limit = self._options.tmp_limit
         option = COMMAND.tmp if main is None else main.spelling.tmp
         if self._sinks.is_resumable:  # the files stand beside the result, except a socket, or those of a store
             self.tmp = default_tmp() if asked is None else asked
@@ -333,14 +343,16 @@ class JobScope:
         from mrcore.distributed.driver.cluster_place import cluster_at
         from mrcore.distributed.driver.executor import ClusterExecutor
 
-        reached, stored = cluster_at(cluster), next(filter(is_url, self._sinks.folders), None)
+        reached = cluster_at(cluster)
+        stored = next(filter(is_url, self._sinks.folders), None)
         if stored is not None and (reached.verify_tasks or reached.proves):
             what = f"a job with verified results cannot write parts to a store: {shown(stored)}"
             raise UsageError(f"{what}: write them to a local directory")
         if reached.proves and self._snapshots.messages is not None:
             what = "coordinators that check each other cannot run a job on a source of messages"
             raise UsageError(f"{what}: write its rows to files first, with another executor")
-        place, task = self._place(0, streams=False), self._options.task
+        place = self._place(0, streams=False)
+        task = self._options.task
         executor = ClusterExecutor(
             reached,
             place,
@@ -408,7 +420,8 @@ class JobScope:
         if self._has_run:
             return
         self._has_run = True
-        told, served = self._told(workers), self.control.record
+        told = self._told(workers)
+        served = self.control.record
         self._record = JobRecord.begin(told) if served is None else served.tell(told)
         if self._record is not None:
             self.control.job_id = self._record.id
@@ -490,7 +503,8 @@ class JobScope:
     def _told(self, workers: int) -> dict[str, object]:
         from mrcore.runtime.progress.recorded_plan import recorded_plan
 
-        main, place = self._sinks.main, self._options.cluster
+        main = self._sinks.main
+        place = self._options.cluster
         where: dict[str, object] = {"workers": workers}  # those of a cluster are not the job's
         if place is not None:
             where = {"coordinator": place.coordinator if isinstance(place, ClusterPlace) else place.address}

@@ -212,7 +212,8 @@ def _readers_of_encoded(
     """Returns readers for files that are compressed, or whose formulas are escaped, also those in the header."""
     from mrcore.formats.csv.formulas import escape_name
 
-    replace, columns = msgspec.structs.replace, lines.columns
+    replace = msgspec.structs.replace
+    columns = lines.columns
     if text.formulas:
         columns = tuple([replace(column, name=escape_name(column.name)) for column in columns])
     readers = readers_of(replace(stage, emit=replace(lines, columns=columns, text=None)), types)
@@ -285,7 +286,8 @@ class Clock:
     """Measures the seconds of each phase."""
 
     def __init__(self) -> None:
-        self._start = self._last = time.monotonic()
+        self._start = time.monotonic()
+        self._last = self._start
         self._laps: dict[str, float] = {}
 
     def lap(self, name: str) -> None:

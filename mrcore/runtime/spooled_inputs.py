@@ -94,7 +94,8 @@ def _with_sort_copies(graph: StageGraph, options: Options) -> Iterator[tuple[Sta
 
     A pipe is left alone, so that the job is refused, if another stage reads it too or the workers are on a cluster.
     """
-    sorted_names, other_names = set[bytes](), set[bytes]()
+    sorted_names = set[bytes]()
+    other_names = set[bytes]()
     for stage in graph.stages:
         for source in stage.sources:
             if isinstance(source.read, Files) and source.files_of is None:

@@ -66,9 +66,13 @@ class Attempt:
     )  # fmt: skip
 
     def __init__(self, name: AttemptId, stage: Stage, worker: Worker, now_ns: int, is_speculative: bool) -> None:
-        self.id, self.stage, self.worker = name, stage, worker
+        self.id = name
+        self.stage = stage
+        self.worker = worker
         self.state = RUN
-        self.started_ns = self.listed_ns = self.progress_ns = now_ns
+        self.started_ns = now_ns
+        self.listed_ns = now_ns
+        self.progress_ns = now_ns
         self.progress_bytes = 0
         self.is_speculative = is_speculative
         self.cursors: list[int] | None = None

@@ -60,7 +60,8 @@ def may_run(stage: Stage, task: int, worker: Worker) -> bool:
 
 def able_workers(core: Core, stage: Stage, task: int) -> list[Worker]:
     """Returns the workers among which the lot decides: those on hosts that have not answered, if there are some."""
-    spec, build = stage.spec, stage.job.ledger.options.build
+    spec = stage.spec
+    build = stage.job.ledger.options.build
     able = [
         worker
         for worker in core.workers.values()

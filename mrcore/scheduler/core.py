@@ -88,7 +88,8 @@ class Core:
     )  # fmt: skip
 
     def __init__(self, config: SchedulerConfig, ledger: Ledger) -> None:
-        self.config, self.ledger = config, ledger
+        self.config = config
+        self.ledger = ledger
         self.jobs: dict[str, Job] = {}
         self.working: dict[str, Job] = {}
         self.workers: dict[str, Worker] = {}
@@ -99,13 +100,20 @@ class Core:
         self.avoided: dict[str, Worker] = {}
         self.reports: dict[str, list[Report]] = {}
         self.paused: list[tuple[int, int, int, int]] = []
-        self.now_ns = self.ticked_ns = self.speculated_ns = 0
-        self.generation = self.submitted = self.turn = 0
+        self.now_ns = 0
+        self.ticked_ns = 0
+        self.speculated_ns = 0
+        self.generation = 0
+        self.submitted = 0
+        self.turn = 0
         self.actions: list[Action] = []
-        self.has_new_pending = self.completed = False
+        self.has_new_pending = False
+        self.completed = False
         self.newly_free: list[Worker] = []
-        self.task, self.attempt = Machine(tasks_of.TABLE), Machine(attempts_of.TABLE)
-        self.stage, self.job = Machine(stages_of.TABLE), Machine(jobs_of.TABLE)
+        self.task = Machine(tasks_of.TABLE)
+        self.attempt = Machine(attempts_of.TABLE)
+        self.stage = Machine(stages_of.TABLE)
+        self.job = Machine(jobs_of.TABLE)
         self.worker = Machine(workers_of.TABLE)
 
     def journal(self, record: Record) -> None:
@@ -129,7 +137,8 @@ class Core:
 
     def hold(self, attempt: Attempt) -> None:
         """Gives an attempt a slot of its worker."""
-        worker, spec = attempt.worker, attempt.stage.spec
+        worker = attempt.worker
+        spec = attempt.stage.spec
         worker.attempts[attempt.id] = attempt
         worker.free_slots -= 1
         worker.free_memory_bytes -= spec.memory_bytes
@@ -137,7 +146,8 @@ class Core:
 
     def release(self, attempt: Attempt) -> None:
         """Frees the slot of an attempt that has ended."""
-        worker, spec = attempt.worker, attempt.stage.spec
+        worker = attempt.worker
+        spec = attempt.stage.spec
         del worker.attempts[attempt.id]
         worker.free_slots += 1
         worker.free_memory_bytes += spec.memory_bytes
@@ -171,7 +181,8 @@ class Core:
 
     def put_back(self, attempt: Attempt) -> None:
         """Has a task tried again whose attempt ended by no fault of the task, unless a twin still runs."""
-        stage, task = attempt.stage, attempt.id.task
+        stage = attempt.stage
+        task = attempt.id.task
         if not self.forget(attempt):
             stage.tasks[task] = self.task.step(stage.tasks[task], tasks_of.LEFT)
         else:
@@ -180,7 +191,8 @@ class Core:
 
     def pause(self, attempt: Attempt, until_ns: int) -> None:
         """Has a task tried again from ``until_ns`` on, after a failed attempt, unless a twin still runs."""
-        stage, task = attempt.stage, attempt.id.task
+        stage = attempt.stage
+        task = attempt.id.task
         if not self.forget(attempt):
             stage.tasks[task] = self.task.step(stage.tasks[task], tasks_of.LEFT)
         else:

@@ -54,8 +54,11 @@ def fail(core: Core, attempt: Attempt, failure: FailureClass, text: str, record:
 
 
 def _charge(core: Core, attempt: Attempt, failure: FailureClass, text: str, record: bytes) -> None:
-    stage, (name, index, task, number), worker = attempt.stage, attempt.id, attempt.worker
-    job, ledger = stage.job, stage.ledger
+    stage = attempt.stage
+    (name, index, task, number) = attempt.id
+    worker = attempt.worker
+    job = stage.job
+    ledger = stage.ledger
     core.journal(AttemptCharged(name, index, task, number, record))
     _note(core, worker, attempt, failure)
     failures = ledger.failures[task]

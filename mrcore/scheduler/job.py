@@ -45,10 +45,16 @@ class Job:
     )  # fmt: skip
 
     def __init__(self, ledger: JobLedger, number: int) -> None:
-        self.ledger, self.number = ledger, number
+        self.ledger = ledger
+        self.number = number
         self.stages: list[Stage] = []
         self.state = RUNNING
-        self.turn = self.running = self.speculative = self.finals = self.unpublished = self.links = 0
+        self.turn = 0
+        self.running = 0
+        self.speculative = 0
+        self.finals = 0
+        self.unpublished = 0
+        self.links = 0
 
     @property
     def is_running(self) -> bool:

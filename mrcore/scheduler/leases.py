@@ -34,7 +34,7 @@ def register(core: Core, event: WorkerRegistered) -> None:
         old = None
     core.lost.pop(event.worker, None)
     core.generation += 1
-    worker = core.workers[event.worker] = Worker(
+    worker = Worker(
         event.worker,
         (core.ledger.life << LIFE_SHIFT) + core.generation,
         event.host,
@@ -45,6 +45,7 @@ def register(core: Core, event: WorkerRegistered) -> None:
         event.build,
         event.resumes,
     )
+    core.workers[event.worker] = worker
     core.actions.append(GrantLease(worker.name, worker.generation, core.config.lease_ns, core.config.heartbeat_ns))
     if old is not None:
         old.state = core.worker.step(old.state, workers_of.REGISTERED)
@@ -61,7 +62,8 @@ def register(core: Core, event: WorkerRegistered) -> None:
 
 def await_holder(core: Core, name: str) -> None:
     """Gives a worker that holds outputs the time of a lease to come back after a recovery."""
-    worker = core.workers[name] = Worker(name, 0)
+    worker = Worker(name, 0)
+    core.workers[name] = worker
     worker.state = core.worker.step(worker.state, workers_of.ENDED)
     core.renew(worker)
 
@@ -88,7 +90,8 @@ def renew(core: Core, event: HeartbeatReceived) -> None:
         return
     worker.state = core.worker.step(worker.state, workers_of.HEARD)
     core.renew(worker)
-    now_ns, attempts = core.now_ns, worker.attempts
+    now_ns = core.now_ns
+    attempts = worker.attempts
     for name, progress_bytes in event.running:
         attempt = attempts.get(name)
         if attempt is None:
@@ -96,7 +99,8 @@ def renew(core: Core, event: HeartbeatReceived) -> None:
             continue
         attempt.listed_ns = now_ns
         if progress_bytes > attempt.progress_bytes:
-            attempt.progress_bytes, attempt.progress_ns = progress_bytes, now_ns
+            attempt.progress_bytes = progress_bytes
+            attempt.progress_ns = now_ns
     if any(attempt.listed_ns != now_ns for attempt in attempts.values()):  # counting is not enough: it may list others
         _drop_unlisted(core, worker)
 
@@ -148,7 +152,8 @@ def end(core: Core, event: WorkerEnded) -> None:
 
 def expire(core: Core) -> None:
     """Gives up workers whose lease is over, and the outputs that they hold."""
-    leases, lost = core.leases, set()
+    leases = core.leases
+    lost = set()
     while leases:
         worker = next(iter(leases.values()))
         if worker.expires_ns > core.now_ns:

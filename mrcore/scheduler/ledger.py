@@ -67,11 +67,15 @@ class JobLedger:
     )  # fmt: skip
 
     def __init__(self, name: str, specs: tuple[StageSpec, ...], options: JobOptions, payload: bytes) -> None:
-        self.name, self.specs, self.options, self.payload = name, specs, options, payload
+        self.name = name
+        self.specs = specs
+        self.options = options
+        self.payload = payload
         self.stages = [StageLedger(spec.tasks) for spec in specs]
         self.counters: dict[str, int] = {}
         self.skipped = 0
-        self.outcome = self.error = ""
+        self.outcome = ""
+        self.error = ""
         self.published: dict[int, array[int]] = {}
 
     def finals(self) -> list[int]:
@@ -99,7 +103,8 @@ class Ledger:
     )  # fmt: skip
 
     def __init__(self) -> None:
-        self.life = self.lot = 0
+        self.life = 0
+        self.lot = 0
         self.jobs: dict[str, JobLedger] = {}
         self.holders: list[str] = []
         self.datasets: dict[str, DatasetWritten] = {}
@@ -163,14 +168,16 @@ class Ledger:
 
     def _commit(self, record: AttemptCommitted) -> None:
         job = self.jobs[record.job]
-        stage, task = job.stages[record.stage], record.task
+        stage = job.stages[record.stage]
+        task = record.task
         assert stage.attempts[task] == NO_ATTEMPT
         stage.attempts[task] = record.attempt
         if record.holder:
             stage.holders[task] = self._number(record.holder)
         stage.sizes[task] = record.output_bytes
         stage.checks[task] = record.output_check
-        totals, counters = job.counters, record.counters
+        totals = job.counters
+        counters = record.counters
         for name, count in counters.items():
             column = stage.column(name)
             totals[name] = totals.get(name, 0) + count - column[task]
@@ -188,10 +195,13 @@ class Ledger:
             stage.settle(task, record.attempt)
 
     def _lose(self, record: OutputLost) -> None:
-        stage, task = self.jobs[record.job].stages[record.stage], record.task
+        stage = self.jobs[record.job].stages[record.stage]
+        task = record.task
         assert stage.attempts[task] == record.attempt
-        stage.attempts[task], stage.holders[task] = NO_ATTEMPT, SHARED
-        stage.sizes[task] = stage.checks[task] = 0
+        stage.attempts[task] = NO_ATTEMPT
+        stage.holders[task] = SHARED
+        stage.sizes[task] = 0
+        stage.checks[task] = 0
         stage.digests.pop(task, None)
         stage.results.pop(task, None)  # its counters stay: there may be no other attempt
         stage.spent.setdefault(task, []).append(record.attempt)
@@ -218,8 +228,11 @@ class Ledger:
         job.skipped += 1
 
     def _end(self, record: JobEnded) -> None:
-        job = self.jobs[record.job] = self.jobs.pop(record.job)  # behind those that ended before it
-        job.outcome, job.error = record.outcome, record.error
+        # behind those that ended before it
+        job = self.jobs.pop(record.job)
+        self.jobs[record.job] = job
+        job.outcome = record.outcome
+        job.error = record.error
         if record.outcome == "succeeded":
             job.published = {index: job.stages[index].attempts for index in job.finals()}
         job.stages = []
@@ -262,7 +275,8 @@ class Ledger:
     def _number(self, holder: str) -> int:
         number = self._numbers.get(holder)
         if number is None:
-            number = self._numbers[holder] = len(self.holders)
+            number = len(self.holders)
+            self._numbers[holder] = number
             self.holders.append(holder)
         return number
 
@@ -344,9 +358,12 @@ def decode_ledger(snapshot: bytes) -> Ledger:
     for holder in image.holders:
         ledger._number(holder)
     for one in image.jobs:
-        job = ledger.jobs[one.name] = JobLedger(one.name, one.specs, one.options, one.payload)
+        job = JobLedger(one.name, one.specs, one.options, one.payload)
+        ledger.jobs[one.name] = job
         job.counters.update((name, int(total)) for name, total in one.counters)
-        job.skipped, job.outcome, job.error = one.skipped, one.outcome, one.error
+        job.skipped = one.skipped
+        job.outcome = one.outcome
+        job.error = one.error
         job.stages = [_stage_of(stage) for stage in one.stages]
         ledger._ended += bool(one.outcome)
     ledger.datasets.update((one.name, one) for one in image.datasets)

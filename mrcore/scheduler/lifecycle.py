@@ -92,7 +92,9 @@ def begin(core: Core, ledgers: list[JobLedger]) -> None:
 
 def _make(core: Core, ledger: JobLedger) -> Job:
     core.submitted += 1
-    job = core.jobs[ledger.name] = core.working[ledger.name] = Job(ledger, core.submitted)
+    job = Job(ledger, core.submitted)
+    core.jobs[ledger.name] = job
+    core.working[ledger.name] = job
     for index, spec in enumerate(ledger.specs):
         stage = Stage(job, index, spec, ledger.stages[index])
         job.stages.append(stage)
@@ -192,7 +194,8 @@ def _finish(core: Core, job: Job) -> None:
 
 def share(core: Core, event: OutputPublished) -> None:
     """Notes that an output does not need its holder any more, and tells its readers of the new place."""
-    stage, (name, index, task, number) = core.stage_of(event.attempt), event.attempt
+    stage = core.stage_of(event.attempt)
+    (name, index, task, number) = event.attempt
     if stage is None or number == NO_ATTEMPT or stage.ledger.attempts[task] != number:
         return  # it was lost meanwhile, and is made again
     if stage.ledger.holders[task] == SHARED:
@@ -280,7 +283,8 @@ def end(core: Core, job: Job, event: int, error: str, by: AttemptId | None = Non
 
 def _end_alone(core: Core, job: Job, event: int, error: str, by: AttemptId | None = None) -> None:
     job.state = core.job.step(job.state, event)
-    name, outcome = job.ledger.name, jobs_of.TABLE.states[job.state]
+    name = job.ledger.name
+    outcome = jobs_of.TABLE.states[job.state]
     core.journal(JobEnded(name, outcome, error if by is None else f"{by}: {error}"))
     for stage in job.stages:
         for attempts in stage.running.values():

@@ -58,7 +58,8 @@ def report(core: Core, event: FetchFailed) -> None:
     That the output's holder does not answer counts only after several reports. A final output that the coordinator
     itself reports is made again in any case, because whoever submitted the job wants it.
     """
-    stage, task = core.stage_of(event.output), event.output.task
+    stage = core.stage_of(event.output)
+    task = event.output.task
     if stage is None:
         return
     is_wanted = stage.is_final and not event.worker
@@ -89,7 +90,8 @@ def report(core: Core, event: FetchFailed) -> None:
 
 def _add_report(core: Core, event: FetchFailed, holder: str) -> list[Report]:
     """Adds a report to those about the same holder, and returns them all; old ones are forgotten."""
-    reader, since_ns = core.workers.get(event.worker), core.now_ns - core.config.report_age_ns
+    reader = core.workers.get(event.worker)
+    since_ns = core.now_ns - core.config.report_age_ns
     reports = [each for each in core.reports.get(holder, ()) if each.at_ns > since_ns]
     host = event.worker if reader is None else reader.host or reader.name
     reports.append(Report(core.now_ns, event.worker, host, event.output))
@@ -108,12 +110,14 @@ def _is_dark(core: Core, holder: str) -> bool:
 
     A reader alone that does not reach other holders either may be cut off itself, and must not take all of them away.
     """
-    enough, reports = core.config.output_reports_max, core.reports[holder]
+    enough = core.config.output_reports_max
+    reports = core.reports[holder]
     if len({each.host for each in reports}) > 1:
         return len({each.output for each in reports}) >= enough
     if len({each.reader for each in reports}) > 1 or len(reports) < _ALONE * enough:
         return False
-    reader, since_ns = reports[-1].reader, core.now_ns - core.config.report_age_ns
+    reader = reports[-1].reader
+    since_ns = core.now_ns - core.config.report_age_ns
     others = [each for name, about in core.reports.items() if name != holder for each in about]
     return not any(each.reader == reader and each.at_ns > since_ns for each in others)
 
@@ -182,7 +186,8 @@ def lose_all_of(core: Core, workers: set[str], loss: Loss | None = None) -> None
 
 def lose(core: Core, stage: Stage, task: int, loss: Loss, is_wanted: bool = False) -> None:
     """Takes an output for lost, and has its task run again if somebody still has to read the output."""
-    job, ledger = stage.job, stage.ledger
+    job = stage.job
+    ledger = stage.ledger
     job.unpublished -= stage.is_final and ledger.holders[task] != SHARED
     core.journal(OutputLost(job.ledger.name, stage.index, task, ledger.attempts[task]))
     stage.committed -= 1

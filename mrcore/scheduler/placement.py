@@ -48,7 +48,8 @@ def place(core: Core) -> None:
     Workers take turns: each gets one task at a time.
     """
     workers = list(core.free.values()) if core.has_new_pending else core.newly_free
-    core.has_new_pending, core.newly_free = False, []
+    core.has_new_pending = False
+    core.newly_free = []
     full: set[tuple[int, int, str]] = set()
     while workers and (jobs := [job for job in list(core.working.values()) if _has_work(core, job)]):
         workers = [
@@ -162,7 +163,8 @@ def _leaves_room(worker: Worker, stage: Stage, awaited: Stage) -> bool:
 
 def fits(stage: Stage, worker: Worker) -> bool:
     """Whether a worker has room for a task of a stage, and the build that its job wants."""
-    spec, build = stage.spec, stage.job.ledger.options.build
+    spec = stage.spec
+    build = stage.job.ledger.options.build
     return (
         worker.free_slots > 0
         and worker.free_memory_bytes >= spec.memory_bytes
@@ -173,7 +175,8 @@ def fits(stage: Stage, worker: Worker) -> bool:
 
 def is_large_enough(worker: Worker, stage: Stage) -> bool:
     """Whether a worker could take a task of a stage if it ran nothing else."""
-    spec, build = stage.spec, stage.job.ledger.options.build
+    spec = stage.spec
+    build = stage.job.ledger.options.build
     is_large = worker.memory_bytes >= spec.memory_bytes and worker.cpu_milli >= spec.cpu_milli
     return is_large and build in ("", worker.build)
 
@@ -183,7 +186,8 @@ def _pick(core: Core, stage: Stage, worker: Worker) -> int:
 
     Other queues may still have an entry for the task, which is stale then.
     """
-    tasks, requeued = stage.tasks, stage.requeued
+    tasks = stage.tasks
+    requeued = stage.requeued
     if stage.excluded and _is_excluded(core, stage, worker.name):
         return -1
     if stage.checks and (task := take(stage, worker)) >= 0:
@@ -244,7 +248,8 @@ def is_barred(core: Core, stage: Stage, task: int, worker: Worker) -> bool:
         return True
     if not failed_on or failed_on.get(worker.name, 0) <= core.now_ns:
         return False
-    memory, build = stage.spec.memory_bytes, stage.job.ledger.options.build
+    memory = stage.spec.memory_bytes
+    build = stage.job.ledger.options.build
     return any(
         other.state == workers_of.LIVE
         and other.memory_bytes >= memory
@@ -257,7 +262,8 @@ def is_barred(core: Core, stage: Stage, task: int, worker: Worker) -> bool:
 
 def start(core: Core, stage: Stage, task: int, worker: Worker, is_speculative: bool) -> None:
     """Has a worker run a task."""
-    spec, job = stage.spec, stage.job
+    spec = stage.spec
+    job = stage.job
     number = stage.numbers[task]
     stage.numbers[task] = number + 1
     # Numbers are unique over all lives of the coordinator, because files bear them.

@@ -65,7 +65,8 @@ def _adopt(core: Core, worker: Worker, name: AttemptId) -> Attempt | None:
     job = core.jobs.get(name.job)
     if job is None or not 0 <= name.stage < len(job.stages) or not 0 <= name.task < job.stages[name.stage].spec.tasks:
         return None
-    stage, task = job.stages[name.stage], name.task
+    stage = job.stages[name.stage]
+    task = name.task
     is_ours = name.attempt >= (core.ledger.life - 1) * ATTEMPTS_PER_LIFE
     is_spent = name.attempt in stage.ledger.spent.get(task, ())
     if stage.tasks[task] != PENDING or not stage.is_active or is_ours or is_spent or not fits(stage, worker):
@@ -83,11 +84,13 @@ def _adopt(core: Core, worker: Worker, name: AttemptId) -> Attempt | None:
 
 def _continue(core: Core, attempt: Attempt, worker: Worker, progress_bytes: int) -> None:
     """Gives an attempt a slot of the new generation, and has the worker told what it may have missed."""
-    stage, attempt.worker = attempt.stage, worker
+    stage = attempt.stage
+    attempt.worker = worker
     core.hold(attempt)
     attempt.listed_ns = core.now_ns
     if progress_bytes > attempt.progress_bytes:
-        attempt.progress_bytes, attempt.progress_ns = progress_bytes, core.now_ns
+        attempt.progress_bytes = progress_bytes
+        attempt.progress_ns = core.now_ns
     attempt.cursors = None
     inputs = inputs_of(attempt) if stage.sources and attempt.state == attempts_of.RUN else ()
     total = sum(source.spec.tasks for source in stage.sources)

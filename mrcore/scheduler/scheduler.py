@@ -60,7 +60,8 @@ if TYPE_CHECKING:
 
 COUNTERS_MAX = 10_000
 """How many names of counters a stage may have, because each is a column over all tasks."""
-COUNTERS_LEAST, COLUMNS_MAX = 100, 1 << 27
+COUNTERS_LEAST = 100
+COLUMNS_MAX = 1 << 27
 """A stage of very many tasks may have fewer names: 100, and so many more that their columns have 1 GiB."""
 
 
@@ -87,8 +88,11 @@ class Scheduler:
     """
 
     def __init__(self, config: SchedulerConfig, ledger: Ledger) -> None:
-        self.config, self.ledger, self.is_torn = config, ledger, False
-        core = self._core = Core(config, ledger)
+        self.config = config
+        self.ledger = ledger
+        self.is_torn = False
+        core = Core(config, ledger)
+        self._core = core
         self.machines: dict[str, Machine] = {
             machine.table.name: machine for machine in (core.job, core.stage, core.task, core.attempt, core.worker)
         }
@@ -191,7 +195,8 @@ class Scheduler:
         return stage is None or stage.is_done
 
     def _output(self, stage: Stage, task: int) -> Output:
-        ledger, holder = stage.ledger, stage.ledger.holders[task]
+        ledger = stage.ledger
+        holder = stage.ledger.holders[task]
         return Output(
             AttemptId(stage.job.ledger.name, stage.index, task, ledger.attempts[task]),
             ledger.sizes[task],
@@ -219,7 +224,8 @@ class Scheduler:
 
     def count_workers(self, build: str) -> int:
         """Returns how many workers may get attempts of a job that wants a build, as far as they are here."""
-        gone, evicted = (workers_of.ABSENT, workers_of.LOST), self.ledger.evicted
+        gone = (workers_of.ABSENT, workers_of.LOST)
+        evicted = self.ledger.evicted
         here = [one for one in self._core.workers.values() if one.state not in gone and one.name not in evicted]
         return sum(build in ("", worker.build) for worker in here)
 
@@ -258,7 +264,8 @@ class Scheduler:
         return self._core.lost_count
 
     def _answer(self) -> list[Action]:
-        actions, self._core.actions = self._core.actions, []
+        actions = self._core.actions
+        self._core.actions = []
         return actions
 
 
@@ -281,7 +288,9 @@ def _commit(core: Core, attempt: Attempt, event: of.AttemptFinished) -> None:
 
     If results are checked, it is the first whose answer enough others have given.
     """
-    stage, worker, (name, index, task, number) = attempt.stage, attempt.worker, attempt.id
+    stage = attempt.stage
+    worker = attempt.worker
+    (name, index, task, number) = attempt.id
     if stage.job.ledger.options.verify_tasks and not verification.hear(core, attempt, event):
         return
     too_many = _names_beyond(stage, event.counters) if event.counters else 0
@@ -331,7 +340,8 @@ def _commit(core: Core, attempt: Attempt, event: of.AttemptFinished) -> None:
 
 def _names_beyond(stage: Stage, counters: Mapping[str, int]) -> int:
     """Returns how many names of counters a stage may have if these would be more; else 0."""
-    known, most = stage.ledger.counters, min(COUNTERS_MAX, COUNTERS_LEAST + COLUMNS_MAX // stage.spec.tasks)
+    known = stage.ledger.counters
+    most = min(COUNTERS_MAX, COUNTERS_LEAST + COLUMNS_MAX // stage.spec.tasks)
     return most if len(known) + sum(name not in known for name in counters) > most else 0
 
 

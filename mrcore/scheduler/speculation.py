@@ -40,7 +40,8 @@ def speculate(core: Core) -> None:
 
 
 def _double_slow(core: Core, stage: Stage) -> None:
-    config, job = core.config, stage.job
+    config = core.config
+    job = stage.job
     least = max(config.speculation_done_min, stage.spec.tasks * config.speculation_done_percent // 100)
     known = min(max(1, config.speculation_done_min), stages_of.DURATIONS_MAX)  # a recovery forgets durations
     if stage.committed < least or len(stage.durations) < known:
@@ -82,7 +83,8 @@ def _left_if_slow(core: Core, stage: Stage, attempt: Attempt, usual_ns: int) -> 
         return 0
     if run_ns >= 2 * limit_ns:
         return run_ns
-    size, done = stage.task_bytes(attempt.id.task), attempt.progress_bytes
+    size = stage.task_bytes(attempt.id.task)
+    done = attempt.progress_bytes
     if not (size and done):
         return run_ns if run_ns >= limit_ns else 0
     total_ns = (attempt.progress_ns - begun_ns) * size // done

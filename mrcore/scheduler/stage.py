@@ -116,10 +116,14 @@ class Stage:
     )  # fmt: skip
 
     def __init__(self, job: Job, index: int, spec: StageSpec, ledger: StageLedger) -> None:
-        self.job, self.index, self.spec, self.ledger = job, index, spec, ledger
+        self.job = job
+        self.index = index
+        self.spec = spec
+        self.ledger = ledger
         self.sources = [job.stages[read] for read in spec.reads]
         self.readers: list[Stage] = []
-        self.is_final, self.gone = True, ""
+        self.is_final = True
+        self.gone = ""
         for source in self.sources:
             source.readers.append(self)
             source.is_final = False
@@ -139,7 +143,11 @@ class Stage:
         for task, hosts in enumerate(spec.hosts):
             for host in hosts:
                 self.local.setdefault(host, deque()).append(task)
-        self.cursor = self.opened_ns = self.inputs_sent = self.starved_ns = self.vanished = 0
+        self.cursor = 0
+        self.opened_ns = 0
+        self.inputs_sent = 0
+        self.starved_ns = 0
+        self.vanished = 0
         self.durations: deque[int] = deque(maxlen=DURATIONS_MAX)
         self.failed_on: dict[int, dict[str, int]] = {}
         self.excluded: dict[str, int] = {}

@@ -56,7 +56,8 @@ class StageLedger:
         """Returns a counter's values for all tasks; a new counter is 0 for each."""
         column = self.counters.get(name)
         if column is None:
-            column = self.counters[name] = array("q", [0]) * len(self.attempts)
+            column = array("q", [0]) * len(self.attempts)
+            self.counters[name] = column
         return column
 
     def settle(self, task: int, attempt: int) -> None:

@@ -45,8 +45,11 @@ def digest_of(event: AttemptFinished) -> bytes:
 
 def hear(core: Core, attempt: Attempt, event: AttemptFinished) -> bool:
     """Takes the answer of an attempt that has finished; returns whether its output may be committed."""
-    (name, index, task, number), worker, ledger = attempt.id, attempt.worker, core.ledger
-    said, lot = digest_of(event), draw_lot(ledger.lot, core.now_ns)
+    (name, index, task, number) = attempt.id
+    worker = attempt.worker
+    ledger = core.ledger
+    said = digest_of(event)
+    lot = draw_lot(ledger.lot, core.now_ns)
     core.journal(AnswerGiven(name, index, task, number, worker.name, worker.host, said, event.output_digest, lot))
     answers = agreeing(attempt.stage.ledger.answers[task])
     further = attempt.stage.job.ledger.options.verify_tasks
@@ -78,7 +81,8 @@ def _differing(answers: dict[bytes, dict[str, int]], right: bytes) -> dict[str, 
 
 def _set_aside(core: Core, attempt: Attempt) -> None:
     """Has a task run again whose answer is noted. The output is not needed: the last one that agrees has another."""
-    stage, task = attempt.stage, attempt.id.task
+    stage = attempt.stage
+    task = attempt.id.task
     for twin in [one for one in stage.running[task] if one is not attempt]:
         core.forget(twin)
         core.cancel(twin, CancelReason.TWIN_COMMITTED)

@@ -81,10 +81,12 @@ def _say(worker: Worker, need: _Need) -> str:
     if need.build not in ("", worker.build):
         return f"no worker has its build, {need.build}: {name} has {worker.build or 'none that it names'}"
     if worker.memory_bytes < need.memory_bytes:
-        wanted_mib, there_mib = -(-need.memory_bytes // _MIB), worker.memory_bytes // _MIB
+        wanted_mib = -(-need.memory_bytes // _MIB)
+        there_mib = worker.memory_bytes // _MIB
         return f"no worker has enough memory: a task needs {wanted_mib:,} MiB, and {name} has {there_mib:,}"
     if worker.cpu_milli < need.cpu_milli:
-        wanted, there = f"{need.cpu_milli / 1000:g}", f"{worker.cpu_milli / 1000:g}"
+        wanted = f"{need.cpu_milli / 1000:g}"
+        there = f"{worker.cpu_milli / 1000:g}"
         return f"no worker has enough processors: a task needs {wanted}, and {name} has {there}"
     if worker.state == workers_of.AVOIDED:
         return f"all workers that could take its tasks are avoided for a time, as {name}: attempts kept failing there"

@@ -102,12 +102,22 @@ class Worker:
         build: str = "",
         resumed: int = 0,
     ) -> None:
-        self.name, self.generation, self.host, self.keeps_outputs = name, generation, host, keeps_outputs
-        self.free_slots, self.free_memory_bytes, self.free_cpu_milli = slots, memory_bytes, cpu_milli
-        self.slots, self.memory_bytes, self.cpu_milli = slots, memory_bytes, cpu_milli
-        self.build, self.resumed = build, resumed
+        self.name = name
+        self.generation = generation
+        self.host = host
+        self.keeps_outputs = keeps_outputs
+        self.free_slots = slots
+        self.free_memory_bytes = memory_bytes
+        self.free_cpu_milli = cpu_milli
+        self.slots = slots
+        self.memory_bytes = memory_bytes
+        self.cpu_milli = cpu_milli
+        self.build = build
+        self.resumed = resumed
         self.attempts: dict[AttemptId, Attempt] = {}
-        self.expires_ns = self.idle_ns = 0
+        self.expires_ns = 0
+        self.idle_ns = 0
         self.state = LIVE
         self.failures: list[tuple[str, int, int]] = []
-        self.avoidances = self.avoided_until_ns = 0
+        self.avoidances = 0
+        self.avoided_until_ns = 0

@@ -23,8 +23,12 @@ if TYPE_CHECKING:
     from mrcore.service.database import Database
 
 PREFIX = "mrcore-api-"
-SESSION_S, CODE_S = 7 * 86_400, 600
-SESSIONS_MAX, CODES_MAX, TOKENS_MAX = 100, 1000, 10_000  # sessions of one token
+SESSION_S = 7 * 86_400
+CODE_S = 600
+# sessions of one token
+SESSIONS_MAX = 100
+CODES_MAX = 1000
+TOKENS_MAX = 10_000
 _USED_S = 60  # how exact ``last_used`` is
 
 
@@ -75,7 +79,8 @@ def make_token(db: sqlite3.Connection, who: Caller, wanted: NewToken) -> Token:
         raise bad_request(f"invalid token name: {wanted.name}: write up to 64 letters, digits and _.@-")
     if db.execute("SELECT count(*) FROM tokens").fetchone()[0] >= TOKENS_MAX:
         raise Refusal(409, "too_many", f"there are {TOKENS_MAX:,} tokens: revoke some")
-    secret, now = PREFIX + secrets.token_urlsafe(32), time.time()
+    secret = PREFIX + secrets.token_urlsafe(32)
+    now = time.time()
     expires = None if wanted.expires_in_s is None else time_text(now + wanted.expires_in_s)
     row = hash_of(secret), wanted.name, wanted.scope, time_text(now), expires
     if not db.execute("INSERT OR IGNORE INTO tokens VALUES (?, ?, ?, ?, ?, NULL)", row).rowcount:
@@ -129,7 +134,8 @@ class Access:
         if row is None or (row[2] is not None and row[2] <= time_text()):
             return None
         if time.monotonic() >= self._noted.get(token, 0.0):
-            self._noted[token], values = time.monotonic() + _USED_S, (time_text(), token)
+            self._noted[token] = time.monotonic() + _USED_S
+            values = (time_text(), token)
             self._database.write_later(lambda db: db.execute("UPDATE tokens SET last_used = ? WHERE hash = ?", values))
         return Caller(row[0], row[1], token, address)
 

@@ -43,7 +43,8 @@ class _Path:
     """Answers all requests for one path. Without operations, it stands for all paths that are not there."""
 
     def __init__(self, service: Service, path: str, operations: Sequence[Operation]) -> None:
-        self._service, self._path = service, path
+        self._service = service
+        self._path = path
         self._performers = {one.method: Performer(one) for one in operations}
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:

@@ -22,11 +22,19 @@ if TYPE_CHECKING:
 
     Column = np.ndarray[Any, Any]
 
-PIECE_ROWS = SAMPLE_ROWS = 1 << 16
-BARS_MAX, MARKS_MAX, LANES_MAX, PARTITIONS_MAX = 2000, 500, 64, 256
-SLOW, LARGE = 1.5, 1.5  # multiples of the median
+PIECE_ROWS = 1 << 16
+SAMPLE_ROWS = PIECE_ROWS
+BARS_MAX = 2000
+MARKS_MAX = 500
+LANES_MAX = 64
+PARTITIONS_MAX = 256
+# multiples of the median
+SLOW = 1.5
+LARGE = 1.5
 SLOW_LEAST_S = 0.05  # more than the median: less is noise
-USAGE_MAX, SAMPLE_LEAST_S = 500, 0.05  # the system counts processor time in steps of 10 ms
+# the system counts processor time in steps of 10 ms
+USAGE_MAX = 500
+SAMPLE_LEAST_S = 0.05
 _ROW_MAX = 0xFFFF_FFFF
 
 
@@ -50,7 +58,8 @@ def find_rows(table: AttemptTable, wanted: AttemptFilter, *, tasks: bool) -> tup
     Args:
         tasks: only the attempts that stand for their tasks.
     """
-    best, total = np.empty(0, np.uint64), 0
+    best = np.empty(0, np.uint64)
+    total = 0
     below = None if wanted.cursor is None else np.uint64(int(wanted.cursor, 16))
     for piece in _pieces(len(table)):
         rows = np.flatnonzero(_fits(table, piece, wanted, tasks=tasks)) + piece.start
@@ -148,14 +157,17 @@ def _usual(table: AttemptTable, stage: StageRows) -> _Usual:
     rows = rows[_column(table.outcome)[rows] == COMMITTED]
     if not len(rows):
         return _Usual(0.0, 0.0, {})
-    seconds, workers = _column(table.seconds)[rows], _column(table.worker)[rows]
-    counts, sums = np.bincount(workers), np.bincount(workers, seconds)
+    seconds = _column(table.seconds)[rows]
+    workers = _column(table.worker)[rows]
+    counts = np.bincount(workers)
+    sums = np.bincount(workers, seconds)
     means = {worker: float(sums[worker] / counts[worker]) for worker in np.flatnonzero(counts >= 3).tolist()}
     return _Usual(float(np.median(seconds)), float(np.median(_column(table.bytes_in)[rows])), means)
 
 
 def _why_slow(table: AttemptTable, row: int, line: Line, usual: _Usual) -> list[str]:
-    seconds, worker = table.seconds[row], table.worker[row]
+    seconds = table.seconds[row]
+    worker = table.worker[row]
     if not usual.seconds or seconds < max(SLOW * usual.seconds, usual.seconds + SLOW_LEAST_S):
         return []
     why = []
@@ -173,7 +185,8 @@ def _why_slow(table: AttemptTable, row: int, line: Line, usual: _Usual) -> list[
 
 def stage_of(table: AttemptTable, stage: StageRows) -> Stage:
     """Returns the numbers of a stage."""
-    usual, standing = _usual(table, stage), _column(stage.standing)
+    usual = _usual(table, stage)
+    standing = _column(stage.standing)
     edges = np.linspace(0, len(standing), min(len(standing), PARTITIONS_MAX) + 1).astype(int).tolist()
     sizes = _column(table.bytes_in)
     groups = (standing[start:stop] for start, stop in itertools.pairwise(edges))
@@ -199,14 +212,19 @@ def samples_of(table: AttemptTable) -> list[Sample]:
     """Returns the use of processors and memory. Samples that are too short or too many are joined."""
     if len(table.usage) < 2:
         return []
-    (from_s, before, _), end_s = table.usage[0], table.usage[-1][0]
-    least, most, samples = max(SAMPLE_LEAST_S, end_s / (USAGE_MAX - 1)), 0, []
+    (from_s, before, _) = table.usage[0]
+    end_s = table.usage[-1][0]
+    least = max(SAMPLE_LEAST_S, end_s / (USAGE_MAX - 1))
+    most = 0
+    samples = []
     for index, (to_s, cpu_s, memory) in enumerate(table.usage[1:], 2):
         most = max(most, memory)
         if to_s > from_s and (index == len(table.usage) or min(to_s - from_s, end_s - to_s) >= least):
             cores = max(0.0, cpu_s - before) / (to_s - from_s)
             samples.append(Sample(round(from_s, 3), round(to_s, 3), round(cores, 2), most))
-            from_s, before, most = to_s, cpu_s, 0
+            from_s = to_s
+            before = cpu_s
+            most = 0
     return samples
 
 
@@ -215,15 +233,21 @@ def samples_of(table: AttemptTable) -> list[Sample]:
 
 def timeline_of(table: AttemptTable, window: Window) -> Timeline:
     """Returns the attempts in a window: each by itself if they are few, else how many touch each column."""
-    first, columns = window.from_s, window.columns
+    first = window.from_s
+    columns = window.columns
     last = max(first + 1e-6, table.end_s if window.to_s is None else window.to_s)
-    lanes, scale = max(1, min(len(table.workers), LANES_MAX)), columns / (last - first)
+    lanes = max(1, min(len(table.workers), LANES_MAX))
+    scale = columns / (last - first)
     steps = np.zeros(lanes * (columns + 1), np.int64)  # +1 where an attempt begins, -1 behind its end
-    total, rows, marks = 0, list[int](), list[int]()
+    total = 0
+    rows = list[int]()
+    marks = list[int]()
     for piece in _pieces(int(np.searchsorted(_column(table.start), last, "right"))):
         start = _column(table.start)[piece]
-        end, lane = start + _column(table.seconds)[piece], _column(table.worker)[piece]
-        outcome, inside = _column(table.outcome)[piece], end >= first
+        end = start + _column(table.seconds)[piece]
+        lane = _column(table.worker)[piece]
+        outcome = _column(table.outcome)[piece]
+        inside = end >= first
         count = int(np.count_nonzero(inside))
         total += count
         if count and total <= BARS_MAX:
@@ -231,7 +255,9 @@ def timeline_of(table: AttemptTable, window: Window) -> Timeline:
         if len(marks) < MARKS_MAX:
             marks += (np.flatnonzero(inside & ((outcome == FAILED) | (outcome == LOST))) + piece.start).tolist()
         if count < len(start):
-            start, end, lane = start[inside], end[inside], lane[inside]
+            start = start[inside]
+            end = end[inside]
+            lane = lane[inside]
         base = (lane if len(table.workers) <= lanes else lane % lanes).astype(np.intp) * (columns + 1)
         steps += np.bincount(base + _place(start, first, scale, columns), minlength=len(steps))
         steps -= np.bincount(base + _place(end, first, scale, columns) + 1, minlength=len(steps))

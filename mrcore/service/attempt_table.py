@@ -21,11 +21,15 @@ if TYPE_CHECKING:
 OUTCOMES: tuple[Outcome, ...] = get_args(Outcome)
 RUNNING, COMMITTED, FAILED, LOST = range(4)
 UNKNOWN = OUTCOMES.index("unknown")
-SPECULATIVE, STANDS = 1, 2
+SPECULATIVE = 1
+STANDS = 2
 """Flags of a row. The attempt that *stands* for its task is the committed one, or else the last."""
 NAMES_MAX = 0xFFFF  # stages, and workers
-TASKS_MAX, OFFSET_MAX, ERRORS_MAX = 1 << 24, 0xFFFF_FFFF, 100
-OPERATORS_MAX, SAMPLES_MAX = 200, 5000
+TASKS_MAX = 1 << 24
+OFFSET_MAX = 0xFFFF_FFFF
+ERRORS_MAX = 100
+OPERATORS_MAX = 200
+SAMPLES_MAX = 5000
 _CODES: dict[str, int] = {name: code for code, name in enumerate(OUTCOMES) if code != RUNNING}
 
 
@@ -38,10 +42,17 @@ class StageRows:
     """
 
     def __init__(self, number: int, identity: str, line: Line) -> None:
-        self.number, self.id, self.phase, self.tasks = number, identity, line.name, line.tasks
-        self.operators, self.plan_stage = line.operators[:OPERATORS_MAX], line.plan_stage
-        self.start_s = self.end_s = line.t / 1e9
-        self.standing, self.outcomes, self.done = array("I"), [0] * len(OUTCOMES), 0
+        self.number = number
+        self.id = identity
+        self.phase = line.name
+        self.tasks = line.tasks
+        self.operators = line.operators[:OPERATORS_MAX]
+        self.plan_stage = line.plan_stage
+        self.start_s = line.t / 1e9
+        self.end_s = self.start_s
+        self.standing = array("I")
+        self.outcomes = [0] * len(OUTCOMES)
+        self.done = 0
 
 
 class AttemptTable:
@@ -56,10 +67,17 @@ class AttemptTable:
 
     def __init__(self, record: StoredJob) -> None:
         self.tail = EventTail(record)
-        self.start, self.seconds, self.bytes_in = array("d"), array("f"), array("f")
-        self.task, self.offset, self.stage, self.worker = array("I"), array("I"), array("H"), array("H")
-        self.outcome, self.flags = array("B"), array("B")
-        self.note_rows, self.note_offsets = array("I"), array("I")
+        self.start = array("d")
+        self.seconds = array("f")
+        self.bytes_in = array("f")
+        self.task = array("I")
+        self.offset = array("I")
+        self.stage = array("H")
+        self.worker = array("H")
+        self.outcome = array("B")
+        self.flags = array("B")
+        self.note_rows = array("I")
+        self.note_offsets = array("I")
         self.usage: list[tuple[float, float, int]] = []
         self.stages: list[StageRows] = []
         self.stage_by_id: dict[str, StageRows] = {}
@@ -67,7 +85,8 @@ class AttemptTable:
         self.worker_by_name: dict[str, int] = {}
         self.errors: dict[str, AttemptError] = {}
         self.open: dict[str, int] = {}  # rows of attempts without an end
-        self.last_s = self.end_s = 0.0
+        self.last_s = 0.0
+        self.end_s = 0.0
         self._recent: collections.deque[tuple[str, int]] = collections.deque(maxlen=64)  # a note may follow the end
         self._tasks = 0  # entries of all ``standing``
 
@@ -112,7 +131,9 @@ class AttemptTable:
         found = self.row_of(line.attempt.rpartition(".")[0])
         if found is None or not self._make_room(*found):
             return
-        (stage, task), row, worker = found, len(self.start), self._worker(line.worker)
+        (stage, task) = found
+        row = len(self.start)
+        worker = self._worker(line.worker)
         if line.attempt in self.open:
             self._close(self.open[line.attempt], UNKNOWN)
         self.open[line.attempt] = row
@@ -152,8 +173,11 @@ class AttemptTable:
         row = self.open.pop(line.attempt, None)
         if row is None:
             return
-        stage, outcome = self.stages[self.stage[row]], _CODES.get(line.outcome, UNKNOWN)
-        self.seconds[row], self.bytes_in[row], self.offset[row] = self.last_s - self.start[row], line.bytes_in, at
+        stage = self.stages[self.stage[row]]
+        outcome = _CODES.get(line.outcome, UNKNOWN)
+        self.seconds[row] = self.last_s - self.start[row]
+        self.bytes_in[row] = line.bytes_in
+        self.offset[row] = at
         stage.end_s = self.last_s
         if outcome == COMMITTED:
             stage.done += self.outcome[stage.standing[self.task[row]] - 1] != COMMITTED
@@ -164,7 +188,8 @@ class AttemptTable:
             self.errors.setdefault(line.error, AttemptError(line.error, 0, line.attempt)).count += 1
 
     def _close(self, row: int, outcome: int) -> None:
-        counts, worker = self.stages[self.stage[row]].outcomes, self.workers[self.worker[row]]
+        counts = self.stages[self.stage[row]].outcomes
+        worker = self.workers[self.worker[row]]
         self.outcome[row] = outcome
         counts[RUNNING] -= 1
         counts[outcome] += 1
@@ -179,7 +204,8 @@ class AttemptTable:
             self.stage_by_id[stage.id] = stage
         elif line.event in ("worker", "worker_ended"):
             worker = self.workers[self._worker(line.worker)]
-            worker.pid, worker.ended = line.pid or worker.pid, None if line.event == "worker" else line.how
+            worker.pid = line.pid or worker.pid
+            worker.ended = None if line.event == "worker" else line.how
         elif line.event == "usage" and len(self.usage) < SAMPLES_MAX:
             self.usage.append((self.last_s, line.cpu_s, line.memory))
         elif line.event == "note":

@@ -12,7 +12,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.storage.job_history.history_reader import StoredJob
 
-TABLES_MAX, ROWS_MAX = 32, 1_200_000
+TABLES_MAX = 32
+ROWS_MAX = 1_200_000
 """The table that is asked for stays, however large it is."""
 WAIT_S = 1.0
 """A request waits so long for events that are not read yet. Then it answers with what is there."""
@@ -28,7 +29,8 @@ class AttemptTables:
     async def of(self, record: StoredJob) -> AttemptTable:
         """Returns the table of a job. The caller uses it before it awaits anything."""
         table = self._tables.pop(record.id, None)
-        table = self._tables[record.id] = AttemptTable(record) if table is None else table
+        table = AttemptTable(record) if table is None else table
+        self._tables[record.id] = table
         is_running = record.state == RUNNING  # asked first: a job writes its last events before it ends
         if record.id not in self._readers:
             table.read_more()

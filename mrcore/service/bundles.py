@@ -27,8 +27,12 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Iterator
 
 BLOB_BYTES_MAX = 64 << 20
-UNPACKED_BYTES_MAX, ENTRIES_MAX, DEPTH_MAX = 256 << 20, 10_000, 32
-RATIO_MAX, RATIO_FREE_BYTES = 100, 1 << 20  # source code has 3 to 10
+UNPACKED_BYTES_MAX = 256 << 20
+ENTRIES_MAX = 10_000
+DEPTH_MAX = 32
+# source code has 3 to 10
+RATIO_MAX = 100
+RATIO_FREE_BYTES = 1 << 20
 ALL_BYTES_MAX = 10 << 30
 _ENTRY = b"PK\x01\x02"  # begins each entry of a zip's directory
 
@@ -38,7 +42,8 @@ class Upload:
 
     def __init__(self, folder: str) -> None:
         self.file = tempfile.NamedTemporaryFile(dir=folder, prefix=".")  # noqa: SIM115 - Bundles.upload closes it
-        self.hash, self.size = hashlib.sha256(), 0
+        self.hash = hashlib.sha256()
+        self.size = 0
 
     def write(self, piece: bytes) -> None:
         """Appends bytes."""
@@ -55,7 +60,8 @@ class Bundles:
     """
 
     def __init__(self, state: str) -> None:
-        self._blobs, self._code = os.path.join(state, "blobs"), os.path.join(state, "code")
+        self._blobs = os.path.join(state, "blobs")
+        self._code = os.path.join(state, "code")
         self._lock = threading.Lock()
         for folder in (self._blobs, self._code):
             os.makedirs(folder, 0o700, exist_ok=True)

@@ -31,7 +31,8 @@ class Changes:
     def __init__(self) -> None:
         self._life = os.urandom(4).hex()  # numbers of an earlier service say nothing
         self._events: OrderedDict[str, tuple[int, bytes]] = OrderedDict()  # by job, the newest last
-        self._forgotten = self.number = 0
+        self._forgotten = 0
+        self.number = 0
         self._changed = asyncio.Event()
         self.is_closed = False
 
@@ -80,5 +81,6 @@ class Changes:
         self._wake()
 
     def _wake(self) -> None:
-        changed, self._changed = self._changed, asyncio.Event()
+        changed = self._changed
+        self._changed = asyncio.Event()
         changed.set()

@@ -34,9 +34,11 @@ _PLACES = 1 << 64
 
 async def machine_of(service: Service) -> Machine:
     """Returns the machine of the service as it is now."""
-    settings, paths = service.settings, [*service.lines.allowed.folders, service.folder]
+    settings = service.settings
+    paths = [*service.lines.allowed.folders, service.folder]
     disks, free = await asyncio.to_thread(lambda: (list(map(_disk_of, paths)), available_memory()))
-    reserved, python = service.watch.reserved(), ".".join(platform.python_version_tuple()[:2])
+    reserved = service.watch.reserved()
+    python = ".".join(platform.python_version_tuple()[:2])
     return Machine(
         host=platform.node(),
         build=f"mrcore {__version__}, Python {python}, {platform.machine()}",

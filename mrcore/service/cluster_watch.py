@@ -18,9 +18,11 @@ from mrcore.errors import reason
 from mrcore.service.cluster_messages import ClusterCoordinator, ClusterJob, ClusterLog, Holding, Ring
 from mrcore.service.refusal import Refusal
 
-EVERY_S, IDLE_S = 2.0, 30.0
+EVERY_S = 2.0
+IDLE_S = 30.0
 """How often the command asks, and for how long after the last look."""
-FRESH_S, PATIENCE_S = 6.0, 8.0
+FRESH_S = 6.0
+PATIENCE_S = 8.0
 """A caller waits for a new line if the last one is older than the first time, but no longer than the second."""
 LINE_BYTES_MAX = 64 << 20
 _Time = Annotated[float, msgspec.Meta(ge=0, le=1e11)]
@@ -94,9 +96,12 @@ class ClusterWatch:
     """
 
     def __init__(self, options: tuple[str, ...]) -> None:
-        self._options, self._wanted, self._heard = options, asyncio.Event(), asyncio.Event()
+        self._options = options
+        self._wanted = asyncio.Event()
+        self._heard = asyncio.Event()
         self._last: Look | None = None
-        self._heard_s = self._looked_s = 0.0
+        self._heard_s = 0.0
+        self._looked_s = 0.0
 
     async def look(self) -> Look:
         """Returns the cluster as it was a few seconds ago at most.
@@ -104,7 +109,8 @@ class ClusterWatch:
         Raises:
             Refusal: it does not answer.
         """
-        self._looked_s, last = time.monotonic(), self._last
+        self._looked_s = time.monotonic()
+        last = self._last
         self._wanted.set()
         if last is None or self._looked_s - self._heard_s > FRESH_S:
             last = None
@@ -167,6 +173,7 @@ class ClusterWatch:
         return ""
 
     def _hear(self, look: Look) -> None:
-        self._last, self._heard_s = look, time.monotonic()
+        self._last = look
+        self._heard_s = time.monotonic()
         self._heard.set()  # which wakes all that wait now
         self._heard.clear()

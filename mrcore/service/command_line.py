@@ -55,7 +55,8 @@ class CommandLines:
     takes_urls = True
 
     def __init__(self, settings: Settings, bundles: Bundles) -> None:
-        self._settings, self._bundles = settings, bundles
+        self._settings = settings
+        self._bundles = bundles
         self.allowed = Allowed(settings.roots, takes_urls=self.takes_urls)
 
     def of(self, job: Submission, who: Submitter) -> tuple[list[str], int]:
@@ -89,7 +90,8 @@ class CommandLines:
         return words, memory if is_local else 0
 
     def _memory(self, job: Submission, *, is_local: bool) -> int:
-        most, asked = self._settings.memory, job.resources.memory
+        most = self._settings.memory
+        asked = job.resources.memory
         if asked is None:
             return most // self._settings.running_max if is_local else 0
         memory = parse_size(asked)
@@ -110,7 +112,8 @@ class CommandLines:
                 raise UsageError(f"a submission cannot configure {what}: {remedy}")
             if name not in known:
                 raise UsageError(f"no option {given!r}{did_you_mean(name, known) or ': see /api/v1/verbs'}")
-            flag, kind = known[name].flag, known[name].kind
+            flag = known[name].flag
+            kind = known[name].kind
             if (kind == "switch") != isinstance(value, bool) or (
                 isinstance(value, list) and kind not in ("list", "paths")
             ):
@@ -243,7 +246,8 @@ class CommandLines:
             if not path or not is_under(path, folder) or not os.path.isfile(path):
                 raise UsageError(f"no data file {name!r} in the bundle: write its path from the root")
             paths.append(path)
-        names, files = variables_of(job.env), files_of(paths)
+        names = variables_of(job.env)
+        files = files_of(paths)
         return [*[f"--env={name}" for name in names], *[f"--file={path}" for path in files.values()]]
 
     def _bundle_folder(self, job: Submission) -> str:
@@ -257,9 +261,11 @@ class CommandLines:
         if not file.endswith(".py") or "\0" in file:
             raise bad_request("no job file: set file to JOB.py or JOB.py:NAME, or use a verb that loads none")
         if job.bundle is not None:
-            folder, where = self._bundle_folder(job), "the bundle"
+            folder = self._bundle_folder(job)
+            where = "the bundle"
         elif self._settings.jobs_dir:
-            folder, where = self._settings.jobs_dir, "--jobs-dir"
+            folder = self._settings.jobs_dir
+            where = "--jobs-dir"
         else:
             raise bad_request(f"no bundle with {file}: send it to /api/v1/blobs, and name that blob as bundle")
         path = os.path.realpath(os.path.join(folder, file))

@@ -17,7 +17,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-ASKED_MAX, WAITING_MAX = 2, 30
+ASKED_MAX = 2
+WAITING_MAX = 30
 """Commands that run for answers at a time, and that wait for their turn."""
 ANSWER_S = 300.0
 _ERROR_BYTES = 4096
@@ -56,7 +57,8 @@ def start_with_files(
         cwd=folder if os.path.isdir(folder) else "/",
         start_new_session=True,
     )
-    loop, watch = asyncio.get_running_loop(), pidfd_open(process.pid)
+    loop = asyncio.get_running_loop()
+    watch = pidfd_open(process.pid)
 
     def reap() -> None:
         loop.remove_reader(watch)

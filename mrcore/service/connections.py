@@ -18,11 +18,13 @@ from mrcore.service.bundles import BLOB_BYTES_MAX
 from mrcore.service.openapi import PROBLEM
 from mrcore.service.refusal import Refusal
 
-REQUEST_S, LEAST_BYTES_A_SECOND = 10.0, 64 << 10
+REQUEST_S = 10.0
+LEAST_BYTES_A_SECOND = 64 << 10
 """A request has so many seconds to arrive, and one more for each so many bytes of its body."""
 HEAD_BYTES_MAX = 64 << 10
 BODY_BYTES_MAX = 2 * BLOB_BYTES_MAX  # one that was refused is still read, so that its sender gets the answer
-CONNECTIONS_MAX, BACKLOG = 2000, 256
+CONNECTIONS_MAX = 2000
+BACKLOG = 256
 FILES_WANTED = 8192
 """Descriptors: a connection may have two files beside its socket, and asyncio accepts a backlog before it tells us."""
 
@@ -47,7 +49,10 @@ class _Limited(HttpToolsProtocol):
     _is_ahead = False
     """Whether a request has come before the answer to the last one. That answer then ends the connection."""
     _timer: asyncio.TimerHandle | None = None
-    _since, _head, _body, _has_head = 0.0, 0, 0, False
+    _since = 0.0
+    _head = 0
+    _body = 0
+    _has_head = False
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
         super().connection_made(transport)
@@ -108,8 +113,12 @@ class _Limited(HttpToolsProtocol):
 
     def _expect(self) -> None:
         if self._timer is None:
-            self._since, self._head, self._body, self._has_head = time.monotonic(), 0, 0, False
-            self._timer, self.waiting[self] = asyncio.get_running_loop().call_later(REQUEST_S, self._look), None
+            self._since = time.monotonic()
+            self._head = 0
+            self._body = 0
+            self._has_head = False
+            self._timer = asyncio.get_running_loop().call_later(REQUEST_S, self._look)
+            self.waiting[self] = None
 
     def _rest(self) -> None:
         if self._timer is not None:

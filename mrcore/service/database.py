@@ -32,7 +32,8 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
-NAME, VERSION = "service.db", 1
+NAME = "service.db"
+VERSION = 1
 BUSY_S = 10.0
 BATCH_MAX = 256
 _DAMAGED = (sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB)
@@ -81,7 +82,8 @@ def connect(folder: str) -> sqlite3.Connection:
             if error.sqlite_errorcode != sqlite3.SQLITE_IOERR_SHMMAP:
                 raise
             db.close()  # it is in WAL mode, without shared mappings: only a process that is alone can read it
-            db, is_shared = _open(path), True
+            db = _open(path)
+            is_shared = True
             db.execute("PRAGMA locking_mode = EXCLUSIVE")
             (version,) = db.execute("PRAGMA user_version").fetchone()
         if version > VERSION:
@@ -154,8 +156,12 @@ class Database:
     """
 
     def __init__(self, folder: str, fail: Callable[[str], None]) -> None:
-        self.folder, self._path, self._fail = folder, os.path.join(folder, NAME), fail
-        self._writer, self._quick, self._slow = connect(folder), connect(folder), connect(folder)
+        self.folder = folder
+        self._path = os.path.join(folder, NAME)
+        self._fail = fail
+        self._writer = connect(folder)
+        self._quick = connect(folder)
+        self._slow = connect(folder)
         self._inode = os.stat(self._path).st_ino
         self._writes: queue.SimpleQueue[_Write | None] = queue.SimpleQueue()
         self._searches = ThreadPoolExecutor(1, "mrcore-search")

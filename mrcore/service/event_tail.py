@@ -71,7 +71,10 @@ class EventTail:
     """
 
     def __init__(self, record: StoredJob, offset: int = 0) -> None:
-        self._record, self.offset, self.size, self.is_at_end = record, offset, 0, False
+        self._record = record
+        self.offset = offset
+        self.size = 0
+        self.is_at_end = False
 
     def read(self, size: int = PIECE_BYTES) -> Iterator[tuple[int, bytes]]:
         """Yields the next lines, of about so many bytes or one that is longer, each with its offset."""
@@ -83,7 +86,8 @@ class EventTail:
                 return
         self.is_at_end = self.offset + len(data) >= self.size
         for line in data.split(b"\n")[:-1]:
-            at, self.offset = self.offset, self.offset + len(line) + 1
+            at = self.offset
+            self.offset = self.offset + len(line) + 1
             yield at, line
 
     def lines_at(self, offsets: list[int]) -> list[Line]:

@@ -28,7 +28,8 @@ if TYPE_CHECKING:
 
 LOOPBACK = ("localhost", "127.0.0.1", "[::1]")
 READING = ("GET", "HEAD")
-WRONG_RATE, WRONG_BURST = 1.0, 30
+WRONG_RATE = 1.0
+WRONG_BURST = 30
 """Wrong tokens from one address: a second, and at once. Then they get 429, and no line in the audit log."""
 BUCKETS_MAX = 10_000
 HEADERS = (
@@ -51,7 +52,8 @@ class Buckets:
     """
 
     def __init__(self, rate: float, burst: float) -> None:
-        self._rate, self._burst = rate, burst
+        self._rate = rate
+        self._burst = burst
         self._levels: dict[str, tuple[float, float]] = {}  # and when each was so; the last one was used last
 
     def take(self, name: str) -> float:
@@ -73,14 +75,17 @@ class Gate:
     """
 
     def __init__(self, settings: Settings, folder: str, database: Database, access: Access) -> None:
-        self._settings, self._database, self._access = settings, database, access
+        self._settings = settings
+        self._database = database
+        self._access = access
         self.cookie = f"mrcore-{hashlib.sha256(folder.encode(errors='replace')).hexdigest()[:8]}"
         self._changes = Buckets(settings.rate, max(1.0, 2 * settings.rate))
         self._wrong = Buckets(WRONG_RATE, WRONG_BURST)
 
     def check_place(self, request: Request) -> None:
         """Checks by which name the service is asked, and by which page."""
-        settings, host = self._settings, request.headers.get("host", "").lower()
+        settings = self._settings
+        host = request.headers.get("host", "").lower()
         found = _HOST.fullmatch(host)
         if found is None or not (found[1] in (*LOOPBACK, *settings.hosts) or host in settings.proxies):
             raise Refusal(403, "wrong_host", f"unknown host {host[:100]}: start the service with --host for this name")

@@ -55,9 +55,15 @@ class JobController:
         changes: Changes,
         commands: Commands,
     ) -> None:
-        self._settings, self._database, self._watch, self._lines = settings, database, watch, lines
-        self._changes, self._commands = changes, commands
-        self._last_id, self._coming = "", 0  # submissions that are not in the queue yet
+        self._settings = settings
+        self._database = database
+        self._watch = watch
+        self._lines = lines
+        self._changes = changes
+        self._commands = commands
+        # submissions that are not in the queue yet
+        self._last_id = ""
+        self._coming = 0
 
     def job(self, identity: str) -> Job:
         """Returns a job as a list has it."""
@@ -205,7 +211,9 @@ class JobController:
 
     async def delete(self, who: Caller, identity: str) -> None:
         """Removes a job that has ended from the history. Its output stays."""
-        job, record = self._check_owner(who, identity), job_by_id(identity)  # somebody may have removed it by hand
+        # somebody may have removed it by hand
+        job = self._check_owner(who, identity)
+        record = job_by_id(identity)
         if (record or job).state in LIVE:
             raise Refusal(409, "not_ended", f"job {identity} has not ended: cancel it first")
         await self._watch.look()

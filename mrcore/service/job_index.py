@@ -64,7 +64,8 @@ def drop_damaged_rows(db: sqlite3.Connection) -> list[str]:
 
 
 def _damaged(db: sqlite3.Connection, query: str, kind: type[Job | JobOrder]) -> list[str]:
-    found, decoder = [], msgspec.json.Decoder(kind)
+    found = []
+    decoder = msgspec.json.Decoder(kind)
     for identity, data in db.execute(query):
         try:
             decoder.decode(data)
@@ -83,7 +84,8 @@ def find_jobs(db: sqlite3.Connection, wanted: JobFilter) -> JobPage:
     equal = {"state": wanted.state, "owner": wanted.owner, "verb": wanted.verb}
     conditions = [(f"{name} = ?", value) for name, value in equal.items() if value is not None]
     conditions += [("instr(words, ?)", word) for word in wanted.search.casefold().split()]
-    where, values = " AND ".join(["1", *[text for text, _ in conditions]]), [value for _, value in conditions]
+    where = " AND ".join(["1", *[text for text, _ in conditions]])
+    values = [value for _, value in conditions]
     table = "jobs" if len(conditions) == (wanted.state is not None) else "jobs INDEXED BY jobs_to_search"
     (total,) = db.execute(f"SELECT count(*) FROM {table} WHERE {where}", values).fetchone()
     page = f"SELECT id FROM {table} WHERE {where} AND id < ? ORDER BY id DESC LIMIT ?"

@@ -22,7 +22,8 @@ class _Read:
     """How far the events of one job were counted."""
 
     def __init__(self, tail: EventTail, bytes_in: int) -> None:
-        self.tail, self.bytes_in = tail, bytes_in
+        self.tail = tail
+        self.bytes_in = bytes_in
         self.phases: dict[str, str] = {}  # by step and stage
         self.open: dict[str, tuple[str, int]] = {}  # by attempt: its phase, and its start
 
@@ -41,9 +42,11 @@ class JobMeters:
     def read(self, record: StoredJob, job: Job, *, from_start: bool) -> None:
         """Counts what is new in a record. Without ``from_start``, an earlier service may have counted the rest."""
         if (read := self._jobs.get(job.id)) is None:
-            read = self._jobs[job.id] = _Read(EventTail(record), 0)
+            read = _Read(EventTail(record), 0)
+            self._jobs[job.id] = read
             if not from_start and _size_of_events(record) > READ_BYTES:
-                read.tail.offset, read.bytes_in = _size_of_events(record), job.bytes_in
+                read.tail.offset = _size_of_events(record)
+                read.bytes_in = job.bytes_in
         self._input.add(max(0, job.bytes_in - read.bytes_in))
         read.bytes_in = max(read.bytes_in, job.bytes_in)
         for _, data in read.tail.read(READ_BYTES):

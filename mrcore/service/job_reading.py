@@ -50,22 +50,29 @@ def order_of(record: StoredJob) -> JobOrder | None:
 def job_of(record: StoredJob) -> Job:
     """Returns a job as of now. Cost: it reads two small files."""
     state: Any = record.state
-    about, status, order = record.about, record.status(), order_of(record)
+    about = record.about
+    status = record.status()
+    order = order_of(record)
     started = time_of_record(about.get("started"))
     job = _local_job(record, started) if order is None else queued_job(order)
-    job.id, job.state, job.seconds = record.id, state, round(record.elapsed_s(state), 3)
+    job.id = record.id
+    job.state = state
+    job.seconds = round(record.elapsed_s(state), 3)
     job.inputs = job.inputs or _paths(about)  # a job in Python may name its inputs itself
     job.started = None if status.get("waited") else started
     job.ended = None if state == RUNNING else time_of_record(status.get("ended")) or started or job.submitted
     job.error = _field(status, "error", str, "")[:TEXT_MAX] or None
-    job.input_bytes, job.bytes_in = _field(about, "input_bytes", int, 0), _field(status, "bytes_in", int, 0)
-    job.failed_attempts, job.phase = _field(status, "failed", int, 0), _field(status, "phase", str, "")
+    job.input_bytes = _field(about, "input_bytes", int, 0)
+    job.bytes_in = _field(status, "bytes_in", int, 0)
+    job.failed_attempts = _field(status, "failed", int, 0)
+    job.phase = _field(status, "phase", str, "")
     job.stage, job.stages = _field(status, "stage", tuple[int, int], (0, 0))
     job.phases = _phases(status, job)
     if state == "crashed":
         job.error = "its process died: see its log, and resume it"
     if state == RUNNING:
-        job.workers, job.status = _field(status, "workers", int, 0), _field(status, "said", str, "")[:TEXT_MAX]
+        job.workers = _field(status, "workers", int, 0)
+        job.status = _field(status, "said", str, "")[:TEXT_MAX]
         job.operators = _field(status, "operators", str, "")[:TEXT_MAX]
         if job.stage == 1 and 0 < job.bytes_in < job.input_bytes:
             job.eta_s = round((job.input_bytes - job.bytes_in) * job.seconds / job.bytes_in, 1)
@@ -75,7 +82,10 @@ def job_of(record: StoredJob) -> Job:
 
 def detail_of(record: StoredJob) -> JobDetail:
     """Returns all that a record says of its job as a whole."""
-    job, about, status, order = job_of(record), record.about, record.status(), order_of(record)
+    job = job_of(record)
+    about = record.about
+    status = record.status()
+    order = order_of(record)
     slow: list[Any] = _field(status, "slow", list[tuple[str, str, int, float]], []) if job.state == RUNNING else []
     unwritten = _field(status, "history_error", str, "")
     return JobDetail(

@@ -65,7 +65,9 @@ class _Followed:
         self.job: Job | None = None
         self.process: subprocess.Popen[bytes] | None = None
         self.status: int | None = None
-        self.written, self.told_s, self.is_metered = "", 0.0, False
+        self.written = ""
+        self.told_s = 0.0
+        self.is_metered = False
 
 
 class JobWatch:
@@ -78,17 +80,17 @@ class JobWatch:
     def __init__(
         self, settings: Settings, database: Database, changes: Changes, meters: JobMeters, note: Callable[[str], None]
     ) -> None:
-        self._settings, self._database, self._changes, self._meters, self._note = (
-            settings,
-            database,
-            changes,
-            meters,
-            note,
-        )
+        self._settings = settings
+        self._database = database
+        self._changes = changes
+        self._meters = meters
+        self._note = note
         self.queue = FairQueue()
         self._followed: dict[str, _Followed] = {}
-        self._wake, self._looking = asyncio.Event(), asyncio.Lock()
-        self._trouble, self._paused_until = "", 0.0
+        self._wake = asyncio.Event()
+        self._looking = asyncio.Lock()
+        self._trouble = ""
+        self._paused_until = 0.0
 
     async def recover(self) -> None:
         """Finds the jobs again that waited or ran when the last service ended."""
@@ -198,7 +200,8 @@ class JobWatch:
             ticket = self.queue.first(running)
             if ticket is None or not self._fits(ticket, running):
                 return
-            order, followed = self.order(ticket.id), _Followed(ticket)
+            order = self.order(ticket.id)
+            followed = _Followed(ticket)
             if order is None:  # somebody has found it in a list, and cancelled it, before it was added here
                 self.queue.remove(ticket.id)
                 continue
@@ -209,7 +212,8 @@ class JobWatch:
                 self._pause(f"cannot start a process: {reason(error)}")
                 return
             self.queue.remove(ticket.id, starts=True)
-            self._followed[ticket.id], followed.is_metered = followed, True
+            self._followed[ticket.id] = followed
+            followed.is_metered = True
 
     def _hear_end(self, followed: _Followed, status: int) -> None:
         followed.status = status
@@ -218,7 +222,8 @@ class JobWatch:
     def _pause(self, why: str) -> None:
         if why != self._trouble or time.monotonic() > self._paused_until + 60:
             self._note(f"jobs wait: {why}")
-        self._trouble, self._paused_until = why, time.monotonic() + PAUSE_S
+        self._trouble = why
+        self._paused_until = time.monotonic() + PAUSE_S
 
     # ---- jobs that run ----------------------------------------------------------------------------
 
@@ -237,11 +242,14 @@ class JobWatch:
                     self._pause(f"cannot read the record of a job: {reason(error)}")
 
     async def _look_at(self, record: StoredJob, followed: _Followed) -> None:
-        job, old, now = job_of(record), followed.job, time.monotonic()
+        job = job_of(record)
+        old = followed.job
+        now = time.monotonic()
         self._meters.read(record, job, from_start=followed.is_metered)
         is_same = old is not None and msgspec.structs.replace(job, seconds=old.seconds, eta_s=old.eta_s) == old
         if not is_same or (job != old and now >= followed.told_s + CLOCK_S):
-            followed.job, followed.told_s = job, now
+            followed.job = job
+            followed.told_s = now
             if job.state == followed.written:
                 self._changes.tell(job.id, "job", job)
         if job.state == followed.written:

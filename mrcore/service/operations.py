@@ -25,7 +25,9 @@ if TYPE_CHECKING:
     from mrcore.service.parts import Service
 
 API = "/api/v1"
-JSON, BYTES, TEXT = "application/json", "application/octet-stream", "text/plain"
+JSON = "application/json"
+BYTES = "application/octet-stream"
+TEXT = "text/plain"
 JSON_BYTES_MAX = 1 << 20
 
 
@@ -39,7 +41,9 @@ class Call:
     """
 
     def __init__(self, service: Service, request: Request, who: Caller) -> None:
-        self.service, self.request, self.who = service, request, who
+        self.service = service
+        self.request = request
+        self.who = who
         self.path: dict[str, str] = request.path_params
         self.headers: dict[str, str] = {}
 
@@ -103,7 +107,8 @@ class Performer:
     """Decodes what an operation takes, calls it, and encodes what it gives."""
 
     def __init__(self, operation: Operation) -> None:
-        self.operation, types = operation, operation.types()
+        self.operation = operation
+        types = operation.types()
         self._query = types.get("query")
         self._body = msgspec.json.Decoder(types["body"]) if "body" in types else None
         fields = () if self._query is None else msgspec.structs.fields(self._query)
@@ -115,7 +120,8 @@ class Performer:
             given["query"] = self._decode_query(call.request)
         if self._body is not None:
             given["body"] = await self._decode_body(call, self._body)
-        answer, status = await self.operation.run(call, **given), self.operation.status
+        answer = await self.operation.run(call, **given)
+        status = self.operation.status
         if isinstance(answer, Response):
             return answer
         if answer is None:

@@ -28,7 +28,8 @@ def check_place(who: Submitter, path: str, kind: Kind | None = None, *, replaces
         kind: what a stream keeps there; None: it is the output of a job.
         replaces: whether the submission asks to replace or continue what is there.
     """
-    place, answer = os.fsencode(path), (403, "not_owner") if replaces else (409, "output_exists")
+    place = os.fsencode(path)
+    answer = (403, "not_owner") if replaces else (409, "output_exists")
     try:
         service_owners().check(place, who)
         answer = 409, "output_exists"
@@ -59,7 +60,8 @@ def recover_owners(note: Callable[[str], None]) -> None:
 def _recorded_places() -> Iterator[tuple[bytes, str]]:
     """Yields places with their owners: those of streams, and then those of jobs from the newest on."""
     for identity in served_ids():
-        order, record = StreamFolder(identity).order(), record_by_id(identity)
+        order = StreamFolder(identity).order()
+        record = record_by_id(identity)
         if order is not None and record is not None:
             outputs = [one for one in (record.output, *record.output.split(", ")) if os.path.isabs(one)]
             yield from [(os.fsencode(os.path.realpath(path)), order.owner) for path in (order.state, *outputs)]

@@ -40,10 +40,17 @@ class Service:
     """
 
     def __init__(self, settings: Settings, folder: str, database: Database, note: Callable[[str], None]) -> None:
-        self.settings, self.folder, self.database, self.note = settings, folder, database, note
+        self.settings = settings
+        self.folder = folder
+        self.database = database
+        self.note = note
         recover_owners(note)
-        self.access, self.bundles, self.changes = Access(database), Bundles(folder), Changes()
-        self.commands, self.meters, self.tables = Commands(), JobMeters(), AttemptTables()
+        self.access = Access(database)
+        self.bundles = Bundles(folder)
+        self.changes = Changes()
+        self.commands = Commands()
+        self.meters = JobMeters()
+        self.tables = AttemptTables()
         self.gate = Gate(settings, folder, database, self.access)
         self.lines = CommandLines(settings, self.bundles)
         self.views = ViewCatalog(settings.views)
@@ -53,4 +60,5 @@ class Service:
         self.cluster = ClusterWatch(settings.cluster)
         self.upkeep = Upkeep(settings, database, self.watch, self.changes, self.bundles, note)
         self.requests = Metric("mrcore_http_requests_total", "Requests that were answered.", "route", "method", "code")
-        self.document, self.listeners = b"", 0
+        self.document = b""
+        self.listeners = 0

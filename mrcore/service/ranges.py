@@ -50,7 +50,8 @@ def file_response(request: Request, served: Served) -> Response:
     Raises:
         Refusal: the range begins behind the end.
     """
-    size, tag = os.fstat(served.fd).st_size, f'"{served.tag}"'
+    size = os.fstat(served.fd).st_size
+    tag = f'"{served.tag}"'
     headers = {"Accept-Ranges": "bytes"} | ({"ETag": tag} if served.tag else {})
     if served.name:
         headers["Content-Disposition"] = f'attachment; filename="{_ODD.sub("_", served.name)}"'

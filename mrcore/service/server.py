@@ -65,7 +65,9 @@ class HttpService:
     """
 
     def __init__(self, settings: Settings, listen_options: ListenOptions, note: Callable[[str], None]) -> None:
-        self._note, self._is_failing, self.folder = note, False, state_folder()
+        self._note = note
+        self._is_failing = False
+        self.folder = state_folder()
         _check_tls(listen_options)
         with contextlib.ExitStack() as stack:
             try:

@@ -66,7 +66,8 @@ def own_token(db: sqlite3.Connection, folder: str) -> bytes:
         return known
     if db.execute("SELECT 1 FROM tokens WHERE name = ?", (OWNER,)).fetchone() is not None:
         revoke_token(db, ON_MACHINE, OWNER)
-    secret, path = make_token(db, ON_MACHINE, NewToken(OWNER, "admin")).token, os.path.join(folder, "token")
+    secret = make_token(db, ON_MACHINE, NewToken(OWNER, "admin")).token
+    path = os.path.join(folder, "token")
     assert secret is not None
     write_atomically(os.fsencode(path), f"{secret}\n".encode(), sync=False, mode=PRIVATE)
     return hash_of(secret)

@@ -52,8 +52,11 @@ class StreamController:
     """Carries out requests about streams. All calls are made on the event loop."""
 
     def __init__(self, settings: Settings, database: Database, bundles: Bundles, note: Callable[[str], None]) -> None:
-        self._settings, self._database, self._note = settings, database, note
-        self._lines, self._changing = StreamLines(settings, bundles), asyncio.Lock()
+        self._settings = settings
+        self._database = database
+        self._note = note
+        self._lines = StreamLines(settings, bundles)
+        self._changing = asyncio.Lock()
         self._asked: set[tuple[str, str]] = set()  # ID and action of each command that waits for a stream's end
         self.restarts = StreamRestarts(database, self._changing, settings.restarts_max, self._restart, note)
 
@@ -70,9 +73,11 @@ class StreamController:
     def _now(self, stream: S) -> S:
         """A stream has not ended while a command still asks it to, because that one would end its next run too."""
         if (stream.id, "stop") in self._asked:
-            stream.state, stream.can_start = "stopping", False
+            stream.state = "stopping"
+            stream.can_start = False
         elif (stream.id, "drain") in self._asked:
-            stream.state, stream.can_start = "draining", False
+            stream.state = "draining"
+            stream.can_start = False
         elif stream.state == "restarting":
             self.restarts.describe(stream)
         return stream
@@ -145,7 +150,8 @@ class StreamController:
 
     def _prepare(self, who: Caller, new: NewStream, again: str | None) -> tuple[StreamFolder, StreamOrder]:
         state = self._state_of(new, again)
-        folder, owner = StreamFolder(stream_id(os.fsencode(state))), who.name
+        folder = StreamFolder(stream_id(os.fsencode(state)))
+        owner = who.name
         if (old := find_stream(folder.id, is_whole=False)) is not None:
             owner = _check_owner(who, old).owner or owner
             if self._now(old).state in ALIVE:
@@ -153,14 +159,16 @@ class StreamController:
             if old.state == "drained" and os.path.isdir(state):
                 raise Refusal(409, "drained", f"stream {old.id} was drained: name another state and output")
         self._check_room(folder.id)
-        words, settings = self._lines.of_stream(new, state, Submitter(owner, who.may("admin"))), self._settings
+        words = self._lines.of_stream(new, state, Submitter(owner, who.may("admin")))
+        settings = self._settings
         most = settings.restarts_max if new.max_restarts is None else new.max_restarts
         order = StreamOrder(owner, time_text(), new, state, words, settings.roots, _mark(state), who.may("admin"), most)
         return folder, order
 
     def _check_room(self, identity: str, *, counts_waiting: bool = True) -> None:
         """A stream that waits for its restart keeps its place against new ones."""
-        known, most = served_ids(), self._settings.streams_max
+        known = served_ids()
+        most = self._settings.streams_max
         others = [one for one in map(StreamFolder, known) if one.id != identity]
         if sum([one.is_alive or (counts_waiting and _is_restarting(one)) for one in others]) >= most:
             remedy = "stop one, or ask for a higher limit"
@@ -173,7 +181,8 @@ class StreamController:
     async def end(self, who: Caller, identity: str, action: Literal["stop", "drain", "kill"]) -> Stream:
         """Asks a stream to end, and does not wait for that."""
         async with self._changing:
-            stream, folder = _check_owner(who, await self.detail(identity)), StreamFolder(identity)
+            stream = _check_owner(who, await self.detail(identity))
+            folder = StreamFolder(identity)
             if stream.state not in (("running", "draining") if action == "drain" else (*ALIVE, "restarting")):
                 remedy = "drain it when it runs" if action == "drain" else "there is nothing to stop"
                 raise Refusal(409, "not_running", f"not running: stream {identity}: it is {stream.state}: {remedy}")

@@ -22,8 +22,12 @@ from mrcore.storage.job_history.history_files import LOCK, is_locked, make_folde
 
 T = TypeVar("T")
 ID = re.compile(r"[0-9a-f]{16}")
-LOG_BYTES_MAX, LOG_KEPT_BYTES = 16 << 20, 1 << 20
-_ORDER, _END, _LOG, _WANTED = "order.json", "end.json", "log", "wanted"
+LOG_BYTES_MAX = 16 << 20
+LOG_KEPT_BYTES = 1 << 20
+_ORDER = "order.json"
+_END = "end.json"
+_LOG = "log"
+_WANTED = "wanted"
 
 
 class StreamOrder(msgspec.Struct, frozen=True):
@@ -81,7 +85,8 @@ class StreamFolder:
     """The folder of one stream, which need not exist. Methods that write raise OSError."""
 
     def __init__(self, identity: str) -> None:
-        self.id, self._path = identity, os.path.join(_root(), identity)
+        self.id = identity
+        self._path = os.path.join(_root(), identity)
 
     @property
     def is_alive(self) -> bool:

@@ -81,7 +81,8 @@ class StreamLines(CommandLines):
         """
         if server_kind(given):
             return self.allowed.servers.topic(given)
-        path, (folder, name) = self.allowed.resolve(given), os.path.split(given)
+        path = self.allowed.resolve(given)
+        (folder, name) = os.path.split(given)
         with contextlib.suppress(Refusal):
             if os.path.islink(link := os.path.join(self.allowed.resolve(folder), name)) and not os.path.isdir(path):
                 return link

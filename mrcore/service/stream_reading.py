@@ -102,7 +102,8 @@ def find_stream(identity: str, *, is_whole: bool = True) -> StreamDetail | None:
         return None
     folder = StreamFolder(identity)
     while True:  # the files of one run belong together, so no start and no end may lie between them
-        is_wanted, is_alive = folder.is_wanted, folder.is_alive
+        is_wanted = folder.is_wanted
+        is_alive = folder.is_alive
         order = folder.order()
         state = "" if order is None else order.state
         record = record_of(identity, state)
@@ -137,7 +138,8 @@ def bundles_of_streams() -> set[str]:
 
 def metrics_of(streams: list[Stream]) -> list[Metric]:
     """Returns gauges of all streams together, and the metrics of each one."""
-    counts, states = collections.Counter([one.state for one in streams]), Metric("mrcore_streams", "Streams.", "state")
+    counts = collections.Counter([one.state for one in streams])
+    states = Metric("mrcore_streams", "Streams.", "state")
     for state in _STATES.values():
         states.set(counts[state], state)
     live = [one for one in streams if one.state in ALIVE]
@@ -219,7 +221,9 @@ def _stream_of(
 ) -> StreamDetail | None:
     if order is None:
         return None if record is None else _of_record(folder.id, record)
-    new, pid, owner = order.submission, folder.pid, order.owner
+    new = order.submission
+    pid = folder.pid
+    owner = order.owner
     has_begun = record is not None and mark_of(record) != order.previous
     if record is not None and has_begun and not is_alive and record.pid != pid:  # somebody has started it by hand since
         stream = _of_record(folder.id, record)
@@ -233,24 +237,32 @@ def _stream_of(
         if is_alive and pid is None:  # the other files may still be those of the last run
             stream.state = "starting"
         elif is_alive:
-            stream.state, stream.pid = "stopping" if outcome or end else "running" if has_begun else "starting", pid
+            stream.state = "stopping" if outcome or end else "running" if has_begun else "starting"
+            stream.pid = pid
         elif end is not None:
-            stream.state, stream.error = _STATES.get(end.outcome, "failed"), end.error or None
+            stream.state = _STATES.get(end.outcome, "failed")
+            stream.error = end.error or None
             stream.traceback = end.traceback
         elif record is not None and outcome:
-            stream.state, stream.error = _STATES.get(outcome, "failed"), plain_text(record.error) or None
+            stream.state = _STATES.get(outcome, "failed")
+            stream.error = plain_text(record.error) or None
         else:
             stream.error = "its process was killed, or has died: see its log"
         if is_wanted and stream.state in ("crashed", "failed") and not (end and end.is_permanent):
             stream.state = "restarting"
-        stream.restarts, stream.last_error = order.restarts_total, order.last_error or None
-    stream.name, stream.owner, stream.submission = new.name or new.file or new.verb, owner, new
-    stream.command, stream.can_start = ["mrcore", *order.words], stream.state not in (*ALIVE, "drained")
+        stream.restarts = order.restarts_total
+        stream.last_error = order.last_error or None
+    stream.name = new.name or new.file or new.verb
+    stream.owner = owner
+    stream.submission = new
+    stream.command = ["mrcore", *order.words]
+    stream.can_start = stream.state not in (*ALIVE, "drained")
     return stream
 
 
 def _of_record(identity: str, record: StreamRecord) -> StreamDetail:
-    state, path = record.outcome or record.status, plain_text(state_of(record))
+    state = record.outcome or record.status
+    path = plain_text(state_of(record))
     return StreamDetail(
         id=identity,
         state=_STATES.get(state, "failed"),
@@ -264,8 +276,12 @@ def _of_record(identity: str, record: StreamRecord) -> StreamDetail:
 
 
 def _add_status(stream: StreamDetail, status: _Brief) -> None:
-    stream.updated, stream.epoch, stream.counters = time_text(status.at), status.epoch, status.counters
-    stream.lag_bytes, stream.state_bytes, stream.watermark = status.lag_bytes, status.state_bytes, status.watermark
+    stream.updated = time_text(status.at)
+    stream.epoch = status.epoch
+    stream.counters = status.counters
+    stream.lag_bytes = status.lag_bytes
+    stream.state_bytes = status.state_bytes
+    stream.watermark = status.watermark
     stream.late_rows = status.counters.get("rows_late", 0)
     stream.graph = [
         msgspec.structs.replace(one, rows_in_per_s=None, rows_out_per_s=None, silent_s=None) for one in status.graph
@@ -273,15 +289,21 @@ def _add_status(stream: StreamDetail, status: _Brief) -> None:
     if (last := status.checkpoint) is not None:
         stream.checkpoint = Checkpoint(last.epoch, time_text(last.at), round(last.seconds, 4))
     if isinstance(status, _Whole):
-        stream.rows_in, stream.bytes_in, stream.rows_out = status.rows_in, status.bytes_in, status.rows
-        stream.partitions, stream.partition_count = status.partitions, status.partition_count
+        stream.rows_in = status.rows_in
+        stream.bytes_in = status.bytes_in
+        stream.rows_out = status.rows
+        stream.partitions = status.partitions
+        stream.partition_count = status.partition_count
         if stream.state not in ALIVE:  # a topic grows meanwhile
             stream.partitions = [msgspec.structs.replace(one, lag_messages=None) for one in status.partitions]
         stream.series = [StreamSample(time_text(one.at), *msgspec.structs.astuple(one)[1:]) for one in status.series]
     if stream.state in ALIVE and stream.state != "starting":
-        stream.rows_per_s, stream.bytes_per_s = status.rows_per_s, status.bytes_per_s
-        stream.rows_out_per_s, stream.watermark_lag_s = status.rows_out_per_s, _behind(status)
-        stream.operators, stream.processes = status.operators, status.processes
+        stream.rows_per_s = status.rows_per_s
+        stream.bytes_per_s = status.bytes_per_s
+        stream.rows_out_per_s = status.rows_out_per_s
+        stream.watermark_lag_s = _behind(status)
+        stream.operators = status.operators
+        stream.processes = status.processes
         stream.graph = status.graph
         stream.lag_messages = status.lag_messages
         stream.outages = status.outages

@@ -35,8 +35,10 @@ if TYPE_CHECKING:
     from mrcore.service.stream_messages import Stream, StreamDetail
 
 LOOK_S = 0.25
-DELAY_S, DELAY_S_MAX = 1.0, 300.0
-HEALTHY_S, PROGRESS_S = 60.0, 10.0
+DELAY_S = 1.0
+DELAY_S_MAX = 300.0
+HEALTHY_S = 60.0
+PROGRESS_S = 10.0
 """A run of the first length resets the count. So does one of the second that wrote a snapshot and then was killed."""
 _LAST_REQUESTS = """
 SELECT subject, what, max(number) FROM audit
@@ -85,8 +87,11 @@ class StreamRestarts:
         restart: Callable[[StreamFolder, StreamOrder], Awaitable[None]],
         note: Callable[[str], None],
     ) -> None:
-        self._database, self._changing, self._default_max = database, changing, default_max
-        self._restart, self._note = restart, note
+        self._database = database
+        self._changing = changing
+        self._default_max = default_max
+        self._restart = restart
+        self._note = note
         self._watched: dict[str, int] = {}  # by ID: the exit status of its last run, or 0
         self._pending: dict[str, _Pending] = {}
         self._found_dead: set[str] = set()  # when the service began
@@ -138,7 +143,8 @@ class StreamRestarts:
     async def _handle_end(self, folder: StreamFolder) -> None:
         if folder.is_alive:  # somebody has started it meanwhile
             return
-        stream, order = await asyncio.to_thread(find_stream, folder.id, is_whole=False), folder.order()
+        stream = await asyncio.to_thread(find_stream, folder.id, is_whole=False)
+        order = folder.order()
         end = folder.end() or StreamEnd("crashed", _cause(self._watched[folder.id], stream))
         if stream is None or order is None:  # it was deleted, or cannot be read just now
             if not folder.is_wanted:
@@ -152,9 +158,11 @@ class StreamRestarts:
             await self._try(folder, pending)
 
     async def _schedule(self, folder: StreamFolder, pending: _Pending) -> None:
-        end, count = pending.end, pending.restarts
+        end = pending.end
+        count = pending.restarts
         if count < (pending.order.max_restarts or 0):
-            pending.due_s, self._pending[folder.id] = time.monotonic() + delay_s(count), pending
+            pending.due_s = time.monotonic() + delay_s(count)
+            self._pending[folder.id] = pending
             if not end.is_signalled:
                 self._note(f"stream {folder.id} has {end.outcome}, and restarts in {delay_s(count):g} s: {end.error}")
             return
@@ -165,7 +173,8 @@ class StreamRestarts:
         self._forget(folder)
 
     async def _try(self, folder: StreamFolder, pending: _Pending) -> None:
-        order, end = pending.order, pending.end
+        order = pending.order
+        end = pending.end
         if end.is_signalled and folder.id not in self._found_dead:  # a shutdown would have ended the service by now
             self._forget(folder)
             return

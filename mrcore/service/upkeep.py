@@ -37,9 +37,11 @@ if TYPE_CHECKING:
     from mrcore.service.messages import Job
     from mrcore.service.settings import Settings
 
-LOOK_S, SWEEP_S = 0.5, 600.0
+LOOK_S = 0.5
+SWEEP_S = 600.0
 BATCH = 200
-KEYS_S, BUNDLES_LEAST_S = 7 * 86_400, 86_400
+KEYS_S = 7 * 86_400
+BUNDLES_LEAST_S = 86_400
 AUDIT_MAX = 1_000_000
 
 
@@ -59,10 +61,15 @@ class Upkeep:
         bundles: Bundles,
         note: Callable[[str], None],
     ) -> None:
-        self._settings, self._database, self._watch = settings, database, watch
-        self._changes, self._bundles, self._note = changes, bundles, note
+        self._settings = settings
+        self._database = database
+        self._watch = watch
+        self._changes = changes
+        self._bundles = bundles
+        self._note = note
         self.is_indexed = False
-        self._seen_ns, self._trouble = -1, ""
+        self._seen_ns = -1
+        self._trouble = ""
 
     async def run(self) -> None:
         """Works until it is cancelled."""
@@ -104,7 +111,8 @@ class Upkeep:
         new, gone = await self._database.read(differences)
         await self._forget([one for one in gone if job_by_id(one) is None])
         while new:  # the newest first
-            some, new = new[-BATCH:], new[:-BATCH]
+            some = new[-BATCH:]
+            new = new[:-BATCH]
             jobs = await asyncio.to_thread(_read_jobs, [one for one in some if not self._watch.is_followed(one)])
             ended = [job for job in jobs if job.state != RUNNING]
             await self._database.write(lambda db, ended=ended: _put_new(db, ended))  # type: ignore[misc]
@@ -144,7 +152,8 @@ class Upkeep:
         await asyncio.to_thread(service_owners().prune)
 
     def _old_jobs(self, db: sqlite3.Connection) -> list[str]:
-        since, keep = time_text(max(0.0, time.time() - self._settings.keep_s)), self._settings.keep_jobs
+        since = time_text(max(0.0, time.time() - self._settings.keep_s))
+        keep = self._settings.keep_jobs
         ended = "SELECT id, ended FROM jobs INDEXED BY jobs_to_search WHERE owner != '' AND ended NOT NULL"
         rows = enumerate(db.execute(f"{ended} ORDER BY id DESC"))
         return [identity for number, (identity, end) in rows if number >= keep or end < since]

@@ -46,7 +46,8 @@ class ViewCatalog:
 
     async def names(self) -> list[str]:
         """Looks for views anew, and returns their names in order."""
-        self._folders = folders = await asyncio.to_thread(folders_by_name, self._places)
+        folders = await asyncio.to_thread(folders_by_name, self._places)
+        self._folders = folders
         self._open = {name: view for name, view in self._open.items() if folders.get(name) == [view.folder]}
         return sorted(folders)
 

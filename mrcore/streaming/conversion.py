@@ -296,20 +296,23 @@ def ids_of(seen: SeenIds) -> list[tuple[int, bytes]]:
 
 
 def _fixed(windows: FixedWindows) -> Iterator[OldRow]:
-    layout, panes = windows._layout, windows._panes
+    layout = windows._layout
+    panes = windows._panes
     fresh = {place for places in panes._fresh.values() for place in places}
     for place, groups in windows._rows.items():
         phase = SEEN if panes._early and place not in fresh else UNSEEN
         # The last time of the pane and the least watermark, so that distinct(within=) does not find the row too old.
         time = place.pane + layout.pane_size if hasattr(layout, "pane_size") else layout.first_end(place.pane)
-        time, watermark = min(time - 1, EVENT_MAX), _watermark_of(place, layout, windows._grace)
+        time = min(time - 1, EVENT_MAX)
+        watermark = _watermark_of(place, layout, windows._grace)
         for (partition, number), row in itertools.chain.from_iterable(groups.values()):
             yield OldRow(int(partition), number, phase, watermark, time, row)
 
 
 def _watermark_of(place: Place, layout: Layout, grace: int) -> int:
     """Returns the least watermark for which :func:`mrcore.windowing.panes.place_of` gives a place."""
-    end, watermark = layout.first_end(place.pane), TIME_MIN
+    end = layout.first_end(place.pane)
+    watermark = TIME_MIN
     while end < place.timely:
         watermark = max(watermark, end - 1 + (grace if end < place.kept else 0))
         end = layout.end_after(end)

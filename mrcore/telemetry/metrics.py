@@ -33,7 +33,9 @@ class Metric:
     """
 
     def __init__(self, name: str, about: str, *labels: str) -> None:
-        self.name, self._about, self._labels = name, about, labels
+        self.name = name
+        self._about = about
+        self._labels = labels
         self._kind = "counter" if name.endswith("_total") else "gauge"
         self._series: dict[tuple[str, ...], list[float]] = {}
 
@@ -68,7 +70,8 @@ class Histogram(Metric):
 
     def __init__(self, name: str, about: str, *labels: str, bounds: Sequence[float] = SECONDS) -> None:
         super().__init__(name, about, *labels)
-        self._kind, self._bounds = "histogram", bounds
+        self._kind = "histogram"
+        self._bounds = bounds
 
     def observe(self, value: float, *labels: str) -> None:
         """Counts a value."""

@@ -46,7 +46,9 @@ class JsonRequests:
     tail = b"]}]}]}"
 
     def __init__(self, origin: Origin) -> None:
-        self._trace, self._unix_ns, self._known = origin.trace, origin.unix_ns, _Known()
+        self._trace = origin.trace
+        self._unix_ns = origin.unix_ns
+        self._known = _Known()
         self.head = (
             f'{{"resourceSpans":[{{"resource":{{"attributes":[{self._attributes(origin.resource)}]}},'
             f'"scopeSpans":[{{"scope":{{"name":"mrcore","version":"{__version__}"}},"spans":['
@@ -58,7 +60,8 @@ class JsonRequests:
 
     def encode_spans(self, spans: Iterable[Span]) -> bytes:
         """Returns spans with commas between them."""
-        trace, unix_ns = self._trace, self._unix_ns
+        trace = self._trace
+        unix_ns = self._unix_ns
         return ",".join(
             [
                 f'{{"traceId":"{trace}","spanId":"{own}","parentSpanId":"{parent}","name":"{name}","kind":1,'

@@ -14,7 +14,9 @@ if TYPE_CHECKING:
 
     from mrcore.telemetry.spans import Attributes, Origin, Span
 
-_INTERNAL, _ERROR = 1, 2  # a kind of span, and a status
+# a kind of span, and a status
+_INTERNAL = 1
+_ERROR = 2
 
 
 class ProtobufRequests:
@@ -23,7 +25,8 @@ class ProtobufRequests:
     content_type = "application/x-protobuf"
 
     def __init__(self, origin: Origin) -> None:
-        self._origin, self._trace = origin, bytes_field(1, bytes.fromhex(origin.trace))
+        self._origin = origin
+        self._trace = bytes_field(1, bytes.fromhex(origin.trace))
 
     def encode(self, spans: Sequence[Span]) -> bytes:
         """Returns a whole request."""

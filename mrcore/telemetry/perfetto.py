@@ -17,8 +17,15 @@ if TYPE_CHECKING:
 
     from mrcore.telemetry.tracks import Arguments, Mark
 
-_GROUP, _COUNTER, _FIRST_TRACK = 1, 2, 2  # ids of tracks; that of another one is the last plus its number
-_BEGIN, _END, _INSTANT, _COUNT = 1, 2, 3, 4  # TrackEvent.Type
+# ids of tracks; that of another one is the last plus its number
+_GROUP = 1
+_COUNTER = 2
+_FIRST_TRACK = 2
+# TrackEvent.Type
+_BEGIN = 1
+_END = 2
+_INSTANT = 3
+_COUNT = 4
 _BY_RANK = 3  # TrackDescriptor.ChildTracksOrdering
 _SEQUENCE = b"\x50\x01"  # TracePacket.trusted_packet_sequence_id is 1
 

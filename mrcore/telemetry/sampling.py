@@ -18,11 +18,14 @@ if TYPE_CHECKING:
 
     from mrcore.storage.job_history.history_timeline import Attempt
 
-ALL_TASKS, SLOWEST = 10_000, 1_000
+ALL_TASKS = 10_000
+SLOWEST = 1_000
 WAITING_MAX = 10_000
 """Tasks that are kept while they wait for their next attempt. Beyond them, that attempt begins a span of its own."""
 ATTEMPTS_MAX = 100  # of a task's span; the same for further ones
-NOTES_MAX, NOTE_LETTERS = 16, 256  # of a task
+# of a task
+NOTES_MAX = 16
+NOTE_LETTERS = 256
 FAILED = ("failed", "lost")
 
 
@@ -38,8 +41,10 @@ class Task:
     def __init__(self) -> None:
         self.attempts: list[Attempt] = []
         self.notes: tuple[tuple[Attempt, int, str, str], ...] = ()
-        self.running = self.end_ns = 0
-        self.is_committed = self.has_failed = False
+        self.running = 0
+        self.end_ns = 0
+        self.is_committed = False
+        self.has_failed = False
 
 
 class TaskSampler(TimelineReader):
@@ -64,7 +69,8 @@ class TaskSampler(TimelineReader):
     def on_start(self, attempt: Attempt) -> None:
         """Adds the attempt to its task."""
         name = attempt.key.rpartition(".")[0]
-        task = self._running[name] = self._running.get(name) or self._waiting.pop(name, None) or Task()
+        task = self._running.get(name) or self._waiting.pop(name, None) or Task()
+        self._running[name] = task
         task.attempts.append(attempt)
         task.running += 1
 
@@ -73,7 +79,8 @@ class TaskSampler(TimelineReader):
         name = attempt.key.rpartition(".")[0]
         if (task := self._running.get(name)) is None:  # an interrupt has come while it started
             return
-        task.running, task.end_ns = task.running - 1, attempt.end_ns
+        task.running = task.running - 1
+        task.end_ns = attempt.end_ns
         task.is_committed |= attempt.outcome == COMMITTED
         task.has_failed |= attempt.outcome in FAILED
         if task.running:
@@ -104,7 +111,8 @@ class TaskSampler(TimelineReader):
         """Gives out the tasks that were never committed, and the slowest. No attempt may run."""
         while self._waiting:
             self._choose(self._waiting.popitem(last=False)[1])
-        slowest, self._slowest = self._slowest, []
+        slowest = self._slowest
+        self._slowest = []
         for _, _, task in sorted(slowest, reverse=True):
             self._take(task)
 

@@ -127,10 +127,12 @@ class SpanTree:
     """
 
     def __init__(self, job: str, origin: Origin, take: Callable[[Task], None]) -> None:
-        self._job, self.origin = job, origin
+        self._job = job
+        self.origin = origin
         self._sampler = TaskSampler(take)
         self.timeline = Timeline(self._sampler)
-        self._host, self._pid = origin.about.get("host.name", ""), origin.about.get("process.pid", 0)
+        self._host = origin.about.get("host.name", "")
+        self._pid = origin.about.get("process.pid", 0)
 
     def _id(self, name: str) -> str:
         return xxh3_64_hexdigest(f"{self._job}/{name}".encode())
@@ -140,12 +142,16 @@ class SpanTree:
 
         The arguments say how the job ended, unless an event has.
         """
-        timeline, left_out = self.timeline, self._sampler.left_out
+        timeline = self.timeline
+        left_out = self._sampler.left_out
         if ending := timeline.ending:
-            t_ns, outcome, error = 0, text_in(ending.get("outcome")), text_in(ending.get("error"))
+            t_ns = 0
+            outcome = text_in(ending.get("outcome"))
+            error = text_in(ending.get("error"))
         timeline.finish(t_ns, RUNNING if outcome == RUNNING else UNKNOWN)
         self._sampler.finish()
-        own, spans = self._id(""), []
+        own = self._id("")
+        spans = []
         for stage in timeline.stages.values():
             attributes: Attributes = {
                 "mrcore.phase": stage.name,
@@ -166,7 +172,8 @@ class SpanTree:
         """Returns the span of a task, and all below it."""
         # A task whose output was lost has a second span. So each is named after its first attempt.
         first = task.attempts[0]
-        own, stage = self._id(f"{first.key}/task"), first.stage
+        own = self._id(f"{first.key}/task")
+        stage = first.stage
         attributes: Attributes = {"mrcore.phase": stage.name, "mrcore.task.number": first.task}
         error = "no attempt was committed" if task.has_failed and not task.is_committed else ""
         spans = [Span("mrcore.task", own, self._id(stage.key), first.start_ns, task.end_ns, attributes, error)]

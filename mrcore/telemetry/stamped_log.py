@@ -31,7 +31,8 @@ class StampedLog(TimelineReader):
     """
 
     def __init__(self, job: StoredJob, stamp_text: Callable[[int], str]) -> None:
-        self._job, self._stamp_text = job, stamp_text
+        self._job = job
+        self._stamp_text = stamp_text
         self.lines: list[str] = []
 
     def _write(self, stamp: int, who: str, text: str) -> None:
@@ -53,7 +54,8 @@ class StampedLog(TimelineReader):
 
     def on_end(self, attempt: Attempt) -> None:
         """Writes what the attempt printed on the driver's machine, and how it ended."""
-        stamp, error = count_in(attempt.ending.get("at")), text_in(attempt.ending.get("error"))
+        stamp = count_in(attempt.ending.get("at"))
+        error = text_in(attempt.ending.get("error"))
         match attempt.ending.get("log"):
             case (int(start), int(stop)) if 0 <= start < stop < 1 << 62 and not attempt.host:
                 if printed := b"".join(self._job.read_log(attempt.worker, max(start, stop - PRINTED_BYTES), stop)):

@@ -43,7 +43,8 @@ def trace_file(job: StoredJob, form: str, stamp_text: Callable[[int], str]) -> I
     if form == "log":
         log = StampedLog(job, stamp_text)
         return ("".join(lines).encode() for lines in _batches(job.events(), Timeline(log), log.lines))
-    title, marks = text_in(f"{job.summary().what} {job.id}"), _marks(job, Tracks(job.id, stamp_text))
+    title = text_in(f"{job.summary().what} {job.id}")
+    marks = _marks(job, Tracks(job.id, stamp_text))
     return encode_chrome(job.id, title, marks) if form == "chrome" else encode_perfetto(title, marks)
 
 
@@ -67,10 +68,12 @@ def _marks(job: StoredJob, tracks: Tracks) -> Iterator[list[Mark]]:
 
 
 def _otlp(job: StoredJob) -> Iterator[bytes]:
-    events, tasks = job.events(), list["Task"]()
+    events = job.events()
+    tasks = list["Task"]()
     first = list(itertools.islice(events, 1))
     origin = origin_of(job.id, first[0].fields if first and first[0].name == "trace" else _without_event(job))
-    tree, requests = SpanTree(job.id, origin, tasks.append), JsonRequests(origin)
+    tree = SpanTree(job.id, origin, tasks.append)
+    requests = JsonRequests(origin)
 
     def pieces(some: list[Task]) -> Iterator[bytes]:
         if some:
@@ -79,7 +82,8 @@ def _otlp(job: StoredJob) -> Iterator[bytes]:
     yield requests.head
     for some in _batches(itertools.chain(first, events), tree.timeline, tasks):
         yield from pieces(some)
-    state, status = job.state, job.status()
+    state = job.state
+    status = job.status()
     t_ns = _now_ns(job) if state == RUNNING else count_in(status.get("t"))
     last = tree.finish(t_ns, state, text_in(status.get("error")))
     for start in range(0, len(tasks), BATCH):

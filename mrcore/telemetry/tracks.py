@@ -68,7 +68,8 @@ class _Worker:
     """The lanes of a worker: each has one attempt at a time."""
 
     def __init__(self, number: int) -> None:
-        self.number, self.lanes = number, 0
+        self.number = number
+        self.lanes = 0
         self.free: list[int] = []  # a heap
 
 
@@ -84,7 +85,8 @@ class Tracks(TimelineReader):
     """
 
     def __init__(self, job: str, stamp_text: Callable[[int], str]) -> None:
-        self._job, self._stamp_text = job, stamp_text
+        self._job = job
+        self._stamp_text = stamp_text
         self.marks: list[Mark] = []
         self._tracks: dict[tuple[str | None, int, int], int] = {}  # by worker, lane and row of fetches
         self._workers: dict[str, _Worker] = {}
@@ -94,7 +96,8 @@ class Tracks(TimelineReader):
     def _track(self, worker: str | None, lane: int, row: int = 0) -> int:
         """Returns the number of a track; without a worker, of one for phases. A row above 0 has fetches."""
         if (number := self._tracks.get((worker, lane, row))) is None:
-            number = self._tracks[worker, lane, row] = len(self._tracks) + 1
+            number = len(self._tracks) + 1
+            self._tracks[worker, lane, row] = number
             name = "phases" if worker is None else worker or "driver"
             name += (f" ({lane + 1})" if lane else "") + (f" fetch {row}" if row else "")
             place = 0 if worker is None else min(self._worker(worker).number, 1 << 18)
@@ -125,13 +128,15 @@ class Tracks(TimelineReader):
         """Gives the attempt the first lane of its worker that is free."""
         worker = self._worker(attempt.worker)
         if not worker.free:
-            worker.free, worker.lanes = [worker.lanes], worker.lanes + 1
+            worker.free = [worker.lanes]
+            worker.lanes = worker.lanes + 1
         self._lanes[attempt.key] = heapq.heappop(worker.free)
         self.marks.append(Running(attempt.start_ns, len(self._lanes)))
 
     def on_end(self, attempt: Attempt) -> None:
         """Makes the slices of the attempt."""
-        lane, ending = self._lanes.pop(attempt.key), attempt.ending
+        lane = self._lanes.pop(attempt.key)
+        ending = attempt.ending
         heapq.heappush(self._workers[attempt.worker].free, lane)
         arguments: Arguments = {"attempt": attempt.key, "speculative": attempt.speculative}
         arguments |= {name: count_in(ending[name]) for name in NUMBERS if name in ending}
@@ -139,8 +144,10 @@ class Tracks(TimelineReader):
             arguments["error"] = error
         if attempt.stamp:
             arguments["at"] = self._stamp_text(attempt.stamp)
-        own, track = xxh3_64_hexdigest(f"{self._job}/{attempt.key}".encode()), self._track(attempt.worker, lane)
-        name, parts = attempt.stage.label(attempt.task), list(attempt.parts())
+        own = xxh3_64_hexdigest(f"{self._job}/{attempt.key}".encode())
+        track = self._track(attempt.worker, lane)
+        name = attempt.stage.label(attempt.task)
+        parts = list(attempt.parts())
         self.marks.append(Slice(track, name, attempt.outcome, attempt.start_ns, attempt.end_ns, arguments, own, parts))
         ends: list[int] = []
         for holder, start_ns, end_ns, size, is_hedged, error in sorted(attempt.fetches(), key=lambda one: one[1]):

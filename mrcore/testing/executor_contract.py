@@ -157,7 +157,8 @@ class ExecutorContract:
 
     def test_what_happens_is_told(self, make_executor: MakeExecutor, tmp_path: Path) -> None:
         """Stages, an attempt of each task that counts, and bytes, which add up to the input when the step is over."""
-        work, notes = Work(tmp_path), Notes()
+        work = Work(tmp_path)
+        notes = Notes()
         with make_executor(work.folder) as executor:
             results = list(executor.run(work.count_step(5), notes))
         stages = [(event.name, event.stage, event.tasks) for event in notes.of(StageBegan)]
@@ -172,7 +173,8 @@ class ExecutorContract:
 
     def test_what_functions_say_is_told(self, make_executor: MakeExecutor, tmp_path: Path) -> None:
         """Kind and text."""
-        work, notes = Work(tmp_path), Notes()
+        work = Work(tmp_path)
+        notes = Notes()
         with make_executor(work.folder) as executor:
             list(executor.run(Step("map", work.python_specs(2, talkative)), notes))
         heard = sorted((event.kind, event.text) for event in notes.of(Noted))
@@ -224,7 +226,8 @@ class ExecutorContract:
 
     def test_the_watcher_ends_the_step(self, make_executor: MakeExecutor, tmp_path: Path) -> None:
         """What it raises comes out as it is, Ctrl-C too, and tasks that would never end do."""
-        work, notes = Work(tmp_path), Notes()
+        work = Work(tmp_path)
+        notes = Notes()
 
         def check() -> None:
             if notes.events:

@@ -153,7 +153,9 @@ class _Search:
         self._known = [_Known(one, one.called, one.returned) for one in ordered if one.returned is not None]
         self._reads = [model.is_read(one.action, one.result) for one, _, _ in self._known]
         self._unknown = [one for one in ordered if one.returned is None]
-        self.count, self.latest, self._latest = len(self._known), ordered[0], -1
+        self.count = len(self._known)
+        self.latest = ordered[0]
+        self._latest = -1
         self._next = [*range(1, self.count + 1), 0]
         self._previous = [self.count, *range(self.count)]
 
@@ -164,25 +166,31 @@ class _Search:
     def take(self, number: int) -> None:
         """Gives an operation its place, behind all that have one."""
         if number < self.count:
-            before, behind = self._previous[number], self._next[number]
-            self._next[before], self._previous[behind] = behind, before
+            before = self._previous[number]
+            behind = self._next[number]
+            self._next[before] = behind
+            self._previous[behind] = before
 
     def put_back(self, number: int) -> None:
         """Undoes the last :meth:`take`."""
         if number < self.count:
-            self._next[self._previous[number]] = self._previous[self._next[number]] = number
+            self._next[self._previous[number]] = number
+            self._previous[self._next[number]] = number
 
     def steps(self, config: _Config) -> Iterator[tuple[int, _Config]]:
         """Yields which operations could be next, and what follows."""
         state, done, used, unless = config
-        apply, found, number = self._apply, [], self._next[self.count]
+        apply = self._apply
+        found = []
+        number = self._next[self.count]
         first, _, end = self._known[number]
         while number != self.count:
             one, called, returned = self._known[number]
             if called > end:  # something has returned before
                 break
             if returned < end:
-                first, end = one, returned
+                first = one
+                end = returned
             answer = apply(state, one.action)
             if answer[0] == one.result and not (unless and apply(unless[0], one.action) == answer):
                 following = _Config(answer[1], done | 1 << number, used)
@@ -192,7 +200,8 @@ class _Search:
                 found.append((number, following))
             number = self._next[number]
         if end > self._latest:
-            self._latest, self.latest = end, first
+            self._latest = end
+            self.latest = first
         yield from found
         tried = []
         for at, one in enumerate(self._unknown):

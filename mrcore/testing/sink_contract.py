@@ -62,7 +62,8 @@ class SinkContract:
     def test_the_name_is_the_same_for_each_sink_object(self, new_sink: NewSink) -> None:
         """A stream resumes only with the same name."""
         check_sink(new_sink())
-        first, second = new_sink(), new_sink()
+        first = new_sink()
+        second = new_sink()
         assert first.name == second.name
 
     def test_a_new_stream_has_no_cursor(self, new_sink: NewSink) -> None:

@@ -91,9 +91,11 @@ class ReadOnlyStoreContract:
 
     def test_ranges_have_their_bytes(self, store: Store, folder: str) -> None:
         """Several threads read at once."""
-        key, data = folder + "a", random.Random(1).randbytes(300_000)
+        key = folder + "a"
+        data = random.Random(1).randbytes(300_000)
         self.write(store, key, data)
-        version, size = _head(store, key).version, len(data)
+        version = _head(store, key).version
+        size = len(data)
         ranges = [(0, size), (0, 1), (size - 1, size), *[(at, at + 70_001) for at in range(1, 200_000, 16_000)]]
         with ThreadPoolExecutor(THREADS) as pool:
             found = [*pool.map(lambda one: bytes(store.read(key, version, *one)), ranges)]
@@ -101,7 +103,8 @@ class ReadOnlyStoreContract:
 
     def test_a_version_that_was_replaced_or_deleted_is_not_read(self, store: Store, folder: str) -> None:
         """The new one may have the same size, or end before the range. A store may also keep old versions."""
-        key, old = folder + "a", b"0123456789"
+        key = folder + "a"
+        old = b"0123456789"
         for data in (b"abcdefghij", b"ab", None):
             self.write(store, key, old)
             version = _head(store, key).version
@@ -184,7 +187,8 @@ class StoreContract(ReadOnlyStoreContract):
 
     def test_one_of_many_racers_creates_an_object(self, store: Store, folder: str) -> None:
         """It has the bytes of the winner, and the others leave nothing."""
-        barrier, names = threading.Barrier(THREADS), ["a", "b", "c"]
+        barrier = threading.Barrier(THREADS)
+        names = ["a", "b", "c"]
 
         def race(key: str, data: bytes) -> bytes | None:
             barrier.wait()
@@ -221,7 +225,8 @@ class _Unreadable(io.RawIOBase):
     """A file of zeros whose last byte cannot be read."""
 
     def __init__(self, size: int) -> None:
-        self._size, self._at = size, 0
+        self._size = size
+        self._at = 0
 
     def readable(self) -> bool:
         return True

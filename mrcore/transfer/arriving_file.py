@@ -36,11 +36,13 @@ class ArrivingFile:
 
     def __init__(self, folder: bytes, wanted: Input, *, sync: bool = False) -> None:
         name = (wanted.target or wanted.name).encode()
-        self._wanted, self._sync = wanted, sync
+        self._wanted = wanted
+        self._sync = sync
         self.path = os.path.join(folder, name if wanted.partition == WHOLE else slice_name(name, *wanted.portion))
         self._part = self.path + b".part"
         self._check = xxh3_64() if wanted.check else None
-        self.written = self.taken = 0
+        self.written = 0
+        self.taken = 0
         self.proof = b""
 
     @property
@@ -104,7 +106,9 @@ class Piece:
     """
 
     def __init__(self, path: bytes, fd: int, offset: int) -> None:
-        self._path, self._fd, self._offset = path, fd, offset
+        self._path = path
+        self._fd = fd
+        self._offset = offset
 
     def __enter__(self) -> Piece:
         return self
@@ -117,7 +121,8 @@ class Piece:
         with writing(self._path):
             while data:
                 written = os.pwrite(self._fd, data, self._offset)
-                data, self._offset = data[written:], self._offset + written
+                data = data[written:]
+                self._offset = self._offset + written
 
     def drain(self, pipe: int, count: int) -> None:
         """Writes bytes that are in a pipe, without a copy if the file system can do that."""

@@ -57,7 +57,10 @@ class Asking:
 
     def __init__(self, sizes: RequestSizes, hedges: Hedges, holders_max: int, release: Callable[[File], None]) -> None:
         assert 0 < holders_max <= HOLDERS_MAX
-        self._sizes, self._hedges, self._holders_max, self._release = sizes, hedges, holders_max, release
+        self._sizes = sizes
+        self._hedges = hedges
+        self._holders_max = holders_max
+        self._release = release
         self.holders: dict[str, Holder] = {}
         self.connections: dict[int, Connection] = {}
         self._turns: dict[Holder, None] = {}  # those that have connections
@@ -149,7 +152,8 @@ class Asking:
             self._release(file)
 
     def _look_after_stirred(self) -> None:
-        stirred, self._stirred = self._stirred, {}
+        stirred = self._stirred
+        self._stirred = {}
         for holder in stirred:
             if holder.connections:
                 self._fill(holder)
@@ -168,7 +172,8 @@ class Asking:
 
     def _begin_turn(self, holder: Holder) -> None:
         self._turns[holder] = None
-        holder.since_ns, holder.has_given = self.now_ns, False
+        holder.since_ns = self.now_ns
+        holder.has_given = False
         self._dial(holder)
 
     def _end_turn(self) -> bool:
@@ -252,13 +257,16 @@ class Asking:
         """Notes until when an answer has to begin that is due from now on, if others could give it."""
         request = next(iter(connection.requests), None)
         if request is not None and not request.has_begun and all(len(file.holders) > 1 for file in request.files):
-            connection.due_ns, connection.late_ns = self.now_ns, self._hedges.answer_late_ns(self.now_ns)
+            connection.due_ns = self.now_ns
+            connection.late_ns = self._hedges.answer_late_ns(self.now_ns)
 
     def _look_elsewhere(self, connection: Connection) -> None:
         """Looks for others that have what is late. It does so again each time that the wait has doubled."""
-        holder, connection.late_ns = connection.holder, 2 * self.now_ns - connection.due_ns
+        holder = connection.holder
+        connection.late_ns = 2 * self.now_ns - connection.due_ns
         if not connection.is_late:
-            connection.is_late, holder.late = True, holder.late + 1
+            connection.is_late = True
+            holder.late = holder.late + 1
         if holder.late > 1:
             holder.avoided_ns = self.now_ns + AVOID_NS
         if holder.late > 1 or not connection.is_open:

@@ -37,7 +37,8 @@ if TYPE_CHECKING:
 
 BUFFER_BYTES = 256 << 10
 SPLICE_BYTES = 64 << 10  # fewer are received like any others
-PIPE_BYTES = MOVE_BYTES = 1 << 20
+PIPE_BYTES = 1 << 20
+MOVE_BYTES = PIPE_BYTES
 SOON_S = 0.5  # much less than the silence after which a holder counts as one that gives nothing
 
 
@@ -65,9 +66,14 @@ class FetchConnection:
         in_small_packets: bool = False,
         proofs: bool = False,
     ) -> None:
-        self._address, self._job, self._key = address.removeprefix(PLAIN), job, key
-        self._tls, self._in_small_packets = None if address.startswith(PLAIN) else tls, in_small_packets
-        self._peer, self._proofs, self.proof = socket.socket(), proofs, b""
+        self._address = address.removeprefix(PLAIN)
+        self._job = job
+        self._key = key
+        self._tls = None if address.startswith(PLAIN) else tls
+        self._in_small_packets = in_small_packets
+        self._peer = socket.socket()
+        self._proofs = proofs
+        self.proof = b""
         self._changing = threading.Lock()  # so that nobody shuts a descriptor down that is somebody else's by now
         self._is_over = False
         self._asks: dict[int, Ask] = {}  # by their number
@@ -192,7 +198,8 @@ class FetchConnection:
         end = time.monotonic() + SOON_S
         if unseen and size >= SPLICE_BYTES and self._tls is None:
             return self._splice(min(size, MOVE_BYTES), piece, end), self._buffer[:0]
-        at, size = 0, min(size, len(self._buffer))
+        at = 0
+        size = min(size, len(self._buffer))
         while at < size and (not at or time.monotonic() < end):  # TLS gives 16 KiB at a time
             count = self._peer.recv_into(self._buffer[at:size])
             if not count and at:

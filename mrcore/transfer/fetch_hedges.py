@@ -33,7 +33,8 @@ NEVER = 1 << 62
 _TIMES = 256  # that count
 _MEDIANS = 4
 _PRICE = 20  # requests that pay for a hedge
-_CREDIT, _CREDIT_MAX = 2 * _PRICE, 10 * _PRICE
+_CREDIT = 2 * _PRICE
+_CREDIT_MAX = 10 * _PRICE
 
 
 class _Times:
@@ -64,9 +65,13 @@ class Hedges:
     """
 
     def __init__(self, *, is_on: bool = True, counts: TransferCounts | None = None) -> None:
-        self._is_on, self._credit, self._counts = is_on, _CREDIT, counts
-        self._connects, self._answers = _Times(CONNECT_LATE_NS_MIN), _Times(LATE_NS_MIN)
-        self.sent = self.won = 0
+        self._is_on = is_on
+        self._credit = _CREDIT
+        self._counts = counts
+        self._connects = _Times(CONNECT_LATE_NS_MIN)
+        self._answers = _Times(LATE_NS_MIN)
+        self.sent = 0
+        self.won = 0
 
     def connection_late_ns(self, now_ns: int) -> int:
         """Returns when a connection that is begun now is late."""

@@ -48,8 +48,11 @@ class File:
 
     def take(self, told: Input) -> None:
         """Begins anew, from what was told last."""
-        self.input, self.size = told, told.size
-        self.written = self.asked_to = self.damages = 0
+        self.input = told
+        self.size = told.size
+        self.written = 0
+        self.asked_to = 0
+        self.damages = 0
         self.has_begun = False
         self.holders = [place.holder for place in told.places]
 
@@ -72,8 +75,10 @@ class Request:
     """
 
     def __init__(self, files: Iterable[File], bytes_max: int, rivals: list[Connection], since_ns: int | None) -> None:
-        self.files, self.left = deque(files), bytes_max
-        self.rivals, self.since_ns = rivals, since_ns
+        self.files = deque(files)
+        self.left = bytes_max
+        self.rivals = rivals
+        self.since_ns = since_ns
         self.has_begun = False
 
     def leave(self, connection: Connection) -> list[File]:
@@ -97,15 +102,21 @@ class Connection:
     """
 
     def __init__(self, number: int, holder: Holder, begun_ns: int, deadline_ns: int) -> None:
-        self.number, self.holder, self.begun_ns, self.deadline_ns = number, holder, begun_ns, deadline_ns
-        self.due_ns, self.late_ns = begun_ns, NEVER
-        self.is_open = self.is_late = False
+        self.number = number
+        self.holder = holder
+        self.begun_ns = begun_ns
+        self.deadline_ns = deadline_ns
+        self.due_ns = begun_ns
+        self.late_ns = NEVER
+        self.is_open = False
+        self.is_late = False
         self.requests: deque[Request] = deque()
         self.rests: deque[File] = deque()
 
     def be_in_time(self) -> None:
         """Expects nothing that could be late."""
-        self.late_ns, self.is_late = NEVER, False
+        self.late_ns = NEVER
+        self.is_late = False
 
     @property
     def is_idle(self) -> bool:
@@ -141,11 +152,17 @@ class Holder:
         self.addresses: tuple[str, ...] = ()
         self.waiting: dict[File, None] = {}
         self.connections: list[Connection] = []
-        self.dials = self.failures = self.resumes_ns = self.since_ns = 0
-        self.is_given_up = self.has_given = self.is_narrow = False
+        self.dials = 0
+        self.failures = 0
+        self.resumes_ns = 0
+        self.since_ns = 0
+        self.is_given_up = False
+        self.has_given = False
+        self.is_narrow = False
         self.busy_since_ns: int | None = None
         self.late_elsewhere: dict[Connection, None] = {}
-        self.late = self.avoided_ns = 0
+        self.late = 0
+        self.avoided_ns = 0
 
     @property
     def is_wanted(self) -> bool:
@@ -171,8 +188,12 @@ class Holder:
 
     def revive(self, failures: int) -> None:
         """Is given up no more, and counts as one that has failed so often in a row."""
-        self.is_given_up, self.failures, self.busy_since_ns = False, failures, None
+        self.is_given_up = False
+        self.failures = failures
+        self.busy_since_ns = None
 
     def thank(self) -> None:
         """Notes that something has come."""
-        self.failures, self.busy_since_ns, self.has_given = 0, None, True
+        self.failures = 0
+        self.busy_since_ns = None
+        self.has_given = True

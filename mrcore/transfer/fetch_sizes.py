@@ -31,11 +31,14 @@ class RequestSizes:
     def __init__(self, in_flight_max: int) -> None:
         assert in_flight_max >= 1024
         self._free = in_flight_max
-        self._begun = self._begun_bytes = 0  # files whose size was told, and these sizes
+        # files whose size was told, and these sizes
+        self._begun = 0
+        self._begun_bytes = 0
 
     def learn(self, size: int) -> None:
         """Takes note of the size of a file."""
-        self._begun, self._begun_bytes = self._begun + 1, self._begun_bytes + size
+        self._begun = self._begun + 1
+        self._begun_bytes = self._begun_bytes + size
 
     @property
     def _next_bytes(self) -> int:
@@ -53,12 +56,14 @@ class RequestSizes:
 
     def choose(self, connection: Connection) -> list[File]:
         """Returns the files for a request: a rest or whatever waits, and files behind it that may fit, too."""
-        waiting, bytes_max = connection.holder.waiting, self._next_bytes
+        waiting = connection.holder.waiting
+        bytes_max = self._next_bytes
         first = connection.rests.popleft() if connection.rests else next(iter(waiting), None)
         if first is None or (first.size is not None and first.size - first.asked_to >= bytes_max):
             return [first] if first else []
         count = 1 + bytes_max * self._begun // max(1, self._begun_bytes) if self._begun else NAMES_MAX
-        files, name_bytes = [first], len(first.input.name) + 3
+        files = [first]
+        name_bytes = len(first.input.name) + 3
         waiting.pop(first, None)
         for file in waiting:
             if file.holders != first.holders:

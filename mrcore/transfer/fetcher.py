@@ -74,7 +74,9 @@ class _Link:
     """A connection, and what its thread has to do."""
 
     def __init__(self, number: int, address: str, connection: FetchConnection, lock: threading.RLock) -> None:
-        self.number, self.address, self.connection = number, address, connection
+        self.number = number
+        self.address = address
+        self.connection = connection
         self.asks: deque[Ask] = deque()
         self.is_closed = False
         self.has_news = threading.Condition(lock)
@@ -118,9 +120,15 @@ class Fetcher:
         proofs: bool = False,
         counts: TransferCounts | None = None,
     ) -> None:
-        self._proofs, self._counts = proofs, counts or TransferCounts()
-        self._folder, self._job, self._key, self._tell = folder, job, key, tell
-        self._tls, self._disk, self._sync = tls, disk, sync
+        self._proofs = proofs
+        self._counts = counts or TransferCounts()
+        self._folder = folder
+        self._job = job
+        self._key = key
+        self._tell = tell
+        self._tls = tls
+        self._disk = disk
+        self._sync = sync
         self.hedges = Hedges(is_on=hedge, counts=counts)
         self._core = Fetching(IN_FLIGHT_MAX // shares, max(1, HOLDERS_MAX // shares), self.hedges)
         self._due_ns = 0  # until when the clock's thread waits
@@ -227,7 +235,8 @@ class Fetcher:
                 connection = FetchConnection(
                     address, self._job, self._key, self._tls, in_small_packets=in_small_packets, proofs=self._proofs
                 )
-                link = self._links[number] = _Link(number, address, connection, self._lock)
+                link = _Link(number, address, connection, self._lock)
+                self._links[number] = link
                 self._threads = [thread for thread in self._threads if thread.is_alive()]
                 self._threads.append(threading.Thread(target=self._run, args=(link,), name="fetch", daemon=True))
                 self._threads[-1].start()
@@ -260,7 +269,8 @@ class Fetcher:
             with self._lock:
                 if self._is_over:
                     return
-                due_ns, now_ns = self._core.deadline_ns, time.monotonic_ns()
+                due_ns = self._core.deadline_ns
+                now_ns = time.monotonic_ns()
                 if due_ns is None or due_ns > now_ns:
                     self._due_ns = due_ns or NEVER
                     self._has_deadline.wait(None if due_ns is None else (due_ns - now_ns) / 1e9)
@@ -324,7 +334,8 @@ class Fetcher:
             file = self._files.setdefault(wanted.key, ArrivingFile(self._folder, wanted, sync=self._sync))
             if self._disk is not None and size - file.taken > self._spare:
                 self._spare += self._disk.take(size - file.taken - self._spare, file.path)
-            self._spare, file.taken = self._spare - size + file.taken, size
+            self._spare = self._spare - size + file.taken
+            file.taken = size
             file.proof = link.connection.proof
             return file, file.open()
 

@@ -81,7 +81,8 @@ class Fetching:
         elif (connection := self._asking.hear(event.connection)) is not None:
             self._hear(connection, event)
         self._asking.go_on()
-        actions, self._asking.actions = self._asking.actions, []
+        actions = self._asking.actions
+        self._asking.actions = []
         return actions
 
     def _hear(self, connection: Connection, event: Event) -> None:
@@ -117,13 +118,15 @@ class Fetching:
             self._asking.holders.setdefault(place.holder, Holder(place.holder)).learn(place.addresses)
         file = self._files.get(told.key)
         if file is None:
-            file = self._files[told.key] = File(told)
+            file = File(told)
+            self._files[told.key] = file
         elif file.state is FileState.STORED:
             return  # all attempts of a task write the same bytes
         elif file.state is FileState.LOST or told.name != file.input.name:
             self._begin_again(file, told)
         else:
-            file.input, file.holders = told, [place.holder for place in told.places]
+            file.input = told
+            file.holders = [place.holder for place in told.places]
         if file.state is not FileState.ASKED:
             self._release(file)
 
@@ -152,7 +155,9 @@ class Fetching:
             file.holder = min(alive, key=lambda holder: holder.failures)
         else:
             file.holder = min(alive, key=lambda holder: holder.rank(now_ns))
-        file.state, file.connection, file.asked_to = FileState.WAITING, None, file.written
+        file.state = FileState.WAITING
+        file.connection = None
+        file.asked_to = file.written
         file.holder.waiting[file] = None
         self._asking.stir(file.holder)
         return None
@@ -172,13 +177,16 @@ class Fetching:
     def _lose(self, file: File, reason: LossReason, holder: Holder) -> None:
         file.leave_queue()
         self._discard(file)
-        file.state, file.connection = FileState.LOST, None
+        file.state = FileState.LOST
+        file.connection = None
         self._asking.actions.append(ReportLost(file.input, reason, holder.name))
 
     def _discard(self, file: File) -> None:
         if file.has_begun:
             self._asking.actions.append(Discard(file.input))
-        file.has_begun, file.written, file.size = False, 0, file.input.size
+        file.has_begun = False
+        file.written = 0
+        file.size = file.input.size
 
     # ---- answers ---------------------------------------------------------------------------
 
@@ -196,14 +204,16 @@ class Fetching:
             return self._spoil(file, connection.holder, LossReason.CORRUPT)
         if not file.written:
             self._sizes.learn(size)
-        file.has_begun, file.size = True, size
+        file.has_begun = True
+        file.size = size
         if size - file.written >= request.left:
             self._cut(connection, request, file)
         return None
 
     def _cut(self, connection: Connection, request: Request, file: File) -> None:
         """Asks for what an answer will not have, because it ends inside this file or with it."""
-        others, request.files = list(request.files)[1:], type(request.files)([file])
+        others = list(request.files)[1:]
+        request.files = type(request.files)([file])
         for other in others:
             self._release(other)
         file.asked_to = file.written + request.left
@@ -214,7 +224,8 @@ class Fetching:
     def _count(self, connection: Connection, size: int) -> None:
         request = connection.requests[0]
         file = request.files[0]
-        file.written, request.left = file.written + size, request.left - size
+        file.written = file.written + size
+        request.left = request.left - size
         self._sizes.give(size)
         connection.holder.thank()
         if not request.left and file.written != file.size:

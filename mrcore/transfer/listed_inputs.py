@@ -68,10 +68,12 @@ def answer_input(out: Outgoing, end: ServerEnd, request: Request, files: Sequenc
     Raises:
         InputError: the request makes no sense, or the file has changed while it was sent. The connection has to end.
     """
-    fetch, (number, *others) = request.fetch, request.fetch.names
+    fetch = request.fetch
+    (number, *others) = request.fetch.names
     if others or not number.isdecimal() or int(number) >= len(files) or fetch.partition >= _BYTES:
         raise InputError("a request for a file that is not in the list")
-    file, has_begun = files[int(number)], False
+    file = files[int(number)]
+    has_begun = False
     try:
         with open_input(file.path, file.state) as fd:
             if not file.is_intact(fd):

@@ -25,7 +25,9 @@ class Outgoing:
     """
 
     def __init__(self, peer: socket.socket, buffer: bytearray) -> None:
-        self._peer, self._view, self._used = peer, memoryview(buffer), 0
+        self._peer = peer
+        self._view = memoryview(buffer)
+        self._used = 0
         self._is_plain = not isinstance(peer, ssl.SSLSocket)
 
     def put(self, data: bytes | memoryview) -> None:
@@ -48,16 +50,20 @@ class Outgoing:
             self.flush(more=True)
             while size:
                 sent = _more(os.sendfile(self._peer.fileno(), fd, offset, size))
-                offset, size = offset + sent, size - sent
+                offset = offset + sent
+                size = size - sent
         while size:
             if self._used == len(self._view):
                 self.flush(more=True)
             read = _more(os.preadv(fd, [self._view[self._used : self._used + size]], offset))
-            self._used, offset, size = self._used + read, offset + read, size - read
+            self._used = self._used + read
+            offset = offset + read
+            size = size - read
 
     def flush(self, *, more: bool = False) -> None:
         """Sends what is collected. With ``more``, other bytes follow at once, and the packet may wait for them."""
-        used, self._used = self._used, 0
+        used = self._used
+        self._used = 0
         if used:
             self._peer.sendall(self._view[:used], socket.MSG_MORE if more and self._is_plain else 0)
 

@@ -40,7 +40,8 @@ class PartReader:
     """
 
     def __init__(self, file: RemoteFile, path: bytes) -> None:
-        self.file, self._path = file, path
+        self.file = file
+        self._path = path
         self._addresses = collections.deque(file.addresses)  # the next to ask first
         self._connection: DataConnection | None = None
         self._lock = threading.Lock()
@@ -64,7 +65,8 @@ class PartReader:
         """Reads as many bytes as one holder gives."""
 
         def ask(connection: DataConnection) -> int:
-            answer, done = _check(connection.ask(WHOLE, self.file.number, offset, len(view)), Kind.FILE), 0
+            answer = _check(connection.ask(WHOLE, self.file.number, offset, len(view)), Kind.FILE)
+            done = 0
             try:
                 while done < answer.behind:
                     done += connection.receive_some(view[done : answer.behind])
@@ -114,7 +116,9 @@ class PartReader:
             return self._ask_all(ask)
 
     def _ask_all(self, ask: Callable[[DataConnection], int]) -> int:
-        give_up, lacking, failures = time.monotonic() + PATIENCE_S, dict[str, None](), 0
+        give_up = time.monotonic() + PATIENCE_S
+        lacking = dict[str, None]()
+        failures = 0
         while True:
             address = self._addresses[0]
             self._connection = self._connection or take_connection(address, self.file.list)

@@ -44,7 +44,8 @@ class PortReader:
     """
 
     def __init__(self, file: RemoteFile, path: bytes) -> None:
-        self.file, self._path = file, path
+        self.file = file
+        self._path = path
         self._connection: DataConnection | None = None
         self._lock = threading.Lock()
 
@@ -150,7 +151,8 @@ class DataConnection:
 
     def _agree(self, host: str) -> bytes:
         """Begins TLS, and returns the binding."""
-        peer = self._peer = dialler_context().wrap_socket(self._peer, server_hostname=host)
+        peer = dialler_context().wrap_socket(self._peer, server_hostname=host)
+        self._peer = peer
         return binding_of(peer)
 
     def ask(self, partition: int, number: int, offset: int, bytes_max: int) -> Answer:

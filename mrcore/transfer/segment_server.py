@@ -86,13 +86,16 @@ class SegmentServer:
     """
 
     def __init__(self, listener: socket.socket, tls: ssl.SSLContext | None = None, binding: bytes = UNBOUND) -> None:
-        self._listener, self._tls, self._binding = listener, tls, binding
+        self._listener = listener
+        self._tls = tls
+        self._binding = binding
         self.counts = TransferCounts()
         self._jobs: dict[str, Held] = {}
         self._members: dict[str, bytes] = {}  # keys by the names for which they stand
         self._hear: Callable[[bytes], None] = lambda body: None
         self._buffers: list[bytearray | None] = [None] * STREAMS_MAX  # each stream needs one; made when first needed
-        self._lock, self._proofs = threading.Lock(), Proofs()
+        self._lock = threading.Lock()
+        self._proofs = Proofs()
         self._peers: dict[socket.socket, threading.Thread] = {}
         self._unauthenticated: dict[socket.socket, str] = {}  # and their hosts, the oldest first
         self._is_closing = threading.Event()
@@ -114,7 +117,8 @@ class SegmentServer:
 
     def hear_members(self, keys: Mapping[str, bytes], hear: Callable[[bytes], None]) -> None:
         """Passes on what members say that hold one of some keys. ``hear`` is called on any thread, and may not wait."""
-        self._hear, self._members = hear, dict(keys)
+        self._hear = hear
+        self._members = dict(keys)
 
     def forget(self, job: str) -> None:
         """Gives nothing of a job any more. An answer that has begun goes on."""
@@ -159,7 +163,8 @@ class SegmentServer:
         with self._lock:
             is_welcome = len(self._peers) < CONNECTIONS_MAX
             if is_welcome:
-                self._peers[peer], self._unauthenticated[peer] = thread, host
+                self._peers[peer] = thread
+                self._unauthenticated[peer] = host
             if len(self._unauthenticated) > UNAUTHENTICATED_MAX:
                 most = collections.Counter(self._unauthenticated.values()).most_common(1)[0][0]
                 oldest = next(one for one, its in self._unauthenticated.items() if its == most)
@@ -240,7 +245,8 @@ class SegmentServer:
 
 def _send_files(out: Outgoing, end: ServerEnd, request: Request, folder: bytes, file: ServedFile) -> int:
     """Answers a request for outputs; returns how many bytes of them it has sent."""
-    offset, left = request.fetch.offset, request.fetch.bytes_max
+    offset = request.fetch.offset
+    left = request.fetch.bytes_max
     for place, name in enumerate(request.fetch.names):
         found = file.open(folder, name, request.fetch.partition, request.fetch.keys)
         if isinstance(found, Kind):

@@ -45,8 +45,10 @@ class Content(NamedTuple):
         """Yields what makes up ``size`` bytes from byte ``offset`` of the content on."""
         for piece in self.pieces:
             whole = len(piece) if isinstance(piece, bytes) else piece[1]
-            start, end = min(offset, whole), min(offset + size, whole)
-            offset, size = offset - start, size - (end - start)
+            start = min(offset, whole)
+            end = min(offset + size, whole)
+            offset = offset - start
+            size = size - (end - start)
             if start < end:
                 yield piece[start:end] if isinstance(piece, bytes) else (piece[0] + start, end - start)
 
@@ -60,7 +62,8 @@ class Proofs:
 
     def __init__(self) -> None:
         self._leaves: dict[bytes, Sequence[bytes]] = {}  # by path; the one that was asked for last is behind the others
-        self._count, self._lock = 0, threading.Lock()
+        self._count = 0
+        self._lock = threading.Lock()
 
     def get(self, path: bytes, partition: int) -> bytes:
         """Returns the proof of a slice, as it is sent: the number of its digests, and these.
@@ -111,7 +114,8 @@ class ServedFile:
             return Kind.MISSING  # or not ours, or not readable: the task that wrote it has to run again
         except CorruptionError:
             return Kind.DAMAGED
-        self._what, self._path = (folder, name, partition, keys), path
+        self._what = (folder, name, partition, keys)
+        self._path = path
         return self._content
 
     def prove(self, partition: int) -> bytes:

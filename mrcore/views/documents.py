@@ -20,7 +20,9 @@ from mrcore.storage.filesystem.small_files import read_beginning, replace_file
 from mrcore.views.form import Form
 
 VERSION = 1
-CURRENT, LIVE, STREAM = b"CURRENT", b"LIVE", b"STREAM"
+CURRENT = b"CURRENT"
+LIVE = b"LIVE"
+STREAM = b"STREAM"
 BYTES_MAX = 64 << 20
 FRESH_S = 0.001
 """For how long a reader trusts what it has seen of the documents. To look takes longer than to find a key."""
@@ -192,7 +194,8 @@ class Watched(Generic[T]):
     """A document that is read again and again. One thread may use it at a time."""
 
     def __init__(self, path: bytes, kind: type[T]) -> None:
-        self.path, self._kind = path, kind
+        self.path = path
+        self._kind = kind
         self._stamp: bytes | None = None
         self._content: T | None = None
 

@@ -69,7 +69,8 @@ class Generations:
     """
 
     def __init__(self, folder: bytes, begun: Live) -> None:
-        self.folder, self.live = folder, begun
+        self.folder = folder
+        self.live = begun
         self._notes = Watched(os.path.join(folder, STREAM), StreamNotes)
         self._current = Watched(b"", Current)
         self._token = secrets.token_hex(4)  # readers may still have the files of an earlier run, cut in other ways
@@ -112,7 +113,8 @@ class Generations:
         """Begins a generation behind an epoch, durably. The journal must have that epoch for good."""
         self._drop()
         with taking_turn(self.folder):
-            notes, served = self.notes, self._served()
+            notes = self.notes
+            served = self._served()
             cuts = sorted({*notes.cuts, epoch})
             if len(cuts) > CUTS_MAX:
                 cuts.remove(next(one for one in cuts if one != served))
@@ -150,7 +152,8 @@ class Generations:
 
     def _drop(self) -> None:
         """Lets go of the generations that a batch part has replaced, or that nobody has wanted."""
-        notes, served = self.notes, self._served()
+        notes = self.notes
+        served = self._served()
         if served is not None and served > notes.since:
             with taking_turn(self.folder):
                 with writing(self._current.path):  # else a power failure could bring back a version that needs them
@@ -173,7 +176,8 @@ class Generations:
 
     def _merge(self, parts: Iterable[Part]) -> None:
         """Makes these the files, after it has merged those that are due."""
-        cuts, groups = self.notes.cuts, list[list[Part]]()
+        cuts = self.notes.cuts
+        groups = list[list[Part]]()
         for part in parts:
             group = [part]
             while groups and bisect.bisect_left(cuts, groups[-1][0].first) == bisect.bisect_left(cuts, part.last):
@@ -197,7 +201,8 @@ class Generations:
 
     def _write(self, first: int, last: int, records: Iterable[Buffer]) -> Part:
         name = f"{first:012}-{last:012}-{self._token}.keys"
-        path, is_sum = os.path.join(self.folder, name.encode()), self.notes.form.kind == "counts"
+        path = os.path.join(self.folder, name.encode())
+        is_sum = self.notes.form.kind == "counts"
         return Part(name, *write_key_file(path, records, is_sum=is_sum, sync=False), first, last)
 
 

@@ -28,7 +28,9 @@ _CLASSES = {
     **dict.fromkeys(DECIMALS, Decimal),
 }
 _EXACT = Context(prec=40, traps=[InvalidOperation])  # that of the asking thread may have too few digits
-_TEXT, _FLOAT, _ZERO = re.compile(rb"\x41(?:[^\0]|\0\xff)*\0"), 0x30, 0x18
+_TEXT = re.compile(rb"\x41(?:[^\0]|\0\xff)*\0")
+_FLOAT = 0x30
+_ZERO = 0x18
 _NULL = 0x01
 
 
@@ -67,7 +69,8 @@ class WordKeys:
         except (TypeError, UnicodeEncodeError):
             raise UsageError(f"invalid word: {key!r}: use bytes or str") from None
 
-    bound = prefix = whole
+    bound = whole
+    prefix = whole
 
 
 class PairKeys:
@@ -83,7 +86,8 @@ class PairKeys:
 
     def learn(self, key: bytes) -> None:
         """Takes the bytes of a key of the view. All keys of a job have the same types, where they are not None."""
-        types, at = list[type](), 0
+        types = list[type]()
+        at = 0
         while at < len(key):
             if key[at] == _NULL:
                 types.append(self.types[len(types)] if len(types) < len(self.types) else NoneType)
@@ -141,7 +145,8 @@ class RowKeys:
     """The values of some columns; see :class:`Keys`. A key of one column need not be a tuple."""
 
     def __init__(self, form: Form) -> None:
-        self._names, self._types = form.key, [dict(form.columns)[name] for name in form.key]
+        self._names = form.key
+        self._types = [dict(form.columns)[name] for name in form.key]
         self._classes = [_CLASSES.get(kind) for kind in self._types]
 
     def whole(self, key: Any) -> bytes:

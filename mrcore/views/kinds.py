@@ -116,7 +116,8 @@ class _Groups:
     """States of aggregates, which native code merges and finishes as it does in a reduce task."""
 
     def __init__(self, form: Form) -> None:
-        self._form, self._names = form, tuple([name for name, _ in form.columns])
+        self._form = form
+        self._names = tuple([name for name, _ in form.columns])
         self._lock = threading.Lock()  # of the readers, whose memory each call writes to
         self._readers: dict[tuple[str, ...], GroupReader] = {}
         reader = self._reader(self._names)
@@ -126,7 +127,8 @@ class _Groups:
         states = find_bytes(files, key, False)
         if states is None:
             return MISSING
-        record, names = encode_bytes([(key, states)]), self._names
+        record = encode_bytes([(key, states)])
+        names = self._names
         if (reader := self._plain) is not None:  # the same as below, with fewer calls
             with self._lock:
                 try:
@@ -163,7 +165,8 @@ class _Groups:
         return found
 
     def _reader(self, names: tuple[str, ...]) -> GroupReader:
-        form, types = self._form, dict(self._form.columns)
+        form = self._form
+        types = dict(self._form.columns)
         results = [(*form.results[self._names.index(name)], "int", 0, 1) for name in names]
         return GroupReader([types[name] for name in form.key], _states(form), results, names=True)
 

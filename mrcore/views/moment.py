@@ -25,7 +25,8 @@ if TYPE_CHECKING:
 
     Scored = list[tuple[bytes, Any]]
 
-SCAN_MAX, TOP_MAX = 100_000, 1000
+SCAN_MAX = 100_000
+TOP_MAX = 1000
 """Most rows of an answer."""
 RANKED = 2 * TOP_MAX
 """How many of the best keys of a batch part are remembered."""
@@ -59,8 +60,10 @@ class Version:
     """
 
     def __init__(self, current: Current, batch: KeyFile | None) -> None:
-        self.current, self.batch = current, batch
-        self.keys, self.kind = keys_of(current.form), kind_of(current.form)
+        self.current = current
+        self.batch = batch
+        self.keys = keys_of(current.form)
+        self.kind = kind_of(current.form)
         self.rankings: dict[str, Scored] = {}
 
 
@@ -81,10 +84,15 @@ class Moment:
     __iter__ = None  # else Python would ask for the keys 0, 1, 2 and so on
 
     def __init__(self, version: Version, live: Live | None, parts: Sequence[KeyFile]) -> None:
-        self.version, self.live, self.parts = version, live, tuple(parts)  # the newest first
+        # the newest first
+        self.version = version
+        self.live = live
+        self.parts = tuple(parts)
         self._files = self.parts if version.batch is None else (*self.parts, version.batch)
         self._indexes = tuple([file.index for file in self._files])
-        self._find, self._whole, self._form = version.kind.find, version.keys.whole, version.current.form
+        self._find = version.kind.find
+        self._whole = version.keys.whole
+        self._form = version.current.form
         self._tops: dict[str, Scored] = {}
         if isinstance(version.keys, PairKeys) and not version.keys.types:
             for file in [file for file in self._files if file.records][:1]:
@@ -174,7 +182,8 @@ class Moment:
             if start or stop is not None:
                 best = self._best(self._files, by, count, start, stop)
             elif (best := self._tops.get(by, [])) == [] or len(best) < count:
-                best = self._tops[by] = self._top_by_ranking(by, count) or self._best(self._files, by, count)
+                best = self._top_by_ranking(by, count) or self._best(self._files, by, count)
+                self._tops[by] = best
         except TypeError as error:
             raise UsageError(f"top needs values that can be ordered: {error}: query by key or prefix") from error
         return [self.element_of(key) for key, _ in best[:count]]
@@ -185,7 +194,8 @@ class Moment:
         A key that the live part does not have keeps its value of the batch part. So if it is not among the best keys
         there, it comes behind the last of these, and cannot be in a top that ends no later.
         """
-        batch, rankings = self.version.batch, self.version.rankings
+        batch = self.version.batch
+        rankings = self.version.rankings
         if batch is None or LIVE_SHARE * sum([part.records for part in self.parts]) > batch.records:
             return None
         if by not in rankings:
@@ -196,7 +206,8 @@ class Moment:
         best = _first(count, [(key, self._score(key, by)) for key in keys])
         if len(ranked) < RANKED:
             return best
-        (key, value), (last_key, last_value) = (best or ranked)[-1], ranked[-1]
+        (key, value) = (best or ranked)[-1]
+        (last_key, last_value) = ranked[-1]
         return best if len(best) == count and (value, last_key) >= (last_value, key) else None
 
     def _keys_in(self, records: bytes) -> list[bytes]:

@@ -158,7 +158,8 @@ def answer(moment: Moment, question: ViewQuestion) -> ViewRows:
     else:
         limit = checked("limit", question.limit, SCAN_MAX)
         found = list(itertools.islice(moment.between(max(start, _behind_cursor(question.after)), stop), limit + 1))
-        elements, last = [one for _, one in found[:limit]], f"k{found[-2][0].hex()}" if len(found) > limit else None
+        elements = [one for _, one in found[:limit]]
+        last = f"k{found[-2][0].hex()}" if len(found) > limit else None
     rows = [as_json(one if type(one) is dict else {"key": one[0], "value": one[1]}) for one in elements]
     return ViewRows(moment.version.current.name, _as_of(moment), rows, last)
 
@@ -174,7 +175,9 @@ def is_for_one_key(moment: Moment, question: ViewQuestion) -> bool:
 def facts_of(moment: Moment) -> ViewFacts:
     """Returns what a view is."""
     current = moment.version.current
-    form, batch, stream = current.form, current.batch, current.stream
+    form = current.form
+    batch = current.batch
+    stream = current.stream
     live = ViewParts(len(moment.parts), sum(one.records for one in moment.parts), sum(one.size for one in moment.parts))
     is_running = stream is not None and is_stream_running(os.fsencode(stream.state))
     files = current.cut.files[:FILES_SHOWN] if current.cut else ()
@@ -201,7 +204,8 @@ def _as_of(moment: Moment) -> ViewAsOf:
 
 def _beginning(moment: Moment, question: ViewQuestion) -> tuple[bytes, bool]:
     """Returns what the bytes of all wanted keys begin with, and whether that is a whole key."""
-    form, keys = moment.version.current.form, moment.version.keys
+    form = moment.version.current.form
+    keys = moment.version.keys
     texts = [*question.key, *([] if question.prefix is None else [question.prefix])]
     if not texts:
         return b"", False

@@ -144,7 +144,8 @@ class ServedView:
     def _look(self) -> tuple[Moment, float]:
         before = None
         for _ in range(LOOKS_MAX):
-            until_s, current = monotonic() + FRESH_S, self._current.read()
+            until_s = monotonic() + FRESH_S
+            current = self._current.read()
             if current is None:
                 raise no_view(self.folder)
             live = None
@@ -155,7 +156,8 @@ class ServedView:
             moment = self._moment
             try:
                 if moment is None or moment.version.current is not current or moment.live is not live:
-                    moment = self._moment = self._moment_of(current, live)
+                    moment = self._moment_of(current, live)
+                    self._moment = moment
                 return moment, until_s
             except _Gone as gone:
                 if before == (current, live):
@@ -174,7 +176,9 @@ class ServedView:
                 raise _Gone(f"a view file is missing: {shown(path)}: {remedy}") from None
             if (file.records, file.size) != (part.records, part.size):
                 raise CorruptionError(f"file does not match the view's manifest: {shown(path)}: {remedy}")
-            opened[path] = self._open[path] = file  # at once, so that the next look has less to do
+            # at once, so that the next look has less to do
+            opened[path] = file
+            self._open[path] = file
             return file
 
         batch = None if current.batch is None else open_part(self.folder, current.batch, REBUILD)

@@ -35,10 +35,13 @@ class Sorter:
     """
 
     def __init__(self, form: Form, folder: bytes) -> None:
-        self._form, self._path, self._is_sum = form, os.path.join(folder, b"sorted"), form.kind == "counts"
+        self._form = form
+        self._path = os.path.join(folder, b"sorted")
+        self._is_sum = form.kind == "counts"
         self._held: dict[bytes, Any] = {}
         self._runs: list[KeyFile] = []  # the newest first
-        self.taken = self._size = 0
+        self.taken = 0
+        self._size = 0
 
     def add(self, pairs: Iterable[tuple[bytes, Any]]) -> None:
         """Takes more."""
@@ -51,8 +54,11 @@ class Sorter:
 
     def records(self) -> Iterator[Buffer]:
         """Yields all records in pieces, and forgets them."""
-        pairs, runs = sorted(self._held.items()), self._runs
-        self._held, self._runs, self._size = {}, [], 0
+        pairs = sorted(self._held.items())
+        runs = self._runs
+        self._held = {}
+        self._runs = []
+        self._size = 0
         held = b"".join([encode_record(*pair) for pair in pairs]) if self._is_sum else encode_bytes(pairs)
         return merge(self._form, [[held], *[run.scan() for run in runs]]) if runs else iter([held])
 

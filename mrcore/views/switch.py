@@ -86,7 +86,10 @@ class NewVersion:
     """
 
     def __init__(self, folder: bytes, name: str, stream: Joined | None, *, overwrite: bool) -> None:
-        self._folder, self._name, self._stream, self._overwrite = folder, name, stream, overwrite
+        self._folder = folder
+        self._name = name
+        self._stream = stream
+        self._overwrite = overwrite
         self.work = os.path.join(folder, _WORK)
 
     def __enter__(self) -> NewVersion:
@@ -114,14 +117,16 @@ class NewVersion:
 
     def write(self, form: Form, records: Iterable[Buffer]) -> int:
         """Writes the batch part, given its sorted records. Returns how many they are."""
-        self._form, self._path = form, os.path.join(self.work, b"batch")
+        self._form = form
+        self._path = os.path.join(self.work, b"batch")
         self._written = write_key_file(self._path, records, is_sum=form.kind == "counts", sync=True)
         return self._written.records
 
     def switch(self) -> Current:
         """Makes what was written the current version. Every question that is asked from now on gets it."""
         with self._turns():
-            before, stream = self._check(), self._stream
+            before = self._check()
+            stream = self._stream
             number, rank = (1, 0) if before is None else (before.number + 1, before.rank)
             batch = Part(f"batch-{number:06}-{secrets.token_hex(4)}.keys", *self._written)
             publish(self._path, os.path.join(self._folder, batch.name.encode()))
@@ -143,7 +148,8 @@ class NewVersion:
 
     def _check(self) -> Current | None:
         """Checks that the version may follow the current one, which it returns."""
-        before, where = read_current(self._folder), shown(self._folder)
+        before = read_current(self._folder)
+        where = shown(self._folder)
         notes = self._stream and notes_of(self._stream.folder, self._stream.notes.id)
         if self._stream is not None and notes is not None:
             if notes.rank and before is not None and is_replaced(notes, before):
@@ -213,7 +219,8 @@ def take_over(folder: bytes, notes: StreamNotes) -> None:
     with taking_turn(view):
         before = read_current(view)
         if before is None or before.rank < notes.rank:
-            number, link = 1 + (before.number if before else 0), _link_to(folder, notes)
+            number = 1 + (before.number if before else 0)
+            link = _link_to(folder, notes)
             _make_current(view, Current(notes.name, number, now_us(), notes.form, stream=link, rank=notes.rank))
 
 
@@ -221,7 +228,8 @@ def sweep(view: bytes, current: Current) -> None:
     """Removes what no reader needs any more, in the turn of the view. Readers that have mapped it go on."""
     with writing(view):
         for name in os.listdir(os.fsdecode(view)):
-            path, live = os.path.join(view, name.encode("utf-8", "surrogateescape")), _LIVE.fullmatch(name)
+            path = os.path.join(view, name.encode("utf-8", "surrogateescape"))
+            live = _LIVE.fullmatch(name)
             is_old = live and int(live[1]) <= current.rank and name != (current.stream and current.stream.folder)
             if _BATCH.fullmatch(name) and name != (current.batch and current.batch.name):
                 os.unlink(path)

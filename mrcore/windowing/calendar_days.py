@@ -36,10 +36,13 @@ class CalendarDays:
         span, stride: how many panes a window has, and how many are between the starts of two.
     """
 
-    span = stride = 1
+    span = 1
+    stride = 1
 
     def __init__(self, count: int, offset: int, shift_at: Callable[[int], int]) -> None:
-        self._size, self._offset, self._shift_at = count * DAY, offset % (count * DAY), shift_at
+        self._size = count * DAY
+        self._offset = offset % (count * DAY)
+        self._shift_at = shift_at
         self._starts: dict[int, int] = {}  # those that were looked for last
         self._last = Window(0, 0)
 
@@ -103,8 +106,10 @@ class CalendarDays:
 
     def _first_moment(self, wanted: int) -> int:
         """Returns the first time at which clocks show ``wanted`` or more."""
-        low, high = wanted - _NEAR, wanted + _NEAR
-        before, after = self._shift_at(low), self._shift_at(high)
+        low = wanted - _NEAR
+        high = wanted + _NEAR
+        before = self._shift_at(low)
+        after = self._shift_at(high)
         if before == after:
             return wanted - before
         while high - low > 1:  # clocks change between these two
@@ -123,9 +128,13 @@ class CalendarMonths(CalendarDays):
 
     def __init__(self, size: int, every: int, month: int, offset: int, shift_at: Callable[[int], int]) -> None:
         super().__init__(1, 0, shift_at)
-        self._months, self._first, self._behind = math.gcd(size, every), month, offset
-        self._size, self._offset = self._months * _MONTH, month * _MONTH + offset
-        self.span, self.stride = size // self._months, every // self._months
+        self._months = math.gcd(size, every)
+        self._first = month
+        self._behind = offset
+        self._size = self._months * _MONTH
+        self._offset = month * _MONTH + offset
+        self.span = size // self._months
+        self.stride = every // self._months
 
     def end_after(self, time: int) -> int:
         """Returns the first end of a window behind a time."""
@@ -163,14 +172,17 @@ class DayTable:
     """
 
     def __init__(self, days: CalendarDays) -> None:
-        self._days, self.span, self.stride = days, days.span, days.stride
+        self._days = days
+        self.span = days.span
+        self.stride = days.stride
         self._blocks: dict[int, array[int]] = {}
 
     def with_time(self, time: int) -> array[int]:
         """Returns start and end of all known panes, ascending, among them those of the windows of a time."""
         if len(self._blocks) >= BLOCKS_MAX:
             self._blocks.clear()
-        number, size = self._days.number_of(time), self._days.block
+        number = self._days.number_of(time)
+        size = self._days.block
         ends = [(number - self.span + 1) // size, (number + self.span - 1) // size, *[*self._blocks] * (self.span > 1)]
         for block in range(min(ends), max(ends) + 1):
             if block not in self._blocks:

@@ -39,7 +39,9 @@ class Lattice:
     """Windows of ``size`` that begin every ``every`` microseconds; one of them at ``offset``."""
 
     def __init__(self, size: int, every: int, offset: int = 0) -> None:
-        self.size, self.every, self.offset = size, every, offset % every
+        self.size = size
+        self.every = every
+        self.offset = offset % every
         self.pane_size = math.gcd(size, every)
 
     def pane_of(self, time: int) -> int:

@@ -62,7 +62,8 @@ def place_of(layout: Layout, grace: int, time: int, watermark: int) -> Place | N
         watermark: of the event's own partition, before the event.
     """
     pane = layout.pane_of(time)
-    first, last = layout.first_end(pane), layout.last_end(pane)
+    first = layout.first_end(pane)
+    last = layout.last_end(pane)
     kept = _open_end(layout, first, last, watermark + 1 - grace)
     return None if kept > last else Place(pane, kept, _open_end(layout, first, last, watermark + 1))
 
@@ -87,7 +88,10 @@ class Panes:
 
     def __init__(self, layout: Layout, grace: int = 0, *, early: bool = False, delta: bool = False) -> None:
         self.watermark = TIME_MIN
-        self._layout, self._grace, self._early, self._delta = layout, grace, early, delta
+        self._layout = layout
+        self._grace = grace
+        self._early = early
+        self._delta = delta
         self._turn = 0
         self._panes: list[int] = []  # sorted
         self._places: dict[int, set[Place]] = {}
@@ -108,7 +112,8 @@ class Panes:
             insort(self._panes, place.pane)
             self._places[place.pane] = set()
         self._places[place.pane].add(place)
-        end, last = place.kept, self._layout.last_end(place.pane)
+        end = place.kept
+        last = self._layout.last_end(place.pane)
         while end <= last and (self._early or end < place.timely):
             changed = self._late if end < place.timely else self._fresh
             changed.setdefault(end, set()).add(place)
@@ -124,10 +129,12 @@ class Panes:
 
     def advance(self, watermark: int) -> list[Firing]:
         """Moves time on. Returns the windows that close, by their ends, and behind each one what came late for it."""
-        closed, self.watermark = self.watermark, max(self.watermark, watermark)
+        closed = self.watermark
+        self.watermark = max(self.watermark, watermark)
         found = []
         while (end := self._next_end(closed + 1)) is not None and self._has_passed(end):
-            places, fresh = self._of_window(end, "on_time"), tuple(sorted(self._fresh.pop(end, ())))
+            places = self._of_window(end, "on_time")
+            fresh = tuple(sorted(self._fresh.pop(end, ())))
             if places:
                 found.append(self._fire(end, "on_time", fresh if self._early and self._delta else places))
             closed = end - 1

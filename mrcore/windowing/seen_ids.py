@@ -32,9 +32,12 @@ class SeenIds:
     _forgets = True  # snapshots of mrcore 0.9.0 lack it
 
     def __init__(self, within: int, *, forgets: bool = True) -> None:
-        self._within, self._forgets = within, forgets
+        self._within = within
+        self._forgets = forgets
         self._times: dict[Any, int] = {}  # the greatest time with which each id came
-        self._last = self._forgotten = TIME_MIN  # the greatest time, and the watermark when ids were forgotten
+        # the greatest time, and the watermark when ids were forgotten
+        self._last = TIME_MIN
+        self._forgotten = TIME_MIN
 
     def is_past(self, watermark: int) -> bool:
         """Whether all ids may be forgotten behind a watermark."""

@@ -113,7 +113,8 @@ class Sessions(Generic[K]):
     _close_delay = 0  # for the pickles of releases up to 0.10.0, which lack it
 
     def __init__(self, gap: int, grace: int = 0, close_delay: int = CLOSE_DELAY) -> None:
-        self._gap, self._grace = gap, grace
+        self._gap = gap
+        self._grace = grace
         self._close_delay = close_delay
         self._sessions: dict[K, list[Window]] = {}  # sorted; those of a key do not meet, so their ends are sorted, too
         self._shown: dict[tuple[K, Window], tuple[Window, ...]] = {}  # of which windows there are rows
@@ -133,7 +134,8 @@ class Sessions(Generic[K]):
     def take(self, key: K, time: int, watermark: int) -> Change | None:
         """Adds an event. Returns None if it is late for all sessions, and changes nothing then."""
         sessions = self._sessions.get(key, [])
-        start, end = time, time + self._gap
+        start = time
+        end = time + self._gap
         first = bisect_left(sessions, start, key=lambda one: one.end)
         last = bisect_right(sessions, end, key=lambda one: one.start)
         met = tuple(sessions[first:last])

@@ -12,10 +12,12 @@ from typing import Any, Protocol
 from mrcore.errors import UsageError
 from mrcore.tuples import NamedTuple
 
-TIME_MIN, TIME_MAX = -(1 << 63), (1 << 63) - 1
+TIME_MIN = -(1 << 63)
+TIME_MAX = (1 << 63) - 1
 """Before any event, and behind all. Events have times between them."""
 
-EVENT_MIN, EVENT_MAX = -62_135_596_800_000_000, 253_402_300_799_999_999
+EVENT_MIN = -62_135_596_800_000_000
+EVENT_MAX = 253_402_300_799_999_999
 """The first and the last time of rows: the years 1 to 9999, as :mod:`datetime` has them."""
 
 DURATION_MAX = 1 << 60  # so that no sum of an event's time and some durations leaves int64
@@ -31,7 +33,9 @@ UNITS = {"us": 1, "ms": 1_000, "s": 1_000_000, "m": 60_000_000, "h": 3_600_000_0
 """Microseconds of each unit in which durations are written."""
 
 DAY = UNITS["d"]
-WEEK, MONDAY = 7 * DAY, 4 * DAY  # the first one of 1970
+# the first one of 1970
+WEEK = 7 * DAY
+MONDAY = 4 * DAY
 _MONTHS = {"mo": 1, "q": 3, "y": 12}
 _NANOSECONDS = {"ns": 1, "w": 1000 * WEEK, **{unit: 1000 * size for unit, size in UNITS.items()}}
 _DURATION = re.compile(r"([0-9]{1,40})(ns|us|ms|mo|[smhdwqy])")
@@ -102,7 +106,8 @@ def parse_period(period: str | Timedelta, name: str) -> Period:
 def _period(duration: Any) -> Period | None:
     if isinstance(duration, str):
         text = duration.replace(" ", "")
-        parts, sign = _DURATION.findall(text), -1 if text.startswith("-") else 1
+        parts = _DURATION.findall(text)
+        sign = -1 if text.startswith("-") else 1
         if not parts or "".join([count + unit for count, unit in parts]) != text[text[0] in "+-" :]:
             return None
         months = sum([int(count) * _MONTHS.get(unit, 0) for count, unit in parts])

@@ -75,9 +75,14 @@ class PartitionClock:
     ) -> None:
         self.greatest: int | None = None
         self._ahead: int | None = None  # the time of the last event, if the next one decides about it
-        self._disorder, self._future, self._floor = disorder, future, floor
-        self._horizon, self._later = horizon, dict(later)
-        self._events, self._future_events, self._future_least = 0, 0, TIME_MAX
+        self._disorder = disorder
+        self._future = future
+        self._floor = floor
+        self._horizon = horizon
+        self._later = dict(later)
+        self._events = 0
+        self._future_events = 0
+        self._future_least = TIME_MAX
 
     @property
     def watermark(self) -> int:
@@ -107,7 +112,8 @@ class PartitionClock:
         """Moves time on, if the event is ahead."""
         self._events += 1
         if time > self._horizon:
-            self._future_events, self._future_least = self._future_events + 1, min(self._future_least, time)
+            self._future_events = self._future_events + 1
+            self._future_least = min(self._future_least, time)
             self._horizon = self._later.get(self._future_events, self._horizon)
             return
         if self._future is not None:
@@ -123,7 +129,8 @@ class PartitionClock:
     def believe_last(self) -> None:
         """Lets the last event move time, although it is far ahead: no other one will decide about it."""
         if self._ahead is not None:
-            self.greatest, self._ahead = self._ahead, None
+            self.greatest = self._ahead
+            self._ahead = None
 
     def raise_floor(self, floor: int) -> None:
         """Says that the partition comes back while the watermark of all is here."""
@@ -145,8 +152,10 @@ class Watermarks:
     """
 
     def __init__(self, *, is_open: bool = False) -> None:
-        self.combined, self.slowest = TIME_MIN, ""
-        self._is_open, self._latest = is_open, TIME_MIN
+        self.combined = TIME_MIN
+        self.slowest = ""
+        self._is_open = is_open
+        self._latest = TIME_MIN
         self._machine = Machine(TABLE)
         self._states: dict[str, int] = {}
         self._times: dict[str, int] = {}
@@ -174,7 +183,8 @@ class Watermarks:
 
     def resume(self, combined: int) -> None:
         """Goes on where the watermark of all was in an earlier run: from there on with the clock, if all are idle."""
-        self.combined, self._latest = max(self.combined, combined), max(self._latest, combined)
+        self.combined = max(self.combined, combined)
+        self._latest = max(self._latest, combined)
 
     def put(self, partition: str, state: str, watermark: int, filtered: int = TIME_MIN) -> None:
         """Adds a partition that is in a state already, or sets one to that state.
@@ -183,7 +193,8 @@ class Watermarks:
             filtered: the watermark of events that a filter has dropped. Up to it, the partition holds the others up no
                 more. It does not move time beyond the watermarks of the events that were kept.
         """
-        self._states[partition], self._times[partition] = TABLE.state(state), max(watermark, filtered)
+        self._states[partition] = TABLE.state(state)
+        self._times[partition] = max(watermark, filtered)
         self._latest = max(self._latest, watermark)
 
     def forget(self, partition: str) -> None:

@@ -100,7 +100,8 @@ class Sliding:
     def __init__(self, size: str | Timedelta, every: str | Timedelta, offset: str | Timedelta = "0s") -> None:
         _set(self, size=_length(size, "size"), every=_length(every, "every"))
         _set(self, offset=_offset(offset, self.every))
-        whole, step = period_of(self.size), period_of(self.every)
+        whole = period_of(self.size)
+        step = period_of(self.every)
         if bool(whole.months) != bool(step.months):
             raise UsageError(f"{self}: months have no fixed length: write both in months, or both in days, as in '30d'")
         if step[:2] > whole[:2]:

@@ -71,7 +71,8 @@ if TYPE_CHECKING:
 MAGIC = b"mrcdata\x02"
 """The first bytes of each direction. The last of them is the version of the layout."""
 
-NONCE_BYTES = KEY_BYTES = 32
+NONCE_BYTES = 32
+KEY_BYTES = 32
 MAC_BYTES = 32  # the size of a SHA-256 digest
 GREETING_BYTES = len(MAGIC) + NONCE_BYTES
 
@@ -91,8 +92,11 @@ _Key = Annotated[bytes, msgspec.Meta(max_length=RANGE_KEY_BYTES_MAX)]
 
 _HEAD = struct.Struct("<BQ")
 ANSWER_BYTES = _HEAD.size + MAC_BYTES
-_REQUEST, _REPLY = b"\x01", b"\x02"  # directions, in the MACs
-_NUMBER, _PLACE = struct.Struct("<Q"), struct.Struct("<QI")
+# directions, in the MACs
+_REQUEST = b"\x01"
+_REPLY = b"\x02"
+_NUMBER = struct.Struct("<Q")
+_PLACE = struct.Struct("<QI")
 
 
 class Fetch(msgspec.Struct, frozen=True, array_like=True, tag="fetch"):
@@ -257,13 +261,18 @@ class _Asked:
     """A request whose answer is not over. ``place`` is that of the file that is due."""
 
     def __init__(self, number: int, asked: Fetch | Store) -> None:
-        self.number, self.place = number, 0
+        self.number = number
+        self.place = 0
         self.kinds = [Kind.DAMAGED, Kind.BUSY]  # of answers that make sense
         if isinstance(asked, Store):
-            self.count, self.offset, self.left = 1, 0, 1
+            self.count = 1
+            self.offset = 0
+            self.left = 1
             self.kinds += [Kind.STORED, Kind.FULL]
             return
-        self.count, self.offset, self.left = len(asked.names), asked.offset, asked.bytes_max
+        self.count = len(asked.names)
+        self.offset = asked.offset
+        self.left = asked.bytes_max
         self.kinds += [Kind.FILE, Kind.MISSING]
         if asked.partition != WHOLE and asked.names[0].isdecimal():  # no output has such a name
             self.kinds.append(Kind.COUNT)
@@ -285,7 +294,10 @@ class ReaderEnd:
     def __init__(self, job: str, key: bytes, nonce: bytes, binding: bytes = UNBOUND) -> None:
         assert len(key) == KEY_BYTES and len(nonce) == NONCE_BYTES
         self.greeting = MAGIC + nonce
-        self._job, self._key, self._nonce, self._binding = job, key, nonce, binding
+        self._job = job
+        self._key = key
+        self._nonce = nonce
+        self._binding = binding
         self._seals: Seals | None = None
         self._asked: deque[_Asked] = deque()
         self._count = 0
@@ -327,7 +339,8 @@ class ReaderEnd:
     def answer(self, data: bytes) -> Answer:
         """Returns what ``ANSWER_BYTES`` bytes say about the file that is due. Its bytes follow, then the next head."""
         assert self._seals is not None
-        asked, head = self._asked[0], data[: _HEAD.size]
+        asked = self._asked[0]
+        head = data[: _HEAD.size]
         seal = self._seals.of_answer(self._key, asked.number, asked.place, head)
         if not hmac.compare_digest(seal, data[_HEAD.size :]):
             raise AuthenticationError("a data port response is not authenticated with the job's key")
@@ -340,7 +353,9 @@ class ReaderEnd:
         return answer
 
     def _pass(self, asked: _Asked, answer: Answer) -> None:
-        asked.place, asked.offset, asked.left = asked.place + 1, 0, asked.left - answer.behind
+        asked.place = asked.place + 1
+        asked.offset = 0
+        asked.left = asked.left - answer.behind
         if asked.place == asked.count or not asked.left or answer.kind is Kind.BUSY:
             self._asked.popleft()
 
@@ -360,7 +375,9 @@ class ServerEnd:
     def __init__(self, nonce: bytes, key_of: Callable[[str], bytes | None], binding: bytes = UNBOUND) -> None:
         assert len(nonce) == NONCE_BYTES
         self.greeting = MAGIC + nonce
-        self._nonce, self._key_of, self._binding = nonce, key_of, binding
+        self._nonce = nonce
+        self._key_of = key_of
+        self._binding = binding
         self._start = b""
         self._seals: Seals | None = None
         self._frames = FrameDecoder(REQUEST_BYTES_MAX)
@@ -375,12 +392,14 @@ class ServerEnd:
             if len(self._start) < GREETING_BYTES:
                 return
             self._seals = Seals(nonce_of(self._start[:GREETING_BYTES]), self._nonce, self._binding)
-            data, self._start = self._start[GREETING_BYTES:], b""
+            data = self._start[GREETING_BYTES:]
+            self._start = b""
         for frame in self._frames.feed(data):
             yield self._check(self._seals, frame)
 
     def _check(self, seals: Seals, frame: bytes) -> Request | Told:
-        mac, payload = frame[:MAC_BYTES], frame[MAC_BYTES:]
+        mac = frame[:MAC_BYTES]
+        payload = frame[MAC_BYTES:]
         message = CODEC.decode(payload)
         assert not isinstance(message, UnknownMessage)
         key = self._key_of(message.job)

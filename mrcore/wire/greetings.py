@@ -50,7 +50,9 @@ HANDSHAKE_FRAME_MAX = _HELLO.size + IDENTITY_BYTES_MAX
 """The limit for the bytes of a payload before authentication: the size of the longest hello."""
 
 _REFUSAL = struct.Struct("<BBBBBB")
-_KIND_HELLO, _KIND_PROOF, _KIND_REFUSAL = 1, 2, 3
+_KIND_HELLO = 1
+_KIND_PROOF = 2
+_KIND_REFUSAL = 3
 
 
 class Role(enum.Enum):

@@ -226,7 +226,8 @@ class Handshake:
             return Event.MISPLACED
         if isinstance(greeting, Proof):
             return Event.PROOF_HELD if self._holds(greeting) else Event.PROOF_FAILED
-        self._peer, self._peer_hello = greeting, payload
+        self._peer = greeting
+        self._peer_hello = payload
         if greeting.role.dials is self._own.role.dials or greeting.nonce == self._own.nonce:
             return Event.HELLO_REFLECTED
         agreed = greeting.versions.agree(self._own.versions)
@@ -250,7 +251,8 @@ class Handshake:
             payload = encode_refusal(Refusal(_REASONS[event], self._own.versions))
         else:
             return b""
-        opening, self._opened = b"" if self._opened else MAGIC, True
+        opening = b"" if self._opened else MAGIC
+        self._opened = True
         return opening + encode_frame(payload)
 
     def _behind_magic(self, data: bytes) -> bytes:
@@ -272,12 +274,14 @@ class Handshake:
 
     def _hellos(self) -> tuple[bytes, bytes]:
         """Returns the payloads of both hellos, the dialler's first."""
-        own, peer = self._own_hello, self._peer_hello
+        own = self._own_hello
+        peer = self._peer_hello
         return (own, peer) if self._own.role.dials else (peer, own)
 
     def _welcome(self) -> Peer:
         assert self._peer is not None
-        theirs, ours = self._peer.versions, self._own.versions
+        theirs = self._peer.versions
+        ours = self._own.versions
         agreed = theirs.agree(ours)
         assert agreed is not None
         return Peer(self._peer.role, self._peer.identity, agreed, is_newer=theirs.newest > ours.newest)

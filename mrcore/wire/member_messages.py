@@ -74,10 +74,14 @@ class SpeakingEnd:
 
     def __init__(self, key: bytes, nonce: bytes, binding: bytes, deadline_ns: int) -> None:
         assert len(nonce) == NONCE_BYTES
-        self._name, self._key, self._nonce, self._binding = name_of(key), key, nonce, binding
+        self._name = name_of(key)
+        self._key = key
+        self._nonce = nonce
+        self._binding = binding
         self._deadline_ns = deadline_ns
         self._seals: Seals | None = None
-        self._heard, self._count = b"", 0
+        self._heard = b""
+        self._count = 0
 
     def handle_start(self, now_ns: int) -> Step:
         """Begins."""
@@ -90,7 +94,8 @@ class SpeakingEnd:
             if self._seals is None:
                 if len(self._heard) < GREETING_BYTES:
                     return Step(State.GREETED)
-                greeting, self._heard = self._heard[:GREETING_BYTES], self._heard[GREETING_BYTES:]
+                greeting = self._heard[:GREETING_BYTES]
+                self._heard = self._heard[GREETING_BYTES:]
                 self._seals = Seals(self._nonce, nonce_of(greeting), self._binding)
                 return Step(State.PROVED, self.tell(b""))
             if len(self._heard) < ANSWER_BYTES:

@@ -46,7 +46,9 @@ WORDS_BYTES_MAX = 512 << 10
 PIECE_BYTES_MAX = 8 << 20
 """Bytes that it hears in one piece."""
 NOTICED_MAX = 1000
-DONE, UNKNOWN, REFUSED = b"", b"unknown", b"refused"
+DONE = b""
+UNKNOWN = b"unknown"
+REFUSED = b"refused"
 """What a request comes to. UNKNOWN: the connection has ended. REFUSED: nobody has let the client in."""
 
 Client = Annotated[str, msgspec.Meta(min_length=1, max_length=64)]

@@ -51,7 +51,9 @@ class StampedFrames:
     def __init__(
         self, clock: Clock, size_max: int = FRAME_MAX, hear: Callable[[int, int], None] = lambda stamp, ahead_ms: None
     ) -> None:
-        self._clock, self._decoder, self._hear = clock, FrameDecoder(size_max + _STAMP.size), hear
+        self._clock = clock
+        self._decoder = FrameDecoder(size_max + _STAMP.size)
+        self._hear = hear
         self.stamp = 0
 
     def encode(self, message: bytes, stamp: int | None = None) -> bytes:

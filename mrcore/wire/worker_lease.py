@@ -45,8 +45,11 @@ class WorkerLease:
     __slots__ = ("_beats", "_ends", "_lease_ns", "_registered_ns", "_sequence", "ends_ns", "generation")
 
     def __init__(self) -> None:
-        self.generation = self.ends_ns = 0
-        self._registered_ns = self._lease_ns = self._sequence = 0
+        self.generation = 0
+        self.ends_ns = 0
+        self._registered_ns = 0
+        self._lease_ns = 0
+        self._sequence = 0
         self._beats: deque[tuple[int, int]] = deque()  # heartbeats that were not answered, and when they were sent
         self._ends: dict[AttemptId, tuple[AttemptFinished | AttemptFailed, int]] = {}  # and the heartbeat before them
 
@@ -56,7 +59,8 @@ class WorkerLease:
 
     def grant(self, answer: Registered) -> list[AttemptFinished | AttemptFailed]:
         """Begins a generation; returns what the worker has to say again under it."""
-        self.generation, self._sequence = answer.generation, 0
+        self.generation = answer.generation
+        self._sequence = 0
         self._lease_ns = answer.lease_ns - answer.lease_ns // CAUTION
         self.ends_ns = self._registered_ns + self._lease_ns
         self._beats.clear()

@@ -26,7 +26,8 @@ def fraction(share, *paths, **how):
 
 @pytest.mark.parametrize("paths", [["in"], ["in/*/*.txt"], ["in/k=0/a.txt", "in/k=1", "in/k=2/../k=2/*"]])
 def test_a_fraction_is_the_shortest_prefix_of_whole_lines(paths):
-    rng, whole = random.Random(1), b""
+    rng = random.Random(1)
+    whole = b""
     for index in range(3):
         os.makedirs(f"in/k={index}")
         whole += (text := b"".join(b"x" * rng.randrange(30) + b"\n" for _ in range(50)))

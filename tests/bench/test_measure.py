@@ -53,7 +53,8 @@ def test_memory_is_the_sum_of_all_descendants():
 def test_the_peak_of_a_folder_outlasts_its_files():
     os.makedirs("a/b")
     (file := Path("a/b/c")).write_bytes(b"x" * 100_000)
-    allocated, sampled = file.stat().st_blocks * 512, threading.Event()
+    allocated = file.stat().st_blocks * 512
+    sampled = threading.Event()
     with peak_of(lambda: (folder_bytes("a"), sampled.set() or 0), 1) as peak:
         sampled.wait()
         file.unlink()

@@ -131,7 +131,8 @@ def medians(tables: Tables) -> Answer:
 
 def labels(tables: Tables) -> Answer:
     edges = [row for row in tables["rows"] if row["v"] > 100]
-    by_k, by_n = grouped(edges, "k"), grouped(edges, "n")
+    by_k = grouped(edges, "k")
+    by_n = grouped(edges, "n")
     of_k = {k: min(row["n"] for row in rows) for (k,), rows in by_k}
     for _ in range(3):
         of_n = {n: min(of_k[row["k"]] for row in rows) for (n,), rows in by_n}

@@ -17,7 +17,8 @@ class Machine:
 
     def __init__(self, ahead_ms, times):
         self.clock = ProcessClock(lambda: (next(times) + ahead_ms) * MS)
-        self.frames, self.log = StampedFrames(self.clock), []
+        self.frames = StampedFrames(self.clock)
+        self.log = []
 
     def note(self, text):
         self.log.append(log_line(self.clock, text))
@@ -26,7 +27,8 @@ class Machine:
 def merged(worker_ahead_ms):
     """What two machines say that speak with each other, one event in each millisecond."""
     times = itertools.count(1_772_000_000_000)
-    coordinator, worker = Machine(0, times), Machine(worker_ahead_ms, times)
+    coordinator = Machine(0, times)
+    worker = Machine(worker_ahead_ms, times)
     coordinator.note(STORY[0])
     list(worker.frames.feed(coordinator.frames.encode(b"start")))
     worker.note(STORY[1])

@@ -102,7 +102,8 @@ def test_errors_have_the_classes_that_they_have_here(service, tmp_path):
 
 @pytest.mark.slow
 def test_a_handle_waits_through_a_restart_of_the_service(start):
-    service, results = start(), []
+    service = start()
+    results = []
     handle = client_of(service).job(service.hold("held"))
     thread = threading.Thread(target=lambda: results.append(handle.wait()))
     thread.start()
@@ -150,7 +151,8 @@ def test_the_commands_submit_watch_and_fetch(service):
 
 @pytest.mark.slow
 def test_the_commands_cancel_and_resume(service):
-    server, identity = ("--server", service.url), service.hold("stopped", output="stopped.out")
+    server = ("--server", service.url)
+    identity = service.hold("stopped", output="stopped.out")
     said = service.command("jobs", "cancel", identity, "--keep", "--wait", 200, *server).stdout
     assert said == f"job {identity}: interrupted\n".encode()
     service.release("stopped")

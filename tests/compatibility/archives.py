@@ -95,7 +95,11 @@ def pack(folder, archive):
 
 
 def _anonymous(member):
-    member.uid, member.gid, member.uname, member.gname, member.mtime = 0, 0, "", "", MTIME
+    member.uid = 0
+    member.gid = 0
+    member.uname = ""
+    member.gname = ""
+    member.mtime = MTIME
     return member
 
 
@@ -121,7 +125,8 @@ def _replace_texts(folder, texts):
         elif path.name in ("identity", "_identity"):
             _replace_in_identity(path, texts, path.parents[1 + (path.name == "identity")])
         elif path.is_file() and re.search(r"\.(json|jsonl|log|status)$|^(result|log)$", path.name):
-            content = before = path.read_bytes()
+            content = path.read_bytes()
+            before = content
             for old, new in texts.items():
                 content = content.replace(old.encode(), new.encode())
             if content != before:
@@ -182,7 +187,9 @@ def same_everywhere(folder):
     """Enters a folder. For this process its path is :data:`HERE`, and the inode of a file follows from its name."""
     from mrcore.connectors.files import cut, identity, open_file
 
-    real, realpath, file_status = os.path.realpath(folder), os.path.realpath, identity.file_status
+    real = os.path.realpath(folder)
+    realpath = os.path.realpath
+    file_status = identity.file_status
 
     def neutral_path(path, **options):
         found = os.fsdecode(realpath(path, **options))

@@ -185,7 +185,8 @@ def datasets():
     import mrcore as mr
     from mrcore import col
 
-    words, sales = mr.read_text("text", encoding="utf-8").words(lower=True), mr.read_csv("sales.csv")
+    words = mr.read_text("text", encoding="utf-8").words(lower=True)
+    sales = mr.read_csv("sales.csv")
     totals = sales.where(col("shop").is_in(["a", "b"]) & (col("amount") > 3)).group_by("shop").agg(n=mr.sum("price"))
     days = sales.with_time("day").window(mr.Tumbling("1d"))
     return {

@@ -19,7 +19,9 @@ class Cluster:
     """Starts the processes on free ports, with what the folder has of an earlier cluster; a context manager."""
 
     def __init__(self, folder, log, variables=()):
-        self._folder, self._log, self._processes = folder, log, []
+        self._folder = folder
+        self._log = log
+        self._processes = []
         self._addresses = [f"127.0.0.1:{reserved_port()}" for _ in range(COORDINATORS[log])]
         self._variables = (
             os.environ

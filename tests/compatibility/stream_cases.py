@@ -208,7 +208,9 @@ def once(source):
 
 
 def expressions(source):
-    page, n, ts = col("page"), col("n"), col("ts").timestamp()
+    page = col("page")
+    n = col("n")
+    ts = col("ts").timestamp()
     kept = source.where(n.is_in(range(40)) & ~col("user").is_in(["eve", "o'hara"]) & (n.between(1, 9) | page.is_null()))
     return kept.with_columns(half=n / 2, rest=(n * 3 - 1) % 4, whole=-n // 2).select(
         "id",

@@ -197,7 +197,8 @@ def _routes():
     document = document_of(OPERATIONS)
     for path, methods in document["paths"].items():
         for method, operation in methods.items():
-            name, body = f"{method.upper()} {path}", operation.get("requestBody", {}).get("content", {})
+            name = f"{method.upper()} {path}"
+            body = operation.get("requestBody", {}).get("content", {})
             answers = [
                 f"{status} {form} {_types(content.get('schema', {}))}"
                 for status, response in operation["responses"].items()

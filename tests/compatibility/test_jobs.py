@@ -185,7 +185,8 @@ def test_resuming_finished_output_does_nothing_unless_the_upgrade_may_change_it(
     before = (shell.folder / "wordcount/_identity").read_bytes()
     assert shell.run(*cases.OUTPUTS["wordcount"].split(), "-o", "wordcount", "--resume").status == 0
     assert (shell.folder / "wordcount/_identity").read_bytes() == before
-    words, rows = cases.ROW_OUTPUTS["aggregate"].split(), files_of(shell.folder / "aggregate")
+    words = cases.ROW_OUTPUTS["aggregate"].split()
+    rows = files_of(shell.folder / "aggregate")
     assert shell.run(*words, "-o", "aggregate", "--resume", "--by", "day").failed(4, "--by is ", "--overwrite")
     shutil.copy(shell.folder / "sales.csv", shell.folder / "other.csv")
     other = [word.replace("sales", "other") for word in words]
@@ -223,7 +224,9 @@ def test_history_is_listed_shown_and_traced_and_takes_new_jobs(release, shell):
 
 # ---- interrupted jobs ---------------------------------------------------------------------------
 
-REUSED, SOME, NONE = "its finished tasks are reused", "reused in 1 of 3 stages", "all of it runs again"
+REUSED = "its finished tasks are reused"
+SOME = "reused in 1 of 3 stages"
+NONE = "all of it runs again"
 RESUMED = {
     ("0.9.0", "in-map"): (REUSED, 5),
     ("0.9.0", "in-reduce"): (REUSED, 2),

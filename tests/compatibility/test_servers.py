@@ -54,7 +54,8 @@ def test_an_output_keeps_its_owner(release, tmp_path, monkeypatch):
     # An output that is younger than its row has no owner, and these are unpacked only now.
     monkeypatch.setattr("mrcore.storage.outputs.output_owners._born_ns", lambda place: 0)
     folder = unpack(release, "service", tmp_path)
-    owners, output = Owners(str(folder / "state/mrcore/service")), bytes(folder / "data/counts")
+    owners = Owners(str(folder / "state/mrcore/service"))
+    output = bytes(folder / "data/counts")
     owners.check(output, Submitter("ann", is_admin=False))
     with pytest.raises(mr.OutputExistsError, match="counts"):
         owners.check(output, Submitter("bob", is_admin=False))

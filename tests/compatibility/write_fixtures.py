@@ -238,7 +238,8 @@ def _killed_stream(folder, case, after_first_part=lambda stream: None):
 
     expected = {}
     with tempfile.TemporaryDirectory() as scratch:
-        running, copy = Path(scratch, "running"), Path(scratch, "copy")
+        running = Path(scratch, "running")
+        copy = Path(scratch, "copy")
         running.mkdir()
         with _entered(running):
             stream = stream_cases.start(case, 0)

@@ -85,7 +85,8 @@ def test_an_empty_corpus(shell, verb):
 
 
 def test_scripts_without_spaces():
-    chance, texts = random.Random(1), []
+    chance = random.Random(1)
+    texts = []
     for first, count in (0x4E00, 2000), (0x3041, 80), (0xE01, 45), (0xE99, 7), (0x1000, 33), (0x1780, 35):
         sentences = ["".join(chr(first + chance.randrange(count)) for _ in range(15)) for _ in range(81)]
         texts += ["".join(some) for some in (sentences[:40], [*sentences[:20], *sentences[21:41]], sentences[41:])]
@@ -94,7 +95,8 @@ def test_scripts_without_spaces():
 
 
 def test_template_pages_stay_unless_components_are_asked_for(shell):
-    template, chance = " ".join(f"t{at}" for at in range(300)), random.Random(1)
+    template = " ".join(f"t{at}" for at in range(300))
+    chance = random.Random(1)
     write_corpus("in", [template + "".join([f" w{chance.getrandbits(40)}" for _ in range(100)]) for _ in range(5000)])
     assert b" 0 of 5,000" in shell.run("dedup", "--near", "-o", "out", "in").err
     assert b"one component has" in shell.run("dedup", "--near", "--clusters", "components", "-o", "all", "in").err

@@ -268,7 +268,8 @@ def test_records_whose_segments_cannot_be_joined_are_removed(monkeypatch):
         "huge": ("too_large", CONTENT_MAX),
     }
     monkeypatch.setattr(segments, "_HELD_MAX", 2000)
-    old, new = segmented("old", [b"a", b"b"]), segmented("new", [b"c", b"d"])
+    old = segmented("old", [b"a", b"b"])
+    new = segmented("new", [b"c", b"d"])
     given_up = dict.fromkeys(["old", "old 2"], ("missing_segment",))
     assert extracted([old[0], *new, old[1]]) == {"new": "cd", **given_up}
 

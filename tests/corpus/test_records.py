@@ -48,7 +48,8 @@ def test_kept_and_removed_lines_are_the_input(shell, here):
 
 def test_each_file_keeps_its_name_and_compression(shell, here):
     (here / "in/k=1").mkdir(parents=True)
-    one, two = b'{"text":"a"}\n', b'{"text":"b"}\n'
+    one = b'{"text":"a"}\n'
+    two = b'{"text":"b"}\n'
     files = {
         "a.json.gz": gzip.compress(one),
         "b.jsonl": b"",
@@ -112,7 +113,8 @@ def test_tables_keep_their_schema(here, form):
         assert found.select(range(6)).schema == table.schema and found.schema.metadata == table.schema.metadata
         return found.drop_columns("at").to_pylist()
 
-    docs, rows = mr.read_files(f"a.{form}"), read("a")
+    docs = mr.read_files(f"a.{form}")
+    rows = read("a")
     for name, split in ("out/", None), ("cut/", 2000):
         docs.dedup("page.body", keep="max:at", within="lang").write_like(name, split=split)
     assert read("out/a") == rows[70:] and contents("out") == contents("cut") and causes("out")[0] == 100
@@ -129,7 +131,8 @@ def test_tables_keep_their_schema(here, form):
 
 
 def test_where_and_sample_keep_what_they_keep_elsewhere():
-    texts, meta = [None, "a", "b"] * 100, [{"n": at % 5} for at in range(300)]
+    texts = [None, "a", "b"] * 100
+    meta = [{"n": at % 5} for at in range(300)]
     docs = mr.read_jsonl(write_corpus("in/year=2026", texts, meta=meta).partition("/")[0])
     some = docs.sample(0.8).where((mr.col("meta.n") > 1) & (mr.col("year") == 2026)).sample(0.5).drop_nulls("text")
     assert [row["id"] for row in some.write_like("out/").read()] == some.field("id").collect(mr.Inline()) != []
@@ -141,7 +144,8 @@ def test_where_and_sample_keep_what_they_keep_elsewhere():
 
 
 def test_other_steps_may_precede_and_follow(shell):
-    inline, day = mr.Inline(), datetime.date(2026, 1, 2)
+    inline = mr.Inline()
+    day = datetime.date(2026, 1, 2)
     assert mr.from_items(["cat", "dog\n", "cat"]).dedup().collect(inline) == ["cat", "dog\n"]
     assert mr.read_text(shell.write("a.txt", b"a b\nb\na b\n")).dedup().words().count().collect(inline) == [
         (b"a", 1),
@@ -176,7 +180,8 @@ def test_keep_by_a_column(values, least, most):
 
 
 def test_elements_come_back_as_they_were():
-    inline, odd = mr.Inline(), [(1, 2), 3, b"\xff", b"a", "a", {"v": 1}, {"v": 1.5, "w": None}, None]
+    inline = mr.Inline()
+    odd = [(1, 2), 3, b"\xff", b"a", "a", {"v": 1}, {"v": 1.5, "w": None}, None]
     assert sorted(map(repr, mr.from_items(odd).shuffle().collect(inline))) == sorted(map(repr, odd))
     assert mr.from_items([" a\nb", "b\nc "]).map(str.strip).dedup(of="lines").collect(inline) == ["a\nb", "c"]
 

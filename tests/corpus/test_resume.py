@@ -56,7 +56,8 @@ def test_near_dedup_is_killed_in_each_step(shell, table, phases):
 
 def test_on_a_cluster(shell, tmp_path):
     texts = near_copies(400)
-    docs, evals = mr.read_jsonl(write_corpus("in", texts)), write_corpus("evals", texts[::80])
+    docs = mr.read_jsonl(write_corpus("in", texts))
+    evals = write_corpus("evals", texts[::80])
     docs = (
         docs.quality((), max_word_length=7.5)
         .decontaminate(evals, ignore_common=9)

@@ -14,7 +14,8 @@ pytestmark = pytest.mark.usefixtures("here")
 @pytest.mark.slow  # it downloads the tokenizer
 def test_gpt2(shell, here):
     tokenizers = pytest.importorskip("tokenizers")
-    name, texts = "openai-community/gpt2", ["Hello world", "", "中文 \U0001f600 " * 900]
+    name = "openai-community/gpt2"
+    texts = ["Hello world", "", "中文 \U0001f600 " * 900]
     docs = mr.read_jsonl(write_corpus("in", texts))
     tokenizer = tokenizers.Tokenizer.from_pretrained(name)
     wanted = [len(one) for one in map(tokenizer.compile().encode, texts)]

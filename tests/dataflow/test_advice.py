@@ -14,7 +14,8 @@ import pytest
 import mrcore as mr
 from mrcore.config import parse_size
 
-INLINE, TOP = mr.Inline(), (1 << 63) - 1
+INLINE = mr.Inline()
+TOP = (1 << 63) - 1
 n, s, day, price = map(mr.col, ("n", "s", "day", "price"))
 
 

@@ -35,7 +35,8 @@ def rows(tmp_path, monkeypatch):
     ],
 )
 def test_each_tier_finds_the_same(rows, by, order, limit, monkeypatch):
-    names, descending = [name for name, _ in order], [descends for _, descends in order]
+    names = [name for name, _ in order]
+    descending = [descends for _, descends in order]
     places = [(NAMES.index(name), descends) for name, descends in order]
     first = best(rows, [NAMES.index(name) for name in by], places, limit)
     wanted = [dict(zip(NAMES, row, strict=True)) for row in first]
@@ -50,7 +51,8 @@ def test_each_tier_finds_the_same(rows, by, order, limit, monkeypatch):
 
 
 def test_native_code_writes_them(rows, monkeypatch):
-    done, write = [], reduce_task.write_merged
+    done = []
+    write = reduce_task.write_merged
 
     def noted(*arguments):
         write(*arguments)

@@ -80,7 +80,8 @@ def test_the_first_job_makes_it_and_later_ones_read_it(tmp, tmp_path, words, exe
     ids=["text", "native", "top", "python", "union", "parts"],
 )
 def test_files_are_the_same_whichever_job_makes_them(tmp, tmp_path, words, executor, step):
-    cached, plain = step(words).cache(), step(words)
+    cached = step(words).cache()
+    plain = step(words)
     write = cached.write_text if step(words) == words else cached.write_tsv
     outputs = [write(tmp_path / str(number), reducers=number + 1, executor=executor) for number in range(2)]
     texts = [[Path(path).read_bytes() for path in output.outputs] for output in outputs]
@@ -163,7 +164,8 @@ def test_rows_stay_rows(tmp, tmp_path, executor):
     path.write_text("shop,amount,note\n" + "".join(lines))
     sales = mr.read_csv(path)
     late = sales.where(mr.col("amount") > 3)
-    cached, shops = late.cache(), late.group_by("shop").agg(total=mr.sum("amount"))
+    cached = late.cache()
+    shops = late.group_by("shop").agg(total=mr.sum("amount"))
     again = cached.where(mr.col("shop") != 2).cache()
     for _ in range(2):
         assert cached.collect(executor) == late.collect(executor)
@@ -185,7 +187,8 @@ def test_rows_that_a_function_fails_on_are_not_said_to_be_in_the_cache(tmp, tmp_
         return 1 // (row["n"] - 5)
 
     (tmp_path / "a.csv").write_text("n\n" + "".join(f"{number}\n" for number in range(50)))
-    rows, executor = mr.read_csv(tmp_path / "a.csv").where(mr.col("n") > 2).cache(), mr.Local(1, skip_bad=3)
+    rows = mr.read_csv(tmp_path / "a.csv").where(mr.col("n") > 2).cache()
+    executor = mr.Local(1, skip_bad=3)
     assert rows.size(executor) == 47
     result = rows.map(fail).write_jsonl(tmp_path / "out", executor=executor)
     assert (len(list(result.read())), list(result.skipped)) == (46, [])

@@ -12,7 +12,8 @@ from killed_streams import lines_of, stop_on_the_way
 import mrcore as mr
 
 HERE = mr.Inline()
-DAY, HOUR = timedelta(1), timedelta(hours=1)
+DAY = timedelta(1)
+HOUR = timedelta(hours=1)
 
 
 def month(number):
@@ -54,7 +55,8 @@ def same(row):
 
 def write(folder, count=1500):
     """Writes rows of the years around 1970, of which some are far behind, and some at the start of a day."""
-    rng, times = random.Random(3), []
+    rng = random.Random(3)
+    times = []
     for n in range(count):
         at = datetime(1968, 6, 1) + DAY * (n * 1500 / count) - DAY * rng.choice([0, 0, 0, 1, rng.uniform(0, 400)])
         times.append(rng.choice([at, at, datetime(at.year, at.month, 1), at - timedelta(microseconds=1)]))
@@ -69,7 +71,9 @@ def read(folder, disorder="2d", **how):
 
 @pytest.mark.parametrize("windows", WINDOWS, ids=repr)
 def test_rows_are_in_the_windows_of_the_calendar_or_late(tmp_path, windows):
-    wanted, late, greatest = collections.Counter(), [], datetime.min + 99 * DAY
+    wanted = collections.Counter()
+    late = []
+    greatest = datetime.min + 99 * DAY
     for at in write(tmp_path, 600):
         found = [(start, end) for start, end in WINDOWS[windows] if start <= at < end and end > greatest - 12 * DAY]
         wanted.update(found)
@@ -140,7 +144,8 @@ def test_a_stream_that_stops_on_its_way_has_the_rows_of_a_batch_job(tmp_path, mo
 def test_rows_that_change_end_as_those_of_a_batch_job(tmp_path, monkeypatch, windows):
     monkeypatch.setattr("mrcore.streaming.worker.followed_rows.WINDOW", 2048)
     write(tmp_path)
-    (rows, timed), (followed, _) = read(tmp_path), read(tmp_path, follow=True)
+    (rows, timed) = read(tmp_path)
+    (followed, _) = read(tmp_path, follow=True)
     wanted = timed(rows).window(windows, grace="8w").agg(n=mr.count()).collect(HERE)
     sink = timed(followed).window(windows, grace="8w", early="1ms").agg(n=mr.count())
     ends = [sink.write_jsonl(tmp_path / "out", run=False)]
@@ -156,7 +161,8 @@ def test_rows_that_change_end_as_those_of_a_batch_job(tmp_path, monkeypatch, win
 def test_windows_of_a_stream_take_aggregates_as_expressions(tmp_path):
     (tmp_path / "a.csv").write_text("ts,k\n2026-01-05,1\n2026-01-31,3\n2026-02-01,4\n")
     rows, timed = read(tmp_path, follow=True)
-    windows, k = timed(rows).window(mr.Tumbling("1mo")), mr.col("k")
+    windows = timed(rows).window(mr.Tumbling("1mo"))
+    k = mr.col("k")
     results = windows.len(), windows.group_by([(k % 2).alias("odd")]).agg(mr.len(), range=(2 * k).max() - k.min())
     for n, one in enumerate(results):
         mr.submit([one.write_csv(tmp_path / f"out{n}", run=False)], state=tmp_path / f"state{n}", sync="none").drain()

@@ -24,7 +24,8 @@ MAKERS = {
 @pytest.fixture(scope="module")
 def source(tmp_path_factory):
     """Rows with a column of each type, and some nulls."""
-    draw, path = random.Random(5), tmp_path_factory.mktemp("rows") / "x.jsonl"
+    draw = random.Random(5)
+    path = tmp_path_factory.mktemp("rows") / "x.jsonl"
     rows = [{name: make(draw) for name, make in MAKERS.items() if draw.random() < 0.9} for _ in range(400)]
     mr.from_items(rows).write_jsonl(path, single=True, executor=mr.Inline())
     return path, rows
@@ -40,7 +41,8 @@ def test_they_are_those_of_the_rows(source, kind):
     if kind == "float":  # 0.0 and -0.0 are two elements
         found = [repr(value) for value in found]
         column = column.map(repr)
-    counts, executor = sorted(Counter(found).items()), mr.Inline()
+    counts = sorted(Counter(found).items())
+    executor = mr.Inline()
     assert column.distinct().collect(executor) == [value for value, _ in counts]
     assert column.count().collect(executor) == counts
     assert column.count(min_count=70).collect(executor) == [pair for pair in counts if pair[1] >= 70]

@@ -9,7 +9,8 @@ from mrcore import col
 from mrcore.engine.expr.expressions import is_native
 
 pl = pytest.importorskip("polars")
-pa, parquet = pytest.importorskip("pyarrow"), pytest.importorskip("pyarrow.parquet")
+pa = pytest.importorskip("pyarrow")
+parquet = pytest.importorskip("pyarrow.parquet")
 
 HERE = mr.Inline()
 START = datetime(2026, 1, 3, 8)
@@ -51,7 +52,8 @@ def minutes(duration):
 @pytest.mark.parametrize("left", DURATIONS)
 def test_operations_on_two_durations(path, left):
     def query(lib, rows):
-        a, results = lib.col(left), {}
+        a = lib.col(left)
+        results = {}
         for name, b in {**{name: lib.col(name) for name in DURATIONS}, "literal": timedelta(hours=24)}.items():
             results |= {
                 f"plus {name}": minutes(a + b),
@@ -74,7 +76,8 @@ def test_operations_on_two_durations(path, left):
 @pytest.mark.parametrize("name", DURATIONS)
 def test_times_move_by_durations(path, name):
     def query(lib, rows):
-        duration, time = lib.col(name), lib.col("left")
+        duration = lib.col(name)
+        time = lib.col("left")
         return rows.select(a=time + duration, b=duration + time, c=time - duration, d=lib.col("ordered") + duration)
 
     same_as_polars(path, query)
@@ -142,7 +145,8 @@ def test_a_unit_passes_caches_functions_and_event_time(path):
 
 
 def test_conversions_by_the_program_keep_their_meaning(path):
-    days, seconds = col("days"), col("seconds")
+    days = col("days")
+    seconds = col("seconds")
     rows = (
         trips(mr, path)
         .head(1)
@@ -185,7 +189,8 @@ def test_mixed_numbers_stay_native(path):
 def test_results_of_timedeltas_are_durations_in_parquet(path, tmp_path):
     totals = trips(mr, path).group_by("k").agg(col("rest").sum(), mean=mr.mean("rest"), all=mr.collect("rest"))
     totals.with_columns(twice=col("rest") * 2).write_parquet(tmp_path / "out.parquet", executor=HERE)
-    table, duration = parquet.read_table(tmp_path / "out.parquet"), pa.duration("us")
+    table = parquet.read_table(tmp_path / "out.parquet")
+    duration = pa.duration("us")
     assert table.schema.types[1:] == [duration, duration, pa.list_(duration), duration]
     rest = timedelta(minutes=90)
     assert table.to_pylist()[0] == {"k": "a", "rest": rest, "mean": rest, "all": [rest], "twice": 2 * rest}

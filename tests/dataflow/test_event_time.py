@@ -28,7 +28,8 @@ def write(folder, files):
 @pytest.fixture(scope="module")
 def events(tmp_path_factory):
     """A folder of files whose times mostly rise, in milliseconds."""
-    draw, folder = random.Random(11), tmp_path_factory.mktemp("events")
+    draw = random.Random(11)
+    folder = tmp_path_factory.mktemp("events")
     files = {
         name: [(max(0, 2 * at - draw.choice((0, 0, 1, 5, 30))), draw.choice("abc")) for at in range(length)]
         for name, length in (("p", 300), ("q", 200), ("r", 1))

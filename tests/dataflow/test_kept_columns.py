@@ -10,7 +10,8 @@ import mrcore as mr
 from mrcore import col
 
 pl = pytest.importorskip("polars")
-pa, parquet = pytest.importorskip("pyarrow"), pytest.importorskip("pyarrow.parquet")
+pa = pytest.importorskip("pyarrow")
+parquet = pytest.importorskip("pyarrow.parquet")
 pytest.importorskip("pandas")
 
 HERE = mr.Inline()

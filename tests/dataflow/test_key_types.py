@@ -45,7 +45,8 @@ def groups_of(keys):
 def check_shuffles(folder, kind, draw):
     some = [random_key(draw, kind, may_be_shorter=True) for _ in range(40)]
     keys = files_of(folder / "in", [[None] * 3, some[:2], [key for key in some if key is not None], some[2:]])
-    groups, pairs = groups_of(keys), numbered(folder / "in", keys)
+    groups = groups_of(keys)
+    pairs = numbered(folder / "in", keys)
     counts = [(key, len(numbers)) for key, numbers in groups]
     expected = [
         (pairs.group_by_key().map(lambda group: (group[0], list(group[1]))), groups),

@@ -69,7 +69,8 @@ def test_nothing_is_said_of_keys_that_are_known_or_not_wanted(late, capfd):
 def test_rows_that_differ_in_a_late_key_are_distinct(tmp_path):
     ends = [b'"x": 5, "y": [1]', b'"x": 6', b'"y": [1], "x": 5', b'"x": null']
     (tmp_path / "a.jsonl").write_bytes(ROW * COUNT + b"".join([ROW[:-2] + b", %b}\n" % end for end in ends]))
-    rows, known = mr.read_jsonl(tmp_path / "a.jsonl"), {"a": 1, "text": "x" * 1000}
+    rows = mr.read_jsonl(tmp_path / "a.jsonl")
+    known = {"a": 1, "text": "x" * 1000}
     wanted = [known, {**known, "x": 5, "y": [1]}, {**known, "x": 6}]
     for some in (rows, rows.where(mr.col("a") > 0), rows.union(rows), rows.sort_by("a"), rows.distinct()):
         assert some.distinct().collect(mr.Inline()) == wanted

@@ -43,7 +43,8 @@ CASES = {
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize("case", some(CASES, 0, 2, 5, 7, 9, rest="slow"))
 def test_stages_that_read_rows_of_others(tmp_path, monkeypatch, sides, case):
-    found, plans = [], []
+    found = []
+    plans = []
     for way in ("native", "functions"):
         rows = CASES[case](*sides)
         rows.write_csv(tmp_path / way, reducers=3, executor=mr.Inline())
@@ -65,7 +66,8 @@ def test_a_key_that_no_column_has_is_not_lost_between_two_joins(tmp_path):
     path = tmp_path / "late.jsonl"
     path.write_text("".join([late if number == 4000 else line % number for number in range(5000)]))
     (tmp_path / "few.csv").write_text("k\n4000\n7\n")
-    rows, few = mr.read_jsonl(path), mr.read_csv(tmp_path / "few.csv")
+    rows = mr.read_jsonl(path)
+    few = mr.read_csv(tmp_path / "few.csv")
     found = rows.join(few, on="k").join(few, on="k").sort_by("t").collect(mr.Inline())
     assert found[-1] == json.loads(late)
 

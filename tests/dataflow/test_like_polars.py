@@ -125,7 +125,8 @@ CASES = [(line, lines is IN_ORDER) for lines in (IN_ORDER, IN_ANY_ORDER) for lin
 
 @pytest.fixture(scope="module")
 def path(tmp_path_factory):
-    rng, made = random.Random(38), tmp_path_factory.mktemp("rows") / "rows.parquet"
+    rng = random.Random(38)
+    made = tmp_path_factory.mktemp("rows") / "rows.parquet"
 
     def values(choices):
         return [None if rng.random() < 0.2 else rng.choice(choices) for _ in range(200)]

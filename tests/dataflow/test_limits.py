@@ -88,7 +88,8 @@ def test_a_job_reads_little_more_than_the_first_elements_need(folder):
 
 def test_several_ends_of_one_job(folder):
     rows = mr.read_jsonl("rows.jsonl")
-    first, all_rows = rows.sort_by("v").limit(3), rows.sort_by("v")
+    first = rows.sort_by("v").limit(3)
+    all_rows = rows.sort_by("v")
     some, every, sums = mr.run(
         [
             first.collect(run=False),
@@ -125,7 +126,8 @@ def test_the_least_keys_let_all_pass_that_may_be_first(monkeypatch):
     for count, size in ((1, 1), (5, 3), (30, 2), (3, 400)):
         for limit in (1 << 20, 900):
             monkeypatch.setattr(least_keys, "BYTES_MAX", limit)
-            keys, least = [draw.randbytes(size) for _ in range(2000)], LeastKeys(count)
+            keys = [draw.randbytes(size) for _ in range(2000)]
+            least = LeastKeys(count)
             passed = [(key, at) for at, key in enumerate(keys) if least.take(key)]
             assert sorted(passed)[:count] == sorted((key, at) for at, key in enumerate(keys))[:count]
             assert len(passed) < 1000 or size * count > limit // 2
@@ -177,7 +179,8 @@ def test_what_is_no_number_is_refused(count):
 @pytest.mark.parametrize("count", [2**63 - 1, 2**63, 10**30])
 def test_a_count_beyond_int64_means_all(tmp_path, capsys, count):
     (tmp_path / "in.csv").write_text("key,n\na,1\na,2\n")
-    rows, both = mr.read_csv(tmp_path / "in.csv"), [{"key": "a", "n": 1}, {"key": "a", "n": 2}]
+    rows = mr.read_csv(tmp_path / "in.csv")
+    both = [{"key": "a", "n": 1}, {"key": "a", "n": 2}]
     assert rows.take(count, HERE) == rows.limit(count).collect(HERE) == both
     assert rows.group_by("key").top(count, "n").collect(HERE) == both[::-1]
     assert rows.group_by("key").agg(n=mr.TopK("n", count)).collect(HERE) == [{"key": "a", "n": [2, 1]}]

@@ -65,9 +65,11 @@ def in_both_tiers(rows: mr.Dataset[Any], steps: Any, folder: Path, *, native: bo
 @pytest.mark.parametrize("form", ["jsonl", "parquet"])
 @pytest.mark.parametrize("kind", CALLS)
 def test_methods_give_what_polars_gives(tmp_path: Path, kind: str, form: str) -> None:
-    pl, given = pytest.importorskip("polars"), rows_with_lists(kind, 120)
+    pl = pytest.importorskip("polars")
+    given = rows_with_lists(kind, 120)
     ours, theirs = [{name: method(library, "list", name) for name in CALLS[kind]} for library in (mr, pl)]
-    expected, rows = pl.DataFrame(given).select(**theirs), stored(tmp_path, given, form)
+    expected = pl.DataFrame(given).select(**theirs)
+    rows = stored(tmp_path, given, form)
     found = rows.select(**ours).to_polars(HERE)
     assert found.schema == expected.cast({pl.UInt32: pl.Int64}).schema
     for name in CALLS[kind]:
@@ -90,7 +92,8 @@ def test_splits_give_what_polars_gives(tmp_path: Path, form: str) -> None:
 @pytest.mark.parametrize("options", [{}, {"empty_as_null": True}, {"keep_nulls": False}], ids=str)
 @pytest.mark.parametrize("form", ["jsonl", "parquet"])
 def test_explode_gives_what_polars_gives(tmp_path: Path, form: str, options: dict[str, bool]) -> None:
-    pl, given = pytest.importorskip("polars"), rows_with_lists("string", 200)
+    pl = pytest.importorskip("polars")
+    given = rows_with_lists("string", 200)
 
     def steps(library: Any, rows: Any) -> Any:
         return rows.with_columns(w=library.col("v").list.reverse()).explode(["v"], "w", **options)
@@ -155,7 +158,8 @@ def test_a_stated_type_holds_for_a_field_of_elements(tmp_path: Path) -> None:
 @pytest.mark.parametrize("is_exploded", [False, True])
 def test_ints_in_a_field_of_floats_are_keys_like_these(tmp_path: Path, is_exploded: bool) -> None:
     rows = written(tmp_path, [{"u": [{"p": p}] if is_exploded else {"p": p}} for p in (2, 1.5, 4, 2.0)])
-    rows, other = rows.explode("u") if is_exploded else rows, written(tmp_path, [{"p": 2.0}], "other.jsonl")
+    rows = rows.explode("u") if is_exploded else rows
+    other = written(tmp_path, [{"p": 2.0}], "other.jsonl")
     for made, expected in [
         (rows.sort_by("u.p"), [1.5, 2, 2, 4]),
         (rows.sort_by("u.p").limit(1), [1.5]),
@@ -166,8 +170,10 @@ def test_ints_in_a_field_of_floats_are_keys_like_these(tmp_path: Path, is_explod
 
 
 def test_elements_of_parquet_keep_their_types(tmp_path: Path) -> None:
-    pa, pq = pytest.importorskip("pyarrow"), pytest.importorskip("pyarrow.parquet")
-    day, time = datetime.date(2026, 1, 31), datetime.datetime(2026, 1, 31, 1, 2, 3, 4)
+    pa = pytest.importorskip("pyarrow")
+    pq = pytest.importorskip("pyarrow.parquet")
+    day = datetime.date(2026, 1, 31)
+    time = datetime.datetime(2026, 1, 31, 1, 2, 3, 4)
     values = {
         pa.date32(): day,
         pa.timestamp("ns", "Asia/Tokyo"): time,
@@ -190,7 +196,8 @@ def test_elements_of_parquet_keep_their_types(tmp_path: Path) -> None:
 
 
 def test_lists_are_written_as_lists(tmp_path: Path) -> None:
-    pq, rows = pytest.importorskip("pyarrow.parquet"), written(tmp_path, [{**row, "s": ""} for row in ORDERS[1:]])
+    pq = pytest.importorskip("pyarrow.parquet")
+    rows = written(tmp_path, [{**row, "s": ""} for row in ORDERS[1:]])
     made = rows.select(none=col("s").str.split(""), last=col("tags").list.tail(1), items=col("items").list.head(1))
     made.write_parquet(tmp_path / "out.parquet", executor=HERE, single=True)
     table = pq.read_table(tmp_path / "out.parquet")
@@ -229,7 +236,8 @@ def test_text_of_arrow_lists_is_that_of_python() -> None:
 
 
 def test_types_of_elements_are_traced_through_steps(tmp_path: Path) -> None:
-    ints, floats = written(tmp_path, [{"k": 1, "v": [[1, 2]]}]), written(tmp_path, [{"k": 1, "v": [[0.5]]}], "b.jsonl")
+    ints = written(tmp_path, [{"k": 1, "v": [[1, 2]]}])
+    floats = written(tmp_path, [{"k": 1, "v": [[0.5]]}], "b.jsonl")
     total = col("v").list.first().list.sum()
     for rows, expected in [
         (ints.union(floats), [3.0, 0.5]),

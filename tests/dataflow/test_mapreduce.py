@@ -87,13 +87,15 @@ def test_every_optional_method_is_called_in_its_place(source, executor, tmp_path
 def test_a_job_keeps_what_its_constructor_made_and_each_task_has_its_own_copy(source):
     class Least(Words):
         def __init__(self, least):
-            self.least, self.calls = least, 0
+            self.least = least
+            self.calls = 0
 
         def map(self, record, ctx):
             self.calls += 1
             yield from (pair for pair in super().map(record, ctx) if pair[0] >= self.least)
 
-    job, twin = Least(b"b"), f"{source}-twin"
+    job = Least(b"b")
+    twin = f"{source}-twin"
     shutil.copy(source, twin)
     assert list(mr.run(job, [source, twin], split="file", executor=mr.Inline()).read()) == [(b"b", 2), (b"c", 2)]
     assert job.calls == 0

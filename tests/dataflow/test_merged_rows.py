@@ -16,8 +16,10 @@ from mrcore.plan.joins import HOWS
 @pytest.fixture(scope="module")
 def tables(tmp_path_factory):
     """Sales and shops: keys that occur once, many times, on one side only, and nulls."""
-    draw, folder = random.Random(4), tmp_path_factory.mktemp("tables")
-    sales, shops = ["id,shop,amount,note"], ["shop,name,amount"]
+    draw = random.Random(4)
+    folder = tmp_path_factory.mktemp("tables")
+    sales = ["id,shop,amount,note"]
+    shops = ["shop,name,amount"]
     for number in range(3000):
         note = draw.choice(["", '""', "b", "ba", '"a, ""b"""', "é"])
         sales.append(f"{number},{draw.choice(['', draw.randrange(40)])},{draw.choice(['', draw.random()])},{note}")
@@ -30,7 +32,8 @@ def tables(tmp_path_factory):
 @pytest.fixture
 def merged(monkeypatch):
     """For each reduce task, whether native code wrote all of its rows."""
-    found, write = [], reduce_task.write_merged
+    found = []
+    write = reduce_task.write_merged
 
     def noted(*arguments):
         found.append(False)
@@ -105,7 +108,8 @@ def test_the_right_rows_of_hot_keys_are_spilled(tmp_path, monkeypatch, merged, h
     (tmp_path / "right.csv").write_text("k,t\n" + "".join(f"{at % 2 + 1},{at}{'y' * 500}\n" for at in range(3000)))
     rows = mr.read_csv(tmp_path / "left.csv").join(mr.read_csv(tmp_path / "right.csv"), on="k", how=how)
     rows.write_csv(tmp_path / "held", reducers=3, executor=mr.Inline())
-    spills, add = set(), SpilledRows.add
+    spills = set()
+    add = SpilledRows.add
     monkeypatch.setattr(SpilledRows, "add", lambda spill, *block: (spills.add(spill), add(spill, *block)))
     monkeypatch.setattr(program_input, "HELD_SHARE", 1 << 40)
     merged.clear()
@@ -117,7 +121,8 @@ def test_the_right_rows_of_hot_keys_are_spilled(tmp_path, monkeypatch, merged, h
 def test_one_sort_or_join_may_have_native_and_python_sources(tmp_path):
     (tmp_path / "a.csv").write_text("k,v\n2,1\n1,2\n")
     (tmp_path / "b.csv").write_text("k,v\n1,3\n0,4\n")
-    a, b = mr.read_csv(tmp_path / "a.csv"), mr.read_csv(tmp_path / "b.csv")
+    a = mr.read_csv(tmp_path / "a.csv")
+    b = mr.read_csv(tmp_path / "b.csv")
     rows = a.union(b.filter(lambda row: True)).union(b.select("k", v=mr.col("v") + 10))
     found = rows.sort_by("k").collect(mr.Inline())
     assert [tuple(row.values()) for row in found] == [(0, 4), (0, 14), (1, 2), (1, 3), (1, 13), (2, 1)]

@@ -6,7 +6,8 @@ import mrcore as mr
 from mrcore import col
 
 pl = pytest.importorskip("polars")
-pa, parquet = pytest.importorskip("pyarrow"), pytest.importorskip("pyarrow.parquet")
+pa = pytest.importorskip("pyarrow")
+parquet = pytest.importorskip("pyarrow.parquet")
 
 HERE = mr.Inline()
 NUMBERS = [0, -1, 127, 128, -129, 255, 256, 2**15, 2**16, -(2**31), 2**31, 2**32, 2**62, None]

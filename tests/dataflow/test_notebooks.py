@@ -54,7 +54,9 @@ def test_cheap_datasets_show_their_rows(make, rows):
 
 
 def test_what_may_be_expensive_shows_columns_and_what_to_call(monkeypatch):
-    rows, called, none = mr.read_csv("x.csv"), [], "no job has run: take(5) gives the first rows"
+    rows = mr.read_csv("x.csv")
+    called = []
+    none = "no job has run: take(5) gives the first rows"
     assert table(rows.filter(called.append)) == (["k string v int"], none)
     assert table(mr.from_items([(1, 1), (1, 2)]).reduce_by_key(lambda a, b: called.append(a)))[1] == none
     assert table(rows.map_batches(called.append, schema={"n": int}))[1] == none
@@ -95,7 +97,8 @@ def test_groups_and_windows_say_what_to_call():
 
 
 def test_the_jobs_of_a_cell_update_one_bar(monkeypatch, capsys):
-    sent, request = [], {"msg_id": "first"}
+    sent = []
+    request = {"msg_id": "first"}
 
     class Shell:
         kernel = None

@@ -39,7 +39,8 @@ def test_random_patterns(monkeypatch: pytest.MonkeyPatch, library: str, count: i
     use_library(monkeypatch, library)
     rng = random.Random(f"{library}{count}")
     for _ in range(count):
-        pattern, texts = random_pattern(rng, is_python=False), random_texts(rng, 12)
+        pattern = random_pattern(rng, is_python=False)
+        texts = random_texts(rng, 12)
         try:
             mr.col("s").str.find(pattern)
         except mr.UsageError as error:
@@ -123,7 +124,9 @@ def queries(library: Any) -> dict[str, Any]:
 
 @pytest.mark.parametrize("form", ["csv", "jsonl", "parquet"])
 def test_jobs_on_files(tmp_path: Path, form: str) -> None:
-    polars, rng, path = pytest.importorskip("polars"), random.Random(5), tmp_path / f"in.{form}"
+    polars = pytest.importorskip("polars")
+    rng = random.Random(5)
+    path = tmp_path / f"in.{form}"
     frame = polars.DataFrame({"id": range(3000), "s": rng.choices([*random_texts(rng, 400), None], k=3000)})
     getattr(frame, f"write_{form.replace('jsonl', 'ndjson')}")(path)
     rows = getattr(mr, f"read_{form}")(path, **({} if form == "parquet" else {"types": {"s": str}}))
@@ -146,7 +149,8 @@ def test_the_existing_extract_is_native_if_re2_has_its_pattern(tmp_path: Path) -
 def test_columns_as_literals() -> None:
     rows = mr.from_items([("a.b.", ".", "$0")]).named(s=str, old=str, new=str)
     text = mr.col("s").str
-    old, new = mr.col("old"), mr.col("new")
+    old = mr.col("old")
+    new = mr.col("new")
     made = rows.select(a=text.contains(old, literal=True), b=text.replace_all(".", new, literal=True))
     assert made.collect() == [{"a": True, "b": "a$0b$0"}]
 

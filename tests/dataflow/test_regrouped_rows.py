@@ -43,7 +43,8 @@ CASES = {
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize("case", CASES)
 def test_groups_of_rows_that_functions_made(tmp_path, monkeypatch, sides, case):
-    found, grouped = [], []
+    found = []
+    grouped = []
     for way in ("native", "functions"):
         rows = CASES[case](*sides)
         parts = rows.write_csv(tmp_path / way, reducers=3, executor=mr.Inline())

@@ -71,7 +71,8 @@ def test_rows_of_any_source(name):
 
 @pytest.mark.parametrize("executor", some([HERE, mr.Local(2)], 0, rest="slow"), ids=["inline", "workers"])
 def test_native_code_takes_what_comes_out(executor, monkeypatch, folder):
-    taken, take = [], RowTaker.take
+    taken = []
+    take = RowTaker.take
     monkeypatch.setattr(RowTaker, "take", lambda taker, columns: taken.append(take(taker, columns)) or taken[-1])
     rows = mr.read_parquet("parquet").map_batches(doubled)
     plain = mr.read_parquet("parquet").map(doubled_one).named(k=int, v=float, t=str, w=float)
@@ -108,7 +109,8 @@ def test_what_a_function_may_return():
 
 
 def test_a_function_may_return_a_data_frame():
-    pandas, rows = pytest.importorskip("pandas"), mr.read_csv("rows.csv")
+    pandas = pytest.importorskip("pandas")
+    rows = mr.read_csv("rows.csv")
     first = rows.take(1, HERE)[0]["k"]
     assert rows.map_batches(lambda batch: pandas.DataFrame({"k": batch["k"]})).take(1, HERE) == [{"k": first}]
 

@@ -17,7 +17,8 @@ INLINE = mr.Inline()
 
 @pytest.fixture(scope="module")
 def folder(tmp_path_factory):
-    folder, chance = tmp_path_factory.mktemp("row_index"), random.Random(38)
+    folder = tmp_path_factory.mktemp("row_index")
+    chance = random.Random(38)
     texts = {"é": "é", "a,b": '"a,b"', "日本": "日本", None: ""}
     rows = [{"id": at, "key": chance.randrange(1500), "text": chance.choice([*texts])} for at in range(4000)]
     for name, some in ("a", rows[:2500]), ("b", []), ("c", rows[2500:]):
@@ -64,7 +65,8 @@ def test_rows_are_numbered_natively_in_the_order_of_collect(folder, tmp_path, qu
 
 def test_later_steps_see_the_same_numbers(folder):
     rows = mr.read_csv(folder / "*.csv").where(mr.col("key") < 40)
-    counted, expected = rows.with_row_index(), numbered(rows.collect(INLINE))
+    counted = rows.with_row_index()
+    expected = numbered(rows.collect(INLINE))
     last = {row["key"]: row["index"] for row in expected}
     assert counted.group_by("key").agg(last=mr.max("index")).collect(INLINE) == [
         {"key": key, "last": last[key]} for key in sorted(last)
@@ -132,7 +134,8 @@ def test_selected_keys_of_json_are_numbered_natively(folder):
 
 
 def test_arrow_output_keeps_nested_types(tmp_path):
-    pa, pq = pytest.importorskip("pyarrow"), pytest.importorskip("pyarrow.parquet")
+    pa = pytest.importorskip("pyarrow")
+    pq = pytest.importorskip("pyarrow.parquet")
     table = pa.table(
         {
             "tags": pa.array([[1, 2], None, []], pa.list_(pa.int8())),
@@ -174,7 +177,8 @@ def test_a_stream_is_refused(folder):
 
 def test_part_files_of_numbered_groups_do_not_depend_on_the_executor(folder, tmp_path, monkeypatch):
     monkeypatch.setattr(partitions, "RANGE_BYTES", 10_000)
-    rows, found = sizes(mr.read_csv(folder / "*.csv")).with_row_index(), []
+    rows = sizes(mr.read_csv(folder / "*.csv")).with_row_index()
+    found = []
     for name, executor in ("here", INLINE), ("there", mr.Local(workers=2)):
         rows.write_csv(tmp_path / name, executor=executor)
         found.append([part.read_bytes() for part in sorted((tmp_path / name).glob("part-*"))])

@@ -129,7 +129,9 @@ def test_what_functions_return_has_the_types_that_are_stated():
     assert pairs.map(lambda pair: (str(pair[0]), 1)).reduce_by_key(mr.Count()).named(k=str, n=int).size(HERE) == 3
     mixed = mr.from_items([(1, np.float32(0.5), np.bool_(True), [1])]).named(a=float, b=float, c=bool, d="json")
     assert repr(mixed.collect(HERE)) == repr([{"a": 1.0, "b": 0.5, "c": True, "d": [1]}])
-    day, time, utc = datetime.date(2026, 1, 31), datetime.datetime(2026, 1, 31, 12), datetime.UTC
+    day = datetime.date(2026, 1, 31)
+    time = datetime.datetime(2026, 1, 31, 12)
+    utc = datetime.UTC
     raw = mr.from_items([b"\xff", bytearray(b"a"), None]).named(x=bytes)
     assert repr(raw.collect(HERE)) == repr([{"x": b"\xff"}, {"x": b"a"}, {"x": None}])
     times = mr.from_items([(day, time, 3), (None, time.replace(tzinfo=utc), Decimal("1.5"))])

@@ -28,8 +28,10 @@ def rows(request, tmp_path_factory):
     """Some thousand rows, in several batches."""
     if request.param == "parquet":
         pytest.importorskip("pyarrow")
-    folder, draw = tmp_path_factory.mktemp("rows"), random.Random(5)
-    values, texts = [None, 0.25, 1e300, -0.0], ["", "é, x", '"\n']
+    folder = tmp_path_factory.mktemp("rows")
+    draw = random.Random(5)
+    values = [None, 0.25, 1e300, -0.0]
+    texts = ["", "é, x", '"\n']
     made = [(number % 10, draw.choice(values), draw.choice(texts), number) for number in range(5000)]
     made[0] = (1, 0.5, "a", 0)
     named = mr.from_items(made).named(k=int, v=float, t=str, n=int)
@@ -47,7 +49,8 @@ def test_functions_get_what_native_code_leaves(rows, steps, monkeypatch):
     with monkeypatch.context() as patched:
         patched.setattr(row_functions.Condition, "__call__", refuse)
         patched.setattr(row_functions.Computed, "__call__", refuse)
-        found, names = chain.collect(HERE), chain.map(lambda row: row["t"]).collect(HERE)
+        found = chain.collect(HERE)
+        names = chain.map(lambda row: row["t"]).collect(HERE)
         number = chain.size(HERE)
     assert (names, number) == ([row["t"] for row in found], len(found))
     force_python(monkeypatch)
@@ -117,7 +120,8 @@ def test_a_table_has_the_rows_in_their_order(rows, steps):
     from mrcore.plan.properties import columns_of
 
     chain = (STEPS | SHUFFLES)[steps](rows)
-    elements, found = chain.collect(HERE), chain.to_arrow(HERE)
+    elements = chain.collect(HERE)
+    found = chain.to_arrow(HERE)
     assert found.equals(table_of(elements, columns_of(chain.plan)))
     assert chain.checkpoint().collect(HERE) == elements
 
@@ -152,7 +156,9 @@ def test_only_the_number_of_rows_is_wanted(rows):
 def test_faulty_rows_count_as_those_of_collect(tmp_path, steps):
     """They end the job, or are left out, even if nobody needs their values."""
     lines = [f"{number % 4},{number}" for number in range(150_000)]
-    lines[140_000], lines[140_001] = "0,x", "5,1"  # no int, and one whose product is too large
+    # no int, and one whose product is too large
+    lines[140_000] = "0,x"
+    lines[140_001] = "5,1"
     (tmp_path / "a.csv").write_text("k,n\n" + "\n".join(lines) + "\n")
     rows = steps(mr.read_csv(tmp_path / "a.csv", types={"n": int}))
     with pytest.raises(mr.BadRecordError, match="row 140001"):
@@ -179,7 +185,8 @@ EARLY = {"inner": 6, "left": 2, "semi": 2, "anti": 2, "right": 3, "outer": 0}
 
 @pytest.fixture(scope="module")
 def sides(tmp_path_factory):
-    folder, draw = tmp_path_factory.mktemp("sides"), random.Random(6)
+    folder = tmp_path_factory.mktemp("sides")
+    draw = random.Random(6)
     for name, value in (("left", "a"), ("right", "b")):
         rows = [(["", 0, 1, 2, 3, 4], ["", *range(10)], "xy")] * 60
         lines = [",".join(str(draw.choice(some)) for some in row) for row in rows]
@@ -190,7 +197,8 @@ def sides(tmp_path_factory):
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize("how", HOWS)
 def test_a_condition_behind_a_join_may_stand_before_it(sides, how):
-    joined, early = sides[0].join(sides[1], on="k", how=how), 0
+    joined = sides[0].join(sides[1], on="k", how=how)
+    early = 0
     everything = joined.collect(HERE)
     for condition in CONDITIONS.values():
         try:

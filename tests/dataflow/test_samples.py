@@ -59,7 +59,8 @@ DATASETS = {
 @pytest.mark.parametrize("name", some(DATASETS, 0, 6, 9, 13, rest="slow"))
 def test_a_sample_is_the_same_wherever_it_is_drawn(name, tmp_path):
     dataset = DATASETS[name]()
-    elements, some = dataset.collect(HERE), dataset.sample(0.3, seed=4)
+    elements = dataset.collect(HERE)
+    some = dataset.sample(0.3, seed=4)
     found = some.collect(HERE)
     assert len(found) == pytest.approx(0.3 * len(elements), rel=0.3)
     left = iter(elements)

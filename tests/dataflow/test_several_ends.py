@@ -141,7 +141,8 @@ class Stopped(Exception):
 
 @BOTH
 def test_where_the_last_place_fails_nothing_of_the_others_stands(tmp_path, words, executor, monkeypatch):
-    commit, done = DirectorySink.commit, []
+    commit = DirectorySink.commit
+    done = []
 
     def second_fails(self, *rest):
         if done:

@@ -35,7 +35,8 @@ def path(tmp_path):
 @pytest.mark.parametrize("flags", ORDERS)
 def test_both_tiers_give_the_lines_of_the_command(shell, path, flags):
     expected = shell.run("sort", *flags.split(), str(path)).out.split(b"\n")[:-1]
-    keys, how = [flag[2:] for flag in flags.split() if flag.startswith("-k")], ORDERS[flags]
+    keys = [flag[2:] for flag in flags.split() if flag.startswith("-k")]
+    how = ORDERS[flags]
     native = mr.read_text(path).sort(*keys, **how)
     assert "stage 0    native" in native.explain() and native.collect(HERE) == expected != []
     assert mr.from_items(LINES).sort(*keys, **how).collect(HERE) == [line.decode() for line in expected]

@@ -178,7 +178,9 @@ def test_jobs_share_one_budget(memory):
 
 
 def test_a_job_that_does_not_fit_waits_for_another_to_end(memory):
-    story, begun, go_on = [], threading.Event(), threading.Event()
+    story = []
+    begun = threading.Event()
+    go_on = threading.Event()
 
     def second():
         with memory.lend(6 * GIB, begun.set) as given:

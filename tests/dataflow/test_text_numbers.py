@@ -73,7 +73,8 @@ def test_two_columns_with_gaps_are_compared_as_numbers(read):
 
 
 def test_keys_that_may_merge_with_those_of_another_file_are_told(read, capsys):
-    one, other = read("v\n3.1\n"), read("v\n3.10\n", "b.csv")
+    one = read("v\n3.1\n")
+    other = read("v\n3.10\n", "b.csv")
     one.union(other).group_by("v").agg()
     one.join(other, on="v")
     assert capsys.readouterr().err.count("3.10 equals its other spellings") == 2
@@ -112,7 +113,8 @@ def test_other_text_behind_the_sample_is_an_error(read):
     ("value", "options", "total"), [("soon", {"nulls": ["soon"]}, 9), ('"1,200"', {"thousands": ","}, 1209)]
 )
 def test_text_that_looks_like_numbers_is_named(read, capsys, value, options, total):
-    text, option = f"k,v\na,9\nb,{value}\n", "--" + next(iter(options)).removesuffix("s")
+    text = f"k,v\na,9\nb,{value}\n"
+    option = "--" + next(iter(options)).removesuffix("s")
     read(text).agg(v=mr.min("v"))
     err = capsys.readouterr().err
     assert "compared as text" in err and value.strip('"') in err and option in err
@@ -152,7 +154,8 @@ def test_digits_lost_behind_the_sample_are_told(read, capsys):
 
 
 def test_an_empty_column_fits_any_type(read):
-    left, empty = read("k,v\nann,1\n"), read("k,v\n", "b.csv")
+    left = read("k,v\nann,1\n")
+    empty = read("k,v\n", "b.csv")
     assert left.join(empty, on="k", how="left").collect(INLINE) == [{"k": "ann", "v": 1, "v_right": None}]
     assert column(empty.join(left, on="k", how="outer"), "k") == ["ann"]
     assert column(empty.union(left).where(mr.col("k") == "ann")) == [1]

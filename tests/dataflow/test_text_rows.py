@@ -13,12 +13,14 @@ from mrcore.plan.physical.lower import graph_of
 
 INLINE = mr.Inline()
 ODD = ["", "a\tb", '"q"', "x,y", "back\\slash", "\\N", "é日本", "\r", "7"]
-word, count = mr.col("word"), mr.col("count")
+word = mr.col("word")
+count = mr.col("count")
 
 
 @pytest.fixture
 def corpus(tmp_path):
-    rng, texts = random.Random(4), {}
+    rng = random.Random(4)
+    texts = {}
     (tmp_path / "in").mkdir()
     for name in "a.txt", "b,\\\té:1.txt":
         words = [f"w{int(rng.paretovariate(0.2)) % 3000}" for _ in range(9000)]
@@ -44,7 +46,8 @@ def assert_native(rows, tmp_path):
 
 def test_counts_and_indexes_have_columns_in_both_tiers(corpus, tmp_path):
     text, texts = corpus
-    pairs, lines = counted(texts), Counter(line for one in texts.values() for line in one.split("\n")[:-1])
+    pairs = counted(texts)
+    lines = Counter(line for one in texts.values() for line in one.split("\n")[:-1])
     postings = sorted((w, path, n) for path, one in texts.items() for w, n in Counter(one.split()).items())
     for elements, names, wanted in (
         (text.words().count(), ("word", "count"), pairs),
@@ -75,7 +78,8 @@ def test_files_of_rows_do_not_depend_on_the_workers(corpus, tmp_path, monkeypatc
 
 
 def test_counts_filter_sort_and_join_on_either_side(corpus, tmp_path):
-    counts, wanted = corpus[0].words().count(), dict(counted(corpus[1]))
+    counts = corpus[0].words().count()
+    wanted = dict(counted(corpus[1]))
     (tmp_path / "kinds.csv").write_text("word,kind\nw1,one\nnone,zero\né日本,far\n")
     kinds = mr.read_csv(tmp_path / "kinds.csv")
     joined = [("w1", wanted["w1"], "one"), ("é日本", 2, "far")]
@@ -111,7 +115,8 @@ def test_frames_and_parquet(corpus, tmp_path):
 
 def test_calls_on_pairs_keep_their_pairs_and_bytes(tmp_path):
     (tmp_path / "a.txt").write_bytes(b"a \xff a\n")
-    counts, pairs = mr.read_text(tmp_path / "a.txt").words().count(), [(b"a", 2), (b"\xff", 1)]
+    counts = mr.read_text(tmp_path / "a.txt").words().count()
+    pairs = [(b"a", 2), (b"\xff", 1)]
     assert counts.collect(INLINE) == counts.limit(2).take(2, INLINE) == counts.map(tuple).collect(INLINE) == pairs
     assert counts.filter(lambda pair: pair[1] > 1).named("w", "n").collect(INLINE) == [{"w": "a", "n": 2}]
     counts.write_tsv(tmp_path / "a.tsv", executor=INLINE)

@@ -16,7 +16,8 @@ from mrcore.formats.schemas.schema import read_schema
 from mrcore.plan import text_samples
 
 HERE = mr.Inline()
-CHRISTMAS, FEBRUARY = datetime.date(2025, 12, 25), datetime.date(2026, 2, 3)
+CHRISTMAS = datetime.date(2025, 12, 25)
+FEBRUARY = datetime.date(2026, 2, 3)
 
 
 @pytest.fixture(params=["a.csv.gz", "a.jsonl"])

@@ -33,7 +33,8 @@ def same(row):
 
 def drawn(count=150):
     """Times before 2100, where the rules of zones end in Polars."""
-    rng, first = random.Random(7), datetime(1700, 1, 1)
+    rng = random.Random(7)
+    first = datetime(1700, 1, 1)
     times = [first + timedelta(microseconds=rng.randrange(12 * 10**15)) for _ in range(count)]
     times = [one.replace(microsecond=rng.choice([0, 120_000, one.microsecond])) for one in times]
     times += [datetime(1970, 1, 1), datetime(1969, 12, 31, 23, 59, 59, 999_999), datetime(2024, 2, 29, 12), None]
@@ -167,7 +168,8 @@ def test_a_fraction_behind_a_point_is_one_of_a_second(tmp_path):
 
 
 def test_strict_parsing_fails_only_on_rows_that_it_gets(tmp_path):
-    rows, day = csv_of(tmp_path, "2026-01-31", "soon"), col("x").str.to_date("%F")
+    rows = csv_of(tmp_path, "2026-01-31", "soon")
+    day = col("x").str.to_date("%F")
     with pytest.raises(mr.MrcoreError, match=r"'soon' is not a date in the format '%F'.*strict=False"):
         rows.group_by(day=day).agg(n=mr.count()).collect(HERE)
     assert rows.where(col("n") == 0).where(day.dt.weekday() == 6).size(HERE) == 1
@@ -187,7 +189,8 @@ def test_functions_may_give_times_with_a_zone_and_durations():
 
 
 def test_a_difference_keeps_its_unit_where_its_type_changes(tmp_path):
-    rows, first = csv_of(tmp_path, "2026-01-02", "2026-01-05"), date(2026, 1, 1)
+    rows = csv_of(tmp_path, "2026-01-02", "2026-01-05")
+    first = date(2026, 1, 1)
     rows = rows.with_columns(days=col("x").str.to_date() - first, seconds=col("x").timestamp() - datetime(2026, 1, 1))
     assert values_of(rows, col("days").mean().dt.total_hours()) == [60]
     assert values_of(rows, col("seconds").cast(int).dt.total_days()) == [1, 4]
@@ -196,7 +199,8 @@ def test_a_difference_keeps_its_unit_where_its_type_changes(tmp_path):
 
 
 def test_durations_of_parquet_have_totals(tmp_path):
-    arrow, parquet = pytest.importorskip("pyarrow"), pytest.importorskip("pyarrow.parquet")
+    arrow = pytest.importorskip("pyarrow")
+    parquet = pytest.importorskip("pyarrow.parquet")
     parquet.write_table(arrow.table({"x": [timedelta(1, 60), None]}), tmp_path / "a.parquet")
     rows = mr.read_parquet(tmp_path / "a.parquet")
     assert values_of(rows, col("x").dt.total_minutes()) == [1441, None]

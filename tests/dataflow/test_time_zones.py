@@ -9,9 +9,11 @@ import mrcore as mr
 from mrcore import col
 
 pl = pytest.importorskip("polars")
-pa, parquet = pytest.importorskip("pyarrow"), pytest.importorskip("pyarrow.parquet")
+pa = pytest.importorskip("pyarrow")
+parquet = pytest.importorskip("pyarrow.parquet")
 
-HERE, ZONE = mr.Inline(), "Europe/Berlin"
+HERE = mr.Inline()
+ZONE = "Europe/Berlin"
 MOMENTS = [  # around midnight and both changes of the clocks
     datetime(2025, 12, 31, 23, 30),
     datetime(2026, 3, 28, 23, 10),
@@ -50,7 +52,8 @@ def values_of(rows, expression):
 
 @pytest.mark.parametrize("use", USES)
 def test_an_ignored_zone_gets_a_note_whose_remedies_work(tmp_path, capsys, use):
-    rows, make = stored(tmp_path).rename({"ts": "at"}), USES[use]
+    rows = stored(tmp_path).rename({"ts": "at"})
+    make = USES[use]
     frame = pl.read_parquet(tmp_path / "a.parquet")
     in_utc = frame.select(y=make(pl.col("ts").dt.convert_time_zone("UTC")))["y"].to_list()
     assert values_of(rows, make(col("at"))) == in_utc
@@ -105,7 +108,8 @@ def test_calendar_windows(tmp_path, capsys):
     def first_start(rows, windows):
         return rows.where(col("n") == 0).with_time("ts").window(windows).len().collect(HERE)[0]["window_start"]
 
-    rows, local_midnight = stored(tmp_path), datetime(2025, 12, 31, 23)
+    rows = stored(tmp_path)
+    local_midnight = datetime(2025, 12, 31, 23)
     assert first_start(rows, mr.Tumbling("1d")) == datetime(2025, 12, 31)
     assert f"write zone='{ZONE}'" in capsys.readouterr().err
     assert first_start(rows, mr.Tumbling("1d", zone=ZONE)) == first_start(rows, mr.Tumbling("1h")) == local_midnight

@@ -78,7 +78,8 @@ def ranked(links, rounds):
     """Ranks of pages, whose links stand beside them in each round."""
 
     def receive(group):
-        page, told = group[0], list(group[1])
+        page = group[0]
+        told = list(group[1])
         targets = [value for value in told if isinstance(value, str)]
         rank = 0.15 + 0.85 * math.fsum(value for value in told if isinstance(value, float))
         return page, (rank, targets)
@@ -98,7 +99,8 @@ def test_what_is_the_same_in_every_round_is_made_once(calls, executor):
     found = ranked(links, 4).reduce_by_key(mr.Sum()).collect(executor)
     assert len(calls.read_text().splitlines()) == len(web)
     assert found == ranked(mr.from_items(web), 4).reduce_by_key(mr.Sum()).collect(HERE)
-    one, other = ranked(mr.from_items(web), 1).collect(HERE), ranked(mr.from_items(web), 2).collect(HERE)
+    one = ranked(mr.from_items(web), 1).collect(HERE)
+    other = ranked(mr.from_items(web), 2).collect(HERE)
     assert one != other and len(found) == len({page for link in web for page in link})
     assert links.iterate(lambda it: it.map(len), 0) == links
 
@@ -109,8 +111,10 @@ def values_of(dataset):
 
 @BOTH
 def test_only_what_is_the_same_is_shuffled_once(executor):
-    ints, floats = mr.from_items([("a", 1)]), mr.from_items([("a", 1.0)])
-    more, others = mr.from_items([("a", 2), ("b", 0)]), mr.from_items([("c", 3)])
+    ints = mr.from_items([("a", 1)])
+    floats = mr.from_items([("a", 1.0)])
+    more = mr.from_items([("a", 2), ("b", 0)])
+    others = mr.from_items([("c", 3)])
     both = values_of(ints.union(more)).union(values_of(floats.union(others)), values_of(ints.union(others)))
     assert both.explain().count("shuffled for other stages") == 1
     wanted = [("a", "[1, 2]"), ("b", "[0]"), ("a", "[1.0]"), ("c", "[3]"), ("a", "[1]"), ("c", "[3]")]
@@ -131,7 +135,8 @@ def test_an_order_in_the_middle_is_that_of_keys_however_many_parts(executor, mon
 
 
 def test_a_job_that_is_gone_on_with_does_not_make_a_checkpoint_again(calls, tmp_path):
-    first, caller = tmp_path / "first", os.getpid()
+    first = tmp_path / "first"
+    caller = os.getpid()
     first.touch()
 
     def last(pair):

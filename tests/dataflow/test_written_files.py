@@ -114,7 +114,8 @@ def test_workers_compress_to_the_same_bytes_as_one_process(ending, monkeypatch):
     pathlib.Path("in.txt").write_bytes(text := b"".join(b"%0199d\n" % (n * n) for n in range(12_000)))
     lines = mr.read_text("in.txt")
     lines.write_text(f"one.{ending}", **HERE)
-    steps, run = [], single_file.Step
+    steps = []
+    run = single_file.Step
     monkeypatch.setattr(single_file, "Step", lambda name, specs: steps.append(len(specs)) or run(name, specs))
     lines.write_text(f"two.{ending}", split="700KiB", executor=mr.Local(workers=2))
     assert steps == [3]

@@ -29,7 +29,8 @@ WRITERS = ("write_csv", "write_jsonl", "write_parquet")
 @pytest.fixture
 def batches(monkeypatch):
     """Whether native code wrote each batch."""
-    found, take = [], RowTaker.take
+    found = []
+    take = RowTaker.take
 
     def noted(taker, columns):
         found.append(take(taker, columns))
@@ -53,7 +54,8 @@ def test_native_code_writes_what_functions_write(tmp_path, monkeypatch, batches,
         rows = mr.read_jsonl(source)
         getattr(rows, f"write_{form}")(tmp_path / "again", executor=mr.Inline())
         (source,) = (tmp_path / "again").glob("part-*")
-    read, batches[:] = getattr(mr, f"read_{form}"), []
+    read = getattr(mr, f"read_{form}")
+    batches[:] = []
     native = [written(STEPS[steps](read(source)), writer, tmp_path / writer) for writer in WRITERS]
     count = 0 if (steps, form) == ("nothing", "parquet") else 3  # the scan filters
     assert batches == [True] * count

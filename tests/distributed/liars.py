@@ -58,7 +58,8 @@ def fare(folder: Path, tasks: int, percent: int, further: int) -> Fared:
     kind = type("SometimesLyingWorker", (LyingWorker,), {"percent": percent})
     cluster = SmallCluster(folder, workers=4, kinds=[kind])
     with contextlib.closing(cluster):
-        work, notes = Work(folder / "job"), Notes()
+        work = Work(folder / "job")
+        notes = Notes()
         with cluster.executor(work.folder, verify_tasks=further) as executor:
             found = list(executor.run(work.count_step(tasks), notes))
             lines = sorted(lines_of([result.output for half, result in found if half == 1]))

@@ -23,7 +23,8 @@ class RawPeer:
         link = socket.create_connection(tuple(cluster.addresses[0]), timeout=10)
         self.link = dialler_context().wrap_socket(link)
         binding = hashlib.sha256(self.link.getpeercert(binary_form=True)).digest()
-        token, end_ns = cluster.tokens.for_dialler(role), time.monotonic_ns() + 10**10
+        token = cluster.tokens.for_dialler(role)
+        end_ns = time.monotonic_ns() + 10**10
         greeting = Handshake(role, name, token, os.urandom(32), end_ns, binding=binding)
         step = greeting.handle_start(time.monotonic_ns())
         while step.peer is None:

@@ -38,7 +38,9 @@ class SmallCluster:
 
     def __init__(self, folder, workers=2, *, has_hosts=False, kinds=()):
         self.kinds = dict(enumerate(kinds))
-        self.folder, self.notes, self.has_hosts = os.fsencode(folder), [], has_hosts
+        self.folder = os.fsencode(folder)
+        self.notes = []
+        self.has_hosts = has_hosts
         self.peers = []  # connections that a test has made, which end with the cluster
         make_file(self._in(b"token"), replace=False)
         self.tokens = TokenSource(self._in(b"token"))

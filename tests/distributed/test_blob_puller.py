@@ -21,7 +21,8 @@ class Way:
         for path in folders:
             os.mkdir(path)
         self.here, self.there = (BlobStore(path, 1 << 30) for path in folders)
-        self.asked, self.told = [], {}
+        self.asked = []
+        self.told = {}
         self.puller = BlobPuller(self.here, self.asked.append)
 
     def want(self, data):
@@ -58,7 +59,8 @@ def test_all_that_was_wanted_comes_and_everybody_is_told_once(way):
 
 
 def test_a_blob_that_somebody_else_has_brought_meanwhile_stays_there(way):
-    large, small = way.want(BLOBS[3]), way.want(BLOBS[1])
+    large = way.want(BLOBS[3])
+    small = way.want(BLOBS[1])
     way.here.put(small, BLOBS[1])  # by the driver of another job, which needs it from now on
     way.answer(7)
     assert way.told == {large: [None], small: [None]} and small in way.here
@@ -84,7 +86,8 @@ def test_it_goes_on_where_the_connection_broke(way):
     ids=["the peer has lost it", "the peer has less of it", "the peer sends something else"],
 )
 def test_a_blob_that_cannot_come_is_an_error_and_the_next_one_comes(way, piece):
-    bad, good = way.want(BLOBS[2]), way.want(BLOBS[1])
+    bad = way.want(BLOBS[2])
+    good = way.want(BLOBS[1])
     way.puller.take(BlobPiece(bad, way.asked.pop(0).offset, piece))
     way.answer()
     (error,) = way.told[bad]

@@ -96,7 +96,8 @@ def test_readers_refuse_bytes_on_which_nobody_agreed(tmp_path):
 
 @pytest.mark.slow
 def test_a_coordinator_that_begins_anew_goes_on_with_the_answers_that_it_has(tmp_path):
-    work, notes = Work(tmp_path / "job"), Notes()
+    work = Work(tmp_path / "job")
+    notes = Notes()
     with contextlib.closing(SmallCluster(tmp_path, workers=3)) as cluster:
         with cluster.executor(work.folder, verify_tasks=1) as executor:
             results = executor.run(Step("map", work.map_specs(20)), notes)
@@ -111,7 +112,8 @@ def test_a_coordinator_that_begins_anew_goes_on_with_the_answers_that_it_has(tmp
 def test_what_it_costs_is_said_before_the_job_begins_and_too_few_workers_are_refused(tmp_path, monkeypatch):
     monkeypatch.setattr(opening, "SETTLE_S", 0.3)  # how long a driver waits for more workers
     assert told_cost(2, 3).startswith("each task runs 3 times, on different workers: the job takes about 3 times")
-    work, notes = Work(tmp_path / "job"), Notes()
+    work = Work(tmp_path / "job")
+    notes = Notes()
     with contextlib.closing(SmallCluster(tmp_path, workers=1)) as cluster:
         wait_for(cluster.server.coordinator.scheduler.hosts)
         with (

@@ -36,7 +36,8 @@ def test_words_are_counted(cluster, tmp_path):
 
 
 def test_workers_copy_outputs_of_each_other_if_a_job_wants_that(cluster, tmp_path):
-    work, seen = Work(tmp_path / "job"), []
+    work = Work(tmp_path / "job")
+    seen = []
     step = work.count_step(6)
 
     def specs(results):
@@ -57,7 +58,8 @@ class Releasing(Watcher):
     """Ends the stream that a map task reads, but not before a reduce task has begun."""
 
     def __init__(self, stream):
-        self.stream, self.is_awaited = stream, False
+        self.stream = stream
+        self.is_awaited = False
 
     def say(self, event):
         self.is_awaited |= isinstance(event, AttemptBegan) and event.attempt.stage == 1
@@ -72,7 +74,8 @@ class Releasing(Watcher):
 @pytest.mark.parametrize("is_known", [True, False])
 def test_reduce_tasks_fetch_while_a_map_task_still_runs(cluster, tmp_path, is_known):
     work = Work(tmp_path / "job")
-    maps, merge = [*work.map_specs(4), work.endless_spec(4)], work.count_step(0).merge
+    maps = [*work.map_specs(4), work.endless_spec(4)]
+    merge = work.count_step(0).merge
     guess = merge.guess if is_known else lambda results: work.reduce_specs() if len(results) > 1 else None
     step = Step("map", maps, merge._replace(is_known=is_known, guess=guess))
     with cluster.executor(work.folder) as executor:
@@ -194,7 +197,8 @@ def test_a_worker_with_a_copy_of_a_directory_is_told_so_and_does_not_disturb_the
 def test_a_worker_that_nobody_can_fetch_from_is_told_so_and_gets_no_task(cluster, tmp_path):
     closed = f"127.0.0.1:{reserved_port()}"
     wait_for(lambda: cluster.server.coordinator.scheduler.slots("") == 2)
-    apart, end = cluster.start_worker(2, closed), "the connection to the coordinator has ended"
+    apart = cluster.start_worker(2, closed)
+    end = "the connection to the coordinator has ended"
     wait_for(lambda: any(end in note for note in cluster.notes))
     (said,) = {note for note in cluster.notes if end in note}
     assert closed in said and "connection refused" in said and "--advertise" in said
@@ -214,7 +218,8 @@ def test_outputs_travel_without_tls_if_a_worker_wants_that(cluster, tmp_path):
 
 def see_folder_seldom(monkeypatch, often):
     """Has workers see the driver's folder for only one of so many attempts; 0: never."""
-    attempts, get = itertools.count(1), StepContextCache.get
+    attempts = itertools.count(1)
+    get = StepContextCache.get
 
     def get_seldom(contexts, name):
         context = copy.copy(get(contexts, name))
@@ -246,7 +251,8 @@ def test_parts_come_to_the_output_by_whichever_way_there_is(cluster, tmp_path, m
 
 def test_parts_that_are_lost_after_their_list_was_fetched_are_made_again(cluster, tmp_path, monkeypatch):
     see_folder_seldom(monkeypatch, 0)
-    begin, lost = ArrivingOutputs._begin, []
+    begin = ArrivingOutputs._begin
+    lost = []
 
     def lose_parts(self, output, news):
         if not lost:
@@ -285,7 +291,9 @@ def test_workers_fetch_the_table_files_of_joins(cluster, tmp_path, monkeypatch, 
 @pytest.mark.slow
 def test_workers_share_the_partitions_of_a_loops_input(cluster, tmp_path, monkeypatch):
     (tmp_path / "edges.csv").write_text("a,b\n" + "".join(f"p{n % 500},p{n * n % 499}\n" for n in range(3000)))
-    edges, run, parts = mr.read_csv(tmp_path / "edges.csv"), partitioned_groups.run_in_place, []
+    edges = mr.read_csv(tmp_path / "edges.csv")
+    run = partitioned_groups.run_in_place
+    parts = []
 
     def once(counts):
         return edges.join(counts, "a").select("n", a=mr.col("b")).group_by("a").agg(n=mr.sum("n"))

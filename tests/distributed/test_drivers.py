@@ -127,7 +127,8 @@ class Interrupting(Watcher):
     """Interrupts the job when an attempt has begun, and keeps how attempts end."""
 
     def __init__(self):
-        self.has_begun, self.ends = False, []
+        self.has_begun = False
+        self.ends = []
 
     def say(self, event):
         self.has_begun |= isinstance(event, AttemptBegan)
@@ -143,7 +144,8 @@ def test_attempts_that_end_with_an_interrupted_job_have_not_failed(cluster, tmp_
         time.sleep(60)
         yield 1, 1
 
-    work, watcher = Work(tmp_path / "job"), Interrupting()
+    work = Work(tmp_path / "job")
+    watcher = Interrupting()
     with pytest.raises(KeyboardInterrupt), cluster.executor(work.folder) as executor:
         list(executor.run(Step("map", work.python_specs(1, sleepy)), watcher))
     assert watcher.ends == [("cancelled", "")]
@@ -161,7 +163,8 @@ def test_records_that_come_before_a_driver_knows_its_step_anew_do_not_count(clus
     with cluster.executor(work.folder) as executor:
         for _ in executor.run(work.count_step(2)):
             pass
-        job, done = executor._job, queue.SimpleQueue()
+        job = executor._job
+        done = queue.SimpleQueue()
         step = next(iter(job._steps))
         again = AttemptCommitted(step, 0, 0, 7, "", 0, 0, {}, b"")
 

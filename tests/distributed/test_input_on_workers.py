@@ -58,7 +58,8 @@ def test_input_on_the_disk_of_a_worker(cluster, tmp_path, disk, monkeypatch, nam
         monkeypatch.setattr(job_here, "state_here", lambda sent: None)
     there = mr.Cluster(cluster.server.addresses[0], token_file=tmp_path / "token")
     options_of(there)  # from now on, this process finds files there
-    far, near = f"{socket.gethostname()}:{disk}/{name}", disk / name
+    far = f"{socket.gethostname()}:{disk}/{name}"
+    near = disk / name
     for one, same in zip(ends_of(name, far), ends_of(name, near), strict=True):
         one.write_tsv(tmp_path / "there", executor=there, overwrite=True, split="64KiB")
         same.write_tsv(tmp_path / "here", executor=mr.Inline(), overwrite=True)
@@ -71,7 +72,8 @@ def test_input_on_the_disk_of_a_worker(cluster, tmp_path, disk, monkeypatch, nam
 def test_verbs_without_a_cluster_look_at_input_there_if_the_environment_names_one(cluster, disk, shell, verb):
     token = os.fsdecode(cluster.folder + b"/token")
     shell.env |= {"MRCORE_COORDINATOR": cluster.server.addresses[0], "MRCORE_TOKEN_FILE": token}
-    here, there = f"{disk}/rows.csv", f"{socket.gethostname()}:{disk}/rows.csv"
+    here = f"{disk}/rows.csv"
+    there = f"{socket.gethostname()}:{disk}/rows.csv"
     done = shell.run(verb, there)
     assert (done.status, done.err) == (0, b"")
     assert done.out.replace(there.encode(), here.encode()) == shell.run(verb, here).out

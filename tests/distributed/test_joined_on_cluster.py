@@ -16,7 +16,8 @@ def test_an_interrupted_job_joins_the_same_part(cluster, tmp_path, monkeypatch, 
     monkeypatch.setattr(config, "EQUAL_SPLIT_MIN", 10_000)
     monkeypatch.setattr(joined_parts, "COMPRESSED_BYTES", 200_000)
     (tmp_path / "in.csv").write_text("n\n" + "".join(f"{number}\n" for number in range(80_000)))
-    write, run = mr.read_csv(tmp_path / "in.csv").write_csv, StageSteps.run
+    write = mr.read_csv(tmp_path / "in.csv").write_csv
+    run = StageSteps.run
     there = mr.Cluster(cluster.server.addresses[0], token_file=tmp_path / "token")
     write(tmp_path / "one", compression="gzip", executor=mr.Inline())
 

@@ -25,7 +25,8 @@ def test_reduce_tasks_that_were_begun_with_a_wrong_guess_do_not_count(cluster, t
     def wrong(record, ctx):
         yield 6, 6
 
-    work, watcher = Work(tmp_path / "job"), Attempts()
+    work = Work(tmp_path / "job")
+    watcher = Attempts()
     guessed = work.python_specs(PARTITIONS, wrong)
     step = work.count_step(6)
     step = step._replace(merge=step.merge._replace(guess=lambda results: guessed))
@@ -43,7 +44,9 @@ def test_reduce_tasks_that_were_begun_with_a_wrong_guess_do_not_count(cluster, t
 @pytest.mark.sampled(2)
 @pytest.mark.parametrize("removed", [False, True])
 def test_a_later_run_goes_on_with_what_is_done(cluster, tmp_path, removed):
-    work, step, seen = Work(tmp_path / "job"), None, []
+    work = Work(tmp_path / "job")
+    step = None
+    seen = []
     with pytest.raises(KeyboardInterrupt), cluster.executor(work.folder, durable=True) as executor:
         step = work.count_step(6)
         parts = [result.output for half, result in executor.run(step) if half == 1]
@@ -79,7 +82,8 @@ def test_a_later_run_makes_again_what_the_driver_has_used_up(cluster, tmp_path):
 
 
 def test_tasks_that_were_done_before_an_interrupt_are_not_done_again(cluster, tmp_path):
-    work, watcher = Work(tmp_path / "job"), Attempts()
+    work = Work(tmp_path / "job")
+    watcher = Attempts()
     maps = [*work.map_specs(4), work.endless_spec(4)]
     step = work.count_step(0)._replace(tasks=maps)
     with pytest.raises(KeyboardInterrupt), cluster.executor(work.folder, durable=True) as executor:
@@ -116,7 +120,9 @@ def test_a_run_that_was_interrupted_in_the_second_half_is_gone_on_with(cluster, 
 
 
 def test_a_driver_may_leave_its_job_and_fetch_it_later(cluster, tmp_path):
-    work, found, runs = Work(tmp_path / "job"), [], 0
+    work = Work(tmp_path / "job")
+    found = []
+    runs = 0
     step = work.count_step(6)
     while not found:
         runs += 1

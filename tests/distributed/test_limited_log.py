@@ -4,7 +4,8 @@ from mrcore.distributed.limited_log import LINES_MAX, LimitedLog
 
 
 def test_lines_that_come_too_fast_are_counted_and_left_out():
-    lines, now = [], [5.0]
+    lines = []
+    now = [5.0]
     log = LimitedLog(lines.append, lambda: now[0])
     for number in range(LINES_MAX + 7):
         log(str(number))

@@ -17,7 +17,8 @@ from mrcore.storage.inputs import attachments
 from tests.distributed.small_cluster import wait_for
 
 cloudpickle.register_pickle_by_value(sys.modules[__name__])  # workers do not find the tests
-SECRET, RATES = "value-of-a-secret", "content-of-a-data-file"
+SECRET = "value-of-a-secret"
+RATES = "content-of-a-data-file"
 
 
 def seen(_):
@@ -75,7 +76,8 @@ def test_a_cache_serves_only_jobs_with_the_same_variables_and_files(tmp_path, ra
         assert (tmp_path / "calls").stat().st_size == calls
     assert cached.collect(mr.Inline()) == [(None, None)]
 
-    sent, before = mr.Inline(files=[rates]), (tmp_path / "calls").stat().st_size
+    sent = mr.Inline(files=[rates])
+    before = (tmp_path / "calls").stat().st_size
     rounds = mr.from_items([1]).iterate(lambda last: last.map(noted), 3, until=lambda last: not last.collect(sent))
     assert rounds.collect(sent) == [(None, "y")] and (tmp_path / "calls").stat().st_size == before + 3
 
@@ -131,7 +133,8 @@ def test_a_job_warns_once_of_a_library_that_its_functions_load_in_another_versio
 @pytest.mark.sampled(3)
 @pytest.mark.parametrize("way", ["shared", "sent", "remote"])
 def test_workers_read_a_growing_log_as_it_was_planned(cluster, tmp_path, monkeypatch, way):
-    log, executor = tmp_path / "app.log", on(cluster, tmp_path)
+    log = tmp_path / "app.log"
+    executor = on(cluster, tmp_path)
     if way != "shared":  # as if the file were on another machine than the tasks
         monkeypatch.setattr(job_here, "state_here", lambda sent: None)
         monkeypatch.setattr("mrcore.distributed.sent_tasks.state_here", lambda sent: None)

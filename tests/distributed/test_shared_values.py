@@ -20,7 +20,8 @@ from mrcore.runtime.job_scope import JobScope
 from mrcore.runtime.stages import operator_tasks
 from mrcore.runtime.stages.stage_steps import StageSteps
 
-FEW, MANY = 12, 36
+FEW = 12
+MANY = 36
 
 
 def write_inputs(folder, files):
@@ -58,7 +59,9 @@ JOBS = {
 class Measuring(Inline):
     """Packs each step as for a cluster, and notes the most bytes a task that the driver holds and that it submits."""
 
-    held = submitted = files_read = 0
+    held = 0
+    submitted = 0
+    files_read = 0
 
     def run(self, step, watcher=NOBODY):
         self._measure(step.tasks)
@@ -130,7 +133,9 @@ def test_workers_fetch_the_files_that_only_the_context_names(job, cluster, tmp_p
 
 @pytest.mark.slow
 def test_lost_files_that_only_the_context_names_are_made_again(cluster, tmp_path, monkeypatch):
-    folder, lost, run = write_inputs(tmp_path / "in", ITEMS_MAX + 2), [], StageSteps.run
+    folder = write_inputs(tmp_path / "in", ITEMS_MAX + 2)
+    lost = []
+    run = StageSteps.run
     JOBS["dedup"](folder, tmp_path / "here", {"split": "file", "executor": mr.Inline()})
 
     def lose_first_outputs(*args, **how):

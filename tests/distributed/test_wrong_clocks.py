@@ -71,7 +71,8 @@ def test_a_worker_says_once_that_the_clock_of_its_coordinator_differs(cluster):
 
 def test_a_wrong_clock_is_named_again_when_it_was_right_in_between_or_after_an_hour():
     notes = []
-    watch, now_ns = ClockWatch(notes.append), LOOK_NS
+    watch = ClockWatch(notes.append)
+    now_ns = LOOK_NS
     for wrong_ms in (600, 700, None, 700, 0, 600, 600):
         watch.look([("it", wrong_ms)], now_ns)
         now_ns += LOOK_NS

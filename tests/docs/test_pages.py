@@ -214,7 +214,9 @@ def how_of(page: str, block: Block) -> How:
 
 @pytest.mark.parametrize("page", [page if page in start.PAGES else pytest.param(page, marks=SLOW) for page in PAGES])
 def test_a_page_as_it_is_printed(tmp_path, page):
-    reader, printed, used = Reader(tmp_path), "", set()
+    reader = Reader(tmp_path)
+    printed = ""
+    used = set()
     if page.startswith("docs/examples"):
         shutil.copy(EXAMPLES / "wordcount.py", reader.here)
     elif page == "README.md":

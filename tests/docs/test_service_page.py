@@ -16,7 +16,9 @@ USUAL = "http://127.0.0.1:7463"
 @pytest.mark.slow
 @pytest.mark.skipif(not shutil.which("curl"), reason="curl is not installed")
 def test_the_page_as_it_is_printed(tmp_path):
-    reader, (first, *others), printed = Reader(tmp_path), blocks("docs/operations/service.md"), ""
+    reader = Reader(tmp_path)
+    (first, *others) = blocks("docs/operations/service.md")
+    printed = ""
     serve = f"exec {first.text.splitlines()[-1]} --listen 127.0.0.1:0"
     with subprocess.Popen(["bash", "-c", serve], cwd=reader.here, env=reader.env, stdout=subprocess.PIPE) as service:
         try:

@@ -168,7 +168,9 @@ def watch(shell) -> Callable[..., Watched]:
     """Runs a command, looking every few milliseconds at what its processes hold; standard output goes to a file."""
 
     def run(*args: str | bytes, folder: str | os.PathLike[str] = "", out: str = "stdout", **how: object) -> Watched:
-        memory = processes = disk = 0
+        memory = 0
+        processes = 0
+        disk = 0
         with open(shell.folder / out, "wb") as stdout, shell.start(*args, stdout=stdout, **how) as process:
             living = [process.pid]
             for turn in itertools.count():

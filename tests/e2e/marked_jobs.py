@@ -9,7 +9,8 @@ from collections import Counter
 
 from tests.sharing.committed_tasks import committed_tasks
 
-FILES, REDUCERS = 5, 3
+FILES = 5
+REDUCERS = 3
 MAPS = tuple((0, task) for task in range(FILES))
 PATIENCE_S = 30
 JOB = """
@@ -61,7 +62,9 @@ class MarkedJob:
     """The job in a shell's folder."""
 
     def __init__(self, shell, job="job.py:Job"):
-        self.shell, self.folder, self.job = shell, shell.folder, job
+        self.shell = shell
+        self.folder = shell.folder
+        self.job = job
         shell.write("job.py", JOB.encode())
         for name in ("in", "ran", "hold"):
             os.mkdir(self.folder / name)
@@ -159,8 +162,10 @@ class KilledJob:
     """
 
     def __init__(self, place):
-        self._folder, self._kept = place / "here", place / "kept"
-        self._job = self._made_of = None
+        self._folder = place / "here"
+        self._kept = place / "kept"
+        self._job = None
+        self._made_of = None
 
     def get(self, shell):
         """The job as it was left; the shell works in its folder from now on."""
@@ -186,7 +191,9 @@ class KilledJob:
         job.kill_once(lambda: job.has_committed(*MAPS, (1, 0), (1, 1)) and job.marks("reduce")[2])
         job.let_go()
         shutil.copytree(job.folder / "out", self._kept, symlinks=True, ignore=lambda *_: ["socket"])
-        self._job, self._made_of, self._marks = job, self._look(), os.listdir(job.folder / "ran")
+        self._job = job
+        self._made_of = self._look()
+        self._marks = os.listdir(job.folder / "ran")
 
     def _look(self):
         found = {path: os.stat(path) for path in (self._folder / "in").iterdir()}

@@ -19,7 +19,8 @@ class Point:
     """A class that travels as a pickle."""
 
     def __init__(self, x: int, y: str) -> None:
-        self.x, self.y = x, y
+        self.x = x
+        self.y = y
 
     def __eq__(self, other: object) -> bool:
         return isinstance(other, Point) and vars(self) == vars(other)
@@ -64,8 +65,10 @@ class Combined(mr.MapReduce):
     def combine(self, key, values, ctx):
         many, least, largest, total = next(values)
         for value in values:
-            many, total = many + value[0], total + value[3]
-            least, largest = min(least, value[1]), max(largest, value[2])
+            many = many + value[0]
+            total = total + value[3]
+            least = min(least, value[1])
+            largest = max(largest, value[2])
         yield key, (many, least, largest, total)
 
     def reduce(self, key, values, ctx):
@@ -158,12 +161,15 @@ def _combined(values: list[Any]) -> tuple[Any, ...]:
 
 
 def _mean(values: list[float]) -> float:
-    top, bottom = 0, 1
+    top = 0
+    bottom = 1
     for value in values:
         a, b = value.as_integer_ratio()
-        top, bottom = top * b + a * bottom, bottom * b
+        top = top * b + a * bottom
+        bottom = bottom * b
         common = math.gcd(top, bottom)
-        top, bottom = top // common, bottom // common
+        top = top // common
+        bottom = bottom // common
     return top / (bottom * len(values))
 
 
@@ -193,7 +199,8 @@ def lines(text: bytes) -> Iterator[tuple[int, bytes]]:
 
 def expected(job: type[mr.MapReduce], texts: dict[str, bytes]) -> list[tuple[Any, Any]]:
     """What a job's result is, sorted by key."""
-    made, groups = job(), dict[Any, list[Any]]()
+    made = job()
+    groups = dict[Any, list[Any]]()
     for name, text in texts.items():
         for offset, line in lines(text):
             at = types.SimpleNamespace(input=types.SimpleNamespace(file=name, offset=offset))

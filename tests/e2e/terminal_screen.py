@@ -24,7 +24,8 @@ class Screen:
     def __init__(self, columns: int) -> None:
         self.columns = columns
         self._rows: list[list[str]] = [[]]
-        self._row = self._column = 0
+        self._row = 0
+        self._column = 0
         self.wrapped: list[str] = []
 
     def write(self, text: str) -> None:

@@ -141,7 +141,9 @@ def test_a_runtime_filter_spares_the_shuffle_and_changes_no_byte(tables, monkeyp
 @pytest.mark.slow
 @pytest.mark.parametrize(("case", "limits"), [("chain", "mapped"), ("loop", "shuffled")])
 def test_a_job_resumes_with_the_limit_of_its_first_run(tables, monkeypatch, case, limits):
-    rows, run, steps = CASES[case][1](tables[0], tables[1].where(mr.col("paid") < 60)), StageSteps.run, [0, -1]
+    rows = CASES[case][1](tables[0], tables[1].where(mr.col("paid") < 60))
+    run = StageSteps.run
+    steps = [0, -1]
 
     def counted(*arguments, **options):
         steps[0] += 1
@@ -175,7 +177,8 @@ def test_an_int_that_leaves_its_range_is_an_error(tables):
 @pytest.mark.slow
 def test_a_resumed_job_repeats_a_join_whose_order_of_rows_has_come_to_matter(tables, monkeypatch):
     joined = tables[0].join(tables[1].where(mr.col("paid") < 60), on="id").select("day", "paid")
-    run, workers = StageSteps.run, mr.Local(workers=1)
+    run = StageSteps.run
+    workers = mr.Local(workers=1)
 
     def interrupted(self, stage, *arguments, **options):
         if stage == len(self.graph.stages) - 1:

@@ -21,7 +21,8 @@ WHAT = ("--by", "city", "--by", "kind", "--agg", AGGREGATES)
 @pytest.fixture(scope="module")
 def table():
     """CSV with quotes that hold line ends, nulls, and rows in no order; and its rows."""
-    draw, rows = random.Random(5), []
+    draw = random.Random(5)
+    rows = []
     for number in range(600):
         note = draw.choice(["plain", 'a "word"', "two\nlines,\nand more", "", "é", None])
         price = draw.choice([None, round(draw.normalvariate(0, 1e6), 2), 0.1, 1e-9])

@@ -118,7 +118,8 @@ def test_rows_are_written(shell, monkeypatch, executor):
 def test_damaged_files_are_named(shell, turns):
     write(shell.folder / "x.arrow", table_of(100), "file")
     whole = (shell.folder / "x.arrow").read_bytes()
-    draw, what = random.Random(1), ("aggregate", "--by", "kind", "--agg", "count:name", "-j", "0")
+    draw = random.Random(1)
+    what = ("aggregate", "--by", "kind", "--agg", "count:name", "-j", "0")
     for number in range(turns):
         damaged = bytearray(whole)
         if number % 3:

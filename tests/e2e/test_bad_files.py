@@ -28,7 +28,8 @@ def write_ipc(path, table: pa.Table) -> None:
 
 def write(path, rows: list[dict]) -> None:
     """Writes ints and floats, in the format that the name says."""
-    names, kind = list(rows[0]) if rows else ["k", "v"], path.suffix
+    names = list(rows[0]) if rows else ["k", "v"]
+    kind = path.suffix
     if kind == ".csv":
         path.write_text("\n".join([",".join(names), *[",".join(map(str, row.values())) for row in rows]]) + "\n")
     elif kind == ".jsonl":
@@ -92,7 +93,9 @@ def test_damaged_pages_are_found(shell, turns):
     write(shell.folder / "x.jsonl", table.to_pylist())
     assert shell.run("convert", "--to", "parquet", "-o", "out", "x.jsonl").status == 0
     (part,) = (shell.folder / "out").glob("part-*")
-    whole, draw, found = part.read_bytes(), random.Random(5), 0
+    whole = part.read_bytes()
+    draw = random.Random(5)
+    found = 0
     wanted = shell.run(*WHAT, str(part)).out
     for _ in range(turns):
         damaged = bytearray(whole)

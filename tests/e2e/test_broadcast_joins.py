@@ -8,7 +8,8 @@ import pytest
 import mrcore as mr
 from mrcore.plan.rewrite import broadcast_joins
 
-NAME, TAX = mr.col("name"), mr.col("tax")
+NAME = mr.col("name")
+TAX = mr.col("tax")
 
 
 @pytest.fixture

@@ -120,7 +120,8 @@ class TestMemory:
             limits = ("--memory", "24MiB", "-j", "2" if workers == 2 else "0", "--tmp-limit", "100MB")
             args = command(verb, *limits, "--json", "-o", f"out {verb}")
             about = json.loads(shell.run(*args, large).out)
-            memory, tmp = about["memory"], about["tmp"]
+            memory = about["memory"]
+            tmp = about["tmp"]
             assert memory["budget"] == 24 * MIB
             assert 24 * MIB // workers - MIB < memory["task_share"] <= 24 * MIB // workers
             assert 0 < memory["task_peak"] <= memory["task_share"]

@@ -26,7 +26,9 @@ def reserved(monkeypatch: pytest.MonkeyPatch) -> Any:
     """Returns by how many bytes the pages of kernels have grown, at the most, whenever a batch was computed."""
     from mrcore.engine.rows.row_steps import RowProgram
 
-    run, found, before = RowProgram.run, [0], memory.mapped_bytes()
+    run = RowProgram.run
+    found = [0]
+    before = memory.mapped_bytes()
 
     def watched(*arguments: Any) -> Any:
         made = run(*arguments)
@@ -60,7 +62,8 @@ def test_a_batch_that_makes_much_text_is_computed_in_parts(tmp_path: Path, reser
 
 
 def test_a_filter_inside_a_parquet_scan(tmp_path: Path, reserved: Any) -> None:
-    pa, parquet = pytest.importorskip("pyarrow"), pytest.importorskip("pyarrow.parquet")
+    pa = pytest.importorskip("pyarrow")
+    parquet = pytest.importorskip("pyarrow.parquet")
     parquet.write_table(pa.Table.from_pylist(ROWS), tmp_path / "in.parquet", use_dictionary=False)
     wide = TEXT.replace_all(" ", "_" * 6000).str.len_bytes()  # 260 MB for a batch
     rows = mr.read_parquet(tmp_path / "in.parquet").filter(wide > 300_120, col("t") > 5).select("id", n=LONG)
@@ -102,7 +105,8 @@ def test_a_row_that_needs_too_much_is_refused(tmp_path: Path, steps: Any) -> Non
 
 
 def test_patterns_count_in_the_budget(tmp_path: Path) -> None:
-    rows, tiny = written(tmp_path, ROWS[:2]), mr.Local(workers=0, memory="16MiB")
+    rows = written(tmp_path, ROWS[:2])
+    tiny = mr.Local(workers=0, memory="16MiB")
     with pytest.raises(BudgetError, match=r"give it \d+MiB or more"):
         rows.filter(TEXT.contains("[1-9]")).collect(tiny)
     assert rows.select(x=col("text").extract(r"\d")).collect(tiny) == [{"x": "0"}, {"x": "1"}]

@@ -9,7 +9,9 @@ import pytest
 
 import mrcore as mr
 
-a, b, s = mr.col("a"), mr.col("b"), mr.col("s")
+a = mr.col("a")
+b = mr.col("b")
+s = mr.col("s")
 STEPS = {
     "where": lambda rows: rows.where((a > 3) & ~s.is_null()),
     "computed": lambda rows: rows.with_columns(b=b * 2 + a, k=a % 3).where(mr.col("b") > 5),
@@ -47,7 +49,8 @@ def test_each_tier_computes_the_same(rows, name):
         by = "k" if name != "where" else "a"
         return made.group_by(by).agg(n=mr.count(), s=mr.sum("b"), m=mr.max("a"))
 
-    native, python = grouped(mr.read_jsonl("x.jsonl")), grouped(mr.read_jsonl("x.jsonl").map(dict))
+    native = grouped(mr.read_jsonl("x.jsonl"))
+    python = grouped(mr.read_jsonl("x.jsonl").map(dict))
     assert "stage 0    native" in native.explain()
     wanted = python.collect(mr.Inline())
     assert native.collect(mr.Inline()) == wanted
@@ -132,7 +135,8 @@ def test_an_int_that_leaves_its_range_ends_the_job(rows):
 def test_parts_of_times_that_are_text(tmp_path):
     """Dates in CSV and JSON are text, unless their type is stated."""
     (tmp_path / "x.csv").write_text("at,n\n2026-01-31T12:30:00+01:00,1\n1999-12-31,2\nsoon,3\n,4\n")
-    read, at = mr.read_csv(tmp_path / "x.csv"), mr.col("at")
+    read = mr.read_csv(tmp_path / "x.csv")
+    at = mr.col("at")
     wanted = [{"y": 2026, "h": 11}, {"y": 1999, "h": 0}, {"y": None, "h": None}, {"y": None, "h": None}]
     for rows in (read, read.map(dict)):
         assert rows.select(y=at.year(), h=at.hour()).collect(mr.Inline()) == wanted
@@ -144,7 +148,8 @@ def test_times_in_rows_whose_types_nobody_knows(tmp_path):
     """Behind a function, the values say what an operation means."""
     (tmp_path / "x.csv").write_text("day,at\n2026-01-31,2026-01-31\n1999-12-31,1999-12-31T12:00:00\n")
     read = mr.read_csv(tmp_path / "x.csv", types={"day": "date", "at": "timestamp"})
-    day, at = mr.col("day"), mr.col("at")
+    day = mr.col("day")
+    at = mr.col("at")
     made = {
         "next": day + 1,
         "days": day - datetime.date(1999, 12, 30),

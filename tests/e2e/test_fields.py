@@ -56,7 +56,8 @@ def test_other_verbs_take_it_and_say_what_is_wrong(shell, files):
 
 def test_a_field_in_python(shell, files, values, monkeypatch):
     monkeypatch.chdir(shell.folder)
-    field, here = mr.read_jsonl("x.jsonl").field("u.t"), mr.Inline()
+    field = mr.read_jsonl("x.jsonl").field("u.t")
+    here = mr.Inline()
     assert field.collect(here) == [value for value in values if value is not None]
     counts = field.words().count()
     assert "native" in counts.explain()

@@ -189,7 +189,8 @@ def refuse(number):
 @pytest.fixture
 def limited(monkeypatch):
     """No flock, mmap of files, hard links, sockets in folders, or fsync of folders."""
-    fsync, bind = os.fsync, socket.socket.bind
+    fsync = os.fsync
+    bind = socket.socket.bind
 
     class Map(mmap.mmap):
         def __new__(cls, fd, *arguments, **named):

@@ -131,7 +131,8 @@ def test_sorted_rows_stay_sorted_in_their_folders(rows):
 def test_what_is_refused(shell, monkeypatch):
     monkeypatch.chdir(shell.folder)
     shell.write("x.csv", b"k,v\n1,a\n2,b\n3,c\n")
-    read, what = mr.read_csv("x.csv"), ("convert", "-o", "out", "--partition-by")
+    read = mr.read_csv("x.csv")
+    what = ("convert", "-o", "out", "--partition-by")
     assert shell.run(*what, "w", "x.csv").failed(2, "no column 'w': the columns are k, v")
     assert shell.run(*what, "k", "--partition-by", "v", "x.csv").failed(2, "leave one for the files")
     assert shell.run("convert", "--partition-by", "k", "x.csv").failed(2, "--partition-by requires an output dir")

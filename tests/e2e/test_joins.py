@@ -32,7 +32,8 @@ def joined(left, right, how, left_on, right_on):
     def other(row):
         return {("v_right" if name == "v" else name): row and row[name] for name in right[0] if name not in right_on}
 
-    found, met = [], set()
+    found = []
+    met = set()
     for row in left:
         mine = key(row, left_on)
         partners = [index for index, one in enumerate(right) if mine and mine == key(one, right_on)]
@@ -124,10 +125,13 @@ def test_rows_are_sorted_by_columns(sides):
 def test_a_side_with_few_rows_filters_the_other(sides, how, side):
     left, right, a, b = sides
     if side == "left":
-        left, a = [row for row in left if row["v"] == 7], a.where(mr.col("v") == 7)
+        left = [row for row in left if row["v"] == 7]
+        a = a.where(mr.col("v") == 7)
     else:
-        right, b = [row for row in right if row["v"] == 7], b.where(mr.col("v") == 7)
-    made, wanted = a.join(b, "k", how), sorted(joined(left, right, how, ["k"], ["k"]), key=repr)
+        right = [row for row in right if row["v"] == 7]
+        b = b.where(mr.col("v") == 7)
+    made = a.join(b, "k", how)
+    wanted = sorted(joined(left, right, how, ["k"], ["k"]), key=repr)
     assert (f"the keys of the {side} input filter" in made.explain()) == (how in FIRST[side])
     for executor in (mr.Inline(), mr.Local(workers=2)):
         assert sorted(made.collect(executor), key=repr) == wanted

@@ -88,7 +88,8 @@ def test_a_named_pipe_with_a_schema_is_opened_only_by_the_job():
 def test_faults_of_an_array_have_their_row_and_byte():
     text = json.dumps([*ROWS, {"k": "x"}, 7], indent=1)
     Path("x.json").write_text(text)
-    read, at = mr.read_jsonl("x.json", types={"k": int}), text.index('"x"')
+    read = mr.read_jsonl("x.json", types={"k": int})
+    at = text.index('"x"')
     with pytest.raises(mr.BadRecordError, match=rf'x\.json, row 41, byte {at}, column k: "x": '):
         read.write_jsonl("out", split=500, executor=HERE)
     assert read.collect(mr.Local(workers=0, skip_bad=2)) == ROWS
@@ -227,7 +228,8 @@ def test_a_key_that_is_not_read_stops_nothing(other, is_late, request):
 
 
 def test_a_function_gets_whole_rows_so_that_all_keys_are_checked():
-    read, lenient = mr.read_jsonl(write([{"z": 1}, {"z": "x"}]), types={"z": int}), mr.Local(workers=0, skip_bad=1)
+    read = mr.read_jsonl(write([{"z": 1}, {"z": "x"}]), types={"z": int})
+    lenient = mr.Local(workers=0, skip_bad=1)
     assert (read.size(lenient), read.map(dict).size(lenient)) == (2, 1)
 
 
@@ -288,7 +290,8 @@ def test_the_advice_for_a_key_twice_works():
 @pytest.mark.parametrize("key", ["v", "u.v"])
 def test_numbers_with_gaps(key, capfd):
     values = [9, "NA", 100, "", 25, "n/a", None]
-    read, v = mr.read_jsonl(write([{"v": value, "u": {"v": value}} for value in values])), mr.col(key)
+    read = mr.read_jsonl(write([{"v": value, "u": {"v": value}} for value in values]))
+    v = mr.col(key)
     found = read.agg(a=mr.min(key), b=mr.max(key), s=mr.sum(key), n=mr.count(key), d=mr.distinct(key)).collect(HERE)
     assert found == [{"a": 9, "b": 100, "s": 134, "n": 3, "d": 3}]
     assert "'NA' (and '', 'n/a') as a missing value: --null=NA" in capfd.readouterr().err
@@ -323,7 +326,8 @@ def test_a_value_that_is_no_number_stops_a_sum_or_is_left_out():
 def test_a_key_with_only_nulls_fits_any_type(is_whole, request):
     if not is_whole:
         request.getfixturevalue("short_sample")
-    read, v = mr.read_jsonl(write([{"k": 1, "v": None}] * 3)), mr.col("v")
+    read = mr.read_jsonl(write([{"k": 1, "v": None}] * 3))
+    v = mr.col("v")
     assert read.agg(s=mr.sum("v"), n=mr.count("v")).collect(HERE) == [{"s": None, "n": 0}]
     assert read.group_by("v").agg(n=mr.count()).collect(HERE) == [{"v": None, "n": 3}]
     assert read.where((v > 1) | (v == "a") | v.contains("a")).collect(HERE) == []

@@ -204,7 +204,8 @@ def test_workers_that_crash_and_dawdle(lab):
     lab.env["DAWDLE_S"] = "10" if LARGE else "0.1"
     run(lab, "Sound", "-o", "sound", "-R", "4")
     run(lab, "Crashing", "-o", "out", "-R", "4", "--max-attempts", "50", timeout=900)
-    sound, crashed = output(lab, "sound"), output(lab)
+    sound = output(lab, "sound")
+    crashed = output(lab)
     sound.pop("_manifest.json"), crashed.pop("_manifest.json")  # which name the classes
     assert crashed == sound
     assert len(lines(sound)) > 1000

@@ -23,7 +23,8 @@ def answer(rows, executor=HERE):
 @pytest.mark.slow
 @pytest.mark.parametrize(("packed", "executor"), thinned([False, True], [HERE, mr.Local(workers=2)]))
 def test_short_rows_have_nulls_at_their_end(tmp_path, packed, executor):
-    short, whole = ["a,b,c\n"], ["a,b,c\n"]
+    short = ["a,b,c\n"]
+    whole = ["a,b,c\n"]
     for n in range(ROWS):
         fields = [str(n), '"x,\n""y"""' if n % 7 else "x", "1"]
         kept = fields[: 3 - (n % 5 == 0) - (n % 10 == 0)]
@@ -34,7 +35,8 @@ def test_short_rows_have_nulls_at_their_end(tmp_path, packed, executor):
     (tmp_path / "y.csv").write_text("".join(whole))
     with pytest.raises(mr.BadRecordError, match=r"fewer fields than the 3 of the header: .*, row 1, .* using --fill"):
         answer(mr.read_csv(tmp_path / name))
-    filled, wanted = mr.read_csv(tmp_path / name, fill=True), mr.read_csv(tmp_path / "y.csv")
+    filled = mr.read_csv(tmp_path / name, fill=True)
+    wanted = mr.read_csv(tmp_path / "y.csv")
     assert answer(filled, executor) == answer(wanted)
     result = filled.write_csv(tmp_path / "out", split=50_000, single=True, executor=executor)
     assert list(result.read()) == wanted.collect(HERE)

@@ -23,7 +23,8 @@ def in_place(tmp_path, monkeypatch):
     """Collects for each step that tries to finish groups in place whether it did."""
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr(loop_inputs, "INPUT_BYTES_MIN", 0)
-    found, run = [], StageSteps.run
+    found = []
+    run = StageSteps.run
 
     def spy(self, stage, step, *args, **options):
         halves = run(self, stage, step, *args, **options)
@@ -123,7 +124,8 @@ def test_a_sort_by_the_keys_of_groups_is_left_out(in_place):
     rows = mr.read_csv("rows.csv", types={"n": int, "x": float, "t": str})
     for keys in ("n", "x", "t"), ("t", "n"), ("x",):
         groups = rows.group_by(*keys).agg(rows=mr.count()).where(col("rows") > 2)
-        kept, dropped = groups.checkpoint().sort_by(*keys), groups.sort_by(*keys, "rows")
+        kept = groups.checkpoint().sort_by(*keys)
+        dropped = groups.sort_by(*keys, "rows")
         assert ("sort by" in kept.explain(), "sort by" in dropped.explain()) == (True, False)
         assert repr(dropped.collect(mr.Inline())) == repr(kept.collect(mr.Inline()))
     assert "sort by" in groups.sort_by("x", descending=True).explain()
@@ -140,8 +142,11 @@ def test_a_sort_before_an_aggregation_stays_only_if_the_order_matters(in_place):
 @pytest.mark.slow
 @pytest.mark.parametrize("share", [0.4, 0.8])
 def test_an_interrupted_loop_resumes(in_place, monkeypatch, share):
-    edges, run, steps = write_edges(NODES["dense"]), StageSteps.run, [0, -1]
-    ranks, workers = looped(mr.read_csv("edges.csv")), mr.Local(workers=2)
+    edges = write_edges(NODES["dense"])
+    run = StageSteps.run
+    steps = [0, -1]
+    ranks = looped(mr.read_csv("edges.csv"))
+    workers = mr.Local(workers=2)
 
     def interrupted(*arguments, **options):
         steps[0] += 1

@@ -103,7 +103,8 @@ ROWS = {"csv": "{},{:.2f},name{}\n", "jsonl": '{{"k":{},"v":{:.2f},"s":"name{}"}
 @pytest.mark.slow
 @pytest.mark.parametrize(("form", "memory", "workers"), some([("csv", 20, "2"), ("jsonl", 9, "0")], 0))
 def test_it_is_kept_for_a_million_groups(shell, watch, form, memory, workers):
-    draw, line = random.Random(1), ROWS[form]
+    draw = random.Random(1)
+    line = ROWS[form]
     rows = ((draw.randrange(1 << 40), draw.random() * 99, draw.randrange(9)) for _ in range(1_000_000))
     text = "".join(line.format(*row) for row in rows)
     shell.write(f"x.{form}", (f"k,v,s\n{text}" if form == "csv" else text).encode())

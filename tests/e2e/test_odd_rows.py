@@ -32,7 +32,8 @@ JSON = {
 
 
 def text_with(row: str, place: int, plain: str, head: str) -> bytes:
-    before, after = plain * (place - 1), plain * (ROWS - place)
+    before = plain * (place - 1)
+    after = plain * (ROWS - place)
     return (head + before + row + "\n" + after).encode("utf-8", "surrogateescape")
 
 
@@ -40,13 +41,18 @@ def text_with(row: str, place: int, plain: str, head: str) -> bytes:
 @pytest.mark.parametrize("place", PLACES)
 @pytest.mark.parametrize(("form", "row"), [*[("csv", row) for row in CSV], *[("jsonl", row) for row in JSON]])
 def test_one_answer_everywhere(tmp_path, form, row, place):
-    path, types = tmp_path / f"x.{form}", {"a": "int", "b": "string"}
+    path = tmp_path / f"x.{form}"
+    types = {"a": "int", "b": "string"}
     if form == "csv":
         path.write_bytes(text_with(row, place, "1,t\n", "a,b\n"))
-        said, read, unit = CSV[row], mr.read_csv(path, types=types, lazy_quotes=False), "row"
+        said = CSV[row]
+        read = mr.read_csv(path, types=types, lazy_quotes=False)
+        unit = "row"
     else:
         path.write_bytes(text_with(row, place, '{"a": 1, "b": "t"}\n', ""))
-        said, read, unit = JSON[row], mr.read_jsonl(path, types=types), "line"
+        said = JSON[row]
+        read = mr.read_jsonl(path, types=types)
+        unit = "line"
     if (row, place) == ('{"a": 1}{"a": 2}', 1):  # the first line shows that objects follow each other
         said = (3, 0)
     sums = read.with_columns(k=1).group_by("k").agg(a=mr.sum("a"), b=mr.count("b"))

@@ -56,7 +56,8 @@ def test_periods_of_pandas_get_a_note(capsys):
 
 @READERS
 def test_a_range_index_is_a_column_in_each_file_and_row_group(is_native):
-    first, second = range(5000, -1000, -2), range(1 << 62, (1 << 62) + 3)
+    first = range(5000, -1000, -2)
+    second = range(1 << 62, (1 << 62) + 3)
     write({"v": first}, index_of("year", first), is_native=is_native, row_group_size=1100)
     write({"v": second}, index_of("year", second), is_native=is_native, name="b.parquet")
     rows = mr.read_parquet("*.parquet")
@@ -129,7 +130,8 @@ def legacy_columns(zone="UTC"):
 def test_rebasing_follows_the_julian_calendar():
     day = STORED_DAYS[datetime.date(1, 1, 1)]
     for year in range(1, 1582):
-        january_1, march_1 = day, day + 59 + (year % 4 == 0)
+        january_1 = day
+        march_1 = day + 59 + (year % 4 == 0)
         assert rebased_day(january_1) == (datetime.date(year, 1, 1) - EPOCH).days
         assert rebased_day(march_1) == (datetime.date(year, 3, 1) - EPOCH).days
         day += 365 + (year % 4 == 0)
@@ -204,7 +206,8 @@ def test_copies_of_nested_dates_are_rebased_once():
 
 @pytest.mark.parametrize("reader", ["native", "pyarrow", "arrow"])
 def test_the_remedy_for_infinity_keeps_the_column(reader):
-    days, times = [(1 << 31) - 1, 1 - (1 << 31), 0, None], [(1 << 63) - 1, 1 - (1 << 63), 0, None]
+    days = [(1 << 31) - 1, 1 - (1 << 31), 0, None]
+    times = [(1 << 63) - 1, 1 - (1 << 63), 0, None]
     columns = {"d": pa.array(days, pa.date32()), "t": pa.array(times, pa.timestamp("ms"))}
     if reader == "arrow":
         with pa.ipc.new_file("a.parquet", pa.table(columns).schema) as writer:
@@ -257,13 +260,15 @@ def test_copies_have_intervals(duckdb, way):
         rows.write_ipc("a.arrow", single=True, executor=HERE)
         rows = mr.read_ipc("a.arrow")
     (rows.filter(bool) if way == "function" else rows).write_parquet("copy.parquet", single=True, executor=HERE)
-    original, copy = duckdb.sql("from 'a.parquet'"), duckdb.sql("from 'copy.parquet'")
+    original = duckdb.sql("from 'a.parquet'")
+    copy = duckdb.sql("from 'copy.parquet'")
     assert (copy.types, copy.fetchall()) == (original.types, original.fetchall())
 
 
 def test_a_corpus_job_keeps_intervals(duckdb):
     mr.read_parquet("a.parquet").write_like("copy.parquet", single=True, executor=HERE)
-    original, copy = duckdb.sql("from 'a.parquet'"), duckdb.sql("from 'copy.parquet'")
+    original = duckdb.sql("from 'a.parquet'")
+    copy = duckdb.sql("from 'copy.parquet'")
     assert (copy.types, copy.fetchall()) == (original.types, original.fetchall())
 
 

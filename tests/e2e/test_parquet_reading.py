@@ -232,7 +232,8 @@ def test_files_that_gained_or_lost_a_column(folder, capsys, schema):
 def test_files_with_a_wider_type_or_without_values(first, second, kind):
     stored({"v": first, "k": [1]}, "1.parquet")
     stored({"v": second, "k": [2]}, "2.parquet")
-    rows, wanted = mr.read_parquet("?.parquet"), first.to_pylist() + second.to_pylist()
+    rows = mr.read_parquet("?.parquet")
+    wanted = first.to_pylist() + second.to_pylist()
     assert values(rows.select("v")) == values(rows.sort_by("k").select("v")) == wanted
     table = rows.to_arrow(HERE)
     assert (table["v"].type, table["v"].to_pylist()) == (kind, wanted)

@@ -98,7 +98,8 @@ def test_ends_count_only_in_the_order_of_their_type():
     assert columns_with_ends() == "int float"  # by the deprecated fields
     write(COLUMNS, orders=b"", writer="DuckDB version v1.1.3")
     assert columns_with_ends() == ALL
-    by_type, unknown = b"\x1c\0\0", b"\x7c\0\0"
+    by_type = b"\x1c\0\0"
+    unknown = b"\x7c\0\0"
     write(COLUMNS, orders=b"\x19\x6c" + unknown + by_type * 2 + unknown + by_type * 2)
     assert columns_with_ends() == "unsigned float coded decimal"
     write(COLUMNS, orders=b"\x19\x1c" + by_type)

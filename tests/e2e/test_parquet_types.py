@@ -151,7 +151,8 @@ def test_python_values_are_those_of_pyarrow_with_times_in_utc():
 
 def test_keys_and_chosen_values_keep_their_types():
     names = ["k", "hash", "single", "price", "wide", "zoned", "fixed", "id"]
-    rows, wanted = stored(COLUMNS), {name: COLUMNS[name] for name in names}
+    rows = stored(COLUMNS)
+    wanted = {name: COLUMNS[name] for name in names}
     assert_same(written(rows.group_by(*names).agg(n=mr.count())), wanted)
     assert_same(written(rows.group_by("k").agg(**{name: mr.max(name) for name in names[1:]})), wanted)
     assert_same(written(rows.agg(k=mr.min("k"), zoned=mr.min("zoned"))), {n: COLUMNS[n][:1] for n in ("k", "zoned")})

@@ -254,7 +254,8 @@ class TestWhatCannotTravel:
     def test_attributes(self):
         class Job(mr.MapReduce):
             def __init__(self, part):
-                self.fine, self.nested = 1, {"deep": [1, part]}
+                self.fine = 1
+                self.nested = {"deep": [1, part]}
 
             def map(self, record, ctx):
                 yield record, 1

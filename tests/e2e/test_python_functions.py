@@ -67,7 +67,8 @@ WAYS = [  # executor, split
 def test_results_are_those_of_plain_python_and_the_same_bytes_in_all_ways(jobs, texts, name):
     job = getattr(jobs, name)
     assert [job.__name__ for job in jobs.JOBS] == NAMES
-    wanted, seen = jobs.expected(job, texts), []
+    wanted = jobs.expected(job, texts)
+    seen = []
     for number, (executor, split) in enumerate(WAYS):
         result = mr.run(job, "in", f"out-{number}", reducers=5, executor=executor, split=split)
         seen.append(digests(f"out-{number}"))
@@ -81,7 +82,8 @@ def test_results_are_those_of_plain_python_and_the_same_bytes_in_all_ways(jobs, 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", NAMES)
 def test_whichever_way_pairs_take_the_bytes_are_the_same(jobs, shell, text, monkeypatch, name):
-    job, spills = getattr(jobs, name), []
+    job = getattr(jobs, name)
+    spills = []
     shell.write("in", text[:220_000])
     mr.run(job, "in", "first", reducers=3, executor=mr.Inline())
     for path, constants in PATHS.items():
@@ -242,7 +244,8 @@ def test_a_group_larger_than_the_memory_streams_to_the_reducer(jobs, shell, monk
             many = 0
             for value in values:
                 assert last < value
-                last, many = value, many + 1
+                last = value
+                many = many + 1
             yield key, many
 
     shell.write("numbers", b"".join(b"%d\n" % n for n in range(1000)))
@@ -307,7 +310,8 @@ def test_counters_are_exact_and_tasks_are_set_up_once(jobs, texts):
     for executor, split in WAYS:
         result = mr.run(jobs.Counting, "in", "out", reducers=3, executor=executor, split=split, overwrite=True)
         counters = result.counters
-        maps, reduces = counters["map_tasks"], counters["reduce_tasks"]
+        maps = counters["map_tasks"]
+        reduces = counters["reduce_tasks"]
         assert {name: counters[name] for name in counters if name not in RESERVED} == {
             "lines": len(lines),
             "bytes": sum(map(len, lines)),

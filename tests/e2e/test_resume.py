@@ -212,7 +212,8 @@ def test_outputs_that_are_damaged_are_made_again(shell, killed, tasks):
     """In each of the ways, of as many tasks at once as were done."""
     ways = list(DAMAGES)
     while ways:
-        job, redone = killed.get(shell), tasks[: len(ways)]
+        job = killed.get(shell)
+        redone = tasks[: len(ways)]
         committed = job.committed()
         for task in redone:
             ways.pop()(job.work_file(*task))
@@ -224,7 +225,8 @@ def test_outputs_that_are_damaged_are_made_again(shell, killed, tasks):
 def test_outputs_that_were_damaged_when_all_was_done(job):
     """Killed as it committed, with a part moved already: what that needs is made again, from the start."""
     expected = job.undisturbed()
-    job.shell.command, sound = [sys.executable, "-P", "-c", KILLED_IN_COMMIT], job.shell.command
+    sound = job.shell.command
+    job.shell.command = [sys.executable, "-P", "-c", KILLED_IN_COMMIT]
     assert job.run().status == -signal.SIGKILL
     job.shell.command = sound
     part = job.folder / "out" / "part-00000"

@@ -24,8 +24,10 @@ def job(shell, killed_job):
 
 
 def test_what_has_changed_is_named_and_undoing_it_is_enough(job):
-    file, code = job.folder / "in" / "3", job.folder / "job.py"
-    was, text = os.stat(file), file.read_bytes()
+    file = job.folder / "in" / "3"
+    code = job.folder / "job.py"
+    was = os.stat(file)
+    text = file.read_bytes()
 
     def refused(*said, args=ARGS, job_name="job.py:Job"):
         done = job.shell.run("run", job_name, *args, "-o", "out", "--resume")

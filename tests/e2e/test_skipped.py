@@ -113,7 +113,8 @@ def test_python_gets_the_list(shell, monkeypatch):
     monkeypatch.chdir(shell.folder)
     shell.write("x.csv", rows_with_faults())
     shell.write("old.jsonl", b"")
-    read, found = mr.read_csv("x.csv", types={"k": int, "v": int}, lazy_quotes=False), []
+    read = mr.read_csv("x.csv", types={"k": int, "v": int}, lazy_quotes=False)
+    found = []
     for number, split in enumerate((None, 700)):
         executor = mr.Local(workers=1, skip_bad=len(FAULTS), skipped="old.jsonl")
         result = read.map(lambda row: row["v"]).write_text(f"out{number}", split=split, executor=executor)

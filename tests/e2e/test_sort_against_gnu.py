@@ -87,9 +87,12 @@ class Case:
     """Runs both commands, each on its own copy of the files."""
 
     def __init__(self, seed: int, shell, counts: list[int]) -> None:
-        self.seed, self.shell, self.draw = seed, shell, random.Random(seed)
+        self.seed = seed
+        self.shell = shell
+        self.draw = random.Random(seed)
         self.count = self.draw.choice(counts)
-        self.ours, self.theirs = shell.folder, shell.folder.parent / "gnu"
+        self.ours = shell.folder
+        self.theirs = shell.folder.parent / "gnu"
         self.theirs.mkdir(exist_ok=True)
         for folder in self.ours, self.theirs:
             for path in folder.iterdir():
@@ -103,7 +106,8 @@ class Case:
         options = random_options(draw)
         if draw.random() < 0.25:  # whole lines take a path of their own
             options = dataclasses.replace(options, keys=(), letters=draw.choice(["", "r"]))
-        lines, mode = many_lines(draw, options, self.count), draw.choice(["-c", "-m", *["sort"] * 8])
+        lines = many_lines(draw, options, self.count)
+        mode = draw.choice(["-c", "-m", *["sort"] * 8])
         if mode == "-c":
             self.check_order(options, lines)
             return

@@ -8,7 +8,8 @@ import sys
 import pytest
 
 LINES = [random.Random(number).randbytes(20).hex().encode() + b"\n" for number in range(10_000)]
-TEXT, SORTED = b"".join(LINES), b"".join(sorted(LINES))
+TEXT = b"".join(LINES)
+SORTED = b"".join(sorted(LINES))
 WAYS = {"in memory": (), "as a job": ("-j", "2", "--split", "100KB")}
 each_way = pytest.mark.parametrize("way", WAYS.values(), ids=WAYS)
 

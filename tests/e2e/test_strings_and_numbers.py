@@ -172,7 +172,8 @@ def test_hashes_never_change():
 
 
 def test_wide_types():
-    pa, pq = pytest.importorskip("pyarrow"), pytest.importorskip("pyarrow.parquet")
+    pa = pytest.importorskip("pyarrow")
+    pq = pytest.importorskip("pyarrow.parquet")
     wide = {"u": pa.array([1 << 63, 9], pa.uint64()), "d": pa.array([Decimal("-1.5"), 9], pa.decimal128(38, 20))}
     pq.write_table(pa.table(wide), "rows")
     rows = mr.read_parquet("rows")
@@ -195,7 +196,8 @@ def test_columns_of_numbers_with_markers_are_added_but_joined_to_text():
 
 
 def test_a_column_of_true_and_false_stands_for_truth_values():
-    rows, ok = table("ok,word,late\nTrue,a,true\nfalse,true,maybe\n,b,false\n"), col("ok")
+    rows = table("ok,word,late\nTrue,a,true\nfalse,true,maybe\n,b,false\n")
+    ok = col("ok")
     assert values(rows, ~ok) == values(rows, ok == False) == [False, True, None]  # noqa: E712
     assert values(rows, ok.cast(bool).cast(int)) == [1, 0, None]
     assert values(rows, mr.when(ok).then(ok).otherwise(ok.fill_null(True))) == [True, False, True]
@@ -224,7 +226,8 @@ def test_a_strict_conversion_blames_the_value(made):
 
 def test_types_of_polars_are_known_by_their_names():
     pl = pytest.importorskip("polars")
-    rows, day = table("a,day\n1,2026-01-31\n"), datetime.datetime(2026, 1, 31)
+    rows = table("a,day\n1,2026-01-31\n")
+    day = datetime.datetime(2026, 1, 31)
     kinds = (pl.Int32, pl.Float64(), pl.Utf8, pl.Boolean, "double", "str")
     assert repr([values(rows, col("a").cast(kind))[0] for kind in kinds]) == "[1, 1.0, '1', True, 1.0, '1']"
     kinds = (pl.Date, datetime.date, pl.Datetime, pl.Datetime("us"))

@@ -102,7 +102,8 @@ def test_files_of_both_tiers_are_the_same_bytes(shell, visits, monkeypatch, form
     """The second group_by is left to functions, because rows that functions leave have no objects."""
     write(shell, visits)
     monkeypatch.chdir(shell.folder)
-    rows, parts = mr.read_jsonl("x.jsonl"), []
+    rows = mr.read_jsonl("x.jsonl")
+    parts = []
     for number, some in enumerate((rows, rows.filter(lambda row: True))):
         groups = some.group_by("new", "page").agg(objects=mr.count("more"), **aggregates())
         assert ("native" in groups.explain()) == (some is rows)
@@ -113,7 +114,8 @@ def test_files_of_both_tiers_are_the_same_bytes(shell, visits, monkeypatch, form
 
 
 def test_columns_of_every_type(shell, monkeypatch):
-    rng, start = random.Random(9), datetime.datetime(2026, 1, 31, 23, 59, 0, 250000)
+    rng = random.Random(9)
+    start = datetime.datetime(2026, 1, 31, 23, 59, 0, 250000)
     rows = []
     for _ in range(300):
         at = start + datetime.timedelta(hours=rng.randrange(60))
@@ -132,7 +134,8 @@ def test_columns_of_every_type(shell, monkeypatch):
     made["estimate"] = mr.quantile("price", 0.3, approx=True)
     made |= {"var": mr.var("price"), "std": mr.std("price"), "median": mr.median("price"), "r": mr.corr("price", "k")}
     read = mr.read_jsonl("x.jsonl", types=types)
-    native, functions = read.group_by("k").agg(**made), read.map(dict).group_by("k").agg(**made)
+    native = read.group_by("k").agg(**made)
+    functions = read.map(dict).group_by("k").agg(**made)
     assert "native" in native.explain() and "native" not in functions.explain()
     found = native.collect(mr.Inline())
     assert found == functions.collect(mr.Inline()) and repr(found) == repr(functions.collect(mr.Inline()))

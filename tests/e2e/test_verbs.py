@@ -58,7 +58,8 @@ def test_wordcount(shell, corpus, way, keys, lines_of, tokenizer, lower):
     ),
 )
 def test_the_top_and_the_minimum(shell, corpus, keys, lines_of, chosen, how):
-    (options, limits), (verb, way) = chosen, how
+    (options, limits) = chosen
+    (verb, way) = how
     wanted = keys(n=(1, 2)) if verb == "ngrams" else keys("unicode", True)
     expected = lines_of(corpus.count(wanted), **limits)
     assert printed(shell, corpus, verb, *wanted.arguments(), *options, *way) == expected

@@ -112,7 +112,9 @@ class Command:
     """A running command; ``pid`` is also its session's."""
 
     def __init__(self, news: int, stdin: int | None, stdout: int | None, stderr: int | None) -> None:
-        self._news, self._stdin, self._outputs = news, stdin, (stdout, stderr)
+        self._news = news
+        self._stdin = stdin
+        self._outputs = (stdout, stderr)
         self.pid = self._read_number()
 
     def _read_number(self) -> int:
@@ -246,7 +248,8 @@ def send_to_cluster(place: str) -> None:
     from mrcore.runtime.job_scope import JobScope
 
     address, _, token_file = place.partition(" ")
-    cluster, choose = ClusterPlace(address, os.fsencode(token_file)), JobScope.executor
+    cluster = ClusterPlace(address, os.fsencode(token_file))
+    choose = JobScope.executor
 
     def executor(scope: JobScope, workers: int, tasks: int, *, streams: bool = False, **how: Any) -> Any:
         if streams or scope._options.cluster is not None:
@@ -292,9 +295,12 @@ def _become(args: list[str], cwd: str, env: dict[str, str], fds: list[int]) -> N
     os.environ.update(env)
     tempfile.tempdir = None
     sys.argv = ["mrcore", *args]
-    sys.stdin, sys.stdout = open(0, encoding="utf-8"), open(1, "w", encoding="utf-8")  # noqa: SIM115
+    sys.stdin = open(0, encoding="utf-8")  # noqa: SIM115
+    sys.stdout = open(1, "w", encoding="utf-8")  # noqa: SIM115
     sys.stderr = open(2, "w", encoding="utf-8", errors="backslashreplace", buffering=1)  # noqa: SIM115
-    sys.__stdin__, sys.__stdout__, sys.__stderr__ = sys.stdin, sys.stdout, sys.stderr
+    sys.__stdin__ = sys.stdin
+    sys.__stdout__ = sys.stdout
+    sys.__stderr__ = sys.stderr
     os._exit(_status_of(entry))
 
 

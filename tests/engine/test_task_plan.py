@@ -30,7 +30,8 @@ def test_each_reading_is_a_copy_of_its_own(path):
     program = Program((("map", seen.append),), shuffle=Shuffle(each=True), encoding="utf-8", columns=1)
     code = write_program(path, program)
     assert code.size == os.path.getsize(path)
-    first, second = read_program(code), read_program(code)
+    first = read_program(code)
+    second = read_program(code)
     first.steps[0][1](2)
     assert first.steps[0][1].__self__ == [1, 2]
     assert second.steps[0][1].__self__ == seen == [1]

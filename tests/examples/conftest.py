@@ -69,7 +69,8 @@ class Examples:
     def same_in_all_ways(self, job: Any, inputs: list[str]) -> Any:
         """Runs a job in all ways, compares the part files' digests, and gives a result to read."""
         result = write(job, inputs, "first", reducers=REDUCERS)
-        first, least = digests(self.shell.folder / "first"), result.plan.memory_least
+        first = digests(self.shell.folder / "first")
+        least = result.plan.memory_least
         assert len(first) == REDUCERS
         for number, way in enumerate(WAYS):
             memory = self._least(least, way) if way.least else None

@@ -24,7 +24,8 @@ INPUTS = ["monday.log", "tuesday.log"]
 
 def expected(visits):
     """Visits with their pauses, by visitor and second; those of the same second in input order."""
-    before, found = {}, []
+    before = {}
+    found = []
     for visitor, second, page in sorted(visits, key=lambda visit: (visit[0].encode(), visit[1])):
         found.append(((visitor, second), (second - before.get(visitor, second), page)))
         before[visitor] = second

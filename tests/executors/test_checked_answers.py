@@ -9,7 +9,8 @@ from mrcore.executors.checked_answers import answer_of
 
 def answer(folder, memory):
     """That of a task that has read an output of an earlier step, from the folder of a worker."""
-    output, read = os.path.join(folder, b"p0.0.0.1"), os.path.join(folder, b"p1.0.0")
+    output = os.path.join(folder, b"p0.0.0.1")
+    read = os.path.join(folder, b"p1.0.0")
     row = SkippedRow(read, 3, 3, -1, "row", "", "why", b"")
     report = SkipReport((row,), read, b"/input/a.csv", 9)
     result = TaskResult(0, output, 9, 4, 2, 1, check="00" * 8, memory=memory, passes=memory, left_out=report)

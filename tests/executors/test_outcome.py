@@ -31,7 +31,8 @@ def folder(tmp_path):
 
 
 def start_of(folder, spec, attempt=0, inputs=(), skip=()):
-    stage, told = int(isinstance(spec.source, RunSource)), encode_spec(spec)
+    stage = int(isinstance(spec.source, RunSource))
+    told = encode_spec(spec)
     return StartAttempt(
         AttemptId("p0", stage, spec.task, attempt), 1, told, MEMORY, tuple(inputs), len(inputs), False, tuple(skip)
     )

@@ -56,7 +56,9 @@ class Program:
         (folder / "program.py").write_text(HEAD + textwrap.indent(textwrap.dedent(body), "    "))
         done = subprocess.run([sys.executable, "-P", "program.py"], cwd=folder, capture_output=True, text=True)
         assert done.returncode == 0, done.stderr
-        self.out, self.err, by_process = done.stdout, done.stderr, {}
+        self.out = done.stdout
+        self.err = done.stderr
+        by_process = {}
         for line in (folder / "events").read_text().splitlines():
             pid, event = line.split()
             by_process.setdefault(pid, []).append(event)
@@ -98,7 +100,8 @@ print(*sys.modules)
 
 
 def test_a_job_with_several_stages_on_rows_loads_few_modules_and_forks_before_it_is_planned(tmp_path):
-    parquet, arrow = pytest.importorskip("pyarrow.parquet"), pytest.importorskip("pyarrow")
+    parquet = pytest.importorskip("pyarrow.parquet")
+    arrow = pytest.importorskip("pyarrow")
     parquet.write_table(arrow.table({"k": [v % 3 for v in range(8)], "v": range(8)}), tmp_path / "rows.parquet")
     program = Program(tmp_path, STAGES)
     was_planning, *modules = program.out.split()

@@ -35,7 +35,9 @@ class Boss:
     """The coordinator's side of the job in a folder."""
 
     def __init__(self, folder, process, log=b""):
-        self.folder, self.process, self.frames = folder, process, StampedFrames(ProcessClock())
+        self.folder = folder
+        self.process = process
+        self.frames = StampedFrames(ProcessClock())
         with listen(folder) as listener:
             process.attach(Attach(folder, folder, TOKEN, "w7", 1, MEMORY, None, 1, log, os.getcwdb()))
             listener.setblocking(True)
@@ -220,7 +222,8 @@ def test_one_that_missed_the_signal_is_interrupted_again(boss, folder):
 
 def test_one_that_has_not_begun_is_stopped_too(boss, folder):
     boss.register()
-    running, waiting = boss.start(sleepy(folder)), boss.start(map_spec(folder), 1)
+    running = boss.start(sleepy(folder))
+    waiting = boss.start(map_spec(folder), 1)
     boss.hear(wire.AttemptNoted)
     boss.say(*[wire.CancelAttempt(attempt, 5, CancelReason.TWIN_COMMITTED) for attempt in (waiting, running)])
     assert [(said.attempt, said.failure) for said in (boss.answer(), boss.answer())] == [

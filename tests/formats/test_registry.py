@@ -34,7 +34,8 @@ def decode(paths):
     """Returns the rows of toy files, read without mrcore and pyarrow."""
     rows = []
     for path in sorted(paths):
-        data, frames = path.read_bytes(), []
+        data = path.read_bytes()
+        frames = []
         assert data.startswith(MAGIC) and data.endswith(TRAILER)
         data = data[len(MAGIC) : -len(TRAILER)]
         while data:

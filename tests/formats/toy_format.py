@@ -12,7 +12,8 @@ import os
 from mrcore.formats.arrow.table_writer import TableWriter
 from mrcore.formats.parquet.pyarrow_reader import RowGroup, TableFile
 
-MAGIC, TRAILER = b"TOY\0", b"YOT\0"
+MAGIC = b"TOY\0"
+TRAILER = b"YOT\0"
 
 
 def frame(value):
@@ -26,7 +27,8 @@ class ToyFile(TableFile):
 
     def __init__(self, fd, path):
         super().__init__(path)
-        self._fd, self._end = fd, os.fstat(fd).st_size - len(TRAILER)
+        self._fd = fd
+        self._end = os.fstat(fd).st_size - len(TRAILER)
         if os.pread(fd, len(MAGIC), 0) != MAGIC or os.pread(fd, len(TRAILER), self._end) != TRAILER:
             raise self._damaged("no magic bytes or no trailer")
         columns, self._first = self._frame_at(len(MAGIC))
@@ -38,7 +40,9 @@ class ToyFile(TableFile):
 
     @property
     def row_groups(self):
-        groups, start, first_row = [], self._first, 0
+        groups = []
+        start = self._first
+        first_row = 0
         while start < self._end:
             groups.append(RowGroup(len(groups), start, first_row))
             rows, start = self._frame_at(start)

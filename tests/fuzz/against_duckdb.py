@@ -57,8 +57,12 @@ class Comparison:
 
     def __init__(self, seed: int, folder: Path, database: duckdb.DuckDBPyConnection) -> None:
         rng = random.Random(seed)
-        self.rng, self.database, self.folder, self.seed = rng, database, folder, seed
-        sides, self.is_rewritten = [], seed % 2 == 0
+        self.rng = rng
+        self.database = database
+        self.folder = folder
+        self.seed = seed
+        sides = []
+        self.is_rewritten = seed % 2 == 0
         for name in ("t", "u"):
             form = rng.choice(FORMS + ("parquet",) * 2 * self.is_rewritten)
             table = make_table(rng, finite=form == "jsonl")
@@ -98,7 +102,9 @@ class Comparison:
 
     def _found(self) -> list[dict[str, Any]]:
         """The rows, as they are collected or read from files that were written."""
-        rows, fields, rng = self.query.rows, self.query.fields.values(), self.rng
+        rows = self.query.rows
+        fields = self.query.fields.values()
+        rng = self.rng
         self.end = rng.choices(["collect", "csv", "parquet", "ipc"], [8, 2, 1, 1])[0]
         with (
             mock.patch.object(broadcast_joins, "BROADCAST_BYTES", rng.choice([0, broadcast_joins.BROADCAST_BYTES])),

@@ -22,8 +22,10 @@ def native(expression: Expression, types: dict[str, str], rows: list[dict[str, A
     floats = {name: Call("to_float", (Col(name),)) for name, kind in types.items() if kind == "float"}
     read = types | dict.fromkeys(floats, "string")  # JSON has no NaN
     steps = Select(tuple(floats.items()), True), Select((("x", expression),))
-    program, columns = RowProgram(tuple([Column(*one) for one in read.items()]), steps), Columns(list(read.values()))
-    reader, found = JsonReader(columns, [(name.encode(),) for name in types], [True] * len(types)), []
+    program = RowProgram(tuple([Column(*one) for one in read.items()]), steps)
+    columns = Columns(list(read.values()))
+    reader = JsonReader(columns, [(name.encode(),) for name in types], [True] * len(types))
+    found = []
     spelled = [{name: repr(one) if type(one) is float else one for name, one in row.items()} for row in rows]
     text = b"".join(map(json_row, spelled)) + b"\n" * 500
     reader.begin(text)

@@ -78,7 +78,8 @@ class RunFile:
 
     def encode(self) -> bytes:
         head = b"mrcrun" + struct.pack("<HQ", self.version, self.kind)
-        body, entries = head, []
+        body = head
+        entries = []
         for segment in self.segments:
             entries.append(segment.entry(len(body)))
             body += b"".join(block.encode() for block in segment.blocks)

@@ -59,7 +59,9 @@ class Journal:
         """The head, then each of the batches."""
         head = b"mrcjnl" + struct.pack("<HQQ", self.version, self.generation, self.salt)
         seed = xxhash.xxh3_64_intdigest(head)
-        pieces, sequence, check = [head + u64(seed)], self.sequence, seed
+        pieces = [head + u64(seed)]
+        sequence = self.sequence
+        check = seed
         for batch in self.batches:
             piece, check = batch.encode(self.version, seed, check, sum(map(len, pieces)), sequence)
             if len(pieces) > 1 or self.version == 1:  # in version 1, a snapshot had a number, too
@@ -71,8 +73,10 @@ class Journal:
         return b"".join(self.pieces())
 
 
-NONE, CLOSED = Batch(), Batch()
-ONE, THREE = Batch((b"one",)), Batch((b"", b"\0" * 9, b"three" * 20))
+NONE = Batch()
+CLOSED = Batch()
+ONE = Batch((b"one",))
+THREE = Batch((b"", b"\0" * 9, b"three" * 20))
 SNAPSHOT = Batch((b"snapshot of all that was",))
 LONG = Journal((SNAPSHOT, ONE, THREE, ONE), 2, sequence=700)
 OLD = Journal((SNAPSHOT, ONE, THREE, ONE, THREE, ONE), 1, sequence=700)
@@ -100,7 +104,8 @@ def sound() -> dict[str, tuple[bytes, str]]:
 
 def torn() -> dict[str, tuple[bytes, str]]:
     pieces = LONG.pieces()
-    kept, last = b"".join(pieces[:-1]), pieces[-1]
+    kept = b"".join(pieces[:-1])
+    last = pieces[-1]
     three = b"".join(pieces[:3])
     tails = {
         "one-byte": last[:1],
@@ -126,7 +131,8 @@ def torn() -> dict[str, tuple[bytes, str]]:
 
 
 def damaged() -> dict[str, tuple[bytes, str]]:
-    data, pieces = LONG.encode(), LONG.pieces()
+    data = LONG.encode()
+    pieces = LONG.pieces()
     starts = [sum(map(len, pieces[:index])) for index in range(len(pieces))]
 
     def flip(at: int) -> bytes:

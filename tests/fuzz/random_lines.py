@@ -39,7 +39,8 @@ def kept_seeds(kind: str) -> list[int]:
 def soak(check, minutes: float) -> str:
     """Checks new seeds for `minutes` or MRCORE_FUZZ_MINUTES, from MRCORE_FUZZ_SEED on. Returns a summary."""
     end = time.monotonic() + 60 * float(os.environ.get("MRCORE_FUZZ_MINUTES", minutes))
-    seed = first = int(os.environ.get("MRCORE_FUZZ_SEED", random.SystemRandom().randrange(1 << 32)))
+    seed = int(os.environ.get("MRCORE_FUZZ_SEED", random.SystemRandom().randrange(1 << 32)))
+    first = seed
     failures = {}
     while (seed == first or time.monotonic() < end) and len(failures) < 10:
         try:
@@ -150,7 +151,8 @@ def random_options(draw: random.Random) -> Options:
         return f"{field}.{draw.randint(least_char, 6)}" if draw.random() < chances["."] else str(field)
 
     def key() -> str:
-        field, own = draw.choice([1, 1, 1, 2, 2, 2, 3, 4, 9]), letters() if draw.random() < 0.7 else ""
+        field = draw.choice([1, 1, 1, 2, 2, 2, 3, 4, 9])
+        own = letters() if draw.random() < 0.7 else ""
         if draw.random() < 0.25:
             return position(field, 1) + own
         cut = draw.randint(0, len(own))
@@ -173,7 +175,8 @@ def random_lines(draw: random.Random, options: Options, count: int) -> list[byte
     corpora = draw.sample(CORPORA, draw.choice([1, 1, 2, 3, len(CORPORA)]))
     values = [draw.choice(corpora)(draw) for _ in range(draw.choice([2, 10, 100, 300, 300]))]
     gaps = [options.separator] if options.separator else draw.choice([[b" "], [b" ", b"\t", b"  ", b" \t", b"\n"]])
-    fields_max, ending = draw.choice([1, 1, 2, 3, 5]), draw.choice([b"", b"", b"", b"", b"\r", gaps[0]])
+    fields_max = draw.choice([1, 1, 2, 3, 5])
+    ending = draw.choice([b"", b"", b"", b"", b"\r", gaps[0]])
     lines = []
     for _ in range(count):
         line = draw.choice(gaps).join(draw.choices(values, k=draw.randint(1, fields_max))) + ending

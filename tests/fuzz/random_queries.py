@@ -69,7 +69,8 @@ def compute(rng: random.Random, query: Query, _: Query) -> Query:
     """``with_columns`` or ``select``."""
     adds = rng.random() < 0.5
     kept = list(query.fields) if adds else rng.sample(list(query.fields), rng.randrange(len(query.fields) + 1))
-    made, fields = {}, {name: query.fields[name] for name in kept}
+    made = {}
+    fields = {name: query.fields[name] for name in kept}
     for number in range(rng.randrange(1, 4)):
         kind = rng.choice(list(SQL_TYPES))
         name = f"x{number}{kind[0]}" if rng.random() < 0.8 or not kept else rng.choice(kept)
@@ -92,13 +93,16 @@ def group(rng: random.Random, query: Query, __: Query) -> Query:
     if not names:
         return query
     by = rng.sample(names, min(len(names), rng.choice([1, 1, 2, 3])))
-    fields, made, parts = {name: query.fields[name] for name in by}, {}, []
+    fields = {name: query.fields[name] for name in by}
+    made = {}
+    parts = []
     new = (f"a{number}" for number in itertools.count() if f"a{number}" not in by)
     for _ in range(rng.randrange(1, 7)):
         found = _aggregate(rng, query)
         if found is not None:
             name = next(new)
-            fields[name], made[name] = found[2], found[0]
+            fields[name] = found[2]
+            made[name] = found[0]
             parts.append(f"{found[1]} AS {name}")
     rows = query.rows.group_by(*by).agg(**made) if made else query.rows.select(*by).distinct()
     sql = f"SELECT {', '.join([_names(by), *parts])} FROM ({query.sql}) GROUP BY {_names(by)}"
@@ -126,8 +130,10 @@ def _of_any(rng: random.Random, query: Query) -> tuple[Any, str, Field] | None:
     if not names:
         return None
     name = rng.choice(names)
-    field, column = query.fields[name], f'"{name}"'
-    part, k = rng.choice([0, 0.05, 0.25, 0.5, 0.9, 1]), rng.choice([1, 2, 5, 40])
+    field = query.fields[name]
+    column = f'"{name}"'
+    part = rng.choice([0, 0.05, 0.25, 0.5, 0.9, 1])
+    k = rng.choice([1, 2, 5, 40])
     there = f"FILTER ({column} IS NOT NULL)"
     found = [
         (mr.min(name), f"min({column})", field),
@@ -154,13 +160,16 @@ def _of_numbers(rng: random.Random, query: Query) -> tuple[Any, str, Field] | No
         name = rng.choice(whole)
         kind = query.fields[name].kind
         return mr.sum(name), f'CAST(sum("{name}") AS {SQL_TYPES[kind]})', Field(kind)
-    name, other = rng.choice(names), rng.choice(names)
-    kind, column = query.fields[name].kind, f'CAST("{name}" AS DOUBLE)'
+    name = rng.choice(names)
+    other = rng.choice(names)
+    kind = query.fields[name].kind
+    column = f'CAST("{name}" AS DOUBLE)'
     x, y = (
         f'CASE WHEN "{name}" IS NOT NULL AND "{other}" IS NOT NULL THEN CAST("{one}" AS DOUBLE) END'
         for one in (name, other)
     )
-    rough, part = Field("float", rough=True), rng.choice([0, 0.1, 0.5, 0.75, 1])
+    rough = Field("float", rough=True)
+    part = rng.choice([0, 0.1, 0.5, 0.75, 1])
     found = [
         (mr.sum(name), f'CAST(sum("{name}") AS {SQL_TYPES[kind]})', Field(kind)),
         (mr.mean(name), f"avg({column})", rough),
@@ -196,11 +205,13 @@ def join(rng: random.Random, query: Query, other: Query) -> Query:
         sql = f"SELECT * FROM ({query.sql}) l WHERE {kept}EXISTS (SELECT 1 FROM ({other.sql}) r WHERE {matches})"
         rows = query.rows.join(other.rows, how=how, left_on=list(on), right_on=list(on.values()))
         return query.with_rows(rows, sql)._replace(numbered=False)
-    fields, columns = dict(query.fields), {name: f'l."{name}"' for name in query.fields}
+    fields = dict(query.fields)
+    columns = {name: f'l."{name}"' for name in query.fields}
     for a, b in on.items():
         columns[a] = {"right": f'r."{b}"', "outer": f'coalesce(l."{a}", r."{b}")'}.get(how, columns[a])
         if how in ("right", "outer") and fields[a].kind != other.fields[b].kind:
-            fields[a], columns[a] = Field("float"), f"CAST({columns[a]} AS DOUBLE)"
+            fields[a] = Field("float")
+            columns[a] = f"CAST({columns[a]} AS DOUBLE)"
         elif how in ("right", "outer"):
             fields[a] = Field(fields[a].kind)
     for name, field in other.fields.items():
@@ -208,7 +219,8 @@ def join(rng: random.Random, query: Query, other: Query) -> Query:
             new = name + "_r" if name in query.fields else name
             if new in fields:
                 return query
-            fields[new], columns[new] = field, f'r."{name}"'
+            fields[new] = field
+            columns[new] = f'r."{name}"'
     rows = query.rows.join(other.rows, how=how, left_on=list(on), right_on=list(on.values()), suffix="_r")
     selected = ", ".join(f'{sql} AS "{name}"' for name, sql in columns.items())
     sql = f"SELECT {selected} FROM ({query.sql}) l {HOWS[how]} ({other.sql}) r ON {matches}"
@@ -230,7 +242,8 @@ def sort(rng: random.Random, query: Query, _: Query, *, may_limit: bool = True) 
     rows = query.rows.sort_by(*by, descending=down)
     if may_limit and rng.random() < 0.8:
         count = rng.choice([0, 1, 3, 20, 500])
-        rows, sql = rows.limit(count), f"{sql} LIMIT {count}"
+        rows = rows.limit(count)
+        sql = f"{sql} LIMIT {count}"
     return query.with_rows(rows, sql)._replace(numbered=False, sorted=True)
 
 
@@ -239,7 +252,9 @@ def best(rng: random.Random, query: Query, _: Query) -> Query:
     names = query.known()
     if len(names) < len(query.fields):
         return query
-    by, order, count = rng.choice(names), rng.sample(names, len(names)), rng.choice([1, 2, 9])
+    by = rng.choice(names)
+    order = rng.sample(names, len(names))
+    count = rng.choice([1, 2, 9])
     down = ", ".join(f'"{name}" DESC NULLS LAST' for name in order)
     sql = f'SELECT * FROM ({query.sql}) QUALIFY row_number() OVER (PARTITION BY "{by}" ORDER BY {down}) <= {count}'
     return query.with_rows(query.rows.group_by(by).top(count, *order), sql)._replace(numbered=False)
@@ -257,8 +272,11 @@ def distinct(rng: random.Random, query: Query, _: Query) -> Query:
 
 def union(rng: random.Random, query: Query, _: Query) -> Query:
     """The rows, and some of them once more, perhaps with floats in place of ints."""
-    again, fields, ints = where(rng, query, query), dict(query.fields), query.known("int")
-    rows, columns = again.rows, "*"
+    again = where(rng, query, query)
+    fields = dict(query.fields)
+    ints = query.known("int")
+    rows = again.rows
+    columns = "*"
     if ints and rng.random() < 0.5:
         name = rng.choice(ints)
         rows = rows.with_columns(**{name: mr.col(name).cast(float)})
@@ -331,7 +349,8 @@ def loop(rng: random.Random, query: Query, _: Query) -> Query:
     """Rounds that join the same rows with the groups of the round before, and group them by another column."""
     if not (names := query.known()) or {"k", "n", "m"} & set(query.fields):
         return query
-    source, value = rng.choice(names), rng.choice(names)
+    source = rng.choice(names)
+    value = rng.choice(names)
     target = rng.choice(query.known(query.fields[source].kind))
     how, is_right = rng.choice([("inner", False), ("inner", True), ("left", False)])
     rows = query.rows.select(k=mr.col(source)).group_by("k").agg(n=mr.count())

@@ -22,7 +22,8 @@ WORDS = [
     "", "a", "b", "ab", "aB", "é", "aé", "日本", "a,b", ' "a"', "a%b", "\n", "-12", "1.5", "nan", "𝄞 x", "a b a",
     "a text of more than sixteen bytes", "a text of more than sixteen", "\0", "a\0", "a\0b",
 ]  # fmt: skip
-DAY, MOMENT = datetime.date(2024, 2, 27), datetime.datetime(2024, 2, 28, 23, 59, 58)
+DAY = datetime.date(2024, 2, 27)
+MOMENT = datetime.datetime(2024, 2, 28, 23, 59, 58)
 SPECIAL = (float("nan"), float("inf"), float("-inf"))
 EDGES: dict[str, list[Any]] = {
     "int": [0, -1, 1 << 53, (1 << 53) + 1, TOP, -TOP - 1, 7, 1 << 31],
@@ -123,7 +124,9 @@ def make_table(rng: random.Random, *, finite: bool) -> Table:
     for _ in range(rng.randrange(1, 8)):
         kind = rng.choice(KINDS)
         name = f"{kind[0] if kind != 'date' else 'y'}{rng.randrange(3)}"
-        calm, spread, nulls = rng.random() < 0.75, rng.choice([2, 4, 50, 1000]), rng.choice([0, 0, 0.1, 0.5, 1])
+        calm = rng.random() < 0.75
+        spread = rng.choice([2, 4, 50, 1000])
+        nulls = rng.choice([0, 0, 0.1, 0.5, 1])
         is_special = calm and not finite and kind == "float" and rng.random() < 0.3
         edges = SPECIAL if is_special else [one for one in EDGES[kind] if not finite or one not in SPECIAL]
         calmness = 0.9 if is_special else 1 if calm else 0.4
@@ -143,7 +146,8 @@ def write_table(rng: random.Random, table: Table, form: str, path: Path) -> mr.D
     """Writes a table as one file or several, and returns the rows that mrcore reads there."""
     cuts = sorted(rng.randrange(table.size + 1) for _ in range(rng.choice([0, 0, 1, 2])))
     paths = []
-    delimiter, types = rng.choice([",", ",", ";", "\t"]), {name: field.kind for name, field in table.fields.items()}
+    delimiter = rng.choice([",", ",", ";", "\t"])
+    types = {name: field.kind for name, field in table.fields.items()}
     arrow = _arrow_schema(rng, table)
     for number, (start, end) in enumerate(zip([0, *cuts], [*cuts, table.size], strict=True)):
         part = Table(table.fields, {name: some[start:end] for name, some in table.values.items()}, end - start)
@@ -167,7 +171,8 @@ def text_of(value: Any) -> str:
 
 
 def _write_csv(rng: random.Random, table: Table, path: Path, delimiter: str) -> None:
-    quoted, end = rng.random(), rng.choice(["\n", "\r\n"])
+    quoted = rng.random()
+    end = rng.choice(["\n", "\r\n"])
 
     def field(value: Any) -> str:
         if value is None:
@@ -182,7 +187,8 @@ def _write_csv(rng: random.Random, table: Table, path: Path, delimiter: str) -> 
 
 
 def _write_json(rng: random.Random, table: Table, path: Path) -> None:
-    ascii_only, leaves_out = rng.random() < 0.5, rng.random() < 0.3
+    ascii_only = rng.random() < 0.5
+    leaves_out = rng.random() < 0.3
     lines = []
     for row in zip(*table.values.values(), strict=True):
         made = {}

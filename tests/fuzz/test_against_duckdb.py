@@ -45,7 +45,9 @@ def test_new_seeds(tmp_path, record_property):
     minutes = float(os.environ.get("MRCORE_FUZZ_MINUTES", "20"))
     first = int(os.environ.get("MRCORE_FUZZ_SEED", random.SystemRandom().randrange(1 << 32)))
     print(f"the first seed is {first}")
-    database, seed, end = connect(), first, time.monotonic() + 60 * minutes
+    database = connect()
+    seed = first
+    end = time.monotonic() + 60 * minutes
     refused = 0
     while time.monotonic() < end:
         folder = tmp_path / "tables"

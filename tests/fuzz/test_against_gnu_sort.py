@@ -23,8 +23,11 @@ pytestmark = pytest.mark.skipif(not has_oracle(), reason="needs sort of GNU Core
 def check(seed: int) -> None:
     draw = random.Random(seed)
     options = random_options(draw)
-    order, lines = options.order, random_lines(draw, options, 150)
-    keys, terminator, case = LineKeys(order), bytes([order.terminator]), f"seed {seed}: sort {options.arguments}"
+    order = options.order
+    lines = random_lines(draw, options, 150)
+    keys = LineKeys(order)
+    terminator = bytes([order.terminator])
+    case = f"seed {seed}: sort {options.arguments}"
     text = text_of(draw, order, lines)
     expected = gnu_sort(*options.arguments, stdin=text).stdout
     ours = sorted(lines, key=keys.full_key)
@@ -57,7 +60,8 @@ def test_different_nans_have_the_same_order():
 
 
 def test_the_same_options_are_refused_in_the_same_words():
-    draw, refused = random.Random(1), 0
+    draw = random.Random(1)
+    refused = 0
     for _ in range(150):
         key = "".join(draw.choices(["1,2", "1.2", *"012.,+-bdfighnMVrx"], k=draw.randrange(4)))
         keys = draw.choice([[], [key], [f"1{key}"], [f"1,2{key}"]])

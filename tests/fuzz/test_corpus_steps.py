@@ -48,7 +48,9 @@ def corpus(texts, name="in", **columns):
 
 @pytest.mark.parametrize("normalize", [False, True])
 def test_exact_documents(normalize):
-    chance, first, wanted = random.Random(1), {}, {}
+    chance = random.Random(1)
+    first = {}
+    wanted = {}
     texts = [
         "".join(chance.choices(["a", "A", " ", "!", "é", "中", "b" * 700], k=chance.randrange(4))) for _ in range(900)
     ]
@@ -106,7 +108,8 @@ def test_reference_documents_rank_first_and_marks_count_copies(near):
 
 @pytest.mark.parametrize(("n", "common"), [(13, None), (13, 3), (5, None)])
 def test_decontamination(n, common):
-    chance, texts = random.Random(4), [*near_copies(200), *near_copies(3, 5, 2000)]
+    chance = random.Random(4)
+    texts = [*near_copies(200), *near_copies(3, 5, 2000)]
     examples = [" ".join(chance.choice(texts).upper().split()[7:][:size]) for size in range(2, 24)]
     examples += [examples[-1], ", ".join(texts[-1].split()[400:1100]), "again " * 40]
     texts.append("again\n" * 99)
@@ -199,10 +202,12 @@ def test_a_chain_gives_what_its_steps_give_one_after_the_other():
         lambda docs: docs.decontaminate(evals),
         lambda docs: docs.quality((), min_words=15),
     ]
-    chain = apart = corpus(texts)
+    chain = corpus(texts)
+    apart = chain
     for number, step in enumerate(steps):
         step(apart).write_like(f"{number}/")
-        chain, apart = step(chain), mr.read_jsonl(f"{number}/")
+        chain = step(chain)
+        apart = mr.read_jsonl(f"{number}/")
     assert (rows := written(chain)[0]) == apart.collect(mr.Inline()) and len(report("out")["rules"]) >= 5
     marked = list(chain.write_like("marked/", mark="m").read())
     assert [row["text"] for row in marked] == texts

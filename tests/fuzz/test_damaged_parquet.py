@@ -33,7 +33,8 @@ from mrcore.formats.row_form import Column, Parquet
 from mrcore.kernels.base import cpu
 from mrcore.kernels.formats.parquet_pages import BadValueError, PagePool
 
-pa, pq = pytest.importorskip("pyarrow"), pytest.importorskip("pyarrow.parquet")
+pa = pytest.importorskip("pyarrow")
+pq = pytest.importorskip("pyarrow.parquet")
 
 CASES = [(kind, encoding) for kind in KINDS for encoding in encodings_of(kind)]
 NUMBERS = [0, 1, 2, 7, 8, 31, 32, 33, 64, 65, 127, 128, 255, 1024, 1025, 0xFFFF, 2**31 - 1, 2**32 - 1, 2**64 - 1]
@@ -48,7 +49,8 @@ def mutated(dice: random.Random, data: bytes) -> bytes:
         headers = [found.start() for found in PAGE_HEADER.finditer(made)]
         near = dice.choice(headers) + dice.randrange(48) if headers and dice.random() < 0.5 else len(made)
         at = near if near < len(made) else dice.randrange(len(made) + 1)
-        number, source = dice.choice(NUMBERS), dice.randrange(len(made) + 1)
+        number = dice.choice(NUMBERS)
+        source = dice.randrange(len(made) + 1)
         new = dice.choice(
             [
                 bytes([byte ^ 1 << dice.randrange(8) for byte in made[at : at + 1]]),
@@ -83,7 +85,8 @@ def rows_of(chunk, dice: random.Random | None, read_ahead: int) -> dict | str:
 
 def check_chunks(seed: int, mutations: int) -> collections.Counter:
     """Returns how the mutations of a chunk ended."""
-    dice, ends = random.Random(seed), collections.Counter()
+    dice = random.Random(seed)
+    ends = collections.Counter()
     kind, encoding = CASES[seed % len(CASES)]
     options = {"codec": dice.choice(["none", "none", "snappy"])} if dice.random() < 0.8 else {}
     rows = dice.choice([3, 40, 40, 300, 1300])
@@ -91,7 +94,8 @@ def check_chunks(seed: int, mutations: int) -> collections.Counter:
     with cpu.forced(dice.choice(cpu.available())):
         for _ in range(mutations):
             chunk = sound._replace(data=mutated(dice, sound.data))
-            whole, some = rows_of(chunk, None, 0), rows_of(chunk, dice, dice.choice([0, 100, 1 << 16]))
+            whole = rows_of(chunk, None, 0)
+            some = rows_of(chunk, dice, dice.choice([0, 100, 1 << 16]))
             if isinstance(whole, dict):
                 assert len(whole) == rows and isinstance(some, dict) and some.items() <= whole.items(), seed
             ends["rows" if isinstance(whole, dict) else whole] += 1
@@ -100,7 +104,8 @@ def check_chunks(seed: int, mutations: int) -> collections.Counter:
 
 def rows_of_file(path, columns: tuple[Column, ...], steps: tuple[Where, ...] = ()) -> list | str:
     """Returns the rows of a file after asking its footer what a plan does, or the name of the error."""
-    name, size = os.fsencode(path), path.stat().st_size
+    name = os.fsencode(path)
+    size = path.stat().st_size
     try:
         with path.open("rb") as file, contextlib.suppress(NeedsArrow):
             footer = open_footer(file.fileno(), name)
@@ -123,11 +128,14 @@ def is_accepted(a, b, c) -> bool:
 
 def check_files(seed: int, mutations: int, folder) -> collections.Counter:
     """Returns how the mutations of a file ended."""
-    dice, ends, file = random.Random(seed), collections.Counter(), io.BytesIO()
+    dice = random.Random(seed)
+    ends = collections.Counter()
+    file = io.BytesIO()
     kinds = dice.sample([name for name, kind in KINDS.items() if not kind.options], 3)
     table = pa.table({kind: pa.array(random_values(dice, kind, 40, 0.2), KINDS[kind].arrow(pa)) for kind in kinds})
     pq.write_table(table, file, 25, store_schema=dice.random() < 0.5, write_page_checksum=dice.random() < 0.5)
-    sound, columns = file.getvalue(), tuple(Column(kind, KINDS[kind].leaf["type"]) for kind in kinds)
+    sound = file.getvalue()
+    columns = tuple(Column(kind, KINDS[kind].leaf["type"]) for kind in kinds)
     footer = len(sound) - 8 - int.from_bytes(sound[-8:-4], "little")
     a, b, c = map(col, kinds)
     steps = (Where(((a == a) & (b.is_null() | (c <= c))).made),)  # on one column, so by code, and on two
@@ -135,7 +143,8 @@ def check_files(seed: int, mutations: int, folder) -> collections.Counter:
         start = dice.choice([0, footer, footer, footer])
         path = folder / f"{seed}-{number}.parquet"  # a new name, because footers are cached
         path.write_bytes(sound[:start] + mutated(dice, sound[start:]) if number else sound)
-        found, filtered = rows_of_file(path, columns), rows_of_file(path, columns, steps)
+        found = rows_of_file(path, columns)
+        filtered = rows_of_file(path, columns, steps)
         path.unlink()
         assert number or found == table.to_pylist(), seed
         assert number or filtered == [row for row in found if is_accepted(*row.values())], seed
@@ -158,7 +167,9 @@ def test_mutated_chunks():
 def test_new_seeds(tmp_path, record_property):
     minutes = float(os.environ.get("MRCORE_FUZZ_MINUTES", "30"))
     first = int(os.environ.get("MRCORE_FUZZ_SEED", random.SystemRandom().randrange(1 << 32)))
-    seed, ends, end = first, collections.Counter(), time.monotonic() + 60 * minutes
+    seed = first
+    ends = collections.Counter()
+    end = time.monotonic() + 60 * minutes
     while time.monotonic() < end:
         print(f"seed {seed}", end="\r", flush=True)  # a sanitizer ends the process without a traceback
         ends += check_chunks(seed, 100) + check_files(seed, 30, tmp_path)

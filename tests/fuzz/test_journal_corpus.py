@@ -63,7 +63,8 @@ def test_mutations_lose_whole_batches_from_the_end_or_are_damage(seed, tmp_path,
         monkeypatch.setattr(os, name, lambda fd: None)
     rng = random.Random(seed)
     pieces = MADE["LONG"].pieces()
-    data, last = b"".join(pieces), sum(map(len, pieces[:-1]))
+    data = b"".join(pieces)
+    last = sum(map(len, pieces[:-1]))
     records = [record for batch in MADE["LONG"].batches[1:] for record in batch.records]
     outcomes = set()
     for _ in range(250):

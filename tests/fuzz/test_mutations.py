@@ -90,7 +90,8 @@ def damage(rng, data):
     """A few bytes changed, cut out, doubled, moved, or a number put over them."""
     out = bytearray(data)
     for _ in range(rng.choice([1, 1, 1, 2, 5])):
-        at, size = rng.randrange(len(out) + 1), rng.choice([1, 1, 2, 8, 24, 56])
+        at = rng.randrange(len(out) + 1)
+        size = rng.choice([1, 1, 2, 8, 24, 56])
         kind = rng.randrange(7)
         if kind == 0 and at < len(out):
             out[at] ^= 1 << rng.randrange(8)
@@ -218,7 +219,9 @@ def sums_of(runs):
 
 def test_records_of_merges():
     rng = random.Random(3)
-    sound = corrupt = large = 0
+    sound = 0
+    corrupt = 0
+    large = 0
     for _ in range(4000):
         runs = [[reference.encode_records(some_records(rng, edges=True))] for _ in range(rng.randrange(1, 5))]
         if rng.random() < 0.8:
@@ -299,7 +302,8 @@ def test_blocks_of_postings_through_the_merge_and_into_text():
     """The merge joins the lists' bytes and leaves the lists to whoever writes them as text."""
     rng = random.Random(6)
     paths = [b"file-%d" % index for index in range(500)]
-    lines = errors = 0
+    lines = 0
+    errors = 0
     for _ in range(3000):
         runs = []
         for index in range(rng.randrange(1, 4)):
@@ -325,7 +329,8 @@ def test_blocks_of_postings_through_the_merge_and_into_text():
 
 
 def lists_of(block):
-    at, found = 0, []
+    at = 0
+    found = []
     while at < len(block):
         key_end = at + 1 + block[at]
         size = reference.decode_varints(block[key_end : key_end + 1 + (block[key_end] >> 7)])[0]

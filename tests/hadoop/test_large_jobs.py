@@ -76,7 +76,8 @@ def many_rows():
 
 def parts_in_budget(streaming, job):
     """Runs a job in 32 MiB, and checks the promise: 1.1 budgets and 32 MiB for each process of mrcore."""
-    excess_bytes = peak_bytes = 0
+    excess_bytes = 0
+    peak_bytes = 0
     with streaming.start(job, "--memory", "32MiB", "-j", "2", "-q") as driver:
         while driver.poll() is None:
             sizes = [held(pid) for pid in streaming.shell.processes()]

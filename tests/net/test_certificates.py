@@ -34,7 +34,8 @@ def test_the_package_makes_one_that_is_kept(tmp_path, monkeypatch):
 
 
 def test_the_command_makes_one_that_is_kept(tmp_path, only_openssl):
-    first, second = check_kept(tmp_path / "a"), check_kept(tmp_path / "b")
+    first = check_kept(tmp_path / "a")
+    second = check_kept(tmp_path / "b")
     assert first.binding != second.binding
 
 
@@ -47,7 +48,8 @@ def test_without_both_the_error_names_both(tmp_path, monkeypatch, only_openssl):
 
 def test_given_files_have_to_belong_together_and_to_be_a_secret(tmp_path):
     first, _ = (own_certificate(os.fsencode(tmp_path / name)) for name in "ab")
-    first_key, second_key = kept(tmp_path / "a"), kept(tmp_path / "b")
+    first_key = kept(tmp_path / "a")
+    second_key = kept(tmp_path / "b")
     key, _, certificate = (tmp_path / "a" / os.fsdecode(NAME)).read_text().partition("-----BEGIN CERTIFICATE")
     chain = tmp_path / "chain.pem"
     other = (tmp_path / "b" / os.fsdecode(NAME)).read_text()

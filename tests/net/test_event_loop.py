@@ -24,7 +24,8 @@ class Client:
 
 
 def test_calls_that_lead_to_further_calls_leave_clients_their_turn():
-    loop, client = EventLoop(), Client()
+    loop = EventLoop()
+    client = Client()
 
     def again():
         loop.soon(again)

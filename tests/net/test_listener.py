@@ -40,7 +40,8 @@ def test_both_sides_know_each_other_and_talk(ground):
     for role in (Role.WORKER, Role.DRIVER):
         ground.dial(role)
         ground.loop.until(lambda: ground.admitted and ground.connected)
-        here, there = ground.admitted.pop(), ground.connected.pop()
+        here = ground.admitted.pop()
+        there = ground.connected.pop()
         assert (here.peer.role, here.peer.identity, there.peer.identity) == (role, "somebody", "the-cluster")
         assert here.connection.binding == there.connection.binding == ground.certificate.binding
         for one, other in ((here.connection, there.connection), (there.connection, here.connection)):
@@ -89,8 +90,10 @@ def test_another_token_is_refused_and_an_old_one_as_soon_as_its_line_is_gone(gro
 def test_who_relays_the_words_of_both_sides_gets_no_proof_that_holds(tmp_path):
     """He ends the TLS of both, so each side has another certificate in its proofs."""
     true, false = (own_certificate(os.fsencode(tmp_path / name)) for name in ("true", "false"))
-    worker_tls, relay_in = TlsFilter(dialler_context()), TlsFilter(false.context, false.binding)
-    relay_out, coordinator_tls = TlsFilter(dialler_context()), TlsFilter(true.context, true.binding)
+    worker_tls = TlsFilter(dialler_context())
+    relay_in = TlsFilter(false.context, false.binding)
+    relay_out = TlsFilter(dialler_context())
+    coordinator_tls = TlsFilter(true.context, true.binding)
     for _ in range(3):
         for one, other in ((worker_tls, relay_in), (relay_out, coordinator_tls)):
             assert other.decrypt(one.take()) == one.decrypt(other.take()) == b""

@@ -10,7 +10,8 @@ from mrcore.net import process_clock
 from mrcore.net.process_clock import LEAD_MS, ProcessClock
 from mrcore.storage.journals.clock_file import ClockFile
 
-S, HOUR = 1_000, 3_600_000
+S = 1_000
+HOUR = 3_600_000
 MS = 1_000_000
 
 
@@ -18,8 +19,11 @@ class Machine:
     """Its time and its uptime, in milliseconds, and one process after the other that gives stamps there."""
 
     def __init__(self, folder):
-        self.path, self.now_ms, self.up_ms = bytes(folder / "clock"), 1_000 * HOUR, 5 * HOUR
-        self.notes, self.given = [], []
+        self.path = bytes(folder / "clock")
+        self.now_ms = 1_000 * HOUR
+        self.up_ms = 5 * HOUR
+        self.notes = []
+        self.given = []
         self.start()
 
     def start(self):
@@ -65,7 +69,8 @@ def test_no_stamp_is_given_again_after_a_restart_with_a_clock_that_was_set_back(
 
 def test_a_machine_that_has_forgotten_the_time_gives_no_stamp_again(machine):
     before = machine.stamp()
-    machine.now_ms, machine.up_ms = 0, 9 * S
+    machine.now_ms = 0
+    machine.up_ms = 9 * S
     with open(machine.path, "r+b") as file:
         text = file.read()
         file.seek(0)

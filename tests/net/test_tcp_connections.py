@@ -81,7 +81,8 @@ def test_who_sends_to_a_side_that_has_closed_hears_of_an_orderly_end_and_gets_it
 def test_who_aborts_lives_on_and_who_closes_does_not(listening):
     for leave, end in ((TcpConnection.abort, End.RESET), (TcpConnection.close, End.ORDERLY)):
         link = socket.create_connection(listening.getsockname())
-        near, far = accept(listening), TcpConnection(link, lambda fd, mask: None)
+        near = accept(listening)
+        far = TcpConnection(link, lambda fd, mask: None)
         near.send(b"last words")
         leave(near)
         assert hear_end(far) is end

@@ -79,7 +79,8 @@ def test_what_is_no_token_is_refused_and_not_shown(text, why):
 
 
 def test_each_role_needs_a_token_of_its_kind(home):
-    worker, driver = TokenSource(write(home / "w", OLD)), TokenSource(write(home / "d", SUBMITS))
+    worker = TokenSource(write(home / "w", OLD))
+    driver = TokenSource(write(home / "d", SUBMITS))
     assert driver.for_dialler(Role.DRIVER) == SUBMITS
     with pytest.raises(UsageError, match=r"a driver needs a submit token, not a join token: .*token show --submit"):
         worker.for_dialler(Role.DRIVER)

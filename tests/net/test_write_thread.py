@@ -10,8 +10,12 @@ from mrcore.net.write_thread import WriteThread
 
 @pytest.mark.parametrize(("stop_on_error", "expected"), [(False, [[1], [2, 3]]), (True, [[1]])])
 def test_items_queued_during_a_failing_write_are_written_together_or_never(stop_on_error, expected):
-    began, may_end, full = threading.Event(), threading.Event(), OSError("full")
-    written, reported, calls = [], [], []
+    began = threading.Event()
+    may_end = threading.Event()
+    full = OSError("full")
+    written = []
+    reported = []
+    calls = []
 
     def write(items):
         written.append(items)

@@ -46,7 +46,8 @@ class Shared:
 
     def end(self, *, is_sound: bool) -> None:
         """Ends the cluster. If it is sound, it has to stop in order and to leave nothing."""
-        cluster, self.cluster = self.cluster, None
+        cluster = self.cluster
+        self.cluster = None
         if cluster is not None:
             with cluster.lab:
                 if is_sound:

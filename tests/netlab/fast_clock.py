@@ -13,7 +13,8 @@ from mrcore.distributed.raft import takeover
 from mrcore.resources import KernelClock
 
 SWITCH = "ahead"
-AHEAD_NS, WRONG_NS = 200_000_000, 250_000_000
+AHEAD_NS = 200_000_000
+WRONG_NS = 250_000_000
 _time_ns = time.time_ns
 
 
@@ -23,6 +24,7 @@ def time_ns() -> int:
 
 
 if __name__ == "__main__":
-    time.time_ns, time.time = time_ns, lambda: time_ns() / 1e9
+    time.time_ns = time_ns
+    time.time = lambda: time_ns() / 1e9
     takeover.kernel_clock = lambda: KernelClock(WRONG_NS, True)  # type: ignore[attr-defined]
     entry()

@@ -21,14 +21,19 @@ if TYPE_CHECKING:
     from lab_room import Room
 
 _ALL_KINDS = 0x0003  # ETH_P_ALL
-_SOL_PACKET, _MEMBERSHIP, _STATISTICS, _PROMISCUOUS = 263, 1, 6, 1  # of <linux/if_packet.h>
+# of <linux/if_packet.h>
+_SOL_PACKET = 263
+_MEMBERSHIP = 1
+_STATISTICS = 6
+_PROMISCUOUS = 1
 _SO_RCVBUFFORCE = 33
 _BUFFER_BYTES = 256 << 20  # what waits while the machine is busy
 _FRAME_BYTES = 1 << 16
 
 _HEAD = struct.pack("<IHHiIII", 0xA1B2C3D4, 2, 4, 0, 0, _FRAME_BYTES, 1)  # of a file: version 2.4, of Ethernet
 _ENTRY = struct.Struct("<IIII")  # seconds, microseconds, bytes here, bytes of the frame
-_IP, _TCP = 0x0800, 6
+_IP = 0x0800
+_TCP = 6
 
 
 class Spy:
@@ -92,7 +97,8 @@ def _segment(frame: bytes) -> _Segment | None:
 
 def _listen(link: socket.socket) -> None:
     """Writes frames until standard input ends and no frame is left. Fails if the system has dropped any."""
-    out, poll = sys.stdout.buffer, select.poll()
+    out = sys.stdout.buffer
+    poll = select.poll()
     out.write(_HEAD)
     poll.register(link, select.POLLIN)
     poll.register(sys.stdin, select.POLLIN)

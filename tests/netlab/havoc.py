@@ -33,7 +33,8 @@ class Havoc:
     """
 
     def __init__(self, cluster: LabCluster, seed: int) -> None:
-        self._cluster, self._random = cluster, random.Random(seed)
+        self._cluster = cluster
+        self._random = random.Random(seed)
         self._mends: dict[Machine, tuple[float, Callable[[], object]]] = {}
         self._whole: dict[Machine, float] = {}  # until when nothing may break there
         self._next = 0.0
@@ -93,7 +94,9 @@ def run_jobs(cluster: LabCluster, seconds: float) -> str:
     """Runs jobs while all breaks for so long, and checks each; returns what happened, in words."""
     seed = int(os.environ.get("MRCORE_HAVOC_SEED") or random.randrange(1_000_000))
     print(f"again with MRCORE_HAVOC_SEED={seed}")
-    havoc, end, jobs = Havoc(cluster, seed), time.monotonic() + seconds, 0
+    havoc = Havoc(cluster, seed)
+    end = time.monotonic() + seconds
+    jobs = 0
     for words in itertools.cycle([COUNT_WORDS, SHUFFLE_TWICE]):
         job = cluster.start(*words, "--max-attempts", "100")
         while job.process.poll() is None:

@@ -26,8 +26,11 @@ COUNT_WORDS = ("wordcount", "text", "-R", "3", "--split", "16K")  # 76 map tasks
 SHUFFLE_TWICE = ("run", "job.py:job", "seeds", "-R", "3", "--split", "1K")  # 60 map tasks that mostly sleep
 SEND_MUCH = ("run", "job.py:bulk", "seeds", "-R", "3", "--split", "1K")  # 60 outputs of 2 MB
 WORK_HARD = ("run", "job.py:busy", "seeds", "-R", "3", "--split", "5K", "--speculation", "auto")  # 12 map tasks
-_LINES, _WORDS, _SEEDS = 30_000, 10, 60
-_DAY_S, _DISK_MIB = 86_400, 200
+_LINES = 30_000
+_WORDS = 10
+_SEEDS = 60
+_DAY_S = 86_400
+_DISK_MIB = 200
 _JOB_FILE = """
 import random, time
 from operator import add
@@ -99,7 +102,8 @@ class LabCluster:
     fates: Sequence[str] = ("killed",)
 
     def __init__(self, lab: Lab, workers: int = 3) -> None:
-        self.lab, self.centre = lab, lab.add("c")
+        self.lab = lab
+        self.centre = lab.add("c")
         self.address = self.centre.address
         ahead = [0] * (workers - 1) + [_DAY_S]
         self.workers = [lab.add(f"w{number + 1}", _DISK_MIB, ahead_s) for number, ahead_s in enumerate(ahead)]

@@ -50,8 +50,10 @@ class Machine:
     """
 
     def __init__(self, switch: Room, name: str, number: int, disk_mib: int, clock_ahead_s: int) -> None:
-        self.name, self.address = name, f"10.77.0.{number}"
-        self._switch, self._clock_ahead_s = switch, clock_ahead_s
+        self.name = name
+        self.address = f"10.77.0.{number}"
+        self._switch = switch
+        self._clock_ahead_s = clock_ahead_s
         self._card = f"02:00:0a:4d:00:{number:02x}"  # the same after each boot, as others remember it
         switch.run("sh", "-euc", f'mkdir "$0"; mount -n -t tmpfs -o size={disk_mib}m disk "$0"', name)
         self.boot()

@@ -11,7 +11,9 @@ import ctypes
 import os
 from collections.abc import Iterator
 
-_NEWPID, _NEWNET = 0x20000000, 0x40000000  # of <linux/sched.h>
+# of <linux/sched.h>
+_NEWPID = 0x20000000
+_NEWNET = 0x40000000
 _libc = ctypes.CDLL(None, use_errno=True)
 
 

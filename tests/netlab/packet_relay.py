@@ -21,7 +21,9 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from lab_machine import Machine
 
-_TUNSETIFF, _TUN_OF_BARE_PACKETS = 0x400454CA, 0x1001  # of <linux/if_tun.h>
+# of <linux/if_tun.h>
+_TUNSETIFF = 0x400454CA
+_TUN_OF_BARE_PACKETS = 0x1001
 _PACKET_BYTES = 1 << 16
 _QUEUE_BYTES = 4 << 20  # in each direction; what comes then is lost, as in a router
 
@@ -58,13 +60,16 @@ class _Relay:
     """Both directions. A packet waits in a heap until it is due."""
 
     def __init__(self, ends: tuple[int, int], delay_ms: float, jitter_ms: float, loss: float, rate_mbit: float) -> None:
-        self._delay_s, self._jitter_s, self._loss = delay_ms / 1e3, jitter_ms / 1e3, loss
+        self._delay_s = delay_ms / 1e3
+        self._jitter_s = jitter_ms / 1e3
+        self._loss = loss
         self._byte_s = 8 / (rate_mbit * 1e6) if rate_mbit else 0.0
         self._across = dict(zip(ends, reversed(ends), strict=True))
         self._free_at = dict.fromkeys(ends, 0.0)  # when the line to this end has sent all that it has
         self._queued = dict.fromkeys(ends, 0)
         self._waiting: list[tuple[float, int, int, bytes]] = []  # due at, number, end, packet
-        self._count, self._random = 0, random.Random(1)
+        self._count = 0
+        self._random = random.Random(1)
 
     def run(self) -> None:
         poll = select.poll()
@@ -87,7 +92,8 @@ class _Relay:
                 self._keep(packet, target)
 
     def _keep(self, packet: bytes, target: int) -> None:
-        self._free_at[target] = sent = max(self._free_at[target], time.monotonic()) + len(packet) * self._byte_s
+        sent = max(self._free_at[target], time.monotonic()) + len(packet) * self._byte_s
+        self._free_at[target] = sent
         self._count += 1
         self._queued[target] += len(packet)
         due = sent + self._delay_s + self._random.random() * self._jitter_s

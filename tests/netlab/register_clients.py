@@ -19,14 +19,20 @@ from mrcore.errors import MrcoreError
 from mrcore.plan.options import ClusterPlace
 from mrcore.wire.dataset_messages import CommitDataset, DatasetFound, DatasetProgress, FindDataset
 
-CLIENTS, NAMES, ANSWER_S = 4, 2, 3.0
+CLIENTS = 4
+NAMES = 2
+ANSWER_S = 3.0
 
 
 def work(where: ClusterPlace, number: int, until: float, seen: list[tuple[object, ...]]) -> None:
     """Writes and reads until a time."""
-    cluster, dice, lives = cluster_at(where), random.Random(number), 0
+    cluster = cluster_at(where)
+    dice = random.Random(number)
+    lives = 0
     while time.monotonic() < until:
-        client, key, called = f"{number}.{lives}", f"name{dice.randrange(NAMES)}", time.monotonic_ns()
+        client = f"{number}.{lives}"
+        key = f"name{dice.randrange(NAMES)}"
+        called = time.monotonic_ns()
         value = os.urandom(16).hex() if dice.random() < 0.5 else ""
         try:
             if value:
@@ -47,7 +53,8 @@ def work(where: ClusterPlace, number: int, until: float, seen: list[tuple[object
 def main() -> None:
     """Runs all clients."""
     coordinators, token, seconds, path = sys.argv[1:]
-    where, until = ClusterPlace(coordinators, os.fsencode(token)), time.monotonic() + float(seconds)
+    where = ClusterPlace(coordinators, os.fsencode(token))
+    until = time.monotonic() + float(seconds)
     seen: list[tuple[object, ...]] = []
     threads = [threading.Thread(target=work, args=(where, number, until, seen)) for number in range(CLIENTS)]
     for thread in threads:

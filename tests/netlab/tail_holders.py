@@ -14,7 +14,8 @@ import sys
 from mrcore.net.certificates import own_certificate
 from mrcore.transfer.segment_server import SegmentServer
 
-JOB, KEY = "tail", bytes(32)
+JOB = "tail"
+KEY = bytes(32)
 FILE_BYTES = 1000
 
 

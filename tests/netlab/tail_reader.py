@@ -21,7 +21,8 @@ from mrcore.transfer.fetcher import Fetched, Fetcher
 from mrcore.transfer.fetching import Fetching
 from mrcore.wire.fetch_messages import WHOLE
 
-JOB, KEY = "tail", bytes(32)
+JOB = "tail"
+KEY = bytes(32)
 FILE_BYTES = 1000
 WAVE_S = 0.05
 

@@ -21,7 +21,8 @@ def stop_for(machine, what, seconds):
 @soak
 def test_a_worker_that_was_stopped_is_replaced_and_comes_back(cluster):
     """N13: A worker gets SIGSTOP for 20 s. It loses its lease, and rejoins."""
-    job, stopped = cluster.submit(), cluster.workers[0]
+    job = cluster.submit()
+    stopped = cluster.workers[0]
     stop_for(stopped, "mrcore worker", 20)
     repeated, lost, charged = cluster.check(job)
     assert repeated and lost and not charged
@@ -55,7 +56,8 @@ def test_a_job_is_gone_on_with_when_coordinator_and_driver_were_killed(cluster, 
 @pytest.mark.slow
 def test_a_task_moves_away_from_a_full_disk(cluster):
     """N18: w1's disk is full. The task moves to another machine, and the job's record has the error."""
-    job, full = cluster.submit(), cluster.workers[0]
+    job = cluster.submit()
+    full = cluster.workers[0]
     ballast = full.fill_disk()
     assert cluster.check(job) == (1, 0, 1)
     assert any(text.startswith("no space left on w1: work: free some") for text in cluster.last["errors"])

@@ -19,7 +19,8 @@ def rates(machines, is_over):
     found = []
     for number in range(len(machines)):
         counts = [(at, received[number]) for at, received in samples]
-        first, last = counts[0][1], counts[-1][1]
+        first = counts[0][1]
+        last = counts[-1][1]
         middle = [one for one in counts if 0.05 < (one[1] - first) / (last - first) < 0.95]
         found.append((middle[-1][1] - middle[0][1]) / (middle[-1][0] - middle[0][0]))
     return found
@@ -76,14 +77,16 @@ def test_a_worker_far_away_works_like_the_others(cluster, loss, record_property)
     assert cluster.check(cluster.start(*COUNT_WORDS)) == (0, 0, 0)
     relay.kill()
     far, *near = sorted(cluster.last["workers"], key=lambda one: one["worker"])
-    takes_s, others_s = far["busy_s"] / far["attempts"], near[0]["busy_s"] / near[0]["attempts"]
+    takes_s = far["busy_s"] / far["attempts"]
+    others_s = near[0]["busy_s"] / near[0]["attempts"]
     record_property("soak", f"a round trip of 110 ms makes an attempt {1000 * (takes_s - others_s):.0f} ms longer")
 
 
 @pytest.mark.slow
 def test_a_blink_of_the_network_costs_no_attempt(cluster):
     """N5: w1 is disconnected for 3 s. Its attempts continue."""
-    job, away = cluster.submit(), cluster.workers[0]
+    job = cluster.submit()
+    away = cluster.workers[0]
     away.unplug()
     time.sleep(3)
     assert job.process.poll() is None, "nobody missed it"
@@ -93,7 +96,8 @@ def test_a_blink_of_the_network_costs_no_attempt(cluster):
 
 def cut(cluster, how):
     """Cuts the first worker off."""
-    centre, away = cluster.centre, cluster.workers[0]
+    centre = cluster.centre
+    away = cluster.workers[0]
     match how:
         case "unplugged":
             away.unplug()
@@ -127,7 +131,8 @@ def test_who_is_away_for_longer_than_the_lease_is_replaced_and_comes_back(cluste
 @pytest.mark.parametrize("is_refused", [True, pytest.param(False, marks=pytest.mark.soak)])
 def test_outputs_that_nobody_can_fetch_are_made_again(cluster, is_refused):
     """N9: w1's data port drops or refuses connections in the middle of a job. Its outputs are recomputed."""
-    job, apart = cluster.submit(), cluster.workers[0]
+    job = cluster.submit()
+    apart = cluster.workers[0]
     if is_refused:
         apart.refuse("tcp dport 7462")
     else:
@@ -176,7 +181,8 @@ def test_a_worker_whose_outputs_nobody_can_fetch_is_told_so_and_gets_no_tasks(cl
 @pytest.mark.slow
 def test_a_way_that_swallows_large_packets_costs_no_task(cluster):
     """N10: Large packets from w1 to w2 vanish (an MTU black hole). Fetches continue with small ones after 5 s."""
-    job, (one, other, _) = cluster.submit(), cluster.workers
+    job = cluster.submit()
+    (one, other, _) = cluster.workers
     cluster.lab.drop(one, other, "meta length > 1400")
     assert cluster.check(job) == (0, 0, 0)
 
@@ -186,7 +192,8 @@ def test_a_way_that_swallows_large_packets_costs_no_task(cluster):
 def test_a_loose_cable_costs_at_most_one_connection_each_time(cluster, times):
     """N11: w1's link goes down for 1 s and up for 2 s, repeatedly. Each flap costs at most one new connection."""
     loose = cluster.workers[0]
-    connections, job = cluster.connections(loose), None
+    connections = cluster.connections(loose)
+    job = None
     for _ in range(times):
         job = job or cluster.submit()
         loose.unplug()
@@ -203,7 +210,8 @@ def test_a_loose_cable_costs_at_most_one_connection_each_time(cluster, times):
 @pytest.mark.slow
 def test_connections_that_are_reset_cost_no_attempt_that_has_begun(cluster):
     """N12: Three connections a second are reset. A task runs again only if its start message was lost."""
-    job, resets = cluster.submit(), 0
+    job = cluster.submit()
+    resets = 0
     for machine in itertools.cycle(cluster.workers):
         if job.process.poll() is not None:
             break

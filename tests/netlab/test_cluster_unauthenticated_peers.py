@@ -29,7 +29,8 @@ def classified(paths):
 @pytest.mark.slow
 def test_a_cluster_needs_no_names_and_says_which_one_leads_nowhere(cluster):
     """N15: There is no DNS. Addresses and /etc/hosts work, and errors name the host."""
-    centre, where = cluster.centre, ("--coordinator", "headquarters")
+    centre = cluster.centre
+    where = ("--coordinator", "headquarters")
     worker = "worker", "--dir", "other", "--idle-timeout", "5s"  # so long it waits for the name
     for command in (worker, ("wordcount", "text", "--executor", "cluster")):
         said = centre.run(*MRCORE, *command, *where, status=2)
@@ -60,7 +61,8 @@ def test_who_hears_all_that_a_job_says_learns_nothing_of_it(cluster, tmp_path):
 @pytest.mark.slow
 def test_who_stands_between_gets_no_proof_and_the_job_runs_without_him(cluster, tmp_path):
     """N20: A man in the middle with a certificate of its own obtains no valid proof."""
-    caught, centre = cluster.workers[0], cluster.centre
+    caught = cluster.workers[0]
+    centre = cluster.centre
     between = catch(cluster.lab, f"{centre.address}:7461", caught, own_certificate(bytes(tmp_path)))
     caught.reset_connections("dst", centre.address)
     between.join()

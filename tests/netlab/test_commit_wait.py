@@ -51,7 +51,8 @@ def test_nothing_that_a_new_leader_shows_is_stamped_in_its_future(lab):
     stamps = [
         (one.term, msgspec.msgpack.decode(one.data, type=Decided).time_ns) for one in entries if one.kind is Kind.DATA
     ]
-    old_ns, new_ns = max(ns for of, ns in stamps if of <= term), min(ns for of, ns in stamps if of > term)
+    old_ns = max(ns for of, ns in stamps if of <= term)
+    new_ns = min(ns for of, ns in stamps if of > term)
     # The client has the clock of the new leader. A stamp is the latest time that it may be, and these are the earliest.
     assert old_ns < int(seen_ns) - WRONG_NS
     assert old_ns < new_ns - 2 * WRONG_NS

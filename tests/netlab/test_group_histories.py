@@ -29,7 +29,9 @@ def operation(client, key, value, called, result, returned):
 def test_histories_are_linearizable(lab, kind, seconds, record_property):
     seed = int(os.environ.get("MRCORE_HAVOC_SEED") or random.randrange(1_000_000))
     print(f"again with MRCORE_HAVOC_SEED={seed}")
-    cluster, dice, counts = kind(lab, 1), random.Random(seed), dict.fromkeys(kind.fates, 0)
+    cluster = kind(lab, 1)
+    dice = random.Random(seed)
+    counts = dict.fromkeys(kind.fates, 0)
     command = (sys.executable, "-P", register_clients.__file__, cluster.address, ".config/mrcore/token", str(seconds))
     clients = cluster.centre.start(*command, "seen")
     while clients.poll() is None:

@@ -16,7 +16,8 @@ LARGE = bytes(range(256)) * 4000
 @pytest.mark.slow
 def test_a_cut_link_ends_connections_on_both_sides_however_it_is_cut(lab, centre):
     centre.listen_anew(LEASE_S)
-    machines = off, mute, deaf, holed = [lab.add(name) for name in ("off", "mute", "deaf", "holed")]
+    machines = [lab.add(name) for name in ("off", "mute", "deaf", "holed")]
+    off, mute, deaf, holed = machines
     pairs = [centre.meet(machine, LEASE_S) for machine in machines]
     connections = [connection for pair in pairs for connection in pair]
     off.unplug()
@@ -58,7 +59,9 @@ def test_only_a_process_that_has_read_all_and_ends_ends_its_connection_in_order(
 
 @pytest.mark.slow
 def test_slow_long_and_lossy_ways_change_no_byte(lab, centre):
-    slow, lossy, far = lab.add("slow"), lab.add("lossy"), lab.add("far")
+    slow = lab.add("slow")
+    lossy = lab.add("lossy")
+    far = lab.add("far")
     slow.cap("50mbit")
     lab.drop(lossy, None, "numgen random mod 100 < 2")
     lab.drop(None, lossy, "numgen random mod 100 < 2")
@@ -72,7 +75,8 @@ def test_slow_long_and_lossy_ways_change_no_byte(lab, centre):
 
 
 def test_names_are_not_needed_and_one_that_leads_nowhere_is_told(lab, centre):
-    worker, port = lab.add("worker"), centre.address.rpartition(":")[2]
+    worker = lab.add("worker")
+    port = centre.address.rpartition(":")[2]
     said = worker.run(*centre.invitation(worker, f"head:{port}", "worker"), status=1)
     assert said.startswith(b"no such host: head: ") and said.endswith(b": check the name\n")
     centre.invite(worker)

@@ -31,7 +31,8 @@ def test_who_hears_the_network_learns_no_token_no_name_and_no_word(lab, centre, 
 
 
 def test_the_spy_hears_what_is_said_without_tls(lab, tmp_path):
-    one, other = lab.add("one"), lab.add("other")
+    one = lab.add("one")
+    other = lab.add("other")
     spy = Spy(lab.switch, tmp_path / "frames")
     with one.network():
         listening = socket.create_server((one.address, 0))

@@ -31,7 +31,8 @@ time.sleep(1000)
 
 
 def test_machines_share_nothing_that_they_can_write(lab):
-    one, other = lab.add("one"), lab.add("other", clock_ahead_s=1_000_000)
+    one = lab.add("one")
+    other = lab.add("other", clock_ahead_s=1_000_000)
     sleeping = one.start("sleep", "1000")
     for machine in (one, other):
         assert machine.run("hostname") == f"{machine.name}\n".encode()
@@ -63,7 +64,9 @@ def connect(source, target, port=7462, patience_s=30):
 
 @pytest.mark.slow
 def test_faults_are_of_the_machines_the_direction_and_the_packets_that_they_name(lab):
-    one, other, third = lab.add("one"), lab.add("other"), lab.add("third")
+    one = lab.add("one")
+    other = lab.add("other")
+    third = lab.add("third")
     connect(one, other)
     lab.drop(one, other, "tcp dport 7462")
     with pytest.raises(TimeoutError):

@@ -27,7 +27,8 @@ def received(machine):
 
 @pytest.mark.slow
 def test_input_that_is_spread_over_the_workers_stays_there(cluster):
-    machines, paths = (cluster.centre, *cluster.workers), []
+    machines = (cluster.centre, *cluster.workers)
+    paths = []
     for number, machine in enumerate(cluster.workers):
         for disk in (machine.disk, cluster.centre.disk):
             (disk / f"part{number}").write_bytes(LINES[number:])
@@ -69,7 +70,8 @@ def test_others_help_a_worker_that_has_all_of_the_input(cluster, slow_job):
 
 @pytest.mark.soak
 def test_input_whose_machine_is_gone_is_an_error_in_words(cluster, slow_job):
-    job, owner = slow_job(600), cluster.workers[0]
+    job = slow_job(600)
+    owner = cluster.workers[0]
     owner.die()
     _, err = job.communicate(timeout=PATIENCE_S)
     assert f"{owner.name}:/srv/lines: the worker on {owner.name} does not answer" in err.decode()

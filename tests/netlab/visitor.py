@@ -21,7 +21,9 @@ from mrcore.wire.greetings import Role
 
 def visit(address: str, token_file: str, name: str) -> None:
     """Connects, and answers for ever."""
-    loop, known, errors = PollLoop(), list[Known](), list[MrcoreError]()
+    loop = PollLoop()
+    known = list[Known]()
+    errors = list[MrcoreError]()
     endpoints = resolve(parse_addresses(address, COORDINATOR_PORT)[0])
     begin = dialler_greeting(Role.WORKER, name, TokenSource(os.fsencode(token_file)))
     dialler = Dialler(endpoints, begin, loop.watch, known.append, errors.append)

@@ -12,7 +12,8 @@ import pytest
 import mrcore as mr
 from mrcore.plan.physical.lower import graph_of
 
-a, INLINE = mr.col("a"), mr.Inline()
+a = mr.col("a")
+INLINE = mr.Inline()
 
 
 @pytest.fixture(autouse=True)

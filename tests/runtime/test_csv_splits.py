@@ -61,7 +61,8 @@ def run(dataset, split, skip_bad=0):
 @pytest.mark.parametrize("dialect", DIALECTS)
 @pytest.mark.parametrize("split", [61, 700])
 def test_every_kind_of_job_reads_each_row_once(tmp_path, dialect, split):
-    rng, (written, options) = random.Random(split), DIALECTS[dialect]
+    rng = random.Random(split)
+    (written, options) = DIALECTS[dialect]
     rows = [(rng.randrange(5), "x" + "".join(rng.choices(PIECES, k=rng.choice([1, 5, 90])))) for _ in range(30)]
     table = read([write(tmp_path / f"{at}.csv", rows[at : at + 10], **written) for at in (0, 10, 20)], **options)
     seen = []
@@ -103,7 +104,8 @@ def test_a_job_with_a_limit_scans_only_what_it_reads(tmp_path):
 @pytest.mark.parametrize("split", [50, 333])
 def test_a_stray_quote_is_one_faulty_row(tmp_path, split):
     rows = [f'{number},"a\n1,b"\n' for number in range(100)]
-    rows[40], rows[80] = '40,5" disk\n', "x,y\n"
+    rows[40] = '40,5" disk\n'
+    rows[80] = "x,y\n"
     (tmp_path / "in.csv").write_text("k,text\n" + "".join(rows))
     table = read(tmp_path / "in.csv")
     for job in table.group_by("text").agg(n=mr.count(), top=mr.max("k")), table.sort_by("k"):
@@ -158,7 +160,9 @@ def test_the_driver_reads_only_samples(tmp_path, monkeypatch, options):
 def test_a_resumed_job_does_not_scan_again(tmp_path):
     rows = [(99 - number, "1,a\n" * (30_000 if number % 2 else 1)) for number in range(100)]
     job = read(write(tmp_path / "in.csv", rows)).select("k").sort_by("k")
-    graph, names, ended = graph_of(Write(job.plan, format="csv", partitions=1)), {}, []
+    graph = graph_of(Write(job.plan, format="csv", partitions=1))
+    names = {}
+    ended = []
 
     def resume(stop_after=""):
         def watch(event):

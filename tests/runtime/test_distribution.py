@@ -44,7 +44,8 @@ def test_a_word_count_has_a_task_for_each_worker_and_its_parts_by_hash(tmp_path,
 
 
 def test_ordered_parts_are_even_and_the_same_for_any_workers_splits_and_memory(tmp_path, lines):
-    ordered, found = mr.read_text(tmp_path / "in").sort(), []
+    ordered = mr.read_text(tmp_path / "in").sort()
+    found = []
     for name, split, executor in [("a", None, mr.Local(workers=0)), ("b", 50_000, mr.Local(4, memory="32MiB"))]:
         found.append(parts_of(ordered.write_text(tmp_path / name, reducers=3, split=split, executor=executor)))
     assert found[0] == found[1]
@@ -54,7 +55,8 @@ def test_ordered_parts_are_even_and_the_same_for_any_workers_splits_and_memory(t
 
 @pytest.mark.parametrize("done", [3, 41], ids=["between map tasks", "between reduce tasks"])
 def test_a_resumed_job_keeps_its_buckets_with_other_workers_and_memory(tmp_path, lines, monkeypatch, done):
-    counts, run = mr.read_text(tmp_path / "in").words().count(), LocalExecutor.run
+    counts = mr.read_text(tmp_path / "in").words().count()
+    run = LocalExecutor.run
     split = (tmp_path / "in").stat().st_size // 40 + 1
 
     def interrupted(*arguments):

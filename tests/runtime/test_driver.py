@@ -134,7 +134,8 @@ def test_an_interrupt_leaves_nothing_of_a_result_in_memory(source, tmp, tmp_path
 @pytest.mark.parametrize("when", MOMENTS[1:])
 def test_an_interrupt_leaves_what_a_resumed_run_goes_on_with(source, whole, tmp, tmp_path, count_lines, when):
     out = os.fsencode(tmp_path / "out")
-    job, options = counts((str(source),)), Options(2, 50_000, tmp)
+    job = counts((str(source),))
+    options = Options(2, 50_000, tmp)
     notes = interrupted(job, options, DirectorySink(out), when)
     assert notes == [f": {tmp_path}/out: continue with --resume"]
     assert os.listdir(out) == [b"_work"]

@@ -140,7 +140,8 @@ def test_users_functions(source, tmp_path, executor):
     def go(factor):
         return mr.run(lengths(factor), source, tmp_path / "out", executor=executor, resume=True)
 
-    first, again = go(1), go(1)
+    first = go(1)
+    again = go(1)
     assert list(first.read()) == list(again.read()) == [(1, 1), (5, 1)]
     assert again.outputs == first.outputs
     with refused("the code of the job changed: undo the change, or start over with overwrite=True"):

@@ -61,7 +61,8 @@ def test_what_is_in_the_way_is_named_and_the_old_output_stays(what):
 def die_at(count: int, **how) -> None:
     """Runs the job in another process, which is killed when it has published some files."""
     if not (child := os.fork()):
-        real, left = publication.publish, [count]
+        real = publication.publish
+        left = [count]
 
         def publish(source, target):
             left[0] -= 1

@@ -115,7 +115,8 @@ def test_the_last_row_of_growing_csv_is_found_without_a_pass_over_the_file(tmp_p
 
 
 def test_stages_that_read_one_file_get_the_same_lines(tmp_path, monkeypatch):
-    path, pin = tmp_path / "in", growing.Snapshots.pin
+    path = tmp_path / "in"
+    pin = growing.Snapshots.pin
     path.write_bytes(b"a\n")
 
     def pin_and_append(*arguments, **options):
@@ -129,7 +130,8 @@ def test_stages_that_read_one_file_get_the_same_lines(tmp_path, monkeypatch):
 
 
 def test_a_job_with_workers_and_an_output_folder_runs_again_without_half_a_line(tmp_path):
-    path, out = tmp_path / "in", tmp_path / "out"
+    path = tmp_path / "in"
+    out = tmp_path / "out"
     path.write_bytes(b"word\n" * COUNT + b"wo")
     control = once(AttemptEnded, lambda: append(path, b"rd\n"), after=4)  # the first part is delivered by then
     run_verb(counts((str(path),)), Options(1, 700), DirectorySink(os.fsencode(out)), control, parts=2)
@@ -138,7 +140,8 @@ def test_a_job_with_workers_and_an_output_folder_runs_again_without_half_a_line(
 
 @pytest.mark.parametrize("is_open", [False, True])
 def test_of_a_gzip_log_the_complete_lines_count(tmp_path, is_open):
-    path, packer = tmp_path / "in.gz", zlib.compressobj(wbits=31)
+    path = tmp_path / "in.gz"
+    packer = zlib.compressobj(wbits=31)
     first = packer.compress(b"word\n" * COUNT + b"wo") + packer.flush(zlib.Z_SYNC_FLUSH)
     path.write_bytes(gzip.compress(b"word\n") + first)
     control = once(Planned, lambda: append(path, packer.compress(b"rd\n") + packer.flush()))
@@ -147,7 +150,8 @@ def test_of_a_gzip_log_the_complete_lines_count(tmp_path, is_open):
 
 
 def test_an_interrupted_job_is_resumed_with_the_lines_that_it_began_with(tmp_path):
-    path, out = tmp_path / "in", tmp_path / "out"
+    path = tmp_path / "in"
+    out = tmp_path / "out"
     path.write_bytes(b"word\n" * COUNT)
 
     def run(control):

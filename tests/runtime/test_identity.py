@@ -196,7 +196,8 @@ def test_an_empty_file_is_no_stream(tmp_path):
 
 
 def test_a_redirected_standard_input_is_the_file_behind_it_whichever_process_reads(files):
-    saved, fd = os.dup(0), os.open(files[0], os.O_RDONLY)
+    saved = os.dup(0)
+    fd = os.open(files[0], os.O_RDONLY)
     try:
         os.dup2(fd, 0)
         (source,) = find_inputs([b"-"])

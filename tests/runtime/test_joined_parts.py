@@ -24,7 +24,8 @@ HERE = mr.Inline()
 @pytest.fixture(scope="module")
 def rows(tmp_path_factory):
     """A file of 600 KB, which is one split."""
-    path, draw = tmp_path_factory.mktemp("rows") / "rows.csv", random.Random(1)
+    path = tmp_path_factory.mktemp("rows") / "rows.csv"
+    draw = random.Random(1)
     notes = ("=1+1", '"a,\nb"', "x" * 500)
     path.write_text("id,note\n" + "".join(f"{number},{draw.choice(notes)}\n" for number in range(3500)))
     path.with_name("names.csv").write_text("id,name\n7,seven\n")
@@ -47,7 +48,8 @@ def steps(monkeypatch):
     class Names(list):
         stop_at = None
 
-    names, run = Names(), StageSteps.run
+    names = Names()
+    run = StageSteps.run
 
     def noted(self, stage, step, *args, **more):
         results = run(self, stage, step, *args, **more)
@@ -136,7 +138,8 @@ def test_free_slots_go_to_the_largest_splits():
 @pytest.fixture
 def attempts(monkeypatch):
     """Counts the attempts that begin, by step."""
-    begun, say = Counter(), JobControl.say
+    begun = Counter()
+    say = JobControl.say
 
     def counted(self, event):
         if isinstance(event, AttemptBegan) and not event.speculative:
@@ -162,11 +165,13 @@ def joined_rows(rows):
     ],
 )
 def test_a_resumed_job_repeats_no_finished_step(rows, tmp_path, slots, steps, attempts, done, damaged):
-    write, workers = joined_rows(rows).write_csv, mr.Local(2)
+    write = joined_rows(rows).write_csv
+    workers = mr.Local(2)
     slots(4)
     write(tmp_path / "whole", compression="gzip", executor=workers)
     assert steps == ["map", "map", "compress", "join"]
-    whole, steps.stop_at = +attempts, len(steps) + done
+    whole = +attempts
+    steps.stop_at = len(steps) + done
     attempts.clear()
     with pytest.raises(KeyboardInterrupt):
         write(tmp_path / "out", compression="gzip", executor=workers)

@@ -117,7 +117,8 @@ def test_a_duration(seconds, text):
 
 def test_the_line_is_drawn_while_the_body_runs_and_wiped_behind_it(monkeypatch, capsys):
     monkeypatch.setattr(progress_line, "INTERVAL_S", 0.001)
-    out, control = io.StringIO(), JobControl()
+    out = io.StringIO()
+    control = JobControl()
     with Display(control, out):
         control.say(StageBegan("map", "p0", 0, 4))
         while "map 0 % (1 of 1)" not in out.getvalue():

@@ -124,7 +124,8 @@ def test_a_plan_is_bounded(sales, monkeypatch):
 
 
 def work(line):
-    held, began = b"x" * (64 << 20), time.process_time()
+    held = b"x" * (64 << 20)
+    began = time.process_time()
     while time.process_time() < began + 0.3:
         pass
     work.held = held
@@ -142,7 +143,8 @@ def test_usage_includes_the_workers(sales):
 def test_samples_get_rarer_and_keep_the_peak_between_them(monkeypatch):
     now = [0]
     monkeypatch.setattr(usage, "_memory_of", lambda pid: 99 if now[0] == 80_001 else 1)
-    meter, samples = usage.Usage(), []
+    meter = usage.Usage()
+    samples = []
     for now[0] in range(86_400):
         samples += filter(None, [meter.sample(now[0] * 1_000_000_000)])
     assert len(samples) < 2000 and [one["memory"] for one in samples].count(99) == 1

@@ -22,13 +22,16 @@ from mrcore.runtime.stages.merged_parts import PartMerger
 from mrcore.runtime.stages.reduce_ranges import ALL_COLUMNS, choose_ranges
 from tests.distributed.small_cluster import SmallCluster, wait_for
 
-ROWS, SLOTS, MIB = 12_000, 6, 1 << 20
+ROWS = 12_000
+SLOTS = 6
+MIB = 1 << 20
 
 
 @pytest.fixture(scope="module")
 def inputs(tmp_path_factory):
     """A third of the rows have one key, and a quoted field has line ends."""
-    folder, dice = tmp_path_factory.mktemp("ranges"), random.Random(1)
+    folder = tmp_path_factory.mktemp("ranges")
+    dice = random.Random(1)
     keys = [7 if dice.random() < 1 / 3 else dice.randrange(ROWS // 2) for _ in range(ROWS)]
     (folder / "a.csv").write_text(
         "k,s,v,t,pad\n"
@@ -166,7 +169,8 @@ def test_functions_that_can_see_their_task_keep_a_task_for_each_partition(run, j
 def test_indexes_and_counts_with_sorted_runs_are_the_same_for_any_slots(inputs, tmp_path, monkeypatch, single):
     def results(slots):
         monkeypatch.setattr(sizing, "_local_slots", lambda *arguments, **options: slots)
-        how, words = {"single": single, "overwrite": True}, mr.read_text(sorted(inputs.glob("*.txt"))).words()
+        how = {"single": single, "overwrite": True}
+        words = mr.read_text(sorted(inputs.glob("*.txt"))).words()
         counts = words.count()
         shared = [
             counts.write_tsv(tmp_path / "parts", reducers=2, overwrite=True, run=False),
@@ -177,7 +181,8 @@ def test_indexes_and_counts_with_sorted_runs_are_the_same_for_any_slots(inputs, 
         found = [index, *mr.run(shared, executor=mr.Inline())]
         return list(map(files_of, found)), [one.counters["reduce_tasks"] for one in found[:2]]
 
-    (whole, _), (divided, tasks) = results(1), results(SLOTS)
+    (whole, _) = results(1)
+    (divided, tasks) = results(SLOTS)
     assert divided == whole and tasks == [SLOTS, 3 * SLOTS]
 
 

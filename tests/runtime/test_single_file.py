@@ -76,7 +76,8 @@ def test_a_task_writes_to_no_other_file(sink, tmp_path):
 
 
 def test_a_limit_on_the_size_of_files_names_the_output(sink, tmp_path):
-    (into,), limits = sink.reserve([len(TEXT)]), resource.getrlimit(resource.RLIMIT_FSIZE)
+    (into,) = sink.reserve([len(TEXT)])
+    limits = resource.getrlimit(resource.RLIMIT_FSIZE)
     resource.setrlimit(resource.RLIMIT_FSIZE, (1000, limits[1]))
     try:
         with pytest.raises(DiskFullError, match=f"file too large: {tmp_path}/out: .*ulimit -f") as error:
@@ -115,7 +116,8 @@ def lines(tmp_path, monkeypatch):
 
 @pytest.fixture
 def steps(monkeypatch):
-    names, run = [], StageSteps.run
+    names = []
+    run = StageSteps.run
     monkeypatch.setattr(StageSteps, "run", lambda *args, **more: names.append(args[2].name) or run(*args, **more))
     return names
 

@@ -147,7 +147,8 @@ class TestDirectory:
     def test_an_error_in_the_middle_of_committing_leaves_nothing(self, out, tmp, monkeypatch, step):
         from mrcore.runtime.sinks import publication
 
-        real, calls = publication.publish, []
+        real = publication.publish
+        calls = []
 
         def refuse(source, target):
             calls.append(target)

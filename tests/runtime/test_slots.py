@@ -95,7 +95,8 @@ def later_tasks(tmp_path, monkeypatch):
     monkeypatch.setattr(input_splits, "PYTHON_EQUAL_MIN", config.KIB)
     (tmp_path / "a.csv").write_text("n,s\n" + "".join(f'{n},"{n % 7}\n1,""x""\n{n % 2},y\n"\n' for n in range(900)))
     (tmp_path / "a.txt").write_text(" ".join(f"word-{n}" for n in range(900)))
-    counted, run = [], StageSteps.run
+    counted = []
+    run = StageSteps.run
 
     def count_tasks(steps, stage, step, *arguments, **how):
         if step.name == "map" and stage == len(steps.graph.stages) - 1:

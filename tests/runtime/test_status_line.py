@@ -19,7 +19,8 @@ class Seen:
     """A line on a terminal of some columns, and its screen so far."""
 
     def __init__(self, ours: int, theirs: int, columns: int, encoding: str = "utf-8") -> None:
-        self.ours, self.theirs = ours, theirs
+        self.ours = ours
+        self.theirs = theirs
         self.out = open(theirs, "w", encoding=encoding, errors="backslashreplace", closefd=False)  # noqa: SIM115
         self.line = StatusLine(self.out)
         self.screen = Screen(columns)
@@ -152,7 +153,8 @@ WAYS = {
 
 @pytest.mark.parametrize("way", WAYS)
 def test_whatever_is_written_meanwhile_stands_alone(on, monkeypatch, way):
-    alone, seen = io.TextIOWrapper(io.BytesIO(), "utf-8", write_through=True), on(400)
+    alone = io.TextIOWrapper(io.BytesIO(), "utf-8", write_through=True)
+    seen = on(400)
     monkeypatch.setattr(sys, "stderr", alone)
     monkeypatch.setattr(sys, "stdout", alone)
     WAYS[way]()

@@ -41,8 +41,11 @@ class Bench:
         return Span(self.path, 0, 1, 1, packing="gzip", piece=piece)
 
     def read(self, task):
-        env, source = TaskEnv(), self.specs[task].source
-        env.folder, env.output, env.disk = self.folder, os.path.join(self.folder, b"out%d" % task), self.disk
+        env = TaskEnv()
+        source = self.specs[task].source
+        env.folder = self.folder
+        env.output = os.path.join(self.folder, b"out%d" % task)
+        env.disk = self.disk
         with plain(source.spans[0], source, env) as found, open(found.file, "rb") as file:
             file.seek(found.start)
             return file.read(found.stop - found.start)

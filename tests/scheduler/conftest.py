@@ -28,7 +28,10 @@ class Told:
 
     def __init__(self, config=None):
         self.config = config or SchedulerConfig(tick_ns=S)
-        self.now_ns, self.records, self.running, self.workers = 0, [], {}, {}
+        self.now_ns = 0
+        self.records = []
+        self.running = {}
+        self.workers = {}
         self.scheduler, actions = Scheduler.recover(self.config, Ledger(), 0)
         self._take(actions)
 

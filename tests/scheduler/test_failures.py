@@ -11,7 +11,8 @@ EARLY = (StageSpec(2), StageSpec(1, (0,), fetch_from_percent=0))
 
 def pass_seconds(told, seconds):
     """Maps read on, the reducer reads nothing; which attempts are timed out, after how long."""
-    begun_ns, late = told.now_ns, []
+    begun_ns = told.now_ns
+    late = []
     for _ in range(seconds):
         told.now_ns += S
         running = tuple((name, told.now_ns if name.stage == 0 else 0) for name in told.running)

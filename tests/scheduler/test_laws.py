@@ -51,13 +51,17 @@ class Chaos:
         self.rng = random.Random(seed)
         self.told = 0
         self.now_ns = 0
-        self.records, self.snapshot, self.ended = [], None, {}
-        self.started, self.granted = [], []
+        self.records = []
+        self.snapshot = None
+        self.ended = {}
+        self.started = []
+        self.granted = []
         self.recover()
 
     def recover(self):
         if self.rng.random() < 0.5:
-            self.started, self.granted = [], []
+            self.started = []
+            self.granted = []
         self.scheduler, actions = Scheduler.recover(CONFIG, read_ledger(self.snapshot, self.records), self.now_ns)
         self.take(actions)
 
@@ -115,7 +119,9 @@ class Chaos:
             return of.HeartbeatReceived(*self.speaker(), running)
         if draw < 0.75:
             name = rng.choice("abcd")
-            slots, keeps, build = rng.choice((1, 3, 3, 3)), rng.random() < 0.5, rng.choice("xxy")
+            slots = rng.choice((1, 3, 3, 3))
+            keeps = rng.random() < 0.5
+            build = rng.choice("xxy")
             running = tuple((self.attempt()[1], rng.randrange(9)) for _ in range(rng.randrange(6)))
             held = [generation for worker, generation in self.granted if worker == name]
             resumes = held[-1] if held else rng.choice((0, 1, 1 << 32))
@@ -125,7 +131,8 @@ class Chaos:
         if draw < 0.79:
             return of.WorkerDrained(*self.speaker())
         if draw < 0.82:
-            build, skips = rng.choice(("", "", "x", "y")), rng.randrange(3)
+            build = rng.choice(("", "", "x", "y"))
+            skips = rng.randrange(3)
             is_held = rng.random() < 0.5
             options = JobOptions(
                 rng.randrange(1, 8), skip_bad_max=skips, weight=2, timeout_ns=3 * S, hold=is_held, build=build
@@ -140,7 +147,8 @@ class Chaos:
         self.now_ns += self.rng.choice([0, 0, S // 10, S, 3 * S, -S])
         if self.rng.random() < 0.01:
             if self.rng.random() < 0.3:
-                self.snapshot, self.records = self.scheduler.snapshot(), []
+                self.snapshot = self.scheduler.snapshot()
+                self.records = []
             before = self.scheduler.snapshot()
             self.recover()
             ledger = decode_ledger(before)
@@ -163,7 +171,8 @@ class Chaos:
             if not self.scheduler._core.jobs:
                 return
             self.now_ns += S
-            started, self.started = self.started, []
+            started = self.started
+            self.started = []
             for start in started:
                 self.tell(of.AttemptFinished(start.worker, start.generation, start.attempt))
             for speaker in honest:

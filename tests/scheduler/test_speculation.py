@@ -15,7 +15,8 @@ BYTES = 1000
 
 def run(told, seconds_of, reports=True):
     """Runs each attempt for its time, with heartbeats all 0.1 s; the second attempts that were started."""
-    begun, doubled = {}, []
+    begun = {}
+    doubled = []
     for _ in range(4000):
         for attempt in told.running:
             begun.setdefault(attempt, told.now_ns)

@@ -127,7 +127,9 @@ def test_a_checker_that_is_lost_is_replaced(told):
 
 def test_the_one_that_differs_is_evicted_for_all_jobs_and_the_evidence_has_both_answers(told):
     begin(told)
-    liar, (second, third) = answer(told, b"lie"), (answer(told, b"x"), answer(told, b"x"))
+    liar = answer(told, b"lie")
+    second = answer(told, b"x")
+    third = answer(told, b"x")
     ledger = told.scheduler.ledger
     record = ledger.evicted[liar]
     assert (record.attempt, record.others) == (0, ((1, second), (2, third)))

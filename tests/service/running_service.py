@@ -85,14 +85,20 @@ class RunningService:
     """
 
     def __init__(self, folder, *options, state=None, code=""):
-        self.folder, self.data, self.options, self.code = folder, folder / "data", options, code
+        self.folder = folder
+        self.data = folder / "data"
+        self.options = options
+        self.code = code
         self.data.mkdir(exist_ok=True)
         (self.data / "text").write_bytes(TEXT)
-        home, self._mark = state or folder / "state", f"{os.getpid()}-{time.monotonic_ns()}"
-        self.state, root = home / "mrcore" / "service", os.path.dirname(os.path.dirname(mrcore.__file__))
+        home = state or folder / "state"
+        self._mark = f"{os.getpid()}-{time.monotonic_ns()}"
+        self.state = home / "mrcore" / "service"
+        root = os.path.dirname(os.path.dirname(mrcore.__file__))
         self.env = {**os.environ, "XDG_STATE_HOME": str(home), "PYTHONPATH": root, "SERVICE_OF_TEST": self._mark}
         self.env["TMPDIR"] = str(folder)  # jobs are killed in the end, and leave what they have there
-        self.port, self.tls = reserved_port(), None
+        self.port = reserved_port()
+        self.tls = None
         self.start()
 
     def start(self):
@@ -109,7 +115,8 @@ class RunningService:
         with self.process.stdout as out:
             self.link = out.readline().decode().strip()
         assert self.link, self.log
-        self.url, self.token = (self.state / "lock").read_text(), (self.state / "token").read_text().strip()
+        self.url = (self.state / "lock").read_text()
+        self.token = (self.state / "token").read_text().strip()
 
     @property
     def log(self):
@@ -139,7 +146,8 @@ class RunningService:
         """Sends a request; a path without a slash is below ``/api/v1/``. ``token=None`` sends none."""
         sent = {} if token is None else {"Authorization": f"Bearer {token or self.token}"}
         if isinstance(body, dict):
-            body, sent = json.dumps(body), sent | {"Content-Type": "application/json"}
+            body = json.dumps(body)
+            sent = sent | {"Content-Type": "application/json"}
         with self.connect() as connection:
             connection.request(method, path if path[0] == "/" else f"/api/v1/{path}", body, sent | dict(headers))
             with connection.getresponse() as response:

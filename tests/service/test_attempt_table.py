@@ -42,10 +42,13 @@ def table_of(record, now_s=None):
 @pytest.fixture
 def crowded(tmp_path, monkeypatch):
     monkeypatch.setattr(attempt_queries, "PIECE_ROWS", 256)
-    rng, attempts = random.Random(1), []
+    rng = random.Random(1)
+    attempts = []
     for number in range(3000):
-        start, outcome = rng.randrange(8000) / 8, rng.choice(["committed"] * 8 + ["failed", "lost"])
-        name, more = f"p0.{number % 2}.{number // 4}.{number // 2 % 2}", {"outcome": outcome, "bytes_in": number % 17}
+        start = rng.randrange(8000) / 8
+        outcome = rng.choice(["committed"] * 8 + ["failed", "lost"])
+        name = f"p0.{number % 2}.{number // 4}.{number // 2 % 2}"
+        more = {"outcome": outcome, "bytes_in": number % 17}
         attempts.append((name, f"w{number % 5}", start, start + rng.randrange(1, 40) / 8, more))
     record = record_of(tmp_path, attempts)
     return table_of(record), Replay(record.events()).attempts
@@ -64,7 +67,9 @@ def crowded(tmp_path, monkeypatch):
     ],
 )
 def test_pages_have_each_attempt_that_fits_once_and_in_order(crowded, wanted, fits, key):
-    (table, attempts), found, cursor = crowded, [], None
+    (table, attempts) = crowded
+    found = []
+    cursor = None
     expected = [one.key for one in sorted(filter(fits, attempts), key=key)]
     while not found or cursor is not None:
         rows, cursor, total = find_rows(table, AttemptFilter(limit=100, cursor=cursor, **wanted), tasks=False)
@@ -83,7 +88,8 @@ def test_a_task_counts_once_however_many_attempts_it_has(crowded):
 
 def test_a_crowded_window_has_counts_and_a_narrow_one_each_attempt(crowded):
     table, attempts = crowded
-    whole, width = timeline_of(table, Window(0, 1024, 8)), 128 * SECOND
+    whole = timeline_of(table, Window(0, 1024, 8))
+    width = 128 * SECOND
     for lane, worker in enumerate(whole.lanes):
         its = [(one.start_ns // width, one.end_ns // width) for one in attempts if one.worker == worker]
         assert whole.cells[lane] == [sum([first <= column <= last for first, last in its]) for column in range(8)]

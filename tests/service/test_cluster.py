@@ -77,7 +77,8 @@ def test_jobs_wait_for_a_worker_are_cancelled_and_give_the_same_bytes(cluster, s
     replace = {"verb": "wordcount", "inputs": ["text"], "output": "cluster:counts", "options": {"overwrite": True}}
     bob = service.new_token("bob", "submitter")
     assert service.ask("POST", "jobs", replace, token=bob).is_problem(403, "not_owner")
-    plain, again = service.submit(), service.submit(inputs=["cluster:counts"], output="again", reducers=1)
+    plain = service.submit()
+    again = service.submit(inputs=["cluster:counts"], output="again", reducers=1)
     assert [service.ended(one)["error"] for one in (plain, again)] == [None, None]
     assert service.ask("GET", f"jobs/{plain}/output/result").body == COUNTS
     assert [path.read_bytes() for path in service.data.glob("again/part-*")] == [

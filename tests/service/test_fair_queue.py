@@ -4,7 +4,8 @@ from mrcore.service.fair_queue import FairQueue, Ticket
 
 
 def order_of(tickets, running=()):
-    queue, found = FairQueue(), []
+    queue = FairQueue()
+    found = []
     for ticket in tickets:
         queue.add(ticket)
     while (first := queue.first(running)) is not None:
@@ -29,7 +30,8 @@ def test_of_one_token_the_highest_priority_comes_first_and_then_the_oldest():
 
 
 def test_a_job_that_has_left_may_come_back():
-    queue, tickets = FairQueue(), [Ticket(name, "ann", 0, 0) for name in "12"]
+    queue = FairQueue()
+    tickets = [Ticket(name, "ann", 0, 0) for name in "12"]
     for ticket in tickets:
         queue.add(ticket)
     queue.remove("2")

@@ -15,7 +15,8 @@ def db(tmp_path_factory):
     with contextlib.closing(connect(str(tmp_path_factory.mktemp("index")))) as made:
         made.execute("BEGIN")
         for number in range(20_000):
-            state, name = "failed" if number % 100 == 0 else "succeeded", f"Größe {number % 7}%"
+            state = "failed" if number % 100 == 0 else "succeeded"
+            name = f"Größe {number % 7}%"
             owner = f"u{number % 3}"
             put_job(made, Job(id=f"{number:06}", state=state, name=name, verb="run", owner=owner, submitted=""))
         made.execute("COMMIT")

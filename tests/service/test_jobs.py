@@ -67,7 +67,8 @@ def test_a_part_has_ranges_and_an_etag(service):
     identity = service.submit(output="ranges")
     service.ended(identity)
     (part,) = service.get(f"jobs/{identity}/output")["parts"]
-    path, tag = f"jobs/{identity}/output/part-00000", f'"xxh3:{part["xxh3"]}"'
+    path = f"jobs/{identity}/output/part-00000"
+    tag = f'"xxh3:{part["xxh3"]}"'
 
     def ask(**headers):
         answer = service.ask("GET", path, headers={name.replace("_", "-"): value for name, value in headers.items()})
@@ -103,9 +104,11 @@ def test_a_running_job_shows_its_phases_tasks_workers_and_logs(service):
     assert service.ask("DELETE", path).is_problem(409, "not_ended")
     service.release("shown")
     service.ended(identity)
-    events, after = [], 0
+    events = []
+    after = 0
     while (page := service.get(f"{path}/events?limit=5&after={after}"))["events"]:
-        events, after = events + page["events"], page["next"]
+        events = events + page["events"]
+        after = page["next"]
     record = service.state / "jobs" / identity / "events.jsonl"
     assert events == [json.loads(line) for line in record.read_text().splitlines()]
     assert service.get(f"{path}/counters")["counters"]["records_in"] == 4
@@ -185,7 +188,8 @@ def test_resume_runs_only_what_is_missing(service, state):
 
 
 def test_a_key_gives_one_job_however_often_and_at_once_it_is_sent(service):
-    job, answers = {"verb": "wordcount", "inputs": ["text"], "output": "once"}, []
+    job = {"verb": "wordcount", "inputs": ["text"], "output": "once"}
+    answers = []
 
     def send(body=job):
         answers.append(service.ask("POST", "jobs", body, headers={"Idempotency-Key": "k"}))

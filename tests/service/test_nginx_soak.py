@@ -69,16 +69,21 @@ class Visitors(threading.Thread):
 
     def __init__(self, port):
         super().__init__()
-        self.port, self.is_over = port, False
-        self.counts, self.ids, self.bad = collections.Counter(), collections.Counter(), []
+        self.port = port
+        self.is_over = False
+        self.counts = collections.Counter()
+        self.ids = collections.Counter()
+        self.bad = []
 
     def run(self):
-        rng, number = random.Random(1), 0
+        rng = random.Random(1)
+        number = 0
         while not self.is_over:
             with contextlib.closing(http.client.HTTPConnection("127.0.0.1", self.port)) as connection:
                 for _ in range(50):
                     number += 1
-                    path, is_bad = f"/page/{rng.randrange(200)}", rng.random() < 0.005
+                    path = f"/page/{rng.randrange(200)}"
+                    is_bad = rng.random() < 0.005
                     size = rng.choice(["oops", '"text"', "1}{", ""]) if is_bad else 1
                     connection.request("GET", f"{path}?id={number}&size={size}")
                     with connection.getresponse() as response:
@@ -141,15 +146,19 @@ def use_of(pid):
 @pytest.mark.timeout(SECONDS + 300)
 @pytest.mark.skipif(not (shutil.which("nginx") and shutil.which("logrotate")), reason="needs nginx and logrotate")
 def test_each_request_is_counted_or_a_dead_letter(start, tmp_path, record_property):
-    service, rng = start(), random.Random(2)
-    logs, events, most = service.data / "logs", collections.Counter(), collections.Counter()
+    service = start()
+    rng = random.Random(2)
+    logs = service.data / "logs"
+    events = collections.Counter()
+    most = collections.Counter()
     logs.mkdir()
     (tmp_path / "logrotate.conf").write_text(LOGROTATE.format(folder=tmp_path, logs=logs))
     rotate = ["logrotate", "--force", "--state", tmp_path / "logrotate.state", tmp_path / "logrotate.conf"]
 
     with nginx(tmp_path, logs) as port:
         streams = {name: submit(service, name, FIRST) for name in STREAMS}
-        visitors, began = Visitors(port), time.monotonic()
+        visitors = Visitors(port)
+        began = time.monotonic()
         visitors.start()
         try:
             while (passed := time.monotonic() - began) < SECONDS:
@@ -185,7 +194,8 @@ def test_each_request_is_counted_or_a_dead_letter(start, tmp_path, record_proper
         reach(service, identity, "running")
         assert service.ask("POST", f"streams/{identity}/drain").status == 202
         assert reach(service, identity, "drained")["late_rows"] == 0
-        counts, ids = collections.Counter(), collections.Counter()
+        counts = collections.Counter()
+        ids = collections.Counter()
         rows = mr.read_jsonl(service.data / f"{name}.out").collect(mr.Inline())
         for row in rows:
             counts[row["path"].lower()] += row["n"]
@@ -194,7 +204,8 @@ def test_each_request_is_counted_or_a_dead_letter(start, tmp_path, record_proper
         assert (counts, ids) == (visitors.counts, visitors.ids), name
         letters = (service.data / f"{name}.state" / "skipped.jsonl").read_text().splitlines()
         assert sorted(int(json.loads(one)["text"].split('"id":')[1].split(",")[0]) for one in letters) == visitors.bad
-    good, bad = visitors.counts.total(), len(visitors.bad)
+    good = visitors.counts.total()
+    bad = len(visitors.bad)
     said = [", ".join(f"{number} {what}" for what, number in sorted(one.items())) for one in (events, most)]
     record_property(
         "soak",

@@ -14,7 +14,9 @@ from mrcore.storage.outputs.output_owners import Owners, Submitter
 from tests.service.running_service import COUNTS
 from tests.service.test_streams import post, seen
 
-ANN, BOB, ADMIN = Submitter("ann", False), Submitter("bob", False), Submitter("root", True)
+ANN = Submitter("ann", False)
+BOB = Submitter("bob", False)
+ADMIN = Submitter("root", True)
 OWN_OUTPUT = b"""
 import mrcore as mr
 
@@ -26,7 +28,8 @@ def job(inputs, out):
 @pytest.mark.slow
 def test_no_submitter_replaces_or_takes_over_what_another_has_made(start):
     service = start()
-    ann, bob = service.new_token("ann", "submitter"), service.new_token("bob", "submitter")
+    ann = service.new_token("ann", "submitter")
+    bob = service.new_token("bob", "submitter")
     (service.data / "link").symlink_to(service.data / "a")
     first = service.submit(ann, output="a/counts")
     stream = {"verb": "wordcount", "inputs": ["text"], "output": "a/live", "state": "a/state"}
@@ -66,7 +69,9 @@ def made(path):
 
 
 def test_of_two_that_race_the_first_claim_wins(tmp_path):
-    owners, outer, inner = Owners(str(tmp_path)), bytes(tmp_path / "out"), bytes(tmp_path / "out/in")
+    owners = Owners(str(tmp_path))
+    outer = bytes(tmp_path / "out")
+    inner = bytes(tmp_path / "out/in")
     owners.check(outer, ANN)
     owners.check(inner, BOB)
     owners.claim(made(tmp_path / "out/in"), BOB)

@@ -19,8 +19,11 @@ from tests.service.running_service import COUNTS, wait_for
 @pytest.mark.slow
 def test_jobs_wait_their_turn_and_one_that_is_cancelled_meanwhile_never_runs(start):
     service = start("--running", "1", "--queued", "4")
-    ann, first = service.new_token("ann", "submitter"), service.hold("first")
-    low, high, anns = service.submit(), service.submit(priority=5), service.submit(ann, priority=-5)
+    ann = service.new_token("ann", "submitter")
+    first = service.hold("first")
+    low = service.submit()
+    high = service.submit(priority=5)
+    anns = service.submit(ann, priority=-5)
     cancelled = service.submit(**service.held_job("never"), priority=9)
     assert service.ask("POST", "jobs", {"verb": "top"}).is_problem(429, "queue_full")
     assert "--running" in service.get(f"jobs/{low}")["pending_reason"]
@@ -37,7 +40,8 @@ def test_jobs_wait_their_turn_and_one_that_is_cancelled_meanwhile_never_runs(sta
 def test_a_job_waits_for_memory_and_none_passes_it(start):
     service = start("--running", "3", "--memory", "3GiB")
     service.hold("first")
-    large, small = service.submit(resources={"memory": "3GiB"}), service.submit()
+    large = service.submit(resources={"memory": "3GiB"})
+    small = service.submit()
     assert service.get(f"jobs/{large}")["pending_reason"].startswith("waits for 3GiB of memory")
     assert large in service.get(f"jobs/{small}")["pending_reason"]
     service.release("first")
@@ -47,7 +51,8 @@ def test_a_job_waits_for_memory_and_none_passes_it(start):
 @pytest.mark.slow
 def test_a_kill_ends_no_job_and_the_next_service_finds_them_all(start):
     service = start("--running", "1")
-    running, waiting = service.hold("running"), service.submit()
+    running = service.hold("running")
+    waiting = service.submit()
     service.stop(signal.SIGKILL)
     service.start()
     assert [service.get(f"jobs/{one}")["state"] for one in (running, waiting)] == ["running", "queued"]
@@ -87,8 +92,11 @@ def test_a_process_that_dies_before_it_claims_its_job_makes_it_fail(start):
 @pytest.mark.parametrize("kills", [2, pytest.param(20, marks=pytest.mark.soak)])
 @pytest.mark.timeout(3600)
 def test_under_kills_each_acknowledged_job_runs_exactly_once(start, kills, record_property):
-    service, acknowledged, is_over = start(), {}, threading.Event()
-    job, per_life = service.held_job("killed", ["a"], resources={"workers": 0}), 4 if kills < 20 else 50
+    service = start()
+    acknowledged = {}
+    is_over = threading.Event()
+    job = service.held_job("killed", ["a"], resources={"workers": 0})
+    per_life = 4 if kills < 20 else 50
 
     def submit():
         began = time.monotonic()  # the long test makes up for the time without a service, and so sends 50 a second
@@ -134,7 +142,8 @@ def test_sigterm_ends_it_though_somebody_listens(start):
 @pytest.mark.parametrize("trouble", ["damaged", "gone"])
 def test_the_history_outlives_the_database(start, trouble):
     service = start()
-    job, old = service.ended(service.submit(name="kept")), service.token
+    job = service.ended(service.submit(name="kept"))
+    old = service.token
     if trouble == "gone":
         (service.state / "service.db").unlink()
         assert service.process.wait() == 1
@@ -153,7 +162,9 @@ def test_the_history_outlives_the_database(start, trouble):
 @pytest.mark.slow
 def test_a_damaged_row_costs_at_most_its_own_job(start):
     service = start("--running", "1")
-    held, lost, kept = service.hold("held"), service.submit(), service.submit()
+    held = service.hold("held")
+    lost = service.submit()
+    kept = service.submit()
     service.stop()
     with contextlib.closing(sqlite3.connect(service.state / "service.db")) as db, db:
         db.execute("UPDATE queue SET job_order = x'ff' WHERE id = ?", (lost,))
@@ -193,7 +204,8 @@ def test_the_oldest_jobs_go_by_count_and_by_age(start):
 @pytest.mark.slow
 def test_a_service_without_descriptors_takes_no_job_for_crashed(start):
     service = start()
-    identity, pid = service.hold("held"), service.process.pid
+    identity = service.hold("held")
+    pid = service.process.pid
     wait_for(lambda: service.get("jobs?state=running")["total"])
     limits = resource.prlimit(pid, resource.RLIMIT_NOFILE)
     resource.prlimit(pid, resource.RLIMIT_NOFILE, (3, limits[1]))

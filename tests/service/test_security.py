@@ -57,7 +57,8 @@ def test_a_token_may_do_all_of_its_scope_and_no_more(service, scope):
 
 
 def test_a_submitter_changes_only_its_own_jobs_and_the_log_says_who_did_what(service):
-    ann, bob = service.new_token("ann", "submitter"), service.new_token("bob", "submitter")
+    ann = service.new_token("ann", "submitter")
+    bob = service.new_token("bob", "submitter")
     identity = service.ended(service.submit(ann))["id"]
     for method, more in (("DELETE", ""), ("POST", "/cancel"), ("POST", "/resume")):
         assert service.ask(method, f"jobs/{identity}{more}", token=bob).is_problem(403, "not_owner", "ann")
@@ -158,7 +159,8 @@ def test_a_link_counts_if_the_job_would_read_it(service):
 
 def test_an_output_gives_no_other_file(service):
     identity = service.ended(service.submit(output="swapped"))["id"]
-    out, path = service.data / "swapped", f"jobs/{identity}/output"
+    out = service.data / "swapped"
+    path = f"jobs/{identity}/output"
     manifest = json.loads((out / "_manifest.json").read_text())
     manifest["parts"].append(manifest["parts"][0] | {"file": "../text"})
     (out / "_manifest.json").write_text(json.dumps(manifest))
@@ -241,7 +243,8 @@ def liar():
     ids=["dots", "root", "link", "bomb", "liar", "many", "method", "clash", "cut"],
 )
 def test_a_hostile_bundle_is_refused_and_leaves_nothing(service, make, said):
-    before, blob = os.listdir(service.state / "code"), service.ask("POST", "blobs", make()).json["blob"]
+    before = os.listdir(service.state / "code")
+    blob = service.ask("POST", "blobs", make()).json["blob"]
     assert service.ask("POST", "jobs", {"file": "job.py", "bundle": blob}).is_problem(400, "usage", said)
     assert os.listdir(service.state / "code") == before
 
@@ -316,7 +319,8 @@ def test_with_a_certificate_it_speaks_https_and_a_client_checks_it(start, tmp_pa
     own_certificate(os.fsencode(tmp_path))
     service = start("--tls-cert", tmp_path / "tls.pem", "--tls-key", tmp_path / "tls.pem")
     service.tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    service.tls.check_hostname, service.tls.verify_mode = False, ssl.CERT_NONE
+    service.tls.check_hostname = False
+    service.tls.verify_mode = ssl.CERT_NONE
     assert service.url.startswith("https://") and service.get("me")["scope"] == "admin"
     refused = service.command("jobs", "list", "--server", service.url)
     assert refused.returncode == 7 and b"cannot trust" in refused.stderr

@@ -36,7 +36,8 @@ def test_keys_prefixes_tops_and_pages(served):
 
 
 def test_an_answer_says_the_cut_and_the_watermark_and_comes_also_without_the_stream(served):
-    path, folder = served.folder / "sales.csv", served.folder / "one"
+    path = served.folder / "sales.csv"
+    folder = served.folder / "one"
     path.write_text("ts,shop,item,price\n1,a,1,2\n12,a,1,3\n")
     timed = sales(path, follow=True).with_time("ts", unit="s", disorder="0s")
     program = timed.window(mr.Tumbling("10s")).group_by("shop").agg(total=mr.sum("price"))
@@ -55,7 +56,8 @@ def test_an_answer_says_the_cut_and_the_watermark_and_comes_also_without_the_str
 
 
 def test_views_that_are_switched_damaged_doubled_and_removed(served):
-    counts, many = words(served.folder / "text"), served.folder / "many"
+    counts = words(served.folder / "text")
+    many = served.folder / "many"
     for version in (1, 2):
         counts.write_view(many / "changing", executor=INLINE)
         assert served.get("views/changing?key=the")["as_of"]["version"] == version

@@ -93,7 +93,8 @@ def test_a_stream_outlives_the_service_goes_on_after_a_stop_and_a_kill_and_is_dr
     post(service, f"streams/{identity}/stop")
     stopped = seen(service, identity, state="stopped", can_start=True)
     assert b"too late for their windows: 1 in all" in service.ask("GET", f"streams/{identity}/log").body
-    labels, metrics = f'{{stream="{identity}",name="{stopped["name"]}"}}', service.ask("GET", "/metrics").body.decode()
+    labels = f'{{stream="{identity}",name="{stopped["name"]}"}}'
+    metrics = service.ask("GET", "/metrics").body.decode()
     for name, value in (("up", 0), ("rows_late_total", 1), ("rows_untimed_total", 0), ("records_skipped_total", 0)):
         assert f"\nmrcore_stream_{name}{labels} {value}\n" in metrics
     assert stopped["checkpoint"]["epoch"] and bundles_of_streams() == {new["bundle"]}
@@ -135,8 +136,10 @@ def test_one_that_cannot_begin_says_why(service):
 
 
 def test_only_its_owner_ends_one_also_while_it_starts_and_a_key_starts_it_once(service):
-    ann, bob = service.new_token("ann", "submitter"), service.new_token("bob", "submitter")
-    new, how = clicks(service, "gate", arguments=["never"]), {"token": ann, "headers": {"Idempotency-Key": "k"}}
+    ann = service.new_token("ann", "submitter")
+    bob = service.new_token("bob", "submitter")
+    new = clicks(service, "gate", arguments=["never"])
+    how = {"token": ann, "headers": {"Idempotency-Key": "k"}}
     identity = post(service, "streams", new, **how)["id"]
     assert post(service, "streams", new, **how)["state"] == "starting"
     assert service.ask("POST", "streams", new | {"name": "other"}, **how).is_problem(422, "key_used")

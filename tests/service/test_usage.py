@@ -40,7 +40,8 @@ def test_many_samples_are_joined_and_keep_their_peak(tmp_path):
 def test_a_record_of_an_earlier_release_has_stages_without_operators(release, tmp_path):
     unpack(release, "history", tmp_path)
     folder = min((tmp_path / "state/mrcore/jobs").glob("2*"))
-    table, job = table_of(folder), detail_of(StoredJob(folder.name, bytes(folder)))
+    table = table_of(folder)
+    job = detail_of(StoredJob(folder.name, bytes(folder)))
     stages = [stage_of(table, one) for one in table.stages]
     assert [(one.phase, one.operators, one.plan_stage) for one in stages] == [("map", "", None), ("reduce", "", None)]
     assert (samples_of(table), job.plan, job.state, job.damage) == ([], [], "succeeded", [])

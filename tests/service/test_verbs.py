@@ -147,7 +147,8 @@ def test_the_job_gets_the_options_that_were_typed(root, line):
     served = parse(lines.of(Submission(verb, ["file"], options=options), Submitter("ann", False))[0])
     typed = parse([verb, *words])
     for arguments in (served, typed):
-        arguments.parser = arguments.memory = None
+        arguments.parser = None
+        arguments.memory = None
         arguments.letters = sorted(getattr(arguments, "letters", ()))
     assert vars(served) == vars(typed)
 

@@ -30,7 +30,8 @@ def aggregated(function: str, values: list[Any], argument: Any = None) -> Any:
         at = Fraction(str(argument))
         return next(_plain(value) for many, value in enumerate(ordered, 1) if Fraction(many, len(values)) >= at)
     place = Fraction(str(0.5 if function == "median" else argument)) * (len(values) - 1)
-    before, part = ordered[math.floor(place)], place % 1
+    before = ordered[math.floor(place)]
+    part = place % 1
     behind = ordered[math.ceil(place)]
     if any(isinstance(one, float) and one - one != 0 for one in (before, behind)):
         return float(before + behind) if part else float(before)
@@ -54,7 +55,8 @@ def correlation(pairs: list[tuple[float, float]]) -> float | None:
     x, y = ([Fraction(pair[side]) for pair in pairs] for side in (0, 1))
     if len(set(x)) < 2 or len(set(y)) < 2:
         return None
-    a, b = _total(x) / len(x), _total(y) / len(y)
+    a = _total(x) / len(x)
+    b = _total(y) / len(y)
     together = _total([(p - a) * (q - b) for p, q in zip(x, y, strict=True)])
     both = _total([(p - a) ** 2 for p in x]) * _total([(q - b) ** 2 for q in y])
     return _root(together**2 / both) * (-1 if together < 0 else 1)

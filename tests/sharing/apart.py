@@ -48,7 +48,8 @@ class Apart(Inline):
         self._places: dict[bytes, bytes] = {}  # by name of an output, the folder in which it is
         self._tasks = 0
         self.carried: list[tuple[bytes, int]] = []
-        self._stays = self._has_merge = False
+        self._stays = False
+        self._has_merge = False
 
     def __enter__(self) -> "Apart":
         for machine in self._machines:
@@ -61,7 +62,8 @@ class Apart(Inline):
 
     def run(self, step: Step, watcher: Watcher = NOBODY) -> Iterator[tuple[int, TaskResult]]:
         """Runs a step as Inline does, each task elsewhere."""
-        self._stays, self._has_merge = step.stays, step.merge is not None
+        self._stays = step.stays
+        self._has_merge = step.merge is not None
         yield from super().run(step, watcher)
 
     def fetch(self, outputs: Iterable[bytes]) -> None:
@@ -86,7 +88,8 @@ class Apart(Inline):
         machine = self._machines[self._tasks % MACHINES]
         self._tasks += 1
         there = TaskEnv(env.progress, env.note)
-        there.folder, there.is_apart = machine, True
+        there.folder = machine
+        there.is_apart = True
         spec = with_inputs(decode_spec(encode_spec(spec)), lambda span: self._copy_input(span, machine))
         for need in needs_of(spec):
             self._bring(need.name, need.partition, machine)
@@ -109,7 +112,8 @@ class Apart(Inline):
     def _run_there(
         self, spec: TaskSpec, attempt: AttemptId, runs: tuple[bytes, ...], env: TaskEnv, watcher: Watcher
     ) -> TaskResult:
-        folder, self._folder = self._folder, env.folder
+        folder = self._folder
+        self._folder = env.folder
         try:
             return super()._run(spec, attempt, runs, env, watcher)
         finally:
@@ -132,7 +136,8 @@ class Apart(Inline):
 
     def _bring(self, name: bytes, partition: int, machine: bytes) -> None:
         place = self._places.get(os.path.basename(name), self._folder)
-        source, target = os.path.join(place, os.path.basename(name)), os.path.join(machine, name_apart(name))
+        source = os.path.join(place, os.path.basename(name))
+        target = os.path.join(machine, name_apart(name))
         if os.path.basename(name) not in self._places and b"/" in name:
             source = name
         if os.path.exists(target):

@@ -42,8 +42,11 @@ class Peer:
     """A worker: what it has been told to run, and what it has said that nobody may have heard."""
 
     def __init__(self, name: str, host: str, *, lies: float) -> None:
-        self.name, self.host, self.lies = name, host, lies
-        self.generation, self.is_here = 0, False
+        self.name = name
+        self.host = host
+        self.lies = lies
+        self.generation = 0
+        self.is_here = False
         self.running: dict[AttemptId, None] = {}
         self.said: dict[AttemptId, of.AttemptFinished] = {}
 
@@ -65,7 +68,8 @@ class World:
     """
 
     def __init__(self, seed: int) -> None:
-        draw = self.draw = Random(seed)
+        draw = Random(seed)
+        self.draw = draw
         self.further = draw.choice((1, 1, 1, 2))
         self.is_random = draw.random() < 0.15
         self.faults = draw.choice((0, 5, 20))
@@ -78,7 +82,8 @@ class World:
         }
         self.tasks = draw.randint(1, 12)
         self.config = SchedulerConfig(tick_ns=S)
-        self.now_ns = self.runs = 0
+        self.now_ns = 0
+        self.runs = 0
         self.journal: list[bytes] = []
         self.lied: dict[str, None] = {}
         self.happened: dict[str, int] = {}
@@ -244,7 +249,8 @@ class World:
     # ---- laws -----------------------------------------------------------------------------------------
 
     def _check_start(self, start: do.StartAttempt) -> None:
-        name, task = start.worker, start.attempt.task
+        name = start.worker
+        task = start.attempt.task
         if name in self.scheduler.ledger.evicted:
             broken("no_more_work", f"{name} is evicted, and gets {start.attempt}")
         heard = self._heard.get(task, [])

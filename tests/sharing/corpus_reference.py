@@ -82,7 +82,8 @@ def contaminated(texts, examples, n=13, common=None):
 
 def without_repeats(texts, unit, order=None):
     """Returns each text without the lines or paragraphs that one before it in an order has; None if it is emptied."""
-    seen, made = set(), list(texts)
+    seen = set()
+    made = list(texts)
     for number in order or range(len(texts)):
         kept = []
         for is_filled, group in itertools.groupby(texts[number].split("\n"), lambda line: bool(line.strip())):
@@ -153,7 +154,8 @@ def bands(signature):
 
 def near_duplicates(signed, order=None):
     """Returns for each removed document the kept one, by the sequential rule at 0.8."""
-    buckets, removed = collections.defaultdict(list), {}
+    buckets = collections.defaultdict(list)
+    removed = {}
     for rank, number in enumerate(order or range(len(signed))):
         keys = [*bands(signed[number]), signed[number]]
         others = {other for key in keys for other in buckets[key]}
@@ -168,7 +170,8 @@ def near_duplicates(signed, order=None):
 
 def near_copies(count, seed=1, length=60):
     """Returns texts, of which many are an earlier one with a few other words."""
-    chance, texts = random.Random(seed), []
+    chance = random.Random(seed)
+    texts = []
     for _ in range(count):
         is_copy = texts and chance.random() < 0.6
         found = chance.choice(texts).split() if is_copy else [f"w{chance.getrandbits(20)}" for _ in range(length)]

@@ -49,7 +49,8 @@ def parse(text: bytes, fields: int, delimiter: bytes = b",", quote: bytes = b'"'
     while at < len(text):
         quoted = bool(quote) and text[at : at + 1] == quote
         if quoted:
-            found, at = b"", at + 1
+            found = b""
+            at = at + 1
             while text[at : at + 1] != quote or text[at + 1 : at + 2] == quote:
                 if at >= len(text):
                     return rows, "open quote"

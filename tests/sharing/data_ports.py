@@ -23,7 +23,8 @@ from mrcore.transfer.fetcher import Fetched, Fetcher
 from mrcore.transfer.fetching import Fetching
 from mrcore.transfer.segment_server import SegmentServer
 
-JOB, KEY = "means", bytes(range(32))
+JOB = "means"
+KEY = bytes(range(32))
 
 
 class DataPort:
@@ -35,7 +36,8 @@ class DataPort:
     """
 
     def __init__(self, folder: Path, certificate: Certificate | None = None) -> None:
-        self.source, self.target = folder / "source", folder / "target"
+        self.source = folder / "source"
+        self.target = folder / "target"
         self.source.mkdir()
         self.target.mkdir()
         self._certificate = certificate
@@ -90,7 +92,9 @@ def relay(port: int, *limits: int, then: Callable[[], object] = lambda: None) ->
     Yields:
         Its port, and the bytes that each connection has carried.
     """
-    listener, carried, left = socket.create_server(("127.0.0.1", 0)), list[int](), list(limits)
+    listener = socket.create_server(("127.0.0.1", 0))
+    carried = list[int]()
+    left = list(limits)
     threads: list[threading.Thread] = []
 
     def carry(reader: socket.socket, number: int, limit: int) -> None:

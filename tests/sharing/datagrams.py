@@ -39,8 +39,11 @@ class Datagrams:
         delay_ns: tuple[int, int] = (100_000, 5_000_000),
     ) -> None:
         self.loss = loss
-        self._clock, self._rng, self._doubled = clock, rng, doubled
-        self._delay_ns, self._delay_range_ns = delay_ns[0], delay_ns[1] - delay_ns[0]
+        self._clock = clock
+        self._rng = rng
+        self._doubled = doubled
+        self._delay_ns = delay_ns[0]
+        self._delay_range_ns = delay_ns[1] - delay_ns[0]
         self._receivers: dict[str, Callable[[bytes], object]] = {}
         self._partitions: list[Partition] = []
 

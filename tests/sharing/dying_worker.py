@@ -18,7 +18,8 @@ DEATH = "MRCORE_TEST_DEATH"
 
 def die_at(number: str, name: str, where: str, count: str, once: str = "") -> None:
     """Makes a worker die."""
-    handle, seen = worker_main.Process._handle, 0
+    handle = worker_main.Process._handle
+    seen = 0
 
     def killed(process: worker_main.Process, message: Any) -> None:
         nonlocal seen

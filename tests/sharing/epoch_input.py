@@ -66,7 +66,8 @@ def draw_plan(draw: Random) -> Plan:
 
 
 def _draw_rows(draw: Random, count: int) -> Rows:
-    time, found = 0, list[tuple[int, str]]()
+    time = 0
+    found = list[tuple[int, str]]()
     for _ in range(count):
         time += draw.choice((0, 1, 1, 2, 3))
         behind = draw.randrange(12) if draw.random() < 0.15 else draw.randrange(3)
@@ -113,7 +114,9 @@ class Sources:
     """
 
     def __init__(self, stored: Input, ended: dict[str, int]) -> None:
-        self.ended, self._input, self._at_work = dict(ended), stored, set[str]()
+        self.ended = dict(ended)
+        self._input = stored
+        self._at_work = set[str]()
 
     def look(self) -> tuple[str, ...]:
         """Returns the partitions that are new, or have grown since they finished."""

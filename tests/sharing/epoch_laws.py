@@ -34,7 +34,10 @@ class Partition:
     """
 
     def __init__(self, cut: PartitionCut, before: Partition | None, floor: int) -> None:
-        self.number, self.floor, self.rows, self.state = cut.number, floor, 0, ""
+        self.number = cut.number
+        self.floor = floor
+        self.rows = 0
+        self.state = ""
         self.at: int = 0 if before is None else before.at
         self.greatest: int = TIME_MIN if before is None else before.greatest
 
@@ -52,10 +55,14 @@ class Account:
     """
 
     def __init__(self, plan: Plan) -> None:
-        self._plan, self._partitions = plan, dict[str, Partition]()
-        self.events, self.rows = list[Event](), set[Row]()
-        self.watermark, self._latest = TIME_MIN, TIME_MIN
-        self._counts, self._changed = Counter[tuple[int, str]](), set[tuple[int, str]]()
+        self._plan = plan
+        self._partitions = dict[str, Partition]()
+        self.events = list[Event]()
+        self.rows = set[Row]()
+        self.watermark = TIME_MIN
+        self._latest = TIME_MIN
+        self._counts = Counter[tuple[int, str]]()
+        self._changed = set[tuple[int, str]]()
         self._late = 0
 
     def add(self, record: Epoch) -> None:
@@ -91,7 +98,8 @@ class Account:
         if known is None or known.number != cut.number:
             if known is not None and known.state != "finished":
                 broken("one_reader", f"{cut} begins while {known.number} is being read")
-            known = self._partitions[cut.name] = Partition(cut, known, self.watermark)
+            known = Partition(cut, known, self.watermark)
+            self._partitions[cut.name] = known
         at = int(cut.position)
         if at < known.at or cut.rows != known.rows + at - known.at:
             broken("each_row_once", f"{cut} follows row {known.at}, of {known.rows}")
@@ -100,7 +108,9 @@ class Account:
             self.events.append(event)
             self._count(event)
             known.greatest = max(known.greatest, time)
-        known.at, known.rows, known.state = at, cut.rows, cut.state
+        known.at = at
+        known.rows = cut.rows
+        known.state = cut.state
         if cut.watermark != known.watermark(self._plan.disorder):
             broken("floors", f"{cut} has not the watermark {known.watermark(self._plan.disorder)}")
 
@@ -115,7 +125,8 @@ class Account:
 
     def _pass(self, record: Epoch) -> None:
         """Checks how far time has gone on."""
-        disorder, partitions = self._plan.disorder, self._partitions.values()
+        disorder = self._plan.disorder
+        partitions = self._partitions.values()
         self._latest = max([self._latest, *[one.watermark(disorder) for one in partitions]])
         awake = [one.watermark(disorder) for one in partitions if one.state in ("waiting", "active")]
         wanted = max(self.watermark, min(awake) if awake else self._latest)
@@ -134,7 +145,8 @@ class Laws:
     """Witnesses of a story."""
 
     def __init__(self, plan: Plan) -> None:
-        self._plan, self._account = plan, Account(plan)
+        self._plan = plan
+        self._account = Account(plan)
         self._journal: list[Epoch] = []  # from the first epoch on
         self._rows = dict[int, set[Row]]()
         self._seen: dict[int, Files] = {}

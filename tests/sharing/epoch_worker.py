@@ -65,26 +65,28 @@ class Reading:
     """A partition that a worker reads."""
 
     def __init__(self, cut: PartitionCut, disorder: int) -> None:
-        self.cut, self.rows, self.state, self.at = cut, cut.rows, cut.state, int(cut.position)
+        self.cut = cut
+        self.rows = cut.rows
+        self.state = cut.state
+        self.at = int(cut.position)
         self.floor = cut.times[2]
         self.clock = PartitionClock(disorder, floor=self.floor)
         self.clock.greatest = None if cut.times[0] == TIME_MIN else cut.times[0]
-        self.is_changed, self.empty_us = True, 0
+        self.is_changed = True
+        self.empty_us = 0
 
     def take_cut(self) -> PartitionCut:
         """Returns how far it was read."""
         greatest = TIME_MIN if self.clock.greatest is None else self.clock.greatest
-        self.is_changed, self.cut = (
-            False,
-            PartitionCut(
-                self.cut.name,
-                self.cut.number,
-                b"%d" % self.at,
-                (greatest, TIME_MIN, self.floor),
-                self.rows,
-                self.state,
-                self.clock.watermark,
-            ),
+        self.is_changed = False
+        self.cut = PartitionCut(
+            self.cut.name,
+            self.cut.number,
+            b"%d" % self.at,
+            (greatest, TIME_MIN, self.floor),
+            self.rows,
+            self.state,
+            self.clock.watermark,
         )
         return self.cut
 
@@ -104,16 +106,23 @@ class Worker:
     """
 
     def __init__(self, number: int, plan: Plan, stored: Input, disk: Disk) -> None:
-        self.number, self._plan, self._input, self._disk = number, plan, stored, disk
+        self.number = number
+        self._plan = plan
+        self._input = stored
+        self._disk = disk
         windows = plan.windows
         every = windows.every if isinstance(windows, Sliding) else windows.size
         self._lattice = Lattice(windows.size, every)
-        self.inbox, self.outbox = deque[events.Action](), deque[tuple[events.Event, dict[str, int]]]()
+        self.inbox = deque[events.Action]()
+        self.outbox = deque[tuple[events.Event, dict[str, int]]]()
         self.peers = list[Worker]()
         self.partitions = dict[str, Reading]()
         self._groups = dict[Group, Count]()
         self._ended = dict[str, int]()
-        self._may_read, self._has_rows, self._empty_us, self._silence_us = False, False, 0, 0
+        self._may_read = False
+        self._has_rows = False
+        self._empty_us = 0
+        self._silence_us = 0
         self._counters = dict[str, int]()
         self._writing: tuple[int, dict[Group, Count]] | None = None  # a snapshot, and what is left of it
         self._closing: events.Close | None = None
@@ -143,7 +152,8 @@ class Worker:
                         self._add(group, count)
             case events.Assign(_, cut):
                 self.partitions[cut.name] = Reading(cut, self._plan.disorder)
-                self._empty_us = self._silence_us = 0
+                self._empty_us = 0
+                self._silence_us = 0
             case events.Read():
                 self._may_read = True
             case events.Cut(_, epoch, until):
@@ -182,7 +192,8 @@ class Worker:
             if is_read or self._rest(one, now_us):
                 changed.append(one)
             if is_read:
-                self._empty_us = self._silence_us = 0
+                self._empty_us = 0
+                self._silence_us = 0
                 break
         else:
             self._empty_us = self._empty_us or now_us
@@ -203,8 +214,12 @@ class Worker:
                 for end in range(place.kept, self._lattice.last_end(place.pane) + 1, self._lattice.every):
                     self._add((end, key), Count(1, True))
         if rows:
-            one.at, one.rows, one.state, one.is_changed = one.at + len(rows), one.rows + len(rows), "active", True
-            one.empty_us, self._has_rows = 0, True
+            one.at = one.at + len(rows)
+            one.rows = one.rows + len(rows)
+            one.state = "active"
+            one.is_changed = True
+            one.empty_us = 0
+            self._has_rows = True
         return bool(rows)
 
     def _count(self, name: str) -> None:
@@ -217,7 +232,8 @@ class Worker:
     def _rest(self, one: Reading, now_us: int) -> bool:
         """Takes note that a partition had no rows; returns whether that makes it another one."""
         one.empty_us = one.empty_us or now_us
-        idle_us, state = self._plan.options.idle_us, one.state
+        idle_us = self._plan.options.idle_us
+        state = one.state
         if now_us - one.empty_us >= SETTLE_US and self._input.is_complete(one.cut.name, one.at):
             self._end(one)
         elif idle_us is not None and now_us - one.empty_us >= idle_us:
@@ -226,7 +242,8 @@ class Worker:
         return one.state != state
 
     def _end(self, one: Reading) -> None:
-        one.state, self._ended[one.cut.name] = "finished", one.at
+        one.state = "finished"
+        self._ended[one.cut.name] = one.at
 
     # ---- the end of an epoch ------------------------------------------------------------------------
 
@@ -238,10 +255,12 @@ class Worker:
                 self._take(one, int(cut.position), 1 << 60)
             if cut.state == "finished":
                 self._end(one)
-            one.state, one.is_changed = cut.state, True
+            one.state = cut.state
+            one.is_changed = True
         cuts = tuple([one.take_cut() for one in self.partitions.values() if one.is_changed])
         self.partitions = {name: one for name, one in self.partitions.items() if one.state != "finished"}
-        self._has_rows, counters = False, tuple(self._counters.items())
+        self._has_rows = False
+        counters = tuple(self._counters.items())
         self._counters = {}
         self._say(events.CutDone(self.number, epoch, cuts, self._silence_us, counters))
 
@@ -272,7 +291,8 @@ class Worker:
         for (part, (end, key)), count in sorted(sums.items()):
             if count.closes or count.is_new:
                 files.setdefault(part, []).append(Row(end, key, count.rows, not count.closes))
-        self._closing, self._received = None, []
+        self._closing = None
+        self._received = []
         staged = self._disk.staged.setdefault(action.epoch, {})
         staged.update({part: tuple(rows) for part, rows in files.items()})
         outputs = [Output(name, len(rows), 0, msgspec.json.encode(rows).decode()) for name, rows in files.items()]

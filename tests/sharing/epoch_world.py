@@ -62,7 +62,8 @@ class Journal:
         """Begins anew, if there is a new snapshot, and removes the runs that nobody needs any more."""
         if self.next is None:
             return False
-        (self.snapshot, self.ended), self.next = self.next, None
+        (self.snapshot, self.ended) = self.next
+        self.next = None
         self.epochs = [record for record in self.epochs if record.epoch > self.snapshot.epoch]
         self.synced = len(self.epochs)
         self.sweep(disk, self.snapshot.epoch)
@@ -87,10 +88,16 @@ class World:
     def __init__(self, seed: int) -> None:
         self.draw = Random(seed)
         self.plan = draw_plan(self.draw)
-        self.input, self.disk, self.journal = Input(self.plan), Disk(), Journal()
+        self.input = Input(self.plan)
+        self.disk = Disk()
+        self.journal = Journal()
         self.shown = dict[int, dict[str, tuple[Row, ...]]]()
-        self.laws, self.happened = Laws(self.plan), Counter[str]()
-        self.now_us, self.kills, self.stops, self.drains = 0, self.plan.kills, self.draw.randint(0, 2), False
+        self.laws = Laws(self.plan)
+        self.happened = Counter[str]()
+        self.now_us = 0
+        self.kills = self.plan.kills
+        self.stops = self.draw.randint(0, 2)
+        self.drains = False
         self._start()
 
     def play(self) -> None:
@@ -115,10 +122,14 @@ class World:
         self.journal.next = None
         self.journal.sweep(self.disk, 1 << 60)
         self.ledger = Ledger(self.plan.options, self.journal.records(), self.count)
-        self._ended = self._marked = self.journal.ended  # as of the ledger's last snapshot, and of the next one
+        # as of the ledger's last snapshot, and of the next one
+        self._ended = self.journal.ended
+        self._marked = self._ended
         self._start_workers()
         self._actions = deque(self.ledger.begin(self.now_us))
-        self._is_drained, self._is_told, self._done = False, False, "nothing"
+        self._is_drained = False
+        self._is_told = False
+        self._done = "nothing"
 
     def _end(self) -> None:
         """Ends the coordinator, and so its workers."""
@@ -136,7 +147,8 @@ class World:
 
     def _step(self) -> None:
         """Lets somebody do one thing."""
-        draw, what = self.draw, self.draw.random()
+        draw = self.draw
+        what = self.draw.random()
         if what < 0.35:
             self._coordinate()
         elif what < 0.9:

@@ -29,7 +29,9 @@ class Content:
     """A file's bytes: those that are read, those that are durable, and what lay on its blocks before."""
 
     def __init__(self, durable: bytes = b"", remains: bytes = b"") -> None:
-        self.live, self.durable, self.remains = bytearray(durable), bytes(durable), bytes(remains)
+        self.live = bytearray(durable)
+        self.durable = bytes(durable)
+        self.remains = bytes(remains)
         self.dirty: set[int] = set()
 
     def outcomes(self) -> list[bytes]:
@@ -65,7 +67,8 @@ class FaultyFile:
     """A file of a FaultyDisk."""
 
     def __init__(self, disk: FaultyDisk, content: Content) -> None:
-        self._disk, self.content = disk, content
+        self._disk = disk
+        self.content = content
 
     def size(self) -> int:
         """Bytes in the file."""
@@ -96,8 +99,10 @@ class FaultyFile:
 
     def sync(self) -> None:
         """Makes durable what there is now, and not what others write until it returns."""
-        content, size = self.content, len(self.content.live)
-        dirty, content.dirty = content.dirty, set()
+        content = self.content
+        size = len(self.content.live)
+        dirty = content.dirty
+        content.dirty = set()
         durable = content.mixed(sorted(dirty), size, bytes(size))  # what is not dirty is not written
         try:
             self._disk.step()
@@ -120,7 +125,9 @@ class FaultyDisk:
 
     def __init__(self, files: dict[str, Content] | None = None) -> None:
         self.moments = [files or {}]
-        self.calls, self.fault_at, self.locked = 0, -1, False
+        self.calls = 0
+        self.fault_at = -1
+        self.locked = False
         self.fault: BaseException = Stop()
         self.meanwhile = _nothing  # what others do at each call
 
@@ -139,7 +146,10 @@ class FaultyDisk:
 
     def breaking(self, at: int, fault: BaseException) -> FaultyDisk:
         """The disk itself, which raises the fault at a call from now on."""
-        self.calls, self.fault_at, self.fault, self.meanwhile = 0, at, fault, _nothing
+        self.calls = 0
+        self.fault_at = at
+        self.fault = fault
+        self.meanwhile = _nothing
         return self
 
     def sound(self) -> FaultyDisk:

@@ -35,9 +35,12 @@ class MemberProcess:
     """
 
     def __init__(self, cluster: MemberCluster, core: Membership, address: str, clock: NodeClock) -> None:
-        self.core, self.address = core, address
-        self.sent_messages = self.sent_bytes = 0
-        self._cluster, self._clock = cluster, clock
+        self.core = core
+        self.address = address
+        self.sent_messages = 0
+        self.sent_bytes = 0
+        self._cluster = cluster
+        self._clock = clock
         self._timer: Timer | None = None
         self._timer_ns = 0
         self._inbox: list[bytes] | None = None
@@ -69,7 +72,8 @@ class MemberProcess:
 
     def go_on(self, reads_first: bool = False) -> None:
         """Lets it run again: its timers first and then what has come, or the other way round."""
-        inbox, self._inbox = self._inbox or [], None
+        inbox = self._inbox or []
+        self._inbox = None
         if not reads_first:
             self._wake()
         for payload in inbox:
@@ -126,7 +130,9 @@ class MemberCluster:
         self.network = Datagrams(self.clock, random.Random(f"network {seed}"), loss, doubled)
         self.running: dict[str, MemberProcess] = {}
         self.deaths: list[tuple[int, str, Member]] = []
-        self._config, self._seed, self._lives = config or MembershipConfig(), seed, 0
+        self._config = config or MembershipConfig()
+        self._seed = seed
+        self._lives = 0
         self._is_alike = is_alike
 
     def start(

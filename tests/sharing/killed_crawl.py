@@ -43,7 +43,10 @@ def kill_in(stage):
 
     JobControl.say = watched
     Publication.publish = lambda *given: os.killpg(0, 9) if given[2] == stage.encode() else publish(*given)
-    lease.RENEW_S, lease.EXPIRY_S, lease._LOOK_S = 600, 0.02, 0.01  # so that the next run takes over at once
+    # so that the next run takes over at once
+    lease.RENEW_S = 600
+    lease.EXPIRY_S = 0.02
+    lease._LOOK_S = 0.01
 
 
 def main(stage, crawl, model, tokenizer, output, address=None):

@@ -51,7 +51,8 @@ class GrowingInputs(threading.Thread):
 
     def __init__(self, folder: Path) -> None:
         super().__init__(daemon=True)
-        self._paths, self._is_over = sorted(folder.glob("in*.csv")), False
+        self._paths = sorted(folder.glob("in*.csv"))
+        self._is_over = False
 
     def run(self) -> None:
         """Appends some rows to each file, again and again."""
@@ -99,9 +100,12 @@ class Observer(threading.Thread):
 
     def __init__(self, out: Path) -> None:
         super().__init__(daemon=True)
-        self.out, self.is_over = out, False
+        self.out = out
+        self.is_over = False
         self.seen: dict[str, dict[str, bytes]] = {}
-        self._last = self._before = ""  # the newest epoch of the last look, and of the one before
+        # the newest epoch of the last look, and of the one before
+        self._last = ""
+        self._before = ""
         self.wrong: list[str] = []
 
     def run(self) -> None:
@@ -123,7 +127,8 @@ class Observer(threading.Thread):
         # A folder may be listed without an entry that is made meanwhile, though a newer one is in the list.
         new = there.keys() - self.seen.keys()
         self.wrong += [f"{name} came behind {self._before}" for name in new if name < self._before]
-        self._before, self._last = self._last, max([self._last, *there])
+        self._before = self._last
+        self._last = max([self._last, *there])
         self.wrong += [f"{name} has vanished" for name in self.seen if name not in there]
         for name, path in there.items():
             try:
@@ -185,7 +190,8 @@ def start(
 
 def die_at(name: str, where: str, count: int) -> None:
     """Lets the stream of this process die at an action; see :func:`start`."""
-    perform, seen = StreamLoop._perform, 0
+    perform = StreamLoop._perform
+    seen = 0
 
     def killed(loop: StreamLoop, action: Any) -> Any:
         nonlocal seen
@@ -207,7 +213,8 @@ def die_in(owner: type, method: str, where: str, count: int) -> None:
     Args:
         count: how often it must have been called.
     """
-    call, seen = getattr(owner, method), 0
+    call = getattr(owner, method)
+    seen = 0
 
     def killed(*given: Any) -> Any:
         nonlocal seen
@@ -276,7 +283,10 @@ class Killer:
     """
 
     def __init__(self, folder: Path, draw: random.Random, ends: Callable[[Path], list[mr.Sink]]) -> None:
-        self.folder, self.draw, self.ends, self.kills = folder, draw, ends, 0
+        self.folder = folder
+        self.draw = draw
+        self.ends = ends
+        self.kills = 0
 
     def run(self, workers: int, deaths: int) -> None:
         """Runs the stream, and kills workers one after the other, and then the stream itself."""
@@ -306,7 +316,8 @@ class Killer:
 
     def _await_epoch(self, pid: int) -> None:
         """Waits until something has come out, because nobody restarts workers that die again and again."""
-        before, end = self._epochs(), time.monotonic() + 60
+        before = self._epochs()
+        end = time.monotonic() + 60
         while self._epochs() == before:
             assert time.monotonic() < end, "nothing comes out"
             assert os.waitpid(pid, os.WNOHANG) == (0, 0), "the stream has ended"

@@ -31,7 +31,9 @@ def pytest_configure(config: pytest.Config) -> None:
     """Makes the folder, in the process that the user started."""
     if not hasattr(config, "workerinput") and RUN not in os.environ:
         folder = Path(tempfile.mkdtemp(prefix="mr-"))  # short: paths of sockets go up to 107 bytes
-        os.environ[RUN] = os.environ["TMPDIR"] = tempfile.tempdir = os.fspath(folder)
+        tempfile.tempdir = os.fspath(folder)
+        os.environ[RUN] = tempfile.tempdir
+        os.environ["TMPDIR"] = tempfile.tempdir
         config.pluginmanager.register(Leftovers(folder))
 
 
@@ -87,7 +89,8 @@ class Leftovers:
 
     def _living(self) -> dict[int, str]:
         """Processes that have the folder in their environment, without this one."""
-        mark, found = f"{RUN}={self.folder}".encode(), {}
+        mark = f"{RUN}={self.folder}".encode()
+        found = {}
         for name in os.listdir("/proc"):
             if name.isdigit() and int(name) != os.getpid():
                 with contextlib.suppress(OSError):  # it is gone, or another user's

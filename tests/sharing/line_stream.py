@@ -52,8 +52,10 @@ class LineStream:
         **options: Any,
     ) -> None:
         self._paths = tuple(str(path) for path in paths)
-        self._open_max, self._descriptors = open_max, descriptors
-        self._snapshots_each, self._options = snapshots_each, options
+        self._open_max = open_max
+        self._descriptors = descriptors
+        self._snapshots_each = snapshots_each
+        self._options = options
         self.now_s = time.time()
         self.lines: list[str] = []
         self._snapshot: tuple[bytes, dict[str, Mark], int] = b"", {}, 0

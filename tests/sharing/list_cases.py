@@ -41,7 +41,8 @@ SPLITS = [
 
 def rows_with_lists(kind: str, count: int, more: list[Any] | None = None) -> list[dict[str, Any]]:
     """Returns rows with a list ``v``, an index ``i``, and ``x``, which may be an element."""
-    rng, values = random.Random(kind), [None, *VALUES[kind], *(more or ())]
+    rng = random.Random(kind)
+    values = [None, *VALUES[kind], *(more or ())]
 
     def some() -> list[Any] | None:
         return None if rng.random() < 0.1 else rng.choices(values, k=rng.choice([0, 1, 2, 3, 5, 24, 25, 60]))
@@ -57,7 +58,8 @@ def rows_with_texts(count: int) -> list[dict[str, Any]]:
         letters = rng.choice(["a,", "aab,é", 'a,\t"\\😀é\n'])
         return None if rng.random() < 0.1 else "".join(rng.choices(letters, k=rng.choice([0, 1, 2, 5, 9, 70])))
 
-    indices, separators = [None, *range(-4, 4)], [None, "", ",", "a,", '"']
+    indices = [None, *range(-4, 4)]
+    separators = [None, "", ",", "a,", '"']
     return [{"v": text(), "i": rng.choice(indices), "x": rng.choice(separators)} for _ in range(count)]
 
 

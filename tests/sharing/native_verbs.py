@@ -54,7 +54,11 @@ def run_verb(
 class MemorySink:
     """Keeps the parts' bytes, one object each, in order."""
 
-    ordered, durable, is_resumable, is_final, resumed = True, False, False, False, False
+    ordered = True
+    durable = False
+    is_resumable = False
+    is_final = False
+    resumed = False
     path = None
 
     def __init__(self) -> None:

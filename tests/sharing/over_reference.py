@@ -152,7 +152,9 @@ class _Rolling(_Step):
 
 
 class _Rank(_Step):
-    first = distinct = 0  # the position at which the last value began, and the values so far
+    # the position at which the last value began, and the values so far
+    first = 0
+    distinct = 0
 
     def take(self, value, ties):
         if value is None:

@@ -95,9 +95,11 @@ def encodings_of(kind: str) -> list[str]:
 
 def random_values(dice: random.Random, kind: str, rows: int, null_share: float) -> list:
     """Returns values in stretches of different ones, equal ones and nulls."""
-    pool, values = [KINDS[kind].draw(dice) for _ in range(dice.choice([1, 3, 40, 700]))], []
+    pool = [KINDS[kind].draw(dice) for _ in range(dice.choice([1, 3, 40, 700]))]
+    values = []
     while len(values) < rows:
-        count, shape = dice.choice([1, 7, 30, 600]), dice.random()
+        count = dice.choice([1, 7, 30, 600])
+        shape = dice.random()
         stretch = [dice.choice(pool)] * count if shape < 0.3 else dice.choices(pool, k=count)
         share = dice.choice([0, null_share, null_share, 1]) if null_share else 0
         values += [None if dice.random() < share else value for value in stretch] if share else stretch
@@ -113,10 +115,12 @@ def written(column, leaf: dict, encoding: str = "PLAIN", codec: str = "none", *,
         options.update(dictionary_pagesize_limit=100)
     elif encoding != "DICTIONARY":
         options.update(use_dictionary=False, column_encoding=encoding)
-    file, schema = io.BytesIO(), pa.schema([pa.field("a", column.type, nullable)])
+    file = io.BytesIO()
+    schema = pa.schema([pa.field("a", column.type, nullable)])
     pq.write_table(pa.table([column], schema=schema), file, compression=codec, **options)
     footer = pq.read_metadata(file)
-    stored, chunk = footer.schema.column(0), footer.row_group(0).column(0)
+    stored = footer.schema.column(0)
+    chunk = footer.row_group(0).column(0)
     start = chunk.dictionary_page_offset or chunk.data_page_offset
     found = {"physical": PHYSICAL.index(stored.physical_type), "max_definition": stored.max_definition_level}
     data = file.getvalue()[start : start + chunk.total_compressed_size]
@@ -163,7 +167,9 @@ def opened(chunk: Chunk, pool: PagePool | None = None, reads: list | None = None
 
 def read_rows(cursor: ColumnCursor, kind: str, dice: random.Random | None = None) -> dict:
     """Returns values by their rows: all that are left, or those of random skips, windows and selections."""
-    columns, found, batch = Columns([kind]), {}, []
+    columns = Columns([kind])
+    found = {}
+    batch = []
     while True:
         if dice and not batch and dice.random() < 0.3:
             cursor.skip(min(dice.choice([1, 9, 1100]), cursor.rows - cursor.row))
@@ -194,13 +200,16 @@ def varint(number: int) -> bytes:
 
 def thrift_struct(fields: dict) -> bytes:
     """Returns a struct of ints, bytes and structs, whose ids ascend."""
-    made, last = b"", 0
+    made = b""
+    last = 0
     for number, value in fields.items():
         if isinstance(value, int):
-            kind, encoded = 5, varint(value << 1 if value >= 0 else ~value << 1 | 1)
+            kind = 5
+            encoded = varint(value << 1 if value >= 0 else ~value << 1 | 1)
         else:
             kind, encoded = (8, varint(len(value)) + value) if isinstance(value, bytes) else (12, thrift_struct(value))
-        made, last = made + bytes([number - last << 4 | kind]) + encoded, number
+        made = made + bytes([number - last << 4 | kind]) + encoded
+        last = number
     return made + b"\0"
 
 

@@ -146,7 +146,8 @@ def aggregated(aggregate: Any, values: list[Any]) -> Any:
 
 
 def _repartition(node: nodes.Repartition, inputs: list[Any], _: Texts) -> list[Any]:
-    many, place = node.partitions or 1, node.partitioner
+    many = node.partitions or 1
+    place = node.partitioner
     return sorted(inputs[0], key=lambda pair: (place(pair[0], many) % many if place else 0, pair[0]))
 
 

@@ -88,7 +88,8 @@ def text_plans(draw: Any) -> Node:
 @st.composite
 def number_plans(draw: Any) -> Node:
     """Pairs of text and its number, or of an int and another."""
-    text, aggregate = draw(text_plans()), draw(st.sampled_from([mr.Sum(), mr.Max(), mr.Count()]))
+    text = draw(text_plans())
+    aggregate = draw(st.sampled_from([mr.Sum(), mr.Max(), mr.Count()]))
     plan: Node = draw(
         st.sampled_from(
             [
@@ -123,7 +124,8 @@ def number_plans(draw: Any) -> Node:
 @st.composite
 def plans(draw: Any) -> Node:
     """Whole plans, with an end or several, which share what they can."""
-    text, numbers = draw(text_plans()), draw(number_plans())
+    text = draw(text_plans())
+    numbers = draw(number_plans())
     plain = draw(
         st.sampled_from(
             [

@@ -187,13 +187,15 @@ def story(draw):
     """Rows of partitions, in the order in which they are read, each time some of one; and closings in between."""
     left = {}
     for partition in range(draw.randrange(1, 4)):
-        now, rows = draw.randrange(20), []
+        now = draw.randrange(20)
+        rows = []
         for _ in range(draw.randrange(60)):
             now += draw.choice((0, 0, 1, 1, 2, 9))
             behind = draw.choice((0, 0, 0, 1, 3, 8, 30))
             rows.append((max(0, now - behind), draw.choice("abc"), draw.choice((None, 1, 2, 3, 4, 5))))
         left[partition] = rows
-    read, steps = dict.fromkeys(left, 0), []
+    read = dict.fromkeys(left, 0)
+    steps = []
     while left:
         partition = draw.choice(sorted(left))
         size = draw.randrange(1, 12)

@@ -83,7 +83,8 @@ class PythonWindows:
     """
 
     def __init__(self, end):
-        self._steps = steps = row_steps(state_columns(end).input)
+        steps = row_steps(state_columns(end).input)
+        self._steps = steps
         windows = steps.windows
         if isinstance(windows, nodes.InSessions):
             self._windows = SessionWindows(windows.gap, windows.grace, windows.close_delay)

@@ -35,8 +35,11 @@ SPACES = [*filter(str.isspace, map(chr, range(0x3001))), "\r\n", " " * 70, "\n \
 
 def random_text(rng):
     """Prose with a random share of odd characters, odd white space and copied passages."""
-    odd, spaced, copied = rng.choice([0, 0.1, 0.9]), rng.choice([0, 0.1, 0.9]), rng.choice([0, 0.01, 0.1])
-    vocabulary, parts = rng.sample(PROSE, rng.choice([2, 16, 16, 16])), [rng.choice(SPACES)]
+    odd = rng.choice([0, 0.1, 0.9])
+    spaced = rng.choice([0, 0.1, 0.9])
+    copied = rng.choice([0, 0.01, 0.1])
+    vocabulary = rng.sample(PROSE, rng.choice([2, 16, 16, 16]))
+    parts = [rng.choice(SPACES)]
     for _ in range(rng.randrange(rng.choice([5, 40, 250]))):
         parts.append(rng.choice(ODD if rng.random() < odd else vocabulary))
         parts.append(rng.choice(SPACES if rng.random() < spaced else [*" " * 16, ". ", ".\n"]))
@@ -78,7 +81,9 @@ def repeats(pieces):
 
 
 def repeated_ngram_chars(words, n):
-    seen, characters, at = set(), 0, 0
+    seen = set()
+    characters = 0
+    at = 0
     while len(ngram := tuple(words[at : at + n])) == n:
         characters += sum(map(len, ngram)) if ngram in seen else 0
         at += n if ngram in seen else 1
@@ -87,7 +92,8 @@ def repeated_ngram_chars(words, n):
 
 
 def gopher_statistics(text, split, stop_words):
-    words, lines = split(text), [line.strip() for line in text.splitlines()]
+    words = split(text)
+    lines = [line.strip() for line in text.splitlines()]
     lengths = [len(word) for word in words if any(map(is_alphanumeric, word))]
     found = {
         "characters": len(text),

@@ -75,7 +75,8 @@ def hyperloglog_estimate(registers: list[int]) -> float:
     m = len(registers)
     q = 64 - (m.bit_length() - 1)
     counts = collections.Counter(registers)
-    empty, unfilled = counts[0] / m, 1 - counts[q + 1] / m
+    empty = counts[0] / m
+    unfilled = 1 - counts[q + 1] / m
     if empty == 1 or unfilled == 0:
         return 0.0 if empty else math.inf
     sigma = math.fsum([empty, *(empty**2**k * 2 ** (k - 1) for k in range(1, 40))])
@@ -142,7 +143,8 @@ def decode_records(block: bytes) -> list[tuple[bytes, int]]:
             raise ValueError(f"no number at byte {at}")
         return number, at + size
 
-    pairs, at = [], 0
+    pairs = []
+    at = 0
     while at < len(block):
         size, start = decode_varint(at)
         if size > len(block) - start:
@@ -204,7 +206,8 @@ def encode_lines(pairs: Iterable[tuple[bytes, int]]) -> bytes:
 
 def decode_varints(value: bytes) -> list[int]:
     """The LEB128 numbers that fill ``value``; ``ValueError`` when the last is cut off or one leaves 64 bits."""
-    numbers, at = [], 0
+    numbers = []
+    at = 0
     while at < len(value):
         size = next((i + 1 for i, byte in enumerate(value[at : at + 10]) if byte < 0x80), 0)
         numbers.append(sum((byte & 0x7F) << 7 * i for i, byte in enumerate(value[at : at + size])))
@@ -226,11 +229,15 @@ def decode_postings(value: bytes) -> list[tuple[int, int]]:
 
     ``ValueError`` when the value does not parse, ``OverflowError`` when a sum leaves int64.
     """
-    numbers, pairs, document = iter(decode_varints(value)), collections.Counter[int](), 0
+    numbers = iter(decode_varints(value))
+    pairs = collections.Counter[int]()
+    document = 0
     for size in numbers:
         for index in range(size):
-            delta, count = next(numbers, -1), next(numbers, 0)
-            before, document = document, delta if index == 0 else document + delta
+            delta = next(numbers, -1)
+            count = next(numbers, 0)
+            before = document
+            document = delta if index == 0 else document + delta
             if delta < (index > 0) or document < before or document >= 2**32 or not 1 <= count < 2**63:
                 raise ValueError(f"no posting after document {before}")
             pairs[document] += count
@@ -258,7 +265,8 @@ SIMPLE_FOLDINGS = {"\u1fd3": "\u0390", "\u1fe3": "\u03b0", "\ufb05": "\ufb06"}
 
 def simple_fold(char: str) -> str:
     """Simple case folding of one character, for those that this Python's Unicode version knows."""
-    full, lower = char.casefold(), SIMPLE_FOLDINGS.get(char, char.lower())
+    full = char.casefold()
+    lower = SIMPLE_FOLDINGS.get(char, char.lower())
     return next((folded for folded in (full, lower) if len(folded) == 1), char)
 
 

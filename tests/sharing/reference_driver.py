@@ -22,7 +22,8 @@ class ReferenceDriver:
     """Has the methods of :class:`mrcore.testing.StreamDriver`, for one source and one window, without their checks."""
 
     def __init__(self, dataset):
-        self._steps = steps = row_steps(state_columns(dataset.plan))
+        steps = row_steps(state_columns(dataset.plan))
+        self._steps = steps
         windows = steps.windows
         if isinstance(windows, InSessions):
             self._has_early = windows.early > 0

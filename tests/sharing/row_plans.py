@@ -25,7 +25,8 @@ def write_tables(folder: Path) -> dict[str, list[dict]]:
     def common(number):
         return {"k": maybe(rng.randrange(5)), "day": number // 2, "f": maybe(rng.choice([0.5, 1.0, 2.5, 4.0]))}
 
-    texts, lists = ["1", "2", "x"], [[], [1], [2, 3]]
+    texts = ["1", "2", "x"]
+    lists = [[], [1], [2, 3]]
     tables = {
         "left": [common(n) | {"s": maybe(rng.choice(texts)), "big": HUGE if n == 11 else n} for n in range(12)],
         "right": [common(n) | {"w": maybe(rng.randrange(6)), "list": maybe(rng.choice(lists))} for n in range(8)],
@@ -84,7 +85,8 @@ class RowPlans:
 
     def number(self, rows):
         """An expression that may overflow, count conversions, or do neither."""
-        a, b = col(self.column(rows, "int")), col(self.column(rows, "int", "float"))
+        a = col(self.column(rows, "int"))
+        b = col(self.column(rows, "int", "float"))
         text = col(self.column(rows, "string"))
         choices = [a + 1, a * 2, b / 2, a + b, a % 3, a.fill_null(2), mr.lit(2), a, text.cast(float)]
         return self.rng.choice(choices)
@@ -124,7 +126,8 @@ class RowPlans:
         return rows.select(*names, **computed)
 
     def rename(self, rows):
-        a, b = self.column(rows), self.column(rows)
+        a = self.column(rows)
+        b = self.column(rows)
         return rows.rename({a: self.new_name()} if a == b else {a: b, b: a})
 
     def drop(self, rows):

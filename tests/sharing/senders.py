@@ -49,7 +49,8 @@ def answer(link: socket.socket) -> str:
 
 def send_once(address: str, name: str, lines: Sequence[bytes]) -> int:
     """Sends lines as a sender that goes on after each break. Returns how many breaks there were."""
-    breaks = done = 0
+    breaks = 0
+    done = 0
     while done < len(lines):
         with connect(address) as link, contextlib.suppress(OSError):
             link.sendall(b"mrcore-resume %b\n" % name.encode())

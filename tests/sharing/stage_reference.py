@@ -70,7 +70,8 @@ def _chained(operators: tuple[Any, ...], elements: list[Any]) -> list[Any]:
 
 
 def _shuffled(stage: Stage, made: list[list[Any]]) -> list[Any]:
-    reducer, elements = stage.reducer, [element for task in made for element in task]
+    reducer = stage.reducer
+    elements = [element for task in made for element in task]
     if isinstance(reducer, reducers.Distinct):
         return sorted(set(elements))
     if isinstance(reducer, reducers.Count):
@@ -79,7 +80,8 @@ def _shuffled(stage: Stage, made: list[list[Any]]) -> list[Any]:
         listed = (lambda files: sorted(Counter(files).items())) if reducer.counts else (lambda files: sorted({*files}))
         return [(key, listed(files)) for key, files in sorted(_grouped(elements).items())]
     if reducer.is_ungrouped:
-        place, many = stage.exchange.partitioner, stage.exchange.partitions or 1
+        place = stage.exchange.partitioner
+        many = stage.exchange.partitions or 1
         return sorted(elements, key=lambda pair: (place.value(pair[0], many) % many if place else 0, pair[0]))
     if reducer.aggregate is None:
         return sorted(_grouped(elements).items())
@@ -105,7 +107,8 @@ def _emitted(stage: Stage, found: list[Any]) -> Any:
     if isinstance(emit, Number):
         return len(found) if stage.is_fused else sum(found)
     if isinstance(emit, Top):
-        found, emit = sorted(found, key=lambda pair: (-pair[1], pair[0]))[: emit.limit], emit.then
+        found = sorted(found, key=lambda pair: (-pair[1], pair[0]))[: emit.limit]
+        emit = emit.then
     if isinstance(emit, Lines):
         return plan_reference.interpret(nodes.Write(nodes.Items(tuple(found)), emit.format), {})
     assert isinstance(emit, Elements)

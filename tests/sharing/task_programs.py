@@ -18,7 +18,8 @@ def write_program(path, program):
     steps = program.steps if program.batches is None else (("batches", program.batches), *program.steps)
     if not steps and program.shuffle is None and any(hooks.values()):  # hooks belong to an operator
         steps = (("map", _same),)
-    reducer = partitioner = None
+    reducer = None
+    partitioner = None
     if (shuffle := program.shuffle) is not None:
         aggregate = None if shuffle.aggregate is None else PythonFunction("aggregate", wrap(shuffle.aggregate))
         reducer = GroupPairs(aggregate, wrap(shuffle.combine), wrap(shuffle.reduce), is_ungrouped=shuffle.each, **hooks)

@@ -28,7 +28,8 @@ if TYPE_CHECKING:
     from mrcore.storage.intermediate.budget import DiskBudget
 
 MEMORY = 64 << 20
-WORDS, LINES = KeyExtraction(), KeyExtraction("lines")
+WORDS = KeyExtraction()
+LINES = KeyExtraction("lines")
 
 
 def map_spec(
@@ -113,6 +114,7 @@ def run_spec(
 ) -> TaskResult:
     """Runs a task here."""
     env = env or TaskEnv()
-    env.output, env.runs = os.fsencode(output), runs
+    env.output = os.fsencode(output)
+    env.runs = runs
     env.disk = env.disk if disk is None else disk
     return run_task(spec, env)

@@ -10,7 +10,8 @@ from mrcore.kernels.values.columns import Columns, TextReader
 def read_all(reader: TextReader, columns: Columns, text: bytes, window: int) -> tuple[list[tuple[Any, ...]], str]:
     """All rows before the first faulty one, and what is wrong with it. Without a window, the text is one piece."""
     rows: list[tuple[Any, ...]] = []
-    at, size = 0, window or len(text)
+    at = 0
+    size = window or len(text)
     while True:
         stop = min(at + size, len(text))
         reader.begin(text[:stop], at)

@@ -62,7 +62,8 @@ def play(text: str) -> str:
         ValueError: a line that says nothing known, with its number.
         AssertionError: a defect of the scheduler.
     """
-    story, lines = _Story(), []
+    story = _Story()
+    lines = []
     for number, line in enumerate(text.splitlines(), 1):
         if line.startswith(" "):
             continue
@@ -175,8 +176,10 @@ class _Story:
                 case actions.AppendJournal(record):
                     self.journal.append(encode_record(record))
                 case actions.GrantLease(worker, generation):
-                    self.peers[worker] = peer = _Peer()
-                    peer.generation, peer.is_silent = generation, False
+                    peer = _Peer()
+                    self.peers[worker] = peer
+                    peer.generation = generation
+                    peer.is_silent = False
                 case actions.StartAttempt(worker, generation, attempt) | actions.ResumeAttempt(
                     worker, generation, attempt
                 ) if self._is_current(worker, generation):
@@ -197,7 +200,8 @@ class _Story:
             if found := re.fullmatch(pattern, line):
                 return make(**found.groupdict())
         if found := _WORKER.fullmatch(line):
-            worker, rest = found[1], found[4]
+            worker = found[1]
+            rest = found[4]
             if worker in self.peers:
                 generation = (int(found[2]) << LIFE_SHIFT) + int(found[3]) if found[2] else 0
                 return self._read_worker(worker, generation, rest)
@@ -205,7 +209,8 @@ class _Story:
 
     def _read_worker(self, worker: str, generation: int, rest: str) -> events.Event:
         peer = self.peers[worker]
-        is_checked, generation = not generation, generation or peer.generation
+        is_checked = not generation
+        generation = generation or peer.generation
         if rest == "is heard":
             peer.is_silent = False
             return self._heartbeat(worker, generation)

@@ -25,7 +25,8 @@ from mrcore.windowing.windows import Sessions, Sliding, Tumbling, Window
 
 def play(text: str) -> str:
     """The story with the answers of today."""
-    lines, story = list[str](), _Story()
+    lines = list[str]()
+    story = _Story()
     for line in text.splitlines():
         if not line.startswith(" "):
             lines.append(line)
@@ -38,13 +39,16 @@ class _Story:
     windows: FixedWindows | SessionWindows
 
     def __init__(self) -> None:
-        self.clock, self.watermark, self.count = PartitionClock(None), TIME_MIN, 0
+        self.clock = PartitionClock(None)
+        self.watermark = TIME_MIN
+        self.count = 0
 
     def tell(self, words: list[str]) -> list[str]:
         if words[0] in ("tumbling", "sliding", "sessions"):
             named = dict(re.findall(r"(every|offset|grace|disorder) (\S+)", " ".join(words)))
             disorder = named.pop("disorder", None)
-            self.clock, self.watermark = PartitionClock(None if disorder is None else int(disorder) * 1000), TIME_MIN
+            self.clock = PartitionClock(None if disorder is None else int(disorder) * 1000)
+            self.watermark = TIME_MIN
             self.windows = _windows(words, int(named.pop("grace", "0")) * 1000, named)
             return []
         if words[0] == "look":
@@ -53,7 +57,8 @@ class _Story:
             self.watermark = max(self.watermark, int(words[1]) * 1000 + 999)
             return self._advance(self.watermark)
         for word in words[2:]:
-            time, watermark = int(word) * 1000, max(self.watermark, self.clock.watermark)
+            time = int(word) * 1000
+            watermark = max(self.watermark, self.clock.watermark)
             self.count += 1
             self.clock.take(time)
             self.windows.take(Queued(watermark, "p", self.count, (words[0], time, word)))
@@ -61,7 +66,8 @@ class _Story:
 
     def _advance(self, watermark: int) -> list[str]:
         due = self.windows.advance(watermark, "p")
-        late, self.windows.late = self.windows.late, []
+        late = self.windows.late
+        self.windows.late = []
         return [*[f"{word} is late" for word in late], *map(_shown, due)]
 
 

@@ -72,7 +72,8 @@ def answer(events: list[Event], windows: Tumbling | Sliding | Sessions, grace: i
 def _fixed(events: list[Event], windows: Tumbling | Sliding, grace: int) -> Answer:
     found = Answer({}, {}, [])
     for event in events:
-        name, kept = (event.partition, event.position), False
+        name = (event.partition, event.position)
+        kept = False
         for window in windows_of(windows, event.time):
             if event.watermark < window.end - 1 + grace:
                 found.last.setdefault((window, event.key), []).append(name)

@@ -35,7 +35,8 @@ class WithoutExtras:
     def pytest_make_collect_report(self) -> Generator[None, pytest.CollectReport, pytest.CollectReport]:
         report = yield
         if report.failed and (found := _IMPORTED.search(str(report.longrepr))):
-            report.outcome, report.longrepr = "skipped", (report.nodeid, 1, f"Skipped: it imports {found[1]}")
+            report.outcome = "skipped"
+            report.longrepr = (report.nodeid, 1, f"Skipped: it imports {found[1]}")
         return report
 
     @pytest.hookimpl(wrapper=True)
@@ -46,7 +47,8 @@ class WithoutExtras:
         if report.failed and call.excinfo is not None:
             said = str(call.excinfo.value)
             if _NAMED.search(said) or _is_of_the_test(call.excinfo, said):
-                report.outcome, report.longrepr = "skipped", (report.nodeid, 1, f"Skipped: {said[:200]}")
+                report.outcome = "skipped"
+                report.longrepr = (report.nodeid, 1, f"Skipped: {said[:200]}")
         return report
 
 

@@ -98,7 +98,8 @@ def main() -> int:
 
 def _hunt_all(path: Path, seeds: range, play: Callable[[int], object]) -> int:
     names = [word for word in sys.argv[1:] if word != "--write"]
-    text, wrong = path.read_text(), 0
+    text = path.read_text()
+    wrong = 0
     for mutant in mutants(path):
         if names and mutant.name not in names:
             continue

@@ -46,7 +46,8 @@ def planted(file: str, old: str, new: str) -> Iterator[None]:
 
 def _changes(module: ModuleType, before: CodeType, after: CodeType) -> Iterator[tuple[FunctionType, CodeType]]:
     """Functions whose code differs, of a module's or class's body, with the new code."""
-    old, new = _parts(before), _parts(after)
+    old = _parts(before)
+    new = _parts(after)
     if before.co_code != after.co_code or before.co_names != after.co_names or list(old) != list(new):
         raise ValueError(f"{module.__name__}: outside of functions")
     for name, code in new.items():

@@ -14,7 +14,8 @@ from tests.net.ports import reserved_port
 from tests.stores.launcher import Launcher, installed, program
 from tests.stores.tcp_proxy import TcpProxy
 
-USER, PASSWORD = "tester", "a-made-up-kafka-password"
+USER = "tester"
+PASSWORD = "a-made-up-kafka-password"
 WAIT_S = 60
 
 PROPERTIES = """

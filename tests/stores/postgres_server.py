@@ -14,7 +14,8 @@ from unittest import mock
 
 from tests.stores.launcher import Launcher, installed
 
-USER, PASSWORD = "tester", "a-made-up-database-password"
+USER = "tester"
+PASSWORD = "a-made-up-database-password"
 
 
 def postgres_program(name: str) -> str:

@@ -98,7 +98,8 @@ class Proxy:
         host, port = self._listener.getsockname()
         self.endpoint = f"http://{host}:{port}{parts.path}"
         self.requests: list[Request] = []
-        self.most_in_flight = self._in_flight = 0
+        self.most_in_flight = 0
+        self._in_flight = 0
         self._rules: list[Rule] = []
         self._errors: list[BaseException] = []
         self._connections: set[_Connection] = set()
@@ -161,7 +162,8 @@ class Proxy:
     def reset(self) -> None:
         """Forgets the requests so far, and keeps the rules."""
         with self._lock:
-            self.requests, self.most_in_flight = [], self._in_flight
+            self.requests = []
+            self.most_in_flight = self._in_flight
 
     def totals(self) -> dict[str, int]:
         """Returns the sums over ``requests``."""
@@ -393,7 +395,8 @@ class _Connection(threading.Thread):
         head += "".join(f"{name}: {value}\r\n" for name, value in headers.items())
         head += f"Content-Length: {len(body)}\r\n\r\n"
         body = b"" if request.method == "HEAD" else body
-        request.status, request.bytes_down = status, len(body)
+        request.status = status
+        request.bytes_down = len(body)
         self._send(head.encode() + body, is_last=True)
 
     def _download(self, request: Request, answer: _Head, faults: dict[str, Rule]) -> bool:

@@ -36,8 +36,10 @@ from tests.stores.launcher import Launcher, installed, program
 from tests.stores.postgres_server import postgres
 
 BUCKET = "bucket"
-KEY_ID, SECRET = "testkey", "testsecret123"
-ACCOUNT, ACCOUNT_KEY = "testacct", base64.b64encode(b"a made-up key for Azurite").decode()
+KEY_ID = "testkey"
+SECRET = "testsecret123"
+ACCOUNT = "testacct"
+ACCOUNT_KEY = base64.b64encode(b"a made-up key for Azurite").decode()
 USER = "tester"
 
 
@@ -52,12 +54,17 @@ class Server(abc.ABC):
     """
 
     def __init__(self, endpoint: str, url: str, env: dict[str, str]) -> None:
-        self.endpoint, self.url, self.env, self.prefix = endpoint, url, env, ""
+        self.endpoint = endpoint
+        self.url = url
+        self.env = env
+        self.prefix = ""
 
     def fresh(self) -> Self:
         """Returns the same server with a new, empty prefix as its root, so that tests do not see each other's keys."""
-        name, view = uuid.uuid4().hex[:12], copy.copy(self)
-        view.url, view.prefix = f"{self.url}/{name}", f"{self.prefix}{name}/"
+        name = uuid.uuid4().hex[:12]
+        view = copy.copy(self)
+        view.url = f"{self.url}/{name}"
+        view.prefix = f"{self.prefix}{name}/"
         return view
 
     def put(self, key: str, data: bytes) -> None:
@@ -214,10 +221,12 @@ class Hdfs(Server):
 
     def request(self, method: str, key: str, op: str, data: bytes = b"", **query: str) -> bytes:
         """Sends a request of WebHDFS, such as ``request("PUT", key, "SETPERMISSION", permission="000")``."""
-        url, query = f"{self._web}/{quote(key)}", {"op": op, "user.name": USER} | query
+        url = f"{self._web}/{quote(key)}"
+        query = {"op": op, "user.name": USER} | query
         if op in ("CREATE", "OPEN"):  # the NameNode names the DataNode that has the content
             location = urlsplit(json.loads(_http(method, url, query | {"noredirect": "true"}, b"", {}))["Location"])
-            url, query = f"http://127.0.0.1:{location.port}{urlsplit(url).path}", dict(parse_qsl(location.query))
+            url = f"http://127.0.0.1:{location.port}{urlsplit(url).path}"
+            query = dict(parse_qsl(location.query))
         return _http(method, url, query, data, {})
 
     def _put(self, key: str, data: bytes) -> None:
@@ -350,7 +359,8 @@ def azurite() -> Iterator[Azure]:
 def hdfs() -> Iterator[Hdfs]:
     """Apache's MiniDFSCluster, with blocks of 8 MiB. Its superuser is called ``hdfs``."""
     with contextlib.ExitStack() as stack:
-        launcher, web_port = Launcher(stack), reserved_port()
+        launcher = Launcher(stack)
+        web_port = reserved_port()
         launcher.start(
             [
                 program("java"),
@@ -368,7 +378,8 @@ def hdfs() -> Iterator[Hdfs]:
             ],
             HADOOP_USER_NAME="hdfs",
         )
-        server, superuser = Hdfs(launcher.port, web_port), {"user.name": "hdfs"}
+        server = Hdfs(launcher.port, web_port)
+        superuser = {"user.name": "hdfs"}
         launcher.wait_until(lambda: server.request("PUT", "", "MKDIRS", **superuser))
         server.request("PUT", "", "SETOWNER", owner=USER, **superuser)
         _wait_until_writable(launcher, server)

@@ -70,7 +70,8 @@ class Running:
     def __init__(self, shell, *arguments, **variables):
         streams = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
         self._command = shell._warm.start(arguments, os.fspath(shell.folder), shell.env | variables, **streams)
-        self.pid, self._done = self._command.pid, None
+        self.pid = self._command.pid
+        self._done = None
         shell._sessions.add(self.pid)
 
     def signal(self, number=signal.SIGKILL):

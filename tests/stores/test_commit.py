@@ -36,7 +36,9 @@ class Job:
     workers = 1
 
     def __init__(self, shell, minio, proxy):
-        self.shell, self.minio, self.proxy = shell, minio, proxy
+        self.shell = shell
+        self.minio = minio
+        self.proxy = proxy
         shell.env |= minio.env | {"AWS_ENDPOINT_URL": proxy.endpoint}
         shell.write("quick.py", QUICK_LEASE.encode())
         for name, files in {"new": 2, "old": 3}.items():
@@ -46,7 +48,8 @@ class Job:
             if name not in self._outputs:
                 succeed(shell, *self.words(name, f"{name}-output"))
                 self._outputs[name] = local(shell.folder / f"{name}-output")
-        self.new, self.old = self._outputs["new"], self._outputs["old"]
+        self.new = self._outputs["new"]
+        self.old = self._outputs["old"]
         assert len(self.new) == 4 and len(self.old) == 5
         self.begin()
 
@@ -268,7 +271,8 @@ def test_a_directory_is_complete_only_after_the_single_object_of_its_job(job):
 @pytest.mark.parametrize("flags", [pytest.param((), marks=pytest.mark.soak), ("--resume",)])
 @pytest.mark.usefixtures("inline")
 def test_of_sixteen_jobs_for_one_prefix_one_wins(job, flags):
-    gate, arrived = job.proxy.stall(when=puts("lease-1"), times=16), queue.SimpleQueue()
+    gate = job.proxy.stall(when=puts("lease-1"), times=16)
+    arrived = queue.SimpleQueue()
     job.proxy.after(arrived.put, when=puts("lease-1"), times=None)
     winner = job.proxy.stall(when=puts("job.tmp"))
     machines = [job.shell.folder / f"machine-{number}" for number in range(16)]

@@ -49,7 +49,9 @@ class TestServers(OnServer, mr.testing.StoreContract):
 class TestSftp(OnServer, mr.testing.ReadOnlyStoreContract):
     @pytest.fixture(autouse=True)
     def prepare(self, server, folder, monkeypatch):
-        self.server, self.top, self.clock = server, folder, int(time.time())
+        self.server = server
+        self.top = folder
+        self.clock = int(time.time())
         monkeypatch.setenv("MRCORE_STORES", "")
         mr.configure_store(server.endpoint, options=server.options | {"host_key_policy": "auto_add"})
 

@@ -28,7 +28,8 @@ class Mock(ThreadingHTTPServer):
     def __init__(self):
         super().__init__(("127.0.0.1", 0), Handler)
         self.endpoint = f"http://127.0.0.1:{self.server_port}"
-        self.headers, self.issued = [], 0
+        self.headers = []
+        self.issued = 0
         self.refusal = lambda request: None
 
     @property
@@ -40,7 +41,8 @@ class Mock(ThreadingHTTPServer):
 
 class Handler(BaseHTTPRequestHandler):
     def do_GET(self):
-        status, body = 206 if self.headers["range"] else 200, b"word\n"
+        status = 206 if self.headers["range"] else 200
+        body = b"word\n"
         if self.path == "/credentials":
             self.server.issued += 1
             until = datetime.datetime.now(datetime.UTC) + datetime.timedelta(minutes=5)
@@ -49,7 +51,8 @@ class Handler(BaseHTTPRequestHandler):
         else:
             self.server.headers.append(self.headers)
             if refusal := self.server.refusal(self):
-                status, body = refusal[0], f"<Error><Code>{refusal[1]}</Code><Key>{SECRET}</Key></Error>".encode()
+                status = refusal[0]
+                body = f"<Error><Code>{refusal[1]}</Code><Key>{SECRET}</Key></Error>".encode()
         self.send_response(status)
         self.send_header("Content-Length", str(len(body)))
         self.send_header("Content-Range", "bytes 0-4/5")
@@ -163,7 +166,9 @@ print(mr.run([rows.map(expire).size(run=False)], executor=mr.Inline(), split="fi
 @pytest.mark.parametrize("source", ["container", "process", "file"])
 def test_credentials_that_expire_in_a_job_are_renewed(shell, mock, source):
     """The keys that have read the first object are refused for the second."""
-    expire, used = "time.sleep(0.15)", set()  # obstore asks for keys at most ten times a second
+    # obstore asks for keys at most ten times a second
+    expire = "time.sleep(0.15)"
+    used = set()
     if source == "container":
         shell.env["AWS_CONTAINER_CREDENTIALS_FULL_URI"] = f"{mock.endpoint}/credentials"
     elif source == "process":
@@ -279,7 +284,8 @@ def azure(azurite):
 
 
 def test_azure_by_the_environment(azure, shell):
-    plain, place = shell.env, {name: value for name, value in azure.env.items() if "KEY" not in name}
+    plain = shell.env
+    place = {name: value for name, value in azure.env.items() if "KEY" not in name}
     by_string = {"AZURE_STORAGE_CONNECTION_STRING": connection(azure, f"AccountKey={servers.ACCOUNT_KEY}")}
     others = {"AZURE_STORAGE_ACCOUNT_NAME": "other", "AZURE_STORAGE_ACCOUNT_KEY": WRONG_KEY}
     for variables in (place | {"AZURE_STORAGE_SAS_TOKEN": signature()}, by_string, by_string | others, azure.env):

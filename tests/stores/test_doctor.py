@@ -69,7 +69,8 @@ def test_an_absent_bucket(shell, store):
 
 
 def test_a_wrong_endpoint_and_its_remedy(shell, store):
-    wrong = shell.env["AWS_ENDPOINT_URL"] = f"http://127.0.0.1:{reserved_port()}"
+    wrong = f"http://127.0.0.1:{reserved_port()}"
+    shell.env["AWS_ENDPOINT_URL"] = wrong
     status, said = doctor(shell, store.url)
     assert status == 1 and f"no answer from {wrong}" in said["FAIL list"]
     advice = said["FAIL list"].partition("--store ")[2].replace("URL", store.endpoint)

@@ -45,7 +45,10 @@ class Cluster:
     """A coordinator and its workers, each in a folder of its own."""
 
     def __init__(self, shell, folder, stack):
-        self.shell, self.folder, self._stack, self.workers = shell, folder, stack, []
+        self.shell = shell
+        self.folder = folder
+        self._stack = stack
+        self.workers = []
         self._token = "--token-file", os.fspath(folder / "token")
         succeed(shell, "token", "new", *self._token)
         words = "coordinator", "--listen", "127.0.0.1:0", "--state", "."
@@ -128,7 +131,8 @@ def test_workers_without_credentials_get_those_of_the_driver_on_request(driver, 
     words = "wordcount", f"{server.url}/text", "-o", f"{server.url}/out", *cluster.words
     check_lacks_credentials(driver.run(*words))
     assert server.keys("out") == []
-    secret, held = driver.env["AWS_SECRET_ACCESS_KEY"], proxy.stall(when=is_upload)
+    secret = driver.env["AWS_SECRET_ACCESS_KEY"]
+    held = proxy.stall(when=is_upload)
     with Running(driver, *words, "--store", f"{server.url},forward") as running:
         assert held.fired.wait(60)
         copies = files_with(secret, cluster.folder, driver.tmp)

@@ -30,7 +30,8 @@ def known_hosts(shell, server):
         transport.start_client()
         key = transport.get_remote_server_key()
     (shell.folder / ".ssh").mkdir()
-    shell.env["HOME"], path = os.fspath(shell.folder), shell.folder / ".ssh/known_hosts"
+    shell.env["HOME"] = os.fspath(shell.folder)
+    path = shell.folder / ".ssh/known_hosts"
     path.write_text(f"[127.0.0.1]:{port} {key.get_name()} {key.get_base64()}\n")
     return path
 
@@ -39,7 +40,8 @@ def known_hosts(shell, server):
 def test_workers_read_folders_and_patterns(shell, server, known_hosts):
     server.put("in/a.txt", TEXT)
     server.put("in/d/b?#.txt", b"\nmore")
-    how, expected = ("wordcount", "-j", "2", "--split", "64k"), count_lines(TEXT + b"\nmore")
+    how = ("wordcount", "-j", "2", "--split", "64k")
+    expected = count_lines(TEXT + b"\nmore")
     assert succeed(shell, *how, f"{server.url}/in").out == expected
     assert succeed(shell, "wordcount", f"{server.url}/in/**/*.txt").out == expected
     assert shell.run("wordcount", f"{server.url}/absent").failed(3, "no such object")
@@ -51,7 +53,8 @@ def test_only_a_known_host_gets_the_password(shell, server, known_hosts):
     import paramiko
 
     server.put("a.txt", b"a")
-    arguments, line = ("wordcount", f"{server.url}/a.txt"), known_hosts.read_text()
+    arguments = ("wordcount", f"{server.url}/a.txt")
+    line = known_hosts.read_text()
     host, kind, key = line.split()
     for text in ("", f"other {kind} {key}", f"{host} {kind} A{key}", f"{line}@revoked * {kind} {key}"):
         known_hosts.write_text(text)
@@ -150,10 +153,14 @@ def test_the_hub_is_read_at_the_commit_of_the_listing(monkeypatch):
     """The mock has what mrcore uses of huggingface_hub, which is no dependency."""
     import fsspec
 
-    commits, branch, refusals = {"1" * 40: b"old\n", "2" * 40: b"new text\n"}, ["1" * 40], [Limited(), Limited()]
+    commits = {"1" * 40: b"old\n", "2" * 40: b"new text\n"}
+    branch = ["1" * 40]
+    refusals = [Limited(), Limited()]
 
     class System(fsspec.AbstractFileSystem):
-        protocol, endpoint, token = "hf", "hub", None
+        protocol = "hf"
+        endpoint = "hub"
+        token = None
 
         def resolve_path(self, path):
             name = path.removeprefix("datasets/me/data").lstrip("/")

@@ -4,7 +4,9 @@ from tests.docs.test_pages import How, Reader, blocks
 
 
 def test_the_guide_leads_from_credentials_to_output(minio, tmp_path):
-    server, reader, printed = minio.fresh(), Reader(tmp_path), ""
+    server = minio.fresh()
+    reader = Reader(tmp_path)
+    printed = ""
     reader.env |= server.env
     credentials, *others = blocks("docs/guides/stores.md")
     assert all(f"{name}=" in credentials.text for name in server.env.keys() - {"AWS_EC2_METADATA_DISABLED"})

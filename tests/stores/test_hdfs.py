@@ -140,7 +140,8 @@ def test_the_hidden_file_of_a_rival_for_the_lease_does_not_stop_the_winner(shell
 @on_hdfs
 def test_name_services_and_the_default_file_system(shell, server):
     server.put("in/a.txt", b"a\n")
-    address, path = server.endpoint.removeprefix("hdfs://"), server.url.removeprefix(server.endpoint)
+    address = server.endpoint.removeprefix("hdfs://")
+    path = server.url.removeprefix(server.endpoint)
     assert shell.run("wordcount", f"hdfs://{path}/in").failed(2, "fs.defaultFS", "HADOOP_CONF_DIR")
     nodes = {"a": f"127.0.0.1:{reserved_port()}", "b": address}
     nodes = {f"dfs.namenode.rpc-address.main.{name}": node for name, node in nodes.items()}

@@ -86,18 +86,21 @@ PARTS = ["*", "*", "**", "**", "a", "a*", "?", "[ab]*", "[!a]*", ".*", "_*", "*.
 def test_random_patterns_find_what_they_do_on_the_disk(memory, tmp_path, seeds):
     matched = 0
     for seed in seeds:
-        rng, local = random.Random(seed), tmp_path / str(seed)
+        rng = random.Random(seed)
+        local = tmp_path / str(seed)
         memory.clear()
         for _ in range(rng.randint(5, 30)):
             folder = "".join([f"{name}/" for name in rng.choices(FOLDERS[: rng.choice([5, 13])], k=rng.randint(0, 3))])
-            key, data = folder + rng.choice(FILES + ["v1.metadata.json"] * (seed % 5 == 0)), b"a\n" * rng.randint(0, 3)
+            key = folder + rng.choice(FILES + ["v1.metadata.json"] * (seed % 5 == 0))
+            data = b"a\n" * rng.randint(0, 3)
             (local / folder).mkdir(parents=True, exist_ok=True)
             (local / key).write_bytes(data)
             memory |= {f"t/{key}": data} | ({f"t/{folder}": b""} if rng.random() < 0.3 else {})
         for _ in range(25):
             names = ["/".join(rng.choices(PARTS, k=rng.randint(1, 3))) + "/" * (rng.random() < 0.2) for _ in range(3)]
             names = [*names[: rng.choice([1, 1, 2])], *[""] * (rng.random() < 0.2)]
-            make, all_files = rng.choice([text_paths, table_paths]), rng.random() < 0.3
+            make = rng.choice([text_paths, table_paths])
+            all_files = rng.random() < 0.3
             wanted = found(local, names, make, all_files=all_files)
             for root in ("mem://b/t", "narrow://b/t"):
                 assert found(root, names, make, all_files=all_files) == wanted, (seed, root, names, make, all_files)
@@ -116,7 +119,9 @@ def test_patterns_are_those_of_glob(memory, tmp_path, pattern):
 
 @pytest.mark.parametrize("root", ["mem://b", "narrow://b"])
 def test_files_that_databricks_has_not_committed_are_skipped(memory, root, capsys):
-    kept, running, removed = "t/part-0-tid-1-a.csv", "t/part-0-tid-2-a.csv", "t/part-old.csv"
+    kept = "t/part-0-tid-1-a.csv"
+    running = "t/part-0-tid-2-a.csv"
+    removed = "t/part-old.csv"
     memory |= dict.fromkeys((kept, running, removed), b"x\n") | {"t/_started_1": b"", "t/_started_2": b""}
     memory["t/_committed_1"] = b'{"added": ["part-0-tid-1-a.csv"], "removed": ["part-old.csv"]}'
     for name in "t", "t/part-*", "**/*.csv":
@@ -160,7 +165,8 @@ def test_an_unfinished_output_is_refused(memory, pattern):
 
 
 def test_a_long_listing_gives_a_note(memory, monkeypatch):
-    told, notes = threading.Event(), []
+    told = threading.Event()
+    notes = []
     monkeypatch.setattr(access, "TELL_S", 0.001)
     monkeypatch.setattr(access, "note", lambda text: (notes.append(text), told.set()))
     monkeypatch.setattr(Memory, "list", lambda *_: [ObjectInfo("t/x", 0, "1")] * told.wait(10))
@@ -171,7 +177,8 @@ def test_a_long_listing_gives_a_note(memory, monkeypatch):
 def test_named_objects_are_looked_at_in_parallel(memory, monkeypatch):
     memory |= {f"{number}.txt": b"word\n" for number in range(8)}
     for name in ("head", "read"):
-        together, method = threading.Barrier(8, timeout=10), getattr(Memory, name)
+        together = threading.Barrier(8, timeout=10)
+        method = getattr(Memory, name)
         monkeypatch.setattr(Memory, name, lambda *args, do=method, all_=together: (all_.wait(), do(*args))[1])
     assert found("mem://parallel", [*memory, "0.txt"]) == [*memory]
     assert len(find_inputs(Operands(f"mem://sort/{key}" for key in memory))) == 8
@@ -188,7 +195,9 @@ def test_cache_notices_a_changed_and_a_new_object(memory):
 
 
 def parquet(**columns):
-    arrow, writer, file = pytest.importorskip("pyarrow"), pytest.importorskip("pyarrow.parquet"), io.BytesIO()
+    arrow = pytest.importorskip("pyarrow")
+    writer = pytest.importorskip("pyarrow.parquet")
+    file = io.BytesIO()
     writer.write_table(arrow.table(columns), file)
     return file.getvalue()
 

@@ -180,9 +180,12 @@ def test_a_batch_job_can_be_cancelled_while_it_waits_for_a_lock(database, tmp_pa
 
 @pytest.mark.parametrize("opens_first", [False, True])
 def test_a_suspended_holder_neither_blocks_its_successor_nor_writes_twice(database, tmp_path, opens_first):
-    former, successor = sink_of(database.dsn), sink_of(database.dsn)
-    is_suspended, wakes = threading.Event(), threading.Event()
-    rows, stalled = _staged(tmp_path, _rows(0, 5)), _staged(tmp_path, _rows(0, 5))
+    former = sink_of(database.dsn)
+    successor = sink_of(database.dsn)
+    is_suspended = threading.Event()
+    wakes = threading.Event()
+    rows = _staged(tmp_path, _rows(0, 5))
+    stalled = _staged(tmp_path, _rows(0, 5))
     errors = []
 
     def stalling():

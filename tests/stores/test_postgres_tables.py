@@ -137,7 +137,8 @@ def test_nul_characters_fail_a_stream_until_it_may_replace_them(database, tmp_pa
 
 @pytest.mark.parametrize("has_key", [False, True])
 def test_names_are_quoted(database, tmp_path, has_key):
-    schema, table = 'S.%s"; --', "T %(x)s {0} '\\"
+    schema = 'S.%s"; --'
+    table = "T %(x)s {0} '\\"
     names = ['a"); drop table kept; --', "%s", "select", "mrcore_row", "É\n", "t", "s"]
     database.run('create table kept (); create schema "S.%s""; --"')
     rows = parquet(tmp_path, **{name: [number] for number, name in enumerate(names)})

@@ -67,7 +67,9 @@ class Handler(BaseHTTPRequestHandler):
 @pytest.fixture
 def mock():
     with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
-        server.seen, server.stored, server.endpoint = [], {}, f"http://127.0.0.1:{server.server_port}"
+        server.seen = []
+        server.stored = {}
+        server.endpoint = f"http://127.0.0.1:{server.server_port}"
         threading.Thread(target=server.serve_forever, args=(0.01,)).start()
         yield server
         server.shutdown()
@@ -223,7 +225,8 @@ def test_as_a_process(mock, pytestconfig):
 
 
 def test_signatures_hold_through_the_proxy(minio, proxy):
-    place, through = minio.fresh(), servers.S3(urlsplit(proxy.endpoint).port)
+    place = minio.fresh()
+    through = servers.S3(urlsplit(proxy.endpoint).port)
     with contextlib.closing(through.client):
         through.put(place.prefix + "a b", BODY)
         assert through.get(place.prefix + "a b") == place.get("a b") == BODY

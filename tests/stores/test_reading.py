@@ -43,7 +43,8 @@ def samples():
     out = csv.DictWriter(file := io.StringIO(), rows[0], lineterminator="\n")
     out.writeheader()
     out.writerows(rows)
-    table, text = pa.Table.from_pylist(rows), "".join([f"{row['t']}\n" for row in rows]).encode()
+    table = pa.Table.from_pylist(rows)
+    text = "".join([f"{row['t']}\n" for row in rows]).encode()
     nested = table.append_column("s", pa.array([{"a": row["id"], "b": [row["k"]]} for row in rows]))
     lines = "".join([json.dumps(row) + "\n" for row in rows]).encode()
     packed = {"gz": gzip.compress, "bz2": bz2.compress, "xz": lzma.compress}
@@ -75,7 +76,8 @@ class Twins:
     """The same files in a bucket and in a folder. In the arguments of a command, ``@`` stands for either."""
 
     def __init__(self, server, folder):
-        self.server, self.folder = server, folder
+        self.server = server
+        self.folder = folder
 
     def put(self, files):
         for key, data in files.items():
@@ -91,7 +93,8 @@ class Twins:
         return done._replace(out=done.out.replace(root.encode(), b"@"), err=done.err.replace(root.encode(), b"@"))
 
     def same(self, shell, command, status=0):
-        local, stored = self.run(shell, command, is_local=True), self.run(shell, command)
+        local = self.run(shell, command, is_local=True)
+        stored = self.run(shell, command)
         assert local.status == status and (local.out or status), local
         assert (stored.status, stored.err) == (local.status, local.err)
         assert stored.out == local.out or status
@@ -269,7 +272,8 @@ def test_a_small_object_costs_one_request(twins, shell, proxy):
 
 
 def test_only_needed_columns_and_row_groups_are_fetched(twins, shell, proxy):
-    rng, count = random.Random(1), 80_000
+    rng = random.Random(1)
+    count = 80_000
     noise = {
         f"c{at}": pa.Array.from_buffers(pa.int64(), count, [None, pa.py_buffer(rng.randbytes(8 * count))])
         for at in range(8)

@@ -19,7 +19,8 @@ def run_in(pool):
 
 
 def test_a_request_that_arrives_as_an_idle_thread_times_out_loses_no_later_one(monkeypatch):
-    is_idle, may_time_out = threading.Event(), threading.Event()
+    is_idle = threading.Event()
+    may_time_out = threading.Event()
 
     class TimesOutOnce(queue.SimpleQueue):
         def get(self, block=True, timeout=None):
@@ -46,7 +47,8 @@ def test_a_call_that_got_no_thread_does_not_run_later(monkeypatch):
     def refuse(work):
         raise RuntimeError("can't start new thread")
 
-    pool, calls = request_threads._Pool(), []
+    pool = request_threads._Pool()
+    calls = []
     with monkeypatch.context() as patch, pytest.raises(MemoryError):
         patch.setattr(request_threads, "start_thread", refuse)
         pool.submit(lambda: calls.append("refused"))

@@ -90,7 +90,8 @@ def account_signature():
 def test_jobs_that_succeed_and_fail(server, shell, tmp_path, kind):
     server.put("good", b"a\nb\n")
     server.put("bad", b"fail\n")
-    urls, secrets = [f"{server.url}/{key}" for key in ("good", "bad", "absent")], [SECRET, ACCOUNT_KEY]
+    urls = [f"{server.url}/{key}" for key in ("good", "bad", "absent")]
+    secrets = [SECRET, ACCOUNT_KEY]
     if kind == "session":
         shell.env |= (keys := session_keys(server))
         secrets += [keys["AWS_SECRET_ACCESS_KEY"], keys["AWS_SESSION_TOKEN"]]

@@ -322,7 +322,9 @@ def fetched_partitions(proxy):
     return {request.path.split("/t/")[1].rpartition("/")[0] for request in proxy.requests if "/m=" in request.path}
 
 
-Y, M, N = mr.col("y"), mr.col("m"), mr.col("n")
+Y = mr.col("y")
+M = mr.col("m")
+N = mr.col("n")
 ALL = {f"y={y}/m={m}" for y in range(3) for m in range(3)}
 QUERIES = {
     "two filters": (lambda rows: rows.filter(Y == 1).filter(M == 2), {"y=1/m=2"}),

@@ -12,7 +12,10 @@ from tests.stores.kafka_avro.messages import logical, record, serialized
 from tests.stores.postgres_server import PASSWORD
 from tests.stores.schema_registry import SchemaRegistry
 
-BROKER, REGISTRY, DATABASE, BUCKET = "broker:9092", "https://registry:8081", "postgresql://app@db/shop", "s3://bucket"
+BROKER = "broker:9092"
+REGISTRY = "https://registry:8081"
+DATABASE = "postgresql://app@db/shop"
+BUCKET = "s3://bucket"
 VISIT_MODULE = """\
 from google.protobuf import descriptor_pb2, descriptor_pool, message_factory
 

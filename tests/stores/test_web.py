@@ -43,7 +43,8 @@ class Site(http.server.BaseHTTPRequestHandler):
         data = site.files.get(self.path, 404)
         if not isinstance(data, bytes):
             return self.answer(*((302, b"", {"Location": data}) if isinstance(data, str) else (data, b"no", {})))
-        tag, headers = zlib.crc32(data), dict(site.headers)
+        tag = zlib.crc32(data)
+        headers = dict(site.headers)
         headers |= {
             "strong": {"ETag": f'"{tag}"'},
             "weak": {"ETag": f'W/"{tag}"'},
@@ -74,7 +75,9 @@ class Site(http.server.BaseHTTPRequestHandler):
 
 class Server(http.server.ThreadingHTTPServer):
     request_queue_size = 64
-    validator, has_ranges, is_chunked = "strong", True, False
+    validator = "strong"
+    has_ranges = True
+    is_chunked = False
 
     def before(self):
         """Is called for each request."""
@@ -86,7 +89,9 @@ class Server(http.server.ThreadingHTTPServer):
 @contextlib.contextmanager
 def serving(handler=Site, tls=None):
     with Server(("127.0.0.1", 0), handler) as server:
-        server.files, server.headers, server.requests = {"/a.txt": TEXT}, {}, []
+        server.files = {"/a.txt": TEXT}
+        server.headers = {}
+        server.requests = []
         server.url = f"http{'s' * bool(tls)}://127.0.0.1:{server.server_port}"
         if tls:
             server.socket = tls.wrap_socket(server.socket, server_side=True)
@@ -117,7 +122,8 @@ class TestContract(mr.testing.ReadOnlyStoreContract):
 
     @pytest.fixture
     def store(self, site, has_ranges):
-        self.site, site.has_ranges = site, has_ranges
+        self.site = site
+        site.has_ranges = has_ranges
         return access.store_of(site.url)
 
     @pytest.fixture
@@ -128,8 +134,10 @@ class TestContract(mr.testing.ReadOnlyStoreContract):
         self.site.files[f"/{key}"] = 404 if data is None else data
 
     # CI takes a skipped test for a missing server
-    test_a_listing_has_the_objects_of_a_folder_and_of_no_other = test_what_is_no_folder_has_an_empty_listing = None
-    test_a_listing_of_matches_has_all_names_with_the_beginning = test_listings_say_what_head_says = None
+    test_a_listing_has_the_objects_of_a_folder_and_of_no_other = None
+    test_what_is_no_folder_has_an_empty_listing = None
+    test_a_listing_of_matches_has_all_names_with_the_beginning = None
+    test_listings_say_what_head_says = None
 
 
 KINDS = [("strong", True), ("weak", True), ("unquoted", True), ("time", False), (None, True), (None, False)]
@@ -137,7 +145,8 @@ KINDS = [("strong", True), ("weak", True), ("unquoted", True), ("time", False), 
 
 @pytest.mark.parametrize(("validator", "has_ranges"), KINDS)
 def test_tasks_count_a_file_until_it_is_replaced(shell, site, validator, has_ranges):
-    site.validator, site.has_ranges = validator, has_ranges
+    site.validator = validator
+    site.has_ranges = has_ranges
     assert output_of(shell, "wordcount", *SPLIT, f"{site.url}/a.txt") == COUNTED
     site.requests.clear()
     other = TEXT.upper() + b" and more" * (validator is None)  # without a validator, only the size tells
@@ -188,9 +197,11 @@ def test_a_redirect_is_followed_and_an_empty_file_is_empty(shell, site):
 
 
 def test_content_encodings(shell, site):
-    site.files["/a.txt"], site.headers["Content-Encoding"] = gzip.compress(TEXT, 1), "gzip"
+    site.files["/a.txt"] = gzip.compress(TEXT, 1)
+    site.headers["Content-Encoding"] = "gzip"
     assert output_of(shell, "wordcount", *SPLIT, f"{site.url}/a.txt") == COUNTED
-    site.files["/a.txt"], site.headers["Content-Encoding"] = b"not the text", "br"
+    site.files["/a.txt"] = b"not the text"
+    site.headers["Content-Encoding"] = "br"
     assert shell.run("wordcount", f"{site.url}/a.txt").failed(3, "/a.txt", "Content-Encoding br", "curl")
 
 
@@ -219,7 +230,8 @@ def test_errors_are_one_line(shell, site):
 
 @pytest.mark.parametrize("validator", ["weak", None])
 def test_only_a_validator_lets_a_job_be_resumed(shell, site, validator):
-    site.validator, arguments = validator, ("wordcount", f"{site.url}/a.txt", "-o", "out/")
+    site.validator = validator
+    arguments = ("wordcount", f"{site.url}/a.txt", "-o", "out/")
     assert shell.run(*arguments).status == 0
     done = shell.run(*arguments, "--resume")
     assert (done.status == 0, b"its server reports none" in done.err) == (bool(validator), not validator), done
@@ -251,7 +263,8 @@ def test_a_signature_reaches_the_workers_and_no_record(shell, site, tmp_path):
 
 @pytest.mark.parametrize("is_authority", ["FALSE", "TRUE"])
 def test_the_remedy_for_a_self_signed_certificate_works(shell, tmp_path, is_authority):
-    key, certificate = tmp_path / "key.pem", tmp_path / "certificate.pem"
+    key = tmp_path / "key.pem"
+    certificate = tmp_path / "certificate.pem"
     subprocess.run(
         [
             "openssl",

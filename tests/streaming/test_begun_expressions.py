@@ -11,7 +11,8 @@ from mrcore.plan.explain import show_chain
 from mrcore.streaming.planner.begun_expressions import with_begun_expressions
 
 HERE = mr.Inline()
-DAYS, SECONDS = col("b") - col("a"), col("t") - col("s")
+DAYS = col("b") - col("a")
+SECONDS = col("t") - col("s")
 
 
 def one(row) -> int:

@@ -20,7 +20,8 @@ def program(folder, **how):
 @pytest.mark.sampled(2)
 @pytest.mark.parametrize("workers", [1, 2])
 def test_rows_before_a_cut_and_behind_it(tmp_path, workers):
-    files, seen = tmp_path / "in", {}
+    files = tmp_path / "in"
+    seen = {}
     files.mkdir()
     write(files / "a.csv", 0, 500)
     write(files / "b.csv", 500, 300)
@@ -68,7 +69,8 @@ def test_a_log_that_was_rotated(tmp_path):
 
 
 def test_a_rotated_log_that_was_deleted_before_the_cut_is_not_in_it(tmp_path):
-    log, old = tmp_path / "app.log", tmp_path / "app.log.1"
+    log = tmp_path / "app.log"
+    old = tmp_path / "app.log.1"
     log.write_text("cat\n" * 100)
     words = mr.read_text(log, follow=True).words().count().changes(every="1h")
     stream = words.submit(mr.View("words"), state=tmp_path / "state")

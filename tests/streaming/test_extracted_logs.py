@@ -82,7 +82,8 @@ def test_a_stream_that_began_in_python_goes_on(
     """Up to mrcore 0.9.0, only Python ran both kinds of ``extract``."""
 
     def make(**how: Any) -> Any:
-        log, key = tmp_path / name, mr.col("path").extract(r"\d")
+        log = tmp_path / name
+        key = mr.col("path").extract(r"\d")
         rows = mr.read_jsonl(log, **how) if log.suffix else mr.read_text(log, **how).extract(LINE)
         return by_minute(rows, key) if has_windows else rows.group_by(k=key).agg(n=mr.count()).changes()
 

@@ -78,7 +78,8 @@ def test_a_log_whose_dropped_rows_have_no_known_times_becomes_idle(tmp_path, idl
 def test_a_log_that_has_new_dropped_rows_at_each_read_leaves_time_for_the_others(tmp_path, monkeypatch, name):
     append(tmp_path / "a.csv", (0, "ann"), (1, "ann"))
     append(tmp_path / "b.csv", (0, "dropped"))
-    read, times = StreamWorker.read, itertools.count()
+    read = StreamWorker.read
+    times = itertools.count()
     stream = start(program(tmp_path, name), tmp_path)
     cut_behind(stream, 3)
 

@@ -9,7 +9,9 @@ from watched_streams import SCHEMA, append, counts, crash, cut_behind, start, to
 import mrcore as mr
 from mrcore.connectors.files.cut import Cut
 
-YEAR_2099, HOUR, DAY = 4_070_908_800, 3600, 86_400
+YEAR_2099 = 4_070_908_800
+HOUR = 3600
+DAY = 86_400
 WRONG = [(YEAR_2099 + second, "wrong") for second in range(3)]
 ROWS = [*WRONG, *[(at, "ann") for at in range(20)], *WRONG, *[(at, "ann") for at in range(20, 40)], *WRONG]
 
@@ -89,7 +91,9 @@ def test_a_log_with_only_future_rows_holds_no_window(tmp_path, monkeypatch):
 @pytest.mark.parametrize("ends", [crash, lambda stream: stream.stop()], ids=["crash", "stop"])
 def test_the_decision_stands_when_the_clock_has_reached_the_rows(tmp_path, monkeypatch, name, ends):
     """One writer is two days ahead. Three days later, the same times are right, and rows behind them are late."""
-    clock, now, log = time.time, int(time.time()) // 10 * 10, tmp_path / "a.csv"
+    clock = time.time
+    now = int(time.time()) // 10 * 10
+    log = tmp_path / "a.csv"
     ahead = [(now + 2 * DAY + second, "wrong") for second in range(2)]
     append(log, (now, "ann"), (now + 1, "ann"), *ahead, (now + 2, "ann"), (now + 30, "ann"))
     rows = PROGRAMS[name](logs(tmp_path))

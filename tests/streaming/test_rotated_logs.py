@@ -70,7 +70,8 @@ def test_a_renamed_log_gives_the_same_rows_after_a_crash(tmp_path, workers):
 @pytest.mark.slow
 @pytest.mark.parametrize("form", FORMATS)
 def test_nul_padding_is_no_row(tmp_path, form):
-    log, (read, line) = tmp_path / "app.log", FORMATS[form]
+    log = tmp_path / "app.log"
+    (read, line) = FORMATS[form]
     rows = read(log)
 
     def run():

@@ -58,7 +58,9 @@ def of_each_key_alone(events):
 
 def events_within(disorder_s, seed):
     """Events on a grid of half the gap, so that many touch. None is further behind than the disorder allows."""
-    dice, events, newest = random.Random(seed), [], 100
+    dice = random.Random(seed)
+    events = []
+    newest = 100
     for _ in range(150):
         newest += dice.choice([0, 0, 5])
         events.append((newest - dice.choice([0, disorder_s]), dice.choice("abcd")))

@@ -130,7 +130,8 @@ def test_a_stream_that_was_stopped_does_not_take_silent_files_for_idle(tmp_path)
     """Rows have come to both, and those of one are far ahead. None of the other one are late."""
     write(tmp_path, (1, "ann"), name="a.csv")
     write(tmp_path, (2, "ann"), name="b.csv")
-    wait, wanted = StreamLoop._wait, tmp_path / "stop"
+    wait = StreamLoop._wait
+    wanted = tmp_path / "stop"
 
     def wait_or_stop(loop):  # between two rounds: in the midst of one, it may have looked at only one file
         if wanted.exists():
@@ -161,7 +162,9 @@ def test_a_stream_that_was_stopped_does_not_take_silent_files_for_idle(tmp_path)
 
 def test_times_before_1970_and_one_from_the_future_do_no_harm(tmp_path):
     """One wrong clock does not make all others late, and the last window that there is can be counted."""
-    first, last = -62_135_596_800, 253_402_300_799  # of the years 1 to 9999
+    # of the years 1 to 9999
+    first = -62_135_596_800
+    last = 253_402_300_799
     never = (-(2**63), 2**63 - 1, 1 - 2**63)
     write(tmp_path, *[(at, "a") for at in (first, -11, -1, 0, *never, 5, 4_070_908_800, 6, 14, last)])
     assert stream(tmp_path).drain().counters == {"rows_untimed": len(never), "rows_future": 2}

@@ -71,7 +71,8 @@ def test_a_job_has_stages_tasks_attempts_and_their_parts():
 
 
 def test_attempts_that_did_not_finish_have_a_status_and_twins_have_links():
-    failed, slow, lost, done, twin = attempts = named(spans_of(STORY), "attempt")
+    attempts = named(spans_of(STORY), "attempt")
+    failed, slow, lost, done, twin = attempts
     assert [(one.status.code, attributes_of(one).get("error.type")) for one in attempts] == [
         (2, "UserCodeError"),
         (2, "cancelled"),
@@ -89,7 +90,8 @@ def test_attempts_that_did_not_finish_have_a_status_and_twins_have_links():
 
 
 def test_both_forms_of_a_request_say_the_same():
-    tasks, origin = [], origin_of(JOB, TRACE[2] | {"resource": {"service.name": "nightly", 'a"b': "c"}})
+    tasks = []
+    origin = origin_of(JOB, TRACE[2] | {"resource": {"service.name": "nightly", 'a"b': "c"}})
     tree = SpanTree(JOB, origin, tasks.append)
     for event in STORY:
         tree.timeline.take(*event)

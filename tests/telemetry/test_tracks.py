@@ -34,7 +34,8 @@ def check_chrome(trace, starts):
     ends = {}  # by track, of the last slice and of its last part
     for event in [event for event in events if event["ph"] == "X"]:
         outer, inner = ends.get(event["tid"], (0, 0))
-        start, end = event["ts"], event["ts"] + event["dur"]
+        start = event["ts"]
+        end = event["ts"] + event["dur"]
         assert inner <= start <= end <= outer if event["cat"] == "part" else outer <= start, event
         ends[event["tid"]] = (outer, end) if event["cat"] == "part" else (end, start)
     attempts = [event["args"]["attempt"] for event in events if "id" in event]
@@ -48,18 +49,22 @@ def check_chrome(trace, starts):
 def slices_of(data):
     """Returns the slices of a trace of Perfetto: name of the track, own name, start, end and arguments."""
     protos = pytest.importorskip("perfetto.protos.perfetto.trace.perfetto_trace_pb2")
-    trace, kinds = protos.Trace.FromString(data), protos.TrackEvent
+    trace = protos.Trace.FromString(data)
+    kinds = protos.TrackEvent
     size = trace.ByteSize()
     trace.DiscardUnknownFields()
     assert trace.ByteSize() == size, "it has fields that Perfetto does not know"
-    tracks, stacks, slices = {0: None}, collections.defaultdict(list), []
+    tracks = {0: None}
+    stacks = collections.defaultdict(list)
+    slices = []
     for packet in trace.packet:
         assert packet.trusted_packet_sequence_id
         if packet.HasField("track_descriptor"):
             assert packet.track_descriptor.uuid not in tracks and packet.track_descriptor.parent_uuid in tracks
             tracks[packet.track_descriptor.uuid] = packet.track_descriptor
             continue
-        event, track = packet.track_event, tracks[packet.track_event.track_uuid]
+        event = packet.track_event
+        track = tracks[packet.track_event.track_uuid]
         assert (event.type == kinds.TYPE_COUNTER) == track.HasField("counter") == event.HasField("counter_value")
         if event.type == kinds.TYPE_SLICE_BEGIN:
             stacks[track.uuid].append(packet)

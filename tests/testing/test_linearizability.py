@@ -83,7 +83,8 @@ def brute(operations):
     for count in range(len(unknown) + 1):
         for some in itertools.combinations(unknown, count):
             for order in itertools.permutations([*known, *some]):
-                value, ends = None, [10**9 if one.returned is None else one.returned for one in order]
+                value = None
+                ends = [10**9 if one.returned is None else one.returned for one in order]
                 if any(one.called > min(ends[at:]) for at, one in enumerate(order)):
                     continue
                 for one in order:
@@ -96,11 +97,13 @@ def brute(operations):
 
 
 def test_it_agrees_with_trying_all_orders():
-    rng, answers = random.Random(1), []
+    rng = random.Random(1)
+    answers = []
     for _ in range(1500):
         operations = []
         for at in range(rng.randrange(1, 6)):
-            called, value = rng.randrange(10), rng.randrange(2)
+            called = rng.randrange(10)
+            value = rng.randrange(2)
             action = rng.choice([("get",), ("put", value), ("cas", 1 - value, value)])
             result = {"get": rng.choice([None, 0, 1]), "put": None, "cas": rng.random() < 0.5}[action[0]]
             returned = None if rng.random() < 0.2 else called + rng.randrange(6)
@@ -112,7 +115,8 @@ def test_it_agrees_with_trying_all_orders():
 
 def long_history(rng, count, clients, values, lost=0.01):
     """What clients see of a true register: each operation takes effect at some time between its call and return."""
-    free, events = [0] * clients, []
+    free = [0] * clients
+    events = []
     for _ in range(count):
         client = rng.randrange(clients)
         called = free[client] + rng.randrange(1, 10)
@@ -121,7 +125,8 @@ def long_history(rng, count, clients, values, lost=0.01):
         value = rng.randrange(values)
         action = rng.choice([("get",), ("get",), ("put", value), ("cas", rng.randrange(values), value)])
         events.append((effect, client, action, called, free[client]))
-    value, operations = None, []
+    value = None
+    operations = []
     for _, client, action, called, returned in sorted(events, key=lambda event: event[0]):
         if rng.random() < lost:
             if rng.random() < 0.5:

@@ -55,7 +55,8 @@ def test_a_session_that_grows_names_the_rows_that_it_replaces():
 
 @pytest.mark.parametrize("windows", WINDOWS, ids=repr)
 def test_the_last_rows_are_those_of_files(tmp_path, windows):
-    draw, source = random.Random(3), mr.testing.stream_source(columns=COLUMNS)
+    draw = random.Random(3)
+    source = mr.testing.stream_source(columns=COLUMNS)
     driver = mr.testing.StreamDriver(program(source, windows))
 
     def row(at):

@@ -130,7 +130,8 @@ def all_imports(tree: Tree) -> Iterator[tuple[str, str, str, str, bool]]:
     for path, text in tree.items():
         if path.startswith("mrcore/") and path.endswith((".py", ".pyx", ".pxd", ".pyi")):
             for found in imports(path, text):
-                top, package = found.module.split(".")[0], package_of(found.module)
+                top = found.module.split(".")[0]
+                package = package_of(found.module)
                 yield (
                     path,
                     package_of(module_name(path)),

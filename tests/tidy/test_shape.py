@@ -76,7 +76,8 @@ def named_modules_exist(tree: Tree) -> Iterator[Breach]:
         for found in MODULE_NAME.finditer(text) if path.startswith("mrcore/") and path != "mrcore/moved.py" else ():
             parts = f"mrcore.{found[1] or found[2]}".split(".")
             for length in range(2, len(parts)):
-                package, name = ".".join(parts[:length]), parts[length]
+                package = ".".join(parts[:length])
+                name = parts[length]
                 is_member = re.search(rf"(?<![\w.]){name}\b", tree.get(package.replace(".", "/") + "/__init__.py", ""))
                 if package in packages and f"{package}.{name}" not in modules and not is_member:
                     yield Breach(path, f"names {package}.{name}, which does not exist")

@@ -48,7 +48,8 @@ class Fetching(Apart):
         news = queue.SimpleQueue()
         with Fetcher(machine, "job", KEY, news.put) as fetcher:
             _, address = self._servers[place]
-            base, target = os.path.basename(name).decode(), name_apart(name).decode()
+            base = os.path.basename(name).decode()
+            target = name_apart(name).decode()
             fetcher.add([Input(base, partition, (Place("w", (address,)),), target=target)])
             assert isinstance(told := news.get(timeout=30), Fetched), told
         self.fetched += 1

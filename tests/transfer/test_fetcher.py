@@ -52,7 +52,8 @@ def test_many_slices_and_whole_files_come_as_they_are(port, tmp_path):
     names = [f"p0.0.{number}.1" for number in range(150)]
     for name in names:
         port.write_run(name)
-    large, empty = port.write_run("p0.0.900.3", 900_000), port.source / "p0.0.901.0.part-7"
+    large = port.write_run("p0.0.900.3", 900_000)
+    empty = port.source / "p0.0.901.0.part-7"
     empty.touch()
     whole = [port.wanted(path.name, WHOLE, **known(path)) for path in (large, empty)]
     with contextlib.closing(DiskBudget.create(os.fsencode(tmp_path / "disk"), None)) as disk:
@@ -80,7 +81,8 @@ def test_a_fetch_goes_on_at_the_byte_where_a_connection_broke(port, soon):
 
 
 def test_a_holder_that_stalls_or_is_not_there_does_not_keep_the_others(plain, soon):
-    path, gone = plain.write_run("p0.0.0.1"), threading.Event()
+    path = plain.write_run("p0.0.0.1")
+    gone = threading.Event()
     with (
         socket.socket() as closed,
         relay(plain.port, *[60] * 9, then=gone.wait) as (stalls, _),
@@ -103,7 +105,8 @@ def test_a_holder_that_stalls_or_is_not_there_does_not_keep_the_others(plain, so
 
 def test_a_file_comes_from_another_holder_when_the_first_one_is_late(plain, monkeypatch):
     monkeypatch.setattr(Hedges, "connection_late_ns", lambda hedges, now_ns: NEVER)
-    path, gone = plain.write_run("p0.0.0.1", 900_000), threading.Event()
+    path = plain.write_run("p0.0.0.1", 900_000)
+    gone = threading.Event()
     with relay(plain.port, GREETING_BYTES, then=gone.wait) as (late, _), plain.fetcher() as fetcher:
         fetcher.add([plain.wanted(path.name, 1, late, plain.port)])
         assert [type(one) for one in plain.told()] == [Fetched]
@@ -168,8 +171,10 @@ def test_a_full_disk_ends_all_and_is_told_once(plain, tmp_path):
 
 
 def test_cancel_in_the_middle_leaves_no_file_and_no_thread(port):
-    small, large = port.write_run("p0.0.0.1"), port.write_run("p0.0.1.1", 1 << 20)
-    reached, gone = threading.Event(), threading.Event()
+    small = port.write_run("p0.0.0.1")
+    large = port.write_run("p0.0.1.1", 1 << 20)
+    reached = threading.Event()
+    gone = threading.Event()
     with relay(port.port, 1 << 20, then=lambda: reached.set() or gone.wait()) as (between, _):
         fetcher = port.fetcher()
         fetcher.add([port.wanted(small.name, 1)])
@@ -192,8 +197,11 @@ def test_the_clock_ends_if_the_fetcher_is_closed_while_it_waits_for_the_lock(pla
         def __exit__(self, *error):
             lock.release()
 
-    fetcher, wanted, closed = plain.fetcher(), threading.Event(), threading.Event()
-    lock, clock = fetcher._lock, fetcher._threads[0]
+    fetcher = plain.fetcher()
+    wanted = threading.Event()
+    closed = threading.Event()
+    lock = fetcher._lock
+    clock = fetcher._threads[0]
     with lock:
         fetcher._lock = Lock()
         fetcher._has_deadline.notify()

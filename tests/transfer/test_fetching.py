@@ -45,7 +45,10 @@ class Answering:
     """A request that a holder answers: the files and what is left to be sent."""
 
     def __init__(self, ask):
-        self.inputs, self.place, self.left, self.began = list(ask.inputs), 0, ask.bytes_max, False
+        self.inputs = list(ask.inputs)
+        self.place = 0
+        self.left = ask.bytes_max
+        self.began = False
         self.to_come = 0  # of the file that is due
         self.bytes_max = ask.bytes_max
 
@@ -60,13 +63,20 @@ class World:
     """
 
     def __init__(self, moods, sizes, damaged=(), seed=0, in_flight_max=IN_FLIGHT_MAX):
-        self.moods, self.sizes, self.damaged = moods, sizes, frozenset(damaged)
-        self.rng, self.in_flight_max = random.Random(seed), in_flight_max
+        self.moods = moods
+        self.sizes = sizes
+        self.damaged = frozenset(damaged)
+        self.rng = random.Random(seed)
+        self.in_flight_max = in_flight_max
         self.core = Fetching(in_flight_max)
-        self.now_ns, self.steps = SECOND, 0
+        self.now_ns = SECOND
+        self.steps = 0
         self.connections = {}  # number -> [holder, is_open, requests, when it can speak next]
-        self.written, self.stored, self.lost = {}, [], []
-        self.stored_at, self.is_heard = {}, {}
+        self.written = {}
+        self.stored = []
+        self.lost = []
+        self.stored_at = {}
+        self.is_heard = {}
 
     def tell(self, event):
         for action in self.core.handle(event, self.now_ns):
@@ -164,7 +174,8 @@ class World:
             if one.name not in self.sizes:
                 self.next(number, request)
                 return self.tell(FileRefused(number, LossReason.MISSING))
-            request.began, size = True, self.sizes[one.name]
+            request.began = True
+            size = self.sizes[one.name]
             self.written.setdefault(one.key, 0)
             request.to_come = bytes_behind(size, written, request.left)
             if request.to_come == request.left:
@@ -172,7 +183,8 @@ class World:
             self.tell(FileBegan(number, size))
         elif request.to_come:
             count = min(self.rng.randint(1, request.to_come), 1 + int(part * self.sizes[one.name]))
-            request.to_come, request.left = request.to_come - count, request.left - count
+            request.to_come = request.to_come - count
+            request.left = request.left - count
             self.written[one.key] = written + count
             if not request.left and written + count < self.sizes[one.name]:
                 self.next(number, request)
@@ -188,7 +200,8 @@ class World:
         return None
 
     def next(self, number, request):
-        request.place, request.began = request.place + 1, False
+        request.place = request.place + 1
+        request.began = False
         if request.place == len(request.inputs) or not request.left:
             self.connections[number][2].popleft()
 
@@ -229,7 +242,8 @@ def test_each_file_comes_whole_and_once_or_is_reported_once(moods, files, in_fli
     inputs = [wanted(f"p0.0.{at}.1", *names, partition=part) for at, (names, _, part, _) in enumerate(files)]
     while inputs:  # some are told while others are fetched
         count = world.rng.randint(1, 20)
-        told, inputs = inputs[:count], inputs[count:]
+        told = inputs[:count]
+        inputs = inputs[count:]
         world.tell(InputsAdded(tuple(told)))
         steps = world.steps + world.rng.randint(0, 50)
         world.run(until=lambda steps=steps: world.steps >= steps)
@@ -249,7 +263,8 @@ def test_new_places_may_be_told_at_any_time(moods, files, seed):
     """Some are of another attempt, and some come after a file was lost. Each answer is still the last one or none."""
     sizes = {f"p0.0.{at}.{attempt}": one[1] or 0 for at, one in enumerate(files) for attempt in (1, 2, 3)}
     world = World({f"h{at}": mood for at, mood in enumerate(moods)}, sizes, seed=seed)
-    last, lost = {}, {}
+    last = {}
+    lost = {}
     for _ in range(3 * len(files)):
         at = world.rng.randrange(len(files))
         attempt = max(last.get(at, 1), world.rng.randint(1, 3))
@@ -287,7 +302,9 @@ def test_a_holder_whose_large_packets_get_lost_is_asked_for_small_ones():
 
 
 def test_each_try_takes_the_next_address():
-    core, number, tried = Fetching(), 0, []
+    core = Fetching()
+    number = 0
+    tried = []
     actions = core.handle(InputsAdded((wanted("p0.0.0.1", "a"),)), 0)
     while is_unsettled(core):
         tried += [action.address for action in actions if isinstance(action, Connect)]

@@ -26,7 +26,8 @@ from mrcore.transfer.fetch_hedges import Hedges
 from mrcore.transfer.fetching import Fetching
 
 MS = 1_000_000
-SLOW_NS, FAST_NS = 300 * MS, MS
+SLOW_NS = 300 * MS
+FAST_NS = MS
 
 
 class Network:
@@ -39,11 +40,20 @@ class Network:
     """
 
     def __init__(self, delay_ns, holders, hedges, *, lacking=()):
-        self.delay_ns, self.count, self.lacking, self.hedges = delay_ns, holders, lacking, hedges
-        self.core, self.now_ns = Fetching(hedges=hedges), 0
-        self.number, self.coming = itertools.count(), []  # (time, number, connection, event)
-        self.holders, self.free_ns = {}, {}  # by connection; the latter: when its last answer is over
-        self.wanted_ns, self.first_byte_ns = {}, {}
+        self.delay_ns = delay_ns
+        self.count = holders
+        self.lacking = lacking
+        self.hedges = hedges
+        self.core = Fetching(hedges=hedges)
+        self.now_ns = 0
+        # (time, number, connection, event)
+        self.number = itertools.count()
+        self.coming = []
+        # by connection; the latter: when its last answer is over
+        self.holders = {}
+        self.free_ns = {}
+        self.wanted_ns = {}
+        self.first_byte_ns = {}
         self.asked = 0
 
     def want(self, wave):
@@ -59,7 +69,8 @@ class Network:
         for action in self.core.handle(event, self.now_ns):
             match action:
                 case Connect(number, address):
-                    self.holders[number], self.free_ns[number] = address, 0
+                    self.holders[number] = address
+                    self.free_ns[number] = 0
                     self.send(number, self.now_ns + 3 * self.delay_ns(address), Connected(number))
                 case Ask(number):
                     self.asked += len(action.inputs)
@@ -69,7 +80,8 @@ class Network:
 
     def answer(self, number, ask):
         holder = self.holders[number]
-        at_ns = self.free_ns[number] = max(self.now_ns + self.delay_ns(holder), self.free_ns[number])
+        at_ns = max(self.now_ns + self.delay_ns(holder), self.free_ns[number])
+        self.free_ns[number] = at_ns
         for one in ask.inputs:
             if holder in self.lacking and int(one.name.split(".")[2]) % self.count != int(holder[1:]):
                 self.send(number, at_ns, FileRefused(number, LossReason.MISSING))

@@ -134,7 +134,8 @@ def test_an_endless_frame_is_refused_by_its_length(port):
 @pytest.mark.slow
 def test_a_reader_that_takes_nothing_is_dropped_and_others_are_told_to_wait(port, monkeypatch):
     monkeypatch.setattr(segment_server, "TAKE_S", 0.3)
-    large, small = port.write_run("p0.0.0.1", 4 << 20), port.write_run("p0.0.1.1")
+    large = port.write_run("p0.0.0.1", 4 << 20)
+    small = port.write_run("p0.0.1.1")
     del port.server._buffers[1:]  # one stream at a time
     with connected(port) as lazy, connected(port) as other:
         lazy.ask(ask([large.name]))

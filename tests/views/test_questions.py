@@ -73,7 +73,9 @@ def test_pages_of_an_answer_have_each_row_once(cities):
 @pytest.mark.parametrize("kind", ["counts", "groups", "rows"])
 def test_a_top_is_exact_whether_or_not_the_ranking_of_the_batch_part_is_enough(tmp_path, monkeypatch, kind):
     monkeypatch.setattr(moment, "RANKED", 6)
-    path, draw, totals = tmp_path / "in.csv", random.Random(1), collections.Counter()
+    path = tmp_path / "in.csv"
+    draw = random.Random(1)
+    totals = collections.Counter()
 
     def add(pairs):
         for key, value in pairs:
@@ -109,7 +111,8 @@ def test_rows_that_are_no_groups_are_sorted_on_disk_and_may_not_have_a_key_twice
     (tmp_path / "in.csv").write_text("day,sum\n" + "".join(f"{2100 - at}-01-31,{at // 2}.50\n" for at in range(60)))
     rows = mr.read_csv(tmp_path / "in.csv", types=types)
     assert rows.write_view(tmp_path / "v", key=["sum", "day"], executor=INLINE)[1:4] == ("v", 1, 60)
-    view, row = mr.serve(tmp_path / "v"), {"day": datetime.date(2098, 1, 31), "sum": decimal.Decimal("1.50")}
+    view = mr.serve(tmp_path / "v")
+    row = {"day": datetime.date(2098, 1, 31), "sum": decimal.Decimal("1.50")}
     with decimal.localcontext(prec=1):
         assert view[decimal.Decimal("1.5"), row["day"]] == row
     assert answer(view.now(), ViewQuestion([b"1.5", b"2098-01-31"])).rows == [{"day": "2098-01-31", "sum": "1.50"}]

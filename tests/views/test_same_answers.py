@@ -61,9 +61,12 @@ def in_order(elements):
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize("name", PROGRAMS)
 def test_batch_stream_and_both(tmp_path, name):
-    path, both, alone = tmp_path / "sales.csv", tmp_path / "both", tmp_path / "stream"
+    path = tmp_path / "sales.csv"
+    both = tmp_path / "both"
+    alone = tmp_path / "stream"
     sell(path, 0, 103)
-    program, keep = PROGRAMS[name](path, follow=True), "1d" if "windows" in name or "sessions" in name else None
+    program = PROGRAMS[name](path, follow=True)
+    keep = "1d" if "windows" in name or "sessions" in name else None
     ends = [program.submit(view, run=False) for view in (mr.View("a", keep=keep), mr.View("b", at=alone))]
     stream = mr.submit(ends, state=tmp_path / "state", epoch="0s", sync="none")
     try:
@@ -103,7 +106,8 @@ def test_several_workers_and_reducers(tmp_path, name):
 
 
 def test_the_batch_part_may_have_more_history_than_the_stream_and_leave_out_some(tmp_path):
-    log, old = tmp_path / "log", tmp_path / "old"
+    log = tmp_path / "log"
+    old = tmp_path / "old"
     old.write_text("cat cat cow\n")
     log.write_text("cat dog\nbot bot\n")
     with running(words(log, follow=True), mr.View("w"), tmp_path / "state") as stream:
@@ -115,7 +119,8 @@ def test_the_batch_part_may_have_more_history_than_the_stream_and_leave_out_some
 
 
 def test_the_states_of_groups_are_added_to_those_of_another_history(tmp_path):
-    path, old = tmp_path / "sales.csv", tmp_path / "old.csv"
+    path = tmp_path / "sales.csv"
+    old = tmp_path / "old.csv"
     sell(old, 0, 100)
     sell(path, 100, 50)
 
@@ -169,7 +174,8 @@ REFUSED = {
 @pytest.mark.parametrize("why", REFUSED)
 def test_what_cannot_be_merged_exactly_is_refused(tmp_path, why):
     sell(tmp_path / "sales.csv", 0, 20)
-    rows, (program, history) = sales(tmp_path / "sales.csv", follow=True), REFUSED[why]
+    rows = sales(tmp_path / "sales.csv", follow=True)
+    (program, history) = REFUSED[why]
     with running(program(rows), mr.View("s", at=tmp_path / "v"), tmp_path / "state") as stream:
         past = (history or program)(rows).upto(cut_all(stream, tmp_path / "sales.csv"))
         with pytest.raises(mr.UsageError, match=f"cannot be merged exactly with the stream of 's': .*{why}"):

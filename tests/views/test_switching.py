@@ -54,7 +54,9 @@ def files_in(folder):
 
 @pytest.mark.slow
 def test_a_batch_job_is_killed_at_each_step_of_its_switch(tmp_path):
-    log, folder, versions = tmp_path / "log", tmp_path / "view", set()
+    log = tmp_path / "log"
+    folder = tmp_path / "view"
+    versions = set()
     log.write_text("cat\n")
     program = words(log, follow=True)
     for step in itertools.count():
@@ -65,7 +67,8 @@ def test_a_batch_job_is_killed_at_each_step_of_its_switch(tmp_path):
             cut = cut_all(stream, log)
             append(log, "cat\n")
             cut_all(stream, log)
-        watching, wanted = mr.serve(folder), [(b"cat", 2 * step + 3)]
+        watching = mr.serve(folder)
+        wanted = [(b"cat", 2 * step + 3)]
 
         def rebuild(begin, cut=cut):
             write = NewVersion.write
@@ -86,10 +89,12 @@ def test_a_batch_job_is_killed_at_each_step_of_its_switch(tmp_path):
 def test_a_stream_is_killed_at_each_step_of_a_cut_and_of_dropping_a_generation(tmp_path):
     for step in itertools.count():
         here = tmp_path / str(step)
-        log, folder = here / "log", here / "view"
+        log = here / "log"
+        folder = here / "view"
         here.mkdir()
         log.write_text("cat\n")
-        program, view = words(log, follow=True), mr.View("w", at=folder)
+        program = words(log, follow=True)
+        view = mr.View("w", at=folder)
 
         def go_on(begin, log=log, program=program, view=view, here=here):
             with running(program, view, here / "state") as stream:
@@ -121,11 +126,13 @@ def shouted(log):
 
 @pytest.mark.slow
 def test_a_new_stream_is_killed_at_each_step_until_it_has_replaced_the_old_one(tmp_path):
-    log, answers = tmp_path / "log", set()
+    log = tmp_path / "log"
+    answers = set()
     log.write_text("Cat cat\n")
     for step in itertools.count():
         folder = tmp_path / str(step) / "view"
-        view, state = mr.View("w", at=folder), folder.with_name("new")
+        view = mr.View("w", at=folder)
+        state = folder.with_name("new")
         with running(words(log, follow=True), view, folder.with_name("old")) as stream:
             cut_all(stream, log)
 
@@ -148,10 +155,12 @@ def test_a_new_stream_is_killed_at_each_step_until_it_has_replaced_the_old_one(t
 @pytest.mark.slow
 @pytest.mark.parametrize("workers", [1, 2])
 def test_a_new_stream_replaces_one_that_runs_only_when_it_has_caught_up(tmp_path, workers):
-    log, view = tmp_path / "log", mr.View("w", at=tmp_path / "view")
+    log = tmp_path / "log"
+    view = mr.View("w", at=tmp_path / "view")
     log.write_text("Cat cat\n" * 500_000)
     with running(words(log, follow=True), view, tmp_path / "old") as old:
-        cut, served = cut_all(old, log), mr.serve(view.at, old)
+        cut = cut_all(old, log)
+        served = mr.serve(view.at, old)
         with running(shouted(log), view, tmp_path / "new", executor=mr.Local(workers=workers)) as new:
             until(lambda: served["cat"] != 500_000)
             assert served.scan() == [(b"cat", 1_000_000)] == mr.serve(view.at, new).scan()
@@ -166,7 +175,10 @@ def test_a_new_stream_replaces_one_that_runs_only_when_it_has_caught_up(tmp_path
 
 @pytest.mark.slow
 def test_answers_never_go_back_while_versions_and_epochs_follow_each_other(tmp_path):
-    log, folder, seen, is_over = tmp_path / "log", tmp_path / "view", [], threading.Event()
+    log = tmp_path / "log"
+    folder = tmp_path / "view"
+    seen = []
+    is_over = threading.Event()
     log.write_text("a b\n")
     program = words(log, follow=True)
 
@@ -193,7 +205,8 @@ def test_answers_never_go_back_while_versions_and_epochs_follow_each_other(tmp_p
 
 def test_a_reader_that_misses_a_file_looks_again(tmp_path, monkeypatch):
     (tmp_path / "log").write_text("cat\n")
-    counts, opens = words(tmp_path / "log"), reader.KeyFile
+    counts = words(tmp_path / "log")
+    opens = reader.KeyFile
     counts.write_view(tmp_path / "view", executor=INLINE)
 
     def too_late(*given, **named):
@@ -206,7 +219,8 @@ def test_a_reader_that_misses_a_file_looks_again(tmp_path, monkeypatch):
 
 
 def test_replaced_generations_go_and_the_others_are_merged(tmp_path):
-    log, folder = tmp_path / "log", tmp_path / "view"
+    log = tmp_path / "log"
+    folder = tmp_path / "view"
     log.write_text("old\n")
     program = words(log, follow=True)
     with running(program, mr.View("w", at=folder), tmp_path / "state", snapshot="1h") as stream:
@@ -220,9 +234,11 @@ def test_replaced_generations_go_and_the_others_are_merged(tmp_path):
 
 def test_cuts_are_bounded_and_only_go_forward(tmp_path, monkeypatch):
     monkeypatch.setattr(generations, "CUTS_MAX", 3)
-    log, folder = tmp_path / "log", tmp_path / "view"
+    log = tmp_path / "log"
+    folder = tmp_path / "view"
     log.write_text("cat\n")
-    program, cuts = words(log, follow=True), []
+    program = words(log, follow=True)
+    cuts = []
     with running(program, mr.View("w"), tmp_path / "state") as stream:
         program.upto(cut_all(stream, log)).write_view(folder, executor=INLINE)
         for _ in range(5):
@@ -253,7 +269,8 @@ def test_a_cut_for_which_nobody_writes_a_view_keeps_no_files_for_ever(tmp_path, 
 
 
 def test_a_start_mends_what_a_power_failure_took_since_the_last_snapshot(tmp_path):
-    log, view = tmp_path / "log", mr.View("w", at=tmp_path / "view")
+    log = tmp_path / "log"
+    view = mr.View("w", at=tmp_path / "view")
     log.write_text("cat\n")
     with running(words(log, follow=True), view, tmp_path / "state") as stream:
         cut_all(stream, log)
@@ -276,7 +293,9 @@ def test_a_start_mends_what_a_power_failure_took_since_the_last_snapshot(tmp_pat
 
 
 def test_readers_see_nothing_of_the_epochs_that_a_start_reads_again(tmp_path, monkeypatch):
-    log, view, seen = tmp_path / "log", mr.View("w", at=tmp_path / "view"), []
+    log = tmp_path / "log"
+    view = mr.View("w", at=tmp_path / "view")
+    seen = []
     log.write_text("")
 
     def crash(begin):
@@ -297,7 +316,8 @@ def test_readers_see_nothing_of_the_epochs_that_a_start_reads_again(tmp_path, mo
 @pytest.mark.slow
 @pytest.mark.parametrize(("before", "after"), [(2, 1), (1, 2)])
 def test_another_number_of_workers_adds_the_same_after_a_crash(tmp_path, before, after):
-    paths, view = [tmp_path / "a.csv", tmp_path / "b.csv"], mr.View("t", at=tmp_path / "view")
+    paths = [tmp_path / "a.csv", tmp_path / "b.csv"]
+    view = mr.View("t", at=tmp_path / "view")
 
     def totals(**how):
         return sales(paths, **how).group_by("shop").agg(total=mr.sum("price")).changes(every="1ms")
@@ -315,7 +335,8 @@ def test_another_number_of_workers_adds_the_same_after_a_crash(tmp_path, before,
 
 
 def test_what_would_lose_a_stream_or_another_view_is_refused(tmp_path):
-    log, folder = tmp_path / "log", tmp_path / "view"
+    log = tmp_path / "log"
+    folder = tmp_path / "view"
     log.write_text("cat\n")
     program = words(log, follow=True)
     with running(program, mr.View("w"), tmp_path / "state") as stream:

@@ -106,7 +106,8 @@ def test_a_day_is_as_long_as_clocks_say(zone, day, hours):
     st.sampled_from([(1, 0), (7, 4 * DAY), (1, 6 * HOUR)]),
 )
 def test_days_follow_one_another(zone, day, time, kind):
-    days, time = days_in(zone, *kind), day * DAY + time
+    days = days_in(zone, *kind)
+    time = day * DAY + time
     window = days.window(days.end_after(time))
     assert window.start <= time < window.end
     assert days.window(days.end_after(window.end)).start == window.end

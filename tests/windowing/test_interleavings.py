@@ -38,15 +38,18 @@ def read(partitions, windows, disorder, grace, draw, most):
     else:
         every = windows.every if isinstance(windows, Sliding) else windows.size
         found = FixedWindows(Lattice(windows.size, every, windows.offset), grace)
-    watermarks, rows = Watermarks(), []
-    clocks, places = {name: PartitionClock(disorder) for name in partitions}, dict.fromkeys(partitions, 0)
+    watermarks = Watermarks()
+    rows = []
+    clocks = {name: PartitionClock(disorder) for name in partitions}
+    places = dict.fromkeys(partitions, 0)
     for name in partitions:
         watermarks.find(name)
     while places:
         name = draw.choice(sorted(places))
         first = places[name]
         for position in range(first, min(first + draw.randint(1, most), len(partitions[name]))):
-            (time, key), places[name] = partitions[name][position], position + 1
+            (time, key) = partitions[name][position]
+            places[name] = position + 1
             found.take(Queued(clocks[name].watermark, name, position, (key, time, (name, position))))
             clocks[name].take(time)
         if places[name] == len(partitions[name]):

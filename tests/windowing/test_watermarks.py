@@ -33,7 +33,8 @@ def test_without_a_disorder_nothing_is_late():
     ],
 )
 def test_a_time_far_ahead_moves_time_if_the_next_one_agrees(times, greatest):
-    clock, found = PartitionClock(disorder=0, future=100), []
+    clock = PartitionClock(disorder=0, future=100)
+    found = []
     for time in times:
         clock.take(time)
         found.append(clock.greatest)
@@ -111,7 +112,8 @@ STEPS = st.tuples(st.sampled_from("abc"), st.sampled_from(("advance", "rest", "f
 
 @given(st.lists(STEPS))
 def test_the_watermark_of_all_never_falls(steps):
-    watermarks, last = Watermarks(), TIME_MIN
+    watermarks = Watermarks()
+    last = TIME_MIN
     for name in "abc":
         watermarks.find(name)
     for name, what, number in steps:

@@ -258,9 +258,11 @@ def test_fields_that_contradict_each_other_are_refused(payload):
 
 
 def test_the_largest_messages_that_the_bounds_allow_fit_their_frames():
-    name, letter = "n" * 128, "\U0001f40d"
+    name = "n" * 128
+    letter = "\U0001f40d"
     key = AttemptId("n" * STEP_NAME_MAX, *[(1 << 31) - 1] * 3)
-    top, held = fields.INT64_MAX, fields.HeldFile(name, fields.INT64_MAX, CHECK)
+    top = fields.INT64_MAX
+    held = fields.HeldFile(name, fields.INT64_MAX, CHECK)
     running = (fields.RunningAttempt(key, top),) * fields.SLOTS_MAX
     counters = {f"{n:04}".ljust(fields.COUNTER_NAME_MAX, letter): -top for n in range(fields.COUNTERS_MAX)}
     traceback = letter * fields.TRACEBACK_MAX

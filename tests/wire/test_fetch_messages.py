@@ -31,7 +31,8 @@ REFUSED = (AuthenticationError, ProtocolError)
 
 def ends(job="means", key=KEYS["means"], nonce=b"r" * 32, bindings=(bytes(32), bytes(32))):
     """A reader and a server that have greeted each other."""
-    reader, server = ReaderEnd(job, key, nonce, bindings[0]), ServerEnd(b"s" * 32, KEYS.get, bindings[1])
+    reader = ReaderEnd(job, key, nonce, bindings[0])
+    server = ServerEnd(b"s" * 32, KEYS.get, bindings[1])
     assert list(server.feed(reader.greeting)) == []
     reader.greet(server.greeting)
     return reader, server
@@ -86,7 +87,8 @@ def test_a_request_with_one_byte_changed_is_never_believed():
     first = reader.greeting + reader.ask(WHOLE, ["p0.0.0.1"], 0, 9)
     stream = first + reader.ask(WHOLE, ["p0.0.1.1"], 0, 9)
     for at in range(len(stream)):
-        server, believed = ServerEnd(b"s" * 32, KEYS.get), []
+        server = ServerEnd(b"s" * 32, KEYS.get)
+        believed = []
         with contextlib.suppress(*REFUSED):
             believed.extend(server.feed(stream[:at] + bytes([stream[at] ^ 1 << at % 8]) + stream[at + 1 :]))
         assert len(believed) == (at >= len(first)), at  # the one before the error counts, too
@@ -104,7 +106,8 @@ def test_an_answer_with_one_byte_changed_is_refused(at):
 
 def test_nothing_is_valid_twice_or_elsewhere():
     reader, server = ends()
-    first, second = reader.ask(3, ["p0.0.0.1", "p0.0.1.1"], 0, 9), reader.ask(3, ["p0.0.2.1"], 0, 9)
+    first = reader.ask(3, ["p0.0.0.1", "p0.0.1.1"], 0, 9)
+    second = reader.ask(3, ["p0.0.2.1"], 0, 9)
     (request,) = server.feed(first)
     with pytest.raises(AuthenticationError):
         list(server.feed(first))

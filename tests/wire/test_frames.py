@@ -32,7 +32,10 @@ def test_a_stream_that_arrives_byte_by_byte():
 
 @given(payloads=st.lists(st.binary(max_size=40), max_size=6), sizes=st.lists(st.integers(1, 30), min_size=1))
 def test_any_payloads_in_any_pieces(payloads, sizes):
-    stream, decoder, received, at = b"".join(map(encode_frame, payloads)), FrameDecoder(), [], 0
+    stream = b"".join(map(encode_frame, payloads))
+    decoder = FrameDecoder()
+    received = []
+    at = 0
     while at < len(stream):
         size = sizes[at % len(sizes)]
         received += decoder.feed(stream[at : at + size])

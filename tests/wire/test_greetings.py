@@ -99,7 +99,8 @@ def test_random_bytes_are_a_greeting_or_a_protocol_error(payload):
 
 
 def test_a_proof_is_the_hmac_that_the_page_says():
-    ours, theirs = HELLO, encode_hello(Hello(Role.COORDINATOR, "c", SPOKEN, b"k" * 32))
+    ours = HELLO
+    theirs = encode_hello(Hello(Role.COORDINATOR, "c", SPOKEN, b"k" * 32))
     key = hmac.new(MAGIC, b"the token", hashlib.sha256).digest()
     sizes = b"\x02" + len(ours).to_bytes(4, "little") + len(theirs).to_bytes(4, "little")
     for binding in (UNBOUND, b"b" * 32):
@@ -109,7 +110,8 @@ def test_a_proof_is_the_hmac_that_the_page_says():
 
 @given(hello=hellos, other=hellos, key=st.binary(min_size=32, max_size=32))
 def test_a_proof_depends_on_everything_that_it_covers(hello, other, key):
-    ours, theirs = encode_hello(hello), encode_hello(other)
+    ours = encode_hello(hello)
+    theirs = encode_hello(other)
     proof = prove(key, Role.WORKER, ours, theirs)
     assert proof != prove(key, Role.COORDINATOR, ours, theirs)
     assert proof != prove(key, Role.DRIVER, ours, theirs)

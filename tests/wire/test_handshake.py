@@ -66,7 +66,8 @@ def converse(worker, coordinator):
     said = {worker: steps[worker][0].send, coordinator: steps[coordinator][0].send}
     while any(said.values()):
         for here, there in ((worker, coordinator), (coordinator, worker)):
-            heard, said[there] = said[there], b""
+            heard = said[there]
+            said[there] = b""
             if heard:
                 steps[here].append(here.handle_bytes(heard, 1))
                 said[here] += steps[here][-1].send
@@ -97,7 +98,8 @@ bindings = st.sampled_from([UNBOUND, b"1" * 32, b"2" * 32])
 def test_a_dialler_is_known_by_a_token_for_its_role_and_by_the_certificate_that_both_see(
     role, token, seen, true, tokens
 ):
-    dialler, listener = a_side(role, token, binding=seen), a_side(Role.COORDINATOR, tokens, binding=true)
+    dialler = a_side(role, token, binding=seen)
+    listener = a_side(Role.COORDINATOR, tokens, binding=true)
     ours, theirs = converse(dialler, listener)
     if token in tokens.get(role, ()) and seen == true:
         assert (ours[-1].state, theirs[-1].state) == (State.AUTHENTICATED, State.AUTHENTICATED)
@@ -211,17 +213,20 @@ def test_authentication_has_one_door_on_each_side():
 
 @each("size", [1, 2, 3, 7, 8, 9, 12, 13, 60])
 def test_pieces_of_any_size(size):
-    worker, coordinator = a_side(Role.WORKER), a_side(Role.COORDINATOR)
+    worker = a_side(Role.WORKER)
+    coordinator = a_side(Role.COORDINATOR)
     queues = {worker: b"", coordinator: worker.handle_start(0).send}
     while queues[worker] or queues[coordinator]:
         for here, there in ((worker, coordinator), (coordinator, worker)):
-            piece, queues[here] = queues[here][:size], queues[here][size:]
+            piece = queues[here][:size]
+            queues[here] = queues[here][size:]
             queues[there] += here.handle_bytes(piece, 0).send if piece else b""
     assert worker.state is coordinator.state is State.AUTHENTICATED
 
 
 def test_what_follows_the_proof_belongs_to_the_messages():
-    worker, coordinator = a_side(Role.WORKER), a_side(Role.COORDINATOR)
+    worker = a_side(Role.WORKER)
+    coordinator = a_side(Role.COORDINATOR)
     hello = coordinator.handle_bytes(worker.handle_start(0).send, 0).send
     proof = coordinator.handle_bytes(worker.handle_bytes(hello, 0).send, 0).send
     for_messages = encode_frame(b"registered") + b"part of the next"
@@ -273,7 +278,8 @@ def test_the_newest_common_version_is_spoken(worker, coordinator, agreed):
     ],
 )
 def test_no_common_version_is_refused_on_both_sides_with_both_named_and_the_remedy(worker, coordinator, older):
-    worker, coordinator = versions(*worker), versions(*coordinator)
+    worker = versions(*worker)
+    coordinator = versions(*coordinator)
     steps = converse(a_side(Role.WORKER, versions=worker), a_side(Role.COORDINATOR, versions=coordinator))
     for ours, theirs, side in ((worker, coordinator, steps[0]), (coordinator, worker, steps[1])):
         assert isinstance(side[-1].error, ProtocolError)
@@ -306,7 +312,8 @@ def test_another_protocol_is_named_at_its_first_bytes():
 
 
 def test_two_diallers_that_meet():
-    first, second = a_side(Role.WORKER), a_side(Role.DRIVER)
+    first = a_side(Role.WORKER)
+    second = a_side(Role.DRIVER)
     hellos = first.handle_start(0).send, second.handle_start(0).send
     for side, hello, title in zip((second, first), hellos, ("worker", "driver"), strict=True):
         error = side.handle_bytes(hello, 0).error

@@ -39,7 +39,8 @@ def coordinator(nonce=b"c", token=TOKEN, versions=SPOKEN, deadline_ns=TIMEOUT_NS
 
 def listen(ours=None, theirs=None):
     """A whole conversation as somebody on the network hears it: the worker's words, the coordinator's words."""
-    ours, theirs = ours or worker(), theirs or coordinator()
+    ours = ours or worker()
+    theirs = theirs or coordinator()
     hello = ours.handle_start(0).send
     challenge = theirs.handle_bytes(hello, 0).send
     proof = ours.handle_bytes(challenge, 0).send
@@ -53,7 +54,8 @@ def relay(change, ours=None, theirs=None):
 
     ``change`` gets who speaks and the number of its word, 0 or 1, and the word.
     """
-    ours, theirs = ours or worker(), theirs or coordinator()
+    ours = ours or worker()
+    theirs = theirs or coordinator()
     word = change("worker", 0, ours.handle_start(0).send)
     word = change("coordinator", 0, theirs.handle_bytes(word, 0).send)
     word = change("worker", 1, ours.handle_bytes(word, 0).send)
@@ -145,7 +147,8 @@ def test_a_proof_sent_back_does_not_serve_for_the_other_direction():
 
 
 def test_a_proof_of_one_session_does_not_serve_in_one_that_runs_beside_it():
-    first, second = coordinator(nonce=b"1"), coordinator(nonce=b"2")
+    first = coordinator(nonce=b"1")
+    second = coordinator(nonce=b"2")
     honest = worker()
     hello = honest.handle_start(0).send
     challenge = first.handle_bytes(hello, 0).send
@@ -173,7 +176,8 @@ def test_a_coordinator_gives_nobody_a_proof_to_try_tokens_against():
 
 
 def test_a_wrong_token_is_said_on_both_sides():
-    ours, theirs = worker(token=b"another token of 16"), coordinator()
+    ours = worker(token=b"another token of 16")
+    theirs = coordinator()
     word = theirs.handle_bytes(ours.handle_start(0).send, 0).send
     refused = theirs.handle_bytes(ours.handle_bytes(word, 0).send, 0)
     assert isinstance(refused.error, AuthenticationError)

@@ -68,7 +68,8 @@ def test_a_listener_has_to_prove_itself_too():
 
 
 def test_no_reader_takes_this_answer_for_one_about_a_file():
-    reader, server = ReaderEnd("means", KEY, b"r" * 32), ServerEnd(b"s" * 32, {"means": KEY}.get)
+    reader = ReaderEnd("means", KEY, b"r" * 32)
+    server = ServerEnd(b"s" * 32, {"means": KEY}.get)
     list(server.feed(reader.greeting))
     reader.greet(server.greeting)
     (request,) = server.feed(reader.ask(3, ["7"], 0, 9))

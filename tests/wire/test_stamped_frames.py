@@ -12,7 +12,8 @@ MS = 1_000_000
 
 
 def test_what_follows_from_a_message_has_a_larger_stamp_although_the_clock_is_behind():
-    asks, answers = ProcessClock(lambda: 5_300 * MS), ProcessClock(lambda: 5_000 * MS)
+    asks = ProcessClock(lambda: 5_300 * MS)
+    answers = ProcessClock(lambda: 5_000 * MS)
     ask = StampedFrames(asks).encode(b"question")
     assert [bytes(one) for one in StampedFrames(answers).feed(ask)] == [b"question"]
     assert answers.stamp() > int.from_bytes(ask[4:12], "little") == 5_300 << 16

@@ -105,6 +105,7 @@ def input_paths(arguments: argparse.Namespace, *, is_table: bool) -> Paths:
         paths.unites_columns = getattr(arguments, "union_by_name", False)
     else:
         paths = text_paths(arguments.paths, all_files=all_files)
-    paths.is_from_shell, paths.told = True, vars(arguments).setdefault("told_of_paths", [])
+    paths.is_from_shell = True
+    paths.told = vars(arguments).setdefault("told_of_paths", [])
     paths.listing = vars(arguments).setdefault("listing_of_paths", [])
     return paths

@@ -113,7 +113,8 @@ def add_common(parser: Parser, *, parts: bool = True) -> None:
     Args:
         parts: without them, the result is a number or a short list.
     """
-    common, where = parser.common, parser.group("output")
+    common = parser.common
+    where = parser.group("output")
     what = "a file such as out.csv.gz, a directory, a URL or cluster:NAME" if parts else "output file"
     common.add_argument("-o", "--output", metavar="PATH", help=f"{what} (default: standard output)")
     common.add_argument("--overwrite", action="store_true", help="replace existing output")
@@ -275,7 +276,8 @@ def _engine_of(arguments: argparse.Namespace) -> EnginePlace:
     """Returns the other engine that the arguments name."""
     from mrcore.plan.options import EnginePlace
 
-    engine, address = arguments.executor, arguments.coordinator
+    engine = arguments.executor
+    address = arguments.coordinator
     if arguments.token_file is not None:
         raise UsageError(f"--token-file requires --executor cluster, not {engine}: remove it")
     if arguments.verify_tasks is not None:
@@ -317,7 +319,8 @@ def settle_output(arguments: argparse.Namespace) -> None:
     if arguments.output == "-":
         if getattr(arguments, "resume", False):
             raise UsageError("--resume cannot be used with standard output: name a directory with -o")
-        arguments.output, arguments.single = None, False
+        arguments.output = None
+        arguments.single = False
 
 
 def check_streams(arguments: argparse.Namespace, closed: set[int]) -> None:

@@ -31,7 +31,8 @@ def check_urls(parser: argparse.ArgumentParser, arguments: argparse.Namespace) -
     has_state_url = arguments.verb == "stream" and getattr(arguments, "action", None) in _WITH_STATE_URL
     has_state_url |= is_followed and names_server(*arguments.paths)
     for action in parser_of(parser, (arguments.verb, getattr(arguments, "action", None)))._actions:
-        name, given = "".join(action.option_strings[-1:]) or str(action.metavar), getattr(arguments, action.dest, None)
+        name = "".join(action.option_strings[-1:]) or str(action.metavar)
+        given = getattr(arguments, action.dest, None)
         for path in [one for one in (given if isinstance(given, list) else [given]) if isinstance(one, str)]:
             if names_server(path):  # which check_servers has accepted
                 continue

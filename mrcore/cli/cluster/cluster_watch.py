@@ -34,7 +34,8 @@ PATIENCE_S = 3.0
 """For the coordinator to be reached, and as long for its answer."""
 SLOW_BY = 5
 """Members, ring and datasets are asked for so many times less often."""
-HOLDERS_MAX, HOLDERS_S = 50, 60.0
+HOLDERS_MAX = 50
+HOLDERS_S = 60.0
 """Of how many datasets it says who has them, and for how long that holds while their copies do not change."""
 
 
@@ -42,9 +43,12 @@ class _Part:
     """Something that a thread asks for."""
 
     def __init__(self, name: str, find: Callable[[], object], every_s: float) -> None:
-        self.name, self._find, self._every_s = name, find, every_s
+        self.name = name
+        self._find = find
+        self._every_s = every_s
         self.found: tuple[object, str] = None, "it has not answered yet"
-        self.is_known, self.is_wanted = threading.Event(), threading.Event()
+        self.is_known = threading.Event()
+        self.is_wanted = threading.Event()
         threading.Thread(target=self._run, name=f"mrcore-{name}", daemon=True).start()
 
     def _run(self) -> None:
@@ -62,7 +66,8 @@ class ClusterWatch:
     """See the module."""
 
     def __init__(self, cluster: Cluster, every_s: float) -> None:
-        self._cluster, self._every_s = cluster, every_s
+        self._cluster = cluster
+        self._every_s = every_s
         self._holders: dict[SeenDataset, tuple[float, list[dict[str, object]]]] = {}
 
     def run(self) -> NoReturn:
@@ -98,14 +103,16 @@ class ClusterWatch:
         return ask(self._cluster, question, kind, ANSWER_S, connect_s=PATIENCE_S)
 
     def _datasets(self) -> list[dict[str, object]]:
-        seen, now_s = self._ask(ListDatasets(), DatasetsSeen).datasets, time.monotonic()
+        seen = self._ask(ListDatasets(), DatasetsSeen).datasets
+        now_s = time.monotonic()
         known = {one: found for one, found in self._holders.items() if now_s - found[0] < HOLDERS_S}
         newest = sorted(seen, key=lambda one: one.written_ms)[-HOLDERS_MAX:]
         self._holders = {one: known.get(one) or (now_s, self._holders_of(one.name)) for one in newest}
         return [asdict(one) | {"holders": self._holders.get(one, (0, None))[1]} for one in seen]
 
     def _holders_of(self, name: str) -> list[dict[str, object]]:
-        found, sizes = self._ask(FindDataset(name), DatasetFound), collections.defaultdict[str, list[int]](list)
+        found = self._ask(FindDataset(name), DatasetFound)
+        sizes = collections.defaultdict[str, list[int]](list)
         for part, places in zip(found.parts, found.places, strict=False):
             for host in dict.fromkeys([found.holders[at].host for at in places]):
                 sizes[host].append(part.size_bytes)

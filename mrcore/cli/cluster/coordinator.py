@@ -47,7 +47,9 @@ def add_parser(verbs: Commands) -> None:
     usage = "coordinator --state DIR [options]"
     parser = add_command(verbs, usage, "run a cluster's coordinator", _EXAMPLES, _NOTES, is_grouped=True)
     parser.set_defaults(run=run)
-    common, group, metrics = parser.common, parser.group("high availability"), parser.group("metrics")
+    common = parser.common
+    group = parser.group("high availability")
+    metrics = parser.group("metrics")
     common.add_argument("--state", metavar="DIR", help="directory for this coordinator's log (required)")
     common.add_argument(
         "--listen",
@@ -148,7 +150,8 @@ def _with_metrics(
     from mrcore.net.addresses import parse_addresses
     from mrcore.net.certificates import given_certificate
 
-    addresses, file = parse_addresses(arguments.metrics, METRICS_PORT), arguments.metrics_cert
+    addresses = parse_addresses(arguments.metrics, METRICS_PORT)
+    file = arguments.metrics_cert
     certificate = given_certificate(os.fsencode(file), os.fsencode(arguments.metrics_key or file)) if file else None
     check_reach(addresses, certificate)
     return lambda note: MetricsPort(start(note), addresses, certificate, tokens, note)

@@ -85,7 +85,8 @@ def run_put(arguments: argparse.Namespace, closed: set[int]) -> int:
     """Writes a dataset."""
     from mrcore.distributed.datasets.dataset_writer import DatasetWriter
 
-    name, parts = _name(arguments.name), _parts(arguments.paths, all_files=arguments.all_files)
+    name = _name(arguments.name)
+    parts = _parts(arguments.paths, all_files=arguments.all_files)
     with DatasetWriter(_cluster(arguments), name, arguments.replicas, write_note) as writer:
         size = writer.write(parts)
     write_out(f"cluster:{name}: {_count(len(parts))}, {size:,} bytes")

@@ -42,7 +42,8 @@ def add_parser(verbs: Commands) -> None:
     example = "mrcore worker --coordinator 10.0.0.1 -j 8 --memory 16G"
     parser = add_command(verbs, "worker [options]", "run a cluster worker", example, _NOTES, is_grouped=True)
     parser.set_defaults(run=run)
-    common, network = parser.common, parser.group("network")
+    common = parser.common
+    network = parser.group("network")
     common.add_argument(
         "--coordinator", metavar="HOST[:PORT]", help="addresses, separated by commas (default: $MRCORE_COORDINATOR)"
     )

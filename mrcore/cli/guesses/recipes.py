@@ -158,7 +158,8 @@ def _values_in(words: Sequence[str]) -> dict[str, str]:
             values["table"] = values["text"]
             values |= {"two_tables": values["text"]} if len(files) == 2 else {}
     if len(names := list(dict.fromkeys(filter(is_names, operands)))) == 1:
-        values["columns"] = values["key"] = shlex.quote(names[0])
+        values["columns"] = shlex.quote(names[0])
+        values["key"] = shlex.quote(names[0])
         direction = ":desc" if any(word in DESCENDING for word in words) else ""
         values["order"] = shlex.quote(",".join([name + direction for name in names[0].split(",")]))
         values |= {} if "," in names[0] else {"value": values["key"]}

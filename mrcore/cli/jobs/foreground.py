@@ -54,7 +54,8 @@ def attend(
     shows = _shows_progress(arguments, reads_terminal=reads_terminal)
     start = time.monotonic()
     control = JobControl()
-    control.command, control.record = arguments.command, getattr(arguments, "record", None)
+    control.command = arguments.command
+    control.record = getattr(arguments, "record", None)
     may_wait = getattr(arguments, "executor", "local") != "local" and not arguments.quiet  # and then says why
     if not (shows or may_log or may_wait):
         result = work(control)
@@ -92,5 +93,6 @@ def _shows_progress(arguments: argparse.Namespace, *, reads_terminal: bool) -> b
 def closing_line(output: str, counters: Mapping[str, int], seconds: float) -> str:
     """Returns a line that says where the output is, and how large."""
     took = f"{seconds:.1f} s" if seconds < 60 else f"{int(seconds) // 60} min {int(seconds) % 60:02d} s"
-    records, size = counters["records_out"], counters["bytes_out"]
+    records = counters["records_out"]
+    size = counters["bytes_out"]
     return f"mrcore: {shown(output)}: {records:,} {'record' if records == 1 else 'records'}, {size:,} bytes, in {took}"

@@ -127,7 +127,8 @@ def _end_of(elements: Node, arguments: argparse.Namespace, sink: Sink | None) ->
     if sink is None:
         return Collect(elements)
     target: Target = arguments.target
-    form, by = arguments.to, tuple(getattr(arguments, "partition_by", ()))
+    form = arguments.to
+    by = tuple(getattr(arguments, "partition_by", ()))
     if by and sink.ordered:
         raise UsageError("--partition-by requires an output directory: use -o DIR without --single")
     if arguments.verb == "distinct":
@@ -245,9 +246,10 @@ def sink_of(arguments: argparse.Namespace, stdout: int = 1) -> Sink | None:
     from mrcore.runtime.sinks.single import DescriptorSink, FileSink
 
     path = os.fsencode(arguments.output or "")
-    single, resume = getattr(arguments, "single", True), getattr(arguments, "resume", False)
+    single = getattr(arguments, "single", True)
+    resume = getattr(arguments, "resume", False)
     spelling = COMMAND if "resume" in arguments else COMMAND._replace(single="")  # some verbs write no parts
-    target = arguments.target = target_of(
+    target = target_of(
         path,
         spelling,
         single=single,
@@ -255,7 +257,9 @@ def sink_of(arguments: argparse.Namespace, stdout: int = 1) -> Sink | None:
         compression=arguments.output_compression,
         is_partitioned=bool(getattr(arguments, "partition_by", ())),
     )
-    arguments.single, overwrite = target.single, arguments.overwrite
+    arguments.target = target
+    arguments.single = target.single
+    overwrite = arguments.overwrite
     if arguments.output is None and arguments.json:
         return None
     if (dataset := dataset_of(path)) is not None:
@@ -305,7 +309,8 @@ def _say(result: JobResult, tokens: str) -> None:
     if result.was_complete:
         write_note("mrcore: the job is already complete: nothing was run")
         return
-    counters, seconds = result.counters, result.seconds
+    counters = result.counters
+    seconds = result.seconds
     what = f"{counters['tokens']:,} {tokens}" if "tokens" in counters else f"{counters['records_in']:,} records"
     rate = counters["bytes_in"] / 1e6 / max(seconds["total"], 1e-9)
     phases = [name for name in seconds if name not in ("plan", "map", "reduce", "commit", "total")] or ["map", "reduce"]

@@ -24,7 +24,9 @@ if TYPE_CHECKING:
     from mrcore.storage.job_history.history_reader import JobSummary, StoredJob
 
 _STATES = ("queued", "running", "succeeded", "failed", "cancelled", "interrupted", "crashed", "detached")
-LATEST, LISTED = 20, 200  # jobs in a plain list on a terminal; and otherwise
+# jobs in a plain list on a terminal; and otherwise
+LATEST = 20
+LISTED = 200
 WAIT_S = 5.0
 POLL_S = 0.05
 

@@ -28,7 +28,8 @@ _COLUMNS = ("tasks", "committed", "attempts", "retries", *_LOSSES, "speculative"
 def describe(job: StoredJob) -> dict[str, Any]:
     """Returns everything about a job, as ``--json`` prints it."""
     replay = replay_of(job)
-    summary, status = job.summary(), job.status()
+    summary = job.summary()
+    status = job.status()
     slowest = sorted(replay.attempts, key=lambda attempt: attempt.start_ns - attempt.end_ns)[:SLOWEST]
     counters = status.get("counters")
     errors = collections.Counter(attempt.error for attempt in replay.attempts if attempt.error)

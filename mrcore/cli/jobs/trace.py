@@ -45,11 +45,13 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     from mrcore.telemetry.trace_files import trace_file
     from mrcore.urls import is_url
 
-    form, output = arguments.format or FORMATS[0], arguments.output
+    form = arguments.format or FORMATS[0]
+    output = arguments.output
     if arguments.otlp is not None:
         if output is not None or arguments.format not in (None, "otlp"):
             raise UsageError("--otlp sets both the format and the file: remove --format and -o")
-        form, output = "otlp", arguments.otlp
+        form = "otlp"
+        output = arguments.otlp
     if output is not None and is_url(output):
         _write_object(os.fsencode(output), trace_file(find_job(arguments.job), form, stamp_text), arguments.overwrite)
         return 0

@@ -5,7 +5,9 @@ from __future__ import annotations
 import os
 import sys
 
-GREEN, RED, YELLOW = 32, 31, 33
+GREEN = 32
+RED = 31
+YELLOW = 33
 
 
 def is_wanted() -> bool:

@@ -134,7 +134,8 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
 
 def _order_of(arguments: argparse.Namespace, by: list[str], results: list[str]) -> dict[str, bool]:
     """Returns the sort key of the result: whether each column descends."""
-    columns, order = [*by, *results], dict[str, bool]()
+    columns = [*by, *results]
+    order = dict[str, bool]()
     has_top = arguments.top is not None
     for text in split_names(arguments.sort, columns) or results[:has_top]:
         name, direction = name_and_direction(text, columns)
@@ -199,7 +200,8 @@ def _result_of(text: str) -> tuple[str, Any]:
     function, _, column = what.partition(":")
     if function not in AGGREGATES:
         raise _no_aggregate(function, column)
-    name, definition = name or what.replace(":", "_"), AGGREGATES[function]
+    name = name or what.replace(":", "_")
+    definition = AGGREGATES[function]
     if (wanted := definition.argument) is None:
         if not column and function != "count":
             raise UsageError(f"{function} needs a column: write {function}:COLUMN")

@@ -113,14 +113,17 @@ def late_key_remedy(name: str) -> str:
 
 class _Parser:
     def __init__(self, text: str, columns: Collection[str], check: Callable[[Expr], object], has_more: bool) -> None:
-        self._text, self._columns, self._check = text, columns, check
+        self._text = text
+        self._columns = columns
+        self._check = check
         self._may_have_more = has_more
         found = [_Token(str(one.lastgroup), one[0], one.start()) for one in _TOKEN.finditer(text)]
         self._left = [_Token("end", "", len(text)), *reversed(found)]
         self._depth = 0
 
     def whole(self) -> Expr:
-        first, made = self._next, self._condition()
+        first = self._next
+        made = self._condition()
         if self._next.kind != "end":
             raise self._expected("a comparison, 'and', 'or' or the end")
         self._at(first, self._check, made)
@@ -136,7 +139,8 @@ class _Parser:
         return ~self._nested(self._negation) if self._take("not") else self._predicate()
 
     def _predicate(self) -> Expr:
-        first, left = self._next, self._sum()
+        first = self._next
+        left = self._sum()
         if self._take("is"):
             is_negated = self._take("not")
             self._need("null")
@@ -192,7 +196,8 @@ class _Parser:
             made = self._nested(self._condition)
             self._need(")")
             return made
-        token, word = self._next, self._next.text.lower()
+        token = self._next
+        word = self._next.text.lower()
         if token.kind == "number":
             return self._number("")
         if word == "null" and token.text not in self._columns:

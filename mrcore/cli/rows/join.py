@@ -92,7 +92,8 @@ def _tables(arguments: argparse.Namespace) -> list[Table]:
     """Returns what reads both sides. A type that the user states is for each side that has the column."""
     from mrcore.plan.json_keys import may_have_more
 
-    found, named = [], dict[str, None]()
+    found = []
+    named = dict[str, None]()
     for path, (_, keys) in zip(arguments.paths, _keys(arguments), strict=True):
         side = argparse.Namespace(**{**vars(arguments), "paths": [path], "type": []})
         if side.format in ("text", "avro") and not names_server(path):  # it is that of the other side, a topic

@@ -50,7 +50,10 @@ def add_parser(verbs: Commands) -> None:
     summary = "run the job service: an HTTP API and a dashboard"
     parser = add_command(verbs, "serve [options]", summary, _EXAMPLES, _NOTES, is_grouped=True)
     parser.set_defaults(run=run)
-    common, where, what, much = parser.common, parser.group("network"), parser.group("job"), parser.group("limit")
+    common = parser.common
+    where = parser.group("network")
+    what = parser.group("job")
+    much = parser.group("limit")
     common.add_argument(
         "--allow", action="append", default=[], metavar="DIR|URL", help="jobs may read and write here (default: .)"
     )
@@ -120,7 +123,8 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     address, *more = parse_addresses(arguments.listen, PORT)
     if more or (arguments.tls_cert is None) != (arguments.tls_key is None):
         raise UsageError("give one --listen address, and both or neither of --tls-cert and --tls-key")
-    endpoint, settings = resolve(address)[0], _settings(arguments, address)
+    endpoint = resolve(address)[0]
+    settings = _settings(arguments, address)
     if not endpoint.is_loopback and not settings.is_secure:
         remedy = "add --tls-cert FILE --tls-key FILE, or --behind-proxy NAME if a proxy speaks HTTPS"
         raise UsageError(f"tokens would cross the network in the clear: {address}: {remedy}")

@@ -68,7 +68,8 @@ def add_parser(verbs: Commands) -> None:
             inner.common.add_argument("--token-file", metavar="FILE")
         for name, action in named_actions(inner):
             if name == "token-file":
-                action.default, action.help = argparse.SUPPRESS, "file with a service token"
+                action.default = argparse.SUPPRESS
+                action.help = "file with a service token"
             elif name == "paths":
                 action.help = "input files on the service's machine"
             elif name in NOT_SUBMITTED and name not in (*_OURS, "help"):

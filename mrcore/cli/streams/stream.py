@@ -40,7 +40,8 @@ def add_parser(verbs: Commands) -> None:
         ("inspect", "show a stream's checkpoint and epochs", run_inspect),
         ("replay", "recompute an epoch and compare it with the output", run_replay),
     ):
-        usage, example = f"{name} [options] STATE", f"mrcore stream {name} clicks.state"
+        usage = f"{name} [options] STATE"
+        example = f"mrcore stream {name} clicks.state"
         parser = add_command(actions, usage + " N" * (name == "replay"), summary, example + " 1" * (name == "replay"))
         parser.set_defaults(run=run)
         takes_url = name in ("show", "stop", "drain")
@@ -166,7 +167,8 @@ def _end(arguments: argparse.Namespace, *, drains: bool) -> int:
 def _checked(ended: Ended, state: bytes, *, drains: bool) -> str:
     if ended.outcome == "drained" or (ended.outcome == "stopped" and not drains):
         return ended.outcome
-    wanted, why = "drained" if drains else "stopped", f": {ended.error}" if ended.error else ""
+    wanted = "drained" if drains else "stopped"
+    why = f": {ended.error}" if ended.error else ""
     raise MrcoreError(f"the stream ended before it was {wanted}: {shown(state)}: {ended.outcome}{why}")
 
 

@@ -140,7 +140,8 @@ def _bytes(size: int | None) -> str:
 
 def describe(stream: StoredStream) -> dict[str, Any]:
     """Returns what the state of a stream holds, as ``--json`` prints it."""
-    identity, sizes = stream.identity, stream.sizes()
+    identity = stream.identity
+    sizes = stream.sizes()
     return {
         "state": stream.path,
         "status": stream.status,
@@ -191,7 +192,8 @@ def _partition(cut: PartitionCut) -> dict[str, Any]:
 
 def state_lines(about: dict[str, Any]) -> list[str]:
     """Returns what :func:`describe` found as lines of text."""
-    snapshot, epochs = about["snapshot"], about["epochs"]
+    snapshot = about["snapshot"]
+    epochs = about["epochs"]
     lines = [f"stream {shown(about['state'])}: {about['status']}"]
     lines += [f"  {name:<10}  {shown(str(about[name]))}" for name in ("program", "output")]
     lines += [f"  {'input':<10}  {shown(path)}" for path in about["inputs"]]

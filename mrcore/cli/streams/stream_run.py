@@ -45,7 +45,8 @@ def add_run(actions: Commands) -> None:
     parser.set_defaults(run=run, job_arguments=[])
     parser.add_argument("job", metavar="JOB.py[:NAME]", help="Python file, and the function in it")
     parser.add_argument("paths", nargs="*", metavar="PATH", default=[], help="files, directories or patterns to follow")
-    common, output = parser.common, parser.group("output")
+    common = parser.common
+    output = parser.group("output")
     common.add_argument("--state", metavar="DIR", required=True, help="checkpoint directory or URL, to resume from")
     common.add_argument("-o", "--output", metavar="DIR", help="directory, topic or database, for a dataset")
     common.add_argument("--drain", action="store_true", help="read existing input, close all windows, end permanently")
@@ -124,7 +125,8 @@ def _end_of(made: object, name: str, arguments: argparse.Namespace) -> Sink:
         made = server_sink(made, arguments)
     else:
         form = arguments.format or ("tsv" if columns_of(made.plan) is None else "csv")
-        compression, escapes = arguments.output_compression, arguments.escape_formulas
+        compression = arguments.output_compression
+        escapes = arguments.escape_formulas
         if form in ("csv", "tsv"):
             write = made.write_csv if form == "csv" else made.write_tsv
             made = write(arguments.output, run=False, compression=compression, escape_formulas=escapes)

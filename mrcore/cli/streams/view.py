@@ -63,7 +63,8 @@ def run_list(arguments: argparse.Namespace, closed: set[int]) -> int:
     from mrcore.views.reader import ServedView
 
     check_open()
-    found, status = {}, 0
+    found = {}
+    status = 0
     for folder in folders_in(map(os.fsencode, arguments.views or PLACES)):
         try:
             found[shown(folder)] = facts_of(ServedView(folder).now())

@@ -94,11 +94,13 @@ def run_stream(arguments: argparse.Namespace, make_sink: Callable[[bytes], Sink]
 
     settle_output(arguments)
     with contextlib.ExitStack() as opened:
-        how, spool = {"state": arguments.state, "sync": "interval"}, b""
+        how = {"state": arguments.state, "sync": "interval"}
+        spool = b""
         if arguments.state is None:
             asked = None if arguments.tmp is None else os.fsencode(arguments.tmp)
             work = opened.enter_context(temporary(choose_tmp(asked, small=True, option="--tmp")[0]))
-            how, spool = {"state": work.file("state"), "sync": "none"}, work.file("spool")
+            how = {"state": work.file("state"), "sync": "none"}
+            spool = work.file("spool")
         with stream_state(os.fsencode(how["state"])):
             sink = make_sink(spool)
         # Each epoch costs a server or a store a request, so those have longer ones by default.

@@ -31,8 +31,10 @@ def parse_gnu(
     Raises:
         UsageError: the command line is not valid.
     """
-    arguments, actions = parser.parse_args([]), parser._option_string_actions
-    arguments.paths, left = [], iter(words)
+    arguments = parser.parse_args([])
+    actions = parser._option_string_actions
+    arguments.paths = []
+    left = iter(words)
 
     def action_of(flag: str) -> argparse.Action:
         if flag in refused:

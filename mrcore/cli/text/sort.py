@@ -204,7 +204,8 @@ def _buffer_bytes(text: str) -> int:
     found = re.fullmatch(r"\s*\+?(\d{1,30}|(?=[A-Za-z]))([bkKmMgGtTPE%]?)", text, re.ASCII)
     if found is None:
         raise UsageError(f"invalid -S argument {shown(text)!r}: write a whole number and a unit, such as 512M or 25%")
-    number, unit = int(found[1] or 1), found[2] or "K"
+    number = int(found[1] or 1)
+    unit = found[2] or "K"
     if unit == "%":
         size = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") * number // 100
     else:

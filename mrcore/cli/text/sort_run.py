@@ -40,7 +40,9 @@ DISORDER = 1
 _SPELLING = COMMAND._replace(single="", tmp="-T")
 _BLOCK_BYTES = 256 << 10
 _BUDGET_LEAST = 16 * config.MIB  # to which a smaller -S is raised
-_TEXT_COPIES, _LINE_BYTES = 4, 64  # the memory of a sort in this process, for each byte of text and for each line
+# the memory of a sort in this process, for each byte of text and for each line
+_TEXT_COPIES = 4
+_LINE_BYTES = 64
 
 
 def run_sort(order: LineOrder, arguments: argparse.Namespace, closed: set[int]) -> int:
@@ -53,7 +55,8 @@ def run_sort(order: LineOrder, arguments: argparse.Namespace, closed: set[int]) 
         raise InputError("cannot read: standard input: it is closed")
     if arguments.check and len(names) > 1:
         raise UsageError(f"extra operand {shown(names[1])!r}: -c and -C check one file: remove it")
-    paths, raw = Operands(names), arguments.compression == "none"
+    paths = Operands(names)
+    raw = arguments.compression == "none"
     inputs = find_inputs(paths, raw=raw)
     status = _sort(order, paths, inputs, arguments)
     if not arguments.dry_run:
@@ -76,7 +79,8 @@ def _sort(order: LineOrder, paths: Operands, inputs: list[Input], arguments: arg
         return 0
     small_bytes = min(config.SMALL_INPUT, budget // _TEXT_COPIES)
     with contextlib.ExitStack() as stack:
-        held_bytes = spooled_bytes = 0
+        held_bytes = 0
+        spooled_bytes = 0
         pipes = [source.path for source in inputs if source.is_stream]
         if pipes and arguments.resume:
             what = f"--resume cannot read a pipe again: {shown(pipes[0])}"
@@ -88,7 +92,9 @@ def _sort(order: LineOrder, paths: Operands, inputs: list[Input], arguments: arg
             limit = None if arguments.tmp_limit is None else config.parse_size(arguments.tmp_limit)
             spool = stack.enter_context(Spool(tmp, _SPELLING.tmp, small_bytes // 2, limit))
             paths = Operands(spool.replace(paths, pipes))
-            inputs, held_bytes, spooled_bytes = find_inputs(paths, raw=raw), spool.memory_bytes, spool.disk_bytes
+            inputs = find_inputs(paths, raw=raw)
+            held_bytes = spool.memory_bytes
+            spooled_bytes = spool.disk_bytes
         if not (needs_job or arguments.workers or arguments.split):
             texts = _read_small(inputs, order, arguments.decoding, small_bytes, budget - held_bytes)
             if texts is not None:
@@ -149,7 +155,8 @@ def _read_names(path: bytes) -> list[bytes]:
 
 def _blocks(source: Input, order: LineOrder, decoding: str) -> Generator[memoryview]:
     """Yields the bytes of an input, decompressed and decoded. A block is valid until the next one is requested."""
-    view, size = memoryview(bytearray(_BLOCK_BYTES)), 0
+    view = memoryview(bytearray(_BLOCK_BYTES))
+    size = 0
     with open_input(source.path, source.state) as fd, reading(shown_name(source.path)):
         read = _reader(fd, source)
         if decoding:
@@ -165,7 +172,9 @@ def _blocks(source: Input, order: LineOrder, decoding: str) -> Generator[memoryv
 
 def _reader(fd: int, source: Input) -> Reading:
     """Returns what reads a file up to the size that it was found with, or a stream to its end."""
-    head, left, packing = b"", source.size, source.packing
+    head = b""
+    left = source.size
+    packing = source.packing
     read_more = reader_from(fd) or (lambda view: os.readv(fd, [view]))
     if left is None and not source.raw:
         while len(head) < HEAD_BYTES and (more := os.read(fd, HEAD_BYTES - len(head))):
@@ -176,7 +185,8 @@ def _reader(fd: int, source: Input) -> Reading:
     def read(view: memoryview) -> int:
         nonlocal head, left
         if count := min(len(head), len(view)):
-            view[:count], head = head[:count], head[count:]
+            view[:count] = head[:count]
+            head = head[count:]
         elif left != 0:
             count = read_more(view[:left])
         left = None if left is None else left - count
@@ -213,7 +223,8 @@ def _read_small(
     """Returns the text of each input; None if that is more than ``bytes_max``, or sorting it exceeds the budget."""
     if sum(source.bytes for source in inputs) > bytes_max:
         return None
-    texts, size = list[bytes](), 0
+    texts = list[bytes]()
+    size = 0
     with expect_samples((source.path, 0, source.size or 0) for source in inputs):
         for source in inputs:
             pieces = []
@@ -223,7 +234,8 @@ def _read_small(
                         return None
                     pieces.append(bytes(block))
             texts.append(b"".join(pieces))
-    copies, line_bytes = _TEXT_COPIES + len(order.keys), _LINE_BYTES * (1 + len(order.keys))
+    copies = _TEXT_COPIES + len(order.keys)
+    line_bytes = _LINE_BYTES * (1 + len(order.keys))
     if size * (copies + line_bytes) <= budget:  # even if all lines are empty, so they need not be counted
         return texts
     lines = size // order.record_size if order.record_size else sum(text.count(order.terminator) for text in texts)
@@ -267,7 +279,8 @@ def _single_sink(arguments: argparse.Namespace) -> FileSink | DescriptorSink:
     if type(sink) is FileSink:
         sink = ReplacingSink(path, _SPELLING)
     elif isinstance(sink, DescriptorSink):
-        sink.is_raw, sink.spelling = arguments.raw_control_chars, _SPELLING
+        sink.is_raw = arguments.raw_control_chars
+        sink.spelling = _SPELLING
     sink.compression = target_of(path, _SPELLING, single=True, compression=arguments.output_compression).compression
     if sink.compression and not path and os.isatty(1):
         raise UsageError(f"{sink.compression} data is binary, and standard output is a terminal: name a file with -o")
@@ -281,7 +294,8 @@ def _run_job(
     order: LineOrder, paths: Operands, arguments: argparse.Namespace, held_bytes: int, spooled_bytes: int
 ) -> None:
     """Sorts by a job. Copies of pipes have taken ``held_bytes`` of its memory, and ``spooled_bytes`` of its disk."""
-    arguments.paths, arguments.single = list(paths), not _has_parts(arguments)
+    arguments.paths = list(paths)
+    arguments.single = not _has_parts(arguments)
     from mrcore.cli.arguments.options import options_of
     from mrcore.cli.jobs.graph_run import perform, report
     from mrcore.formats.text.text_options import TextOptions

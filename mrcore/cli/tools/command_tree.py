@@ -15,7 +15,12 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-FILE, FOLDER, JOB, TOKENIZER, VERB, OTHER = "file", "folder", "job", "tokenizer", "verb", "other"
+FILE = "file"
+FOLDER = "folder"
+JOB = "job"
+TOKENIZER = "tokenizer"
+VERB = "verb"
+OTHER = "other"
 KINDS = {
     "PATH": FILE,
     "FILE": FILE,

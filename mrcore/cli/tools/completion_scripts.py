@@ -61,7 +61,10 @@ complete -F _mrcore mrcore
 
 
 def _bash(commands: Sequence[Command]) -> str:
-    paths, values, flags, places = list[str](), list[str](), list[str](), list[str]()
+    paths = list[str]()
+    values = list[str]()
+    flags = list[str]()
+    places = list[str]()
     for command in commands:
         name = " ".join(command.path)
         if command.path:

@@ -14,7 +14,8 @@ if TYPE_CHECKING:
 
     from mrcore.plan.options import ClusterPlace, Options
 
-_FETCHED_BYTES, _OUTPUTS = 8 << 20, 4
+_FETCHED_BYTES = 8 << 20
+_OUTPUTS = 4
 _ANSWER_S = 20.0
 _RING_S = 20.0  # to begin, or to find out who has died
 _DIALS_AT_ONCE = 32
@@ -101,7 +102,8 @@ def _meet(place: ClusterPlace) -> str:
     from mrcore.wire.member_views import AskMembers, AskRing, MembersView, RingView
     from mrcore.wire.view_messages import AskView, View
 
-    cluster, silence = cluster_at(place), WorkerLostError("the coordinator does not answer: see its log")
+    cluster = cluster_at(place)
+    silence = WorkerLostError("the coordinator does not answer: see its log")
     if cluster.proves:
         return "skipped: PBFT coordinators do not take part in gossip"
     members = ask(cluster, AskMembers(), MembersView, _ANSWER_S, silence).members

@@ -111,7 +111,9 @@ class StoreChecks:
             access.check_writable(self.url)
         except UsageError:
             return f"not tried: mrcore only reads {self._scheme}://"
-        probe, is_denied, warnings = f"{self._folder}{PROBE}{os.urandom(8).hex()}", False, list[str]()
+        probe = f"{self._folder}{PROBE}{os.urandom(8).hex()}"
+        is_denied = False
+        warnings = list[str]()
         try:
             with self._explained():
                 try:
@@ -139,7 +141,8 @@ class StoreChecks:
         try:
             yield
         except MrcoreError as error:
-            store, text = access.store_of(self.url), re.sub(_SEE_DOCTOR, "", str(error))
+            store = access.store_of(self.url)
+            text = re.sub(_SEE_DOCTOR, "", str(error))
             if access.is_denied(error):
                 names = _KEYS.get(type(store).__name__) if "environment" in store.credentials else None
                 how = f"correct {names}" if names else "correct the credentials"

@@ -235,12 +235,14 @@ def _bytes_records(block: bytes) -> Iterator[tuple[bytes, bytes]]:
 
     def text() -> bytes:
         nonlocal at
-        size, shift = 0, 0
+        size = 0
+        shift = 0
         while True:
             if at == len(block) or shift > 63:
                 raise CorruptionError("a record that does not parse")
             size |= (block[at] & 0x7F) << shift
-            at, shift = at + 1, shift + 7
+            at = at + 1
+            shift = shift + 7
             if block[at - 1] < 0x80:
                 break
         if size > len(block) - at:
@@ -339,7 +341,8 @@ def _check_part(path: bytes, part: dict[str, Any]) -> str:
 
     if (stored := object_at(path)) is None and not os.path.isfile(path):
         return "missing" if not os.path.lexists(path) else "not a file"
-    check, size = xxh3_64(), 0
+    check = xxh3_64()
+    size = 0
     for data in _pieces(path) if stored is None else pieces_of(stored):
         check.update(data)
         size += len(data)

@@ -59,7 +59,9 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     if not seeds:
         raise UsageError("no seeds: write --seeds A:B with A below B")
     coverage = declared()
-    started, told_ns, story = time.monotonic(), 0, None
+    started = time.monotonic()
+    told_ns = 0
+    story = None
     for seed in seeds:
         trace = Trace(0, _tell) if arguments.verbose else Trace()
         try:
@@ -91,5 +93,6 @@ def _tell(lines: str) -> None:
 
 def _ending(story: Story) -> str:
     how = ", ".join(f"{job} {outcome}" for job, outcome in story.outcomes.items())
-    lines, digest = f"{len(story.trace):,} lines", story.trace.digest()
+    lines = f"{len(story.trace):,} lines"
+    digest = story.trace.digest()
     return f"seed {story.seed}: {story.ended_ns / 1e9:.1f} s, {lines}, {how}; digest {digest}"

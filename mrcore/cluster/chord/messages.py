@@ -124,7 +124,8 @@ def decode(payload: bytes) -> Message:
         message: Message = _decode(payload)
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
         raise ProtocolError(f"invalid ring message: {error}") from None
-    members, place = members_in(message), getattr(message, "place", 0)
+    members = members_in(message)
+    place = getattr(message, "place", 0)
     if len(members) > 2 * NEIGHBOURS_MAX or not all(0 <= number < SIZE for number in (place, *(m.id for m in members))):
         raise ProtocolError("a ring message has too many members, or a position out of range")
     return message

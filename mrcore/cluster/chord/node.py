@@ -69,7 +69,9 @@ class ChordNode:
     """
 
     def __init__(self, me: Member, config: ChordConfig, rng: random.Random) -> None:
-        self.me, self._config, self._rng = me, config, rng
+        self.me = me
+        self._config = config
+        self._rng = rng
         self.predecessor: Member | None = None
         self.successors: tuple[Member, ...] = ()
         self.routes = Routes(me)
@@ -100,7 +102,8 @@ class ChordNode:
 
     def leave(self) -> list[Action]:
         """Stops being a member. Others find out as if it had died, but at once when they ask it."""
-        self.predecessor, self.successors = None, ()
+        self.predecessor = None
+        self.successors = ()
         self._questions.abandon(self._waits_for)
         return self._take_actions()
 
@@ -180,7 +183,8 @@ class ChordNode:
             self._stabilise()  # at once, so that its successor soon knows of it
 
     def _become_member(self, predecessor: Member, successors: tuple[Member, ...]) -> None:
-        self.predecessor, self.successors = predecessor, successors
+        self.predecessor = predecessor
+        self.successors = successors
         self._plan_look()
         self._report(True)
 
@@ -198,7 +202,8 @@ class ChordNode:
         if self.successors[0].name:
             self._ask_state(self.successors[0], self._hear_successor)
         else:  # nobody is left of the list
-            self.predecessor, self.successors = None, ()
+            self.predecessor = None
+            self.successors = ()
             self._report(False)
 
     def _hear_successor(self, successor: Member, state: State | None) -> None:
@@ -234,7 +239,8 @@ class ChordNode:
             self.predecessor = sender
 
     def _ask_state(self, member: Member, then: Callable[[Member, State | None], None]) -> None:
-        self._waits_for, self._others_wait = self._questions.ask(AskState, member, then), False
+        self._waits_for = self._questions.ask(AskState, member, then)
+        self._others_wait = False
 
     def _tell_state(self, message: Message) -> None:
         if self._waits_for not in self._questions:
@@ -312,5 +318,6 @@ class ChordNode:
         self._questions.actions.append(SetTimer(kind, number, after_ns))
 
     def _take_actions(self) -> list[Action]:
-        actions, self._questions.actions = self._questions.actions, []
+        actions = self._questions.actions
+        self._questions.actions = []
         return actions

@@ -22,7 +22,9 @@ class _Question:
     __slots__ = ("message", "then", "tries")
 
     def __init__(self, message: Message, then: Then, tries: int) -> None:
-        self.message, self.then, self.tries = message, then, tries
+        self.message = message
+        self.then = then
+        self.tries = tries
 
 
 class Questions:
@@ -35,7 +37,8 @@ class Questions:
     __slots__ = ("_config", "_last", "_me", "_open", "actions")
 
     def __init__(self, me: Member, config: ChordConfig, rng: random.Random) -> None:
-        self._me, self._config = me, config
+        self._me = me
+        self._config = config
         self._open: dict[int, _Question] = {}
         self._last = rng.getrandbits(48)  # an answer to an earlier process of this name must not fit
         self.actions: list[Action] = []
@@ -50,7 +53,8 @@ class Questions:
     def ask(self, kind: Callable[..., Message], to: Member, then: Then, *fields: object) -> int:
         """Asks a member until it answers or counts as dead; returns the number of the question."""
         self._last += 1
-        self._open[self._last] = question = _Question(kind(self._me, to, self._last, *fields), then, 0)
+        question = _Question(kind(self._me, to, self._last, *fields), then, 0)
+        self._open[self._last] = question
         self._send(question)
         return self._last
 

@@ -82,11 +82,14 @@ class Search:
     )  # fmt: skip
 
     def __init__(self, place: int, then: Callable[[Search], None], for_predecessor: bool = False) -> None:
-        self.place, self.then, self._for_predecessor = place, then, for_predecessor
+        self.place = place
+        self.then = then
+        self._for_predecessor = for_predecessor
         self.predecessor: Member | None = None
         self.owner: Member | None = None
         self.successors: tuple[Member, ...] = ()
-        self.hops = self.timeouts = 0
+        self.hops = 0
+        self.timeouts = 0
         self._distance = SIZE  # from the predecessor to the place
         self._behind: tuple[Member, ...] | None = ()  # successors of the predecessor; None: the place was passed
         self._asked: set[int] = set()
@@ -101,7 +104,8 @@ class Search:
                 return member
         if self._behind is None or self._for_predecessor:
             return None
-        behind, self._behind = self._behind, None
+        behind = self._behind
+        self._behind = None
         self._add_behind(member for member in behind if _before(member, self.place) >= self._distance)
         return self.choose()
 
@@ -115,11 +119,16 @@ class Search:
         """Takes what a member has answered."""
         is_owner = _before(step.predecessor, self.place) <= _before(step.predecessor, member.id)
         if self._behind is None or (is_owner and not self._for_predecessor):
-            self.owner, self.successors, self._behind, self._choices = member, step.successors, None, {}
+            self.owner = member
+            self.successors = step.successors
+            self._behind = None
+            self._choices = {}
             if not is_owner:  # somebody has joined before it, whom its predecessor does not know yet
                 self._add_behind([step.predecessor])
         elif (distance := _before(member, self.place)) < self._distance:
-            self.predecessor, self._distance, self._behind = member, distance, step.successors
+            self.predecessor = member
+            self._distance = distance
+            self._behind = step.successors
             self._choices = {before: one for before, one in self._choices.items() if before < distance}
             self.add((*step.successors, *step.closer))
 

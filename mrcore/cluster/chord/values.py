@@ -53,7 +53,9 @@ class _Holders:
         for member in members:
             if member.name:
                 first.setdefault(member.host, member)
-        self.left, self._ask, self._then = list(first.values()), ask, then
+        self.left = list(first.values())
+        self._ask = ask
+        self._then = then
         self._open = 0
         self.answers: list[tuple[Member, Answer]] = []
 
@@ -99,7 +101,8 @@ class ValueNode(ChordNode):
         super().__init__(me, config, rng)
         if not 1 <= copies <= config.hosts:
             raise UsageError(f"ring: {copies} copies, but a successor list has only {config.hosts} hosts")
-        self._join, self._copies = join, copies
+        self._join = join
+        self._copies = copies
         self.values: dict[int, bytes] = {}
         self._stores = 0
         self._stored: dict[int, int] = {}  # which store was the last one of each
@@ -191,7 +194,8 @@ class ValueNode(ChordNode):
     def _check_some(self) -> None:
         """Writes values again, some at a time, if the neighbours have changed: others may have to hold them now."""
         if self._neighbours != (neighbours := (self.predecessor, self.successors)):
-            self._neighbours, self._unchecked = neighbours, dict.fromkeys(self.values)
+            self._neighbours = neighbours
+            self._unchecked = dict.fromkeys(self.values)
         for place in list(islice(self._unchecked, CHECKS)):
             del self._unchecked[place]
             if (state := self.values.get(place)) is not None:

@@ -33,11 +33,13 @@ class HybridClock:
     __slots__ = ("_ahead_max_ms", "last")
 
     def __init__(self, last: int = 0, ahead_max_ms: int = AHEAD_MAX_MS) -> None:
-        self.last, self._ahead_max_ms = last, ahead_max_ms
+        self.last = last
+        self._ahead_max_ms = ahead_max_ms
 
     def stamp(self, now_ms: int) -> int:
         """Returns the stamp of an event here, at a time in milliseconds since 1970."""
-        time, after = now_ms << COUNTER_BITS, self.last + 1
+        time = now_ms << COUNTER_BITS
+        after = self.last + 1
         self.last = time if time > after else after
         return self.last
 

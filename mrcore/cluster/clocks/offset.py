@@ -26,7 +26,9 @@ class ClockOffset:
 
     def __init__(self) -> None:
         self.ahead_ms: int | None = None
-        self._best_ms = self._count = self._since_ms = 0
+        self._best_ms = 0
+        self._count = 0
+        self._since_ms = 0
 
     def hear(self, stamp: int, ahead_ms: int) -> None:
         """Takes a stamp that has just come, and by how much its time is ahead of the time here."""
@@ -34,11 +36,13 @@ class ClockOffset:
             return
         now_ms = (stamp >> COUNTER_BITS) - ahead_ms
         if not self._count:
-            self._best_ms, self._since_ms = ahead_ms, now_ms
+            self._best_ms = ahead_ms
+            self._since_ms = now_ms
         self._count += 1
         self._best_ms = max(self._best_ms, ahead_ms)
         if self._count >= STAMPS_MIN and abs(now_ms - self._since_ms) >= ROUND_MS:
-            self.ahead_ms, self._count = self._best_ms, 0
+            self.ahead_ms = self._best_ms
+            self._count = 0
 
     @property
     def wrong_ms(self) -> int | None:

@@ -92,7 +92,8 @@ class Causal(Lattice):
 
     def _read(self, data: bytes) -> Self:
         form = msgspec.msgpack.decode(data, type=_Form)
-        state, replicas = self._empty(), form.replicas
+        state = self._empty()
+        replicas = form.replicas
         places = [place for place, _ in form.cloud] + [place for place, _, _ in form.live]
         if form.kind != self.kind or len(form.counts) != len(replicas) or max(places, default=-1) >= len(replicas):
             raise ValueError(f"it is {form.kind!r:.100}, or names replicas that it does not list")
@@ -101,7 +102,8 @@ class Causal(Lattice):
         for place, number in form.cloud:
             state.context.add((replicas[place], number))
         for place, number, parts in form.live:
-            dot, path = (replicas[place], number), tuple(map(read_value, parts))
+            dot = (replicas[place], number)
+            path = tuple(map(read_value, parts))
             if dot not in state.context or dot in state._live or len(path) != self.depth:
                 raise ValueError("it has a duplicate, an entry outside its causal context, or one of another kind")
             state._put(dot, path)

@@ -80,9 +80,11 @@ class DotContext:
         is_raised = False
         for replica, count in other.counts.items():
             if count > self.counts.get(replica, 0) and replica.incarnation >= self.pruned_below:
-                self.counts[replica], is_raised = count, True
+                self.counts[replica] = count
+                is_raised = True
         if is_raised and self.cloud:
-            ahead, self.cloud = sorted(self.cloud), {}
+            ahead = sorted(self.cloud)
+            self.cloud = {}
             for dot in ahead:
                 self.add(dot)
         for dot in sorted(other.cloud):

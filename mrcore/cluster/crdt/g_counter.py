@@ -42,7 +42,8 @@ class GCounter(Lattice):
         delta = type(self)()
         delta._pruned = self._pruned
         if count:
-            counts[replica] = delta._counts[replica] = count
+            counts[replica] = count
+            delta._counts[replica] = count
         return delta
 
     def join(self, other: Self, /) -> bool:
@@ -74,8 +75,10 @@ class GCounter(Lattice):
         return msgspec.msgpack.encode(_Form(self._pruned, sorted(self._counts.items())))
 
     def _read(self, data: bytes) -> Self:
-        form, state = msgspec.msgpack.decode(data, type=_Form), type(self)()
-        state._pruned, state._counts = form.pruned, dict(form.counts)
+        form = msgspec.msgpack.decode(data, type=_Form)
+        state = type(self)()
+        state._pruned = form.pruned
+        state._counts = dict(form.counts)
         if any(replica.incarnation < form.pruned[0] for replica in state._counts):
             raise ValueError("it counts a pruned replica")
         return state

@@ -28,7 +28,8 @@ class GSet(Lattice):
             ValueError: the set cannot hold it.
         """
         delta = type(self)()
-        delta._elements[check_value(element)] = self._elements[element] = None
+        delta._elements[check_value(element)] = None
+        self._elements[element] = None
         return delta
 
     def join(self, other: Self, /) -> bool:

@@ -90,7 +90,8 @@ class HyperLogLog(Lattice):
         """Returns the estimated number of distinct elements."""
         if not self._ranks:
             return 0.0
-        tosses, size = 64 - self._precision, 1 << self._precision
+        tosses = 64 - self._precision
+        size = 1 << self._precision
         counts = [0] * (tosses + 2)
         for rank in self._ranks.values():
             counts[rank] += 1
@@ -116,17 +117,22 @@ class HyperLogLog(Lattice):
         return state
 
     def _check(self) -> None:
-        number, rank = max(self._ranks, default=0), max(self._ranks.values(), default=0)
+        number = max(self._ranks, default=0)
+        rank = max(self._ranks.values(), default=0)
         if number >> self._precision or rank > 65 - self._precision:
             raise ValueError(f"a register is out of range for precision {self._precision}")
 
 
 def _sigma(empty: float) -> float:
     """Corrects for registers that are 0; their share is below 1."""
-    weight, total, before = 1.0, empty, -1.0
+    weight = 1.0
+    total = empty
+    before = -1.0
     while total != before:
         empty *= empty
-        before, total, weight = total, total + empty * weight, weight * 2
+        before = total
+        total = total + empty * weight
+        weight = weight * 2
     return total
 
 
@@ -134,9 +140,12 @@ def _tau(unfilled: float) -> float:
     """Corrects for registers that are full."""
     if unfilled in (0, 1):
         return 0.0
-    weight, total, before = 1.0, 1 - unfilled, -1.0
+    weight = 1.0
+    total = 1 - unfilled
+    before = -1.0
     while total != before:
         unfilled = math.sqrt(unfilled)
-        before, weight = total, weight / 2
+        before = total
+        weight = weight / 2
         total -= (1 - unfilled) ** 2 * weight
     return total / 3

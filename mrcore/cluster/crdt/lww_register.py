@@ -61,7 +61,8 @@ class LWWRegister(Lattice):
         if stamp < 0 or later > NUMBER_MAX:
             raise ValueError(f"timestamp out of range: {later}")
         delta = type(self)()
-        delta._write = self._write = _Write(later, replica, check_value(value))
+        delta._write = _Write(later, replica, check_value(value))
+        self._write = delta._write
         return delta
 
     def join(self, other: Self, /) -> bool:
@@ -79,7 +80,8 @@ class LWWRegister(Lattice):
         return msgspec.msgpack.encode(self._write)
 
     def _read(self, data: bytes) -> Self:
-        state, write = type(self)(), msgspec.msgpack.decode(data, type=_Write | None)
+        state = type(self)()
+        write = msgspec.msgpack.decode(data, type=_Write | None)
         if write:
             state._write = _Write(write.stamp, write.replica, read_value(write.value))
         return state

@@ -39,8 +39,10 @@ class ORMap(Causal, Generic[C]):
 
     def __init__(self, values: C, context: DotContext | None = None) -> None:
         super().__init__(context)
-        self._kind, self._values = values, dict[Value, C]()
-        self.kind, self.depth = f"or-map {values.kind}", values.depth + 1
+        self._kind = values
+        self._values = dict[Value, C]()
+        self.kind = f"or-map {values.kind}"
+        self.depth = values.depth + 1
 
     def update(self, key: Value, change: Callable[Concatenate[C, P], C], *args: P.args, **kwargs: P.kwargs) -> Self:
         """Changes the value of a key; returns the delta.

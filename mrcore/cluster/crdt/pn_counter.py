@@ -21,7 +21,8 @@ class PNCounter(Lattice):
     __slots__ = ("_downs", "_ups")
 
     def __init__(self) -> None:
-        self._ups, self._downs = GCounter(), GCounter()
+        self._ups = GCounter()
+        self._downs = GCounter()
 
     def add(self, replica: Replica, amount: int = 1) -> Self:
         """Counts, downwards if the amount is below 0; returns the delta.
@@ -54,6 +55,8 @@ class PNCounter(Lattice):
         return msgspec.msgpack.encode(_Form(self._ups.encode(), self._downs.encode()))
 
     def _read(self, data: bytes) -> Self:
-        form, state = msgspec.msgpack.decode(data, type=_Form), type(self)()
-        state._ups, state._downs = self._ups._read(form.ups), self._downs._read(form.downs)
+        form = msgspec.msgpack.decode(data, type=_Form)
+        state = type(self)()
+        state._ups = self._ups._read(form.ups)
+        state._downs = self._downs._read(form.downs)
         return state

@@ -15,7 +15,8 @@ from typing import Annotated
 
 import msgspec
 
-NAME_MAX, ADDRESS_MAX = 64, 128
+NAME_MAX = 64
+ADDRESS_MAX = 128
 INCARNATION_MAX = (1 << 62) - 1
 
 Name = Annotated[str, msgspec.Meta(max_length=NAME_MAX, pattern=r"\A[!-~]+\Z")]

@@ -41,7 +41,8 @@ NEWS_BYTES_MAX = 256
 JUMP_MAX = 1 << 42
 """An incarnation is no more than this above the last one, which is the time since 1970 in milliseconds, and 139 years.
 Otherwise one wrong record could take the last incarnation that there is, and its member could never object."""
-OBJECTION_MAX, OWN_JUMP_MAX = JUMP_MAX << 10, JUMP_MAX << 11
+OBJECTION_MAX = JUMP_MAX << 10
+OWN_JUMP_MAX = JUMP_MAX << 11
 """A member objects to more than others believe, and is believed more about itself: so its objection always counts."""
 NEVER_NS = (1 << 63) - 1
 PASSES = 2
@@ -72,8 +73,12 @@ class _Probe:
     __slots__ = ("due_ns", "failed", "left", "name", "number")
 
     def __init__(self, name: str, number: int, due_ns: int, left: int) -> None:
-        self.name, self.number, self.due_ns = name, number, due_ns
-        self.failed, self.left = 0, left  # tries that count, and how many more there may be in all
+        self.name = name
+        self.number = number
+        self.due_ns = due_ns
+        # tries that count, and how many more there may be in all
+        self.failed = 0
+        self.left = left
 
 
 class Membership:
@@ -117,21 +122,30 @@ class Membership:
             raise ValueError(f"incarnation {incarnation:,} is too large: use the time in milliseconds")
         me = Member(name, incarnation, MemberStatus.ALIVE, address)
         decode(encode(Message(Kind.NEWS, me, None)))
-        self._config, self._rng, self.name, self._now_ns = config, rng, name, now_ns
+        self._config = config
+        self._rng = rng
+        self.name = name
+        self._now_ns = now_ns
         self._seeds = [seed for seed in seeds if seed != address]
         self._table = Table(name, config)
         self.members: Mapping[str, Member] = self._table.members
         self._spoken_for: set[str] = {name}  # who objects through this member
-        self._news, self._is_fresh = News(), False
+        self._news = News()
+        self._is_fresh = False
         self._actions: list[Action] = []
         self._probe: _Probe | None = None
-        self._pings, self._number = 0, rng.randrange(NUMBER_MAX)
-        self._pull, self._cursor = -1, ""  # the number of what was asked for, and the name where it begins
-        self._passes_left, self._has_changed = PASSES, False
+        self._pings = 0
+        self._number = rng.randrange(NUMBER_MAX)
+        # the number of what was asked for, and the name where it begins
+        self._pull = -1
+        self._cursor = ""
+        self._passes_left = PASSES
+        self._has_changed = False
         self._has_left = False
         self._is_heard = False  # whether anything has come since the last try of a ping
         self._ping_ns = now_ns + rng.randrange(config.period_ns)  # all may have been started at once
-        self._pull_ns, self._burst_ns = now_ns, now_ns - config.burst_ns
+        self._pull_ns = now_ns
+        self._burst_ns = now_ns - config.burst_ns
         self._put(me)
         for member in known:
             self._passes_left = 0
@@ -221,7 +235,8 @@ class Membership:
         self._put(self.members[self.name].but(MemberStatus.DEAD))
         self._burst_ns = self._now_ns
         actions = self._answer()
-        self._has_left, self.due_ns = True, NEVER_NS
+        self._has_left = True
+        self.due_ns = NEVER_NS
         return actions
 
     # The table
@@ -245,7 +260,8 @@ class Membership:
     def _put(self, record: Member) -> None:
         self._table.put(record, self._now_ns)
         self._news.add(record.name)
-        self._is_fresh = self._has_changed = True
+        self._is_fresh = True
+        self._has_changed = True
         self._actions.append(ReportMember(record))
 
     # Pings
@@ -267,7 +283,8 @@ class Membership:
 
     def _try_again(self, probe: _Probe) -> None:
         """Pings a member again that has not answered, also through others; or suspects it."""
-        config, member = self._config, self.members.get(probe.name)
+        config = self._config
+        member = self.members.get(probe.name)
         # Whoever hears nobody is cut off, or the network is down. The first try has asked nobody else, so it counts.
         probe.failed += self._is_heard or not probe.failed
         probe.left -= 1
@@ -300,7 +317,10 @@ class Membership:
 
     def _reply(self, message: Message) -> None:
         """Does what a message asks for."""
-        kind, sender, number, subject = message.kind, message.sender, message.number, message.subject
+        kind = message.kind
+        sender = message.sender
+        number = message.number
+        subject = message.subject
         if kind is Kind.NEWS:
             if message.target is not None and message.target < self.members[self.name]:
                 self._send(Kind.NEWS, sender)  # whoever suspects this member is the first to hear that it objects
@@ -319,7 +339,8 @@ class Membership:
             page, last = self._table.page(subject, MESSAGE_BYTES_MAX - fixed_bytes)
             self._send(Kind.PAGE, sender, number, last, page)
         elif kind is Kind.PAGE and number == self._pull:
-            self._pull, self._cursor = -1, subject
+            self._pull = -1
+            self._cursor = subject
             if subject and self._passes_left:
                 self._ask_for_page(sender, sender.address)
             elif self._passes_left:  # that was a whole table, but maybe of one that has just come, too
@@ -352,7 +373,8 @@ class Membership:
         self._ask_for_page(asked[0], asked[0].address)
 
     def _ask_for_page(self, member: Member | None, address: str) -> None:
-        self._pull = self._number = (self._number + 1) & NUMBER_MAX
+        self._pull = (self._number + 1) & NUMBER_MAX
+        self._number = self._pull
         self._send_to(address, Kind.PULL, member, self._pull, self._cursor)
 
     # Every event
@@ -376,7 +398,8 @@ class Membership:
 
     def _answer(self) -> list[Action]:
         """Sends fresh news to a few, unless that was done just now, and returns all actions."""
-        config, now_ns = self._config, self._now_ns
+        config = self._config
+        now_ns = self._now_ns
         if self._is_fresh and now_ns >= self._burst_ns:
             self._is_fresh = False
             self._burst_ns = max(self._burst_ns, now_ns - config.burst_ns) + config.burst_ns  # two in a row are allowed
@@ -388,5 +411,6 @@ class Membership:
         if self._is_fresh:
             due_ns = min(due_ns, self._burst_ns)
         self.due_ns = min(due_ns, *self._table.suspects.values()) if self._table.suspects else due_ns
-        actions, self._actions = self._actions, []
+        actions = self._actions
+        self._actions = []
         return actions

@@ -27,7 +27,8 @@ class Table:
     __slots__ = ("_config", "_me", "_names", "_ring", "asked", "dead", "members", "suspects")
 
     def __init__(self, me: str, config: MembershipConfig) -> None:
-        self._me, self._config = me, config
+        self._me = me
+        self._config = config
         self.members: dict[str, Member] = {}
         self.suspects: dict[str, int] = {}
         self.asked: set[str] = set()
@@ -37,7 +38,8 @@ class Table:
 
     def put(self, record: Member, now_ns: int) -> None:
         """Replaces the record of a member."""
-        name, status = record.name, record.status
+        name = record.name
+        status = record.status
         if name not in self.members:
             insort(self._names, name)
         self.members[name] = record

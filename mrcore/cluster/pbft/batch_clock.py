@@ -32,5 +32,6 @@ class BatchClock:
         """
         time_ns = clock_ns if self._base_ns is None else max(clock_ns, self._base_ns + now_ns // 2)
         if (least_ns := order_ns - self._slack_ns) > time_ns:
-            self._base_ns, time_ns = least_ns - now_ns // 2, least_ns
+            self._base_ns = least_ns - now_ns // 2
+            time_ns = least_ns
         return time_ns

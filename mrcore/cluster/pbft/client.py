@@ -26,7 +26,11 @@ class PbftClient:
     """
 
     def __init__(self, name: str, config: PbftConfig, sign: Sign, verify: Verify, sequence: int = 0) -> None:
-        self.name, self._config, self._sign, self._verify, self._sequence = name, config, sign, verify, sequence
+        self.name = name
+        self._config = config
+        self._sign = sign
+        self._verify = verify
+        self._sequence = sequence
         self.request: Request | None = None
         self.view = 0
         self._replies: dict[int, tuple[bytes, int]] = {}  # by replica: result and view
@@ -50,5 +54,6 @@ class PbftClient:
         views = [view for result, view in self._replies.values() if result == reply.result]
         if len(views) <= self._config.faulty:
             return None
-        self.request, self.view = None, min(views)
+        self.request = None
+        self.view = min(views)
         return reply.result

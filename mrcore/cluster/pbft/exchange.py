@@ -27,7 +27,8 @@ class Exchange:
 
     def __init__(self, replica: PbftReplica) -> None:
         self._replica = replica
-        self.due_ns, self._pause_ns = replica.now_ns, replica.config.status_ns
+        self.due_ns = replica.now_ns
+        self._pause_ns = replica.config.status_ns
         self._mark: tuple[int, ...] = ()
         self._heard: dict[int, tuple[int, int]] = {}  # by replica: where it stood, and when that was heard
         self._wanted: dict[bytes, int] = {}  # digests, each with the sequence number that needs it; 0: the transfer
@@ -38,10 +39,13 @@ class Exchange:
 
     def pass_time(self) -> None:
         """Says where this replica stands, and asks anew for what has not come."""
-        replica, config = self._replica, self._replica.config
-        views, last = replica.views, replica.execution.last
+        replica = self._replica
+        config = self._replica.config
+        views = replica.views
+        last = replica.execution.last
         mark = last, views.view, views.is_active
-        has_moved, self._mark = mark != self._mark, mark
+        has_moved = mark != self._mark
+        self._mark = mark
         is_quick = has_moved or self._transfer is not None
         self._pause_ns = config.status_ns if is_quick else min(2 * self._pause_ns, config.status_ns_max)
         self.due_ns = replica.now_ns + self._pause_ns
@@ -61,7 +65,8 @@ class Exchange:
             return
         replica = self._replica
         self._wanted[digest] = sequence
-        message, size = replica.outbox.make(Kind.FETCH, 0, 0, digest), replica.config.size
+        message = replica.outbox.make(Kind.FETCH, 0, 0, digest)
+        size = replica.config.size
         turn = self._asked.pop(digest, replica.me + len(self._asked)) % size
         for _ in range(replica.config.faulty + 1 if sequence else 1):
             turn = (turn + 1 + ((turn + 1) % size == replica.me)) % size
@@ -99,7 +104,8 @@ class Exchange:
             self._transfer = Transfer(sequence, root, replica.execution.states)
 
     def _ask_for_pieces(self) -> None:
-        transfer, execution = self._transfer, self._replica.execution
+        transfer = self._transfer
+        execution = self._replica.execution
         if transfer is None:
             return
         if transfer.sequence <= execution.last:
@@ -126,13 +132,15 @@ class Exchange:
 
     def answer(self, message: Message) -> None:
         """Hears where another replica stands, and sends what it lacks if it has not moved since the last time."""
-        replica, status = self._replica, read_body(message.body, Status)
+        replica = self._replica
+        status = read_body(message.body, Status)
         before, heard_ns = self._heard.get(message.sender, (-1, 0))
         if status is None or (before >= 0 and replica.now_ns - heard_ns < replica.config.status_ns // 2):
             return
         self._heard[message.sender] = message.sequence, replica.now_ns
         replica.execution.states.hear_progress(message.sender, message.sequence)
-        views, found = replica.views, []
+        views = replica.views
+        found = []
         if (message.view, status.is_active) < (views.view, views.is_active):
             found += views.proofs()
         if before == message.sequence:

@@ -27,8 +27,10 @@ class Execution:
 
     def __init__(self, replica: PbftReplica) -> None:
         self._replica = replica
-        self.last = self.time_ns = 0
-        self.requests, self.states = Requests(replica.config.client_ns), States(replica.config)
+        self.last = 0
+        self.time_ns = 0
+        self.requests = Requests(replica.config.client_ns)
+        self.states = States(replica.config)
         self.is_busy = False
         self._running: tuple[Request, ...] = ()
 
@@ -46,7 +48,8 @@ class Execution:
 
     def _run(self, body: bytes) -> None:
         batch = read_body(body, Batch) if body else None
-        self.last, self.is_busy = self.last + 1, True
+        self.last = self.last + 1
+        self.is_busy = True
         self._running = self.requests.fresh(batch.requests) if batch else ()
         if batch is not None:
             self.time_ns = max(self.time_ns, batch.time_ns)
@@ -57,7 +60,8 @@ class Execution:
 
     def finish(self, results: Sequence[bytes]) -> None:
         """Takes the results of the batch that runs."""
-        running, self._running = self._running, ()
+        running = self._running
+        self._running = ()
         self.requests.finish(running, results, self.time_ns)
         for request in running:
             self.reply(request.client)
@@ -91,7 +95,8 @@ class Execution:
         state = read_body(body, State)
         if state is None or state.sequence != sequence:
             return False
-        self.last, self.time_ns = state.sequence, state.time_ns
+        self.last = state.sequence
+        self.time_ns = state.time_ns
         self.states.add(self.last, body)
         self.requests.restore(state.clients)
         self._replica.outbox.actions.append(Restore(self.last, state.data))

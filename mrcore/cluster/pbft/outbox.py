@@ -32,9 +32,12 @@ class Outbox:
     """
 
     def __init__(self, me: int, others: Sequence[int], sign: Sign) -> None:
-        self._me, self._others, self._sign = me, others, sign
+        self._me = me
+        self._others = others
+        self._sign = sign
         self.actions: list[Action] = []
-        self._writes = self._durable = 0
+        self._writes = 0
+        self._durable = 0
         self._waiting: deque[tuple[int, Message]] = deque()  # messages, and the writes that they wait for
 
     def write(self, keep: Mapping[str, bytes], drop: Sequence[str] = ()) -> None:
@@ -88,5 +91,6 @@ class Outbox:
 
     def take_actions(self) -> list[Action]:
         """Returns what is to be done, and forgets it."""
-        actions, self.actions = self.actions, []
+        actions = self.actions
+        self.actions = []
         return actions

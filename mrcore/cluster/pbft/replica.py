@@ -79,11 +79,18 @@ class PbftReplica:
         offset_ns: int = 0,
         admits: Callable[[Request], bool] = lambda request: True,
     ) -> None:
-        self.me, self.config, self.verify, self.now_ns, self.offset_ns = me, config, verify, now_ns, offset_ns
-        self._admits, self._clock = admits, BatchClock(config.clock_ns_max)
+        self.me = me
+        self.config = config
+        self.verify = verify
+        self.now_ns = now_ns
+        self.offset_ns = offset_ns
+        self._admits = admits
+        self._clock = BatchClock(config.clock_ns_max)
         self.outbox = Outbox(me, [one for one in range(config.size) if one != me], sign)
         self.slots = Slots(0, config)
-        self.execution, self.views, self.exchange = Execution(self), Views(self), Exchange(self)
+        self.execution = Execution(self)
+        self.views = Views(self)
+        self.exchange = Exchange(self)
         self._body_bytes_max = config.batch_bytes + DATA_BYTES_MAX + HEAD_BYTES * config.batch_max
         self._next = 1  # the place of the next batch, if this replica leads
         self._proposed_ns = 0  # the time of the last one
@@ -163,7 +170,8 @@ class PbftReplica:
                 self.exchange.take(message)
             case Kind.REQUEST:
                 request = read_body(message.body, Request)
-                requests, is_room = self.execution.requests, len(self.execution.requests.waiting) < PASSED_ON_MAX
+                requests = self.execution.requests
+                is_room = len(self.execution.requests.waiting) < PASSED_ON_MAX
                 if request is not None and is_room and self._admits(request) and is_signed(request, self.verify):
                     requests.add(request)
 
@@ -195,7 +203,9 @@ class PbftReplica:
 
     def _accept(self, slot: Slot) -> bytes | None:
         """Accepts the batch that is to have a place in this view, if it is here; returns its digest."""
-        view, decision, proposal = self.views.view, self.views.decision, slot.proposal
+        view = self.views.view
+        decision = self.views.decision
+        proposal = slot.proposal
         if slot.sequence <= decision.last:
             digest = decision.digest_at(slot.sequence)
             if digest is not None and not slot.has(digest):
@@ -224,7 +234,8 @@ class PbftReplica:
         batch = read_body(body, Batch)
         if batch is None or len(batch.requests) > self.config.batch_max or not all(map(self._admits, batch.requests)):
             return False
-        late_ns, early_ns = self.now_ns + self.offset_ns - batch.time_ns, batch.time_ns - self._time()
+        late_ns = self.now_ns + self.offset_ns - batch.time_ns
+        early_ns = batch.time_ns - self._time()
         if max(late_ns, early_ns) > self.config.clock_ns_max or batch.time_ns < self._time_before(slot):
             return False
         return all(is_signed(one, self.verify) for one in batch.requests)
@@ -330,7 +341,8 @@ class PbftReplica:
 
     def _say_again(self, slot: Slot) -> None:
         """Makes the last votes for a place anew, for those who have not got them."""
-        make, view = self.outbox.make, self.views.view
+        make = self.outbox.make
+        view = self.views.view
         digest = slot.digest_in(view)
         if digest is not None and self.me != self.views.primary:
             self.outbox.vote(make(Kind.PREPARE, view, slot.sequence, digest))

@@ -50,7 +50,8 @@ class Requests:
     def take(self, count: int, size_max: int) -> tuple[Request, ...]:
         """Returns requests that were not proposed in this view, of so many bytes at most; one may be larger."""
         new = [one for one in self.waiting.values() if self._proposed.get(one.client, 0) < one.sequence][:count]
-        size, stop = 0, 0
+        size = 0
+        stop = 0
         while stop < len(new) and (size := size + len(new[stop].data)) <= size_max:
             stop += 1
         new = new[: max(stop, 1)]

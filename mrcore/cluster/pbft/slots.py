@@ -115,7 +115,8 @@ class Slots:
     """
 
     def __init__(self, low: int, config: PbftConfig) -> None:
-        self.low, self._config = low, config
+        self.low = low
+        self._config = config
         self._slots: dict[int, Slot] = {}
 
     def __len__(self) -> int:
@@ -162,7 +163,8 @@ class Slots:
 
 def is_possible(change: ViewChange, view: int, config: PbftConfig) -> bool:
     """Returns whether an honest replica could say this when it leaves for a view."""
-    low, high = change.stable, change.stable + config.window
+    low = change.stable
+    high = change.stable + config.window
     prepared = [one[0] for one in change.prepared]
     pre_prepared = [one[:2] for one in change.pre_prepared]
     checkpoints = [one[0] for one in change.checkpoints]

@@ -123,7 +123,10 @@ class Transfer:
     """
 
     def __init__(self, sequence: int, root: bytes, states: States) -> None:
-        self.sequence, self.root, self._states, self._mark = sequence, root, states, 0
+        self.sequence = sequence
+        self.root = root
+        self._states = states
+        self._mark = 0
         self._names: list[bytes] | None = None
         self._pieces: dict[bytes, bytes] = {}
 
@@ -135,7 +138,8 @@ class Transfer:
 
     def is_moving(self) -> bool:
         """Returns whether something has come since the last call."""
-        before, self._mark = self._mark, len(self._pieces) + (self._names is not None)
+        before = self._mark
+        self._mark = len(self._pieces) + (self._names is not None)
         return self._mark > before
 
     def take(self, digest: bytes, body: bytes) -> None:

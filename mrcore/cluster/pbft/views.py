@@ -54,7 +54,9 @@ class Views:
 
     def __init__(self, replica: PbftReplica) -> None:
         self._replica = replica
-        self.view, self.is_active, self.decision = 0, True, _FIRST
+        self.view = 0
+        self.is_active = True
+        self.decision = _FIRST
         self.due_ns = NEVER
         self._failures = 0  # views that were left, but for one for each batch that has run since
         self._first: Request | None = None  # of the queue
@@ -68,11 +70,13 @@ class Views:
 
     def load(self, record: ViewRecord) -> None:
         """Goes on as before a restart."""
-        self.view, self.is_active = record.view, record.is_active
+        self.view = record.view
+        self.is_active = record.is_active
         if record.proof is not None and record.is_active:
             new = read_body(record.proof.body, NewView)
             assert new is not None
-            self._new_view, self.decision = record.proof, Decision(new.start, new.root, new.digests)
+            self._new_view = record.proof
+            self.decision = Decision(new.start, new.root, new.digests)
         elif record.proof is not None:
             change = read_body(record.proof.body, ViewChange)
             assert change is not None
@@ -114,8 +118,12 @@ class Views:
 
     def leave(self, view: int) -> None:
         """Wants a later view, and votes in no earlier one any more."""
-        replica, outbox = self._replica, self._replica.outbox
-        self.view, self.is_active, self._first, self.due_ns = view, False, None, NEVER
+        replica = self._replica
+        outbox = self._replica.outbox
+        self.view = view
+        self.is_active = False
+        self._first = None
+        self.due_ns = NEVER
         self._failures += 1
         change = replica.slots.change(replica.execution.states.names(replica.slots.low))
         message = outbox.make(Kind.VIEW_CHANGE, view, 0, change)
@@ -149,7 +157,8 @@ class Views:
 
     def _begin(self) -> None:
         """Begins the view if this replica is to lead it, and knows enough."""
-        replica, config = self._replica, self._replica.config
+        replica = self._replica
+        config = self._replica.config
         found = [self._changes[sender] for sender in sorted(self._changes)]
         found = [one for one in found if one[0].view == self.view]
         if self.primary != replica.me or len(found) < config.quorum:
@@ -180,7 +189,8 @@ class Views:
 
     def _decide(self, messages: Sequence[Message], view: int) -> Decision | None:
         """Returns what these view changes come to; None: they prove nothing."""
-        config, changes = self._replica.config, {}
+        config = self._replica.config
+        changes = {}
         for one in messages:
             change = read_body(one.body, ViewChange) if one.kind is Kind.VIEW_CHANGE and one.view == view else None
             if change is None or not is_possible(change, view, config) or one.sender in changes:
@@ -192,8 +202,11 @@ class Views:
 
     def _enter(self, message: Message, decision: Decision) -> None:
         replica = self._replica
-        self.view, self.is_active, self.decision = message.view, True, decision
-        self._first, self.due_ns = None, NEVER
+        self.view = message.view
+        self.is_active = True
+        self.decision = decision
+        self._first = None
+        self.due_ns = NEVER
         replica.outbox.write({"view": encode(ViewRecord(self.view, True, message))})
         replica.outbox.actions.append(ReportView(self.view, self.primary, True))
         replica.begin_view()

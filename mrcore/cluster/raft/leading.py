@@ -38,19 +38,27 @@ class _Peer:
     __slots__ = ("batches", "heard_ns", "is_probed", "match", "next", "offset", "round", "sent_ns", "told_ns")
 
     def __init__(self, following: int, now_ns: int) -> None:
-        self.match, self.next, self.batches, self.is_probed = 0, following, 0, True
-        self.sent_ns = self.heard_ns = now_ns
+        self.match = 0
+        self.next = following
+        self.batches = 0
+        self.is_probed = True
+        self.sent_ns = now_ns
+        self.heard_ns = now_ns
         self.told_ns = 0
-        self.round = self.offset = 0
+        self.round = 0
+        self.offset = 0
 
 
 class Leading:
     """See the module. It belongs to one node and one term."""
 
     def __init__(self, node: RaftNode) -> None:
-        self._node, config = node, node.config
+        self._node = node
+        config = node.config
         self._peers: dict[str, _Peer] = {}
-        self._round, self._first = 0, node.log.last + 1  # of its own entries
+        # of its own entries
+        self._round = 0
+        self._first = node.log.last + 1
         self._reads: list[tuple[int, int, int]] = []  # number, round and index
         self._beat_ns = node.now_ns
         self._check_ns = node.now_ns + config.election_ns
@@ -97,7 +105,8 @@ class Leading:
         Raises:
             UsageError: that is not so, or a new voter lacks too many entries.
         """
-        node, old = self._node, self._node.log.group
+        node = self._node
+        old = self._node.log.group
         if node.commit < max(self._first, node.log.group_index):
             raise UsageError("a membership change is in progress, or the leader is new: try again soon")
         changed = set(group.voters) ^ set(old.voters)
@@ -120,7 +129,8 @@ class Leading:
 
     def advance(self) -> None:
         """Notes which entries are final."""
-        node, voters = self._node, self._node.log.group.voters
+        node = self._node
+        voters = self._node.log.group.voters
         matches = [node.durable if name == node.me else self._peers[name].match for name in voters]
         index = sorted(matches, reverse=True)[node.log.group.quorum - 1]
         if index > node.commit and node.log.term_at(index) == node.term:
@@ -161,7 +171,9 @@ class Leading:
         self._round += 1
         for name, peer in self._peers.items():
             if peer.batches and node.now_ns - peer.sent_ns >= 2 * node.config.heartbeat_ns:  # something is lost
-                peer.next, peer.batches, peer.is_probed = peer.match + 1, 0, True
+                peer.next = peer.match + 1
+                peer.batches = 0
+                peer.is_probed = True
             if not self._go_on(name, peer) and peer.told_ns <= since_ns:
                 self._send(name, max(peer.next, node.log.snapshot.index + 1), [])
         told_ns = min([peer.told_ns for peer in self._peers.values()], default=node.now_ns)
@@ -169,7 +181,9 @@ class Leading:
 
     def _go_on(self, name: str, peer: _Peer) -> bool:
         """Sends a node what it lacks, as far as it can take more; returns whether it was sent anything."""
-        node, log, has_sent = self._node, self._node.log, False
+        node = self._node
+        log = self._node.log
+        has_sent = False
         while peer.next <= log.last and peer.batches < (1 if peer.is_probed else node.config.batches_max):
             if peer.next <= log.snapshot.index:
                 self._send_chunk(name, peer)
@@ -177,11 +191,14 @@ class Leading:
             entries = log.batch(peer.next, node.config.batch_bytes)
             self._send(name, peer.next, entries)
             peer.next += len(entries)
-            peer.batches, peer.sent_ns, has_sent = peer.batches + 1, node.now_ns, True
+            peer.batches = peer.batches + 1
+            peer.sent_ns = node.now_ns
+            has_sent = True
         return has_sent
 
     def _send(self, name: str, start: int, entries: Sequence[Entry]) -> None:
-        node, before = self._node, start - 1
+        node = self._node
+        before = start - 1
         term = node.log.term_at(before)
         assert term is not None
         message = Append(node.term, before, term, tuple(entries), node.commit, self._round)
@@ -189,11 +206,14 @@ class Leading:
         node.send(name, message, at_once=True)
 
     def _send_chunk(self, name: str, peer: _Peer) -> None:
-        node, snapshot = self._node, self._node.log.snapshot
+        node = self._node
+        snapshot = self._node.log.snapshot
         data = snapshot.data[peer.offset : peer.offset + node.config.chunk_bytes]
         is_last = peer.offset + len(data) == len(snapshot.data)
         check = zlib.crc32(snapshot.data) if is_last else 0
-        peer.batches, peer.sent_ns, peer.told_ns = 1, node.now_ns, node.now_ns
+        peer.batches = 1
+        peer.sent_ns = node.now_ns
+        peer.told_ns = node.now_ns
         node.send(
             name,
             SendChunk(
@@ -207,19 +227,24 @@ class Leading:
         peer = self._peers.get(name)
         if peer is None:
             return
-        peer.heard_ns, peer.round = self._node.now_ns, max(peer.round, message.round)
+        peer.heard_ns = self._node.now_ns
+        peer.round = max(peer.round, message.round)
         snapshot = self._node.log.snapshot.index
         if isinstance(message, ChunkTaken):
-            peer.offset, peer.batches = (message.offset if message.index == snapshot else 0), 0
+            peer.offset = message.offset if message.index == snapshot else 0
+            peer.batches = 0
         elif message.fits:
             peer.match = max(peer.match, message.match)
             if peer.next > snapshot or peer.match >= snapshot:  # else it still needs the snapshot
-                peer.next, peer.is_probed, peer.offset = max(peer.next, peer.match + 1), False, 0
+                peer.next = max(peer.next, peer.match + 1)
+                peer.is_probed = False
+                peer.offset = 0
                 peer.batches = max(0, peer.batches - 1)
             self.advance()
         elif peer.next > snapshot:
             peer.next = max(peer.match + 1, min(message.match + 1, peer.next - 1))
-            peer.is_probed, peer.batches = True, 0
+            peer.is_probed = True
+            peer.batches = 0
         self._end_reads()
         self._go_on(name, peer)
 
@@ -233,7 +258,8 @@ class Leading:
 
     def _end_reads(self) -> None:
         """Answers those since whose question a quorum has said that this node still leads."""
-        node, left = self._node, []
+        node = self._node
+        left = []
         for number, since, index in self._reads:
             heard = {name for name, peer in self._peers.items() if peer.round >= since}
             if node.commit >= index and self._is_quorum(heard):

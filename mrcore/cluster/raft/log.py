@@ -35,7 +35,8 @@ class RaftLog:
     __slots__ = ("_entries", "_groups", "last", "snapshot")
 
     def __init__(self, snapshot: Snapshot, entries: Sequence[Entry] = ()) -> None:
-        self.snapshot, self._entries = snapshot, list(entries)
+        self.snapshot = snapshot
+        self._entries = list(entries)
         self.last = snapshot.index + len(entries)
         self._groups = _groups_in(entries, snapshot.index + 1)
 
@@ -80,7 +81,8 @@ class RaftLog:
 
     def batch(self, start: int, size_max: int) -> list[Entry]:
         """Returns entries from ``start`` on, of so many bytes at most; at least one, if there is one."""
-        size, at = 0, start - self.snapshot.index - 1
+        size = 0
+        at = start - self.snapshot.index - 1
         stop = at
         while stop < len(self._entries) and (size := size + len(self._entries[stop].data)) <= size_max:
             stop += 1

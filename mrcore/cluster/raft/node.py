@@ -76,16 +76,24 @@ class RaftNode:
     """
 
     def __init__(self, me: str, state: Durable, rng: random.Random, now_ns: int, config: RaftConfig) -> None:
-        self.me, self.config, self._rng, self.now_ns = me, config, rng, now_ns
-        self.term, self._vote, self.log = state.term, state.vote, RaftLog(state.snapshot, state.entries)
-        self.role, self.leader, self.commit = Role.FOLLOWER, "", state.snapshot.index
+        self.me = me
+        self.config = config
+        self._rng = rng
+        self.now_ns = now_ns
+        self.term = state.term
+        self._vote = state.vote
+        self.log = RaftLog(state.snapshot, state.entries)
+        self.role = Role.FOLLOWER
+        self.leader = ""
+        self.commit = state.snapshot.index
         self._leading: Leading | None = None
         self._votes: set[str] = set()
         self._is_trying = False
         self._heard_ns = now_ns - config.election_ns  # from a leader
         self._wanted: deque[_Wanted] = deque()
         self._waiting: deque[tuple[int, Send]] = deque()  # messages, and the writes that they wait for
-        self._writes, self.durable = 0, self.log.last
+        self._writes = 0
+        self.durable = self.log.last
         self._chunks = bytearray()
         self._chunks_of = 0, 0  # index and term of the snapshot that they belong to
         self.actions: list[Action] = []
@@ -210,7 +218,8 @@ class RaftNode:
         Otherwise a node that was cut off would come back with a higher term, and depose a good leader.
         """
         self._set_role(Role.FOLLOWER, "")
-        self._is_trying, self._votes = True, set()
+        self._is_trying = True
+        self._votes = set()
         self._ask_for_votes(self.term + 1)
         self._add_vote(self.me)
 
@@ -220,8 +229,10 @@ class RaftNode:
                 self.send(name, AskVote(term, self.log.last, self.log.last_term, self._is_trying))
 
     def _begin_term(self) -> None:
-        self._is_trying, self._votes = False, set()
-        self.term, self._vote = self.term + 1, self.me
+        self._is_trying = False
+        self._votes = set()
+        self.term = self.term + 1
+        self._vote = self.me
         self.write()  # its own vote counts when it is durable, like those of others
         self._set_role(Role.CANDIDATE, "")
         self._ask_for_votes(self.term)
@@ -268,7 +279,8 @@ class RaftNode:
     def follow(self, term: int, leader: str = "") -> None:
         """Does not lead, or want to lead, any more."""
         if term > self.term:
-            self.term, self._vote = term, ""
+            self.term = term
+            self._vote = ""
             self.write()
         if self._leading is not None:
             self._leading.end()
@@ -279,7 +291,8 @@ class RaftNode:
 
     def _set_role(self, role: Role, leader: str) -> None:
         if (self.role, self.leader) != (role, leader) or role is not Role.FOLLOWER:
-            self.role, self.leader = role, leader
+            self.role = role
+            self.leader = leader
             self.actions.append(ReportRole(role, self.term, leader))
 
     # ---- what the leader says ---------------------------------------------------------------------------
@@ -293,14 +306,18 @@ class RaftNode:
         assert self._leading is None or message.term > self.term, "a term with two leaders"
         if message.term > self.term or self.role is not Role.FOLLOWER or self.leader != sender:
             self.follow(message.term, sender)
-        self._is_trying, self._heard_ns = False, self.now_ns
+        self._is_trying = False
+        self._heard_ns = self.now_ns
         self._put_election_off()
         return True
 
     def _append(self, sender: str, message: Append) -> None:
-        log, before, entries = self.log, message.before, message.entries
+        log = self.log
+        before = message.before
+        entries = message.entries
         if before < log.snapshot.index:  # what the snapshot has is final, so it is the same there
-            entries, before = entries[log.snapshot.index - before :], log.snapshot.index
+            entries = entries[log.snapshot.index - before :]
+            before = log.snapshot.index
         elif log.term_at(before) != message.before_term:
             match = log.last if before > log.last else log.first_of_term(before) - 1
             self.send(sender, Appended(self.term, message.round, match, False), at_once=True)
@@ -322,11 +339,13 @@ class RaftNode:
             self.send(sender, Appended(self.term, message.round, message.index, True))
             return
         if self._chunks_of != (message.index, message.index_term):
-            self._chunks_of, self._chunks = (message.index, message.index_term), bytearray()
+            self._chunks_of = (message.index, message.index_term)
+            self._chunks = bytearray()
         if message.offset == len(self._chunks):
             self._chunks += message.data
             if message.is_last:
-                data, self._chunks = bytes(self._chunks), bytearray()
+                data = bytes(self._chunks)
+                self._chunks = bytearray()
                 if zlib.crc32(data) == message.check:
                     self._restore(Snapshot(message.index, message.index_term, message.group, data))
                     self.send(sender, Appended(self.term, message.round, message.index, True))
@@ -350,7 +369,8 @@ class RaftNode:
     def commit_to(self, index: int) -> None:
         """Notes that all entries up to one are final."""
         if index > self.commit:
-            start, self.commit = self.commit + 1, index
+            start = self.commit + 1
+            self.commit = index
             self.actions.append(Commit(start, tuple(self.log.entries(start, index + 1))))
 
     def write(self, start: int = 0, entries: tuple[Entry, ...] = (), snapshot: Snapshot | None = None) -> None:
@@ -369,5 +389,6 @@ class RaftNode:
 
     def _take_actions(self) -> list[Action]:
         self.due_ns = self._election_ns if self._leading is None else self._leading.due_ns
-        actions, self.actions = self.actions, []
+        actions = self.actions
+        self.actions = []
         return actions

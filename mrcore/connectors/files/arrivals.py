@@ -89,7 +89,8 @@ class _Relatives:
 
     def of(self, listed: Listed) -> list[tuple[_Relative, Rotated]]:
         """Returns the relatives of a file, each with what the file is as a rotated one of that."""
-        path, name = listed.place[1], os.path.basename(listed.place[1])
+        path = listed.place[1]
+        name = os.path.basename(listed.place[1])
         near = [one for length in self._lengths if length <= len(name) for one in self._by_stem.get(name[:length], [])]
         found = [(one, rotated_file(os.path.basename(one.path), path, listed.status)) for one in near]
         plain = os.path.splitext(name)[0]
@@ -107,8 +108,11 @@ class Arrivals:
     """
 
     def __init__(self, known: KnownFiles, at_work: AtWork, rules: Rules) -> None:
-        self.gaps = self.unsettled = 0
-        self._known, self._at_work, self._rules = known, at_work, rules
+        self.gaps = 0
+        self.unsettled = 0
+        self._known = known
+        self._at_work = at_work
+        self._rules = rules
         self._waiting: dict[bytes, tuple[IdleTimer, float]] = {}  # with the time at which each was first seen
 
     def check_inodes(self, listed: Iterable[Listed]) -> None:
@@ -116,7 +120,8 @@ class Arrivals:
         for each in listed:
             known = None if each.status.born_ns else self._known.find(each.key)
             if known is not None and not known.is_still(each.status):
-                end, path = known.position, each.place[1]
+                end = known.position
+                path = each.place[1]
                 if end.file.head_bytes and not has_packed_name(path):
                     is_other = compare(path, end) not in (Match.EQUAL, Match.LONGER)
                 else:  # nobody appends to a compressed log
@@ -140,7 +145,8 @@ class Arrivals:
         """
         unread, new = self._find_unread(listed)
         found: list[Arrival] = []
-        before, self._waiting = self._waiting, {}
+        before = self._waiting
+        self._waiting = {}
         relatives = _Relatives(self._relatives(new) if new else ())
         for each in new:
             path = each.place[1]
@@ -171,7 +177,9 @@ class Arrivals:
 
     def _find_unread(self, listed: Collection[Listed]) -> tuple[dict[Place, int], list[Listed]]:
         """Returns the files that were not begun, with their last change, and those of them that have no partition."""
-        at_work, unread, new = self._at_work.partitions, dict[Place, int](), list[Listed]()
+        at_work = self._at_work.partitions
+        unread = dict[Place, int]()
+        new = list[Listed]()
         taken = {partition.key or partition.found for partition in at_work.values()}
         for each in listed:
             partition = at_work.get(each.place[1])
@@ -204,8 +212,11 @@ class Arrivals:
         known = self._known.find(key)
         if known is not None:
             if known.place != place:
-                known.place, known.position = place, msgspec.structs.replace(known.position, path=place[1])
-            known.folder, known.changed_ns, known.is_there = folder, status.changed_ns, True
+                known.place = place
+                known.position = msgspec.structs.replace(known.position, path=place[1])
+            known.folder = folder
+            known.changed_ns = status.changed_ns
+            known.is_there = True
             return known.is_still(status)
         is_covered = self._known.was_begun(place, folder, status)
         if not is_covered:
@@ -222,7 +233,8 @@ class Arrivals:
 
     def _assume(self, listed: Listed, *, is_covered: bool) -> None:
         """Takes a file as read. A log without a birth time gets checksums, because its inode will be given again."""
-        path, status = listed.place[1], listed.status
+        path = listed.place[1]
+        status = listed.status
         end = end_of(path, status)
         if not status.born_ns and has_log_name(path) and not has_packed_name(path):
             with opened(path) as file:
@@ -282,7 +294,8 @@ def _is_in_place(path: bytes, position: Position) -> bool:
 
 def _compare_with(listed: Listed, others: Iterable[tuple[_Relative, Rotated]]) -> tuple[bool, Position | None]:
     """Returns whether a file only holds what was read or will be read elsewhere, and else from where on it is new."""
-    path, starts = listed.place[1], list[Position]()
+    path = listed.place[1]
+    starts = list[Position]()
     for one, rotated in others:
         if one.position is None:
             continue

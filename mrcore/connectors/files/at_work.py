@@ -58,13 +58,18 @@ class AtWork:
     def __init__(
         self, known: KnownFiles, wake_up: WakeUp, ended: dict[bytes, Position], olddirs: Sequence[bytes] = ()
     ) -> None:
-        self.has_early_end, self.emptied, self.lost = False, 0, 0
+        self.has_early_end = False
+        self.emptied = 0
+        self.lost = 0
         self.wants_snapshot = False
         self.partitions: dict[bytes, Partition] = {}
         self.ended = ended
-        self.decompressors, self.descriptors, self.writers = Decompressors(), Descriptors(), Writers()
+        self.decompressors = Decompressors()
+        self.descriptors = Descriptors()
+        self.writers = Writers()
         self.renamed = RenamedLogs(self.writers, self.descriptors, olddirs)
-        self._known, self._wake_up = known, wake_up
+        self._known = known
+        self._wake_up = wake_up
         self._doubted: set[bytes] = set()  # logs
 
     def begun(self) -> list[Begun]:
@@ -112,7 +117,8 @@ class AtWork:
     def empty(self, position: Position) -> None:
         """Takes note that somebody has emptied or replaced a file behind a position."""
         self._known.emptied.append(position)
-        self.emptied, self.wants_snapshot = self.emptied + 1, True
+        self.emptied = self.emptied + 1
+        self.wants_snapshot = True
 
     def doubt(self, lineage: Lineage | RemoteLineage, path: bytes) -> None:
         """Says that a rotated file is left out as a copy; once for each log."""

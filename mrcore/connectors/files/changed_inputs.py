@@ -37,7 +37,8 @@ if TYPE_CHECKING:
 
 def includes(given: bytes, path: bytes) -> bool:
     """Whether a file, folder or pattern is the same as another one or lies in it, judged by their names."""
-    parts, names = given.rstrip(b"/").split(b"/"), path.split(b"/")
+    parts = given.rstrip(b"/").split(b"/")
+    names = path.split(b"/")
     if names[: len(parts)] == parts:
         return True
     if b"**" in parts:
@@ -88,7 +89,8 @@ class _Change:
     """One change of the inputs; the arguments are those of :func:`with_inputs`."""
 
     def __init__(self, before: Sequence[bytes], now: Mapping[int, bytes]) -> None:
-        self._before, self._now = before, now
+        self._before = before
+        self._now = now
 
     def state(self, state: _State) -> _State:
         """Returns what the source knows, for the new inputs."""
@@ -159,8 +161,10 @@ class _Change:
 def _moved(path: bytes, old: bytes, new: bytes) -> bytes:
     """Returns a path of one input as another spelling of that input has it."""
     while old != new and os.path.basename(old) == os.path.basename(new) and path != old:  # such as a pattern
-        old, new = os.path.dirname(old), os.path.dirname(new)
-    old, new = old.rstrip(b"/"), new.rstrip(b"/")
+        old = os.path.dirname(old)
+        new = os.path.dirname(new)
+    old = old.rstrip(b"/")
+    new = new.rstrip(b"/")
     return new + path[len(old) :] if (path + b"/").startswith(old + b"/") else path
 
 

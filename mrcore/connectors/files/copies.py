@@ -122,7 +122,8 @@ def _compare_bytes(file: OpenFile, size: int, position: Position) -> Match:
 
 
 def _compare_text(file: OpenFile, packing: str, position: Position, *, is_untouched: bool) -> Match:
-    text, count = Text(file, packing), position.file.head_bytes
+    text = Text(file, packing)
+    count = position.file.head_bytes
     head = text.head()
     if position.file.head not in (xxh3_64_intdigest(head[:count]), text.padding and xxh3_64_intdigest(bytes(count))):
         return Match.OTHER
@@ -146,10 +147,14 @@ class Text:
     """
 
     def __init__(self, file: OpenFile, packing: str) -> None:
-        self._file, self._taken = file, 0
+        self._file = file
+        self._taken = 0
         self._text = Decompressor(self._take, packing, file.path, may_grow=True)
-        self._held, self._end = b"", 0  # the last text that was decompressed, and the offset behind it
-        self.padding = self.offset = 0
+        # the last text that was decompressed, and the offset behind it
+        self._held = b""
+        self._end = 0
+        self.padding = 0
+        self.offset = 0
 
     def head(self) -> bytes:
         """Returns the first bytes behind the padding. It must be the first call."""

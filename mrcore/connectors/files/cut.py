@@ -122,12 +122,15 @@ def find_logs(cut: Cut) -> list[dict[bytes, FileState]]:
     """Returns :meth:`Cut.find_files` for each log, in the order in which the stream has read them."""
     ordered = sorted([one for one in cut.files if one.offset], key=_order)
     found = [_find(position) for position in ordered]
-    logs, last, states = list[dict[bytes, FileState]](), None, dict(sorted(found))
+    logs = list[dict[bytes, FileState]]()
+    last = None
+    states = dict(sorted(found))
     for position, (path, _) in zip(ordered, found, strict=True):
         if path in states:  # a copy may be listed beside the file that it was made of
             if last is None or not _follows(position, last):
                 logs.append({})
-            logs[-1][path], last = states.pop(path), position
+            logs[-1][path] = states.pop(path)
+            last = position
     return sorted(logs, key=lambda files: next(iter(files)))
 
 
@@ -187,7 +190,8 @@ def path_now(position: Position) -> bytes | None:
 
 
 def _file_now(position: Position) -> tuple[bytes, FileStatus] | None:
-    finder, position = LineageFinder(position.path, lambda status: True), remounted(position)
+    finder = LineageFinder(position.path, lambda status: True)
+    position = remounted(position)
     file = finder.find(position)
     if file is None and (copy := finder.find_copy(position)) is not None:
         file = copy[0]

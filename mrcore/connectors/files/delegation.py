@@ -111,8 +111,10 @@ class FilesProxy:
     """
 
     def __init__(self, tell: Callable[[Note], bool], wake_up: WakeUp) -> None:
-        self._tell, self._wake_up = tell, wake_up
-        self.decompressors, self.descriptors = Decompressors(), Descriptors()
+        self._tell = tell
+        self._wake_up = wake_up
+        self.decompressors = Decompressors()
+        self.descriptors = Descriptors()
         self._writers = Writers()
         self._lineages: dict[bytes, Lineage] = {}
         self._watches: dict[bytes, int] = {}
@@ -197,7 +199,8 @@ class RemoteLineage:
     fd = -1
 
     def __init__(self, origin: bytes, finish: Callable[[bytes], None]) -> None:
-        self.origin, self._finish = origin, finish
+        self.origin = origin
+        self._finish = finish
         self.key: Key | None = None
         self.reached: Position | None = None
         self.ended: Position | None = None
@@ -230,7 +233,8 @@ class LineageDelegator:
         """
         data = io.BytesIO()
         _Pickler(data, protocol=pickle.HIGHEST_PROTOCOL).dump(lineage)
-        remote = self._delegated[lineage.origin] = RemoteLineage(lineage.origin, finish)
+        remote = RemoteLineage(lineage.origin, finish)
+        self._delegated[lineage.origin] = remote
         self._files.partitions[lineage.origin].lineage = remote
         return data.getvalue()
 

@@ -39,7 +39,8 @@ from mrcore.formats.discovery.paths import followed_paths
 from mrcore.formats.discovery.skipping import Skipping, check_unversioned
 from mrcore.storage.inputs.mapped import STDIN
 
-FILES_FEW, PAUSE_S = 10_000, 0.0002
+FILES_FEW = 10_000
+PAUSE_S = 0.0002
 """With more files than this in its folders, a program pauses between two looks: so many seconds for each file. A look
 takes some 10 µs for each, and thus a small part of the time."""
 SKIPPED_S = 10.0
@@ -112,15 +113,20 @@ class Followed:
                 raise not_followed(path)
         self._options = followed_paths(paths, paths)
         self._skipped: dict[bytes, float] | None = None  # since when; None before the first look
-        self._is_bounded = self._is_last_look = is_bounded
+        self._is_bounded = is_bounded
+        self._is_last_look = is_bounded
         last_life = _decode(state, xxh3_64_intdigest(b"\0".join(self._paths)))
-        self._check, olddirs = last_life.paths, last_life.olddirs if olddirs is None else olddirs
+        self._check = last_life.paths
+        olddirs = last_life.olddirs if olddirs is None else olddirs
         reader = self._options.reader
         self._rules = Rules(settle_s, rotate_wait_s, on_gap == "skip", is_raw, reader, memory, idle_s, olddirs)
         self._first = decode_look(first_look) if first_look else FirstLook(self._paths, time.time_ns())
-        self._since_ns, self._started_ns = last_life.looked_ns, 0  # as in the state, and of the last look
+        # as in the state, and of the last look
+        self._since_ns = last_life.looked_ns
+        self._started_ns = 0
         self._inputs_before = last_life.memory.mark.inputs  # those from this number on were added just now
-        self._known, self._wake_up = KnownFiles(last_life.memory), WakeUp()
+        self._known = KnownFiles(last_life.memory)
+        self._wake_up = WakeUp()
         self._at_work = AtWork(self._known, self._wake_up, dict(last_life.ended), olddirs)
         self._at_work.renamed.restore(last_life.renamed)
         self._arrivals = Arrivals(self._known, self._at_work, self._rules)
@@ -129,7 +135,8 @@ class Followed:
             partition.key = key
         self._closed: set[bytes] = set()
         self._folders: set[Key] = set()  # that were there at the last look
-        self._looked_s, self._count = 0.0, 0
+        self._looked_s = 0.0
+        self._count = 0
         self.is_over = False
 
     @property
@@ -156,7 +163,8 @@ class Followed:
 
     def wants_snapshot(self) -> bool:
         """Whether a file was emptied or deleted since the last call, so that its rows might not be read again."""
-        is_wanted, self._at_work.wants_snapshot = self._at_work.wants_snapshot, False
+        is_wanted = self._at_work.wants_snapshot
+        self._at_work.wants_snapshot = False
         return is_wanted
 
     def fileno(self) -> int:
@@ -194,7 +202,8 @@ class Followed:
         if self.is_over or (is_early and not self._is_last_look):
             self._at_work.renamed.has_news = False
             return []
-        started_ns, skipping = time.time_ns(), Skipping(self._options)
+        started_ns = time.time_ns()
+        skipping = Skipping(self._options)
         try:
             named, listed = self._list(skipping)
         except InputError as error:
@@ -212,8 +221,11 @@ class Followed:
         for partition in self._found if is_unwatched else ():
             if isinstance(partition.lineage, Lineage):
                 partition.lineage.was_unwatched = True
-        found, self._found = sorted(self._found, key=lambda partition: partition.place), []
-        self._looked_s, self._count, self._started_ns = now_s, len(listed), started_ns
+        found = sorted(self._found, key=lambda partition: partition.place)
+        self._found = []
+        self._looked_s = now_s
+        self._count = len(listed)
+        self._started_ns = started_ns
         self.is_over = self._is_last_look and not self.unsettled and not self._at_work.renamed.has_news
         return [partition.lineage for partition in found if isinstance(partition.lineage, Lineage)]  # nobody has it yet
 
@@ -242,7 +254,8 @@ class Followed:
         It takes some kilobytes, and some bytes for each folder, however many files were read.
         """
         work = self._at_work
-        ended, renamed = sorted(work.ended.items()), work.renamed.state()
+        ended = sorted(work.ended.items())
+        renamed = work.renamed.state()
         self._advance_since()
         memory = self._known.memory()
         state = _State(self._check, memory, work.begun(), ended, renamed, self._rules.olddirs, self._since_ns)
@@ -291,7 +304,8 @@ class Followed:
 
     def _check_listed(self, listed: list[Listed], skipping: Skipping, now_s: float) -> None:
         """Tells what is skipped, and refuses at the start the files of a table that has a log of its own."""
-        before, options = self._skipped, self._options
+        before = self._skipped
+        options = self._options
         if before is None and options.reader == "table" and not options.all_files:
             check_unversioned(filter(has_binary_name, [one.place[1] for one in listed]), options, are_named=False)
         self._skipped = {path: (before or {}).get(path, now_s) for path in skipping.skipped}
@@ -320,12 +334,14 @@ class Followed:
             return self._known.find(status.key) is None and status.key not in self._at_work.renamed
 
         heads = {} if self._since_ns else self._first.heads
-        since_ns, olddirs = self._since_ns or self._first.time_ns, self._rules.olddirs
+        since_ns = self._since_ns or self._first.time_ns
+        olddirs = self._rules.olddirs
         return UnseenLogs(since_ns, heads, keys, sorted(known_logs), is_free, olddirs)
 
     def _new_logs(self, named: list[Place], listed: list[Listed]) -> dict[Place, Position]:
         """Returns where those logs begin of which nothing was read, and that have been rotated already."""
-        known, work = self._known, self._at_work
+        known = self._known
+        work = self._at_work
         ends = [*[file.position for file in known.all()], *known.emptied, *known.recent]
         seen = {*work.partitions, *work.ended, *dict(work.renamed.state()), *[end.path for end in ends]}
         keys = {each.key for each in listed} | {status.key for _, path in named if (status := status_of(path))}
@@ -342,7 +358,8 @@ class Followed:
 
     def _begin_named(self, named: list[Place], new: dict[Place, Position]) -> list[Partition]:
         """Returns the partitions of files that the user named and nobody reads."""
-        ended, made = self._at_work.ended, list[Partition]()
+        ended = self._at_work.ended
+        made = list[Partition]()
         for place in named:
             has_ended = place[1] in ended and ended[place[1]].file != NO_FILE and self._is_last_look
             if place[1] not in self._at_work.partitions and not has_ended:
@@ -398,11 +415,13 @@ class Followed:
 
     def _follow_gone(self, gone: list[Finished], listed: list[Listed]) -> list[Partition]:
         """Returns partitions for complete logs that were written to and rotated, if nothing is at their path now."""
-        made, present = list[Partition](), {each.place[1] for each in listed} if gone else set()
+        made = list[Partition]()
+        present = {each.place[1] for each in listed} if gone else set()
         for file in gone:
             if file.place is None or file.place[1] in present or file.place[1] in self._at_work.partitions:
                 continue
-            path, end = file.place[1], file.position
+            path = file.place[1]
+            end = file.position
             if self._known.last_at(path) is not end or not has_log_name(path) or end.file.key in self._at_work.renamed:
                 continue
             finder = LineageFinder(path, lambda status: True, self._rules.olddirs)
@@ -440,7 +459,8 @@ class Followed:
         lineage.header = self._known.header_of(place[1])
         if self._is_last_look:
             lineage.finish()
-        partition = self._at_work.partitions[place[1]] = Partition(lineage, place, folder, key)
+        partition = Partition(lineage, place, folder, key)
+        self._at_work.partitions[place[1]] = partition
         partition.is_continued = start is not None
         return partition
 

@@ -16,11 +16,13 @@ class IdleTimer:
     """Watches the size of a file and the time of its last write."""
 
     def __init__(self) -> None:
-        self._seen, self._since_s = (-1, 0), 0.0
+        self._seen = (-1, 0)
+        self._since_s = 0.0
 
     def end(self, status: FileStatus) -> None:
         """Says that the file is complete as it is."""
-        self._seen, self._since_s = (status.size, status.written_ns), -math.inf
+        self._seen = (status.size, status.written_ns)
+        self._since_s = -math.inf
 
     def seconds(self, status: FileStatus, now_s: float, *, by_age: bool = True) -> float:
         """Returns for how many seconds the file has been as it is now.
@@ -31,6 +33,7 @@ class IdleTimer:
         """
         seen = status.size, status.written_ns
         if seen != self._seen or now_s < self._since_s:
-            self._seen, self._since_s = seen, now_s
+            self._seen = seen
+            self._since_s = now_s
         age_s = now_s - status.written_ns / 1e9
         return max(now_s - self._since_s, age_s if by_age and age_s > LONG_AGO_S else 0.0)

@@ -235,7 +235,8 @@ class KnownFiles:
         return Memory(self._mark, last, list(self.emptied), self._forgotten_ns, self.rotated.ends(), gone, replaced)
 
     def _put(self, finished: Finished) -> None:
-        file, before = finished.position.file, self._files.get(finished.position.file.key)
+        file = finished.position.file
+        before = self._files.get(finished.position.file.key)
         if before is not None and not file.born_ns and before.position.file.head_bytes and before.position.file != file:
             self.emptied.append(before.position)  # it may be another file, whose inode was given again
         self._files[file.key] = finished
@@ -265,7 +266,9 @@ class KnownFiles:
                 mark.through = max(mark.through or current.places[0], current.places.popleft())
             if current.places:
                 break
-            mark.before_ns, mark.through, mark.folders = current.before_ns, None, current.folders
+            mark.before_ns = current.before_ns
+            mark.through = None
+            mark.folders = current.folders
             mark.inputs = current.inputs
             self._rounds.popleft()
         while len(self._last) > LAST_MAX and not self._is_first_look:

@@ -140,11 +140,21 @@ class Lineage:
         start: Position | None = None,
         idle_timer: IdleTimer | None = None,
     ) -> None:
-        self.name, self.origin = name_of(path), path
-        self.packing, self.number, self.passed = "", 0, list[Position]()
-        self.header, self._is_log = b"", found is None or has_log_name(path)
-        self.handle, self.expects_start, self.was_unwatched, self.is_last = b"", False, False, False
-        self._rules, self._files, self._found, self._start = rules, files, found, start
+        self.name = name_of(path)
+        self.origin = path
+        self.packing = ""
+        self.number = 0
+        self.passed = list[Position]()
+        self.header = b""
+        self._is_log = found is None or has_log_name(path)
+        self.handle = b""
+        self.expects_start = False
+        self.was_unwatched = False
+        self.is_last = False
+        self._rules = rules
+        self._files = files
+        self._found = found
+        self._start = start
         self._is_renamed = log_of(path) is not None
         self._has_successors = not self._is_renamed and (found is None or not is_rotated_name(path))
         self._path = log_of(path) or path
@@ -199,7 +209,9 @@ class Lineage:
             return 0
         self.number = max(0, start.number)
         start = msgspec.structs.replace(start, began=None, passed=None, number=self.number)
-        self._began, self._last, self.header = start, start.previous, start.header
+        self._began = start
+        self._last = start.previous
+        self.header = start.header
         is_blank = not start.offset and not start.file.head_bytes
         file = open_handle(self.handle, start) or self._finder.find(start)
         is_unwatched = position is not None or self.was_unwatched
@@ -246,7 +258,8 @@ class Lineage:
 
     def _open_behind_blank(self, blank: Position, file: OpenFile | None) -> None:
         """Opens the first file with what was written since the log was empty. No checksum can tell which that is."""
-        last = self._last = _before(blank)
+        last = _before(blank)
+        self._last = last
         if file is not None:
             file.close()
         self._take_next(self._finder.find_next(last))
@@ -260,7 +273,8 @@ class Lineage:
 
     def _open_behind_lost(self, start: Position) -> None:
         self._files.empty(start)
-        self._last, self.number = start, self.number + 1
+        self._last = start
+        self.number = self.number + 1
         self._take_next(self._find_next(start))
         self._began = start if self._file is None else None
         is_rotated_out = self._file is not None and self.path != resolved(self._path)
@@ -279,7 +293,8 @@ class Lineage:
             return False
         self._take(found[0])
         self._unpack()
-        self._is_copy, self._original = True, position.file.key
+        self._is_copy = True
+        self._original = position.file.key
         if found[1] is Match.LONGER:
             self._files.replace(position)
         return True
@@ -393,7 +408,8 @@ class Lineage:
             return self._leave_gone(offset, status)
         if file.has_more(offset if file.file.head_bytes else file.padding, status):
             return End.WAIT
-        rested, self._rested = self._rested, (status.size, status.written_ns)
+        rested = self._rested
+        self._rested = (status.size, status.written_ns)
         if rested is not None and rested[0] == offset and rested != self._rested and isinstance(file, OpenFile):
             before = msgspec.structs.replace(file.reached(), written_ns=rested[1])  # written to, and not grown
             if self._was_emptied(file, before):
@@ -410,7 +426,8 @@ class Lineage:
     def _is_complete(self, offset: int, idle_for_s: float, now_s: float) -> bool:
         """Whether a file of a folder or a pattern that has its name is complete, so that it holds no windows."""
         assert self._file is not None
-        rules, status = self._rules, self._file.status()
+        rules = self._rules
+        status = self._file.status()
         if idle_for_s < rules.settle_s or 0 <= now_s - status.written_ns / 1e9 < QUIET_S:
             return False
         writer = self._files.writer(self, status.device)
@@ -426,7 +443,8 @@ class Lineage:
     def _end_renamed(self, offset: int, tail: int, status: FileStatus, here: FileStatus | None, now_s: float) -> End:
         """Decides about a file that was renamed or deleted, or is a copy."""
         assert self._file is not None
-        rules, idle_for_s = self._rules, self._idle_timer.seconds(status, now_s)
+        rules = self._rules
+        idle_for_s = self._idle_timer.seconds(status, now_s)
         is_over = self.is_last or now_s == math.inf or self._is_copy or isinstance(self._file, PackedFile)
         writer = Writer.NONE if is_over else self._files.writer(self, status.device)
         if writer is not Writer.OPEN and self._file.status().size != status.size:  # it wrote once more, and closed
@@ -477,7 +495,8 @@ class Lineage:
     def _leave_gone(self, offset: int, status: FileStatus) -> End:
         """Goes on behind a file that was deleted while it had no descriptor, in its compressed copy if there is one."""
         assert self._file is not None
-        has_more, end = self._file.has_more(offset, status), self._end_of(offset)
+        has_more = self._file.has_more(offset, status)
+        end = self._end_of(offset)
         if not self.packing and self._take_copy(self._file.reached(), offset):
             return End.AGAIN
         if has_more:
@@ -498,7 +517,8 @@ class Lineage:
             self._lose(f"{shown(end.path)}, byte {offset:,}", "the file was truncated before it was read", _FIND_IT)
         if emptied.offset == offset:
             end = msgspec.structs.replace(end, check=emptied.check, checked=emptied.checked)
-        again, here = file.reopen(), status_of(self._path)
+        again = file.reopen()
+        here = status_of(self._path)
         self._pass(end)
         found = self._find_next(end) if here is not None and here.key == again.file.key else Next(None)
         if found.file is not None:
@@ -508,7 +528,8 @@ class Lineage:
 
     def finish(self) -> None:
         """Makes each file complete where it ends now, and the last one the end of the lineage."""
-        self._is_endless, self.is_last = False, True
+        self._is_endless = False
+        self.is_last = True
 
     def close(self) -> None:
         """Closes the present file."""
@@ -528,7 +549,9 @@ class Lineage:
             return False
         end = remounted(end)
         self.close()
-        self.number, self._last, self.header = end.number, end.previous or self._last, end.header or self.header
+        self.number = end.number
+        self._last = end.previous or self._last
+        self.header = end.header or self.header
         file = open_handle(self.handle, end) or self._finder.find(end)
         if self._take_first_copy(file, end):
             return True
@@ -569,7 +592,8 @@ class Lineage:
     # ---- changing files -----------------------------------------------------------------------------
 
     def _pass(self, end: Position) -> None:
-        self._last = end = msgspec.structs.replace(end, passed=None)
+        end = msgspec.structs.replace(end, passed=None)
+        self._last = end
         self._began = self._began or end.head
         self.passed.append(end)
         self.number += 1
@@ -588,14 +612,20 @@ class Lineage:
             self._idle_timer = IdleTimer()
         self.close()
         file.share(self._files.descriptors)
-        self._file, self._is_copy, self._original, self.packing = file, False, None, ""
-        self._written_ns, self._newer_s, self._looked = file.identified_ns, math.inf, ((), 0.0)
+        self._file = file
+        self._is_copy = False
+        self._original = None
+        self.packing = ""
+        self._written_ns = file.identified_ns
+        self._newer_s = math.inf
+        self._looked = ((), 0.0)
         self._rested = None
         self._files.take(self)
 
     def _unpack(self) -> None:
         """Finds out whether the present file is compressed, or no input at all. An empty one does not show it."""
-        file, rules = self._file, self._rules
+        file = self._file
+        rules = self._rules
         if rules.is_raw or file is None or isinstance(file, PackedFile) or not file.file.head_bytes:
             return
         head = os.pread(file.fd, HEAD_BYTES, 0)

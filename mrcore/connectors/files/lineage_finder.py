@@ -36,7 +36,9 @@ BANNER_BYTES_MAX = 64 << 10
 """A log that still has more than this of what was read, and has grown, was not emptied and written again."""
 _WRITE_S = 0.02  # a write sets the time of a file before its size
 _ARCHIVE = re.compile(rb"(?i)old|archiv|rotat|backup|prev")
-_RENAMING_S, _RENAMING_LOOKS = 0.05, 10  # a missing number is looked for again, because logrotate renames one by one
+# a missing number is looked for again, because logrotate renames one by one
+_RENAMING_S = 0.05
+_RENAMING_LOOKS = 10
 
 
 class Next(NamedTuple):
@@ -70,7 +72,10 @@ class LineageFinder:
         olddirs: Sequence[bytes] = (),
         on_doubt: Callable[[bytes], None] | None = None,
     ) -> None:
-        self._path, self._is_free, self._olddirs, self._on_doubt = path, is_free, olddirs, on_doubt
+        self._path = path
+        self._is_free = is_free
+        self._olddirs = olddirs
+        self._on_doubt = on_doubt
         self._scheme: tuple[bytes, bytes] | None = None  # of the last rotated file that was recognized
 
     def find(self, position: Position) -> OpenFile | None:
@@ -107,7 +112,8 @@ class LineageFinder:
                     continue
                 if best is not None:
                     best[0].close()
-                best, self._scheme = (file, match), one.scheme
+                best = (file, match)
+                self._scheme = one.scheme
                 if not (is_long and position.written_ns):
                     break
             if best is not None:
@@ -236,7 +242,8 @@ class LineageFinder:
 
     def _relatives(self, position: Position) -> Iterator[list[Rotated]]:
         """Yields the rotated files in the folders where they are expected, and then those of other folders nearby."""
-        log, here = self._log(position), resolved(self._path)
+        log = self._log(position)
+        here = resolved(self._path)
         yield [one for folder in self.folders(position) for one in rotated_in(folder, log) if one.path != here]
         for folder in self.nearby():
             if folder not in self.folders(position) and (files := rotated_in(folder, log)):

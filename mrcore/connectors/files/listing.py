@@ -49,10 +49,13 @@ def covers(path: bytes, place: bytes, given: Iterable[str | bytes] = ()) -> bool
         place: the folder.
         given: the paths of the reader, with its options.
     """
-    names, skipping = place.split(b"/"), Skipping(followed_paths(given, ()))
+    names = place.split(b"/")
+    skipping = Skipping(followed_paths(given, ()))
     if os.path.isdir(path) or not glob.has_magic(path):
-        parts, names = os.path.realpath(path).rstrip(b"/").split(b"/"), os.path.realpath(place).split(b"/")
-        is_inside, below = names[: len(parts)] == parts, names[len(parts) :]
+        parts = os.path.realpath(path).rstrip(b"/").split(b"/")
+        names = os.path.realpath(place).split(b"/")
+        is_inside = names[: len(parts)] == parts
+        below = names[len(parts) :]
     else:
         parts = path.split(b"/")
         if b"**" in parts:

@@ -61,7 +61,8 @@ def _beginning_at(cut: PartitionCut) -> PartitionCut:
 
 
 def _is_gone(position: Position, olddirs: Sequence[bytes]) -> bool:
-    finder, position = LineageFinder(position.path, lambda status: True, olddirs), remounted(position)
+    finder = LineageFinder(position.path, lambda status: True, olddirs)
+    position = remounted(position)
     file = finder.find(position)
     if file is None and (copy := finder.find_copy(position)) is not None:
         file = copy[0]

@@ -96,13 +96,15 @@ class OpenFile:
     """
 
     def __init__(self, path: bytes, fd: int) -> None:
-        self.path, self.is_gone = path, False
+        self.path = path
+        self.is_gone = False
         self._fd = fd
         self._descriptors: Descriptors | None = None  # None: it keeps its own
         self._rested: FileStatus | None = None  # as it was when it gave up its descriptor
         if not self.status().is_regular:
             raise not_followed(path)
-        self.padding, self.is_behind = 0, False
+        self.padding = 0
+        self.is_behind = False
         self.identify()
 
     def identify(self) -> None:
@@ -111,7 +113,9 @@ class OpenFile:
         self.padding = self._count_padding()
         self.file = self._identify()
         self._place = self.padding + self.file.head_bytes
-        self._before = self._seen = self._check(self._place)  # the second: before the last offset that was reached
+        # the second: before the last offset that was reached
+        self._before = self._check(self._place)
+        self._seen = self._before
 
     @property
     def handle(self) -> bytes:
@@ -195,7 +199,8 @@ class OpenFile:
             if 0 < self.file.head_bytes < min(HEAD_BYTES, offset - self.padding):
                 file = self._identify()
                 self.file = file if self._is_sound() else self.file
-            self._place, self._before = offset, before
+            self._place = offset
+            self._before = before
         self._seen = before
         return True
 
@@ -254,14 +259,16 @@ class OpenFile:
         return open_apart(os.devnull, os.O_RDONLY)
 
     def _identify(self) -> FileId:
-        status, head = self.status(), self._read(HEAD_BYTES, self.padding)
+        status = self.status()
+        head = self._read(HEAD_BYTES, self.padding)
         return FileId(status.device, status.inode, status.born_ns, xxh3_64_intdigest(head), len(head))
 
     def _count_padding(self) -> int:
         """Returns the offset of the first byte that is not NUL, or the size. Holes are skipped, not read."""
         if self._read(1, 0) != b"\0":
             return 0
-        offset, zeros = 0, bytes(_ZEROS_BYTES)
+        offset = 0
+        zeros = bytes(_ZEROS_BYTES)
         while True:
             size = self.status().size
             try:

@@ -30,7 +30,9 @@ class Decompressors:
     """
 
     def __init__(self, memory: int = MEMORY_MAX) -> None:
-        self._memory, self._files, self.is_short = memory, dict[PackedFile, int](), False
+        self._memory = memory
+        self._files = dict[PackedFile, int]()
+        self.is_short = False
 
     def use(self, file: PackedFile, memory: int) -> None:
         """Says that a file is read. Others may lose their decompressors for that."""
@@ -52,10 +54,16 @@ class PackedFile:
     """
 
     def __init__(self, file: OpenFile, packing: str, decompressors: Decompressors) -> None:
-        self._packed, self._packing, self._decompressors = file, packing, decompressors
+        self._packed = file
+        self._packing = packing
+        self._decompressors = decompressors
         self._text: Decompressor | None = None
-        self._taken = self._seen = 0  # compressed bytes that the decompressor has taken, and those that any one has
-        self._held, self._at = b"", 0  # text of the last read, because the next one may want a part of it again
+        # compressed bytes that the decompressor has taken, and those that any one has
+        self._taken = 0
+        self._seen = 0
+        # text of the last read, because the next one may want a part of it again
+        self._held = b""
+        self._at = 0
         self._again = 0  # text that was decompressed a second time
 
     @property
@@ -96,7 +104,9 @@ class PackedFile:
     def leave(self) -> None:
         """Gives up the decompressor. The next read begins at the beginning."""
         self._decompressors.forget(self)
-        self._text, self._held, self._at = None, b"", 0
+        self._text = None
+        self._held = b""
+        self._at = 0
 
     def reopen(self) -> OpenFile:
         """Returns the same file as it is now, with a descriptor of its own."""
@@ -113,8 +123,11 @@ class PackedFile:
             InputError: the data is damaged.
         """
         if self._text is None or offset < self._at:
-            self._text, self._again = Decompressor(self._take, self._packing, self.path, may_grow=True), offset
-            self._taken, self._held, self._at = 0, b"", 0
+            self._text = Decompressor(self._take, self._packing, self.path, may_grow=True)
+            self._again = offset
+            self._taken = 0
+            self._held = b""
+            self._at = 0
         self._decompressors.use(self, memory_of(self._packing))
         with memoryview(buffer) as view:
             self._pass(view, offset)
@@ -136,7 +149,8 @@ class PackedFile:
             self._held = bytes(view[:count])
             if not count:
                 return
-        self._held, self._at = self._held[offset - self._at :], offset
+        self._held = self._held[offset - self._at :]
+        self._at = offset
 
     def _take(self, view: memoryview) -> int:
         count = self._packed.read_into(view, self._taken)
@@ -179,7 +193,10 @@ class PackedFile:
         self._seen = position.offset
         if position.inner >= 0 or not position.offset:
             return max(0, position.inner)
-        left, size, buffer = position.offset, 0, bytearray(1 << 20)  # nobody has seen the text before it
+        # nobody has seen the text before it
+        left = position.offset
+        size = 0
+        buffer = bytearray(1 << 20)
 
         def read(view: memoryview) -> int:
             nonlocal left

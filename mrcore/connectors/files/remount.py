@@ -17,7 +17,8 @@ from mrcore.connectors.files.open_file import opened
 
 def remounted(position: Position) -> Position:
     """Returns a position with the numbers that its file has now. Cost: one system call, unless the file has moved."""
-    file, status = position.file, status_of(position.path)
+    file = position.file
+    status = status_of(position.path)
     if status is None and not file.born_ns:
         status = _status_beside(position)
     if status is None or status.device == file.device or not file.inode:

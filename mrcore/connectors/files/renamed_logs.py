@@ -58,7 +58,9 @@ class RenamedLogs:
     """
 
     def __init__(self, writers: Writers, descriptors: Descriptors, olddirs: Sequence[bytes]) -> None:
-        self._writers, self._descriptors, self._olddirs = writers, descriptors, olddirs
+        self._writers = writers
+        self._descriptors = descriptors
+        self._olddirs = olddirs
         self._logs: dict[Key, Renamed] = {}  # the oldest first
         self.has_news = False
 
@@ -101,10 +103,12 @@ class RenamedLogs:
 
     def look(self, at_work: Container[bytes], now_s: float, *, is_last: bool) -> list[Renamed]:
         """Returns the files for which a partition is to begin, and forgets those to which nothing comes any more."""
-        due, newer = list[Renamed](), dict[bytes | None, int]()
+        due = list[Renamed]()
+        newer = dict[bytes | None, int]()
         self.has_news = False
         for key, one in reversed(list(self._logs.items())):
-            rank = newer[log_of(one.origin)] = newer.get(log_of(one.origin), 0) + 1
+            rank = newer.get(log_of(one.origin), 0) + 1
+            newer[log_of(one.origin)] = rank
             if one.origin in at_work:
                 continue
             if one.file is None:  # its partition looks for a compressed copy

@@ -57,7 +57,8 @@ class Rotated(NamedTuple):
     @property
     def is_dated(self) -> bool:
         """Whether the name has as many digits as a date, or digits behind a separator at its end."""
-        name, digits = self.scheme[1], sum([len(str(number)) for number in self.numbers])
+        name = self.scheme[1]
+        digits = sum([len(str(number)) for number in self.numbers])
         return digits >= 6 or (digits > 0 and name.rstrip(b"/").endswith((b"-", b".", b"_")))
 
     @property
@@ -163,7 +164,8 @@ def rotated_in(folder: bytes, log: bytes) -> list[Rotated]:
     Raises:
         InputError: the folder cannot be read.
     """
-    stem, found = stem_of(log), list[Rotated]()
+    stem = stem_of(log)
+    found = list[Rotated]()
     for _ in range(_LISTINGS_MAX):  # a file that is renamed during a listing may be missing from it
         before = status_of(folder or b".")
         with reading(folder or b"."), contextlib.suppress(FileNotFoundError):

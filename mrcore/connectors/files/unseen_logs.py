@@ -97,8 +97,11 @@ class UnseenLogs:
         is_free: Callable[[FileStatus], bool],
         olddirs: Sequence[bytes],
     ) -> None:
-        self._since_ns, self._heads, self._listed = since_ns, heads, listed
-        self._is_free, self._olddirs = is_free, olddirs
+        self._since_ns = since_ns
+        self._heads = heads
+        self._listed = listed
+        self._is_free = is_free
+        self._olddirs = olddirs
         self._recent: dict[bytes, list[bytes]] = {}
         self._near: dict[bytes, list[bytes]] = {}
         self._logs: dict[bytes, list[bytes]] = {}  # their names, by folder
@@ -107,13 +110,15 @@ class UnseenLogs:
 
     def start_of(self, log: bytes) -> Position | None:
         """Returns where to begin; None: with the file at the path, because nothing was rotated away."""
-        finder, folder = LineageFinder(log, self._is_free, self._olddirs), os.path.dirname(log)
+        finder = LineageFinder(log, self._is_free, self._olddirs)
+        folder = os.path.dirname(log)
         if log in self._heads and self._has_moved(finder, head := remounted(self._heads[log])):
             return head
         if folder not in self._near or os.path.islink(log):
             folders = [*finder.folders(), *finder.nearby()]
             self._near[folder] = [path for one in folders for path in self._recent_in(one)]
-        stem, blank = stem_of(os.path.basename(log)), blank_at(log, self._since_ns)
+        stem = stem_of(os.path.basename(log))
+        blank = blank_at(log, self._since_ns)
         alike = [path for path in self._near[folder] if os.path.basename(path).startswith(stem)]
         is_possible = os.path.islink(log) or any(not self._has_owner(path, folder, len(stem)) for path in alike)
         return blank if is_possible and finder.has_more(blank) else None
@@ -153,7 +158,8 @@ class UnseenLogs:
     def _recent_in(self, folder: bytes) -> list[bytes]:
         """Returns the files of a folder that no input names, and that were written since the last look."""
         if folder not in self._recent:
-            self._recent[folder] = found = list[bytes]()
+            found = list[bytes]()
+            self._recent[folder] = found
             with contextlib.suppress(OSError):
                 if os.stat(folder or b".").st_ctime_ns >= self._since_ns:
                     paths = [os.path.join(folder, name) for name in os.listdir(folder or b".")]

@@ -11,12 +11,16 @@ import struct
 
 from mrcore.kernels.system.process import add_watch, open_watches, remove_watch
 
-_MODIFY, _CLOSE_WRITE, _MOVED_TO, _CREATE = 0x2, 0x8, 0x80, 0x100
+_MODIFY = 0x2
+_CLOSE_WRITE = 0x8
+_MOVED_TO = 0x80
+_CREATE = 0x100
 _OVERFLOW = 0x4000  # events were dropped
 _IGNORED = 0x8000  # the watch has ended
 _MASK_ADD = 0x2000_0000  # a second watch of the same file adds to the first
 _HEAD = struct.Struct("=iIII")  # watch, events, cookie, and the length of the name with the NULs behind it
-_READ_BYTES, _READS_MAX = 64 << 10, 64
+_READ_BYTES = 64 << 10
+_READS_MAX = 64
 
 
 class WakeUp:
@@ -62,15 +66,18 @@ class WakeUp:
         Returns:
             The files that somebody closed after writing or moved to where they are, and whether there may be new ones.
         """
-        complete, is_new = set(), False
+        complete = set()
+        is_new = False
         for _ in range(_READS_MAX):
-            data, at = self._read(), 0
+            data = self._read()
+            at = 0
             while at < len(data):
                 watch, events, _, size = _HEAD.unpack_from(data, at)
                 at += _HEAD.size + size
                 folder = self._folders.get(watch)
                 if events & _OVERFLOW:
-                    is_new, self._closed = True, dict.fromkeys(self._closed)
+                    is_new = True
+                    self._closed = dict.fromkeys(self._closed)
                 elif watch in self._closed:
                     self._closed[watch] = None if events & _IGNORED else bool(events & _CLOSE_WRITE)
                 elif folder is not None and events & _IGNORED:

@@ -26,7 +26,8 @@ import time
 
 from mrcore import resources
 
-SCAN_PAUSE_S, SCAN_PAUSE_FACTOR = 1.0, 50
+SCAN_PAUSE_S = 1.0
+SCAN_PAUSE_FACTOR = 50
 """Between two scans of ``/proc`` lie at least so many seconds, and so many times what the last one took."""
 
 

@@ -25,9 +25,12 @@ READ_BYTES = 1 << 20
 """About what one read returns at most. Each read costs the stream as much as some hundred messages do."""
 QUEUED_BYTES = 300
 """What librdkafka holds for a prefetched message, beside its bytes."""
-OBJECT_BYTES, METADATA_BYTES, BATCH_BYTES = 48, 150, 400
+OBJECT_BYTES = 48
+METADATA_BYTES = 150
+BATCH_BYTES = 400
 """What Python holds for a value or an offset in a list, for the metadata of a message, and for a batch."""
-ASK_S, FRESH_S = 0.2, 1.0
+ASK_S = 0.2
+FRESH_S = 1.0
 """How often the ends of partitions are asked for, and for how long an answer holds."""
 
 CONSUMER_SETTINGS = {

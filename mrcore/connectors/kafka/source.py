@@ -67,7 +67,8 @@ class KafkaSource(StreamSource):
         return [f"kafka://{topic}/{number}" for topic in self.topics for number in self.numbers]
 
     def _client(self) -> Client:
-        admin = self._admin = self._admin or self.brokers.open("AdminClient", {}, {})
+        admin = self._admin or self.brokers.open("AdminClient", {}, {})
+        self._admin = admin
         return admin
 
     def _result(self, future: Any) -> Any:

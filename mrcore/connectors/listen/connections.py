@@ -35,12 +35,18 @@ class Connection:
     """
 
     def __init__(self, fd: int, listener: Listener, link: socket.socket | None = None) -> None:
-        self.fd, self._link, self._rate = fd, link, listener.rate
+        self.fd = fd
+        self._link = link
+        self._rate = listener.rate
         self.lines = Lines(listener.line_bytes, listener.quoting)
-        self.sender, self.heard_s = "", time.monotonic()
-        self.last_bytes, self._is_new = 0, True
+        self.sender = ""
+        self.heard_s = time.monotonic()
+        self.last_bytes = 0
+        self._is_new = True
         self._paid_s = 0.0  # up to when the rate allows what has come
-        self._wanted, self._told, self._unsent = -1, -1, b""
+        self._wanted = -1
+        self._told = -1
+        self._unsent = b""
 
     @property
     def is_standard_input(self) -> bool:
@@ -82,7 +88,8 @@ class Connection:
         """Sends what the sender was not told yet, as far as it takes that now."""
         while self._link is not None and (self._unsent or self._told != self._wanted):
             if not self._unsent:
-                self._told, self._unsent = self._wanted, b"%d\n" % self._wanted
+                self._told = self._wanted
+                self._unsent = b"%d\n" % self._wanted
             try:
                 self._unsent = self._unsent[self._link.send(self._unsent) :]
             except OSError:  # it does not read now, or is gone

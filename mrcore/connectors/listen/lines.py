@@ -19,7 +19,9 @@ class Lines:
     """
 
     def __init__(self, line_bytes: int, quoting: tuple[bytes, bytes] | None = None) -> None:
-        self._line_bytes, self._rest, self._is_too_long = line_bytes, bytearray(), False
+        self._line_bytes = line_bytes
+        self._rest = bytearray()
+        self._is_too_long = False
         self._quote = quoting[1] if quoting else b""
         if quoting:
             between, quote = map(re.escape, quoting)
@@ -44,7 +46,8 @@ class Lines:
             whole = data[first:end]
         else:
             whole = bytes(self._rest) + data[:end]
-        self._rest, self._is_too_long = bytearray(), False
+        self._rest = bytearray()
+        self._is_too_long = False
         self._hold(data[end:])
         if self._quote and self._quote in whole:
             found += self._rows(whole)
@@ -54,7 +57,8 @@ class Lines:
 
     def _hold(self, part: bytes) -> None:
         if self._is_too_long or len(self._rest) + len(part) > self._line_bytes:
-            self._rest, self._is_too_long = bytearray(), True
+            self._rest = bytearray()
+            self._is_too_long = True
         else:
             self._rest += part
 

@@ -31,7 +31,9 @@ if TYPE_CHECKING:
     from mrcore.connectors.listen.spool import Spool
 
 PIECE_BYTES = 256 << 10
-TICK_S, REST_S, FULL_S = 0.1, 0.005, 1.0
+TICK_S = 0.1
+REST_S = 0.005
+FULL_S = 1.0
 """How long to wait for senders, while one of them or the stream has to rest, and for room on the disk."""
 LAST_BYTES = 8 << 20
 """At the end, so much more is read of a connection: the system holds less than that of what was sent already."""
@@ -52,9 +54,13 @@ class Server:
     """
 
     def __init__(self, listener: Listener, spool: Spool, *, is_durable: bool) -> None:
-        self._listener, self._spool, self._is_durable = listener, spool, is_durable
+        self._listener = listener
+        self._spool = spool
+        self._is_durable = is_durable
         self.counters: collections.Counter[str] = collections.Counter()
-        self._stopping, self._is_full, self._is_over = threading.Event(), False, False
+        self._stopping = threading.Event()
+        self._is_full = False
+        self._is_over = False
         self._connections: dict[int, Connection] = {}
         self._last_accepts = 0  # since the end has begun
         self._resting: dict[int, float] = {}  # until when
@@ -84,7 +90,9 @@ class Server:
             has_come: is called when there are new lines, and when this has failed.
             has_ended: is called at the end of standard input.
         """
-        self._unread, self._has_come, self._has_ended = unread, has_come, has_ended
+        self._unread = unread
+        self._has_come = has_come
+        self._has_ended = has_ended
         if self._listening is None:
             self._add(Connection(standard_input.descriptor(), self._listener))
         self._run = self._thread.submit(self._serve)
@@ -192,7 +200,8 @@ class Server:
             if connection.is_standard_input:
                 self._has_ended()
             return
-        until_s, pieces = connection.note(len(data)), connection.lines.take(data)
+        until_s = connection.note(len(data))
+        pieces = connection.lines.take(data)
         try:
             if connection.greet(pieces):
                 self._resume(connection)
@@ -235,7 +244,9 @@ class Server:
 
     def _append(self, sender: str, lines: bytes) -> bool:
         """Appends lines, or notes that one was refused. Returns False if the disk is full and the stream ends."""
-        rest, is_noted, is_told = memoryview(lines), False, False
+        rest = memoryview(lines)
+        is_noted = False
+        is_told = False
         while not self._is_full:
             count = 0
             try:

@@ -42,7 +42,9 @@ class ListeningEnumerator(PartitionEnumerator):
         except BaseException:
             self._spool.close()
             raise
-        self._lines, self._is_found, self._is_last = SpooledLines(self._spool, ended), False, False
+        self._lines = SpooledLines(self._spool, ended)
+        self._is_found = False
+        self._is_last = False
         self._woken, self._wake = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
 
     def start(self, drain: Callable[[], None]) -> None:

@@ -31,7 +31,8 @@ PART_BYTES = 64 << 20
 """A part with so many bytes is complete."""
 PART_S = 3600.0
 """In a spool that is kept, so is one that is so old: jobs read complete parts only."""
-_SIGN, _WORK = b"_stream", b"_work"
+_SIGN = b"_stream"
+_WORK = b"_work"
 _PIECE = 64 << 10
 _NO_ROOM = (errno.ENOSPC, errno.EDQUOT)
 
@@ -55,9 +56,13 @@ class Spool:
     """
 
     def __init__(self, path: bytes, ending: str, head: bytes = b"", *, keeps: bool = False) -> None:
-        self.path, self.work = path, os.path.join(path, _WORK)
-        self._ending, self._head, self._keeps = ending.encode(), head, keeps
-        self._fd, self._closing = -1, threading.Lock()
+        self.path = path
+        self.work = os.path.join(path, _WORK)
+        self._ending = ending.encode()
+        self._head = head
+        self._keeps = keeps
+        self._fd = -1
+        self._closing = threading.Lock()
         with writing(path):
             os.makedirs(path, 0o700, exist_ok=True)
             self._check()
@@ -165,7 +170,8 @@ class Spool:
                 os.close(self._fd)
             self._fd = fd
         self.sizes[number] = size
-        self._begun_s, self.live = time.monotonic(), number
+        self._begun_s = time.monotonic()
+        self.live = number
 
     def _publish(self, number: int) -> None:
         os.rename(self._path_of(self.work, number), self._path_of(self.path, number))
@@ -210,7 +216,8 @@ class Spool:
 
 def _make_whole(fd: int, head: bytes) -> int:
     """Cuts off what stands behind the last whole line, and sees to the head. Returns the size of the part."""
-    size, end = os.fstat(fd).st_size, 0
+    size = os.fstat(fd).st_size
+    end = 0
     for start in range(max(0, size - 1) // _PIECE * _PIECE, -1, -_PIECE):
         end = os.pread(fd, min(_PIECE, size - start), start).rfind(b"\n") + 1
         if end:

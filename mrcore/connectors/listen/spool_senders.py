@@ -32,7 +32,8 @@ class Senders:
     """
 
     def __init__(self, spool: Spool) -> None:
-        self._spool, self._path = spool, os.path.join(spool.work, b"senders")
+        self._spool = spool
+        self._path = os.path.join(spool.work, b"senders")
         self.lines = self._read()
         self._fd = -1
         self._write_anew()
@@ -48,7 +49,8 @@ class Senders:
         """
         if self._size > _FILE_BYTES:
             self._write_anew()
-        before, live = self.lines.get(sender, 0), self._spool.live
+        before = self.lines.get(sender, 0)
+        live = self._spool.live
         note = f"{sender} {before} {lines} {live} {self._spool.sizes[live]} {size}\n".encode()
         with writing(self._path):
             written = 0
@@ -77,7 +79,8 @@ class Senders:
             fd = open_apart(self._path, os.O_WRONLY | os.O_APPEND | os.O_NOFOLLOW)
         if self._fd >= 0:
             os.close(self._fd)
-        self._fd, self._size = fd, len(text)
+        self._fd = fd
+        self._size = len(text)
 
     def _read(self) -> dict[str, int]:
         with reading(self._path):

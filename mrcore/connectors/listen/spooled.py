@@ -30,11 +30,20 @@ class SpooledLines:
     """
 
     def __init__(self, spool: Spool, ended: Position | None) -> None:
-        self.packing, self.header, self.is_costly_to_leave, self.beginning = "", b"", False, None
-        self.name, self.fd, self.path = os.fsdecode(spool.path), -1, spool.path
-        self._spool, self._number, self._is_last = spool, 0, False
+        self.packing = ""
+        self.header = b""
+        self.is_costly_to_leave = False
+        self.beginning = None
+        self.name = os.fsdecode(spool.path)
+        self.fd = -1
+        self.path = spool.path
+        self._spool = spool
+        self._number = 0
+        self._is_last = False
         self.ended = ended
-        self._before = self._offset = 0  # bytes of earlier parts, and the offset of the last read
+        # bytes of earlier parts, and the offset of the last read
+        self._before = 0
+        self._offset = 0
 
     @property
     def unread(self) -> int:
@@ -47,7 +56,8 @@ class SpooledLines:
         Raises:
             InputError: what comes behind the position is gone.
         """
-        position, self.ended = position or self.ended, None
+        position = position or self.ended
+        self.ended = None
         number = min(self._spool.sizes) if position is None else position.file.inode
         self._take(number)
         self._before = sum([size for one, size in self._spool.sizes.items() if one < number])
@@ -113,7 +123,8 @@ class SpooledLines:
     def _take(self, number: int) -> None:
         self.close()
         self.fd, self.path = self._spool.open(number)
-        self._number, self._offset = number, 0
+        self._number = number
+        self._offset = 0
 
     def _check(self, offset: int) -> tuple[int, int]:
         """Returns a checksum of the bytes before an offset, and how many they are."""

@@ -160,7 +160,8 @@ class MessageEnumerator(PartitionEnumerator):
         return self._listed is not self._looked_at
 
     def look(self, now_s: float) -> Sequence[str]:
-        listed = self._looked_at = self._listed
+        listed = self._listed
+        self._looked_at = listed
         for url, log_id in self._log_ids.items():
             if self._find(url, listed).log_id != log_id:
                 self._senders[url](self._handle(url, listed))
@@ -197,7 +198,8 @@ class MessageEnumerator(PartitionEnumerator):
     def finish(self) -> None:
         if self._drain_ends is not None:
             return
-        listed = self._listed = self._outages.retry(self._name, self._list)
+        listed = self._outages.retry(self._name, self._list)
+        self._listed = listed
         self._drain_ends = {url: partition.end for url, partition in listed.items()}
         for url, send in self._senders.items():
             send(self._handle(url, listed))

@@ -49,7 +49,8 @@ class MessagePartitions(PartitionOpener):
         self._retry_s = 0.0  # when the source may be called again; 0: there is no outage
 
     def open(self, handle: Listed, position: bytes, records: int, *, is_first_cut: bool) -> MessagePartition:
-        partition = self._partitions[handle.url] = MessagePartition(self, handle, position, records)
+        partition = MessagePartition(self, handle, position, records)
+        self._partitions[handle.url] = partition
         return partition
 
     def hear(self, message: Listed) -> None:

@@ -90,7 +90,8 @@ class PostgresSink(StreamSink):
         A batch job only tries to create tables here. It does so for good in its commit, so a failure leaves nothing.
         """
         self._stream_id = stream_id
-        self._session = session = Session(self._address, self._place, self._context)
+        session = Session(self._address, self._place, self._context)
+        self._session = session
         with session.transaction(commits=not self._context.is_batch):
             lock_stream(session, stream_id, self._context.check_held)
             found = self._prepare(session)

@@ -10,14 +10,18 @@ from typing import Any
 from mrcore.plan import nodes
 from mrcore.plan.properties import element_type, maker_of
 
-_WORD, _PAIR, _UNKNOWN = object(), object(), object()  # what the stack of the predicate holds besides known values
+# what the stack of the predicate holds besides known values
+_WORD = object()
+_PAIR = object()
+_UNKNOWN = object()
 _KEEP_BYTES = ("lower", "upper", "strip", "lstrip", "rstrip")
 _COLLECTIONS = (set, frozenset, list, tuple, dict)
 
 
 def warning_of(plan: nodes.Node, function: object) -> str | None:
     """Returns the warning for a filter of words, lines or their counts that compares bytes with str, if it does."""
-    maker, is_pair = maker_of(plan), element_type(plan) == "pairs"
+    maker = maker_of(plan)
+    is_pair = element_type(plan) == "pairs"
     while isinstance(maker, nodes.Sort):
         maker = maker_of(maker.input)
     if isinstance(maker, nodes.Group) and isinstance(maker.aggregate, nodes.Counting):
@@ -58,7 +62,8 @@ def str_compared(function: object, *, is_pair: bool) -> str | None:
 
 def _names_of(function: types.FunctionType, element: object) -> dict[str, Any]:
     """Returns the values that the variables of a function have when it is called with one argument."""
-    code, names = function.__code__, dict(function.__globals__)
+    code = function.__code__
+    names = dict(function.__globals__)
     for name, cell in zip(code.co_freevars, function.__closure__ or (), strict=True):
         try:
             names[name] = cell.cell_contents
@@ -76,7 +81,8 @@ def _operands(step: dis.Instruction) -> tuple[Any, ...]:
 
 def _take(step: dis.Instruction, stack: list[Any], names: dict[str, Any]) -> str | None:
     """Applies an instruction to the known top of the stack; returns a str that it compares with the word."""
-    kind, (left, right) = step.opname, [_UNKNOWN, _UNKNOWN, *stack][-2:]
+    kind = step.opname
+    (left, right) = [_UNKNOWN, _UNKNOWN, *stack][-2:]
     if kind in ("LOAD_CONST", "LOAD_SMALL_INT"):
         stack.append(step.argval)
     elif kind.startswith(("LOAD_FAST", "LOAD_GLOBAL", "LOAD_DEREF")):

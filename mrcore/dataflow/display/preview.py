@@ -42,8 +42,13 @@ if TYPE_CHECKING:
     from mrcore.formats.row_form import Column
     from mrcore.plan.nodes import Node
 
-ROWS, COLUMNS, CHARACTERS = 5, 12, 30  # most that are shown, and of a value
-HTML_ROWS, HTML_COLUMNS, HTML_CHARACTERS = 10, 50, 100
+# most that are shown, and of a value
+ROWS = 5
+COLUMNS = 12
+CHARACTERS = 30
+HTML_ROWS = 10
+HTML_COLUMNS = 50
+HTML_CHARACTERS = 100
 WIDE = 60  # characters of a value in what :func:`show_elements` returns
 BYTES = 64 << 10  # of a file that is looked at
 ITEMS = 1000  # of from_items() that are looked at
@@ -63,7 +68,8 @@ def show_printed(plan: Node) -> str:
 
 def show_text(plan: Node) -> str:
     """Returns the calls that made a dataset and, if it has rows, a table of these."""
-    calls, columns = f"<Dataset {show_chain(plan)}>", columns_of(plan)
+    calls = f"<Dataset {show_chain(plan)}>"
+    columns = columns_of(plan)
     if not columns:
         return calls
     rows = first_rows(plan, ROWS)
@@ -79,7 +85,8 @@ def show_elements(plan: Node, elements: Sequence[Any]) -> str:
 
     If standard output is a terminal, the lines fit its width.
     """
-    columns, width = columns_of(plan), terminal_width()
+    columns = columns_of(plan)
+    width = terminal_width()
     if columns and width is not None:
         return "\n".join(fit_rows(columns, elements, width))
     if width is not None:
@@ -104,7 +111,8 @@ def show_html(plan: Node) -> str:
 
         try:
             if (taken := take_if_cheap(plan, HTML_ROWS + 1)) is not None:
-                elements, more = taken, ["..."] * (len(taken) > HTML_ROWS) if taken else ["no rows"]
+                elements = taken
+                more = ["..."] * (len(taken) > HTML_ROWS) if taken else ["no rows"]
         except MrcoreError as error:
             more = [f"{type(error).__name__}: {error}"]
     heads, rows = _parts(plan, (elements or [])[:HTML_ROWS])
@@ -130,7 +138,8 @@ def _parts(plan: Node, elements: Sequence[Any]) -> tuple[list[tuple[str, str]], 
     if not elements:
         return [(one.name, "" if one.type == "json" else one.type) for one in implied] or [("value", "")], rows
     if len(names) > 1 or (not implied and all(type(one) is tuple and len(one) == 2 for one in elements)):
-        names, rows = names[:2] if implied else ["key", "value"], list(elements)
+        names = names[:2] if implied else ["key", "value"]
+        rows = list(elements)
     elif not implied and all(type(one) is dict and one for one in elements):
         names = list(dict.fromkeys([name for one in elements for name in one]))
         rows = [[one.get(name) for name in names] for one in elements]

@@ -37,11 +37,13 @@ def fit_table(lines: Sequence[Sequence[str]], width: int, *, whole: Collection[i
     cells = [[printable(text[: 4 * width]) for text in line] for line in lines]
     widths = [max(map(cells_of, column)) for column in zip(*cells, strict=True)]
     least = [most if index in whole else min(most, NARROWEST) for index, most in enumerate(widths)]
-    count, used = 0, -len(GAP)
+    count = 0
+    used = -len(GAP)
     while count < len(least) and (not count or used + len(GAP) + least[count] <= width):
         used += len(GAP) + least[count]
         count += 1
-    room, limit = width - len(GAP) * (count - 1), width
+    room = width - len(GAP) * (count - 1)
+    limit = width
     while limit > NARROWEST and sum([max(least[at], min(widths[at], limit)) for at in range(count)]) > room:
         limit -= 1
     widths = [min(width, max(least[at], min(widths[at], limit))) for at in range(count)]

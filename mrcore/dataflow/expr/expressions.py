@@ -68,7 +68,9 @@ if TYPE_CHECKING:
 
     _Cases = tuple["_Cases", "Expr", Any] | None  # the cases before the last one, its condition, and its value
 
-VALUES_MAX, VALUES_BYTES_MAX = 1_000_000, 32 << 20  # of is_in(); each task gets them all
+# of is_in(); each task gets them all
+VALUES_MAX = 1_000_000
+VALUES_BYTES_MAX = 32 << 20
 _DIGITS = "a decimal literal has at most 18 digits and no exponent: to compare with a wider one, pass it as a str"
 _COUNT_REPEATS = ("sum", "count", "len", "null_count", "std", "var", "implode")
 """The aggregates whose result changes if a value is repeated."""
@@ -666,7 +668,8 @@ class Expr(NumberMethods, Operand):
             news = new if isinstance(new, list) else [new] * len(olds)
             if len(olds) != len(news):
                 raise UsageError(f"replace({old!r}, {new!r}) needs one new value, or one for each old value")
-            old, new = dict(zip(olds, news, strict=True)), ...
+            old = dict(zip(olds, news, strict=True))
+            new = ...
         if isinstance(old, dict) and new is ...:
             made = self
             for key, value in old.items():
@@ -1810,7 +1813,8 @@ class When:
     __slots__ = ("_cases", "_condition")
 
     def __init__(self, cases: _Cases, condition: Any) -> None:
-        self._cases, self._condition = cases, expression_of(condition)
+        self._cases = cases
+        self._condition = expression_of(condition)
 
     def then(self, value: Any) -> Then:
         """Sets the value for rows where the condition is true."""
@@ -1850,7 +1854,9 @@ class Then(Expr):
             if name not in (*Operand.__slots__, *Expr.__slots__):
                 return super().__getattr__(name)
             made = self.otherwise(None)  # only on use, so that a long chain takes linear time
-            self._calls, self._name, self._texts = made._calls, made._name, made._texts
+            self._calls = made._calls
+            self._name = made._name
+            self._texts = made._texts
             return getattr(self, name)
 
     def __reduce__(self) -> tuple[Any, ...]:
@@ -1862,7 +1868,9 @@ class Then(Expr):
 
     def otherwise(self, value: Any) -> Expr:
         """Sets the value for all other rows, and returns the expression."""
-        made, cases, values = expression_of(value), self._cases, [value]
+        made = expression_of(value)
+        cases = self._cases
+        values = [value]
         while cases:
             cases, condition, then = cases
             made = call("choose", condition, then, made).alias(expression_of(then)._name)

@@ -28,7 +28,8 @@ def _horizontal(function: FunctionT) -> FunctionT:
             raise UsageError(f"{function.__name__}() needs at least one column or expression")
         if not any(selectors_in(one.unresolved) for one in found):
             return checked(*found, **options)  # type: ignore[no-any-return]
-        arguments, later = tuple([one.unresolved for one in found]), functools.partial(checked, **options)
+        arguments = tuple([one.unresolved for one in found])
+        later = functools.partial(checked, **options)
         return Expr(Across(f"{function.__name__}()", function.__name__, arguments, later), found[0].output_name)
 
     checked = explains_calls()(function)

@@ -155,7 +155,8 @@ def misplaced(found: Placeholder) -> UsageError:
 
 def placeholders_in(expression: Any) -> list[Placeholder]:
     """Returns the placeholders of an expression from left to right, without those inside others. A UDF has none."""
-    found, left = list[Placeholder](), [compact(expression)]
+    found = list[Placeholder]()
+    left = [compact(expression)]
     while left:
         one = left.pop()
         if isinstance(one, Placeholder):

@@ -87,7 +87,8 @@ def named_columns(
     Raises:
         UsageError: an argument is none of these, or two columns have the same name.
     """
-    schema, given = schema_of(rows) or NO_COLUMNS, list[Expr]()
+    schema = schema_of(rows) or NO_COLUMNS
+    given = list[Expr]()
     for one in flattened(unnamed):
         if not isinstance(one, str | Expr) and not is_aggregate(one):
             refuse_uncalled(one)
@@ -120,7 +121,8 @@ def existing_names(method: str, rows: Node, arguments: Sequence[Any], *, strict:
     Raises:
         UsageError: one is another expression; or it does not exist, and ``strict`` is set.
     """
-    names, known = list[str](), column_names(method, rows)
+    names = list[str]()
+    known = column_names(method, rows)
     listed = f"the columns are {', '.join(known)}"
     for one in expressions_of(method, rows, arguments):
         if type(one) is not Col:
@@ -162,7 +164,9 @@ def check_origin(rows: Node, given: Expr) -> None:
 def _expanded(method: str, rows: Node, given: Expr, keys: Collection[str]) -> list[tuple[str, Expression]]:
     """Returns an expression once for each column that it stands for."""
     check_origin(rows, given)
-    expression, name, first = given.unresolved, given.output_name, list[str]()
+    expression = given.unresolved
+    name = given.output_name
+    first = list[str]()
     if not placeholders_in(expression):
         return [(name, expression)]
 

@@ -50,9 +50,11 @@ class Series(Expr):
         return series
 
     def _aggregate(self, method: str, option: Any = None) -> Any:
-        rows, values = self._rows, Expr(self._calls, self._name)
+        rows = self._rows
+        values = Expr(self._calls, self._name)
         if isinstance(self._calls, Reshaped):
-            rows, values = rows.select(values), column(self._name)
+            rows = rows.select(values)
+            values = column(self._name)
         return rows.select(values._aggregate(method, option)).collect()[0][self._name]
 
     def __repr__(self) -> str:

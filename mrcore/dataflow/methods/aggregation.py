@@ -199,7 +199,8 @@ class _Parts:
     """
 
     def __init__(self, rows: Rows, taken: Sequence[str]) -> None:
-        self._plan, self._schema = rows.plan, schema_of(rows.plan)
+        self._plan = rows.plan
+        self._schema = schema_of(rows.plan)
         self._taken = (*taken, *(self._schema or ()))
         self.inputs: dict[str, Expr] = {}
         self.aggregates: dict[str, Any] = {}
@@ -215,11 +216,13 @@ class _Parts:
         """Returns what Polars computes, of aggregates that ignore nulls."""
         if found.method == "of":
             return self._given(found)
-        method, values = found.method, as_read(self._plan, found.arguments[0])
+        method = found.method
+        values = as_read(self._plan, found.arguments[0])
         unfiltered = values
         is_null = values.is_null()
         for condition in map(Expr, found.arguments[1:]):
-            values, is_null = when(condition).then(values), when(condition).then(is_null)
+            values = when(condition).then(values)
+            is_null = when(condition).then(is_null)
         kind = self._type_of(values)
         if method == "implode" and kind is None:
             raise UsageError(f"{found.name} needs a column of a known type: write mr.collect(), which leaves out nulls")
@@ -245,7 +248,8 @@ class _Parts:
                 if kind == "json" and not self._is_valid(filled):  # no nested value can stand in for a null
                     filled = unfiltered
                 for condition in map(Expr, found.arguments[1:]):
-                    flags, filled = when(condition).then(flags), when(condition).then(filled)
+                    flags = when(condition).then(flags)
+                    filled = when(condition).then(filled)
                 return call("list.with_nulls", self._of("collect", filled), self._of("collect", flags))
             case "null_count":
                 return self._of("sum", is_null.cast(int)).fill_null(0)
@@ -280,7 +284,8 @@ class _Parts:
         return Expr(Col(self._names[key]))
 
     def _add(self, made: Any) -> str:
-        name, self._free = self._free or unused_name(f"aggregate {len(self.aggregates) + 1}", self._taken), ""
+        name = self._free or unused_name(f"aggregate {len(self.aggregates) + 1}", self._taken)
+        self._free = ""
         self.aggregates[name] = made
         return name
 
@@ -290,7 +295,8 @@ class _Parts:
             return made.name
         key = repr(made)  # in which 1, 1.0 and True differ
         if key not in self._names:
-            self._names[key] = name = unused_name(f"value {len(self.inputs) + 1}", self._taken)
+            name = unused_name(f"value {len(self.inputs) + 1}", self._taken)
+            self._names[key] = name
             self.inputs[name] = values
         return self._names[key]
 

@@ -36,7 +36,8 @@ def reader_of(dataset: Dataset[Any]) -> Any:
     Raises:
         UsageError: pyarrow is missing, or the dataset is a stream.
     """
-    arrow, rows = import_pyarrow("An Arrow stream"), as_rows(dataset.plan)
+    arrow = import_pyarrow("An Arrow stream")
+    rows = as_rows(dataset.plan)
     if not rows.is_bounded:
         raise UsageError("a dataset that follows files has no end: remove follow=True to read the current contents")
     columns = columns_of(rows)
@@ -50,6 +51,7 @@ def reader_of(dataset: Dataset[Any]) -> Any:
 
 
 def _batches(end: Write) -> Iterator[Any]:
-    sink, options = BatchSink(end.columns), options_of(None, None)
+    sink = BatchSink(end.columns)
+    options = options_of(None, None)
     run_now((graph_of(end, "", options.memory, options.attachments), options, [sink]))
     yield from sink.batches()

@@ -133,7 +133,8 @@ class CorpusMethods:
             raise UsageError(f"{name}= belongs to the output: write quality().write_like(path, {name}=...)")
         given: Any = stop_words
         if isinstance(given, int) or (isinstance(given, str) and given == "off"):
-            limits["stop_words"], given = given, None
+            limits["stop_words"] = given
+            given = None
         presets = [*filter(None, rules.split(","))] if isinstance(rules, str) else list(rules)
         return self._curate(Quality(quality_rules(presets, limits, given, words), field_of(field)))
 
@@ -354,7 +355,8 @@ class CorpusMethods:
         if isinstance(plan, nodes.Apply | nodes.Items) and schema_of(plan) is None and element_type(plan) is None:
             plan = nodes.Apply(plan, "map", measured)
         end = ended(plan, stats_step(field, by, tokens, special_as_text))
-        rows, kind = self._execute(end, executor, run=True).elements, cast("type[Dataset[Any]]", type(self))
+        rows = self._execute(end, executor, run=True).elements
+        kind = cast("type[Dataset[Any]]", type(self))
         return kind(nodes.Items(tuple(rows)))
 
     def write_like(

@@ -59,7 +59,9 @@ class Grouped(Generic[DatasetT]):
     __slots__ = ("_by", "_lineage", "_make", "_plan", "_replaced", "_unkeyed")
 
     def __init__(self, plan: Node, by: tuple[str, ...], make: Callable[[Node], Dataset[Any]]) -> None:
-        self._plan, self._by, self._make = plan, by, make
+        self._plan = plan
+        self._by = by
+        self._make = make
         self._unkeyed: tuple[Node, dict[str, Any]] = plan, {}  # the rows before keys were computed, and these
         self._replaced: dict[str, bool] = {}  # the columns that keys have replaced, and whether by a keyword
 
@@ -70,10 +72,12 @@ class Grouped(Generic[DatasetT]):
             from mrcore.dataflow.expr.expressions import Expr
             from mrcore.dataflow.expr.selection import named_columns
 
-            found, known = named_columns("group_by", self._plan, columns, computed), schema_of(self._plan)
+            found = named_columns("group_by", self._plan, columns, computed)
+            known = schema_of(self._plan)
             new = {name: one for name, one in found.items() if name in computed or one != Col(name)}
             made = {name: one if callable(one) else Expr(one) for name, one in new.items()}
-            self._by, self._unkeyed = tuple(found), (self._plan, made)
+            self._by = tuple(found)
+            self._unkeyed = (self._plan, made)
             self._replaced = {name: name in computed for name in made if known is None or name in known}
             self._plan = self._make(self._plan).with_columns(**made).plan if made else self._plan
         check_keys_of(self._plan, self._by)
@@ -134,7 +138,8 @@ class Grouped(Generic[DatasetT]):
         def group(rows: Dataset[Any], objects: dict[str, Any]) -> Dataset[Any]:
             return self._grouped(rows.plan, objects)
 
-        rows, keys = self._make(self._unkeyed[0]), self._unkeyed[1]
+        rows = self._make(self._unkeyed[0])
+        keys = self._unkeyed[1]
         copies, results = before_keys(rows, results, self._replaced)
         rows = rows.with_columns(**keys, **copies) if copies else self._make(self._plan)
         return aggregate(rows, self._by, results, group, is_whole=type(self) in (Grouped, OrderedGroups))
@@ -349,7 +354,8 @@ class Grouped(Generic[DatasetT]):
             if why := why_text_in(self._plan, texts[0]):
                 remedy = f"{why}; or {remedy}"
             raise UsageError(f"{method}() needs numbers, and column {texts[0]!r} is not numeric: {remedy}")
-        rows, is_ordered = self._make(self._plan), type(self) is OrderedGroups
+        rows = self._make(self._plan)
+        is_ordered = type(self) is OrderedGroups
         is_one_row = (type(self) is Grouped and method in ("first", "last")) or (is_ordered and method == "first")
         if is_one_row and self._plan.is_bounded and any(one.type == "json" for one in others):
             kept = rows.unique(self._by, keep=method, maintain_order=is_ordered)  # which takes lists and objects

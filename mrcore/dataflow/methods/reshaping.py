@@ -25,7 +25,8 @@ def pivoted(rows: Rows, on: Any, index: Any, values: Any, function: str | None) 
     """Implements :meth:`mrcore.Dataset.pivot`."""
     by, keys, cells = [existing_names("pivot", rows.plan, [] if one is None else [one]) for one in (on, index, values)]
     others = [name for name in rows.columns if name not in (*by, *keys, *cells)]
-    keys, cells = keys or others, cells or others
+    keys = keys or others
+    cells = cells or others
     if len(by) != 1 or keys is cells or not keys or not cells or function not in (None, *FUNCTIONS):
         functions = f"aggregate_function may be one of {', '.join(FUNCTIONS)}"
         raise UsageError(f"pivot() needs one column to spread, and index= or values=; {functions}")
@@ -69,7 +70,8 @@ def unpivoted(rows: Rows, on: Any, index: Any, names: tuple[str, str]) -> Rows:
 
 def unnested(rows: Rows, columns: Any) -> Rows:
     """Implements :meth:`mrcore.Dataset.unnest`."""
-    objects, made = existing_names("unnest", rows.plan, columns), dict[str, str]()
+    objects = existing_names("unnest", rows.plan, columns)
+    made = dict[str, str]()
     computed: dict[str, Expr] = {}  # fields without a dotted name, as behind a projection
     for name in column_names("unnest", rows.plan):
         inner = [one.name for one in fields_of(rows.plan) or () if one.name.startswith(f"{name}.")]

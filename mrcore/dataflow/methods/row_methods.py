@@ -97,15 +97,18 @@ def renamed(rows: Rows, mapping: Mapping[str, str] | Callable[[str], str], *, st
 
 def sorted_rows(rows: Rows, keys: Sequence[Any], descending: Any, nulls_last: Any) -> Rows:
     """Implements :meth:`mrcore.Dataset.sort` for rows."""
-    names, found = column_names("sort", rows.plan), expressions_of("sort", rows.plan, keys)
+    names = column_names("sort", rows.plan)
+    found = expressions_of("sort", rows.plan, keys)
     if not found:
         raise UsageError(f"sort() of rows needs columns, as in sort({''.join(names[:1])!r})")
-    computed, order = dict[str, Expr](), dict[str, bool]()
+    computed = dict[str, Expr]()
+    order = dict[str, bool]()
     flags = [flag_for_each(descending, len(found), "descending"), flag_for_each(nulls_last, len(found), "nulls_last")]
     for at, (key, descends, is_last) in enumerate(zip(found, *flags, strict=True), 1):
         if descends != is_last and not _is_never_null(rows.plan, key):  # sort_by() takes null for the smallest value
             name = new_name(rows, f"null {at}")
-            computed[name], order[name] = as_read(rows.plan, key).is_null().cast(int), not is_last
+            computed[name] = as_read(rows.plan, key).is_null().cast(int)
+            order[name] = not is_last
         if type(key) is not Col:
             computed[name := new_name(rows, f"key {at}")] = Expr(key)
         order.setdefault(key.name if type(key) is Col else name, descends)
@@ -183,7 +186,8 @@ def _are_scalars(rows: Rows) -> bool:
 
 def _with_keys_in(left: Rows, right: Rows, keys: Sequence[str]) -> Rows:
     """Returns the left rows whose key a right row has. Null equals null."""
-    schema, names = schema_of(right.plan) or NO_COLUMNS, column_names("join", right.plan)
+    schema = schema_of(right.plan) or NO_COLUMNS
+    names = column_names("join", right.plan)
     parts: list[Expr] = []
     for key in keys:
         values = as_key(right.plan, key)

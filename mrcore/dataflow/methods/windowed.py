@@ -47,7 +47,10 @@ class Windowed:
         make: Callable[[Node], Dataset[Any]],
         name: str = "",
     ) -> None:
-        self._plan, self._windows, self._when, self._make = plan, windows, when, make
+        self._plan = plan
+        self._windows = windows
+        self._when = when
+        self._make = make
         self._name = name
 
     def __repr__(self) -> str:
@@ -162,7 +165,8 @@ class WindowGroups(Grouped[Any]):
         name: str = "",
     ) -> None:
         super().__init__(plan, by, make)
-        self._windows, self._when = windows, when
+        self._windows = windows
+        self._when = when
         self._name = name
 
     def _of_expressions(self, results: dict[str, Any]) -> Dataset[dict[str, Any]]:
@@ -213,7 +217,8 @@ def _check_names(results: dict[str, Any]) -> None:
 
 def _step_of(windows: Tumbling | Sliding, when: tuple[int, int]) -> WindowsStep:
     distance, zone = (windows.every, "") if isinstance(windows, Sliding) else (windows.size, windows.zone or "")
-    (size, every, offset), (grace, early) = map(period_of, (windows.size, distance, windows.offset)), when
+    (size, every, offset) = map(period_of, (windows.size, distance, windows.offset))
+    (grace, early) = when
     if size.months:
         month = offset.months % every.months
         return MonthWindows(size.months, every.months, offset.microseconds, grace, zone or "UTC", early, month)

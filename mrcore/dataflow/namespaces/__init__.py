@@ -23,8 +23,19 @@ class _Method(functools.partial[Any]):
             refuse_uncalled(self.func)
         return NotImplemented
 
-    __eq__ = __ne__ = __lt__ = __le__ = __gt__ = __ge__ = _refuse
-    __add__ = __sub__ = __rsub__ = __mul__ = __truediv__ = __floordiv__ = __mod__ = _refuse
+    __eq__ = _refuse
+    __ne__ = _refuse
+    __lt__ = _refuse
+    __le__ = _refuse
+    __gt__ = _refuse
+    __ge__ = _refuse
+    __add__ = _refuse
+    __sub__ = _refuse
+    __rsub__ = _refuse
+    __mul__ = _refuse
+    __truediv__ = _refuse
+    __floordiv__ = _refuse
+    __mod__ = _refuse
     __hash__ = object.__hash__
 
     def __getattr__(self, name: str) -> Any:

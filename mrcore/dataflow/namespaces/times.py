@@ -572,7 +572,8 @@ class ParsingMethods(Namespace):
             return self.to_date(format, strict=strict, exact=exact)
         if name not in ("datetime", "timestamp"):
             raise UsageError(f"str.strptime({dtype!r}): write str.to_datetime(format) or str.to_date(format)")
-        unit, zone = getattr(dtype, "time_unit", None), getattr(dtype, "time_zone", None)
+        unit = getattr(dtype, "time_unit", None)
+        zone = getattr(dtype, "time_zone", None)
         return self.to_datetime(format, time_unit=unit, time_zone=zone, strict=strict, exact=exact, ambiguous=ambiguous)
 
     def _parsed(self, operation: str, kind: str, form: str | None, strict: bool, exact: bool) -> Expr:

@@ -75,7 +75,11 @@ class InferredTable:
         *,
         raw: bool = False,
     ) -> None:
-        self._paths, self._form, self._stated, self._arguments, self._raw = paths, form, stated, arguments, raw
+        self._paths = paths
+        self._form = form
+        self._stated = stated
+        self._arguments = arguments
+        self._raw = raw
         self._inferred: Table | InputError | UsageError | Unavailable
         try:
             self._inferred = infer()
@@ -116,7 +120,8 @@ class InferredTable:
         return Table(self._paths, kept.form, kept.columns, self._raw, kept.inner)
 
     def _differs(self, kept: KeptSchema) -> bool:
-        table, found = self._table(kept), self._table(None)
+        table = self._table(kept)
+        found = self._table(None)
         return (table.form, table.columns, table.inner) != (found.form, found.columns, found.inner)
 
     def _kept_in(self, state: bytes) -> KeptSchema | None:

@@ -26,7 +26,9 @@ if TYPE_CHECKING:
 
     from mrcore.plan.nodes import Node
 
-BATCH_ROWS, BATCH_BYTES = 1 << 16, 4 << 20  # of a record batch in the file, at most; tasks divide it between batches
+# of a record batch in the file, at most; tasks divide it between batches
+BATCH_ROWS = 1 << 16
+BATCH_BYTES = 4 << 20
 
 
 def plan_of_frame(data: object) -> Node | None:
@@ -48,7 +50,8 @@ def library_of(data: object) -> str:
 
 def of_frame(call: str, data: Any) -> Any:
     """Returns a frame as Arrow data. Here and below, ``call`` names the user's call in errors."""
-    arrow, library = import_pyarrow(f"{call}()"), library_of(data)
+    arrow = import_pyarrow(f"{call}()")
+    library = library_of(data)
     if library == "pandas":
         data = of_pandas(data, nan_to_null=True, include_index=None)
     elif library == "polars":
@@ -73,7 +76,8 @@ def of_frame(call: str, data: Any) -> Any:
 def of_pandas(frame: Any, *, nan_to_null: bool, include_index: bool | None) -> Any:
     """Returns a pandas frame or series as an Arrow table; see :func:`mrcore.from_pandas`."""
     frame = frame.to_frame("value" if frame.name is None else frame.name) if frame.ndim == 1 else frame
-    index, columns = frame.index, list(frame.items())
+    index = frame.index
+    columns = list(frame.items())
     if include_index:
         unnamed = ["index"] if index.nlevels == 1 else [f"level_{level}" for level in range(index.nlevels)]
         names = [default if name is None else name for name, default in zip(index.names, unnamed, strict=True)]
@@ -156,7 +160,8 @@ def stored(call: str, data: Any) -> Node:
     if not names:
         return Items(())
     # A file can have only one dictionary for a column, and each slice of a view would have all of its strings.
-    schema, rows = arrow.schema([(field.name, without_views(field.type)) for field in reader.schema]), 0
+    schema = arrow.schema([(field.name, without_views(field.type)) for field in reader.schema])
+    rows = 0
     with held_file(b"frame.arrow", "table") as (paths, file), arrow.ipc.new_file(file, schema) as writer:
         for batches in _gathered(_batches_of(call, reader, schema)):
             writer.write_batch(batch := arrow.concat_batches(batches) if batches[1:] else batches[0])
@@ -191,12 +196,17 @@ def _plain(array: Any, kind: Any) -> Any:
 
 def _gathered(batches: Iterable[Any]) -> Iterator[Sequence[Any]]:
     """Yields consecutive batches that together are within the limits."""
-    held, rows, size = list[Any](), 0, 0
+    held = list[Any]()
+    rows = 0
+    size = 0
     for batch in batches:
         if held and (rows + batch.num_rows > BATCH_ROWS or size + size_of(batch) > BATCH_BYTES):
             yield held
-            held, rows, size = [], 0, 0
+            held = []
+            rows = 0
+            size = 0
         held.append(batch)
-        rows, size = rows + batch.num_rows, size + size_of(batch)
+        rows = rows + batch.num_rows
+        size = size + size_of(batch)
     if held:
         yield held

@@ -20,7 +20,9 @@ if TYPE_CHECKING:
 
     from mrcore.dataflow.dataset import Dataset
 
-DATE_FILES, DATE_BYTES = 8, 1 << 20  # the sample in which try_parse_dates looks for dates
+# the sample in which try_parse_dates looks for dates
+DATE_FILES = 8
+DATE_BYTES = 1 << 20
 _DATE = r"(?:\d{4}[-/.]\d\d?[-/.]\d\d?|\d\d?[-/.]\d\d?[-/.]\d{4})"
 _TIMESTAMP = rf"{_DATE}(?:[T ]\d\d?:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d:?\d\d)?)?"
 
@@ -110,14 +112,16 @@ def read_translated(reader: Callable[..., Dataset[Any]], arguments: Sequence[Any
     Raises:
         UsageError: an argument has no equivalent, or is given under both of its names.
     """
-    name, own = reader.__name__, reader.__kwdefaults__ or {}
+    name = reader.__name__
+    own = reader.__kwdefaults__ or {}
     given = {key: value for key, value in keywords.items() if key in own or key not in _HINTS}
     if not arguments and "source" in given:
         arguments = (given.pop("source"),)
     for key in "ignore_errors", "truncate_ragged_lines", "try_parse_dates":
         if not given.get(key, True):
             del given[key]
-    is_csv, is_text = name == "read_csv", name == "read_text"
+    is_csv = name == "read_csv"
+    is_text = name == "read_text"
     afterwards = {key: given.pop(key) for key in (("n_rows",) if is_text else _AFTERWARDS) if key in given}
     of_csv = {key: given.pop(key) for key in _OF_CSV if is_csv and key in given}
     if "types" in own and given.get("infer_schema_length") == 0:
@@ -185,7 +189,8 @@ def _read_csv(
     if new_columns is not None:
         if given.get("header") is not False:
             given["skip_lines"] = whole_number(given.get("skip_lines") or 0, 0, "skip_rows") + 1
-        given["header"], numbers_columns = new_columns, False
+        given["header"] = new_columns
+        numbers_columns = False
     if given.get("schema") is not None or not (numbers_columns or try_parse_dates or not infer_schema):
         return read(*arguments, **given)
     with rewritten_notes(lambda text: ""):

@@ -297,7 +297,8 @@ def read_csv(
         detect,
         errors,
     )
-    stated, raw = _types(types), is_raw(compression)
+    stated = _types(types)
+    raw = is_raw(compression)
     infer = functools.partial(csv_table, options=options, types=stated, raw=raw, schema=_given(schema), may_grow=follow)
     said = {name: value for name, value in options._asdict().items() if value != getattr(CsvOptions(), name)}
     return _table(found, infer, "csv", stated, said, is_stated=schema is not None, raw=raw)
@@ -370,7 +371,9 @@ def read_jsonl(
     from mrcore.formats.codecs.compressed import is_raw
     from mrcore.plan.tables import json_table
 
-    stated, raw, nulls = _types(types), is_raw(compression), (nulls,) if isinstance(nulls, str) else tuple(nulls)
+    stated = _types(types)
+    raw = is_raw(compression)
+    nulls = (nulls,) if isinstance(nulls, str) else tuple(nulls)
     infer = functools.partial(
         json_table, types=stated, raw=raw, schema=_given(schema), may_grow=follow, duplicates=duplicates, nulls=nulls
     )
@@ -529,8 +532,12 @@ def read_files(
 
 
 # The names that Polars has. All readers are lazy.
-scan_csv, scan_ipc, scan_parquet = read_csv, read_ipc, read_parquet
-read_json = read_ndjson = scan_ndjson = read_jsonl
+scan_csv = read_csv
+scan_ipc = read_ipc
+scan_parquet = read_parquet
+read_json = read_jsonl
+read_ndjson = read_jsonl
+scan_ndjson = read_jsonl
 
 
 def _is_list(value: object) -> bool:

@@ -46,7 +46,8 @@ class Deferred:
     """
 
     def __init__(self, read: Callable[[bytes | None], Any], calls: tuple[_Call, ...] = ()) -> None:
-        self._read, self._calls = read, calls
+        self._read = read
+        self._calls = calls
 
     def resolve(self, state: object = None) -> Any:
         """Returns what this stands for, in the stream that has a state."""

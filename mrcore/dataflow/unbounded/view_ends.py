@@ -71,7 +71,8 @@ def serve(path: Path, stream: StreamHandle | None = None) -> ServedView:
 
     if not isinstance(stream, StreamHandle):
         raise UsageError(f"serve() got {stream!r}: pass the result of submit(mr.View('name'), state=...), or omit it")
-    state, view = stream.begun_state(), ServedView(folder)
+    state = stream.begun_state()
+    view = ServedView(folder)
     link = view.now().version.current.stream
     if link is None or os.fsencode(link.state) != state:
         raise UsageError(

@@ -49,7 +49,8 @@ def write_view(
     """Does what :meth:`mrcore.Dataset.write_view` says."""
     _check(plan, folder, name)
     plan = view_forms.without_changes(plan)
-    options, cuts = options_of(executor), [Cut.decode(one) for one in view_forms.cuts_of(plan)]
+    options = options_of(executor)
+    cuts = [Cut.decode(one) for one in view_forms.cuts_of(plan)]
     if len(cuts) > 1:
         raise UsageError("write_view() of input up to several cuts: a view has one stream: use one cut")
     stream = _stream_of(cuts[0], name, folder) if cuts and cuts[0].stream else None
@@ -60,7 +61,8 @@ def write_view(
     elif key:
         raise UsageError("write_view() after upto() takes its key from the stream's view: remove key=")
     else:
-        batch, name = _batch_beside(plan, stream.notes, options), stream.notes.name
+        batch = _batch_beside(plan, stream.notes, options)
+        name = stream.notes.name
         watermark = view_forms.closed_until(plan, cuts[0].watermark)
     with NewVersion(folder, name, stream, overwrite=overwrite) as version:
         parts = os.path.join(version.work, b"parts")
@@ -136,7 +138,8 @@ def _shown(form: Form) -> str:
 
 def _write(version: NewVersion, batch: Batch, result: JobResult, watermark: int) -> int:
     """Writes the key file, given the job's files. Returns how many keys it has."""
-    form, paths = batch.form, [os.fsencode(path) for path in result.outputs]
+    form = batch.form
+    paths = [os.fsencode(path) for path in result.outputs]
     if batch.lines == "records":
         return version.write(form, merge(form, [records_of_part(one, is_sum=form.kind == "counts") for one in paths]))
     sorter = Sorter(form, version.work)

@@ -127,7 +127,10 @@ class FileBackend:
     def __init__(
         self, folder: bytes, addresses: Sequence[Address], tokens: TokenSource, note: Callable[[str], None]
     ) -> None:
-        self._folder, self._wanted, self._tokens, self._note = folder, addresses, tokens, note
+        self._folder = folder
+        self._wanted = addresses
+        self._tokens = tokens
+        self._note = note
         self._state = StateFolder(folder, FILE, note)
         self.blobs = self._state.blobs
         self.secret = own_secret(folder)

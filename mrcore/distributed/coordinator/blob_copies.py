@@ -52,7 +52,10 @@ class BlobCopies:
     def __init__(
         self, store: BlobStore, others: Sequence[str], send: Callable[[str, Copying], None], note: Callable[[str], None]
     ) -> None:
-        self._store, self._others, self._send, self._note = store, others, send, note
+        self._store = store
+        self._others = others
+        self._send = send
+        self._note = note
         self._pullers: dict[str, BlobPuller] = {}
         self._offers: dict[str, _Offer] = {}
         self._said = time.monotonic()

@@ -70,18 +70,24 @@ class ClusterMembers:
         secret: bytes,
         advertised: tuple[Address, ...] = (),
     ) -> None:
-        self._server, self._folder, self._tokens, self._secret = server, folder, tokens, secret
+        self._server = server
+        self._folder = folder
+        self._tokens = tokens
+        self._secret = secret
         self._advertised = advertised
         self._ports: list[SegmentServer] = []
         self.node: MemberNode | None = None
-        self._next_try, self._is_opening, self._is_closed = 0.0, False, False
+        self._next_try = 0.0
+        self._is_opening = False
+        self._is_closed = False
         self._addresses: tuple[str, ...] = ()  # that the node has told the others
         self._vouched: set[str] = set()
         self._welcomed: dict[str, float] = {}  # workers that are not known to be here, and when they were spoken to
 
     def look(self) -> None:
         """Makes workers known that have come, and those that nobody can dial."""
-        ends, now = {name: end for name, end in self._server.ends.items() if end.is_alive}, time.monotonic()
+        ends = {name: end for name, end in self._server.ends.items() if end.is_alive}
+        now = time.monotonic()
         is_outdated = self._server.public_host and not self._advertised and are_loopback(self._addresses)
         if self.node is not None and is_outdated:  # it began while all workers were on this machine
             self._end_node()
@@ -138,7 +144,8 @@ class ClusterMembers:
         found = []
         for place in self._server.addresses:
             endpoint = resolve(parse_addresses(place, 0)[0])[0]
-            host, number = endpoint.place[0], endpoint.place[1] - 1
+            host = endpoint.place[0]
+            number = endpoint.place[1] - 1
             try:
                 port, number = open_data_port(self._folder, endpoint.family, host, number)
             except MrcoreError:  # it is another program's
@@ -155,12 +162,14 @@ class ClusterMembers:
     def _fail(self, ports: list[SegmentServer], error: MrcoreError) -> None:
         for port in ports:
             port.close()
-        self._is_opening, self._next_try = False, time.monotonic() + AGAIN_S
+        self._is_opening = False
+        self._next_try = time.monotonic() + AGAIN_S
         self._server.note(f"membership has not started yet: {error}")
 
     def _begin(self, addresses: tuple[str, ...], ports: list[SegmentServer]) -> None:
         host = socket.gethostname()
-        self._is_opening, self._ports = False, ports
+        self._is_opening = False
+        self._ports = ports
         self._addresses = addresses
         if self._is_closed:
             return self.close()
@@ -195,7 +204,8 @@ class ClusterMembers:
             case AskRing():
                 _Survey(node, say)
             case AskHolders():
-                place, known = place_of(entry_for(question.key).encode()), _known_holders(self._server, question.key)
+                place = place_of(entry_for(question.key).encode())
+                known = _known_holders(self._server, question.key)
                 if node is None:
                     say(HoldersView(place, "", (), 0, 0, known))
                 else:
@@ -206,7 +216,8 @@ class _Survey:
     """Asks all members of the ring for their neighbours."""
 
     def __init__(self, node: MemberNode | None, say: Callable[[View], None]) -> None:
-        self._node, self._say = node, say
+        self._node = node
+        self._say = say
         self._ends: list[EndVisit] = []
         self._left = 0 if node is None else node.ring.survey(self._take)
         if not self._left:
@@ -267,7 +278,8 @@ def _held(end: EndLookup, known: dict[str, tuple[str, ...]]) -> HoldersView:
 
 
 def _seen(node: MemberNode, member: Member) -> SeenMember:
-    status, since = member.status.name.lower(), node.since.get(member.name, 0.0)
+    status = member.status.name.lower()
+    since = node.since.get(member.name, 0.0)
     if not member.address:
         return SeenMember(member.name, "?", status, since, in_ring=False)
     contact = parse_contact(member.address)

@@ -51,13 +51,17 @@ class ClusterMetrics:
     """
 
     def __init__(self, server: ClusterServer) -> None:
-        self._server, self.times = server, ProcessTimes()
+        self._server = server
+        self.times = ProcessTimes()
         self._attempts: dict[tuple[str, AttemptId], int] = {}  # by worker and name, when those that run have begun
         self._jobs: dict[str, tuple[int, str]] = {}  # when they have begun, and how their last step has ended
         self._beats: dict[str, Heartbeat] = {}  # the last one of each worker
-        self._counts, self._ended = Counter[str](), Counter[tuple[str, ...]]()
-        self._finished, self._losses = Counter[str](), Counter[str]()
-        self._input_bytes = self._next_look_ns = 0
+        self._counts = Counter[str]()
+        self._ended = Counter[tuple[str, ...]]()
+        self._finished = Counter[str]()
+        self._losses = Counter[str]()
+        self._input_bytes = 0
+        self._next_look_ns = 0
         self._was_complete = False  # whether the step is that is being ended
         self._attempt_seconds = Histogram("mrcore_cluster_attempt_seconds", "Duration of attempts.", "phase")
         self._job_seconds = Histogram("mrcore_cluster_job_seconds", "Duration of jobs, from their first step.")
@@ -141,9 +145,11 @@ class ClusterMetrics:
         return metrics_text([*self._gauges(), *self._counters(), *self._transfers()]) + self.times.text()
 
     def _gauges(self) -> Iterator[Metric]:
-        view, workers = view_of(self._server, None), self._server.coordinator.scheduler.workers()
+        view = view_of(self._server, None)
+        workers = self._server.coordinator.scheduler.workers()
         yield Metric("mrcore_cluster_info", "Always 1; the label has the version.", "version").set(1, __version__)
-        drivers, states = Counter(job.driver for job in view.jobs), Counter(one.state for one in view.workers)
+        drivers = Counter(job.driver for job in view.jobs)
+        states = Counter(one.state for one in view.workers)
         yield _each("mrcore_cluster_jobs", "Jobs, by their driver.", "state", ("here", "away", "detached"), drivers)
         running = Counter(_phase_of(attempt) for worker in workers for attempt in worker.attempts)
         yield _each("mrcore_cluster_tasks_running", "Running attempts.", "phase", PHASES, running)

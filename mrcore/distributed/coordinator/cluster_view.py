@@ -30,7 +30,8 @@ def view_of(server: ClusterServer, log: SeenLog | None) -> View:
 
     Cost: a look at each task of each job, some ns.
     """
-    scheduler, ends = server.coordinator.scheduler, server.ends
+    scheduler = server.coordinator.scheduler
+    ends = server.ends
     evicted = scheduler.ledger.evicted
     workers = [
         SeenWorker(

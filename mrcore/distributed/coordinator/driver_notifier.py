@@ -47,7 +47,9 @@ class DriverNotifier(Observer):
     def on_message(self, worker: str, message: wire.FromWorker, now_ns: int) -> None:
         """Passes on what a worker says of attempts that it runs to the drivers of their jobs."""
         server = self._server
-        runs, end = server.coordinator.scheduler.has, server.ends.get(worker)  # its last connection, if it has that
+        # its last connection, if it has that
+        runs = server.coordinator.scheduler.has
+        end = server.ends.get(worker)
         stamp = 0 if end is None else end.stamp
         match message:
             case wire.Register() if end is None or message.addresses != end.addresses:  # these are not checked
@@ -94,7 +96,8 @@ class DriverNotifier(Observer):
     def on_action(self, action: actions.Action, now_ns: int) -> None:
         """Tells drivers of attempts that begin."""
         if isinstance(action, actions.StartAttempt):
-            end, stamp = self._server.ends.get(action.worker), self._server.clock.stamp()
+            end = self._server.ends.get(action.worker)
+            stamp = self._server.clock.stamp()
             host = "" if end is None else end.host
             begun = told.AttemptStarted(action.attempt, action.worker, action.is_speculative, host, stamp)
             self._server.tell(action.attempt.job, begun)

@@ -64,13 +64,18 @@ class DriverSession:
     """
 
     def __init__(self, job: str, server: ClusterServer) -> None:
-        self.job, self._server = job, server
-        self.seen, self.is_kept = server.time.monotonic(), False
+        self.job = job
+        self._server = server
+        self.seen = server.time.monotonic()
+        self.is_kept = False
         self._connection: Connection | None = None
         self._unsent: list[bytes] = []
-        self._frames, self.offset = StampedFrames(server.clock, FROM_DRIVER_BYTES_MAX), ClockOffset()
+        self._frames = StampedFrames(server.clock, FROM_DRIVER_BYTES_MAX)
+        self.offset = ClockOffset()
         self._puller = BlobPuller(server.blobs, self.say)
-        self._build, self.is_leaving, self.is_over = "", False, False
+        self._build = ""
+        self.is_leaving = False
+        self.is_over = False
         self._wanted: dict[AttemptId, None] = {}  # outputs whose places the driver has asked for
         self._gathering: dict[str, _Gathering] = {}  # by step, the last one of each
         self._submissions = 0
@@ -89,9 +94,12 @@ class DriverSession:
         if self._connection is not None:
             self._connection.close()
         self._unsent.clear()
-        self._connection, self.offset = connection, ClockOffset()
+        self._connection = connection
+        self.offset = ClockOffset()
         self._frames = StampedFrames(self._server.clock, FROM_DRIVER_BYTES_MAX, self.offset.hear)
-        self._build, self.is_kept, self.is_over = message.build, False, False
+        self._build = message.build
+        self.is_kept = False
+        self.is_over = False
         self._wanted.clear()
         self._server.detach(self.job, is_detached=False)
         steps = self._server.steps_of(self.job)
@@ -104,7 +112,8 @@ class DriverSession:
     def leave(self, connection: Connection) -> None:
         """Notes that a connection is over."""
         if self._connection is connection:
-            self._connection, self.seen = None, self._server.time.monotonic()
+            self._connection = None
+            self.seen = self._server.time.monotonic()
 
     def close(self) -> None:
         """Ends the connection, and leaves no unfinished blob and none that is kept for a step that never came."""
@@ -177,7 +186,8 @@ class DriverSession:
                 self._check(message.step)
                 self._server.end_step(message.step)
             case wire.LeaveJob():
-                self.is_kept, self.is_leaving = message.keeping is wire.Keeping.DETACHED, True
+                self.is_kept = message.keeping is wire.Keeping.DETACHED
+                self.is_leaving = True
                 self._server.detach(self.job, is_detached=self.is_kept)
                 if message.keeping is wire.Keeping.ENDED:
                     self.is_over = True  # also for steps whose blobs are still on their way
@@ -207,7 +217,8 @@ class DriverSession:
             self.refuse(step, UsageError("too many steps at a time wait for their files: submit one after the other"))
             return
         wanted = blobs_of(submission.payload)
-        self._submissions = number = self._submissions + 1
+        number = self._submissions + 1
+        self._submissions = number
         self._gathering[step] = _Gathering(number, submission, size, step not in self._server.steps_of(self.job))
         self._server.blobs.pin(step, [blob.name for blob in wanted])
         left = len(wanted)

@@ -81,11 +81,14 @@ class MetricsPort:
         tokens: TokenSource,
         note: Callable[[str], None],
     ) -> None:
-        self._coordinator, self._tokens, self._note = coordinator, tokens, note
+        self._coordinator = coordinator
+        self._tokens = tokens
+        self._note = note
         self._answering: collections.deque[PeerConnection] = collections.deque()
         with contextlib.ExitStack() as undo:
             undo.callback(coordinator.close)
-            self._loop = loop = EventLoop()
+            loop = EventLoop()
+            self._loop = loop
             undo.callback(loop.close)
             with loop.holding():  # somebody may come at once
                 self._listener = Listener(

@@ -33,7 +33,8 @@ class PortChecks:
     """See the module. All calls are made on the thread of the loop, but the constructor's."""
 
     def __init__(self, loop: EventLoop) -> None:
-        self._loop, self._tls = loop, dialler_context()
+        self._loop = loop
+        self._tls = dialler_context()
         self._reached: dict[str, tuple[str, ...]] = {}  # by worker, the addresses of which one has answered
         self._doubted: set[tuple[str, ...]] = set()  # that are checked again just now
 

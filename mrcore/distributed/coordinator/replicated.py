@@ -44,7 +44,10 @@ class ReplicatedCoordinator(abc.ABC, Generic[D]):
     def __init__(
         self, options: ServerOptions, log_kind: bytes, open_disk: Callable[[], D], assemble: Callable[[D], None]
     ) -> None:
-        self._options, self._note, self._is_over, folder = options, LimitedLog(options.note), False, options.folder
+        self._options = options
+        self._note = LimitedLog(options.note)
+        self._is_over = False
+        folder = options.folder
         self._state = StateFolder(folder, log_kind, options.note)
         self.blobs = self._state.blobs
         try:
@@ -52,7 +55,9 @@ class ReplicatedCoordinator(abc.ABC, Generic[D]):
         except BaseException:
             self._state.release()
             raise
-        self.loop, self._files = EventLoop(), EventLoop()  # a large blob can block its thread for seconds
+        # a large blob can block its thread for seconds
+        self.loop = EventLoop()
+        self._files = EventLoop()
         with self.loop.holding():  # peers may connect before all components exist
             assemble(disk)
             self._listener = LoopListener(

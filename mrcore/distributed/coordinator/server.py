@@ -114,31 +114,40 @@ class ClusterServer:
     ) -> None:
         self._note = LimitedLog(options.note)
         backend = backend or FileBackend(options.folder, options.addresses, options.tokens, options.note)
-        self.backend, self.blobs, secret = backend, backend.blobs, backend.secret
+        self.backend = backend
+        self.blobs = backend.blobs
+        secret = backend.secret
         machine = machine or own_machine(self.blobs)
-        self.time, self.clock, self._task_source = machine.time, machine.clock, machine.tasks
+        self.time = machine.time
+        self.clock = machine.clock
+        self._task_source = machine.tasks
         self.driver_sessions: dict[str, DriverSession] = {}
-        self.snapshots, self.metrics = StepSnapshots(self.tell), ClusterMetrics(self)
+        self.snapshots = StepSnapshots(self.tell)
+        self.metrics = ClusterMetrics(self)
         self._leaving: dict[str, None] = {}  # jobs of which it is not written yet whether they wait for a driver
-        self._next_tick, self._note_end = 0.0, options.note
+        self._next_tick = 0.0
+        self._note_end = options.note
         self._has_members = options.has_members
         self._is_over = False
         self.loop = machine.loop
         self.loop.on_round = self.metrics.times.on_round
-        self.ports, self.ends = machine.ports, dict[str, WorkerEnd]()
+        self.ports = machine.ports
+        self.ends = dict[str, WorkerEnd]()
         self.public_host = ""
         self.refusals: dict[str, tuple[float, str]] = {}
         self._clocks = ClockWatch(self.note)
         settings = Settings(os.urandom(32), lambda: os.urandom(32), self.clock, options.scheduler, secret=secret)
         try:
             log = backend.open_log()
-            self._linger_ns, self._written_ns = int(log.linger_s * 1e9), 0
+            self._linger_ns = int(log.linger_s * 1e9)
+            self._written_ns = 0
             self.coordinator = Coordinator(log, settings, self, self.time.monotonic_ns(), DriverNotifier(self))
         except BaseException:
             self.loop.close()
             backend.leave()
             raise
-        self._ledger, self.questions = self.coordinator.scheduler.ledger, InputQuestions(self.coordinator)
+        self._ledger = self.coordinator.scheduler.ledger
+        self.questions = InputQuestions(self.coordinator)
         self.datasets = DatasetCatalog(self.coordinator, self.ends, secret, self._note, self.time)
         self._waits = StepWaits(
             self.coordinator.scheduler.why_waiting,

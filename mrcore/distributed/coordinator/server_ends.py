@@ -57,7 +57,8 @@ class WorkerEnd:
     """
 
     def __init__(self, server: ClusterServer, known: Known) -> None:
-        self._server, self._connection = server, known.connection
+        self._server = server
+        self._connection = known.connection
         self._session: Session = server.coordinator.admit(known.connection, known.peer)
         self._unread: bytes | None = b""  # what it has said before it was reached; None: it was
         self._is_checked = False  # whether somebody looks if it can be reached
@@ -146,7 +147,9 @@ class WorkerEnd:
             message = wire.FROM_WORKER.decode(payload)
             if not isinstance(message, wire.Register):
                 raise ProtocolError("it does not register first")
-            self.addresses, self.host, self._is_checked = message.addresses, message.host, True
+            self.addresses = message.addresses
+            self.host = message.host
+            self._is_checked = True
             self._check()
             return
 
@@ -181,7 +184,8 @@ class WorkerEnd:
         self._server.coordinator.close(self._session, self._server.time.monotonic_ns())
 
     def _answer(self, data: bytes, why_not: str) -> None:
-        now_ns, self._unread = self._server.time.monotonic_ns(), None
+        now_ns = self._server.time.monotonic_ns()
+        self._unread = None
         if why_not:
             self._refuse(Refusal(why_not))
         else:
@@ -206,7 +210,9 @@ class DriverEnd:
     """The connection of a driver."""
 
     def __init__(self, server: ClusterServer, known: Known) -> None:
-        self._server, self._connection, self._who = server, known.connection, known.peer.identity
+        self._server = server
+        self._connection = known.connection
+        self._who = known.peer.identity
         self._frames = StampedFrames(server.clock, FROM_DRIVER_BYTES_MAX)
         self._driver_session: DriverSession | None = None
 

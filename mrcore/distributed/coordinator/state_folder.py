@@ -17,7 +17,9 @@ from mrcore.storage.journals.clock_file import ClockFile
 
 BLOB_BYTES_MAX = 10 << 30
 
-FILE, RAFT, PBFT = b"journal", b"raft", b"pbft"
+FILE = b"journal"
+RAFT = b"raft"
+PBFT = b"pbft"
 """The folders of the three logs."""
 
 _MARKS = {PBFT: (PBFT, b"seat"), RAFT: (RAFT, b"coordinators"), FILE: (FILE,)}

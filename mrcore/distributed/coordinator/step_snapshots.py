@@ -48,6 +48,7 @@ class StepSnapshots:
 
     def show(self) -> None:
         """Tells drivers what was taken."""
-        taken, self._taken = self._taken, {}
+        taken = self._taken
+        self._taken = {}
         for step, image in taken.items():
             self._tell(step, StepKnown(step, image))

@@ -29,7 +29,8 @@ class StepWaits:
     """
 
     def __init__(self, why: Callable[[str], str], tell: Callable[[str, str], None]) -> None:
-        self._why, self._tell = why, tell
+        self._why = why
+        self._tell = tell
         self._waits: dict[str, _Wait] = {}
         self._next_look = 0.0
 
@@ -37,7 +38,8 @@ class StepWaits:
         """Looks at all running steps, once a second."""
         if now >= self._next_look:
             self._next_look = now + LOOK_S
-            before, self._waits = self._waits, {}
+            before = self._waits
+            self._waits = {}
             for step in steps:
                 self._look_at(step, before.get(step) or _Wait(now, ""), now)
 

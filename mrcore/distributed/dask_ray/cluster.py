@@ -50,7 +50,8 @@ class ForeignCluster:
     """
 
     def __init__(self, pool: ForeignPool, tmp: bytes) -> None:
-        self._pool, self._tmp = pool, tmp
+        self._pool = pool
+        self._tmp = tmp
         self._stack = contextlib.ExitStack()
         self._ready: queue.SimpleQueue[MrcoreError | None] = queue.SimpleQueue()
         self._error: MrcoreError | None = None
@@ -65,7 +66,8 @@ class ForeignCluster:
             state = stack.enter_context(temporary(self._tmp)).file("state")
             os.mkdir(state, 0o700)
             make_file(tokens := os.path.join(state, b"token"), replace=False)
-            source, listening = TokenSource(tokens), (Address("127.0.0.1", 0),)
+            source = TokenSource(tokens)
+            listening = (Address("127.0.0.1", 0),)
             server = ClusterServer(ServerOptions(state, listening, source, lambda text: None))
             stack.callback(server.close)
             detours = dict[str, str]()
@@ -110,7 +112,9 @@ class ForeignCluster:
             self._ready.put(self._error)
 
     async def _serve(self) -> None:
-        loop, task, nodes = asyncio.get_running_loop(), asyncio.current_task(), Nodes(self._driver)
+        loop = asyncio.get_running_loop()
+        task = asyncio.current_task()
+        nodes = Nodes(self._driver)
         assert task is not None
         self._cancel = lambda: loop.call_soon_threadsafe(task.cancel)
         if self._is_over:

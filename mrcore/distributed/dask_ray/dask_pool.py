@@ -80,7 +80,8 @@ class DaskPool:
         import distributed
 
         self._dask: Any = distributed
-        self.title, self._address = f"Dask at {address}", address
+        self.title = f"Dask at {address}"
+        self._address = address
         self._job = f"mrcore-{uuid.uuid4().hex}"
         self._client: Any = None
         self._stays: dict[str, Any] = {}  # by node, the future of _stay

@@ -32,7 +32,9 @@ class ForeignExecutor(ClusterExecutor):
         task: TaskResources,
     ) -> None:
         super().__init__(engine.cluster, place, retries, record, memory_bytes=task.memory or 0, cpu=task.cpu)
-        self._engine, self._told = engine, 0  # how many of its notes
+        # how many of its notes
+        self._engine = engine
+        self._told = 0
 
     def _check(self, watcher: Watcher) -> None:
         self._engine.check()

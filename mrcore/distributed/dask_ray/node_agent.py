@@ -121,7 +121,8 @@ class _EngineEnd:
     def __init__(self, link: socket.socket, loop: EventLoop) -> None:
         link.setblocking(False)
         self.has_ended = threading.Event()
-        self._loop, self._connection = loop, TcpConnection(link, loop.watch)
+        self._loop = loop
+        self._connection = TcpConnection(link, loop.watch)
         loop.soon(lambda: loop.watch(self._connection.fd, select.POLLIN, self._stir))
 
     def say(self, line: str | bytes) -> None:
@@ -143,7 +144,8 @@ class _EngineEnd:
 
 def _start(plan: AgentPlan, folder: bytes, engine: _EngineEnd, note: Callable[[str], None]) -> RunningWorker:
     """Starts the worker, and greets. ``note`` hears what would be in a worker's log."""
-    claimed, endpoint = claim(folder, note), resolve(Address(plan.host, 0))[0]
+    claimed = claim(folder, note)
+    endpoint = resolve(Address(plan.host, 0))[0]
     write_secret(os.path.join(folder, b"token"), plan.tokens.encode())
     everywhere = "::" if endpoint.family == socket.AF_INET6 else "0.0.0.0"
     host = endpoint.place[0] if endpoint.is_loopback else everywhere
@@ -174,8 +176,10 @@ def main(descriptor: int) -> None:
         if not (data := link.recv(1 << 16)):
             return
         line += data
-    plan, loop = msgspec.json.decode(line, type=AgentPlan), worker_pool().loop
-    engine, notes = _EngineEnd(link, loop), collections.deque[str](maxlen=1)
+    plan = msgspec.json.decode(line, type=AgentPlan)
+    loop = worker_pool().loop
+    engine = _EngineEnd(link, loop)
+    notes = collections.deque[str](maxlen=1)
     try:
         with temporary(os.fsencode(plan.tmp)) as work:
             worker = _start(plan, work.file("worker"), engine, notes.append)

@@ -50,11 +50,13 @@ class NodeEnd:
     """
 
     def __init__(self, tmp: bytes, forget: Callable[[], object] = lambda: None) -> None:
-        self._tmp, self._forget = tmp, forget
+        self._tmp = tmp
+        self._forget = forget
         self._called = time.monotonic()
         self._process: subprocess.Popen[bytes] | None = None
         self._link: socket.socket
-        self._host, self._folder = "", b""
+        self._host = ""
+        self._folder = b""
         self._minding: asyncio.Task[None] | None = None
         self._streams: dict[int, socket.socket] = {}
 
@@ -71,7 +73,8 @@ class NodeEnd:
             host, slots, memory_bytes: see :class:`mrcore.distributed.dask_ray.pool.Node`.
             tokens: with which the driver will connect.
         """
-        self._host, free = host, available_memory()
+        self._host = host
+        free = available_memory()
         memory_bytes = max(min(memory_bytes or free, free) // 2, _TASK_BYTES_MIN * slots)
         self._link, there = socket.socketpair()
         with there:
@@ -109,7 +112,8 @@ class NodeEnd:
             self._minding.cancel()
         for stream in list(self._streams):
             await self.close_stream(stream)
-        process, self._process = self._process, None
+        process = self._process
+        self._process = None
         if process is None:
             return b""
         with contextlib.suppress(OSError):
@@ -138,7 +142,8 @@ class NodeEnd:
     async def open_stream(self, stream: int, port: int) -> bytes:
         """Connects to a port of the worker."""
         family = socket.AF_INET6 if ":" in self._host else socket.AF_INET
-        link = self._streams[stream] = socket.socket(family, socket.SOCK_STREAM)
+        link = socket.socket(family, socket.SOCK_STREAM)
+        self._streams[stream] = link
         link.setblocking(False)
         await asyncio.get_running_loop().sock_connect(link, (self._host, port))
         return b""
@@ -150,7 +155,8 @@ class NodeEnd:
 
     async def take(self, stream: int) -> bytes:
         """Returns bytes of the worker behind a ``+``; without it, the worker has closed the connection."""
-        link, data = self._streams[stream], bytearray(b"+")
+        link = self._streams[stream]
+        data = bytearray(b"+")
         while len(data) < PIECE_BYTES and (piece := await _received(link, WAIT_S if len(data) == 1 else _MORE_S)):
             data += piece
         return b"" if len(data) == 1 and piece == b"" else bytes(data)
@@ -171,7 +177,9 @@ async def _received(link: socket.socket, wait_s: float) -> bytes | None:
     """
     if (data := _taken(link)) is not None:
         return data
-    loop, fd, has_come = asyncio.get_running_loop(), link.fileno(), asyncio.Event()
+    loop = asyncio.get_running_loop()
+    fd = link.fileno()
+    has_come = asyncio.Event()
     loop.add_reader(fd, has_come.set)
     try:
         async with asyncio.timeout(wait_s):

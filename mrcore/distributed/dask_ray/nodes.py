@@ -41,7 +41,8 @@ class Nodes:
     """
 
     def __init__(self, driver: Driver) -> None:
-        self._driver, self._pool = driver, driver.pool
+        self._driver = driver
+        self._pool = driver.pool
         self._relays: dict[str, asyncio.Task[None]] = {}
         self._slots: dict[str, int] = {}
         self._rested: dict[str, float] = {}  # by node, when it is tried again

@@ -56,7 +56,8 @@ class RayPool:
         import ray
 
         self._ray: Any = ray
-        self._address, self._is_ours = address, False
+        self._address = address
+        self._is_ours = False
         self.title = "Ray" if address == "auto" else f"Ray at {address}"
         self._actors: dict[str, Any] = {}
         self._waiting: list[Any] = []  # references to tasks that stand for ours without a slot

@@ -64,9 +64,12 @@ class Relay:
     """
 
     def __init__(self, driver: Driver, name: str, node: Node) -> None:
-        self._driver, self._pool = driver, driver.pool
-        self._name, self._node = name, node
-        self._folder, self._failures = b"", 0
+        self._driver = driver
+        self._pool = driver.pool
+        self._name = name
+        self._node = node
+        self._folder = b""
+        self._failures = 0
         self._tunnel = Tunnel(driver.pool, name)
 
     async def run(self) -> None:
@@ -100,7 +103,8 @@ class Relay:
             self._tunnel.close()
 
     async def _check_build(self) -> None:
-        there, here = (await self._pool.call(self._name, "build")).decode(), own_build()
+        there = (await self._pool.call(self._name, "build")).decode()
+        here = own_build()
         if there != here:
             raise UsageError(
                 f"different versions: {self._pool.title} has {there} on {self._node.host}, and this program {here}: "

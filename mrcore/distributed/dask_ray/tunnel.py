@@ -26,7 +26,8 @@ class Tunnel:
     """
 
     def __init__(self, pool: ForeignPool, node: str) -> None:
-        self._pool, self._node = pool, node
+        self._pool = pool
+        self._node = node
         self._streams = itertools.count(1)
         self._servers: list[asyncio.Server] = []
         self._running: dict[asyncio.Task[None], None] = {}
@@ -58,7 +59,8 @@ class Tunnel:
     async def _lead(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, port: int) -> None:
         stream = next(self._streams)
         await self._pool.call(self._node, "open_stream", stream, port)
-        there, back = asyncio.create_task(self._give(stream, reader)), asyncio.create_task(self._take(stream, writer))
+        there = asyncio.create_task(self._give(stream, reader))
+        back = asyncio.create_task(self._take(stream, writer))
         try:
             await asyncio.wait([there, back], return_when=asyncio.FIRST_COMPLETED)
         finally:

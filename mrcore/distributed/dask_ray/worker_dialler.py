@@ -27,7 +27,8 @@ class WorkerDialler:
     """
 
     def __init__(self, server: ClusterServer, tokens: TokenSource, name: str, address: Address) -> None:
-        self._server, self._name = server, name
+        self._server = server
+        self._name = name
         self._connection: PeerConnection | None = None
         self._redialler = Redialler(
             server.loop, (address,), (Role.DRIVER, "driver"), tokens, self._connected, self._fail

@@ -37,7 +37,9 @@ if TYPE_CHECKING:
 CLAIM_S = 30.0
 ANSWER_S = 5.0
 """A driver that waits for copies hears after this time how many are left, and asks again."""
-REMOVED_MAX, PENDING_MAX, HELD_MAX = 10_000, 1000, 1 << 22
+REMOVED_MAX = 10_000
+PENDING_MAX = 1000
+HELD_MAX = 1 << 22
 LISTED_S = 10.0
 """After this time, a worker has named all of its parts."""
 LOOK_S = 0.02
@@ -67,7 +69,8 @@ class _Pending:
     """
 
     def __init__(self, message: wire.CommitDataset, key: bytes) -> None:
-        self.name, self.is_trial = message.name, message.is_trial
+        self.name = message.name
+        self.is_trial = message.is_trial
         self.wanted = Wanted(message.dataset, key, message.replicas, message.parts)
         self.tell: Tell | None = None
         self.until = 0.0
@@ -95,8 +98,11 @@ class DatasetCatalog:
         note: Callable[[str], None],
         clock: Time = time,
     ) -> None:
-        self._coordinator, self._ends, self._secret = coordinator, ends, secret
-        self._note, self._time = note, clock
+        self._coordinator = coordinator
+        self._ends = ends
+        self._secret = secret
+        self._note = note
+        self._time = clock
         self._written = dict(coordinator.scheduler.ledger.datasets)  # what is durable
         self._names = {one.id: name for name, one in self._written.items()}
         self._kept = {one.id: self._wanted_of(one) for one in self._written.values()}
@@ -122,7 +128,8 @@ class DatasetCatalog:
         now = self._time.monotonic()
         if isinstance(news, wire.PartGone):
             if self._upkeep.drop(worker, news.dataset, news.part, now) and (one := self._pending.get(news.dataset)):
-                one.refused[news.part], one.why = None, f"{worker}: {news.reason}"
+                one.refused[news.part] = None
+                one.why = f"{worker}: {news.reason}"
             kept = self._kept.get(news.dataset)
             if kept is not None and not self._upkeep.places.sound(news.dataset, news.part, kept.parts):
                 name = self._names[news.dataset]
@@ -193,7 +200,8 @@ class DatasetCatalog:
 
     def _why_taken(self, name: str, dataset: str, *, replaces: bool) -> str:
         """Returns why a driver cannot have a name; else it has it from now on."""
-        now, claim = self._time.monotonic(), self._claims.get(name)
+        now = self._time.monotonic()
+        claim = self._claims.get(name)
         known = self._coordinator.scheduler.ledger.datasets.get(name)
         if known is not None and known.id != dataset and not replaces:
             return f"dataset exists: {name}: name another one, or remove it with 'mrcore cluster rm {name}'"
@@ -216,7 +224,8 @@ class DatasetCatalog:
         if why := self._why_taken(message.name, message.dataset, replaces=message.replaces):
             return wire.DatasetClaimed(b"", (), why)
         self._meet()
-        key, present = self._key(message.dataset), self._upkeep.present
+        key = self._key(message.dataset)
+        present = self._upkeep.present
         counts = self._upkeep.places.counts
         takers = sorted(present, key=lambda name: (counts[name], name))[:TAKERS_MAX]
         for name in takers:
@@ -234,13 +243,16 @@ class DatasetCatalog:
             why = "two parts of a dataset have the same name: give them others"
         if why:
             return tell(wire.DatasetProgress(False, error=why))
-        pending = before = self._pending.get(message.dataset)
+        pending = self._pending.get(message.dataset)
+        before = pending
         if before is None and len(self._pending) >= PENDING_MAX:
             return tell(wire.DatasetProgress(False, error="too many datasets are written at a time: try again later"))
         if pending is None or pending.record is None:
-            pending = self._pending[message.dataset] = _Pending(message, self._key(message.dataset))
+            pending = _Pending(message, self._key(message.dataset))
+            self._pending[message.dataset] = pending
             pending.why = "" if before is None else before.why
-        pending.tell, pending.until = tell, self._time.monotonic() + ANSWER_S
+        pending.tell = tell
+        pending.until = self._time.monotonic() + ANSWER_S
         self._meet()
         return self._go_on(pending)
 
@@ -257,7 +269,9 @@ class DatasetCatalog:
         """Has copies made of what a driver wants committed, and commits it when there are enough."""
         if pending.record is not None:
             return
-        now, wanted, upkeep = self._time.monotonic(), pending.wanted, self._upkeep
+        now = self._time.monotonic()
+        wanted = pending.wanted
+        upkeep = self._upkeep
         missing = upkeep.look_after(wanted, now, is_written=False, make=lambda number: self._link(pending, number))
         # A worker may not have said yet that it has what a driver has just sent.
         is_sure = any(wanted.parts[number].output for number in missing)
@@ -281,7 +295,8 @@ class DatasetCatalog:
 
     def _link(self, pending: _Pending, number: int) -> bool:
         """Has a worker take the output of an attempt for a part; returns whether somebody makes the part."""
-        dataset, facts = pending.wanted.dataset, pending.wanted.parts[number]
+        dataset = pending.wanted.dataset
+        facts = pending.wanted.parts[number]
         if not facts.output or number in pending.refused:
             return False
         output = self._output(facts.output)
@@ -312,7 +327,8 @@ class DatasetCatalog:
     def durable(self, record: DatasetWritten | DatasetRemoved) -> None:
         """Takes note that the journal has a record."""
         if isinstance(record, DatasetWritten):
-            self._written[record.name], self._names[record.id] = record, record.name
+            self._written[record.name] = record
+            self._names[record.id] = record.name
             self._kept[record.id] = self._wanted_of(record)
             self._due[record.id] = None
             self._claims.pop(record.name, None)
@@ -400,7 +416,8 @@ class _PartList(Sequence[wire.PartFacts]):
 def _describe_parts(dataset: DatasetWritten, key: bytes, upkeep: PartUpkeep) -> wire.DatasetFound:
     """Returns the parts of a dataset with all that give them: those that are there now first."""
     facts = _PartList(dataset.parts)
-    numbers, places = dict[str, int](), list[tuple[int, ...]]()
+    numbers = dict[str, int]()
+    places = list[tuple[int, ...]]()
     for part in range(len(dataset.parts)):
         holders = [worker for worker in upkeep.places.givers(dataset.id, part, facts) if upkeep.know(worker)]
         holders.sort(key=lambda worker: worker not in upkeep.present)

@@ -69,7 +69,8 @@ def _find(cluster: Cluster, name: str) -> DatasetFound:
 
 
 def _remote(name: str, found: DatasetFound, number: int, *, is_raw: bool) -> FoundFile:
-    part, holders = found.parts[number], [found.holders[at] for at in found.places[number]]
+    part = found.parts[number]
+    holders = [found.holders[at] for at in found.places[number]]
     addresses = tuple([address for holder in holders for address in holder.addresses])
     hosts = tuple(dict.fromkeys([holder.host for holder in holders]))
     place = f"{name}/{part.name}".encode()
@@ -99,7 +100,8 @@ def copy_dataset(cluster: Cluster, name: str, folder: bytes) -> int:
     if os.path.lexists(folder) and (not os.path.isdir(folder) or os.listdir(folder)):
         raise OutputExistsError(f"output exists: {shown(folder)}: name another directory")
     found = _find(cluster, name)
-    work, size = b"%s.%s.new" % (folder, os.urandom(6).hex().encode()), 0
+    work = b"%s.%s.new" % (folder, os.urandom(6).hex().encode())
+    size = 0
     try:
         with writing(work):
             os.makedirs(work)
@@ -116,7 +118,8 @@ def copy_dataset(cluster: Cluster, name: str, folder: bytes) -> int:
 
 
 def _copy_part(file: RemoteFile, check: bytes, path: bytes) -> int:
-    piece, at = memoryview(bytearray(min(_PIECE_BYTES, max(1, file.size)))), 0
+    piece = memoryview(bytearray(min(_PIECE_BYTES, max(1, file.size))))
+    at = 0
     with contextlib.closing(open_reader(file, b"cluster:" + file.place)) as reader, PartWriter(path) as copy:
         while count := reader.read(piece, at):
             copy.write(piece[:count])

@@ -33,7 +33,8 @@ if TYPE_CHECKING:
 
 ANSWER_S = 30.0
 CLAIM_AGAIN_S = 10.0
-LAST_S, PAUSE_S = 3.0, 0.5
+LAST_S = 3.0
+PAUSE_S = 0.5
 WORKERS_S = 15.0
 """How long a driver waits for the first worker."""
 STUCK_S = 60.0
@@ -79,14 +80,18 @@ class DatasetWriter:
     def __init__(
         self, cluster: Cluster, name: str, replicas: int, note: Callable[[str], None], *, replaces: bool = False
     ) -> None:
-        self._cluster, self._name, self._replicas, self._note = cluster, name, replicas, note
+        self._cluster = cluster
+        self._name = name
+        self._replicas = replicas
+        self._note = note
         self._dataset = os.urandom(16).hex()
         check_name(name)
         if not 1 <= replicas <= REPLICAS_MAX:
             raise UsageError(f"{replicas} copies of a dataset: name a number from 1 to {REPLICAS_MAX}")
         self._facts: list[PartFacts | None] = []  # of the parts that were sent, and of those that workers made
         self._is_over = threading.Event()
-        self._claim, self._is_written = ClaimDataset(name, self._dataset, replaces), False
+        self._claim = ClaimDataset(name, self._dataset, replaces)
+        self._is_written = False
         self._claimed = self._ask_for_name()
 
     def _ask_for_name(self) -> DatasetClaimed:
@@ -136,7 +141,8 @@ class DatasetWriter:
             OutputExistsError: somebody else has written a dataset of this name.
             MrcoreError: workers cannot take the parts.
         """
-        facts = self._facts = self._facts or [part.facts for part in parts]
+        facts = self._facts or [part.facts for part in parts]
+        self._facts = facts
         wanted = [number for number, known in enumerate(facts) if known is None]
         for _ in range(ROUNDS_MAX):
             for number in wanted:
@@ -168,7 +174,8 @@ class DatasetWriter:
     def _commit(self, parts: tuple[PartFacts, ...], *, is_trial: bool) -> list[int]:
         """Waits until the dataset is written; returns numbers of parts that have to be sent before that."""
         message = CommitDataset(self._name, self._dataset, self._replicas, parts, self._claim.replaces, is_trial)
-        left, since = -1, 0.0
+        left = -1
+        since = 0.0
         while True:
             answer = self._ask_for_commit(message)
             if answer.error:
@@ -184,7 +191,8 @@ class DatasetWriter:
                     self._note(f"dataset {self._name}: workers run on only {few}, so it is under-replicated for now")
                 return []
             if answer.left != left or not answer.reason:
-                left, since = answer.left, time.monotonic()
+                left = answer.left
+                since = time.monotonic()
             elif time.monotonic() - since >= STUCK_S:
                 raise MrcoreError(f"cannot replicate {left} parts of the dataset {self._name}: {answer.reason}")
 

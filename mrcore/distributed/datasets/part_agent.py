@@ -72,7 +72,9 @@ class PartAgent:
         note: Callable[[str], None],
         scrub_s: float | None = None,
     ) -> None:
-        self._jobs, self._addresses, self._say = os.path.join(folder, b"jobs"), addresses, say
+        self._jobs = os.path.join(folder, b"jobs")
+        self._addresses = addresses
+        self._say = say
         self._store = PartStore(
             os.path.join(folder, b"datasets"),
             disk,
@@ -188,7 +190,8 @@ class PartAgent:
         file = RemoteFile(
             CLUSTER, here.encode(), order.sources, here, order.key, order.part, order.size_bytes, 0, ("others",)
         )
-        writer, at = self._store.begin(order.dataset, order.part, "copy"), 0
+        writer = self._store.begin(order.dataset, order.part, "copy")
+        at = 0
         try:
             with contextlib.closing(PartReader(file, b"%s/%d" % (here.encode(), order.part))) as source:
                 piece = memoryview(bytearray(min(PIECE_BYTES, max(1, order.size_bytes))))

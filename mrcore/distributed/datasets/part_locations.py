@@ -39,7 +39,9 @@ class PartLocations:
     """
 
     def __init__(self, node: MemberNode, me: Self) -> None:
-        self._node, self._me, self._own = node, me, OwnEntries(node, me.name)
+        self._node = node
+        self._me = me
+        self._own = OwnEntries(node, me.name)
         self._found: dict[tuple[str, int], tuple[float, tuple[str, ...]]] = {}  # by list and part: when, and addresses
 
     # ---- what this worker has -----------------------------------------------------------------------

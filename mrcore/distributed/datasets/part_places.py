@@ -38,7 +38,8 @@ class PartPlaces:
         These have the only right bytes of some block if all copies are damaged. Whoever has something else would give
         that.
         """
-        holders, sound = self._holders.get(dataset, {}).get(part, {}), self.sound(dataset, part, parts)
+        holders = self._holders.get(dataset, {}).get(part, {})
+        sound = self.sound(dataset, part, parts)
         damaged = [one for one, held in holders.items() if held is not None and is_sound(held, parts, is_damaged=True)]
         return *sound, *damaged
 

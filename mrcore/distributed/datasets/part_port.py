@@ -45,7 +45,8 @@ class PartPort:
     """
 
     def __init__(self, store: PartStore, server: SegmentServer) -> None:
-        self._store, self._server = store, server
+        self._store = store
+        self._server = server
         # What is written, or None: there is no room, and further pieces are on their way; and when the last one came.
         self._uploads: dict[tuple[str, int, str], tuple[CheckedWriter | None, float]] = {}
         self._open: dict[str, None] = {}  # datasets that are being written
@@ -80,7 +81,8 @@ class PartPort:
         if isinstance(request.asked, Store):
             out.put(end.answer(request, 0, *self._take(dataset, request.asked)))
             return out.flush()
-        fetch, (number, *others) = request.fetch, request.fetch.names
+        fetch = request.fetch
+        (number, *others) = request.fetch.names
         if others or not number.isdecimal() or int(number) >= PARTS_MAX or fetch.partition >= _BYTES:
             raise InputError("a request for a part that is not in the dataset")
         has_begun = False
@@ -126,7 +128,8 @@ class PartPort:
             if writer is None:
                 writer = self._store.begin(dataset, piece.part, piece.upload)
             if piece.check:
-                ended, writer = writer, None
+                ended = writer
+                writer = None
                 self._store.end(ended, HeldPart(dataset, piece.part, piece.size, piece.check), replaces=False)
                 return Kind.STORED, piece.size
             writer.write(piece.data)
@@ -143,7 +146,8 @@ class PartPort:
 
 def _pieces(file: CheckedFile, fetch: Fetch) -> Iterator[int | memoryview]:
     """Yields what a reader wants: how often a byte occurs, or the bytes of a range, each piece from one block."""
-    at, stop = fetch.offset, fetch.offset + bytes_behind(file.size, fetch.offset, fetch.bytes_max)
+    at = fetch.offset
+    stop = fetch.offset + bytes_behind(file.size, fetch.offset, fetch.bytes_max)
     if fetch.partition != WHOLE:
         yield file.count(fetch.partition, at, stop)
         return

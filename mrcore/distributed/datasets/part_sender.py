@@ -53,7 +53,8 @@ def send_part(
         MrcoreError: none of them takes it, or the file cannot be read.
     """
     addresses = [one for at in range(len(holders)) for one in holders[(at + number) % len(holders)].addresses]
-    give_up, last = math.inf, MrcoreError("no worker is available")
+    give_up = math.inf
+    last = MrcoreError("no worker is available")
     while addresses:
         for address in list(addresses):
             try:
@@ -82,14 +83,18 @@ def _send_on(
     connection: DataConnection, address: str, dataset: str, number: int, path: bytes, is_over: Event
 ) -> SentPart:
     """Sends a file on a connection, and leaves that to the next part."""
-    upload, size, check, ahead = os.urandom(8).hex(), 0, xxh3_64(), 0
+    upload = os.urandom(8).hex()
+    size = 0
+    check = xxh3_64()
+    ahead = 0
     try:
         for piece in _pieces(path):
             if is_over.is_set():
                 raise MrcoreError("writing the dataset was cancelled")
             connection.give(number, upload, size, piece)
             check.update(piece)
-            size, ahead = size + len(piece), ahead + 1
+            size = size + len(piece)
+            ahead = ahead + 1
             if ahead > AHEAD:
                 _take_answer(connection, address)
                 ahead -= 1

@@ -36,8 +36,10 @@ if TYPE_CHECKING:
 
     from mrcore.storage.intermediate.budget import DiskBudget
 
-_KEY, _NEW = b"key", b".new"
-_ID, _NUMBER = re.compile(rb"[0-9a-f]{32}"), re.compile(rb"0|[1-9][0-9]{0,9}")
+_KEY = b"key"
+_NEW = b".new"
+_ID = re.compile(rb"[0-9a-f]{32}")
+_NUMBER = re.compile(rb"0|[1-9][0-9]{0,9}")
 _ENDS = 64  # locks for parts that get their names; two parts may share one
 
 
@@ -61,7 +63,11 @@ class PartStore:
         gone: Callable[[str, int, str], None],
         note: Callable[[str], None],
     ) -> None:
-        self._folder, self._disk, self._added, self._gone, self._note = folder, disk, added, gone, note
+        self._folder = folder
+        self._disk = disk
+        self._added = added
+        self._gone = gone
+        self._note = note
         self._lock = threading.RLock()
         self._ends = [threading.Lock() for _ in range(_ENDS)]
         self._held: dict[str, dict[int, HeldPart]] = {}
@@ -95,7 +101,9 @@ class PartStore:
         self._clear(dataset)
 
     def _find_part(self, dataset: str, part: int) -> None:
-        path, size, sums = self.path(dataset, part), 0, None
+        path = self.path(dataset, part)
+        size = 0
+        sums = None
         try:
             status = os.stat(path)
             size = status.st_size

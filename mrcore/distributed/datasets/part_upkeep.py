@@ -42,7 +42,10 @@ class Wanted:
     """
 
     def __init__(self, dataset: str, key: bytes, replicas: int, parts: Sequence[PartFacts]) -> None:
-        self.dataset, self.key, self.replicas, self.parts = dataset, key, replicas, parts
+        self.dataset = dataset
+        self.key = key
+        self.replicas = replicas
+        self.parts = parts
         self.due: dict[int, None] = {}
         self.stir_all()
 
@@ -69,8 +72,10 @@ class PartUpkeep:
     """
 
     def __init__(self, say: Callable[[str, DatasetOrder], None], now: float) -> None:
-        self._say, self._began = say, now
-        self.places, self.present = PartPlaces(), dict[str, Holder]()
+        self._say = say
+        self._began = now
+        self.places = PartPlaces()
+        self.present = dict[str, Holder]()
         self._known: dict[str, Holder] = {}  # also those that are away
         self._away: dict[str, float] = {}  # since when
         self._orders: dict[tuple[str, int], str] = {}  # to whom
@@ -88,7 +93,8 @@ class PartUpkeep:
         self._cancel(lambda worker: worker not in present)
         is_new = present != self.present
         if is_new:
-            self.present, self._turn = present, deque(sorted(present))
+            self.present = present
+            self._turn = deque(sorted(present))
         self._known |= present
         self._mending = {one: since for one, since in self._mending.items() if now - since < MEND_S}
         for name in [name for name in self._away if name in present]:
@@ -169,7 +175,8 @@ class PartUpkeep:
             The parts among them that nobody has, and nobody makes.
         """
         is_settled = now - self._began >= SETTLED_S
-        least, missing = min(wanted.replicas, self.hosts()) if is_settled else wanted.replicas, list[int]()
+        least = min(wanted.replicas, self.hosts()) if is_settled else wanted.replicas
+        missing = list[int]()
         waits = is_written and now - self._began < AWAY_S
         for number in list(itertools.islice(wanted.due, LOOKS_MAX)):
             del wanted.due[number]

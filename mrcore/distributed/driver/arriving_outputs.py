@@ -52,7 +52,8 @@ class _Listed:
     """An output that lists parts, some of which have not come."""
 
     def __init__(self, news: Fetched, parts: Iterable[str]) -> None:
-        self.news, self.missing = news, set(parts)
+        self.news = news
+        self.missing = set(parts)
         self.fetched = [news]
 
 
@@ -82,7 +83,11 @@ class ArrivingOutputs:
     ) -> None:
         self._hedge = hedge
         self.fetched_bytes = 0
-        self._folder, self._loop, self._taker, self._tls, self._sync = folder, loop, taker, tls, sync
+        self._folder = folder
+        self._loop = loop
+        self._taker = taker
+        self._tls = tls
+        self._sync = sync
         self._fetchers: dict[str, Fetcher] = {}  # by step
         self._listed: dict[AttemptId, _Listed] = {}
 
@@ -96,7 +101,8 @@ class ArrivingOutputs:
 
     def fetch(self, message: OutputAt) -> None:
         """Fetches an output from its holder."""
-        file, step = message.file, message.output.job
+        file = message.file
+        step = message.output.job
         if not file.addresses:  # an earlier run has fetched it, and somebody has removed it
             self._taker.missed(message.output, LossReason.MISSING)
             return

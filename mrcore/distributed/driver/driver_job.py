@@ -115,8 +115,11 @@ class DriverJob:
         *,
         sync: bool = False,
     ) -> None:
-        self.name, self._cluster, self._loop = name, cluster, loop
-        self._watcher, self._opened = watcher, opened
+        self.name = name
+        self._cluster = cluster
+        self._loop = loop
+        self._watcher = watcher
+        self._opened = opened
         self.left = threading.Event()
         self._steps: dict[str, _Step] = {}
         self._tasks: dict[str, StepTasks] = {}  # the same, for reports
@@ -350,7 +353,8 @@ class DriverJob:
 
     def _learn(self, message: wire.StepKnown) -> None:
         """Takes over what the journal knows of a step."""
-        step, ledger = self._steps.get(message.step), decode_ledger(message.image)
+        step = self._steps.get(message.step)
+        ledger = decode_ledger(message.image)
         if step is None or message.step not in ledger.jobs:
             return
         if ledger.jobs[message.step].outcome:
@@ -368,7 +372,8 @@ class DriverJob:
 
     def _apply(self, record: Record) -> None:
         name = getattr(record, "job", "")
-        ledger, step = self._ledgers.get(name), self._steps.get(name)
+        ledger = self._ledgers.get(name)
+        step = self._steps.get(name)
         if ledger is None or step is None or name in self._outdated:
             return  # StepKnown has it
         ledger.apply(record)
@@ -388,7 +393,8 @@ class DriverJob:
         An earlier run may have fetched the output. Then the executor looks at the file, because that can take long.
         """
         tasks = step.tasks
-        output, found = self._committed(tasks.name, task), self._ledgers[tasks.name].jobs[tasks.name].stages[0]
+        output = self._committed(tasks.name, task)
+        found = self._ledgers[tasks.name].jobs[tasks.name].stages[0]
         for then in self._lost.pop((tasks.name, task), ()):
             self.want(tasks.name, task, then)
         if step.stays or not tasks.has_file(output):

@@ -55,7 +55,8 @@ class DriverLink(ReconnectingConnection):
     """
 
     def __init__(self, loop: EventLoop, opening: OpenJob, owner: LinkOwner, dial: Dial) -> None:
-        self._opening, self._owner = opening, owner
+        self._opening = opening
+        self._owner = owner
         super().__init__(loop, dial, TO_DRIVER_BYTES_MAX)
         loop.add(self)
 

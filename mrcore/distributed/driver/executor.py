@@ -78,10 +78,15 @@ class ClusterExecutor:
         detaches: bool = False,
         opener: Watcher = NOBODY,
     ) -> None:
-        self._detaches, self._opener = detaches, opener
-        self.slots, self.proofs = 0, list[object]()
-        self.workers, self._record = 1, record or JobRecorder()
-        self._cluster, self._place, self._retries = cluster, place, retries
+        self._detaches = detaches
+        self._opener = opener
+        self.slots = 0
+        self.proofs = list[object]()
+        self.workers = 1
+        self._record = record or JobRecorder()
+        self._cluster = cluster
+        self._place = place
+        self._retries = retries
         self._watcher = WatcherRelay()
         self._loop = worker_pool().loop
         self._runs = JobRuns(place)
@@ -98,7 +103,8 @@ class ClusterExecutor:
             urls=place.urls,
         )
         self._opened: queue.SimpleQueue[JobOpened | MrcoreError] = queue.SimpleQueue()
-        self._steps, self._next_poll = 0, 0.0
+        self._steps = 0
+        self._next_poll = 0.0
         self._left: dict[str, int] = {}  # by step, how many of its outputs were not removed
         self._reads: dict[str, list[str]] = {}  # by step whose outputs stay with workers, the steps that it reads
         self._removed: dict[str, None] = {}  # steps that such a step would need to make an output again
@@ -122,7 +128,8 @@ class ClusterExecutor:
         except MrcoreError:
             self._leave(Keeping.WAITING, rests=True)
             raise
-        self.slots, self.workers = found.slots, max(1, found.slots)
+        self.slots = found.slots
+        self.workers = max(1, found.slots)
         self._runs.learn(found)
         self._opener.say(Noted("safe", found.safe))
         return self
@@ -167,7 +174,8 @@ class ClusterExecutor:
     def run(self, step: Step, watcher: Watcher = NOBODY) -> Iterator[tuple[int, TaskResult]]:
         """See :meth:`mrcore.executors.base.Executor.run`."""
         self._watcher.to = watcher
-        number, self._steps = self._steps if step.number is None else step.number, self._steps + 1
+        number = self._steps if step.number is None else step.number
+        self._steps = self._steps + 1
         found = None if step.is_read else self._runs.results(number)
         if found is not None:
             yield from found
@@ -179,7 +187,8 @@ class ClusterExecutor:
         self._runs.keep(number, found, stays=step.stays)
 
     def _run_halves(self, number: int, step: Step, watcher: Watcher) -> Iterator[tuple[int, TaskResult]]:
-        merge, name = step.merge, self._runs.name(number, 0)
+        merge = step.merge
+        name = self._runs.name(number, 0)
         if merge is None:
             yield from self._results(self._begin(name, step, watcher), 0, watcher)
             return

@@ -66,7 +66,8 @@ class JobRuns:
 
     def learn(self, opened: JobOpened) -> None:
         """Takes note of what the cluster has of earlier runs."""
-        self._alive, self._complete = opened.steps, opened.complete
+        self._alive = opened.steps
+        self._complete = opened.complete
 
     def name(self, number: int, half: int) -> str:
         """Returns the name of half a step: that of an earlier run if the cluster still has something of it."""

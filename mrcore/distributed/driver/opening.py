@@ -24,7 +24,8 @@ CONNECT_S = 30.0
 """How long the coordinator may be silent at the start of a job."""
 SILENCE_S = 3.0
 """After this time without any answer, the user is told what the job waits for."""
-SETTLE_S, LOOK_S = 4.0, 0.25
+SETTLE_S = 4.0
+LOOK_S = 0.25
 """How long workers may take to come that a job needs from the beginning, and the time between two looks."""
 LEAVE_S = 5.0
 """How long a driver waits at most until the workers have stopped what they ran for it."""
@@ -40,7 +41,9 @@ def wait_until_open(opened: queue.SimpleQueue[JobOpened | MrcoreError], watcher:
     Raises:
         MrcoreError: the coordinator did not answer in time, or trying again is of no use.
     """
-    until, last, told = time.monotonic() + CONNECT_S, MrcoreError("the coordinator does not answer"), ""
+    until = time.monotonic() + CONNECT_S
+    last = MrcoreError("the coordinator does not answer")
+    told = ""
     while (left := until - time.monotonic()) > 0:
         try:
             found = opened.get(timeout=min(left, SILENCE_S))
@@ -84,7 +87,8 @@ def end_job(cluster: Cluster, name: str) -> bool:
     Raises:
         MrcoreError: the coordinator did not answer in time.
     """
-    loop, opened = worker_pool().loop, queue.SimpleQueue[JobOpened | MrcoreError]()
+    loop = worker_pool().loop
+    opened = queue.SimpleQueue[JobOpened | MrcoreError]()
     job = DriverJob(name, cluster, b"", loop, NOBODY, opened)  # it fetches nothing, so it needs no folder
     try:
         answer = wait_until_open(opened)

@@ -46,7 +46,8 @@ def ask(
     """
     answers: queue.SimpleQueue[wire.ToDriver | MrcoreError] = queue.SimpleQueue()
     asker = _Asker(worker_pool().loop, cluster, question, answers)
-    last = silence = silence or MrcoreError("the coordinator does not answer: see its log")
+    last = silence or MrcoreError("the coordinator does not answer: see its log")
+    silence = last
     give_up = time.monotonic() + (connect_s or CONNECT_S)
     try:
         while (left := give_up - time.monotonic()) > 0:
@@ -61,7 +62,8 @@ def ask(
             if isinstance(found, MrcoreError):
                 last = found
             elif isinstance(found, wire.JobOpened):
-                last, give_up = silence, time.monotonic() + answer_s
+                last = silence
+                give_up = time.monotonic() + answer_s
         raise last
     finally:
         asker.close()
@@ -77,7 +79,9 @@ class _Asker:
         question: wire.FromDriver,
         answers: queue.SimpleQueue[wire.ToDriver | MrcoreError],
     ) -> None:
-        self._loop, self._question, self._answers = loop, question, answers
+        self._loop = loop
+        self._question = question
+        self._answers = answers
         self._link: DriverLink
         opening = wire.OpenJob(f"look-{os.urandom(8).hex()}", own_build())
 

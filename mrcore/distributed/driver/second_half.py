@@ -41,8 +41,12 @@ class SecondHalf:
         begin: Callable[[str, Merge, Sequence[TaskSpec], str], StepTasks | None],
         give_up: Callable[[StepTasks], None],
     ) -> None:
-        self._merge, self._number, self._runs, self._first = merge, number, runs, first
-        self._begin, self._give_up = begin, give_up
+        self._merge = merge
+        self._number = number
+        self._runs = runs
+        self._first = first
+        self._begin = begin
+        self._give_up = give_up
         self._name = runs.name(number, 1)
         self._guessed: Sequence[TaskSpec] | None = None
         self.tasks: StepTasks | None = None

@@ -76,10 +76,17 @@ class TaskPacker:
             env = dict(attachments.env)
             self.unwritten = unwritten_blob(env.pop(SOURCES_VARIABLE).encode())
             attachments = attachments._replace(env=env) if env or attachments.files else None
-        self._attachments, self._packed = attachments, b""  # and the file with their blob
-        self._urls, self._stores = urls, dict[str, str]()
-        self._job, self._folder, self._trace = job, folder, trace
-        self._memory_bytes, self._cpu_milli, self._hedge = memory_bytes, cpu_milli, hedge
+        # and the file with their blob
+        self._attachments = attachments
+        self._packed = b""
+        self._urls = urls
+        self._stores = dict[str, str]()
+        self._job = job
+        self._folder = folder
+        self._trace = trace
+        self._memory_bytes = memory_bytes
+        self._cpu_milli = cpu_milli
+        self._hedge = hedge
         self.here: set[str] = set()
         self._blobs: dict[bytes, TaskBlob] = {}  # by path, of files that do not change
         self._sent: dict[bytes, None] = {}  # files that only others read
@@ -96,7 +103,8 @@ class TaskPacker:
             run_count: how many these are.
             stays: the outputs stay on the machines that make them; otherwise the driver wants them.
         """
-        read, files = dict[tuple[str, int], None](), list[SentFile]()
+        read = dict[tuple[str, int], None]()
+        files = list[SentFile]()
         for name in names_in(specs):
             output = self._output_of(name)
             if output is not None:
@@ -152,12 +160,14 @@ class TaskPacker:
 
     def _attached(self) -> TaskBlob | None:
         """Returns the blob with the job's variables and data files, if it has any."""
-        attachments, stores = self._attachments, self._stores
+        attachments = self._attachments
+        stores = self._stores
         if self._urls:
             from mrcore.storage.inputs.attachments import Attachments
             from mrcore.storage.stores.access import variable_for_workers
 
-            self._stores, (env, files) = variable_for_workers(self._urls), attachments or ({}, {})
+            self._stores = variable_for_workers(self._urls)
+            (env, files) = attachments or ({}, {})
             attachments = Attachments({**env, **self._stores}, files)
         if attachments is None:
             return None
@@ -183,7 +193,8 @@ class TaskPacker:
 
     def _inputs(self, specs: Sequence[TaskSpec]) -> tuple[SentInput, ...]:
         """Describes the input files of tasks. Small ones may travel."""
-        found, there = dict[bytes, tuple[bytes, int, int]](), list[SentInput]()
+        found = dict[bytes, tuple[bytes, int, int]]()
+        there = list[SentInput]()
         spans = [span for spec in specs for span in inputs_of(spec) if not (span.is_stream or is_object(span.copy))]
         states = {span.path: span.state for span in spans}
         for path, state in states.items():

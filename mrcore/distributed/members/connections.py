@@ -49,7 +49,8 @@ class _Outgoing:
         self.dialler: Dialler | None = None
         self.end: SpeakingEnd | None = None
         self.connection: PeerConnection | None = None
-        self.used, self.again = time.monotonic(), 0.0
+        self.used = time.monotonic()
+        self.again = 0.0
 
 
 class MemberConnections:
@@ -62,7 +63,9 @@ class MemberConnections:
     """
 
     def __init__(self, loop: EventLoop, key: Callable[[], bytes | None], note: Callable[[str], None]) -> None:
-        self._loop, self._key, self._note = loop, key, note
+        self._loop = loop
+        self._key = key
+        self._note = note
         self._outgoing: dict[tuple[str, ...], _Outgoing] = {}
         self._refused: dict[tuple[str, ...], None] = {}  # who does not take us for a member; the log has them once
 
@@ -72,7 +75,8 @@ class MemberConnections:
             return
         outgoing = self._outgoing.get(addresses)
         if outgoing is None or (outgoing.again and time.monotonic() >= outgoing.again):
-            outgoing = self._outgoing[addresses] = _Outgoing()
+            outgoing = _Outgoing()
+            self._outgoing[addresses] = outgoing
             self._look_up(addresses, outgoing)
         outgoing.used = time.monotonic()
         if outgoing.connection is not None and outgoing.end is not None:
@@ -126,10 +130,12 @@ class MemberConnections:
             self._drop(addresses, outgoing, error)
 
     def _connected(self, addresses: tuple[str, ...], outgoing: _Outgoing, known: Known) -> None:
-        outgoing.dialler, outgoing.connection = None, known.connection
+        outgoing.dialler = None
+        outgoing.connection = known.connection
         self._refused.pop(addresses, None)
         self._loop.watch(known.connection.fd, select.POLLIN, partial(self._stir, addresses, outgoing, known.connection))
-        waiting, outgoing.waiting = outgoing.waiting, []
+        waiting = outgoing.waiting
+        outgoing.waiting = []
         for body in waiting:
             self.say(addresses, body)
 
@@ -154,7 +160,8 @@ class MemberConnections:
             outgoing.dialler.close()
         if outgoing.connection is not None:
             outgoing.connection.close()
-        outgoing.dialler = outgoing.connection = None
+        outgoing.dialler = None
+        outgoing.connection = None
         outgoing.waiting.clear()
         if self._outgoing.get(addresses) is outgoing:
             del self._outgoing[addresses]

@@ -41,7 +41,8 @@ class Locations:
     """
 
     def __init__(self, node: MemberNode, me: Self) -> None:
-        self._node, self._me = node, me
+        self._node = node
+        self._me = me
         self._own = OwnEntries(node, me.name)
         self._asked: dict[str, tuple[float, float]] = {}  # by entry, when to ask again, and the pause after that
         self._open = 0  # questions
@@ -77,7 +78,8 @@ class Locations:
 
         It may be called again and again: an entry that had nothing is asked for again after a pause, which grows.
         """
-        now, entries = time.monotonic(), dict[str, list[int]]()
+        now = time.monotonic()
+        entries = dict[str, list[int]]()
         for task in tasks:
             entries.setdefault(entry_of(job, stage, task), []).append(task)
         for entry, some in entries.items():

@@ -40,7 +40,9 @@ COORDINATOR = "~"
 KEEP_S = 0.5  # how often the coordinator looks at the ring
 WAITING_MAX = 1000  # messages that have come, and are not read yet; others are lost, as on the way
 ERROR_S = 1.0  # after an error of its own, a node does nothing for so long
-_GOSSIP, _RING, _INVITATION = b"g", b"r", b"i"
+_GOSSIP = b"g"
+_RING = b"r"
+_INVITATION = b"i"
 _NUMBER = Annotated[int, msgspec.Meta(ge=0, lt=1 << 62)]
 _TEXTS = Annotated[tuple[str, ...], msgspec.Meta(max_length=4096)]
 _invitations = msgspec.msgpack.Decoder(tuple[_NUMBER, _TEXTS, _TEXTS])
@@ -79,10 +81,13 @@ class MemberNode:
     """
 
     def __init__(self, loop: EventLoop, me: Self, ports: Sequence[SegmentServer], note: Callable[[str], None]) -> None:
-        self._loop, self._ports, self._note = loop, ports, note
+        self._loop = loop
+        self._ports = ports
+        self._note = note
         self.keys: tuple[bytes, ...] = ()
         self._heard: collections.deque[bytes] = collections.deque()
-        life, rng = time.time_ns() // 1_000_000, random.Random(random.SystemRandom().getrandbits(128))
+        life = time.time_ns() // 1_000_000
+        rng = random.Random(random.SystemRandom().getrandbits(128))
         contact = contact_of(me.host, life, me.addresses)
         self.since: dict[str, float] = {me.name: time.time()}
         self._status: dict[str, MemberStatus] = {me.name: MemberStatus.ALIVE}
@@ -92,8 +97,10 @@ class MemberNode:
         self._gossip = Membership(me.name, str(contact), rng, time.monotonic_ns(), incarnation=life)
         self._connections = MemberConnections(loop, lambda: self.keys[0] if self.keys else None, note)
         self.ring = Ring(contact, self._connections.say, self._announce, rng, note)
-        self._next_look = self._quiet_until = 0.0
-        self._has_changed, self._is_over = True, False
+        self._next_look = 0.0
+        self._quiet_until = 0.0
+        self._has_changed = True
+        self._is_over = False
         loop.soon(lambda: loop.add(self))
 
     def learn_keys(self, keys: tuple[bytes, ...]) -> None:
@@ -152,7 +159,8 @@ class MemberNode:
         body = self._heard.popleft()
         if self._is_over:
             return
-        kind, body = body[:1], body[1:]
+        kind = body[:1]
+        body = body[1:]
         try:
             if kind == _GOSSIP:
                 self._do(self._gossip.receive(body, time.monotonic_ns()))
@@ -188,9 +196,11 @@ class MemberNode:
                     self._connections.say(parse_contact(action.address).addresses, _GOSSIP + action.payload)
             elif isinstance(action, ReportMember):
                 self._has_changed = True
-                name, status = action.member.name, action.member.status
+                name = action.member.name
+                status = action.member.status
                 if self._status.get(name) is not status:
-                    self._status[name], self.since[name] = status, time.time()
+                    self._status[name] = status
+                    self.since[name] = time.time()
 
     # ---- on the loop: see mrcore.net.event_loop.LoopClient ------------------------------------
 
@@ -226,7 +236,8 @@ class MemberNode:
 
     def _learn(self) -> None:
         """Has the ring know all its members, so that it finds most keys at once."""
-        workers, known = self.workers, self._gossip.members
+        workers = self.workers
+        known = self._gossip.members
         if len(self._status) > 2 * len(known):
             self.since = {name: then for name, then in self.since.items() if name in known}
             self._status = {name: status for name, status in self._status.items() if name in known}

@@ -23,7 +23,8 @@ if TYPE_CHECKING:
 WRITE_S = 1.0
 WRITES = 100
 """Entries that a worker writes at a time. Each costs some milliseconds, of three workers together."""
-RENEW_S, KEPT_S = 600.0, 1800
+RENEW_S = 600.0
+KEPT_S = 1800
 
 
 class OwnEntries:
@@ -35,11 +36,14 @@ class OwnEntries:
     """
 
     def __init__(self, node: MemberNode, name: str) -> None:
-        self._node, self._replica = node, Replica(time.time_ns() // 1_000_000, name)
+        self._node = node
+        self._replica = Replica(time.time_ns() // 1_000_000, name)
         self._values: dict[str, dict[int, tuple[Atom, ...]]] = {}  # by entry and key
         self._written: dict[str, Holders] = {}  # by entry, what this worker has said in it
         self._new: dict[str, None] = {}  # entries in which the ring has to hear something
-        self._ring, self._next_write, self._next_renewal = 0, 0.0, 0.0
+        self._ring = 0
+        self._next_write = 0.0
+        self._next_renewal = 0.0
 
     def put(self, entry: str, key: int, value: tuple[Atom, ...]) -> None:
         """Has a value of this worker under a key of an entry, in the place of an earlier one."""
@@ -63,12 +67,14 @@ class OwnEntries:
 
     def look_after(self, *, is_wanted: bool) -> None:
         """Writes what the ring has to hear, if anybody reads it now. It may be called several times a second."""
-        now, ring = time.monotonic(), self._node.ring
+        now = time.monotonic()
+        ring = self._node.ring
         if not is_wanted or not ring.number or ring.is_joining:
             self._ring = 0  # by the next time, entries may have ended
             return
         if self._ring != ring.number or now >= self._next_renewal:
-            self._ring, self._next_renewal = ring.number, now + RENEW_S
+            self._ring = ring.number
+            self._next_renewal = now + RENEW_S
             self._new = dict.fromkeys(self._values)
         elif now < self._next_write:
             return
@@ -80,7 +86,8 @@ class OwnEntries:
 
     def _state_of(self, entry: str) -> Holders:
         """Returns all that this worker has to say in an entry."""
-        state, values = self._written.setdefault(entry, ORMap(ORSet())), self._values.get(entry, {})
+        state = self._written.setdefault(entry, ORMap(ORSet()))
+        values = self._values.get(entry, {})
         said = state.value()
         for key in [key for key in said if key not in values]:
             state.remove(key)

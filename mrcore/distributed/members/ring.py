@@ -75,14 +75,20 @@ class Ring:
         rng: random.Random,
         note: Callable[[str], None],
     ) -> None:
-        self.me, self._say, self._announce = me, say, announce
-        self._rng, self._note = rng, note
+        self.me = me
+        self._say = say
+        self._announce = announce
+        self._rng = rng
+        self._note = note
         self.number = 0
         self._timers: list[tuple[int, int, TimerKind, int, ValueNode]] = []
         self._asked: dict[int, Callable[[End], None]] = {}
-        self._count, self._set = 0, 0
+        self._count = 0
+        self._set = 0
         self._members: tuple[Member, ...] = ()
-        self._next_look, self._is_used, self.is_joining = 0.0, False, False
+        self._next_look = 0.0
+        self._is_used = False
+        self.is_joining = False
         self.node = self._new_node()
 
     def _new_node(self) -> ValueNode:
@@ -121,7 +127,8 @@ class Ring:
     def join_anew(self, number: int, contacts: Iterable[Member]) -> None:
         """Joins a ring at another place than before."""
         self._begin(number)
-        self._is_used = self.is_joining = True
+        self._is_used = True
+        self.is_joining = True
         self._do(self.node.join(contacts))
 
     def leave(self) -> None:
@@ -134,11 +141,15 @@ class Ring:
     def _begin(self, number: int) -> None:
         """Takes the next life if this one was used, so that nobody takes this process for what it was before."""
         self.close()
-        self.number, self._members = number, ()
+        self.number = number
+        self._members = ()
         if self._is_used:
-            self.me, self._is_used = self.me._replace(life=self.me.life + 1), False
+            self.me = self.me._replace(life=self.me.life + 1)
+            self._is_used = False
             self._announce(self.me)  # or the next ring would be made with who it was
-        values, self.node, self._timers = self.node.values, self._new_node(), []
+        values = self.node.values
+        self.node = self._new_node()
+        self._timers = []
         for place, state in values.items():
             self.node.keep(place, state)
 
@@ -220,7 +231,8 @@ class Ring:
         others = [one for one in self._members if one != self.node.me]
         if len(others) < 2:
             return
-        node, contacts = self.node, self._rng.sample(others, 2)
+        node = self.node
+        contacts = self._rng.sample(others, 2)
 
         def hear(end: EndLookup) -> None:
             if node is self.node and self.is_member and end.owner not in (None, node.me):

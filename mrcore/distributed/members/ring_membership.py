@@ -62,8 +62,11 @@ class RingMembership:
 
     def __init__(self, hosts_min: int, now_ns: int) -> None:
         self._hosts_min = hosts_min
-        self.ring = self.hosts = 0
-        self._seen_ns, self._enough_ns = now_ns, now_ns  # when there was a ring last, and enough hosts
+        self.ring = 0
+        self.hosts = 0
+        # when there was a ring last, and enough hosts
+        self._seen_ns = now_ns
+        self._enough_ns = now_ns
         self._asked: dict[str, int] = {}  # names, and when they were asked
 
     def look(self, workers: Mapping[str, Contact], now_ns: int, now_ms: int) -> list[Invitation]:

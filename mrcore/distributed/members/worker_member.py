@@ -38,7 +38,8 @@ class WorkerMember:
 
     def __init__(self, loop: EventLoop, me: Self, ports: Sequence[SegmentServer], note: Callable[[str], None]) -> None:
         self.node = MemberNode(loop, me, ports, note)
-        self.locations, self.parts = Locations(self.node, me), PartLocations(self.node, me)
+        self.locations = Locations(self.node, me)
+        self.parts = PartLocations(self.node, me)
         self._next_seek = 0.0
 
     @classmethod

@@ -78,7 +78,9 @@ class _Client:
     def __init__(self) -> None:
         self.link: IncomingConnection | None = None
         self.gone_at = time.monotonic()
-        self.number = self.have = 0  # its connection to the cluster, and the last piece of it that the client has
+        # its connection to the cluster, and the last piece of it that the client has
+        self.number = 0
+        self.have = 0
         self.pieces: collections.deque[Said] = collections.deque()
         self.held = 0  # bytes of these
 
@@ -97,7 +99,11 @@ class ClientSessions:
     def __init__(
         self, loop: EventLoop, binding: bytes, signatures: SignatureVerifier, me: Identify, owner: SessionsOwner
     ) -> None:
-        self._loop, self._binding, self._signatures, self._me, self._owner = loop, binding, signatures, me, owner
+        self._loop = loop
+        self._binding = binding
+        self._signatures = signatures
+        self._me = me
+        self._owner = owner
         self._clients: dict[str, _Client] = {}
         self._links: dict[IncomingConnection, None] = {}
 
@@ -143,7 +149,9 @@ class ClientSessions:
             self._owner.meet(message.client)
         is_new = client.link is not link or client.number != message.connection
         link.name = message.client
-        client.link, client.number, client.have = link, message.connection, message.number
+        client.link = link
+        client.number = message.connection
+        client.have = message.number
         while client.pieces and (client.pieces[0].connection, client.pieces[0].number) <= (client.number, client.have):
             client.held -= len(client.pieces.popleft().data)
         if is_new:
@@ -160,7 +168,8 @@ class ClientSessions:
         client = self._clients.get(link.name)
         if client is None or client.link is not link:
             return
-        client.link, client.gone_at = None, time.monotonic()
+        client.link = None
+        client.gone_at = time.monotonic()
         if is_orderly:
             self._lose(link.name, client, is_broken=False)
 

@@ -8,7 +8,8 @@ from __future__ import annotations
 import base64
 import binascii
 
-_LISTEN, _SPEAK = b"mrcore listen 1\n", b"mrcore speak 1\n"
+_LISTEN = b"mrcore listen 1\n"
+_SPEAK = b"mrcore speak 1\n"
 _COORDINATOR = "coordinator-"
 _CHARACTERS = 43  # of a public key in base64 without padding
 

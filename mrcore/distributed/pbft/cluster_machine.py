@@ -80,7 +80,8 @@ Replicas remember for twice as long which requests of a client have run (``PbftC
 that has kept old ones cannot have them run again when they are forgotten.
 """
 
-BUSY_NS, QUIET_NS = 250_000_000, 2_000_000_000
+BUSY_NS = 250_000_000
+QUIET_NS = 2_000_000_000
 """The time between two looks at the clock while a job runs, and otherwise."""
 
 
@@ -140,8 +141,13 @@ class _Caller:
     __slots__ = ("authority", "connection", "gone", "heard_ns", "name", "number", "said")
 
     def __init__(self, name: str, number: int, authority: bytes, connection: OrderedConnection) -> None:
-        self.name, self.number, self.authority, self.connection = name, number, authority, connection
-        self.said = self.heard_ns = 0  # pieces, and when the client has said something
+        self.name = name
+        self.number = number
+        self.authority = authority
+        self.connection = connection
+        # pieces, and when the client has said something
+        self.said = 0
+        self.heard_ns = 0
         self.gone: dict[str, bool] = {}  # coordinators that do not hear it any more, and whether it broke
 
 
@@ -157,17 +163,22 @@ class ClusterMachine:
     """
 
     def __init__(self, facts: Facts, outside: Outside) -> None:
-        self._facts, self._outside = facts, outside
+        self._facts = facts
+        self._outside = outside
         self._signatures = SignatureVerifier()
         self._begin(_Life(b"", 0, 0, b""))
 
     def _begin(self, life: _Life) -> None:
         """Begins a life. The one before is closed."""
         facts = self._facts
-        self._life, self._steps, self._size, self.said = life, list[_Step](), 0, life.said
+        self._life = life
+        self._steps = list[_Step]()
+        self._size = 0
+        self.said = life.said
         self._callers: dict[str, _Caller] = {}
         self._fds = itertools.count(1)
-        self._time, self._loop = OrderTime(life.time_ns), StepLoop()
+        self._time = OrderTime(life.time_ns)
+        self._loop = StepLoop()
         self._clock = ProcessClock(self._time.time_ns, life.stamp)
         machine = Machine(self._time, self._clock, self._loop, NoPorts(), TaskReferences(), NoJournal)
         size = len(facts.members.coordinators)
@@ -259,7 +270,8 @@ class ClusterMachine:
         return results
 
     def _run(self, step: _Step) -> list[bytes]:
-        now_ns = self._time.now_ns = max(self._time.now_ns, step.time_ns)
+        now_ns = max(self._time.now_ns, step.time_ns)
+        self._time.now_ns = now_ns
         for caller in [one for one in self._callers.values() if now_ns - one.heard_ns > AWAY_NS]:
             self._end(caller, End.RESET)
         results = [self._take(client, data) for client, data in step.requests]
@@ -307,7 +319,8 @@ class ClusterMachine:
 
     def _open(self, client: str, number: int, who: Introduction, authority: bytes) -> _Caller:
         connection = OrderedConnection(next(self._fds), self._loop.watch)
-        caller = self._callers[client] = _Caller(client, number, authority, connection)
+        caller = _Caller(client, number, authority, connection)
+        self._callers[client] = caller
         self._backend.admit(Known(connection, Peer(Role(who.role), who.identity, SPOKEN.newest, is_newer=False), b""))
         return caller
 
@@ -341,7 +354,8 @@ class ClusterMachine:
                 del self._callers[caller.name]
 
     def _say(self, caller: _Caller) -> None:
-        data, is_over = caller.connection.take(), caller.connection.has_ended
+        data = caller.connection.take()
+        is_over = caller.connection.has_ended
         for start in range(0, max(len(data), int(is_over)), PIECE_BYTES_MAX):
             piece = data[start : start + PIECE_BYTES_MAX]
             caller.said += 1

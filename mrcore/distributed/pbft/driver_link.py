@@ -69,7 +69,9 @@ class OrderedDriverLink(DriverLink):
 
     def prove(self, step: str, stage: StageLedger, told: Callable[[object], None]) -> None:
         """Gets signatures for what a step has come to."""
-        outputs, checks, members = certified(stage), tuple(stage.checks), self._party.tokens.secret(GROUP)
+        outputs = certified(stage)
+        checks = tuple(stage.checks)
+        members = self._party.tokens.secret(GROUP)
         self._group.proofs.ask(
             step,
             statement(step, outputs),

@@ -39,7 +39,9 @@ if TYPE_CHECKING:
 
     from mrcore.net.addresses import Address
 
-OWNER, WORKER, DRIVER = "owner.keys", "worker.keys", "driver.keys"
+OWNER = "owner.keys"
+WORKER = "worker.keys"
+DRIVER = "driver.keys"
 
 
 def coordinator_file(number: int) -> str:
@@ -68,7 +70,9 @@ def make_keys(folder: bytes, addresses: Sequence[Address], *, replace: bool = Fa
     )
     if not replace and os.path.lexists(os.path.join(folder, OWNER.encode())):
         raise OutputExistsError(f"keys already exist: {shown(folder)}: name another directory, or use --replace")
-    coordinators, join, submit = [SigningKey() for _ in addresses], SigningKey(), SigningKey()
+    coordinators = [SigningKey() for _ in addresses]
+    join = SigningKey()
+    submit = SigningKey()
     members = Membership(
         serial,
         tuple(map(str, addresses)),
@@ -77,7 +81,8 @@ def make_keys(folder: bytes, addresses: Sequence[Address], *, replace: bool = Fa
         submit.public,
         owner.public,
     )
-    group, secret = line_of(GROUP, encode_membership(members, owner)), line_of(STATE, state)
+    group = line_of(GROUP, encode_membership(members, owner))
+    secret = line_of(STATE, state)
     tokens = {kind: new_token(kind) for kind in (JOIN, SUBMIT, PEER)}
     os.makedirs(folder, 0o700, exist_ok=True)
     files = {

@@ -85,7 +85,8 @@ class TaskReferences:
 class NoJournal:
     """Has nothing to write."""
 
-    is_writing, took_ns = False, 0
+    is_writing = False
+    took_ns = 0
 
     def __init__(
         self, loop: EventLoop, write: Callable[[Batch], None], done: Callable[[Batch, Exception | None], None]
@@ -106,7 +107,8 @@ class OrderedLog:
     All that follows from requests is final.
     """
 
-    size, linger_s = 0, 0.0
+    size = 0
+    linger_s = 0.0
 
     def __init__(self, ledger: bytes) -> None:
         self.ledger: Ledger = read_ledger(ledger or None, ())
@@ -162,7 +164,9 @@ class OrderedBackend:
     addresses: tuple[str, ...] = ()
 
     def __init__(self, ledger: bytes, secret: bytes, size: int, files: LocalBlobs) -> None:
-        self.secret, self._ledger, self._files = secret, ledger, files
+        self.secret = secret
+        self._ledger = ledger
+        self._files = files
         self.blobs: BlobStore = ClaimedBlobs(files)
         self.safe = f"while at most {(size - 1) // 3} of {size} coordinators are faulty, down or cut off"
         self.admit: Callable[[Known], None]

@@ -16,13 +16,16 @@ class OrderedConnection:
         has_ended: whether the cluster has closed it.
     """
 
-    binding, waiting = None, 0
+    binding = None
+    waiting = 0
 
     def __init__(self, fd: int, watch: Callable[..., None]) -> None:
-        self.fd, self._watch = fd, watch
+        self.fd = fd
+        self._watch = watch
         self.end: End | None = None
         self.has_ended = False
-        self._arrived, self._unsent = bytearray(), bytearray()
+        self._arrived = bytearray()
+        self._unsent = bytearray()
 
     # ---- for the server, as with a socket --------------------------------------------------------
 

@@ -89,7 +89,9 @@ class PbftCoordinator(ReplicatedCoordinator[PbftDisk]):
         secret: bytes,
         config: PbftConfig | None = None,
     ) -> None:
-        self._members, self._key, self.number = members, key, members.coordinators.index(key.public)
+        self._members = members
+        self._key = key
+        self.number = members.coordinators.index(key.public)
         self._signatures = SignatureVerifier()
         super().__init__(
             options,
@@ -100,7 +102,9 @@ class PbftCoordinator(ReplicatedCoordinator[PbftDisk]):
         self.loop.soon(lambda: self.loop.add(self))
 
     def _assemble(self, disk: PbftDisk, secret: bytes, config: PbftConfig) -> None:
-        options, members, folder = self._options, self._members, self._options.folder
+        options = self._options
+        members = self._members
+        folder = self._options.folder
         others = [number for number in range(len(members.addresses)) if number != self.number]
         self._copies = BlobCopies(
             self.blobs,
@@ -117,13 +121,15 @@ class PbftCoordinator(ReplicatedCoordinator[PbftDisk]):
         self.runner = PbftRunner(
             self.loop, Identity(self.number, self._key.sign, self._verify), config, disk, self.machine, self
         )
-        me, tokens = (Role.PEER, str(self.number)), options.tokens
+        me = (Role.PEER, str(self.number))
+        tokens = options.tokens
         self._links = {
             number: ReplicaConnection(self.loop, parse_addresses(members.addresses[number], 0)[0], me, tokens, self)
             for number in others
         }
         self._incoming: dict[IncomingConnection, None] = {}  # of other coordinators
-        self._next_tick_ns, self._was_behind = 0, False
+        self._next_tick_ns = 0
+        self._was_behind = False
 
     def tell_metrics(self, told: Callable[[str], None]) -> None:
         """Calls ``told`` with the metrics of the cluster, and with those of this process. Any thread may call this."""
@@ -133,7 +139,8 @@ class PbftCoordinator(ReplicatedCoordinator[PbftDisk]):
         """Verifies the signature of a coordinator or a client."""
         if isinstance(who, str) and not is_coordinator(who):
             return self._signatures.holds(key_of_client(who), data, signature)
-        number, keys = number_of_coordinator(who) if isinstance(who, str) else who, self._members.coordinators
+        number = number_of_coordinator(who) if isinstance(who, str) else who
+        keys = self._members.coordinators
         return 0 <= number < len(keys) and self._signatures.holds(keys[number], data, signature)
 
     # ---- PBFT actions: see mrcore.distributed.pbft.pbft_runner.RunnerOwner ------------------------------
@@ -159,7 +166,8 @@ class PbftCoordinator(ReplicatedCoordinator[PbftDisk]):
     def forget(self) -> None:
         """Drops buffered replies and pins, because the state machine will emit them again."""
         self._client_sessions.forget()
-        pinned, self._pinned = self._pinned, {}
+        pinned = self._pinned
+        self._pinned = {}
         for owner in pinned:  # steps may have ended of which this coordinator has not heard
             self.unpin(owner)
 
@@ -333,7 +341,9 @@ def start_coordinator(
         MrcoreError: see :class:`PbftCoordinator`.
     """
     tokens = options.tokens
-    group, seed, state = tokens.secret(GROUP), tokens.secret(SIGN), tokens.secret(STATE)
+    group = tokens.secret(GROUP)
+    seed = tokens.secret(SIGN)
+    state = tokens.secret(STATE)
     members = decode_membership(group, tokens.where) if group else None
     key = SigningKey(seed) if seed else None
     if members is None or key is None or not state or key.public not in members.coordinators:

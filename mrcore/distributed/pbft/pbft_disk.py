@@ -107,7 +107,8 @@ def open_disk(state: bytes, fingerprint: str, number: int) -> PbftDisk:
         UsageError: they are those of another coordinator, or they are gone.
         MrcoreError: see :class:`PbftDisk`.
     """
-    path, place = os.path.join(state, b"seat"), os.path.join(state, PBFT)
+    path = os.path.join(state, b"seat")
+    place = os.path.join(state, PBFT)
     mine = f"coordinator {number + 1} of the cluster {fingerprint}".encode()
     found = read_sealed(path)
     # Who has forgotten its votes counts as one that lies, so a person has to decide that.

@@ -87,17 +87,24 @@ class PbftRunner:
         machine: ClusterMachine,
         owner: RunnerOwner,
     ) -> None:
-        self._loop, self._disk, self._machine, self._owner, self._me = loop, disk, machine, owner, me
+        self._loop = loop
+        self._disk = disk
+        self._machine = machine
+        self._owner = owner
+        self._me = me
         now_ns = time.monotonic_ns()
         offset_ns = time.time_ns() - now_ns
         self.replica = PbftReplica(
             me.number, config, me.sign, me.verify, dict(disk.kept), now_ns, offset_ns, machine.admits
         )
-        self._name, self._asked = name_of_coordinator(me.number), 0  # the number of the last request of its own
+        # the number of the last request of its own
+        self._name = name_of_coordinator(me.number)
+        self._asked = 0
         self._ran_ns = now_ns
         self._gone: dict[str, tuple[int, bool]] = {}  # clients, their connections, and whether these broke
         self._todo: collections.deque[Action] = collections.deque()
-        self._is_at_work = self._has_failed = False
+        self._is_at_work = False
+        self._has_failed = False
         self.times = ProcessTimes()
         loop.on_round = self.times.on_round
         self._writes = WriteThread[Write](loop, disk.write, self._written, name="mrcore-disk", stop_on_error=True)
@@ -178,7 +185,8 @@ class PbftRunner:
             return 1
         if not (pause_ns := self._machine.pause_ns):
             return 0
-        size, primary = self.replica.config.size, self.replica.views.primary
+        size = self.replica.config.size
+        primary = self.replica.views.primary
         return self._ran_ns + pause_ns + (self._me.number - primary) % size * TURN_NS
 
     @property

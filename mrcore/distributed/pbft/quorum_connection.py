@@ -29,8 +29,10 @@ class QuorumConnection:
         self.fd = os.eventfd(0, os.EFD_CLOEXEC | os.EFD_NONBLOCK)
         self.end: End | None = None
         self.is_closing = False
-        self._watch, self._stir = watch, stir
-        self._arrived, self._unsent = bytearray(), bytearray()
+        self._watch = watch
+        self._stir = stir
+        self._arrived = bytearray()
+        self._unsent = bytearray()
 
     # ---- for the client, as with a socket ----------------------------------------------------------
 

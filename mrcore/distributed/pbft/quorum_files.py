@@ -16,8 +16,12 @@ if TYPE_CHECKING:
     from mrcore.distributed.driver.submissions import TaskBlob
     from mrcore.wire.ordered_messages import FromClient
 
-OFFER_S, PIECE_S, TURN_S = 5.0, 3.0, 0.2
-PROOF_S, PROOF_AGAIN_S = 5.0, 0.2  # a coordinator that is behind signs a little later
+OFFER_S = 5.0
+PIECE_S = 3.0
+TURN_S = 0.2
+# a coordinator that is behind signs a little later
+PROOF_S = 5.0
+PROOF_AGAIN_S = 0.2
 ASKS_MAX = 64
 """Pieces of files that one coordinator may want at a time. An honest one asks for a few."""
 NEVER = float("inf")
@@ -60,10 +64,15 @@ class QuorumFiles:
         quorum: int,
         beside: Callable[[AskPiece | BlobPiece | None], None],
     ) -> None:
-        self._connections, self._size, self._quorum, self._beside = connections, size, quorum, beside
+        self._connections = connections
+        self._size = size
+        self._quorum = quorum
+        self._beside = beside
         self._offers: dict[str, _Offer] = {}
         self.late: Callable[[str, str], None] = lambda step, why: None
-        self._offer_again, self._piece_by, self._source = NEVER, NEVER, 0
+        self._offer_again = NEVER
+        self._piece_by = NEVER
+        self._source = 0
         self._asked: dict[tuple[str, int], None] = {}  # pieces of files that the source has not given yet
         self._askers: dict[tuple[str, int], dict[int, None]] = {}  # by piece of a file, who wants it
 
@@ -153,7 +162,9 @@ class QuorumProofs:
     def __init__(
         self, connections: ReplicaConnections, quorum: int, verify: Callable[[int, bytes, bytes], bool]
     ) -> None:
-        self._connections, self._quorum, self._verify = connections, quorum, verify
+        self._connections = connections
+        self._quorum = quorum
+        self._verify = verify
         self._wanted: dict[str, _Wanted] = {}
         self.due = NEVER
 

@@ -62,12 +62,17 @@ if TYPE_CHECKING:
     from mrcore.net.tokens import TokenSource
     from mrcore.wire.ordered_messages import FromClient
 
-PRIMARY_S, AGAIN_S = 0.3, 1.0
+PRIMARY_S = 0.3
+AGAIN_S = 1.0
 """How long the coordinator that leads may take until all get a request, and then until they get it again."""
-PAUSE_S, MEET_S, CLOSE_S = 0.2, 2.0, 3.0
+PAUSE_S = 0.2
+MEET_S = 2.0
+CLOSE_S = 3.0
 AHEAD_MAX = 10_000
 """Pieces that one coordinator may say before the others do."""
-ACKNOWLEDGE, LISTEN_S = 64, 5.0  # pieces, and a time, after which coordinators are told that they can forget them
+# pieces, and a time, after which coordinators are told that they can forget them
+ACKNOWLEDGE = 64
+LISTEN_S = 5.0
 
 
 class Party(NamedTuple):
@@ -105,20 +110,29 @@ class QuorumLink:
         failed: Callable[[MrcoreError], None],
         beside: Callable[[AskPiece | BlobPiece | None], None],
     ) -> None:
-        self._loop, self._party = loop, party
-        self._tell_connected, self._tell_failed = connected, failed
-        self._key, self._verifier, members = SigningKey(), SignatureVerifier(), party.members
+        self._loop = loop
+        self._party = party
+        self._tell_connected = connected
+        self._tell_failed = failed
+        self._key = SigningKey()
+        self._verifier = SignatureVerifier()
+        members = party.members
         self._name = name_of_client(self._key.public)
         self._config = PbftConfig(size=len(members.coordinators))
         self._client = PbftClient(self._name, self._config, self._key.sign, self._verify, time.time_ns())
-        self._next, self._wanted_since = time.monotonic(), time.monotonic()
+        self._next = time.monotonic()
+        self._wanted_since = time.monotonic()
         self._connection: QuorumConnection | None = None
-        self._number, self._have, self._is_introduced = 0, 0, False
+        self._number = 0
+        self._have = 0
+        self._is_introduced = False
         # By piece, a hash of what was said, and by whom. Its bytes come again with the word that makes it sure: a
         # liar may say more than there is room for.
         self._heard: dict[int, dict[tuple[bytes, bool], dict[int, None]]] = {}
         self._sure: dict[int, Said] = {}
-        self._say_again = self._close_by = self._next_listen = NEVER
+        self._say_again = NEVER
+        self._close_by = NEVER
+        self._next_listen = NEVER
         self._is_closing = False
         self._refusals: dict[ReplicaConnection, AuthenticationError] = {}  # coordinators that do not take the token
         self.files = QuorumFiles(self, self._config.size, self._config.quorum, beside)
@@ -149,7 +163,8 @@ class QuorumLink:
 
     def close(self) -> None:
         """Makes no more connections, and goes when the last one has ended."""
-        self._is_closing, self._close_by = True, time.monotonic() + CLOSE_S
+        self._is_closing = True
+        self._close_by = time.monotonic() + CLOSE_S
         self._go_on()
 
     # ---- connections to coordinators: see mrcore.net.reconnecting.ReplicaHandler -----------------------
@@ -164,7 +179,8 @@ class QuorumLink:
 
     def on_message(self, link: ReplicaConnection, payload: memoryview) -> None:
         """Takes what a coordinator says."""
-        number, message = self._replicas.index(link), TO_CLIENT.decode(payload)
+        number = self._replicas.index(link)
+        message = TO_CLIENT.decode(payload)
         if not self._knows(number):
             self._meet(number, message)
             return
@@ -249,17 +265,23 @@ class QuorumLink:
 
     def _open(self) -> None:
         """Begins a connection, if enough coordinators are there; else says so after a while."""
-        up, now = sum(map(self._knows, range(len(self._replicas)))), time.monotonic()
+        up = sum(map(self._knows, range(len(self._replicas))))
+        now = time.monotonic()
         if up >= self._config.quorum:
-            self._number, self._have = max(self._number + 1, time.time_ns() // 1000), 0
-            self._heard, self._sure, self._is_introduced, self._next = {}, {}, False, NEVER
+            self._number = max(self._number + 1, time.time_ns() // 1000)
+            self._have = 0
+            self._heard = {}
+            self._sure = {}
+            self._is_introduced = False
+            self._next = NEVER
             self._connection = QuorumConnection(self._loop.watch, self._go_on)
             self._next_listen = time.monotonic() + LISTEN_S
             self._listen_to_all()
             peer = Peer(Role.COORDINATOR, f"{up} coordinators", SPOKEN.newest, is_newer=False)
             self._tell_connected(Known(self._connection, peer, b""))
         elif now - self._wanted_since >= MEET_S:
-            self._next, size = NEVER, len(self._replicas)
+            self._next = NEVER
+            size = len(self._replicas)
             down = ", ".join([one for at, one in enumerate(self._party.members.addresses) if not self._knows(at)])
             few = MrcoreError(f"{up} of {size} coordinators answer, but {self._config.quorum} are needed: start {down}")
             refusals = list(self._refusals.values())  # a few may be liars, or just stand still
@@ -269,7 +291,8 @@ class QuorumLink:
         """Has the next words ordered, unless others are on their way."""
         connection = self._connection
         if connection is not None and connection.end is not None:  # who does not know it yet will find out
-            connection = self._connection = None
+            connection = None
+            self._connection = None
         if self._client.request is not None:
             return
         if connection is None:
@@ -280,10 +303,12 @@ class QuorumLink:
         is_last = connection.is_closing and not connection.waiting
         if not data and not is_last:
             return
-        party, introduction = self._party, None
+        party = self._party
+        introduction = None
         if not self._is_introduced:
             proof = party.authority.sign(certificate(party.role, party.identity, self._key.public))
-            introduction, self._is_introduced = Introduction(party.role.value, party.identity, proof), True
+            introduction = Introduction(party.role.value, party.identity, proof)
+            self._is_introduced = True
         ending = Ending.ORDERLY if is_last else Ending.NOT
         words = Words(self._number, data, introduction, ending, party.authority.public)
         if is_last:
@@ -345,7 +370,8 @@ class QuorumLink:
             self._open()
 
     def _leave(self) -> None:
-        self._close_by = self._say_again = NEVER
+        self._close_by = NEVER
+        self._say_again = NEVER
         self._loop.remove(self)
         for replica in self._replicas:
             replica.close()

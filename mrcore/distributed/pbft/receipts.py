@@ -177,7 +177,8 @@ def _read(path: bytes) -> _Receipt:
 
 def _count(receipt: _Receipt, members: Membership) -> int:
     """Returns how many coordinators have signed a receipt. Each counts once."""
-    said, verifier = statement(receipt.step, receipt.outputs), SignatureVerifier()
+    said = statement(receipt.step, receipt.outputs)
+    verifier = SignatureVerifier()
     found = 0
     for number, key in enumerate(members.coordinators, 1):
         found += verifier.holds(key, said, _bytes(receipt.signatures.get(str(number), "")))
@@ -186,11 +187,13 @@ def _count(receipt: _Receipt, members: Membership) -> int:
 
 def _differing(receipt: _Receipt, folder: bytes) -> Iterable[str]:
     """Yields the parts that are not what was signed, and outputs that no part has."""
-    last, names = -1, _names(receipt)
+    last = -1
+    names = _names(receipt)
     ending = os.path.splitext(names[0])[1] if names else ""
     for place, name in enumerate(names):
         number = receipt.parts[name]
-        is_behind, last = number > last, number
+        is_behind = number > last
+        last = number
         output = receipt.outputs[number] if 0 <= number < len(receipt.outputs) else Output(0, "")
         if not is_part_name(name) or "/" in name:
             yield f"{name} is not a valid part name"
@@ -217,10 +220,12 @@ def _names(receipt: _Receipt) -> list[str]:
 
 def _misdescribed(receipt: _Receipt, folder: bytes) -> Iterable[str]:
     """Yields what the manifest says of the parts that is not so. Nobody has signed it, and readers go by it."""
-    path, manifest = os.path.join(folder, OUTPUT_MANIFEST), OUTPUT_MANIFEST.decode()
+    path = os.path.join(folder, OUTPUT_MANIFEST)
+    manifest = OUTPUT_MANIFEST.decode()
     if not os.path.lexists(path):
         return
-    parts, has_lines = read_parts(path), read_verb(path) in _LINE_VERBS
+    parts = read_parts(path)
+    has_lines = read_verb(path) in _LINE_VERBS
     if parts is None or [part.file for part in parts] != _names(receipt):
         yield f"{manifest} does not list the parts of the receipt"
         return

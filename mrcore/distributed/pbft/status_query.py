@@ -36,13 +36,15 @@ class StatusQuery:
     """
 
     def __init__(self, connections: ReplicaConnections, addresses: Sequence[str]) -> None:
-        self._connections, self._addresses = connections, addresses
+        self._connections = connections
+        self._addresses = addresses
         self._asked: _Asked | None = None
         self.due = NEVER
 
     def ask(self, told: Callable[[SeenLog], None]) -> None:
         """Calls ``told`` with what the coordinators say."""
-        self._asked, self.due = _Asked({}, told), time.monotonic() + ANSWER_S
+        self._asked = _Asked({}, told)
+        self.due = time.monotonic() + ANSWER_S
         self._connections.say_to_all(AskReplicaStatus())
 
     def hear(self, number: int, message: ReplicaStatus) -> None:
@@ -58,7 +60,9 @@ class StatusQuery:
             self._finish()
 
     def _finish(self) -> None:
-        asked, self._asked, self.due = self._asked, None, NEVER
+        asked = self._asked
+        self._asked = None
+        self.due = NEVER
         assert asked is not None
         view = _likely([one.view for one in asked.found.values()])
         last = _likely([one.executed for one in asked.found.values()])

@@ -25,7 +25,8 @@ class BlobRetention:
     """
 
     def __init__(self, blobs: BlobStore, get: Callable[[str, Sequence[TaskBlob]], None]) -> None:
-        self._blobs, self._get = blobs, get
+        self._blobs = blobs
+        self._get = get
 
     def replica_of(self, snapshot: Snapshot) -> Replica:
         """Returns what a snapshot has. The files follow it, and the entries that it is given later."""

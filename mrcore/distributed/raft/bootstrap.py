@@ -25,7 +25,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.distributed.raft.peer_links import Group
 
-_JOURNAL, _OLD = b"journal", b"journal-before-raft"
+_JOURNAL = b"journal"
+_OLD = b"journal-before-raft"
 
 
 def open_disk(state: bytes, group: Group) -> RaftDisk:

@@ -81,7 +81,8 @@ class KnownPeers:
             name: his name in the log.
             group: to which he belongs.
         """
-        known, is_joining = self._known, name == name_in_log(number, state, joins=True)
+        known = self._known
+        is_joining = name == name_in_log(number, state, joins=True)
         if known.group and group not in ("", known.group):
             return "it belongs to another Raft group: check --state of both"
         is_same = known.states.get(number) == state

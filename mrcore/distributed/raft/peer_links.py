@@ -76,7 +76,9 @@ class Group:
         if len({*addresses}) < len(addresses):
             raise UsageError("--peers names a coordinator twice: give each its own address")
         self.names = tuple([str(place + 1) for place in range(len(addresses))])
-        self.addresses, self.me, self.joins = dict(zip(self.names, addresses, strict=True)), str(number), joins
+        self.addresses = dict(zip(self.names, addresses, strict=True))
+        self.me = str(number)
+        self.joins = joins
 
 
 class PeerLinks:
@@ -108,11 +110,16 @@ class PeerLinks:
         lost: Callable[[str], None],
         note: Callable[[str], None],
     ) -> None:
-        self._group, self._take, self._lost, self._note, self._tokens = group, take, lost, note, tokens
+        self._group = group
+        self._take = take
+        self._lost = lost
+        self._note = note
+        self._tokens = tokens
         self._loop = loop
         self._met = met
         self.known = KnownPeers(folder, group.me, joins=group.joins)
-        self.me, self._process = self.known.name, os.urandom(8).hex()
+        self.me = self.known.name
+        self._process = os.urandom(8).hex()
         self._processes: dict[str, str] = {}  # by name in the log, that of the last connection
         self._others = {
             number: ReplicaConnection(loop, address, (Role.PEER, group.me), tokens, self)
@@ -213,11 +220,13 @@ class PeerLinks:
         if not isinstance(message, Introduce):
             raise ProtocolError("it did not identify itself")
         if message.release != mine.release:
-            theirs, ours = message.release, mine.release
+            theirs = message.release
+            ours = mine.release
             raise ProtocolError(f"it runs mrcore {theirs}, and this one {ours}: install the same on all")
         known = min(len(message.coordinators), len(mine.coordinators))  # new ones come behind the others
         if message.coordinators[:known] != mine.coordinators[:known]:
-            theirs, ours = ",".join(message.coordinators), ",".join(mine.coordinators)
+            theirs = ",".join(message.coordinators)
+            ours = ",".join(mine.coordinators)
             raise ProtocolError(f"it was started with --peers {theirs}, and this one with {ours}: give all the same")
         if message.to != mine.to:
             raise ProtocolError(f"it expects this coordinator, number {mine.to}, to be {message.to}: check both --id")

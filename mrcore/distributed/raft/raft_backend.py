@@ -73,20 +73,29 @@ class RaftLog:
     linger_s = 0.1
 
     def __init__(self, leader: Leader, term: int, replica: Replica, secret: bytes, clock: IntervalClock) -> None:
-        self._leader, self.term, self._secret, self._clock = leader, term, secret, clock
+        self._leader = leader
+        self.term = term
+        self._secret = secret
+        self._clock = clock
         self._is_secret_new = not replica.secret
-        self._time_ns, self._index, self.size = replica.time_ns, 0, 0
-        self.ledger, self.recovery = replica.ledger, Recovery(1, None, [], 0)
+        self._time_ns = replica.time_ns
+        self._index = 0
+        self.size = 0
+        self.ledger = replica.ledger
+        self.recovery = Recovery(1, None, [], 0)
 
     def append(self, records: Iterable[bytes]) -> None:
         """Returns when a quorum has the records."""
-        entries, some, size = list[bytes](), list[bytes](), 0
+        entries = list[bytes]()
+        some = list[bytes]()
+        size = 0
         for record in records:
             some.append(record)
             size += len(record)
             if size >= ENTRY_BYTES:
                 entries.append(self._entry(some))
-                some, size = [], 0
+                some = []
+                size = 0
         if some:
             entries.append(self._entry(some))
         if not entries:
@@ -101,7 +110,8 @@ class RaftLog:
                 index = index if self._leader.loop.is_alive else 0
         if not index:
             raise DeposedError("another coordinator leads")
-        self._index, self._is_secret_new = index, False
+        self._index = index
+        self._is_secret_new = False
         self.size += sum(map(len, entries))
 
     def _entry(self, records: list[bytes]) -> bytes:
@@ -110,7 +120,8 @@ class RaftLog:
 
     def compact(self, snapshot: bytes) -> bool:
         """Replaces the records by a snapshot on this coordinator. The others make their own."""
-        index, data = self._index, encode_image(self._time_ns, self._secret, snapshot)
+        index = self._index
+        data = encode_image(self._time_ns, self._secret, snapshot)
         self._leader.loop.soon(lambda: self._leader.compact(self.term, index, data))
         self.size = 0
         return True
@@ -135,8 +146,11 @@ class RaftBackend:
     """
 
     def __init__(self, leader: Leader, log: RaftLog, secret: bytes) -> None:
-        self._leader, self._log = leader, log
-        self.blobs, self.secret, self.addresses = leader.blobs, secret, leader.addresses
+        self._leader = leader
+        self._log = log
+        self.blobs = leader.blobs
+        self.secret = secret
+        self.addresses = leader.addresses
         self.count_voters()
         self._loop: EventLoop
         self._admit: Callable[[Known], None] | None = None
@@ -154,7 +168,8 @@ class RaftBackend:
 
     def listen(self, loop: EventLoop, admit: Callable[[Known], None]) -> None:
         """Takes connections that the group passes on."""
-        self._loop, self._admit = loop, admit
+        self._loop = loop
+        self._admit = admit
 
     def pass_on(self, known: Known) -> None:
         """Gives the coordinator a connection of a worker or a driver; on the thread of the group."""

@@ -53,7 +53,9 @@ if TYPE_CHECKING:
 CONFIG = RaftConfig(heartbeat_ns=250_000_000, election_ns=1_000_000_000)
 """A coordinator whose process dies is noticed at once, so heartbeats are only for machines and networks that die."""
 COMPACT_BYTES = 16 << 20  # a log larger than this, and than twice the last snapshot, is compacted
-POLL_S, CHANGE_S, RETRY_S = 0.02, 1.0, 1.0
+POLL_S = 0.02
+CHANGE_S = 1.0
+RETRY_S = 1.0
 
 
 class _Proposal(NamedTuple):
@@ -81,7 +83,8 @@ class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
         self._takeover: Takeover | None = None
         self._waiting: list[_Proposal] = []
         self._pending = PendingConnections()
-        self._next_change_ns, self._why_not = 0, ""
+        self._next_change_ns = 0
+        self._why_not = ""
         super().__init__(
             options, RAFT, lambda: open_disk(options.folder, group), lambda disk: self._assemble(disk, config or CONFIG)
         )
@@ -89,8 +92,12 @@ class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
         self.loop.soon(self._bootstrap)
 
     def _assemble(self, disk: RaftDisk, config: RaftConfig) -> None:
-        options, folder, group = self._options, self._options.folder, self._group
-        self._snapshot_bytes, self._bytes, self._applied = len(disk.state.snapshot.data), 0, disk.state.snapshot.index
+        options = self._options
+        folder = self._options.folder
+        group = self._group
+        self._snapshot_bytes = len(disk.state.snapshot.data)
+        self._bytes = 0
+        self._applied = disk.state.snapshot.index
         others = [name for name in group.names if name != group.me]
         self.links = PeerLinks(
             self.loop, group, folder, options.tokens, self._take, self._met, self._lost, options.note
@@ -130,7 +137,8 @@ class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
 
     def restore(self, action: Restore) -> None:
         """Installs a snapshot from the leader."""
-        self._applied, self._bytes = action.snapshot.index, 0
+        self._applied = action.snapshot.index
+        self._bytes = 0
         self.replica = self._retention.replica_of(action.snapshot)
         self._snapshot_bytes = len(action.snapshot.data)
 
@@ -147,7 +155,9 @@ class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
 
     def _step_down(self) -> None:
         """Fails pending proposals, and stops the server if there is one."""
-        waiting, self._waiting, self._takeover = self._waiting, [], None
+        waiting = self._waiting
+        self._waiting = []
+        self._takeover = None
         for one in waiting:
             one.told(0)
         self._files.soon(self._copies.forget)
@@ -172,7 +182,8 @@ class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
         """Starts the server on a separate thread, because it waits for its first entries to commit."""
         replica = self.replica
         assert replica is not None
-        self.replica = self._takeover = None
+        self.replica = None
+        self._takeover = None
         secret = replica.secret or os.urandom(32)
         term = self.runner.node.term
         backend = RaftBackend(self, RaftLog(self, term, replica, secret, uncertainty()), secret)
@@ -195,7 +206,9 @@ class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
             self._takeover = Takeover(self, term, RETRY_S)
 
     def _open(self, server: ClusterServer, backend: RaftBackend, term: int) -> None:
-        self.server, self._backend, self._busy = server, backend, None
+        self.server = server
+        self._backend = backend
+        self._busy = None
         if not self.leads(term):
             self._stop_server()
             return
@@ -204,7 +217,9 @@ class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
 
     def _stop_server(self) -> None:
         """Closes the server on a thread of its own, because it has threads that may wait for this one."""
-        server, self.server, self._backend = self.server, None, None
+        server = self.server
+        self.server = None
+        self._backend = None
         assert server is not None
 
         def run() -> None:
@@ -215,7 +230,8 @@ class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
 
     def _rebuild(self) -> None:
         """Rebuilds the replica from the log, because the server's state may include uncommitted entries."""
-        self._busy, log = None, self.runner.node.log
+        self._busy = None
+        log = self.runner.node.log
         self.replica = self._retention.replica_of(log.snapshot)
         self.replica.apply(log.entries(log.snapshot.index + 1, self._applied + 1))
 
@@ -244,7 +260,8 @@ class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
 
     def describe(self) -> SeenLog:
         """Returns the status of all replicas."""
-        node, leader = self.runner.node, number_of(self.runner.node.leader)
+        node = self.runner.node
+        leader = number_of(self.runner.node.leader)
         behind = {number_of(name): count for name, count in node.behind().items()}
         places = self._group.addresses.items()
         seen = [SeenCoordinator(str(place), number == leader, behind.get(number)) for number, place in places]

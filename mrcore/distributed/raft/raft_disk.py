@@ -67,7 +67,9 @@ class RaftDisk:
             raise
         try:
             kept = _SNAPSHOT.decode(snapshot)
-            self._log, self._term, self._vote = RaftLog(kept.snapshot, kept.entries), kept.term, kept.vote
+            self._log = RaftLog(kept.snapshot, kept.entries)
+            self._term = kept.term
+            self._vote = kept.vote
             for record in found.records:
                 self._apply(_RECORD.decode(record))
         except msgspec.DecodeError as error:
@@ -84,7 +86,8 @@ class RaftDisk:
         return tuple(self._log.entries(self._log.snapshot.index + 1, self._log.last + 1))
 
     def _apply(self, written: Written) -> None:
-        self._term, self._vote = written.term, written.vote
+        self._term = written.term
+        self._vote = written.vote
         if written.start:
             self._log.put(written.start, written.entries)
 

@@ -68,11 +68,14 @@ class RaftRunner:
     """
 
     def __init__(self, loop: EventLoop, me: str, disk: RaftDisk, config: RaftConfig, owner: RunnerOwner) -> None:
-        self._loop, self._disk, self._owner = loop, disk, owner
+        self._loop = loop
+        self._disk = disk
+        self._owner = owner
         self.node = RaftNode(me, disk.state, random.Random(), time.monotonic_ns(), config)
         self._reads: dict[int, Callable[[int], None]] = {}
         self._numbers = itertools.count(1)
-        self._has_failed, self.has_begun = False, False
+        self._has_failed = False
+        self.has_begun = False
         self._writes = WriteThread[Write](loop, disk.write, self._written, name="mrcore-disk", stop_on_error=True)
         loop.soon(lambda: loop.add(self))
 

@@ -55,9 +55,14 @@ class Takeover:
     """
 
     def __init__(self, coordinator: NewLeader, term: int, pause_s: float = 0.0) -> None:
-        self._coordinator, self._term, self._index, self._clock = coordinator, term, 0, uncertainty()
+        self._coordinator = coordinator
+        self._term = term
+        self._index = 0
+        self._clock = uncertainty()
         self._begin = time.monotonic() + pause_s
-        self._has_files, self._next_fetch, self._is_asked = False, 0.0, False
+        self._has_files = False
+        self._next_fetch = 0.0
+        self._is_asked = False
 
     def is_over(self, applied: int) -> bool:
         """Whether the coordinator can begin. It must be asked again and again."""

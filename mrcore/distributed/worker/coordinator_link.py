@@ -102,13 +102,17 @@ class CoordinatorLink(ReconnectingConnection):
         dial: Dial,
         note: Callable[[str], None] = lambda text: None,
     ) -> None:
-        self._facts, self._owner, self._lease = facts, owner, WorkerLease()
-        self._offset, self._watch = ClockOffset(), ClockWatch(note)
+        self._facts = facts
+        self._owner = owner
+        self._lease = WorkerLease()
+        self._offset = ClockOffset()
+        self._watch = ClockWatch(note)
         self._is_registered = False
         self.public_host = ""
         self._pending: list[tuple[wire.FromWorker, int]] = []  # queued while unregistered, with timestamps
         self._drain: wire.Drain | None = None
-        self._heartbeat_s, self._next_beat = 1.0, 0.0
+        self._heartbeat_s = 1.0
+        self._next_beat = 0.0
         super().__init__(loop, dial, FROM_COORDINATOR_BYTES_MAX, self._offset.hear)
         loop.soon(lambda: loop.add(self))
 
@@ -157,7 +161,8 @@ class CoordinatorLink(ReconnectingConnection):
                 self._owner.link_changed(f"cannot send {type(message).__name__} to the coordinator: {error}", error)
 
     def _register(self) -> None:
-        now_ns, facts = time.monotonic_ns(), self._facts
+        now_ns = time.monotonic_ns()
+        facts = self._facts
         running: list[RunningAttempt] = []
         if self._lease.ends_ns > now_ns:
             known = {one.attempt: one for one in self._running()}
@@ -192,7 +197,9 @@ class CoordinatorLink(ReconnectingConnection):
         match message:
             case wire.Registered():
                 self._heartbeat_s = message.heartbeat_ns / 1e9
-                again, pending, self._pending = self._lease.grant(message), self._pending, []
+                again = self._lease.grant(message)
+                pending = self._pending
+                self._pending = []
                 self._is_registered = True
                 self._next_beat = time.monotonic() + self._heartbeat_s
                 if self._drain is not None:  # before the results, which free slots
@@ -262,7 +269,8 @@ class CoordinatorLink(ReconnectingConnection):
     @property
     def timeout_s(self) -> float | None:
         """Seconds until the next heartbeat, dial, or end of the lease."""
-        now, due = time.monotonic(), list[float]()
+        now = time.monotonic()
+        due = list[float]()
         if self._is_registered:
             due.append(self._next_beat)
         if self._lease.ends_ns:

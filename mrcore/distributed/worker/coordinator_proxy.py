@@ -30,7 +30,8 @@ if TYPE_CHECKING:
 
 GENERATION = 1
 """Each process registers once. The generations of the coordinator are the business of the connection to it."""
-_LEASE_NS, _HEARTBEAT_NS = 10_000_000_000, 500_000_000
+_LEASE_NS = 10_000_000_000
+_HEARTBEAT_NS = 500_000_000
 _STOPPED_NS = 15_000_000_000
 """How long a process may be stopped. If all of this machine stands still, the worker's own lease ends before that."""
 
@@ -60,7 +61,8 @@ class CoordinatorProxy:
     """
 
     def __init__(self, token: bytes, owner: ProxyOwner) -> None:
-        self._token, self._owner = token, owner
+        self._token = token
+        self._owner = owner
         self._waiting: collections.deque[wire.StartAttempt] = collections.deque()
         self._free: dict[str, Session] = {}
         self._busy: dict[AttemptId, Session] = {}

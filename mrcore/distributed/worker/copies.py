@@ -45,7 +45,10 @@ class OutputCopies:
     def __init__(
         self, folder: bytes, place: Place, folder_of: Callable[[str], bytes], hold: Callable[[HeldFile], None]
     ) -> None:
-        self._folder, self._place, self._folder_of, self._hold = folder, place, folder_of, hold
+        self._folder = folder
+        self._place = place
+        self._folder_of = folder_of
+        self._hold = hold
         self._fetchers: dict[str, Fetcher] = {}  # by step
         self._coming: dict[str, set[str]] = {}  # by step, names of files
         self._idle: set[str] = set()  # steps of which nothing was coming at the last look
@@ -54,7 +57,8 @@ class OutputCopies:
 
     def make(self, message: wire.CopyOutput) -> None:
         """Fetches an output if there is room for it."""
-        file, step = message.file, message.key.job
+        file = message.file
+        step = message.key.job
         places = places_of(file)
         if not places or not self._has_room(file.size_bytes) or os.path.lexists(self._path(step, file.name)):
             return

@@ -44,7 +44,8 @@ class HeldOutputs:
         """Notes that all of a step are gone."""
         if self._locations is not None:
             self._locations.forget(step)
-        job, start = job_of_step(step), f"{step}."
+        job = job_of_step(step)
+        start = f"{step}."
         left = {name: file for name, file in self._by_job.pop(job, {}).items() if not name.startswith(start)}
         if left:
             self._by_job[job] = left
@@ -64,7 +65,8 @@ class HeldOutputs:
         """
         if anew:
             self._untold = [file for files in self._by_job.values() for file in files.values()]
-        some, self._untold = self._untold[:FILES_MAX], self._untold[FILES_MAX:]
+        some = self._untold[:FILES_MAX]
+        self._untold = self._untold[FILES_MAX:]
         return tuple(some)
 
 

@@ -51,8 +51,12 @@ class InputLists:
     def __init__(
         self, folder: bytes, addresses: tuple[str, ...], server: SegmentServer, say: Callable[[InputsFound], None]
     ) -> None:
-        self._folder, self._addresses, self._server, self._say = folder, addresses, server, say
-        self._room, self._waiting = threading.Semaphore(QUESTIONS_MAX), threading.Semaphore(WAITING_MAX)
+        self._folder = folder
+        self._addresses = addresses
+        self._server = server
+        self._say = say
+        self._room = threading.Semaphore(QUESTIONS_MAX)
+        self._waiting = threading.Semaphore(WAITING_MAX)
         os.makedirs(folder, 0o700, exist_ok=True)
         for name in os.listdir(folder):
             self._serve_again(os.path.join(folder, name))

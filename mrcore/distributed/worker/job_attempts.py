@@ -43,8 +43,12 @@ class JobAttempts:
         listener: socket.socket,
         say: Callable[[wire.FromWorker], None],
     ) -> None:
-        self._pool, self._disk, self._listener, self._say = pool, disk, listener, say
-        self._folder, self._record = settings.folder, settings.record
+        self._pool = pool
+        self._disk = disk
+        self._listener = listener
+        self._say = say
+        self._folder = settings.folder
+        self._record = settings.record
         self._proxy = CoordinatorProxy(settings.token, self)
         self._supply = LocalSupply(pool, settings, disk, self._proxy, listener, self._guarded, self)
         self._progress: dict[AttemptId, int] = {}  # of all that were started and have not ended

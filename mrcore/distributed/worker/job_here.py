@@ -70,7 +70,9 @@ class JobHere:
         make_attempts: Callable[[Callable[[wire.FromWorker], None]], JobAttempts],
         say: Callable[[wire.FromWorker], None],
     ) -> None:
-        self.folder, self._place, self._say = folder, place, say
+        self.folder = folder
+        self._place = place
+        self._say = say
         self._make_attempts = make_attempts
         self._attempts: JobAttempts | None = None  # while there are some, and a little longer
         self._idle_since = time.monotonic()
@@ -95,7 +97,8 @@ class JobHere:
         if any(one.attempt == attempt for one in self.running()):
             return
         try:
-            waiting = self._waiting[attempt] = WaitingAttempt(start)
+            waiting = WaitingAttempt(start)
+            self._waiting[attempt] = waiting
         except Exception as error:
             self._fail(attempt, FailureClass.DEFECT, MrcoreError(f"unknown task on this worker: {error}"))
             return
@@ -211,7 +214,8 @@ class JobHere:
 
     def _take_context(self, attempt: AttemptId) -> None:
         waiting = self._waiting[attempt]
-        context = self._contexts[attempt] = self._place.contexts.get(waiting.task.context[0])
+        context = self._place.contexts.get(waiting.task.context[0])
+        self._contexts[attempt] = context
         announced = waiting.take_context(context)
         files = [one for name, one in context.files.items() if waiting.outputs.pop(name, None)]
         self._bring(attempt, waiting, announced)

@@ -28,7 +28,8 @@ class Removal:
     """
 
     def __init__(self, disk: DiskBudget, loop: Soon) -> None:
-        self._disk, self._loop = disk, loop
+        self._disk = disk
+        self._loop = loop
         self._thread = ThreadPoolExecutor(1, "mrcore-removal")
         self._last: dict[str, Future[None]] = {}  # by job; it ends after those before it
 
@@ -40,7 +41,8 @@ class Removal:
             then: is called when they are gone.
         """
         paths = [os.path.join(folder, name) for name in os.listdir(folder) if name.startswith(start)]
-        self._last[job] = done = self._thread.submit(self._remove, paths)
+        done = self._thread.submit(self._remove, paths)
+        self._last[job] = done
         done.add_done_callback(lambda _: self._loop.soon(then))
 
     def _remove(self, paths: Sequence[bytes]) -> None:

@@ -55,7 +55,8 @@ class RunningWorker:
     """A worker in this process. Any thread may call this object."""
 
     def __init__(self, worker: Worker) -> None:
-        self._worker, self._loop = worker, worker_pool().loop
+        self._worker = worker
+        self._loop = worker_pool().loop
 
     @property
     def is_alive(self) -> bool:
@@ -137,7 +138,8 @@ class WorkerService:
 
     def close(self) -> None:
         """Ends all attempts, and leaves the cluster."""
-        worker, self.worker = self.worker, None
+        worker = self.worker
+        self.worker = None
         if worker is not None:
             worker.close()
 
@@ -156,7 +158,8 @@ def start_worker(plan: WorkerPlan, note: Callable[[str], None], public_host: str
     towards = resolve(Address(public_host, 1))[0] if public_host else _await_coordinator(plan, note)
     own = own_host(towards)
     here = own if towards.is_loopback else ""
-    number, or_next = plan.data_port or DATA_PORT, plan.data_port is None
+    number = plan.data_port or DATA_PORT
+    or_next = plan.data_port is None
     server, port = open_data_port(plan.folder, towards.family, here, number, is_plain=plan.is_plain, or_next=or_next)
     reached = parse_addresses(plan.advertise, port) if plan.advertise else (Address(own, port),)
     if plan.is_plain:

@@ -25,7 +25,9 @@ class IndexedStepContext:
     """
 
     def __init__(self, context: StepContext) -> None:
-        self.host, self.folder, self.trace = context.host, context.folder, context.trace
+        self.host = context.host
+        self.folder = context.folder
+        self.trace = context.trace
         self.attachments = context.attachments
         self.sources = context.sources
         self.values = context.values

@@ -23,15 +23,18 @@ class ToldCounts:
     """
 
     def __init__(self, counts: TransferCounts, disk: DiskBudget) -> None:
-        self._counts, self._disk = counts, disk
+        self._counts = counts
+        self._disk = disk
         self._told: dict[str, int] = {}
         self._before: dict[str, int] = {}  # what earlier generations have told
 
     def tell(self, *, anew: bool) -> tuple[dict[str, int], tuple[int, int]]:
         """Returns the fields ``counts`` and ``disk`` of the next heartbeat; with ``anew``, a generation begins."""
-        self._before, self._told = self._told if anew else self._before, self._counts.totals()
+        self._before = self._told if anew else self._before
+        self._told = self._counts.totals()
         counts = {name: total - self._before.get(name, 0) for name, total in self._told.items()}
-        held, limit = max(0, self._disk.held), self._disk.limit
+        held = max(0, self._disk.held)
+        limit = self._disk.limit
         try:
             found = os.statvfs(self._disk.path)
             room = min(found.f_bavail * found.f_frsize, 1 << 62)

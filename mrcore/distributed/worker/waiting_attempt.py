@@ -45,7 +45,8 @@ class WaitingAttempt:
     """
 
     def __init__(self, start: wire.StartAttempt) -> None:
-        self.start, self.task = start, decode_task(start.spec)
+        self.start = start
+        self.task = decode_task(start.spec)
         self.spec: TaskSpec
         self.early_inputs: list[InputFile] | None = list(start.inputs)
         self.blobs = 1  # the context

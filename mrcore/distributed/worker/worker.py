@@ -125,8 +125,10 @@ class Worker:
         tls: ssl.SSLContext | None,
         make_link: Callable[[EventLoop, Facts, LinkOwner], CoordinatorLink],
     ) -> None:
-        self._options, self._server = options, server
-        self._claimed, self.name = claimed, claimed.name
+        self._options = options
+        self._server = server
+        self._claimed = claimed
+        self.name = claimed.name
         self._jobs: dict[str, JobHere] = {}
         self._needed_at = time.monotonic()  # when a job last had an attempt or an output here
         for name in (b"blobs", b"jobs"):
@@ -140,7 +142,8 @@ class Worker:
         self, tls: ssl.SSLContext | None, make_link: Callable[[EventLoop, Facts, LinkOwner], CoordinatorLink]
     ) -> None:
         """Makes the parts that know of each other."""
-        options, server = self._options, self._server
+        options = self._options
+        server = self._server
         host = options.host or socket.gethostname()
         me = Self(self.name, host, options.addresses)
         self._members = WorkerMember.make(self._pool.loop, me, server, options.note) if options.has_members else None
@@ -152,7 +155,8 @@ class Worker:
             is_machines=True,
             remedy=f"give the worker on {socket.gethostname()} more with --disk",
         )
-        self.blobs = blobs = BlobStore(os.path.join(options.folder, b"blobs"), BLOB_BYTES_MAX, self._disk)
+        blobs = BlobStore(os.path.join(options.folder, b"blobs"), BLOB_BYTES_MAX, self._disk)
+        self.blobs = blobs
         self.puller = BlobPuller(blobs, lambda ask: self._link.say(ask))
         self._removal = Removal(self._disk, self)
         self._parts = PartAgent(
@@ -287,7 +291,8 @@ class Worker:
                 for key in message.keys:
                     self._server.serve(key.job, key.key, job.folder)
         except MrcoreError as error:
-            kind, text = class_name(error), clipped(str(error), TEXT_MAX)
+            kind = class_name(error)
+            text = clipped(str(error), TEXT_MAX)
             self._say(wire.AttemptFailed(attempt, 1, class_of(error), kind, text))
 
     def lose_lease(self) -> None:
@@ -383,7 +388,8 @@ class Worker:
             self._try(self._copies.rest)
             self._parts.rest()
             if self._members is not None:
-                members, jobs = self._members, list(self._jobs.values())
+                members = self._members
+                jobs = list(self._jobs.values())
                 self._try(lambda: members.look_after(jobs, has_coordinator=self._link.is_up))
             for name, job in list(self._jobs.items()):
                 self._try(lambda name=name, job=job: self._rest(name, job))  # type: ignore[misc]

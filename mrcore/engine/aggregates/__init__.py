@@ -84,7 +84,9 @@ class Folded:
 
     native: str | None = None
     ones = False
-    commutative = idempotent = False  # merging promises neither, unless a class or the user says so
+    # merging promises neither, unless a class or the user says so
+    commutative = False
+    idempotent = False
 
     alias, cast, fill_null, over, round = map(_as_expression, ("alias", "cast", "fill_null", "over", "round"))
     __add__, __sub__, __mul__, __truediv__ = map(_as_expression, ("__add__", "__sub__", "__mul__", "__truediv__"))
@@ -94,7 +96,8 @@ class Folded:
         super().__init_subclass__(**options)
         own = vars(cls)
         if cls.__module__.partition(".")[0] != "mrcore" and not _DOCUMENTED.isdisjoint(own):
-            cls.native, cls.ones = None, False
+            cls.native = None
+            cls.ones = False
             for name, method in (("fold", _fold_each), ("result", _result_of)):
                 if name not in own:
                     setattr(cls, name, method)
@@ -118,13 +121,15 @@ class Folded:
         return functools.reduce(self.merge, _decode(data))
 
     def fold(self, values: Iterable[Any], /) -> Iterable[Any]:
-        state, add = self.zero(), self.add
+        state = self.zero()
+        add = self.add
         for value in values:  # quicker than functools.reduce, which calls Python functions from C
             state = add(state, value)
         return [state]
 
     def result(self, stored: Iterable[Any], /) -> Any:
-        each, merge = iter(stored), self.merge
+        each = iter(stored)
+        merge = self.merge
         state = next(each)
         for later in each:
             state = merge(state, later)
@@ -136,7 +141,8 @@ _DOCUMENTED = {"zero", "add", "merge", "finish", "encode", "decode"}
 
 def _fold_each(aggregate: Aggregation, values: Iterable[Any], /) -> Iterable[Any]:
     """Does what :meth:`Aggregation.fold` does, by the methods for single values."""
-    state, add = aggregate.zero(), aggregate.add
+    state = aggregate.zero()
+    add = aggregate.add
     for value in values:
         state = add(state, value)
     return _decode(aggregate.encode(state))
@@ -231,7 +237,8 @@ class Sum(_Native):
         [('a', 0.6), ('b', 5)]
     """
 
-    native = _kind = "sum"
+    native = "sum"
+    _kind = "sum"
     commutative = True
 
 
@@ -243,8 +250,10 @@ class Count(_Native):
         [{'rows': 4, 'amounts': 3}]
     """
 
-    native = _kind = "sum"
-    ones = _counts = True
+    native = "sum"
+    _kind = "sum"
+    ones = True
+    _counts = True
     commutative = True
 
 
@@ -257,7 +266,8 @@ class Mean(_Native):
         [{'year': 2025, 'mean': 23.625}, {'year': 2026, 'mean': 10.25}]
     """
 
-    native = _kind = "mean"
+    native = "mean"
+    _kind = "mean"
     commutative = True
 
 
@@ -270,7 +280,8 @@ class Min(_Native):
         [{'year': 2025, 'lowest': 7.25}, {'year': 2026, 'lowest': 8.0}]
     """
 
-    native = _kind = "min"
+    native = "min"
+    _kind = "min"
 
 
 class Max(_Native):
@@ -284,7 +295,8 @@ class Max(_Native):
         [('ann', (120, '/home'))]
     """
 
-    native = _kind = "max"
+    native = "max"
+    _kind = "max"
 
 
 class First(_Native):
@@ -296,7 +308,8 @@ class First(_Native):
         [{'country': 'DE', 'first': 40.0}, {'country': 'FR', 'first': 7.25}]
     """
 
-    native = _kind = "first"
+    native = "first"
+    _kind = "first"
 
 
 class Last(_Native):
@@ -308,7 +321,8 @@ class Last(_Native):
         [{'country': 'DE', 'last': 8.0}, {'country': 'FR', 'last': 7.25}]
     """
 
-    native, _kind = None, "last"
+    native = None
+    _kind = "last"
 
     def add(self, state: bytes, value: Any, /) -> bytes:
         """Returns the state of this value alone."""

@@ -50,10 +50,13 @@ class Aggregate(Folded):
                 raise UsageError(f"Aggregate({name}=...) is not a function: {function!r}")
         self._zero = zero
         # These are called for each value and each key, so no method of ours is wrapped around them.
-        self.add, self.merge = add, merge  # type: ignore[method-assign]
+        self.add = add  # type: ignore[method-assign]
+        self.merge = merge  # type: ignore[method-assign]
         if finish is not None:
             self.finish = finish  # type: ignore[method-assign]
-        self.commutative, self.idempotent, self.exact = commutative, idempotent, exact
+        self.commutative = commutative
+        self.idempotent = idempotent
+        self.exact = exact
 
     def zero(self) -> Any:
         """Returns the state of no values."""
@@ -72,7 +75,9 @@ class Reduce(Several):
         function: ``b`` comes after ``a`` in input order.
     """
 
-    commutative = idempotent = False  # nothing is promised but that it is associative, and exact
+    # nothing is promised but that it is associative, and exact
+    commutative = False
+    idempotent = False
     exact = True
 
     def __init__(self, function: Callable[[Any, Any], Any]) -> None:

@@ -42,12 +42,16 @@ class TopK(Several):
         self, column: Any = None, k: Any = None, key: Callable[[Any], Any] | None = None
     ) -> None:
         if column is not None and not isinstance(column, str):
-            column, k, key = None, column, k if key is None else key
+            key = k if key is None else key
+            k = column
+            column = None
         if type(k) is not int or k < 1:
             raise UsageError(f"TopK with k={k!r}: use 1 or more")
         if column is not None and key is not None:
             raise UsageError(f"TopK of column {column!r} takes no key=: compute a column with with_columns()")
-        self.column, self.k, self.key = column, min(k, sys.maxsize), key
+        self.column = column
+        self.k = min(k, sys.maxsize)
+        self.key = key
 
     def add(self, state: list[Any], value: Any, /) -> list[Any]:
         """Returns the largest values, counting this one."""

@@ -65,14 +65,16 @@ class Moments(Folded):
     def merge(self, state: State, later: State, /) -> State:
         """Returns the state of both."""
         unit = math.lcm(state[1], later[1])
-        a, b = unit // state[1], unit // later[1]
+        a = unit // state[1]
+        b = unit // later[1]
         sums = tuple([x * a + y * b for x, y in zip(state[2], later[2], strict=True)])
         products = tuple([x * a * a + y * b * b for x, y in zip(state[3], later[3], strict=True)])
         return (state[0] + later[0], unit, sums, products, state[4] and later[4])
 
     def fold(self, values: Iterable[Any], /) -> list[State]:
         """Returns the state of all values."""
-        state, left = self.zero(), iter(values)
+        state = self.zero()
+        left = iter(values)
         while some := list(itertools.islice(left, _AT_ONCE)):
             state = self.merge(state, self._state_of(some))
         return [state]
@@ -159,7 +161,8 @@ class Corr(Moments):
     def __init__(self, column: str | None = None, other: str | None = None) -> None:
         if (column is None) != (other is None):
             raise UsageError(f"Corr needs two columns: write mr.corr({column or other!r}, 'another')")
-        self.column, self.other = column, other
+        self.column = column
+        self.other = other
 
     def finish(self, state: State, /) -> float | None:
         """Returns the result."""

@@ -87,7 +87,8 @@ class Quantile(Several):
         nearest: bool = False,
     ) -> None:
         if quantile is None and not isinstance(column, str):
-            column, quantile = None, column
+            quantile = column
+            column = None
         if isinstance(quantile, bool) or not isinstance(quantile, int | float) or not 0 <= quantile <= 1:
             raise UsageError(f"Quantile at {quantile!r}: write a number from 0 to 1, such as 0.95")
         if interpolate and approx:
@@ -96,7 +97,10 @@ class Quantile(Several):
             raise UsageError("Quantile(nearest=True) cannot be combined with interpolate or approx: remove one")
         if nearest:  # other objects pickle as they always did, by which a stream knows its steps
             self.nearest = True
-        self.column, self.quantile, self.interpolate, self.approx = column, quantile, interpolate, approx
+        self.column = column
+        self.quantile = quantile
+        self.interpolate = interpolate
+        self.approx = approx
 
     def fold(self, values: Iterable[Any], /) -> list[Any]:
         """Returns all values, or each bucket with the number of its values."""
@@ -205,7 +209,8 @@ class Distinct(Several):
     """
 
     def __init__(self, column: str | None = None, *, approx: bool = False) -> None:
-        self.column, self.approx = column, approx
+        self.column = column
+        self.approx = approx
 
     def fold(self, values: Iterable[Any], /) -> list[Any]:
         """Returns each value once, or the registers of a sketch."""
@@ -269,7 +274,8 @@ def _estimate(ranks: dict[int, int]) -> int:
     from mrcore.engine.text.sketch import PRECISION
     from mrcore.kernels.aggregates.hyperloglog import HyperLogLog
 
-    registers, sketch = bytearray(1 << PRECISION), HyperLogLog(PRECISION)
+    registers = bytearray(1 << PRECISION)
+    sketch = HyperLogLog(PRECISION)
     for place, found in ranks.items():
         registers[place] = found
     sketch.merge(bytes(registers))

@@ -61,7 +61,9 @@ def tried_again(shuffle: Shuffle, key: Any, values: Iterable[Any], ctx: Context)
         UserCodeError: with a counterexample.
     """
     each = iter(values)
-    some, passed, samples = list[Any](), list[Any](), 0
+    some = list[Any]()
+    passed = list[Any]()
+    samples = 0
     for value in each:
         if type(value) is State:
             some.extend(value)
@@ -127,7 +129,8 @@ def _check_aggregate(aggregate: Aggregate | Reduce, key: Any, some: list[Any]) -
 
     whole = end(state(some))
     for cut in range(1, len(some)):
-        a, b = state(some[:cut]), state(some[cut:])
+        a = state(some[:cut])
+        b = state(some[cut:])
         apart = end(merge(a, b))
         if not _same(whole, apart, exact=aggregate.exact):
             raise _broken(

@@ -86,7 +86,8 @@ def parser_of(kind: str) -> Callable[[Any, str], Any]:
 
     def parse(value: Any, form: str) -> Any:
         if isinstance(value, datetime.date):  # in rows whose types nobody knows
-            value, form = value.isoformat(), ""
+            value = value.isoformat()
+            form = ""
         return read_time(wanted, str(value).encode(errors="replace"), form.encode())
 
     return parse

@@ -136,10 +136,13 @@ def _operation(name: str, takes: str, options: int, recipe_of: Callable[..., _Re
         return TimeFunction(recipe.kind, given, recipe.gives, recipe.numbers, recipe.text, explain)
 
     def typed(call: Call, made: Sequence[tuple[Expression, str]]) -> tuple[Expression, str]:
-        (value, kind), literals = made[0], call.arguments[1:]
-        is_null, is_read = kind == "null", takes == "text" and kind in TIMES
+        (value, kind) = made[0]
+        literals = call.arguments[1:]
+        is_null = kind == "null"
+        is_read = takes == "text" and kind in TIMES
         if takes == "difference" and kind == "json":  # a duration of Parquet or Arrow
-            value, kind = Call("dt.seconds", (value,)), "float"
+            value = Call("dt.seconds", (value,))
+            kind = "float"
         given = "timestamp" if is_null or is_read else _converted(takes, kind)
         if not given:
             raise UsageError(f"{show(call)}: not defined for {kind}: {wanted}")

@@ -156,13 +156,16 @@ def typed_by_table(expression: Call, made: Sequence[tuple[Expression, str]]) -> 
     if expression.operation == IS_IN:
         return _typed_is_in(expression, *made[0]), "bool"
     if expression.operation in PARSES:
-        (value, kind), wanted = made[0], PARSES[expression.operation]
+        (value, kind) = made[0]
+        wanted = PARSES[expression.operation]
         if kind in ("string", "json"):
             return Call(expression.operation, (value,)), wanted
         return typed_call(Call(f"to_{wanted}", expression.arguments), made)
-    arguments, given = [one for one, _ in made], [kind for _, kind in made]
+    arguments = [one for one, _ in made]
+    given = [kind for _, kind in made]
     if expression.operation == "subtract" and set(given) == set(TIMES):
-        arguments, given = [converted(*one, "timestamp") for one in made], ["timestamp"] * 2
+        arguments = [converted(*one, "timestamp") for one in made]
+        given = ["timestamp"] * 2
     name = _OF_TIMES.get((expression.operation, *given), expression.operation)
     operation = OPERATIONS[name]
     if name != expression.operation:
@@ -186,7 +189,8 @@ def typed_by_table(expression: Call, made: Sequence[tuple[Expression, str]]) -> 
         arguments[0] = _folded("to_int", (arguments[0],))
     gives = alike if operation.gives in _ALIKE else operation.gives
     if name == "multiply" and alike in DECIMALS:  # their places add up
-        alike, gives = "", _product(expression, given)
+        alike = ""
+        gives = _product(expression, given)
     elif name == "floor" and alike in DECIMALS:
         gives = "int"
     elif name in ("less", "equal") and alike == "float" and (exact := compared_exactly(name, arguments, given)):
@@ -214,7 +218,8 @@ def _typed_is_in(expression: Call, value: Expression, kind: str) -> Expression:
 
 
 def _by_type(values: Lit) -> dict[str, list[Any]]:
-    entries, found = entries_of(values), dict[str, list[Any]]()
+    entries = entries_of(values)
+    found = dict[str, list[Any]]()
     if values.kind != SET:
         return {values.kind[len(SET) + 1 :]: entries} if entries else {}
     for one in entries:
@@ -234,7 +239,8 @@ def _sets_for(values: Lit, kind: str) -> tuple[Lit, Lit | None, bool]:
 
     Those that no value of the type equals are left out, such as 0.5 for ints.
     """
-    groups, alike = _by_type(values), list[Any]()
+    groups = _by_type(values)
+    alike = list[Any]()
     has_null = groups.pop("null", None) is not None
     floats = groups.pop("float", None) if kind != "float" else None
     if kind != "string":
@@ -279,7 +285,8 @@ def _read_texts(arguments: list[Expression], given: list[str]) -> None:
     others = [kind for kind in given if kind in (*TIMES, *DECIMALS, "binary")]
     for index, one in enumerate(arguments):
         if others and given[index] == "string" and isinstance(one, Lit) and isinstance(one.value, str):
-            arguments[index] = read = _read_text(one.value, others[0])
+            read = _read_text(one.value, others[0])
+            arguments[index] = read
             given[index] = read.kind
 
 

@@ -49,12 +49,15 @@ PLACES_MAX = 22  # that a number is rounded to, behind the point and before it
 _EXACT = Context(prec=60)  # more digits than an operation on two decimals can make before its range is checked
 _LEADING_ZEROS = r"[-+]?0[0-9]"
 CALLS_MAX = 50_000  # different ones in an expression, which take some seconds to plan
-TREE_CALLS, TREE_DEPTH = 256, 48  # the largest expression that stays a tree
+# the largest expression that stays a tree
+TREE_CALLS = 256
+TREE_DEPTH = 48
 SHOWN_MAX = 300  # characters of an expression in an error
 SHOWN_WHOLE = 1 << 20  # and in the text by which a stream knows its steps
 SPELLED_MAX = 256  # values of an is_in that is shown as comparisons, which is how the state of a stream knows it
 
-LET, REF = "let", "ref"
+LET = "let"
+REF = "ref"
 """The arguments of ``Call(LET, ...)`` are calls of columns, literals and ``Lit(index, REF)``, which stands for the
 result of an earlier one. The last one gives the value."""
 
@@ -156,10 +159,12 @@ def fold(expression: Expression, of_leaf: Callable[[Col | Lit], T], of_call: Cal
         return of_leaf(expression)
     if expression.operation != LET:
         return of_call(expression, [fold(one, of_leaf, of_call) for one in expression.arguments])
-    calls, made = list[Call](), list[T]()
+    calls = list[Call]()
+    made = list[T]()
     part: Any
     for part in expression.arguments:
-        arguments, results = [], []
+        arguments = []
+        results = []
         for one in part.arguments:
             is_earlier = type(one) is Lit and one.kind == REF
             arguments.append(calls[one.value] if is_earlier else one)
@@ -186,7 +191,8 @@ def compact(expression: Expression) -> Expression:
 
 
 def _is_small(call: Call) -> bool:
-    level, count = [call], 1
+    level = [call]
+    count = 1
     for _ in range(TREE_DEPTH):
         level = [one for above in level for one in above.arguments if type(one) is Call]
         count += len(level)
@@ -197,7 +203,9 @@ def _is_small(call: Call) -> bool:
 
 def _listed(root: Call) -> list[Call]:
     """Returns the arguments of a :data:`LET`. The deepest argument of a call comes first, so few results wait."""
-    depths, below, left = dict[int, int](), dict[int, list[Expression]](), [root]
+    depths = dict[int, int]()
+    below = dict[int, list[Expression]]()
+    left = [root]
     while left:
         call = left[-1]
         if id(call) in below:
@@ -205,16 +213,17 @@ def _listed(root: Call) -> list[Call]:
             if id(call) not in depths:
                 depths[id(call)] = 1 + max([depths.get(id(one), 0) for one in below[id(call)]])
             continue
-        below[id(call)] = arguments = [
-            _expanded(one) if type(one) is Call and one.operation == LET else one for one in call.arguments
-        ]
+        arguments = [_expanded(one) if type(one) is Call and one.operation == LET else one for one in call.arguments]
+        below[id(call)] = arguments
         left += [one for one in arguments if type(one) is Call]
         if len(below) > CALLS_MAX:
             raise UsageError(
                 f"an expression has more than {CALLS_MAX:,} operations: test for many values with is_in(), "
                 "or look values up with join()"
             )
-    parts, places, left = list[Call](), dict[int, Expression](), [root]
+    parts = list[Call]()
+    places = dict[int, Expression]()
+    left = [root]
     while left:
         call = left[-1]
         arguments = below[id(call)]
@@ -419,7 +428,8 @@ def _test_of_set(values: Lit) -> Callable[[Any], bool | None]:
     exact = dict.fromkeys([one.object for one in literals_of(values)])
     missing = None if None in exact else False
     floats = {one: None for one in exact if type(one) is float}
-    has_nan, as_timestamp = any(map(math.isnan, floats)), _time("timestamp")
+    has_nan = any(map(math.isnan, floats))
+    as_timestamp = _time("timestamp")
     times = {as_timestamp(one) for one in exact if isinstance(one, datetime.date)}
 
     @functools.cache
@@ -528,7 +538,8 @@ _UNWRITTEN = (  # operations that nobody has written, and that are shown as thei
 
 def show(expression: Expression, most: int = SHOWN_MAX) -> str:
     """Returns an expression as a user may have written it. One of more than ``most`` characters is cut."""
-    pieces, size = list[str](), 0
+    pieces = list[str]()
+    size = 0
     for piece in _pieces(expression):
         pieces.append(piece)
         size += len(piece)
@@ -585,7 +596,9 @@ def out_of_range(expression: Expression, reason: str = "") -> str:
 
 def not_a_number(expression: Call, text: str) -> str:
     """Returns what an error says of a value that one of :data:`PARSES` cannot read."""
-    kind, (value,), text = PARSES[expression.operation], expression.arguments, text[:SHOWN_MAX]
+    kind = PARSES[expression.operation]
+    (value,) = expression.arguments
+    text = text[:SHOWN_MAX]
     name = value.name if isinstance(value, Col) else show(value)
     if expression.operation in STRICT_PARSES and re.match(_LEADING_ZEROS, text.strip()):
         return (
@@ -621,7 +634,8 @@ def is_native(expression: Expression) -> bool:
 
 def columns_in(expression: Expression) -> dict[str, None]:
     """Returns the names of the columns that an expression reads."""
-    found, left = dict[str, None](), [expression]
+    found = dict[str, None]()
+    left = [expression]
     while left:
         one = left.pop()
         if type(one) is Col:
@@ -668,7 +682,8 @@ def function_of(expression: Expression, value_of: Callable[[Any, str], Any]) -> 
 def function_of_call(expression: Call, functions: Sequence[Callable[[Any], Any]]) -> Callable[[Any], Any]:
     """Returns the function of a call, given those of its arguments."""
     if expression.operation == IS_IN:
-        first, test = functions[0], _test_of_set(expression.arguments[1])
+        first = functions[0]
+        test = _test_of_set(expression.arguments[1])
         return lambda row: test(first(row))
     if expression.operation in PARSES:
         return lambda row: _parsed(expression, functions[0](row))
@@ -680,7 +695,8 @@ def function_of_call(expression: Call, functions: Sequence[Callable[[Any], Any]]
     are_alike = "number" in known.takes or "same" in known.takes
     may_mix = expression.operation in ("add", "subtract", "less", "equal")
     failures = kind_of_failures(expression) if expression.operation in CONVERSIONS else None
-    count, takes_floats = len(functions) - known.options, "float" in known.takes
+    count = len(functions) - known.options
+    takes_floats = "float" in known.takes
     functions, options = functions[:count], [function(None) for function in functions[count:]]
 
     def compute(row: Any) -> Any:

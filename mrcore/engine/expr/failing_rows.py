@@ -45,7 +45,8 @@ class FailingRows:
 
     def find(self, batch: Columns) -> list[tuple[int, str]]:
         """Returns the index of each failing row, ascending, and the text of its error."""
-        found, ranges = [], [(0, batch.rows)]
+        found = []
+        ranges = [(0, batch.rows)]
         with Findings():  # nobody is told twice of values that become null
             while ranges:
                 start, stop = ranges.pop()
@@ -79,7 +80,9 @@ class SoundRows:
     def __init__(self, source: RowSource, log: SkipLog) -> None:
         failing = FailingRows(source.columns, source.steps) if source.skips and source.steps else None
         self._failing = failing if failing is not None and failing.is_possible else None
-        self._source, self._log, self.skipped = source, log, 0
+        self._source = source
+        self._log = log
+        self.skipped = 0
 
     def of(self, reader: Reader, span: Span, path: bytes) -> Iterator[Columns]:
         """Yields the other rows of a span, whose file the user knows by a path.
@@ -97,7 +100,9 @@ class SoundRows:
                     raise OverflowError(reason)
                 if index > start:
                     yield failing.rows_of(batch, start, index)
-                start, self.skipped, at = index + 1, self.skipped + 1, reader.places()[index]
+                start = index + 1
+                self.skipped = self.skipped + 1
+                at = reader.places()[index]
                 if not self._log.is_full:
                     byte = -1 if isinstance(self._source.form, Columnar) else at
                     byte, unit = (byte, "row") if span.messages is None else (-1, OFFSET)

@@ -29,7 +29,8 @@ def compared_exactly(operation: str, arguments: Sequence[Expression], given: Seq
     floats = [index for index, kind in enumerate(given) if kind == "float"]
     if len(numbers) != 1 or given[numbers[0]] not in ("int", *DECIMALS):
         return None
-    literal, kind = arguments[floats[0]], given[numbers[0]]
+    literal = arguments[floats[0]]
+    kind = given[numbers[0]]
     if not isinstance(literal, Lit) or not isinstance(literal.value, float) or literal.value != literal.value:
         return None
     least, above = _range_of(literal.value, kind)
@@ -53,7 +54,8 @@ def _range_of(value: float, kind: str) -> tuple[int, int]:
 
 def _first(is_reached: Callable[[int], bool]) -> int:
     """Returns the first int64 for which a condition is true that stays true from there on; else one more than all."""
-    low, high = -_END, _END
+    low = -_END
+    high = _END
     while low < high:
         middle = (low + high) // 2
         if is_reached(middle):

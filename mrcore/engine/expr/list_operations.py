@@ -56,8 +56,10 @@ def type_of_elements(expression: Expression) -> str:
 
 
 def _typed(expression: Call, made: Sequence[tuple[Expression, str]]) -> tuple[Expression, str]:
-    name, known = expression.operation.partition(".")[2], OPERATIONS[expression.operation.partition(".")[2]]
-    arguments, given = [one for one, _ in made], [kind for _, kind in made][: len(made) - known.options]
+    name = expression.operation.partition(".")[2]
+    known = OPERATIONS[expression.operation.partition(".")[2]]
+    arguments = [one for one, _ in made]
+    given = [kind for _, kind in made][: len(made) - known.options]
     if "null" in given[: 1 if known.takes_nulls else None]:
         return Lit(None), "null"
     for at, (wanted, found) in enumerate(zip(known.takes, given, strict=False)):
@@ -81,7 +83,8 @@ def _typed(expression: Call, made: Sequence[tuple[Expression, str]]) -> tuple[Ex
         kind, arguments[1] = _searched(expression, kind, *made[1])
     arguments[-1], first = Lit(kind), arguments[0]
     if name in ("get", "len") and isinstance(first, Call) and first.operation == "list.split":  # needs no list
-        name, arguments = f"split_{name}", [*first.arguments[:2], *arguments[1:2] * (name == "get")]
+        arguments = [*first.arguments[:2], *arguments[1:2] * (name == "get")]
+        name = f"split_{name}"
         arguments += [first.arguments[2], *[one for one, _ in made[2:-1]], Lit(kind)]
         name = "split_any" if name == "split_get" and arguments[-2] == Lit(True) else name
     gives = known.gives if known.gives != "any" else "int" if (name, kind) == ("sum", "bool") else kind

@@ -30,7 +30,8 @@ if TYPE_CHECKING:
     Typed = tuple[Expression, str]
 
 _DECIMALS = (*DECIMALS, *WIDE_DECIMALS)
-_NAN_BITS, _WORD = 0x7FF8 << 48, (1 << 64) - 1
+_NAN_BITS = 0x7FF8 << 48
+_WORD = (1 << 64) - 1
 
 
 def _sqrt(x: float) -> float:
@@ -62,7 +63,9 @@ def _pow(x: Any, y: Any) -> Any:
         if (abs(x) > 1 and y > 63) or not -INT_MAX - 1 <= x**y <= INT_MAX:
             raise OverflowError
         return x**y
-    x, y = math.ldexp(x, 0), math.ldexp(y, 0)  # float() would read text
+    # float() would read text
+    x = math.ldexp(x, 0)
+    y = math.ldexp(y, 0)
     if y == 0.5 or y in range(2, 10):  # faster than pow(), and rounded as Polars does
         return _sqrt(x) if y == 0.5 else math.prod([x] * int(y))
     try:
@@ -182,7 +185,8 @@ def _typed_addend(call: Call, given: Sequence[Typed]) -> Typed:
     return _of("to_int", *given) if given[0][1] == "bool" else given[0]
 
 
-_NUMBER, _FLOAT = ("number",), ("float",)
+_NUMBER = ("number",)
+_FLOAT = ("float",)
 
 OPERATIONS = {
     "sqrt": Operation(_FLOAT, "float", _sqrt),

@@ -184,7 +184,8 @@ def _of_leaf(kinds: Mapping[str, Range], leaf: Col | Lit) -> Results:
 
 
 def _of_call(kinds: Mapping[str, Range], call: Call, results: list[Results]) -> Results:
-    operation, arguments = call.operation, call.arguments
+    operation = call.operation
+    arguments = call.arguments
     if operation == "not":
         return frozenset(None if one is None else not one for one in results[0])
     if operation in ("and", "or"):
@@ -235,7 +236,8 @@ def _range_of(expression: Expression, kinds: Mapping[str, Range]) -> Range:
     if isinstance(expression, Col):
         return kinds.get(expression.name, Range())
     if expression.operation in ("to_float", "to_timestamp"):
-        found, convert = _range_of(expression.arguments[0], kinds), OPERATIONS[expression.operation].compute
+        found = _range_of(expression.arguments[0], kinds)
+        convert = OPERATIONS[expression.operation].compute
         if isinstance(found.least, bytes) and expression.operation == "to_timestamp":
             return _range_of_times(found)
         if found.least is None or isinstance(found.least, bytes):
@@ -269,7 +271,8 @@ def _compared(operation: str, a: Range, b: Range) -> Results:
         return _ANY
     if float in map(type, (a.least, b.least)):  # the nearest float of an int is compared
         a, b = [one._replace(least=float(one.least), most=float(one.most)) for one in (a, b)]
-    less, equal = OPERATIONS["less"].compute, OPERATIONS["equal"].compute
+    less = OPERATIONS["less"].compute
+    equal = OPERATIONS["equal"].compute
     outcomes = set[bool | None]()
     if a.has_nulls or b.has_nulls:  # a conversion may have failed
         outcomes.add(None)

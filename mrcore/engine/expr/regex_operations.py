@@ -21,7 +21,8 @@ _REFERENCE = re.compile(r"\$(?:(\$)|\{([^}]*)\}|(\w+))", re.ASCII)
 
 def bind_call(call: Any) -> MatchFunction:
     """Returns the kernel for a call of one of these operations, or of ``extract``, whose pattern is one of ``re``."""
-    name, (pattern, *rest) = call.operation.removeprefix("regex."), [one.value for one in call.arguments[1:]]
+    name = call.operation.removeprefix("regex.")
+    (pattern, *rest) = [one.value for one in call.arguments[1:]]
     if name == "extract":
         return MatchFunction(matcher_of(pattern, rest, is_python=name == call.operation), name)
     if name == "replace":
@@ -44,7 +45,9 @@ def bind_call(call: Any) -> MatchFunction:
 @functools.lru_cache(256)
 def _replacement(pattern: str, value: str) -> tuple[tuple[int, ...], Template]:
     """Returns the groups that a replacement needs, and its template. An unknown group stands for no text."""
-    names, parts, at = polars_pattern(pattern).names, list[tuple[str, int]](), 0
+    names = polars_pattern(pattern).names
+    parts = list[tuple[str, int]]()
+    at = 0
     for found in _REFERENCE.finditer(value):
         name = found[2] or found[3] or ""
         is_number = name.isascii() and name.isdigit() and len(name) < 20
@@ -90,7 +93,8 @@ def _extract_groups(value: str, pattern: str) -> dict[str, str | None]:
 def _replace(value: str, pattern: str, new: str, limit: int) -> str:
     groups, template = _replacement(pattern, new)
     data, found = spans_in(value, pattern, groups, limit)
-    parts, at = list[bytes](), 0
+    parts = list[bytes]()
+    at = 0
     spans: Any
     for spans in found:
         parts.append(data[at : spans[0].start])
@@ -101,7 +105,8 @@ def _replace(value: str, pattern: str, new: str, limit: int) -> str:
 
 def _split(value: str, pattern: str, inclusive: bool) -> list[str | None]:
     data, found = spans_in(value, pattern, (0,), -1)
-    parts, at = list[str | None](), 0
+    parts = list[str | None]()
+    at = 0
     span: Any
     for (span,) in found:
         parts.append(_text(data, slice(at, span.stop if inclusive else span.start)))

@@ -75,7 +75,8 @@ def _to_bool(text: str) -> bool:
         raise not_a_bool(text) from None
 
 
-_TEXT, _COUNTED = ("string",), ("string", "int")
+_TEXT = ("string",)
+_COUNTED = ("string", "int")
 
 OPERATIONS = {
     **{name: Operation(_TEXT, "string", functools.partial(change_letters, name)) for name in NAMES[:4]},

@@ -34,7 +34,8 @@ def typed_wide(call: Call, given: Sequence[Typed], typed_call: Callable[[Call, S
     Raises:
         UsageError: the operation does not take these types.
     """
-    name, (first, kind) = call.operation.removeprefix("wide_"), given[0]
+    name = call.operation.removeprefix("wide_")
+    (first, kind) = given[0]
     if name == WIDEN or name in _CASTS:
         wanted = _CASTS.get(name) or str(getattr(call.arguments[1], "value", ""))
         if kind == "uuid" and wanted not in ("uuid", "string"):

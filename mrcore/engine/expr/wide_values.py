@@ -13,7 +13,9 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-ZERO, BYTES_MAX = 0x18, 16  # as in csrc/values/mr_ordered.h, whose ints have 8 bytes at most
+# as in csrc/values/mr_ordered.h, whose ints have 8 bytes at most
+ZERO = 0x18
+BYTES_MAX = 16
 WIDEN = "widen"  # the operation of :func:`widen`
 _DIGITS = Context(prec=38, traps=[Inexact, InvalidOperation])
 _EXACT = Context(prec=80)  # more digits than an operation on two wide decimals can make

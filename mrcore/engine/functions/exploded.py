@@ -20,7 +20,8 @@ class Exploded:
     def __init__(self, step: Explode) -> None:
         from mrcore.engine.expr import list_values  # every plan of rows loads this module
 
-        self.step, self._elements = step, list_values.exploded
+        self.step = step
+        self._elements = list_values.exploded
         self._types = [logical_type(column.type) for column in step.columns]
 
     def __reduce__(self) -> tuple[type[Exploded], tuple[Explode]]:
@@ -30,7 +31,8 @@ class Exploded:
         return str(self.step)
 
     def __call__(self, row: dict[str, Any]) -> Iterator[dict[str, Any]]:
-        step, lists = self.step, list[list[Any]]()
+        step = self.step
+        lists = list[list[Any]]()
         names = step.names
         for column, kind in zip(step.columns, self._types, strict=True):
             values = value_of_column(row, column.name)

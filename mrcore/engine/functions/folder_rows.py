@@ -23,7 +23,8 @@ class FolderRow:
     """
 
     def __init__(self, by: tuple[str, ...]) -> None:
-        self.by, self.folder = by, ""
+        self.by = by
+        self.folder = ""
         self.end_folder: Callable[[str], None] = lambda folder: None
         self._values: tuple[Any, ...] | None = None
 
@@ -33,7 +34,8 @@ class FolderRow:
     def __call__(self, row: dict[str, Any]) -> dict[str, Any]:
         values = tuple([row[name] for name in self.by])
         if values != self._values:
-            self._values, folder = values, folder_of(self.by, values)
+            self._values = values
+            folder = folder_of(self.by, values)
             if self.folder not in ("", folder):
                 self.end_folder(self.folder)
             self.folder = folder

@@ -58,7 +58,10 @@ class FunctionColumns(RowMaker):
         columns: tuple[Column, ...] | None,
         inner: tuple[Column, ...] = (),
     ) -> None:
-        self.made, self.keeps, self.columns, self.inner = made, keeps, columns, inner
+        self.made = made
+        self.keeps = keeps
+        self.columns = columns
+        self.inner = inner
         self._calls = [
             (name, one.of_copy if isinstance(one, Function) else function_of(one, value_of_column))
             for name, one in made

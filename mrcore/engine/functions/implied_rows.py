@@ -8,7 +8,9 @@ from mrcore.engine.functions.row_makers import RowMaker
 from mrcore.formats.row_form import Column
 from mrcore.kernels.python.groups import Values
 
-WORD, FILE, COUNT = Column("word", "string"), Column("file", "string"), Column("count", "int")
+WORD = Column("word", "string")
+FILE = Column("file", "string")
+COUNT = Column("count", "int")
 
 
 class TextRow(RowMaker):
@@ -21,7 +23,8 @@ class TextRow(RowMaker):
     is_implied = True
 
     def __init__(self, parts: tuple[Column, ...], is_typed: bool = True) -> None:
-        self.parts, self.columns = parts, parts if is_typed else None
+        self.parts = parts
+        self.columns = parts if is_typed else None
 
     @property
     def is_typed(self) -> bool:

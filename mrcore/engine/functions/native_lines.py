@@ -49,7 +49,9 @@ def read_row(columns: Columns, line: bytes) -> dict[str, Any]:
 def read_lines(read: Callable[[bytes], Any], lines: Iterable[bytes]) -> list[Any]:
     """Returns the element of each line, which may end with LF; ``read`` makes one of them."""
     if isinstance(read, functools.partial) and read.func is read_row:
-        found, lines, columns = list[Any](), iter(lines), cast("Columns", read.args[0])
+        found = list[Any]()
+        lines = iter(lines)
+        columns = cast("Columns", read.args[0])
         while some := list(itertools.islice(lines, LINES_AT_ONCE)):
             found += _read_rows(columns, some)
         return found

@@ -128,7 +128,8 @@ def unfiltered(row: Row) -> bool:
 
 def join_record(side: int, on: list[str], floats: list[int], packed: Packed, row: Row) -> tuple[bytes, tuple[int, Any]]:
     """Returns the record of a join input. ``floats`` are the positions in the key that are compared as floats."""
-    values, value = [value_of_column(row, name) for name in on], (side, packed.pack(row))
+    values = [value_of_column(row, name) for name in on]
+    value = (side, packed.pack(row))
     if None in values:
         return b"%d" % side, value  # a null key never matches
     for index in floats:
@@ -153,8 +154,12 @@ class JoinedRows(HoldsRows):
 
     def __call__(self, group: tuple[bytes, Iterable[tuple[int, Any]]]) -> Iterator[Row]:
         rights: list[tuple[Row, Row]] = []  # each right row, and its output columns
-        held, count, is_filter = self.held, 0, self.how in ("semi", "anti")
-        is_matched = has_more = is_spilled = False
+        held = self.held
+        count = 0
+        is_filter = self.how in ("semi", "anti")
+        is_matched = False
+        has_more = False
+        is_spilled = False
         for side, packed in group[1]:
             row = self.packed[side].unpack(packed)
             if side == self.right_side:

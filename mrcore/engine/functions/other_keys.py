@@ -36,7 +36,8 @@ class KeysOfText(RowMaker):
     """Returns a row with the keys that :class:`KeysAsText` has put into the column ``name``."""
 
     def __init__(self, columns: tuple[Column, ...], name: str) -> None:
-        self.columns, self.name = columns, name
+        self.columns = columns
+        self.name = name
 
     def __repr__(self) -> str:
         return "other keys of text"

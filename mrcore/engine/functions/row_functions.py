@@ -45,7 +45,8 @@ class KeyOfRow:
     """
 
     def __init__(self, by: tuple[str, ...], apart: bool = False) -> None:
-        self.by, self.apart = by, apart
+        self.by = by
+        self.apart = apart
 
     def __call__(self, row: dict[str, Any]) -> bytes:
         values = [value_of_column(row, name) for name in self.by]
@@ -80,7 +81,8 @@ class PairOf:
     """Yields the pair of a column's value and its number."""
 
     def __init__(self, name: str, number: str) -> None:
-        self.name, self.number = name, number
+        self.name = name
+        self.number = number
 
     def __call__(self, row: dict[str, Any]) -> tuple[tuple[Any, Any]]:
         return ((row[self.name], row[self.number]),)
@@ -104,7 +106,8 @@ class Computed:
     """Returns a row of computed columns; with ``keeps``, behind those that it has."""
 
     def __init__(self, columns: tuple[tuple[str, Expression], ...], keeps: bool) -> None:
-        self.columns, self.keeps = columns, keeps
+        self.columns = columns
+        self.keeps = keeps
         self._computes = [(name, function_of(one, value_of_column)) for name, one in columns]
 
     def __call__(self, row: dict[str, Any]) -> dict[str, Any]:
@@ -163,7 +166,8 @@ class CsvLine:
     """Returns a row as a line of CSV, as native code writes it (``csrc/values/mr_lines.h``)."""
 
     def __init__(self, names: tuple[str, ...], delimiter: bytes = b",") -> None:
-        self.names, self.delimiter = names, delimiter
+        self.names = names
+        self.delimiter = delimiter
 
     def __call__(self, row: dict[str, Any]) -> bytes:
         if len(row) > len(self.names):
@@ -264,7 +268,10 @@ class RowOfGroup(Several):
         shown: tuple[str, ...] = (),
         wide: tuple[str, ...] = (),
     ) -> None:
-        self.by, self.aggregates, self.shown, self.wide = by, aggregates, shown, wide
+        self.by = by
+        self.aggregates = aggregates
+        self.shown = shown
+        self.wide = wide
         self._makers = [one.definition.in_python(one.argument) for one in aggregates]
         self._keeps_values = any(one.needs_series for one in aggregates if "approx" not in one.definition.options)
         self._takes_pairs = [len(one.columns) == 2 for one in aggregates]
@@ -277,7 +284,8 @@ class RowOfGroup(Several):
 
         There is one state, unless an aggregate stores many values. Then there are several of limited size.
         """
-        left, most = iter(rows), ROWS_A_STATE if self._keeps_values else None
+        left = iter(rows)
+        most = ROWS_A_STATE if self._keeps_values else None
         while held := list(itertools.islice(left, most)):
             yield self._state_of(held)
 
@@ -308,7 +316,8 @@ class RowOfGroup(Several):
         made = {name: key[name] for name in self.shown or self.by}
         for index, (one, maker) in enumerate(zip(self.aggregates, self._makers, strict=True), 1):
             stored = [value for state in held for value in state[index]]
-            made[one.name] = found = maker.result(stored) if stored else one.definition.empty_result()
+            found = maker.result(stored) if stored else one.definition.empty_result()
+            made[one.name] = found
             is_large = (type(found) is int and abs(found) > INT_MAX) or (type(found) is Decimal and not counted(found))
             if is_large and one.column not in self.wide:
                 raise OverflowError(f"a sum overflowed int64: {one.name}: read its column as floats")

@@ -99,7 +99,9 @@ class Extracted(RowMaker):
                 near = did_you_mean(name, names, f"the groups are {', '.join(names)}")
                 raise UsageError(f"type for unknown group: {name!r}{near}")
             check_type(split_type(kind)[0])
-        self.pattern, self.types, self._search = pattern, dict(types), compiled.search
+        self.pattern = pattern
+        self.types = dict(types)
+        self._search = compiled.search
         self.columns = tuple([Column(name, split_type(types.get(name, "string"))[0]) for name in names])
         self._reads = [
             (name, _reader_of(kind), failures_of_group(name, kind)) for name, kind in types.items() if kind != "string"

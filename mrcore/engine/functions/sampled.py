@@ -33,7 +33,9 @@ class ByPlace:
     def __init__(self, sample: Sampling) -> None:
         self.sample = sample
         self._input: RecordInput | None = None
-        self._salt = self._offset = self._number = 0
+        self._salt = 0
+        self._offset = 0
+        self._number = 0
 
     def __call__(self, element: Any, ctx: Context) -> Iterable[Any]:
         place = ctx.input
@@ -54,7 +56,8 @@ class ByContent:
     """Tests whether the sample has an element, by what it is. Of pairs with distinct keys, the keys are enough."""
 
     def __init__(self, sample: Sampling, by_key: bool) -> None:
-        self.sample, self.by_key = sample, by_key
+        self.sample = sample
+        self.by_key = by_key
 
     def __call__(self, element: Any) -> bool:
         found = element[0] if self.by_key else element

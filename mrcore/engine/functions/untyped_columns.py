@@ -55,7 +55,8 @@ class UntypedGroups:
     """
 
     def __init__(self, by: tuple[str, ...], aggregates: tuple[RowAggregate, ...], wide: tuple[str, ...]) -> None:
-        self._by, self._single = by, by[0] if len(by) == 1 else KEY
+        self._by = by
+        self._single = by[0] if len(by) == 1 else KEY
         self._parts = [_ENCODINGS[one.definition.untyped](one, str(at), wide) for at, one in enumerate(aggregates)]
         self.by = (KEY,) if by else ()
         # Keys such as 1 and True have the same bytes. A group shows the key of its first row.
@@ -100,11 +101,14 @@ class _Part:
     FUNCTIONS: tuple[tuple[str, int], ...] = (("", 0),)
 
     def __init__(self, wanted: RowAggregate, name: str, wide: tuple[str, ...]) -> None:
-        self.wanted, self._is_wide, self._python = wanted, wanted.column in wide, RowOfGroup((), (wanted,), wide=wide)
+        self.wanted = wanted
+        self._is_wide = wanted.column in wide
+        self._python = RowOfGroup((), (wanted,), wide=wide)
         types = self.TYPES if wanted.column else ()
         self.columns = [Column(f"{HIDDEN}value {name}.{at}", kind) for at, kind in enumerate(types)]
         self._nulls = (None,) * len(types)
-        self._inputs, self._descends = wanted.columns, wanted.definition.untyped == "descending"
+        self._inputs = wanted.columns
+        self._descends = wanted.definition.untyped == "descending"
         argument = self.columns[1].name if wanted.definition.takes_two_columns else wanted.argument
         self.aggregates = [
             RowAggregate(
@@ -194,7 +198,8 @@ class _Ordered(_Part):
     FUNCTIONS = (("", 0), ("collect", 1))
 
     def _cells(self, value: Any, number: int) -> tuple[Any, ...]:
-        key, pickled = _sort_key(value), pickle.dumps(value, _PROTOCOL)
+        key = _sort_key(value)
+        pickled = pickle.dumps(value, _PROTOCOL)
         if key is None:
             return None, pickled
         place = encode_key([-number if self._descends else number])  # 1 or 1.0: the first one

@@ -47,7 +47,8 @@ class ClockOfRows:
         self.step = step
         self._input: object = None  # of the file at work
         self._partition: object = None
-        self._clock, self._seen = PartitionClock(None), SeenIds(step.within)
+        self._clock = PartitionClock(None)
+        self._seen = SeenIds(step.within)
         self._has_time = False  # whether the file has had one
 
     def __reduce__(self) -> tuple[type[ClockOfRows], tuple[Clock]]:
@@ -58,14 +59,17 @@ class ClockOfRows:
             self._input = ctx.input
             disorder, future = [None if one < 0 else one for one in (self.step.disorder, self.step.future)]
             horizon, later = self.step.horizons_of(ctx.input.path)
-            times, self._has_time = self._clock.state[:3], False
+            times = self._clock.state[:3]
+            self._has_time = False
             self._clock = PartitionClock(disorder, future, TIME_MIN, horizon, later)
             if self._partition is ctx.partition():
                 self._clock.state = (*times, *self._clock.state[3:])
             else:
-                self._partition, self._seen = ctx.partition(), SeenIds(self.step.within, forgets=disorder is not None)
+                self._partition = ctx.partition()
+                self._seen = SeenIds(self.step.within, forgets=disorder is not None)
         value = value_of_column(row, self.step.time)
-        time, watermark = time_of(value, self.step), self._clock.watermark
+        time = time_of(value, self.step)
+        watermark = self._clock.watermark
         if time is None:
             ctx.count("rows_untimed", 1)
             report_untimed(self.step.time, lambda: "" if value is None else example_of(value))
@@ -92,7 +96,8 @@ def time_of(value: Any, step: Clock) -> int | None:
     if isinstance(value, str) and step.multiply != step.divide and value.isascii() and value.isdigit():
         value = int(value[:30])  # of rows whose types nobody knows, in the unit that the user states
     if isinstance(value, str):
-        text, value = value, OPERATIONS["to_timestamp"].compute(value)
+        text = value
+        value = OPERATIONS["to_timestamp"].compute(value)
         if value is None:
             report_failures(failures_of("to_timestamp", [show(Col(step.time))]), 1, text)
     if value is None:
@@ -129,7 +134,8 @@ class RowsInWindows:
         if place is None:
             ctx.count("rows_late", 1)
             return
-        end, last = place.kept, layout.last_end(place.pane)
+        end = place.kept
+        last = layout.last_end(place.pane)
         yield {**left, **bounds_of(layout.window(end))}
         while end < last:
             end = layout.end_after(end)
@@ -151,7 +157,8 @@ class SessionPair:
     """Returns a pair of the key of a row, and the packed row."""
 
     def __init__(self, by: tuple[str, ...], names: tuple[str, ...]) -> None:
-        self._key, self._packed = KeyOfRow(by), Packed(names)
+        self._key = KeyOfRow(by)
+        self._packed = Packed(names)
 
     def __call__(self, row: Row) -> tuple[bytes, Any]:
         return self._key(row), self._packed.pack(row)
@@ -174,7 +181,8 @@ class RowsInSessions:
         states: dict[Window, list[tuple[int, Row]]] = {}  # with the numbers of the rows in their files' order
         rows = map(self._packed.unpack, group[1])
         for number, row in sorted(enumerate(rows), key=lambda numbered: numbered[1][TIMES[1]]):
-            time, watermark = row.pop(TIMES[0]), row.pop(TIMES[1])
+            time = row.pop(TIMES[0])
+            watermark = row.pop(TIMES[1])
             sessions.advance(watermark)
             for _, gone in sessions.forget(watermark):
                 yield from _rows_of(gone, states.pop(gone))

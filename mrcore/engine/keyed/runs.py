@@ -156,7 +156,8 @@ class Run:
     def _begin_block(self) -> None:
         self._block = self._next
         if not self._block:
-            self.first = self.last = None
+            self.first = None
+            self.last = None
             return
         self._next = next(self._blocks, b"")
         self.first, self._greatest = key_range(self._block)

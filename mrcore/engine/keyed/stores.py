@@ -116,7 +116,8 @@ class Store(ABC):
         names = [run.file.name() for run in self._runs]
         if count := self._count_to_merge():
             del names[-count:]
-            self._merging = merging = self._merge(count, names)
+            merging = self._merge(count, names)
+            self._merging = merging
             yield from _unless_finished(merging)
         yield from names
 

@@ -36,7 +36,8 @@ class ListPart(Part):
         self._listed.append(FolderPart(os.path.basename(file.path), folder, records, file.size, file.check))
 
     def _finish(self) -> None:
-        self._file = file = self._opened.enter_context(PartWriter(self.path, sync=self._sync))
+        file = self._opened.enter_context(PartWriter(self.path, sync=self._sync))
+        self._file = file
         file.write(encode_list(self._listed))
 
     def _remove_on_error(self, kind: type[BaseException] | None, *error: object) -> None:

@@ -36,7 +36,8 @@ class RangeWriter:
 
     def __init__(self, into: FileRange) -> None:
         self._into = into
-        self.size = self._sent = 0
+        self.size = 0
+        self._sent = 0
         self._window: mmap.mmap | None = None
         with writing(into.name):
             self._fd = open_apart(into.path, os.O_RDWR | os.O_NONBLOCK | os.O_NOCTTY)

@@ -28,7 +28,8 @@ class TablePart(RowPart):
         assert table is not None
         self._format = FORMATS[table.form]
         self._types = [cell_type(column) for column in table.columns]
-        self._file = file = self._opened.enter_context(PartWriter(self.path, sync=self._sync, disk=self._disk))
+        file = self._opened.enter_context(PartWriter(self.path, sync=self._sync, disk=self._disk))
+        self._file = file
         self._writer = self._format.create(file.write, table.columns)
         self._opened.push(self._abandon_on_error)
         self._converted = FixedBatches()  # so that the bytes do not show where the appended files end

@@ -41,9 +41,14 @@ class BatchFeed:
     ) -> None:
         self._cell = memoryview(bytearray(8)).cast("q") if cell is None else cell
         self.skip: Set[int] | None = None
-        self._function, self._chain, self._tokenizer = function, chain, tokenizer
+        self._function = function
+        self._chain = chain
+        self._tokenizer = tokenizer
         self._offsets = np.empty((BATCH_RECORDS, 2), np.int64)
-        self.base = self.offset = self.records = self.skipped = 0
+        self.base = 0
+        self.offset = 0
+        self.records = 0
+        self.skipped = 0
 
     def feed(self, data: Buffer, start: int, stop: int, final: bool) -> int:
         """Passes on the records of ``data[start:stop]`` that end inside it; returns the offset to feed from next."""

@@ -68,7 +68,9 @@ class Retyped:
     """
 
     def __init__(self, path: bytes, found: Types, wanted: Types) -> None:
-        self._path, self._found, self.types = path, found, wanted
+        self._path = path
+        self._found = found
+        self.types = wanted
 
     def __iter__(self) -> Iterator[bytes]:
         made: list[bytes] = []

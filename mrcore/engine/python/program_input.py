@@ -48,7 +48,9 @@ class ProgramInput:
 
             self._buckets = TopRecords(self._buckets, self._layouts, min(shuffle.best, sys.maxsize))
         self._records = self._buckets or merging.final("records", None)
-        self.merging, self.spill, self.held_max = merging, SpilledRows(merging.next_path(), merging.disk), held_max
+        self.merging = merging
+        self.spill = SpilledRows(merging.next_path(), merging.disk)
+        self.held_max = held_max
         self.group_bytes_max = max(0, memory - held_max - merge_memory(merging.runs, merging.limits, merging.kind))
         if not rereads_groups:
             self.group_bytes_max = min(self.group_bytes_max, PASSED_GROUP_BYTES)
@@ -79,7 +81,8 @@ def open_input(
     spec: TaskSpec, env: TaskEnv, memory: int, shuffle: RowShuffle | None, *, rereads_groups: bool = False
 ) -> Iterator[ProgramInput]:
     """Returns the input of a reduce task that runs a program. It holds at most ``memory`` bytes."""
-    is_of_rows, held_max = shuffle is not None, memory // HELD_SHARE
+    is_of_rows = shuffle is not None
+    held_max = memory // HELD_SHARE
     with open_merge(spec, env, memory - held_max * is_of_rows, "buckets" if is_of_rows else "values") as merging:
         opened = ProgramInput(merging, shuffle, held_max, rereads_groups)
         with opened.spill:

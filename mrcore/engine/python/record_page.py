@@ -41,7 +41,8 @@ if TYPE_CHECKING:
 RECORD_PAGE_BYTES = 8192
 
 _PAGE = struct.Struct("=QQI")
-_OFFSET, _SIZE = 8, 16
+_OFFSET = 8
+_SIZE = 16
 _PATH = _PAGE.size
 _OPEN = 1
 _NO_RECORD = -1  # as int64

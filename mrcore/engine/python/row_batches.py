@@ -74,7 +74,9 @@ class RowBatches:
         ctx: Context | None = None,
         progress: RecordProgress | None = None,
     ) -> None:
-        self._code, self._taker, self._cell = code, taker, cell
+        self._code = code
+        self._taker = taker
+        self._cell = cell
         self._ctx = ctx if source and source.whole and isinstance(source.form, JsonLines) else None
         self._progress = progress
         self._end_place = 0  # about where the rows that wait end in their file
@@ -91,9 +93,12 @@ class RowBatches:
         self._nulls = source.form.nulls if source and isinstance(source.form, JsonLines) else ()
         self._reader = ArrowReader(self._columns)
         self._waiting: list[Batch] = []
-        self._rows = self._bytes = 0
+        self._rows = 0
+        self._bytes = 0
         self.skip: Set[int] | None = None
-        self.offset = self.records = self.skipped = 0
+        self.offset = 0
+        self.records = 0
+        self.skipped = 0
 
     def take(self, reader: Reader, columns: Columns) -> None:
         """Takes the rows that a reader has read last."""
@@ -149,7 +154,10 @@ class RowBatches:
         """Calls the function with what waits."""
         rows = self._rows
         done_rows = 0
-        waiting, self._waiting, self._rows, self._bytes = self._waiting, [], 0, 0
+        waiting = self._waiting
+        self._waiting = []
+        self._rows = 0
+        self._bytes = 0
         if len(waiting) > 1:
             waiting = import_pyarrow().Table.from_batches(waiting).combine_chunks().to_batches()
         for batch in waiting:

@@ -53,8 +53,11 @@ class RowFeed:
         progress: RecordProgress,
     ) -> None:
         outer = source.columns[: len(source.columns) - len(feeding.inner)]
-        columns, steps, inner = (*outer, *feeding.inner), feeding.steps, [one.name for one in feeding.inner]
-        self._columns, self._steps = columns, steps
+        columns = (*outer, *feeding.inner)
+        steps = feeding.steps
+        inner = [one.name for one in feeding.inner]
+        self._columns = columns
+        self._steps = steps
         self._inner = [one.name for one in feeding.hidden]
         names = [column.name for column in columns_after(columns, steps) if column.name not in inner]
         self._may_have_more = source.whole and isinstance(source.form, JsonLines)
@@ -62,7 +65,8 @@ class RowFeed:
             columns = (*columns, Column("", "json"))
         if self._may_have_more or inner:
             steps = (*steps, Select(tuple([(name, Col(name)) for name in names])))
-        self._program, self._names = RowProgram(columns, steps, numbered=True), (*names, None)
+        self._program = RowProgram(columns, steps, numbered=True)
+        self._names = (*names, None)
         self._all = SteppedElementFeed(chain, progress, cell=cell)
         self._rest = SteppedElementFeed(rest, progress, cell=cell)
         self._last = self._all
@@ -75,7 +79,8 @@ class RowFeed:
 
     @skip.setter
     def skip(self, places: Set[int] | None) -> None:
-        self._all.skip = self._rest.skip = places
+        self._all.skip = places
+        self._rest.skip = places
 
     @property
     def skipped(self) -> int:
@@ -124,7 +129,8 @@ class RowFeed:
         self._left_out += columns.rows
         for made in computed:
             self._left_out -= len(made)
-            self._last, places = self._rest, reader.places()
+            self._last = self._rest
+            places = reader.places()
             self._rest.feed(made, [places[row.pop(None)] for row in made])
 
     def _computed(self, columns: Columns) -> Iterable[list[dict[Any, Any]]] | None:
@@ -132,7 +138,8 @@ class RowFeed:
         if self._may_have_more and columns.text(columns.count - 1):
             return None
         try:
-            made, many = self._program.run(columns), max(1, VALUES_MAX // len(self._names))
+            made = self._program.run(columns)
+            many = max(1, VALUES_MAX // len(self._names))
             lists = (made.dicts(self._names, first, first + many) for first in range(0, made.rows, many))
             return list(lists) if "json" in made.types else lists  # no row is fed before all are decoded
         except (OverflowError, msgspec.DecodeError, NoRoom):  # they have the better error, and take one row at a time

@@ -139,7 +139,8 @@ class RecordSink:
     def feed(self, data: Buffer, start: int, stop: int, final: bool) -> int:
         fed = self.records.feed(data, start, stop, final)
         if self._written_out:
-            self._next = self.records.base = self.records.base + stop
+            self._next = self.records.base + stop
+            self.records.base = self._next
         return fed
 
 

@@ -72,7 +72,10 @@ class UserErrors:
         record: Callable[[], Record | None] = no_record,
         position: Callable[[], str] | None = None,
     ) -> None:
-        self._where, self._memory, self._record, self._position = where, memory, record, position or where
+        self._where = where
+        self._memory = memory
+        self._record = record
+        self._position = position or where
 
     def __enter__(self) -> None:
         pass
@@ -83,7 +86,8 @@ class UserErrors:
 
     def _raise_for(self, error: BaseException) -> None:
         """Raises what the caller gets in place of an error; returns if that is the error itself."""
-        where, record = self._where, self._record
+        where = self._where
+        record = self._record
         match error:
             case Enough() | Interrupted():
                 return
@@ -133,7 +137,8 @@ class UserCode(UserErrors):
     __slots__ = ("_here", "_own")
 
     def __enter__(self) -> None:
-        self._own, self._here = os.getpid(), open_directory()
+        self._own = os.getpid()
+        self._here = open_directory()
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, tb: object) -> None:
         try:

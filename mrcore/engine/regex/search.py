@@ -40,7 +40,9 @@ FEW = 16  # texts that ``re`` matches in the time that a call of pyarrow takes
 FEW_IN_ALL = 20_000  # and in the time that its import takes
 MISSES_MAX = 200  # new shapes after which the kernel asks itself whether its cache pays
 SHORT = 1000  # symbols of a text in which ``re`` may search for several matches
-_WIDE_WORDS, _WIDE_OTHERS = range(0x4E00, 0xA000), range(0xE000, 0xF900)  # symbols after ASCII; \w of re has the first
+# symbols after ASCII; \w of re has the first
+_WIDE_WORDS = range(0x4E00, 0xA000)
+_WIDE_OTHERS = range(0xE000, 0xF900)
 _IN_PYTHON = {r"\z": r"\Z", r"\B": r"(?!\b)"}
 
 
@@ -89,26 +91,35 @@ class Search:
     """
 
     def __init__(self, pattern: Pattern, groups: tuple[int, ...], limit: int) -> None:
-        self._pattern, self.groups, self.limit = pattern, groups, limit
-        parts, self.shortest = list(_sequence(pattern.tree)), min(shortest(pattern.tree), 1 << 30)
+        self._pattern = pattern
+        self.groups = groups
+        self.limit = limit
+        parts = list(_sequence(pattern.tree))
+        self.shortest = min(shortest(pattern.tree), 1 << 30)
         literals = [one.literal if isinstance(one, Leaf) else "" for one in parts if not isinstance(one, Anchor)]
         runs = ["".join(run) for _, run in itertools.groupby(literals, bool)]
         required = max(runs, key=len, default="")
         self.is_prefix = bool(required) and runs[0] == required
         self.required = required.encode(errors="surrogatepass")
         self.is_literal = 0 < len(required) == len(parts) and not any(groups)
-        self.is_anchored, self.has_context = parts[:1] == [Anchor(r"\A")], bool(pattern.anchors)
+        self.is_anchored = parts[:1] == [Anchor(r"\A")]
+        self.has_context = bool(pattern.anchors)
         self._has_words = not pattern.anchors.isdisjoint((r"\b", r"\B"))
         self._has_lines = not pattern.anchors.isdisjoint(("$", "(?m:^)", "(?m:$)"))
         self._next: list[tuple[frozenset[int], frozenset[int]]] = []  # one of the second sets may follow a first one
-        self._counted, self._lazy = set[int](), set[int]()  # sets in leaves without * or +, and with lazy ones
-        self._ways, self._loops = 1, 0  # bound the steps of backtracking; see _is_cheap()
+        # sets in leaves without * or +, and with lazy ones
+        self._counted = set[int]()
+        self._lazy = set[int]()
+        # bound the steps of backtracking; see _is_cheap()
+        self._ways = 1
+        self._loops = 0
         self._edges = self._analyze(pattern.tree)
         self._classes: dict[tuple[frozenset[int], bool, bool], tuple[int, int]] = {}
         self._members: list[list[int]] = [[] for _ in pattern.sets]  # the symbols of each set
         self._free = set(range(128)) - {ord("\n")} if self._has_lines else set(range(128))
         self._wide = {True: iter(_WIDE_WORDS), False: iter(_WIDE_OTHERS)}
-        self._has_wide, self._asked = False, 0
+        self._has_wide = False
+        self._asked = 0
         self._sets: dict[int, int] = {}  # of each symbol, as bits
         self.misses_max = MISSES_MAX
         self._written: dict[tuple[bool, bool], str] = {}
@@ -124,14 +135,18 @@ class Search:
         if isinstance(node, Repeat):
             return self._analyze_repeat(node)
         self._ways *= len(node.branches)
-        first, last = set[int](), set[int]()
+        first = set[int]()
+        last = set[int]()
         for branch in node.branches:
-            before, may_begin = frozenset[int](), True
+            before = frozenset[int]()
+            may_begin = True
             for one in branch:
-                edges, may_lack = self._analyze(one), not shortest(one)
+                edges = self._analyze(one)
+                may_lack = not shortest(one)
                 self._next.append((before, edges.first))
                 first |= edges.first if may_begin else set()
-                before, may_begin = before | edges.last if may_lack else edges.last, may_begin and may_lack
+                before = before | edges.last if may_lack else edges.last
+                may_begin = may_begin and may_lack
             last |= before
         return _Edges(frozenset(first), frozenset(last))
 

@@ -118,9 +118,14 @@ class _Parser:
     FLAGS: str  # that a group may set
 
     def __init__(self, text: str) -> None:
-        self.text, self.at, self.flags = text, 0, frozenset[str]()
+        self.text = text
+        self.at = 0
+        self.flags = frozenset[str]()
         self._sets: dict[tuple[str, frozenset[str]], tuple[int, Test]] = {}
-        self._names, self._anchors, self._repeats_nothing, self._depth = [""], set[str](), False, 0
+        self._names = [""]
+        self._anchors = set[str]()
+        self._repeats_nothing = False
+        self._depth = 0
 
     def pattern(self, is_word: Test) -> Pattern:
         tree = self._group(0)
@@ -175,7 +180,8 @@ class _Parser:
             if isinstance(found, Anchor):
                 self._anchors.add(found.kind)
             return found
-        number, outer = len(self._names), self.flags
+        number = len(self._names)
+        outer = self.flags
         if self.take(r"\?(?:<?[=!]|P=|\()"):
             raise Unsupported("look-around and backreferences are not supported")
         if named := self.take(r"\?P?<([^\W\d][\w.\[\]]*)>"):
@@ -183,7 +189,8 @@ class _Parser:
                 raise Invalid(f"two groups are named {named[1]}")
             self._names.append(named[1])
         elif flags := self.take(rf"\?(?![-)]\)|\))([{self.FLAGS}]*)(?:-([imsxU]+))?([:)])"):
-            number, self.flags = -1, (outer | set(flags[1])) - set(flags[2] or "")
+            number = -1
+            self.flags = (outer | set(flags[1])) - set(flags[2] or "")
             if flags[3] == ")":
                 return None
         elif other := self.take(r"\?[^):]*"):
@@ -220,7 +227,8 @@ class _Parser:
 
 
 class _PythonParser(_Parser):
-    COUNT, FLAGS = r"\{(?!\})([0-9]*)(,?)([0-9]*)\}", "imsx"
+    COUNT = r"\{(?!\})([0-9]*)(,?)([0-9]*)\}"
+    FLAGS = "imsx"
 
     def __init__(self, text: str) -> None:
         super().__init__(text)
@@ -253,7 +261,8 @@ class _PythonParser(_Parser):
 
 
 class _PolarsParser(_Parser):
-    COUNT, FLAGS = r"\{\s*([0-9]{1,10})\s*(?:(,)\s*([0-9]{0,10})\s*)?\}", "imsuxU"
+    COUNT = r"\{\s*([0-9]{1,10})\s*(?:(,)\s*([0-9]{0,10})\s*)?\}"
+    FLAGS = "imsuxU"
 
     def skip_blanks(self) -> None:
         if "x" in self.flags:
@@ -336,7 +345,8 @@ class _PolarsParser(_Parser):
             return self._cased(characters.POSIX[found[2]], is_negated=bool(found[1]))
         if self.take(r"\["):
             return self._class()
-        first = last = self._member()
+        first = self._member()
+        last = first
         self.skip_blanks()
         if self.take(r"-(?!\s*[-\]]|\Z)" if "x" in self.flags else r"-(?![-\]]|\Z)"):
             self.skip_blanks()

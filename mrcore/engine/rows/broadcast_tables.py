@@ -30,7 +30,8 @@ def open_tables(joins: Sequence[Lookup], sides: Sequence[RowSource], memory: int
     Raises:
         BudgetError: they do not fit into their share of ``memory``.
     """
-    left, found = memory // TABLES_SHARE, dict[int, "LookupTable"]()
+    left = memory // TABLES_SHARE
+    found = dict[int, "LookupTable"]()
     for join in joins:
         side = sides[join.side]
         if join.how == "cross":
@@ -41,7 +42,8 @@ def open_tables(joins: Sequence[Lookup], sides: Sequence[RowSource], memory: int
         table = _mapped(side, join, env) if isinstance(side.form, TableFile) else table_of(side, join, left, env)
         if table is None or table.memory_bytes > memory:
             raise too_large(left)
-        found[join.side], left = table, max(0, left - table.memory_bytes)
+        found[join.side] = table
+        left = max(0, left - table.memory_bytes)
     for join in joins:
         side = sides[join.side]
         if len(join.on) > 1 and join.how in ("inner", "semi", FILTER) and not isinstance(side.form, TableFile):

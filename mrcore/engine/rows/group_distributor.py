@@ -29,9 +29,14 @@ if TYPE_CHECKING:
 BUCKETS_BYTES = 512 << 20  # most memory of the bucket writer, which touches much only for a very large record
 NEW_MAX = 0.6  # new groups per row up to which the table pays
 GROUPS_MAX = 2 << 20  # expected groups up to which a task that has just begun will probably see repeats
-GROUP_BYTES, KEY_BYTES, STATE_BYTES = 32, 16, 24  # approximate memory of a group, of each column and state of it
+# approximate memory of a group, of each column and state of it
+GROUP_BYTES = 32
+KEY_BYTES = 16
+STATE_BYTES = 24
 VALUE_TABLE_LEAST = 2 << 20  # memory of a table for one sorted series; with less, all series share one
-LOG_ROWS, LOG_ROWS_PER_GROUP = 1 << 19, 32  # logs are emptied at the larger of these: in the cache, or as long packs
+# logs are emptied at the larger of these: in the cache, or as long packs
+LOG_ROWS = 1 << 19
+LOG_ROWS_PER_GROUP = 32
 
 
 class GroupDistributor:
@@ -39,7 +44,8 @@ class GroupDistributor:
 
     def __init__(self, scheme: GroupScheme) -> None:
         self.scheme = scheme
-        grouping, layout = scheme.grouping, layout_of(scheme.grouping)
+        grouping = scheme.grouping
+        layout = layout_of(scheme.grouping)
         by = [grouping.index_of(name) for name in grouping.by]
         buckets_bytes = min(BUCKETS_BYTES, scheme.memory * 2 // 5)
         self._buckets = BucketWriter((scheme.partitions, buckets_bytes))
@@ -50,7 +56,8 @@ class GroupDistributor:
         self._groups_max = table_bytes // (GROUP_BYTES + KEY_BYTES * len(by) + STATE_BYTES * len(layout.states))
         self._series_count = len(layout.series)
         self._counted = [number for number in range(len(layout.series)) if number not in layout.selected]
-        self._logs = self._series = None
+        self._logs = None
+        self._series = None
         if layout.selected:
             series_bytes //= 2 if self._counted else 1
             columns = {number: layout.series[number][1] for number in layout.selected}
@@ -86,10 +93,12 @@ class GroupDistributor:
     def begin(self, run: RunWriter, task: int) -> None:
         """Starts a task whose runs go to ``run``. Numbers of tasks ascend as their input does."""
         self._buckets.begin(run)
-        self._task, self._rows = task, 0
+        self._task = task
+        self._rows = 0
         self._trials = {number: SeriesTrial(self._values_max) for number in self._counted}
         self._clusters = {table: ClusterTrial() for table in (self._groups, *self._value_tables.values())}
-        self._bypasses, self._may_ascend = False, self._has_int_key
+        self._bypasses = False
+        self._may_ascend = self._has_int_key
         self._greatest: int | None = None  # key at the end of the last trial
         self._begin_trial(TRIAL_ROWS)
 
@@ -139,7 +148,9 @@ class GroupDistributor:
         self._buckets.finish()
 
     def _add_to_groups(self, columns: Columns) -> None:
-        table, logs, first = self._groups, self._logs, 0
+        table = self._groups
+        logs = self._logs
+        first = 0
         if logs is not None:
             if table.distinct + columns.rows > logs.room:
                 self._empty_full()
@@ -205,14 +216,18 @@ class GroupDistributor:
     # ---- whether the table pays ----
 
     def _begin_trial(self, rows: int) -> None:
-        self._trial_start, self._trial_end = self._rows, self._rows + rows
-        self._before, self._emptied = self._groups.distinct, 0  # groups at the start; those that have left the table
+        self._trial_start = self._rows
+        self._trial_end = self._rows + rows
+        # groups at the start; those that have left the table
+        self._before = self._groups.distinct
+        self._emptied = 0
         if self._bypasses:
             self._writer.reset_distinct()
 
     def _judge_table(self) -> None:
         """Starts to bypass the table if it found few groups, and will not find many more."""
-        rows, after = self._rows - self._trial_start, self._groups.distinct
+        rows = self._rows - self._trial_start
+        after = self._groups.distinct
         new = after + self._emptied - self._before
         # A row finds its group with the probability that it is among those in the table.
         expected = (self._before + after) / 2 * rows / max(1, rows - new)
@@ -231,14 +246,16 @@ class GroupDistributor:
     def _ascends(self) -> bool:
         """Whether the keys of the last trial lie above those before. If they once do not, nobody asks again."""
         count, least, most = self._groups.bounds()
-        before, self._greatest = self._greatest, most
+        before = self._greatest
+        self._greatest = most
         if before is not None:  # the table has the groups of the first trial until the end of the second
             self._may_ascend = most - before > (before - least) // 2 if self._before else least >= before
         return self._may_ascend and before is not None and count > 0
 
     def _judge_bypass(self) -> None:
         """Returns to the table if it would have paid. It then has as many rows to show that."""
-        rows, distinct = self._rows - self._trial_start, self._writer.distinct
+        rows = self._rows - self._trial_start
+        distinct = self._writer.distinct
         if distinct <= NEW_MAX * rows:
             self._bypasses = False
             self._begin_trial(rows)

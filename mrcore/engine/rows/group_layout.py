@@ -98,7 +98,8 @@ class _Planner:
 
     def plan(self) -> Layout:
         """Returns the layout."""
-        by, shown = {name: index for index, name in enumerate(self._grouping.by)}, self._grouping.shown
+        by = {name: index for index, name in enumerate(self._grouping.by)}
+        shown = self._grouping.shown
         results = [Result("key", by[name]) for name in shown or by]
         for aggregate, column in zip(self._grouping.aggregates, self._grouping.results[len(results) :], strict=True):
             results.append(self._result(aggregate)._replace(cell_type=column.type if aggregate.as_cells else ""))
@@ -113,14 +114,16 @@ class _Planner:
 
     def _from_series(self, kind: str, order: str, column: int, part: int = 0, whole: int = 1) -> Result:
         series = self._series.setdefault((order, column), len(self._series))
-        nulls, values = self._state("nulls", column), self._grouping.columns[column].type
+        nulls = self._state("nulls", column)
+        values = self._grouping.columns[column].type
         is_bucket = any(one.buckets == self._grouping.columns[column].name for one in self._grouping.aggregates)
         if kind not in ("at", "between") or values in ("string", "json", "binary") or is_bucket:
             self._counted.add(series)
         return Result(kind, series, nulls, (), values, part, whole)
 
     def _result(self, aggregate: RowAggregate) -> Result:
-        native, argument = aggregate.definition.native, aggregate.argument
+        native = aggregate.definition.native
+        argument = aggregate.argument
         if not aggregate.column:
             return Result("rows")
         column = self._grouping.index_of(aggregate.buckets or aggregate.column)
@@ -136,7 +139,8 @@ class _Planner:
             return self._from_series("largest", "sorted", column, int(argument))
         if native.series:
             return self._from_series(native.result, native.series, column)
-        nulls, limit = self._state("nulls", column), int(argument) if native.result == "top" else 0
+        nulls = self._state("nulls", column)
+        limit = int(argument) if native.result == "top" else 0
         source, *more = [self._state(kind, column, limit=limit) for kind in native.states] or [0]
         return Result(native.result, source, nulls, tuple(more))
 

@@ -50,7 +50,9 @@ _VALUES = b".merge-999999998"  # the name of the file for more values, behind th
 
 def run_group_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     """Runs a map task that groups rows; see :func:`mrcore.engine.task.run_task`."""
-    source, operator, target = spec.source, spec.operator, spec.target
+    source = spec.source
+    operator = spec.operator
+    target = spec.target
     assert isinstance(source, RowSource) and isinstance(operator, GroupRows) and isinstance(target, ShuffleWrite)
     partitions = target.partitions if target.splitters is None else len(target.splitters) + 1
     memory = spec.memory - held_by_reader(source.form, source.spans, spec.memory)
@@ -71,7 +73,8 @@ def run_group_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     only_counts = isinstance(source.form, Parquet) and not source.columns and not source.steps
     if only_counts:
         cast("ParquetReader", reader).count_from_footers()
-    doubt, bytes_in = "", 0
+    doubt = ""
+    bytes_in = 0
     sound = SoundRows(source, env.left_out)
     with open_runs(spec, env, grouper.scheme) as run:
         grouper.begin(run, spec.task)
@@ -141,11 +144,13 @@ def open_runs(spec: TaskSpec, env: TaskEnv, scheme: GroupScheme) -> RunWriter:
 def run_group_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     """Runs a reduce task that makes lines of groups; see :func:`mrcore.engine.task.run_task`."""
     env.drop()
-    operator, target = spec.operator, spec.target
+    operator = spec.operator
+    target = spec.target
     if isinstance(target, NumberOnly):  # the map tasks run again, because they guessed wrong where their rows begin
         return TaskResult(spec.task, env.output, 0, 0, 0, 0, doubt="quotes")
     assert isinstance(operator, GroupRows) and isinstance(target, PartWrite)
-    grouping, layout = operator.grouping, layout_of(operator.grouping)
+    grouping = operator.grouping
+    layout = layout_of(operator.grouping)
     states = States(layout.states)
     memory = spec.memory - (ARROW_MEMORY if target.table else 0)
     list_max = memory // LIST_SHARE

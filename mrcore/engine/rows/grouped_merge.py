@@ -34,7 +34,8 @@ _ROWS = b".merge-999999999"  # the name of the file with rows, behind that of th
 def run_grouped_merge(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     """Runs a reduce task with two operators; see :func:`mrcore.engine.task.run_task`."""
     env.drop()
-    groups, target = spec.operators[1], spec.target
+    groups = spec.operators[1]
+    target = spec.target
     assert spec.code is not None and isinstance(groups, GroupRows) and isinstance(target, ShuffleWrite)
     plan = read_plan(spec.code, env.file(spec.code.name), env.definitions)
     assert plan.merging is not None
@@ -70,7 +71,8 @@ def _group(spec: TaskSpec, groups: GroupRows, target: ShuffleWrite, plan: TaskPl
         open_runs(spec, env, groups_of.scheme) as run,
     ):
         groups_of.begin(run, spec.task)
-        read, merged = records.rows(rows), records.merging
+        read = records.rows(rows)
+        merged = records.merging
         while read.read():
             for batch in pipeline.run(read.columns):
                 groups_of.add(batch)

@@ -32,7 +32,9 @@ SERIES_BYTES = 128 << 20  # most memory of the table for series; a larger one wo
 VALUE_BYTES = 64  # approximate size of a value in it
 TRIAL_ROWS = 1 << 16  # rows after which it is known whether the table pays off
 DISTINCT_MAX = 0.5  # new values per row that make a full table not pay off
-BYPASS_ROWS, BYPASS_ROWS_MAX = 1 << 20, 1 << 24  # rows that then bypass it; doubled if the next trial is no better
+# rows that then bypass it; doubled if the next trial is no better
+BYPASS_ROWS = 1 << 20
+BYPASS_ROWS_MAX = 1 << 24
 
 
 class GroupScheme(NamedTuple):
@@ -54,7 +56,9 @@ class SeriesTrial:
 
     def __init__(self, values_max: int) -> None:
         self._values_max = values_max
-        self._rows = self._new = self.bypass = 0
+        self._rows = 0
+        self._new = 0
+        self.bypass = 0
         self._bypass_next = BYPASS_ROWS
 
     def note(self, rows: int, new: int, *, full: bool) -> bool:
@@ -70,11 +74,13 @@ class SeriesTrial:
             # Of n values that are drawn from N, about n * n / 2N are there already.
             fails |= self._rows * self._rows > 2 * self._values_max * max(1, self._rows - self._new)
         if fails:
-            self.bypass, self._bypass_next = self._bypass_next, min(2 * self._bypass_next, BYPASS_ROWS_MAX)
+            self.bypass = self._bypass_next
+            self._bypass_next = min(2 * self._bypass_next, BYPASS_ROWS_MAX)
         elif full:
             self._bypass_next = BYPASS_ROWS
         if fails or full:
-            self._rows = self._new = 0
+            self._rows = 0
+            self._new = 0
         return fails
 
 
@@ -91,7 +97,8 @@ class Grouper:
         self.scheme = scheme
         hashed = scheme.partitions if scheme.splitters is None else 1
         self._buffer_bytes = min(max(BUFFER_BYTES, bytes_min(hashed)), scheme.memory * 2 // 5)
-        grouping, layout = scheme.grouping, layout_of(scheme.grouping)
+        grouping = scheme.grouping
+        layout = layout_of(scheme.grouping)
         by = [grouping.index_of(name) for name in grouping.by]
         memory = scheme.memory - self._buffer_bytes
         series_bytes = min(SERIES_BYTES, memory // 3) if layout.series else 0
@@ -113,13 +120,17 @@ class Grouper:
         splitters = None if scheme.splitters is None else list(scheme.splitters)
         self._buffer = SortBuffer(self._buffer_bytes, scheme.partitions, splitters, kind="values")
         self._run: Runs | None = None
-        self._task = self._rows = 0
-        self.spills = self.memory_peak = 0
+        self._task = 0
+        self._rows = 0
+        self.spills = 0
+        self.memory_peak = 0
 
     def begin(self, run: Runs, task: int) -> None:
         """Starts a task whose runs go to ``run``. Numbers of tasks ascend as their input does."""
-        self._run, self._task = run, task
-        self._rows = self.spills = 0
+        self._run = run
+        self._task = task
+        self._rows = 0
+        self.spills = 0
 
     def add(self, columns: Columns) -> None:
         """Adds a batch of rows.
@@ -186,7 +197,8 @@ class Grouper:
         self.memory_peak = max(self.memory_peak, tables + self._buffer.memory_bytes)
 
     def _write_runs(self) -> None:
-        run, buffer = self._run, self._buffer
+        run = self._run
+        buffer = self._buffer
         assert run is not None
         self._note_memory()
         while buffer.begin_run():

@@ -26,7 +26,8 @@ if TYPE_CHECKING:
 
 def run_write_rows(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     """Runs a map task that writes its rows after their steps; see :func:`mrcore.engine.task.run_task`."""
-    source, target = spec.source, spec.target
+    source = spec.source
+    target = spec.target
     assert isinstance(source, RowSource) and isinstance(target, PartWrite) and target.columns is not None
     if any(not isinstance(side.form, TableFile) for side in source.sides):  # this process builds tables
         env.free_kept()
@@ -38,7 +39,8 @@ def run_write_rows(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     pipeline.hold_ids(memory_of_ids(source.steps, memory), os.path.dirname(env.output))
     if isinstance(source.form, Parquet):
         pipeline.push_down(reader, None if source.skips else [column.name for column in target.columns])
-    sound, bytes_in = SoundRows(source, env.left_out), 0
+    sound = SoundRows(source, env.left_out)
+    bytes_in = 0
     with open_part(env.output, target, sync=spec.sync, disk=env.disk) as part:
         for span in map(env.located, source.spans):
             is_input = span.document != NO_DOCUMENT
@@ -72,7 +74,8 @@ def run_write_rows(spec: TaskSpec, env: TaskEnv) -> TaskResult:
 
 def run_build_table(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     """Runs the task that builds a table file. It leaves no file if the table is too large."""
-    source, operator = spec.source, spec.operator
+    source = spec.source
+    operator = spec.operator
     assert isinstance(source, RowSource) and isinstance(operator, BuildTable)
     env.drop()
     table = table_of(source, operator.join, min(operator.bytes_max, spec.memory), env)

@@ -30,20 +30,26 @@ class _TableFull(Exception):
 
 def run_partition_groups(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     """Runs the task; see :func:`mrcore.engine.task.run_task`. If its table gets full, it only reports a doubt."""
-    source, (wanted, operator), target = spec.source, spec.operators, spec.target
+    source = spec.source
+    (wanted, operator) = spec.operators
+    target = spec.target
     assert isinstance(source, RowSource) and isinstance(wanted, GroupPartitions) and isinstance(operator, GroupRows)
     assert isinstance(target, PartWrite) and target.columns is not None
     env.free_kept()
-    grouping, layout = operator.grouping, layout_of(operator.grouping)
+    grouping = operator.grouping
+    layout = layout_of(operator.grouping)
     memory = spec.memory - held_by_reader(source.form, source.spans, spec.memory)
     tables = tables_of(source.steps, source.sides, memory, env)
     held = sum(table.memory_bytes for table in tables)
     pipeline = pipeline_of(source.columns, source.steps, source.sides, tables, env)
-    by, states = [grouping.index_of(name) for name in grouping.by], States(layout.states)
+    by = [grouping.index_of(name) for name in grouping.by]
+    states = States(layout.states)
     table = GroupTable(by, states, memory - held, partials=True)
     reader = GroupReader([grouping.columns[at].type for at in by], states, layout.results)
-    names, batch = [column.name for column in source.columns], Columns([column.type for column in source.columns])
-    rows_in = table_bytes = 0
+    names = [column.name for column in source.columns]
+    batch = Columns([column.type for column in source.columns])
+    rows_in = 0
+    table_bytes = 0
 
     def groups(files: list[ColumnFile]) -> Iterator[Columns]:
         nonlocal rows_in, table_bytes

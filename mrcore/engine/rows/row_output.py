@@ -59,15 +59,19 @@ class RowTaker:
         tables: Sequence[LookupTable] = (),
         ctx: Context | None = None,
     ) -> None:
-        read, steps = source.columns, doing.steps
+        read = source.columns
+        steps = doing.steps
         self._may_have_more = source.whole and isinstance(source.form, JsonLines)
         if self._may_have_more:  # the last column has the lines with other keys
             kept = [(column.name, Col(column.name)) for column in columns_after(read, steps)]
-            read, steps = (*read, Column("", "json")), (*steps, Select(tuple(kept)))
+            read = (*read, Column("", "json"))
+            steps = (*steps, Select(tuple(kept)))
         self._pipeline = pipeline_of(read, steps, source.sides, tables, env)
         self._has_tables = any(isinstance(step, Lookup) and step.how != FILTER for step in steps)
         self._is_tried = self._pipeline.fails_late and bool(source.skips) and not self._has_tables
-        self._take, self._ctx, self._results = take, ctx, [column.name for column in columns_after(read, steps)]
+        self._take = take
+        self._ctx = ctx
+        self._results = [column.name for column in columns_after(read, steps)]
         self._carried = read.index(CARRIED_KEYS) if CARRIED_KEYS in read else None
         self._types = [column.type for column in columns_after(read, steps)]
         self._top: TopFilter | None = None
@@ -100,7 +104,8 @@ class RowTaker:
             return False
         if self._is_tried and self._pipeline.fails_on(columns):  # functions leave out the rows that fail
             return False
-        rows, has_begun = columns.rows, False
+        rows = columns.rows
+        has_begun = False
         try:
             for made in self._pipeline.run(columns):
                 self._take(made)
@@ -156,12 +161,14 @@ def _write_folders(
     progress: Callable[[int], None],
     by: tuple[str, ...],
 ) -> None:
-    pipeline, at_work = RowPipeline(writing.columns, writing.steps), ""
+    pipeline = RowPipeline(writing.columns, writing.steps)
+    at_work = ""
     while groups.read():
         for folder, values in _folders_in(groups.columns, writing, by).items():
             if at_work not in ("", folder):
                 output.end_folder(at_work)
-            at_work, some = folder, pipeline
+            at_work = folder
+            some = pipeline
             if values is not None:
                 steps = [Where(_same(Col(name), value)) for name, value in zip(by, values, strict=True)]
                 some = RowPipeline(writing.columns, (*steps, *writing.steps))

@@ -69,7 +69,8 @@ class RowPipeline:
         together: bool = False,
         closed: bool = False,
     ) -> None:
-        self._plan, self._pushdown = (columns, steps, tables), cast("Pushdown | None", None)
+        self._plan = (columns, steps, tables)
+        self._pushdown = cast("Pushdown | None", None)
         self._filtered: type[Columns] | None = None  # the type of batches that have passed the scan's conditions
         self._rest: RowProgram  # which replaces the first stage for these
         self._stages: list[RowProgram | _Stage] = []
@@ -111,7 +112,8 @@ class RowPipeline:
             self._pushdown = Pushdown(columns, steps, tables, sorted_by)
             if self._pushdown.has_exact_conditions:
                 rest = itertools.takewhile(lambda step: isinstance(step, Where | Select), self._pushdown.steps)
-                self._filtered, self._rest = FilteredColumns, RowProgram(columns, tuple(rest))
+                self._filtered = FilteredColumns
+                self._rest = RowProgram(columns, tuple(rest))
         if self._pushdown:
             unused = () if results is None else self._pushdown.unused(results)
             cast("ParquetReader", reader).push_down(self._pushdown, unused, top)
@@ -174,19 +176,26 @@ class RowPipeline:
             if isinstance(stage, windows.Clock) and stage.seen is not None:
                 from mrcore.storage.filesystem.mapped_out import map_out
 
-                stage.seen.memory, stage.seen.store = memory, functools.partial(map_out, folder=folder)
+                stage.seen.memory = memory
+                stage.seen.store = functools.partial(map_out, folder=folder)
 
     def counters(self) -> tuple[tuple[str, int], ...]:
         """Returns how many rows had no time, were late, or came again, since the last call."""
-        untimed = late = repeated = 0
+        untimed = 0
+        late = 0
+        repeated = 0
         for stage in self._stages:
             if isinstance(stage, windows.Clock):
-                untimed, stage.left_out = stage.left_out, 0
+                untimed = stage.left_out
+                stage.left_out = 0
                 if stage.seen is not None:
-                    late, repeated = stage.seen.late, stage.seen.repeated
-                    stage.seen.late = stage.seen.repeated = 0
+                    late = stage.seen.late
+                    repeated = stage.seen.repeated
+                    stage.seen.late = 0
+                    stage.seen.repeated = 0
             elif isinstance(stage, windows.Windows):
-                late, stage.late = late + stage.late, 0
+                late = late + stage.late
+                stage.late = 0
         if not (untimed or late or repeated):  # a stream asks while readers wait for the rows of a window
             return ()
         found = ("rows_untimed", untimed), ("rows_late", late), ("rows_repeated", repeated)
@@ -207,12 +216,14 @@ class RowPipeline:
                 for part in parts:
                     yield from self.run(part, 1)
                 return
-            columns, first = parts, 1
+            columns = parts
+            first = 1
         if first == len(self._stages):
             yield columns
             return
         for stage in self._stages[first:]:  # stages that give one batch need no stack of iterators
-            at, first = first, first + 1
+            at = first
+            first = first + 1
             made = stage.run_in_parts(columns) if type(stage) is RowProgram else self._run_stage(stage, at, columns)
             if not isinstance(made, Columns):
                 break
@@ -222,7 +233,8 @@ class RowPipeline:
             return
         left = [iter(made)]  # the batches that each stage has yet to get
         while left:
-            batch, at = next(left[-1], None), first + len(left) - 1
+            batch = next(left[-1], None)
+            at = first + len(left) - 1
             if batch is None:
                 left.pop()
             elif at == len(self._stages):
@@ -265,7 +277,8 @@ def pipeline_of(
 def _stage(
     columns: tuple[Column, ...], step: RowStep, tables: Sequence[LookupTable], *, together: bool, closed: bool
 ) -> _Stage:
-    types, names = [column.type for column in columns], [column.name for column in columns]
+    types = [column.type for column in columns]
+    names = [column.name for column in columns]
     if isinstance(step, Clock):
         seen = SeenIds([names.index(name) for name in step.ids], step.within) if step.ids else None
         return windows.Clock(

@@ -71,8 +71,10 @@ class RowProgram:
 
     def __init__(self, columns: tuple[Column, ...], steps: tuple[RowStep, ...], *, numbered: bool = False) -> None:
         made = CompiledSteps(columns, steps, numbered=numbered)
-        self._faults, self.may_fail = [step.expression for step in made.steps], made.may_fail()
-        program, watched = [(made.operation_of(step), *step[1:-1]) for step in made.steps], made.watched
+        self._faults = [step.expression for step in made.steps]
+        self.may_fail = made.may_fail()
+        program = [(made.operation_of(step), *step[1:-1]) for step in made.steps]
+        watched = made.watched
         self.computer = Computer(made.types, len(columns), made.constants, program, made.results, made.sets, watched)
         self._has_calls = any("." in step.operation for step in made.steps)
         texts = [made.types[one] for step in made.steps for one in (step.a, step.out)]
@@ -97,7 +99,8 @@ class RowProgram:
         return self._parts(columns)
 
     def _parts(self, columns: Columns) -> Iterator[Columns]:
-        part, start = Columns(columns.types), 0
+        part = Columns(columns.types)
+        start = 0
         while start < columns.rows:
             part.copy_rows(columns, start, stop := min(columns.rows, start + self._rows_max))
             if (made := self._run_part(part)) is not None:
@@ -212,7 +215,8 @@ class CompiledSteps:
                 continue
             made = {name: self._register(one, "") for name, one in step.columns}
             if not step.keeps:
-                self._places, self._kinds = {}, {}
+                self._places = {}
+                self._kinds = {}
             self._places |= made
             self._kinds |= {name: self.types[register] for name, register in made.items()}
         self.results = [*self._places.values(), *numbers]
@@ -254,7 +258,8 @@ class CompiledSteps:
         constants = {register: value for register, value in self.constants if type(value) is int}
         bounds = {**(known or {}), **{register: abs(value) for register, value in constants.items()}}
         for step in self.steps:
-            operation, kind = step.operation.split()[0], self.types[step.a]
+            operation = step.operation.split()[0]
+            kind = self.types[step.a]
             if operation in PARSES or (operation == "to_int" and kind in ("float", "string")):
                 return True
             if operation == _OF_CELLS:
@@ -312,7 +317,8 @@ class CompiledSteps:
         registers = tuple([one if isinstance(one, int) else self._constant(one, like) for one, like in pairs])
         name = f"{call.operation} {self.types[registers[-1]]}"
         if (name, options, *registers) not in self._known:
-            self._known[name, options, *registers] = out = self._new(kind)
+            out = self._new(kind)
+            self._known[name, options, *registers] = out
             self._add(_OF_CELLS if has_cells else name, out, registers, call)
         return self._known[name, options, *registers]
 
@@ -359,7 +365,8 @@ class CompiledSteps:
     def _reuse_registers(self, read: int) -> None:
         """Gives a result the register of one that nothing reads any more, so memory does not grow with the steps."""
         fixed = [*range(read), *[register for register, _ in (*self.constants, *self.sets)]]
-        places, types = {old: new for new, old in enumerate(fixed)}, [self.types[one] for one in fixed]
+        places = {old: new for new, old in enumerate(fixed)}
+        types = [self.types[one] for one in fixed]
         last = {one: at for at, step in enumerate(self.steps) for one in step[1:-1]}
         last |= dict.fromkeys([*fixed, *self.results], len(self.steps))
         free = collections.defaultdict[str, list[int]](list)
@@ -375,6 +382,7 @@ class CompiledSteps:
                 if last[one] == at:
                     last[one] = -1
                     free[self.types[one]].append(places[one])
-        self.types, self.results = types, [places[one] for one in self.results]
+        self.types = types
+        self.results = [places[one] for one in self.results]
         self.constants = [(places[register], value) for register, value in self.constants]
         self.sets = [(places[register], values) for register, values in self.sets]

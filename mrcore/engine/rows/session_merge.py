@@ -35,7 +35,8 @@ def run_session_merge(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     assert isinstance(groups, GroupRows) and isinstance(find, FindSessions)
     if isinstance(spec.target, NumberOnly):  # the map tasks run again, because they were wrong about quotes
         return TaskResult(spec.task, env.output, 0, 0, 0, 0, doubt="quotes")
-    layout, share = layout_of(groups.grouping), spec.memory // SESSION_SHARES
+    layout = layout_of(groups.grouping)
+    share = spec.memory // SESSION_SHARES
     states = States(layout.states)
     by_count = len(groups.grouping.by) - len(PIECE_KEY)
     writer = SessionWriter(by_count, states, find.gap, share, apart=bool(layout.series))
@@ -85,8 +86,10 @@ class _SortedSessions:
             samples=target.samples,
             seed=spec.task,
         )
-        self.spills = self.memory_peak = 0
-        self._writer, self._has_ranges = writer, False
+        self.spills = 0
+        self.memory_peak = 0
+        self._writer = writer
+        self._has_ranges = False
         self._buffer_bytes = min(max(BUFFER_BYTES, bytes_min(target.partitions)), memory)
         self._buffer = SortBuffer(self._buffer_bytes, target.partitions, splitters, kind="values")
 

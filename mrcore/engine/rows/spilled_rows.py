@@ -20,14 +20,17 @@ if TYPE_CHECKING:
 
 HELD_SHARE = 16  # of a reduce task's memory, for the right rows of a key
 BLOCK_ROWS = 16  # of Python rows
-OBJECT_FACTOR, ROW_BYTES = 3, 512  # objects take about so many times their pickle, and so much more for each row
+# objects take about so many times their pickle, and so much more for each row
+OBJECT_FACTOR = 3
+ROW_BYTES = 512
 
 
 class SpilledRows:
     """Blocks that are all added first, and then read any number of times; a context manager that removes the file."""
 
     def __init__(self, path: bytes, disk: DiskBudget | None) -> None:
-        self._path, self._disk = path, disk
+        self._path = path
+        self._disk = disk
         self._writer: RunWriter | None = None
         self._reader: RunReader | None = None
         self._records = 0
@@ -37,7 +40,8 @@ class SpilledRows:
         from mrcore.storage.intermediate.runfile import RunWriter
 
         if self._writer is None:
-            self._writer, self._records = RunWriter(self._path, 1, kind="values", sync=False, disk=self._disk), 0
+            self._writer = RunWriter(self._path, 1, kind="values", sync=False, disk=self._disk)
+            self._records = 0
             self._writer.begin()
         self._writer.block(block)
         self._records += records
@@ -48,15 +52,21 @@ class SpilledRows:
 
         assert self._writer is not None
         if self._reader is None:
-            writer, self._writer = self._writer, None  # it removes the file if it fails
+            # it removes the file if it fails
+            writer = self._writer
+            self._writer = None
             with writer:
                 writer.end(0, self._records)
-            self._writer, self._reader = writer, RunReader(self._path)
+            self._writer = writer
+            self._reader = RunReader(self._path)
         return self._reader.blocks(self._reader.segment(0))
 
     def clear(self) -> None:
         """Removes the file."""
-        writer, reader, self._writer, self._reader = self._writer, self._reader, None, None
+        writer = self._writer
+        reader = self._reader
+        self._writer = None
+        self._reader = None
         if writer is not None and reader is None:
             writer.abandon()
         elif writer is not None and reader is not None:
@@ -77,8 +87,10 @@ class HeldRows:
     """The same for the rows of Python functions. It measures a list of them as it grows, and spills it if necessary."""
 
     def __init__(self, spill: SpilledRows, bytes_max: int) -> None:
-        self._spill, self._bytes_max = spill, bytes_max
-        self._bytes, self.is_spilled = 0, False
+        self._spill = spill
+        self._bytes_max = bytes_max
+        self._bytes = 0
+        self.is_spilled = False
 
     def measure(self, rows: list[Any]) -> None:
         """Takes a list that has grown by ``BLOCK_ROWS`` rows. It may move all of them to the file."""
@@ -99,7 +111,8 @@ class HeldRows:
     def clear(self) -> None:
         """Forgets the rows."""
         self._spill.clear()
-        self._bytes, self.is_spilled = 0, False
+        self._bytes = 0
+        self.is_spilled = False
 
 
 class HoldsRows:

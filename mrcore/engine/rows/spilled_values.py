@@ -25,8 +25,11 @@ class SpilledValues:
     """
 
     def __init__(self, path: bytes, disk: DiskBudget | None, progress: Callable[[int], None]) -> None:
-        self._path, self._disk, self._progress = path, disk, progress
-        self._writing, self._reading = contextlib.ExitStack(), contextlib.ExitStack()
+        self._path = path
+        self._disk = disk
+        self._progress = progress
+        self._writing = contextlib.ExitStack()
+        self._reading = contextlib.ExitStack()
         self._writer: RunWriter
         self._reader: RunReader | None = None
         self._blocks: Iterator[bytes | memoryview]

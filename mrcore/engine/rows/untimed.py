@@ -14,7 +14,8 @@ if TYPE_CHECKING:
 
 PARSED = "\0parsed"
 """Begins the name of the hidden column with the times of a text column. Of bounded input, its name follows."""
-_TIMED, _UNTIMED = "timed", "untimed"
+_TIMED = "timed"
+_UNTIMED = "untimed"
 LATE = Kind(
     "rows_late",
     "rows that arrived too late for their windows",

@@ -14,16 +14,20 @@ class BadValue(Exception):
 
     def __init__(self, row: int, column: str, reason: str) -> None:
         super().__init__(row, column, reason)
-        self.row, self.column, self.reason = row, column, reason
+        self.row = row
+        self.column = column
+        self.reason = reason
 
 
 def bad_value(path: bytes, row: int, column: Column) -> InputError:
     """Returns the error for text or a decimal in a row, counted from 0. Its cause is a :class:`BadValue`."""
     if column.type == "string":
-        reason, remedy = "text that is not UTF-8", "state the type binary for the column, in a schema"
+        reason = "text that is not UTF-8"
+        remedy = "state the type binary for the column, in a schema"
     else:
         wide = column.type.replace("(", "(38,")
-        reason, remedy = "a decimal of more than 18 digits", f"state its type as {wide} or float, in a schema"
+        reason = "a decimal of more than 18 digits"
+        remedy = f"state its type as {wide} or float, in a schema"
     error = InputError(f"{reason}: {shown(path)}, row {row + 1}, column {column.name}: {remedy}")
     error.__cause__ = BadValue(row, column.name, reason)
     return error

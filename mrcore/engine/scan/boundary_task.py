@@ -23,9 +23,12 @@ def run_find_rows(spec: TaskSpec, env: TaskEnv) -> TaskResult:
 
     The spans are consecutive parts of one file, and each continues where the rows of the one before it end.
     """
-    source, operator = spec.source, spec.operator
+    source = spec.source
+    operator = spec.operator
     assert isinstance(source, RowSource) and isinstance(source.form, Csv) and isinstance(operator, FindRows)
-    form, ranges, at = source.form, list[RowRange](), source.spans[0].start
+    form = source.form
+    ranges = list[RowRange]()
+    at = source.spans[0].start
     for span in source.spans:
         with open_input(span.place, span.state) as fd, reading(span.path):
             header = read_header(fd, span.path, form)

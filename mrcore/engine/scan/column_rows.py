@@ -28,7 +28,10 @@ class ColumnReader:
         self._progress = progress
         self._names = tuple([column.name for column in source.columns])
         self.columns = Columns([column.type for column in source.columns])
-        self.skipped = self.rows = self.pruned = self.begin = 0
+        self.skipped = 0
+        self.rows = 0
+        self.pruned = 0
+        self.begin = 0
         self.ranges: list[RowRange] = []
         self.batch = None
 
@@ -38,7 +41,8 @@ class ColumnReader:
         Raises:
             CorruptionError: the file is damaged.
         """
-        columns, consumed = self.columns, 0
+        columns = self.columns
+        consumed = 0
         names, first_row = (self._names[:-1], span.rows) if ROW_NUMBER.name in self._names else (self._names, None)
         assert first_row is None or (first_row >= 0 and ROW_NUMBER.name not in names)
         if span.row_range is None and not span.backward:

@@ -25,11 +25,14 @@ class CsvPieces:
     """
 
     def __init__(self, types: Sequence[str]) -> None:
-        self._columns, count = Columns(types, msgspec.json.decode), len(types)
+        self._columns = Columns(types, msgspec.json.decode)
+        count = len(types)
         self._reader = CsvReader(
             self._columns, count, range(count), [False] * count, delimiter=b",", quote=b'"', nulls=[]
         )
-        self._text, self._left = bytearray(), b""  # at work; the beginning of a row whose end is still to come
+        # at work; the beginning of a row whose end is still to come
+        self._text = bytearray()
+        self._left = b""
 
     def read(self, data: bytes | memoryview) -> Iterator[Columns]:
         """Yields the rows that end in a piece, in batches that are valid until the next one."""

@@ -64,7 +64,8 @@ class CsvRows:
     """
 
     def __init__(self, source: RowSource, form: Csv) -> None:
-        self._form, self._wanted = form, source.columns
+        self._form = form
+        self._wanted = source.columns
         formats = formats_of(source.columns, form)
         self.columns = Columns([column.type for column in source.columns], msgspec.json.decode, formats)
         self._readers: dict[Header, CsvReader] = {}
@@ -83,13 +84,15 @@ class CsvRows:
 
     def open_below(self, header: Header, path: bytes) -> tuple[CsvReader, int] | None:
         """Does the same for a header that was read already."""
-        self._fields, self.names = header.leading + len(header.names), header.names
+        self._fields = header.leading + len(header.names)
+        self.names = header.names
         plain = header._replace(end=0, title=b"", first_row=b"")
         return (self._reader_of(plain, path), header.end) if header.names else None
 
     def _reader_of(self, header: Header, path: bytes) -> CsvReader:
         if header not in self._readers:
-            form, names = self._form, header.names
+            form = self._form
+            names = header.names
             places = {name: place for place, name in enumerate(names)}
             fields = [column.path[0] if column.path else column.name for column in self._wanted]
             for column, field in zip(self._wanted, fields, strict=True):
@@ -125,10 +128,12 @@ class CsvRows:
 
     def error(self, fd: int, span: Span, reader: TextReader, base: int, form: Csv | None = None) -> BadRecordError:
         """Returns what to say of the row at which a kernel stopped; its text begins at ``base`` of the file."""
-        fault, path = reader.fault, span.path
+        fault = reader.fault
+        path = span.path
         name, text = self.fault_of(reader)
         header = read_header(fd, path, form or self._form)
-        before, at = max(0, span.rows), max(header.end, span.start if span.rows >= 0 else 0)
+        before = max(0, span.rows)
+        at = max(header.end, span.start if span.rows >= 0 else 0)
         row = 1 + before + count_rows(fd, self._form, header, at, base + reader.next)[0]
         place = f"{shown(path)}, row {row}"
         if not self._form.encoding:  # else the offset is that in a text that the user does not have
@@ -172,7 +177,8 @@ class CsvRows:
         return f"write {remedy}{typed('string')} to read it as text, {skip}"
 
     def _remedy_for_row(self, fault: str, row: bytes, offset: int, header: Header, *, is_first: bool) -> str:
-        form, skip = self._form, self._or_skip
+        form = self._form
+        skip = self._or_skip
         if row.startswith(b"#") and not form.comment:
             return f"if it is a comment, write --comment '#'; {skip}"
         if fault in _QUOTES:
@@ -223,7 +229,9 @@ def count_rows(fd: int, form: Csv, header: Header, at: int, stop: int, size: int
         How many there are, and the offset of the next row. If that is before ``stop``, the text ends there.
     """
     reader = reader_of(form, header, Columns(()), ())
-    buffer, held, rows = bytearray(WINDOW), 0, 0
+    buffer = bytearray(WINDOW)
+    held = 0
+    rows = 0
     while at < stop:
         with memoryview(buffer) as view:
             free = view[held:] if size < 0 else view[held : held + max(0, size - at - held)]

@@ -50,9 +50,11 @@ class FolderColumns:
         if key not in self._programs:
             if len(self._programs) == PROGRAMS_MAX:
                 self._programs.clear()
-            made, read = [(one.name, self._expression(one)) for one in self._columns], self._read
+            made = [(one.name, self._expression(one)) for one in self._columns]
+            read = self._read
             if self._has_rest:
-                made, read = [*made, ("", Col(""))], (*read, Column("", "json"))
+                made = [*made, ("", Col(""))]
+                read = (*read, Column("", "json"))
             self._programs[key] = RowProgram(read, (Select(tuple(made)),))
         return self._programs[key]
 
@@ -74,7 +76,8 @@ class FolderReader:
     """
 
     def __init__(self, source: RowSource, reader: RowReader | ParquetReader) -> None:
-        self._reader, self._folders = reader, FolderColumns(source)
+        self._reader = reader
+        self._folders = FolderColumns(source)
 
     @property
     def skipped(self) -> int:

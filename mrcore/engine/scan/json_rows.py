@@ -65,7 +65,10 @@ class JsonRows:
 
     def __init__(self, source: RowSource, memory: int = 1 << 32) -> None:
         assert isinstance(source.form, JsonLines)
-        self._wanted, self._form, self._memory, self._path = source.columns, source.form, memory, b""
+        self._wanted = source.columns
+        self._form = source.form
+        self._memory = memory
+        self._path = b""
         self._or_skip = "; or skip it with --skip-bad (skip_bad=)" if source.spans else ""  # streams say more
         columns = (*source.columns, Column("", "json")) if source.whole else source.columns
         types = [column.type for column in columns]
@@ -126,7 +129,9 @@ class JsonRows:
 
     def error(self, fd: int, span: Span, reader: TextReader, base: int) -> BadRecordError:
         """Returns what to say of the line at which the kernel stopped; its text begins at ``base`` of the file."""
-        fault, column, at = reader.fault, self._column_of(reader), base + reader.fault_at
+        fault = reader.fault
+        column = self._column_of(reader)
+        at = base + reader.fault_at
         place = f"{self._line(fd, span, base + reader.next)}, byte {at}" + f", column {column.name}" * bool(column.path)
         found = _value_in(self._reader.excerpt(max(reader.next, reader.fault_at - 1), 4 * SHOWN_BYTES))
         if fault in ("other type", "too large", "inexact"):
@@ -135,7 +140,8 @@ class JsonRows:
             remedy = f"keep the last value with --duplicates last (duplicates='last'), or fix the line{self._or_skip}"
         else:
             start = max(reader.next, reader.fault_at - SHOWN_BYTES // 2)
-            found, remedy = self._reader.excerpt(start, SHOWN_BYTES).strip(), f"fix the line{self._or_skip}"
+            found = self._reader.excerpt(start, SHOWN_BYTES).strip()
+            remedy = f"fix the line{self._or_skip}"
             if fault == "structure" and not self._form.has_documents and is_document(read_at(fd, _PIECE, 0)):
                 remedy = "a file with an array or multi-line objects can be read only when it is complete: "
                 remedy += "read it without follow=True, or write one object per line, as jq -c does"
@@ -167,7 +173,8 @@ def line_at(fd: int, span: Span, at: int, has_documents: bool) -> str:
 
     The text before a piece of compressed input is read again, which is not possible of a pipe.
     """
-    name, is_changed = show_input(span.path), False
+    name = show_input(span.path)
+    is_changed = False
     lines = count_byte(fd, LF, span.start if span.packing else 0, at)
     if span.packing == STREAM:
         return name if span.start else f"{name}, {'row' if has_documents else 'line'} {1 + lines}"
@@ -236,7 +243,10 @@ def _without_copies(value: bytes, depth: int) -> bytes:
     if not depth or not value.startswith(b"{") or not value.endswith(b"}"):
         return value
     members: dict[object, bytes] = {}
-    level, start, colon, is_same = 0, 1, 0, True
+    level = 0
+    start = 1
+    colon = 0
+    is_same = True
     for mark in re.finditer(_STRING + rb"|[\[\]{},:]", value):
         level += (mark[0] in (b"[", b"{")) - (mark[0] in (b"]", b"}"))
         if level == 1 and mark[0] == b":":
@@ -244,12 +254,14 @@ def _without_copies(value: bytes, depth: int) -> bytes:
         elif level == 0 or (level == 1 and mark[0] == b","):
             if colon <= start or (level == 0 and mark.end() < len(value)):
                 return value
-            written, inner = value[start : colon - 1].strip(), value[colon : mark.start()].strip()
+            written = value[start : colon - 1].strip()
+            inner = value[colon : mark.start()].strip()
             try:
                 key = json.loads(written) if written.startswith(b'"') else written
             except ValueError:
                 key = written
             made = _without_copies(inner, depth - 1)
             is_same &= made == inner and key not in members
-            members[key], start = b"%b:%b" % (written, made), mark.end()
+            members[key] = b"%b:%b" % (written, made)
+            start = mark.end()
     return value if is_same or level else b"{%b}" % b",".join(members.values())

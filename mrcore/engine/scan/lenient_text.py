@@ -20,8 +20,10 @@ if TYPE_CHECKING:
     Feed = Callable[[Buffer, int, int, bool], int]
 
 PIECE_BYTES = 64 << 10  # a piece and its decoded copies stay in the cache
-_LINE_END, _WHOLE_LINES = re.compile(rb"\n"), re.compile(rb".*\n", re.DOTALL)
-_LINES, _WORDS = re.compile(rb"[^\n]*\n|[^\n]+"), re.compile(rb"\S+")
+_LINE_END = re.compile(rb"\n")
+_WHOLE_LINES = re.compile(rb".*\n", re.DOTALL)
+_LINES = re.compile(rb"[^\n]*\n|[^\n]+")
+_WORDS = re.compile(rb"\S+")
 
 
 class LenientFeed:
@@ -38,7 +40,9 @@ class LenientFeed:
     """
 
     def __init__(self, decoding: str, feed: Feed, locate: Callable[[int], None] | None, *, has_lines: bool) -> None:
-        self._decoding, self._feed, self._locate = decoding, feed, locate
+        self._decoding = decoding
+        self._feed = feed
+        self._locate = locate
         self._units = _LINES if has_lines else _WORDS
         self._rest = b""  # decoded, and to be fed again: the first words of n-grams that span lines
         self.base = 0
@@ -54,7 +58,8 @@ class LenientFeed:
                     self._feed_piece(bytes(view[start:end]), start, final=final and end == stop)
                 except TokenTooLong as error:
                     raise TokenTooLong(start, error.size) from error
-                start, final = end, final and end < stop
+                start = end
+                final = final and end < stop
         return stop
 
     def _feed_piece(self, piece: bytes, at: int, *, final: bool) -> None:

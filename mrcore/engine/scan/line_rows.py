@@ -22,7 +22,9 @@ class LineRows:
     """Opens the files of a source of lines. It has the methods of :class:`mrcore.engine.scan.csv_rows.CsvRows`."""
 
     def __init__(self, source: RowSource, form: TextLines) -> None:
-        self._form, self._wanted, self._types = form, source.columns, dict(form.types)
+        self._form = form
+        self._wanted = source.columns
+        self._types = dict(form.types)
         formats = [split_type(self._types.get(column.name, ""))[1] for column in source.columns]
         self.columns = Columns([column.type for column in source.columns], formats=formats)
         if not form.pattern:
@@ -47,7 +49,8 @@ class LineRows:
 
     def report(self, reader: TextReader, text: bytearray, path: bytes) -> None:
         """Tells the user of the lines and values that did not fit since the last call."""
-        failures, self._reader.failures = self._reader.failures, {}
+        failures = self._reader.failures
+        self._reader.failures = {}
         for number, (count, first) in failures.items():
             name = self._wanted[number].name
             if name == IS_MATCHED:
@@ -64,7 +67,8 @@ class LineRows:
 
     def error(self, fd: int, span: Span, reader: TextReader, base: int) -> BadRecordError:
         """Returns what to say of the line at which the kernel stopped; its text begins at ``base`` of the file."""
-        (column, fault), place = self.fault_of(reader), f"{shown(span.path)}, byte {base + reader.fault_at}"
+        (column, fault) = self.fault_of(reader)
+        place = f"{shown(span.path)}, byte {base + reader.fault_at}"
         if column:
             return BadRecordError(f"{fault}: {place}, column {column}: read it as text")
         return BadRecordError(f"{fault}: {place}: give another encoding, or pass errors='replace' to read_text()")

@@ -25,7 +25,8 @@ if TYPE_CHECKING:
     from mrcore.formats.codecs.packed_blocks import Entry
     from mrcore.formats.discovery.inputs import Input
 
-PIECE_LEAST, PIECE_MOST = 16 << 20, 64 << 20
+PIECE_LEAST = 16 << 20
+PIECE_MOST = 64 << 20
 """Bytes of text in a piece of a compressed file: a sixteenth, within these bounds. All workers soon have some."""
 
 PIECES_MAX = 512  # if there would be more, they are larger

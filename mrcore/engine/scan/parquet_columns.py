@@ -18,7 +18,8 @@ if TYPE_CHECKING:
 
 CODECS = ("no", "Snappy", "gzip", "LZO", "Brotli", "Hadoop's LZ4", "Zstandard", "LZ4")  # by CompressionCodec
 AS_BATCHES = "map_batches() takes its record batches"
-_RLE, _BIT_PACKED = 1 << 3, 1 << 4
+_RLE = 1 << 3
+_BIT_PACKED = 1 << 4
 _ENCODINGS = 0b11_1111_1101  # all of the format up to BYTE_STREAM_SPLIT; BIT_PACKED is often listed without a use
 
 
@@ -27,7 +28,8 @@ def leaves_of(footer: Footer, columns: Sequence[Column]) -> list[Leaf | None] | 
 
     That includes files that do not match the columns: the reader with pyarrow reports those.
     """
-    known, found = footer.schema.columns, list["Leaf | None"]()
+    known = footer.schema.columns
+    found = list["Leaf | None"]()
     if footer.is_encrypted or footer.schema.has_duplicates:
         return "encrypted columns" if footer.is_encrypted else "duplicate column names"
     for column in columns:

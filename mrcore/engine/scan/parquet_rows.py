@@ -105,14 +105,19 @@ class ParquetReader:
         self, source: RowSource, limit: int, progress: Callable[[int], None] = lambda count: None, folder: bytes = b""
     ) -> None:
         assert isinstance(source.form, Columnar)
-        self._source, self._wanted, self._progress = source, source.columns, progress
+        self._source = source
+        self._wanted = source.columns
+        self._progress = progress
         self._pruner = Pruner(source.where, source.columns)
         self._pool = PagePool(limit, _overflow_in(folder))
         self._leaves: list[Leaf | None] = []  # for which the cursors are
         self._marks: LegacyMarks | None = None  # of the file for which they are
         self._cursors: list[ColumnCursor | None] = []
         self._is_native = False  # whether the last batch was read natively
-        self.skipped = self.rows = self.pruned = self.filtered = 0
+        self.skipped = 0
+        self.rows = 0
+        self.pruned = 0
+        self.filtered = 0
         self._pushdown: Pushdown | None = None
         self._only_counts = False
         self._unused: Collection[str] = ()
@@ -141,7 +146,8 @@ class ParquetReader:
             unused: names of the columns that these batches may lack. They have zeros or empty strings.
             top: the task's filter, if the pushdown has a sort key.
         """
-        self._pushdown, self._unused = pushdown, unused
+        self._pushdown = pushdown
+        self._unused = unused
         pushdown.begin(self._wanted, top)
 
     def count_from_footers(self) -> None:
@@ -152,7 +158,8 @@ class ParquetReader:
         """Returns the rows of the last batch, and the number of each in the file."""
         if not self._is_native:
             return self._table.rows_at()
-        names, places = tuple([column.name for column in self._wanted]), self._scan.places()
+        names = tuple([column.name for column in self._wanted])
+        places = self._scan.places()
         return self._scan.columns.dicts(names) if names else [{} for _ in places], places
 
     def places(self) -> Sequence[int]:
@@ -275,7 +282,8 @@ class ParquetReader:
     ) -> Iterator[Columns]:
         file = None
         if isinstance(leaves, str):
-            file, leaves = self._open_table(fd, footer.path, leaves), []
+            file = self._open_table(fd, footer.path, leaves)
+            leaves = []
             for piece in pieces:
                 yield from self._read_table(file, piece, footer.path)
             return
@@ -311,8 +319,12 @@ class ParquetReader:
         report_omissions(footer.pandas_metadata, footer.path)
 
     def _read_native(self, piece: Piece, footer: Footer, batch_rows: int) -> Iterator[Columns]:
-        path, sample, draw, conditions = footer.path, self._source.sample, None, None
-        pushdown, cursors = self._pushdown, zip(self._wanted, self._cursors, strict=True)
+        path = footer.path
+        sample = self._source.sample
+        draw = None
+        conditions = None
+        pushdown = self._pushdown
+        cursors = zip(self._wanted, self._cursors, strict=True)
         if pushdown and pushdown.names.isdisjoint([column.name for column, cursor in cursors if cursor is None]):
             conditions = pushdown.filter_for(footer, piece.group)
             if conditions is None:
@@ -323,22 +335,28 @@ class ParquetReader:
             self.filtered += piece.stop - piece.start
             return
         if sample is not None:
-            salt, fraction = sample.salt(path), sample.fraction
+            salt = sample.salt(path)
+            fraction = sample.fraction
 
             def draw(numbers: range) -> Sequence[int]:
                 return drawn(numbers, salt, fraction)
 
-        self._scan = scan = self._plain_scan if conditions is None else self._filtering_scan
-        self._is_native, columns = True, scan.columns
-        group, period = piece.group, 0
+        scan = self._plain_scan if conditions is None else self._filtering_scan
+        self._scan = scan
+        self._is_native = True
+        columns = scan.columns
+        group = piece.group
+        period = 0
         if self._source.as_batches:  # the function sees where batches end
-            batch_rows, period = BATCH, footer.record_batch_rows(group, [column.name for column in self._wanted])
+            batch_rows = BATCH
+            period = footer.record_batch_rows(group, [column.name for column in self._wanted])
         try:
             scan.begin(self._cursors, group.first_row, piece.start, piece.stop, draw, batch_rows, conditions, period)
             while rows := scan.read():
                 self.rows += rows
                 yield columns
-            self.rows, self.filtered = self.rows + scan.rejected, self.filtered + scan.rejected
+            self.rows = self.rows + scan.rejected
+            self.filtered = self.filtered + scan.rejected
         except BadValueError as error:
             index, row = error.args
             error_for_user = self._bad_value(footer, piece.group.first_row + row, index)
@@ -351,7 +369,9 @@ class ParquetReader:
         from mrcore.engine.scan.bad_times import bad_time
         from mrcore.formats.parquet.time_corrections import legacy_timestamp
 
-        path, leaf, column = footer.path, self._leaves[index], self._wanted[index]
+        path = footer.path
+        leaf = self._leaves[index]
+        column = self._wanted[index]
         assert leaf is not None and leaf.type is not None
         if footer.calendar_of(leaf) is Calendar.JULIAN_LOCAL:
             return legacy_timestamp(f"{shown(path)}, row {row + 1}, column {column.name}")
@@ -372,9 +392,11 @@ class ParquetReader:
 
     def _read_table(self, file: TableFile, piece: Piece, path: bytes) -> Iterator[Columns]:
         """Reads a piece with pyarrow. A stop of -1 is the end of the row group."""
-        self._is_native, table = False, self._table
+        self._is_native = False
+        table = self._table
         for columns in table.read(file, piece.group, path, piece.start, piece.stop):
-            self.rows, table.rows = self.rows + table.rows, 0
+            self.rows = self.rows + table.rows
+            table.rows = 0
             yield columns
 
 

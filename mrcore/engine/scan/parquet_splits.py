@@ -73,7 +73,8 @@ def _is_true_of_common(condition: Expression, names: Sequence[str], found: Seque
             continue
         if any(one.least is None or not one.has_values for one in ranges):
             return False
-        least, most = max([one.least for one in ranges]), min([one.most for one in ranges])
+        least = max([one.least for one in ranges])
+        most = min([one.most for one in ranges])
         if least > most:
             return False
         has_nulls = all(one.has_nulls for one in ranges)
@@ -128,7 +129,8 @@ class _Shares:
     """
 
     def __init__(self, footer: Footer, columns: Sequence[Column], pruner: Pruner) -> None:
-        leaves, groups = leaves_under(footer, columns), footer.row_groups
+        leaves = leaves_under(footer, columns)
+        groups = footer.row_groups
         probes = groups[:: -(-len(groups) // PROBES) or 1]
         wanted = pruner.wanted(footer, probes)
         self.pruned: int | None = None
@@ -153,7 +155,8 @@ class _Shares:
         index = bisect.bisect_right(self._starts, work) - 1
         if index == len(self._groups):
             return index, 0
-        before, behind = work - self._starts[index], self._starts[index + 1] - work
+        before = work - self._starts[index]
+        behind = self._starts[index + 1] - work
         if min(before, behind) <= snap:
             return index + (behind < before), 0
         return index, self._groups[index].rows * before // (before + behind) // BATCH * BATCH
@@ -165,7 +168,10 @@ _last: tuple[Footer, object, _Shares] | None = None
 def _shares_of(footer: Footer, columns: tuple[Column, ...], pruner: Pruner) -> _Shares:
     """Consecutive tasks of a process mostly read the same file, so the last result is cached."""
     global _last
-    last, key = _last, (columns, repr(pruner.where))  # the literals 1, 1.0 and True are equal
+    # the literals 1, 1.0 and True are equal
+    last = _last
+    key = (columns, repr(pruner.where))
     if last is None or last[0] is not footer or last[1] != key:
-        last = _last = footer, key, _Shares(footer, columns, pruner)
+        last = (footer, key, _Shares(footer, columns, pruner))
+        _last = last
     return last[2]

@@ -33,7 +33,9 @@ if TYPE_CHECKING:
     from mrcore.formats.codecs.decompression import Reading
 
 WINDOW = 1 << 20
-_STEP_LEAST, _STEP_MAX = 64 << 10, 8 << 20  # bytes that are read at a time to find the end of a record
+# bytes that are read at a time to find the end of a record
+_STEP_LEAST = 64 << 10
+_STEP_MAX = 8 << 20
 _NUMBERS = struct.Struct("=QQq8s")
 _MARK = b"mrpiece1"
 
@@ -67,7 +69,8 @@ class Borders(Protocol):
 class TextBorders:
     """Cuts text between keys; see :class:`Borders`."""
 
-    header, rows = b"", -1
+    header = b""
+    rows = -1
 
     def __init__(self, tokenizer: str) -> None:
         self._table = CountTable(tokenizer)
@@ -83,7 +86,8 @@ class TextBorders:
             found = at - 1 + self._table.align(data, 1)
             if found < at - 1 + len(data):
                 return found
-            at = self._seen = found
+            at = found
+            self._seen = found
         return end if final else None
 
 
@@ -91,9 +95,11 @@ class RowBorders:
     """Cuts CSV between rows; see :class:`Borders`. It reads all rows, because a line end may be inside quotes."""
 
     def __init__(self, form: Csv, path: bytes) -> None:
-        self._form, self._path = form, path
+        self._form = form
+        self._path = path
         self._header = Header((), 0)
-        self.header, self.rows = b"", 0
+        self.header = b""
+        self.rows = 0
 
     def open(self, fd: int) -> None:
         self._header = read_header(fd, self._path, self._form)
@@ -162,7 +168,9 @@ class PieceCutter:
     def __init__(
         self, read: Reading, borders: Borders, taken: Callable[[int], None] = lambda size: None, start: int = 0
     ) -> None:
-        self._read, self._borders, self._taken = read, borders, taken
+        self._read = read
+        self._borders = borders
+        self._taken = taken
         self._buffer = bytearray(WINDOW)
         self._start = start  # of the next piece
         self._left = b""  # text of the next piece that was read already
@@ -179,13 +187,15 @@ class PieceCutter:
         Raises:
             InputError: the text cannot be read.
         """
-        start, rows = self._start, self._borders.rows if self._start else 0
+        start = self._start
+        rows = self._borders.rows if self._start else 0
         if start:
             _write(fd, self._borders.header, 0)
             _write(fd, b"\n", start - 1)
         self._taken(len(self._left))
         _write(fd, self._left, start)
-        end, step = start + len(self._left), _STEP_LEAST
+        end = start + len(self._left)
+        step = _STEP_LEAST
         while end < until or until < 0:
             count = self._read_more(fd, end, WINDOW if until < 0 else until - end)
             if not count:

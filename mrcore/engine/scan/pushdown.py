@@ -86,13 +86,15 @@ class Pushdown:
         self.sorted_by = sorted_by
         self._top: TopFilter | None = None
         self._columns = {one.name: one for one in columns if one.type in PLAIN_TYPES and not one.in_path}
-        self._tests, self._guards = list[_Test](), list[tuple[tuple[str, ...], CompiledSteps]]()
+        self._tests = list[_Test]()
+        self._guards = list[tuple[tuple[str, ...], CompiledSteps]]()
         self.steps = tuple(self._analyze(columns, steps, tables))
         self.names = frozenset([name for one in self._tests for name in one.names])
         self._verdicts: dict[tuple[int, ...], bool] = {}  # of a guard, by the bits of its columns' largest values
         self._conditions: list[Condition] = []
         self._indices: dict[str, int] = {}
-        self._proof_gap = self._proof_wait = 0
+        self._proof_gap = 0
+        self._proof_wait = 0
 
     def __bool__(self) -> bool:
         return bool(self._tests)
@@ -114,14 +116,18 @@ class Pushdown:
         """Begins a task whose scan has these columns, and whose sort has this filter."""
         indices = {column.name: index for index, column in enumerate(columns)}
         if indices != self._indices or top is not self._top:
-            self._indices, self._conditions = indices, []
+            self._indices = indices
+            self._conditions = []
         self._top = top
-        self._proof_gap = self._proof_wait = 0
+        self._proof_gap = 0
+        self._proof_wait = 0
 
     def filter_for(self, footer: Footer, group: RowGroup) -> Filter | None:
         """Returns the filter for a row group; None if none of its rows can match the keys of a join."""
         self._conditions = self._conditions or [self._condition_of(one) for one in self._tests]
-        proven, chosen, safe = self._proven(footer, group), [], 0
+        proven = self._proven(footer, group)
+        chosen = []
+        safe = 0
         for at, (test, names, guards, _) in enumerate(self._tests):
             while safe < guards and not self._may_overflow(safe, footer, group):
                 safe += 1
@@ -141,7 +147,8 @@ class Pushdown:
         tests = {at: one.folded for at, one in enumerate(self._tests) if one.folded is not None}
         ranges = footer.ranges(group, [self._columns[name] for at in tests for name in self._tests[at].names])
         proven = [at for at, folded in tests.items() if is_always_true(folded, ranges)]
-        self._proof_wait = self._proof_gap = 0 if proven else min(4 * self._proof_gap + 3, PROOF_GAP_MAX)
+        self._proof_wait = 0 if proven else min(4 * self._proof_gap + 3, PROOF_GAP_MAX)
+        self._proof_gap = self._proof_wait
         return proven
 
     def _may_overflow(self, guard: int, footer: Footer, group: RowGroup) -> bool:
@@ -153,12 +160,14 @@ class Pushdown:
         return self._verdicts[key]
 
     def _condition_of(self, found: _Test) -> Condition:
-        test, columns = found.test, tuple([self._columns[name] for name in found.names])
+        test = found.test
+        columns = tuple([self._columns[name] for name in found.names])
         top = self._top if isinstance(test, Select) else None
         if not isinstance(test, KeyFilter | Select):
             test = Select((("", test),))
         kernel = test if isinstance(test, KeyFilter) else RowProgram(columns, (test,)).computer
-        indices, types = [self._indices[name] for name in found.names], [column.type for column in columns]
+        indices = [self._indices[name] for name in found.names]
+        types = [column.type for column in columns]
         return Condition(indices, types, kernel, is_optional=found.guards >= 0, top=top)
 
     def _analyze(
@@ -169,7 +178,8 @@ class Pushdown:
         if self.sorted_by and len(steps) <= STEPS_MAX:
             count = len(steps)
         known: dict[str, Expression] = {name: Col(name) for name in self._columns}  # in terms of what is read
-        types, is_leading = {column.name: column for column in columns}, True
+        types = {column.name: column for column in columns}
+        is_leading = True
         for at, step in enumerate(steps[:count]):
             if not isinstance(step, Where | Select | Lookup) or not self._note_risks(step, known, types):
                 count = at
@@ -207,7 +217,8 @@ class Pushdown:
 
     def _add_conditions(self, step: Where, known: Mapping[str, Expression], *, is_exact: bool) -> Iterator[Where]:
         """Adds a test for each set of columns that the terms of a conjunction read. Yields what is left of the step."""
-        terms, left = dict[frozenset[str], list[Expression]](), list[Expression]()
+        terms = dict[frozenset[str], list[Expression]]()
+        left = list[Expression]()
         types = {name: column.type for name, column in self._columns.items()}
         for term in conjuncts(step.condition):
             inlined = _inlined(term, known)

@@ -37,7 +37,8 @@ def next_line(fd: int, at: int, stop: int) -> int:
     while at < stop and (piece := read_at(fd, min(size, stop - at), at - 1)):
         if (end := piece.find(b"\n")) >= 0:
             return at + end
-        at, size = at + len(piece), WINDOW
+        at = at + len(piece)
+        size = WINDOW
     return stop
 
 
@@ -50,11 +51,16 @@ class RowFinder:
     """
 
     def __init__(self, fd: int, span: Span, reader: CsvReader, quote: str, begin: int) -> None:
-        self._fd, self._span, self._reader, self._quote, self._begin = fd, span, reader, quote.encode(), begin
+        self._fd = fd
+        self._span = span
+        self._reader = reader
+        self._quote = quote.encode()
+        self._begin = begin
 
     def guess_first(self) -> int:
         """Returns where the first row at or behind the start of the span probably begins."""
-        span, behind = self._span, self._span.start - LOOK_BEHIND
+        span = self._span
+        behind = self._span.start - LOOK_BEHIND
         at = self._begin if behind <= self._begin else next_line(self._fd, behind, span.stop)
         try:
             return self.find(at, span.start, 0)
@@ -72,7 +78,8 @@ class RowFinder:
             RowTooLong: a row does not fit the buffer.
             InputError: the file is shorter than planned.
         """
-        span, held = self._span, 0
+        span = self._span
+        held = 0
         buffer = bytearray(min(WINDOW, max(0, stop - at) + LOOK_AHEAD))
         while at < min(stop, span.size):
             with memoryview(buffer) as view:

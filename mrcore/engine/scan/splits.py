@@ -61,7 +61,8 @@ def plan_equal_splits(
     *ends, weight = accumulate([TAPER] * (count - tapered) + [1] * tapered)
     filler = _Filler([work * end // weight for end in ends])
     for document, source in enumerate(inputs):
-        size, span = source.bytes, _whole_span(source, document)
+        size = source.bytes
+        span = _whole_span(source, document)
         own = [span] if source.size is None else []
         # A small file may turn out to be compressed, and is then read as a whole.
         can_cut = size >= LOOK_BYTES and not (whole or source.is_guess)
@@ -155,7 +156,8 @@ class _Filler:
         self._close_before(self._at + SLACK)
         while (stop := span.start + self._ends[-1] - self._at) < span.stop - SLACK:
             self._spans.append(replace(span, stop=stop))
-            self._at, span = self._ends.pop(), replace(span, start=stop)
+            self._at = self._ends.pop()
+            span = replace(span, start=stop)
             self.close()
         self._spans.append(span)
         self._at += span.stop - span.start + FILE_COST
@@ -196,7 +198,8 @@ class _Packer:
     def __init__(self, split_bytes: int, taper_from: int | None) -> None:
         self.tasks: list[tuple[Span, ...]] = []
         self.seen = 0  # bytes of the inputs before the next span
-        self._split_bytes, self._taper_from = split_bytes, taper_from
+        self._split_bytes = split_bytes
+        self._taper_from = taper_from
         self._spans: list[Span] = []  # of the next task
         self._bytes = 0  # of these
 
@@ -247,4 +250,5 @@ class _Packer:
         """Ends the task at work."""
         if self._spans:
             self.tasks.append(tuple(self._spans))
-        self._spans, self._bytes = [], 0
+        self._spans = []
+        self._bytes = 0

@@ -53,7 +53,8 @@ class TableReader:
     """Turns record batches into columns, with members of :class:`mrcore.engine.scan.parquet_rows.ParquetReader`."""
 
     def __init__(self, source: RowSource) -> None:
-        self._is_whole, self._sample = source.whole, source.sample
+        self._is_whole = source.whole
+        self._sample = source.sample
         self._wanted = tuple(map(logical_column, source.columns)) if source.whole else source.columns
         self._names = tuple([column.name for column in source.columns])
         types = [native_type(column.type) for column in source.columns]
@@ -78,7 +79,8 @@ class TableReader:
         return rows if self._names else [{} for _ in self._numbers], list(self._numbers)
 
     def _objects(self) -> dict[int, list[Any]]:
-        found, rows = {}, self.columns.rows
+        found = {}
+        rows = self.columns.rows
         for index, (array, column) in enumerate(zip(self._arrays, map(logical_column, self._wanted), strict=True)):
             if column.type not in PLAIN_TYPES:
                 (stated,) = self._file.as_stated([array.slice(self._reader.at - rows, rows)], [column])
@@ -103,7 +105,8 @@ class TableReader:
         """Yields :attr:`columns` for the rows ``[start, stop)`` of a row group; a stop of -1 is its end."""
         at = 0
         for batch in file.batches(group, file.paths_of(self._wanted), coded=not self._is_whole):
-            first, last = max(0, start - at), batch.num_rows if stop < 0 else min(batch.num_rows, stop - at)
+            first = max(0, start - at)
+            last = batch.num_rows if stop < 0 else min(batch.num_rows, stop - at)
             if first < last:
                 yield from self.take(file, batch.slice(first, last - first), group.first_row + at + first, path)
             at += batch.num_rows
@@ -125,7 +128,9 @@ class TableReader:
         return rows
 
     def _take_slice(self, file: TableFile, batch: Batch, first_row: int, path: bytes) -> Iterator[Columns]:
-        self._file, self._first_row, kept = file, first_row, None
+        self._file = file
+        self._first_row = first_row
+        kept = None
         self._numbers = range(first_row, first_row + batch.num_rows)
         if self._sample is not None:
             kept = drawn(self._numbers, self._sample.salt(path), self._sample.fraction)
@@ -145,7 +150,8 @@ class TableReader:
                 self.rows += rows
                 yield self.columns
         except (ValueError, OverflowError) as error:
-            column, row = self._wanted[error.args[0]], self._numbers[error.args[1]]
+            column = self._wanted[error.args[0]]
+            row = self._numbers[error.args[1]]
             is_time = column.type in ("date", "timestamp")
             found = bad_time(path, row, column.name) if is_time else bad_value(path, row, column)
             raise found from found.__cause__

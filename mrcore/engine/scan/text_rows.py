@@ -59,10 +59,14 @@ class RowReader:
         log: SkipLog | None = None,
     ) -> None:
         assert not isinstance(source.form, Columnar | TableFile | ColumnFiles)
-        self._source, self._form = source, source.form
-        self._memory, self._progress = memory, progress
+        self._source = source
+        self._form = source.form
+        self._memory = memory
+        self._progress = progress
         self._log = log if source.skips else None
-        self.skipped = self.rows = self.pruned = 0
+        self.skipped = 0
+        self.rows = 0
+        self.pruned = 0
         self.ranges: list[RowRange] = []
         self._is_guess = False  # whether the first row of the span was guessed
         self._passed = 0  # lines in the span before the buffer; of CSV, the rows that were read before the span
@@ -106,7 +110,8 @@ class RowReader:
         self, names: tuple[str | None, ...], starts: list[int], files: JsonRows
     ) -> tuple[list[dict[Any, Any]], list[int]]:
         """Returns the rows that have no fault, if the others may be left out."""
-        rows, kept = [], []
+        rows = []
+        kept = []
         for index, at in enumerate(starts):
             try:
                 rows += self.columns.dicts(names, index, index + 1)
@@ -158,7 +163,9 @@ class RowReader:
                 from mrcore.formats.schemas.schema_check import check_names
 
                 check_names(self._files.names, span.schemas, span.path)
-            self._reader, self._open, first = reader, (fd, span), begin
+            self._reader = reader
+            self._open = (fd, span)
+            first = begin
             self._is_guess = span.start > begin and is_cut(span) and bool(self._form.quote) and not self._source.certain
             if self._is_guess:
                 assert isinstance(reader, CsvReader)
@@ -250,7 +257,8 @@ class RowReader:
 
     def _read_to_cut(self, fd: int, span: Span, reader: TextReader, held: int) -> Iterator[Columns]:
         """Reads the last rows of a text that ends too early, and leaves out the one that is not complete."""
-        text, whole = bytes(self._buffer[:held]), reader.next
+        text = bytes(self._buffer[:held])
+        whole = reader.next
         while end := row_end(text, whole, self._counted_quote):
             whole = end
         reader.begin(self._buffer, reader.next)
@@ -259,7 +267,8 @@ class RowReader:
 
     def _skip_stump(self, fd: int, span: Span) -> None:
         """Leaves out a file that ends too early in its first line, which may be half a header."""
-        self._open, self._base = (fd, span), 0
+        self._open = (fd, span)
+        self._base = 0
         self._passed = self.rows + self._others + self.skipped if isinstance(self._files, CsvRows) else 0
         self._buffer[: span.size] = read_at(fd, span.size, 0)
         if self._log is not None:
@@ -280,7 +289,8 @@ class RowReader:
         kept = self._buffer, self._base, self._passed
         if not isinstance(self._files, CsvRows):
             self._passed = self._rows_before(reader.next)
-        self._buffer, self._base = bytearray(text), self._base + reader.next
+        self._buffer = bytearray(text)
+        self._base = self._base + reader.next
         reader.begin(self._buffer)
         yield from self._read_buffer(fd, span, reader, len(text), final=True, may_mend=False)
         self._buffer, self._base, self._passed = kept
@@ -316,9 +326,11 @@ class RowReader:
         if self._log is None or self._log.is_full:
             return
         text = bytes(self._buffer[start : min(end, start + TEXT_BYTES)]).rstrip(b"\r\n")
-        unit, byte = "row", -1 if self._form.encoding else self._base + fault
+        unit = "row"
+        byte = -1 if self._form.encoding else self._base + fault
         if not isinstance(self._files, CsvRows):
-            unit, text = "line", text.partition(b"\n")[0]
+            unit = "line"
+            text = text.partition(b"\n")[0]
         row = SkippedRow(
             self._open[1].path, self._base + start, byte, self._rows_before(start), unit, column, reason, text
         )

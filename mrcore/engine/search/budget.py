@@ -20,7 +20,9 @@ PIECE_BYTES = 256 << 10
 
 BLOCK_MAX = 4 * MIB  # searched at a time; this makes the cost of Python and of compiling for RE2 small
 BLOCK_MIN = 64 << 10
-READ_AHEAD_MIN, READ_AHEAD_MAX = MIB, 32 * MIB  # of objects, for each thread
+# of objects, for each thread
+READ_AHEAD_MIN = MIB
+READ_AHEAD_MAX = 32 * MIB
 WAITING_MAX = 256 * MIB
 RE2_BYTES = 24 * MIB  # of pyarrow itself
 RE2_THREAD_BYTES = 8 * MIB  # RE2's limit for a pattern and its automaton

@@ -22,8 +22,12 @@ BYTES_FOR_LINE = 64  # of a block, for each line that may be listed at a time
 
 SAMPLE_BYTES = 64 << 10
 HISTOGRAM_BYTES = 8 << 10
-TUNING_INTERVAL_MIN, TUNING_INTERVAL_MAX = 256 << 10, 128 * MIB  # bytes of text; it doubles from one to the other
-RE2_BYTE_NS, RE2_LINE_NS = 2, 100  # about, on one core of an AMD EPYC
+# bytes of text; it doubles from one to the other
+TUNING_INTERVAL_MIN = 256 << 10
+TUNING_INTERVAL_MAX = 128 * MIB
+# about, on one core of an AMD EPYC
+RE2_BYTE_NS = 2
+RE2_LINE_NS = 100
 HANDICAP = 1.25  # for each later finder: a sample may lack what all of them find, and the first is likely the rarest
 RARE_SHARE = 1 / 32  # of the lines; then most groups of 16 have no match
 

@@ -24,7 +24,9 @@ if TYPE_CHECKING:
 
 STEPS_MAX = 3_000_000  # of the check, about a second; the subset construction can be exponential
 NODES_MAX = 100_000  # of the automaton
-_ALTERNATIVES_MAX, _ALTERNATIVE_BYTES_MAX = 64, 64  # of an item, which are compared in pairs
+# of an item, which are compared in pairs
+_ALTERNATIVES_MAX = 64
+_ALTERNATIVE_BYTES_MAX = 64
 
 
 def first_is_longest(node: Node, fit: Callable[[Node], Node]) -> Node | None:

@@ -164,7 +164,8 @@ class OrderedTasks(Generic[R]):
         while not is_finished:
             with self._changed:
                 self._changed.wait_for(lambda: slot.results or slot.is_finished)
-                results, slot.results = slot.results, []
+                results = slot.results
+                slot.results = []
                 taken_bytes = slot.result_bytes
                 is_finished = slot.is_finished
             if results:

@@ -26,17 +26,23 @@ if TYPE_CHECKING:
     from mrcore.formats.text.line_order import LineOrder
 
 BUCKET_BYTES = 256 * KIB  # of input for each bucket, which is then sorted inside the L2 cache
-FEW_BUCKETS, LINE_FACTOR = 256, 4  # beyond so many, buckets of lines are so much larger: they need fewer entries
+# beyond so many, buckets of lines are so much larger: they need fewer entries
+FEW_BUCKETS = 256
+LINE_FACTOR = 4
 BUCKETS_MAX = 4096  # a map task appends to all of them at once
 OVERSAMPLING = 4  # sampled keys for each bucket
-PLACES_MIN, PLACES_MAX, PLACE_EVERY = 24, 512, 2 * MIB  # each place is a seek
+# each place is a seek
+PLACES_MIN = 24
+PLACES_MAX = 512
+PLACE_EVERY = 2 * MIB
 PLACES_OF_OBJECTS = 32  # each is a request
 TOKEN_BYTES = 12  # about, with its separator
 LINE_WINDOW = 2 * KIB  # read at a place first; quadrupled while it has no start of a line
 WINDOWS_BYTES = 32 * MIB  # limits all windows together
 KEY_MAX = 4 * KIB
 SPLITTERS_BYTES = 512 * KIB  # of all splitters, which the spec of each map task holds
-RUN_BYTES, RUNS_AIM = 16 * MIB, 256
+RUN_BYTES = 16 * MIB
+RUNS_AIM = 256
 
 
 class Layout(NamedTuple):
@@ -65,7 +71,8 @@ def buckets_of_lines(inputs: Sequence[Input], order: LineOrder, layout: Layout, 
     from mrcore.kernels.shuffle.line_key import LineKeys
 
     total, wanted, places = _sizes(inputs, layout, LINE_FACTOR)
-    key_of, each = LineKeys(order).full_key, -(-OVERSAMPLING * wanted // max(1, places))
+    key_of = LineKeys(order).full_key
+    each = -(-OVERSAMPLING * wanted // max(1, places))
     weighted: list[tuple[Sampled, float]] = []
     for place in open_places(inputs, places, max(LINE_WINDOW, 128 * each), encoding):
         lines = _lines_at(place, order, each, WINDOWS_BYTES // places)
@@ -93,7 +100,8 @@ def _lines_at(place: Place, order: LineOrder, most: int, window_max: int) -> lis
         skip = -place.offset % size
         text = place.read(skip + size * max(1, min(most, window_max // size))) if size <= window_max else b""
         return [(place.offset + at, text[at : at + size]) for at in range(skip, len(text) - size + 1, size)]
-    terminator, window = bytes([order.terminator]), max(LINE_WINDOW, 128 * most)
+    terminator = bytes([order.terminator])
+    window = max(LINE_WINDOW, 128 * most)
     while True:
         text = place.read(window)
         start = text.find(terminator) + 1 if place.offset else 0
@@ -138,7 +146,8 @@ def _buckets(sample: Sequence[Sampled], ranks: Sequence[float], wanted: int, lay
 
 def _splitter(sample: Sequence[Sampled], at: int) -> Sampled:
     """Returns a short splitter that is greater than the key before ``sample[at]``, and not greater than that."""
-    key, before = sample[at][0], sample[at - 1][0] if at else b""
+    key = sample[at][0]
+    before = sample[at - 1][0] if at else b""
     if key == before:
         return sample[at]
     if len(key) <= 2 * TOKEN_BYTES or key[:8] != before[:8]:

@@ -47,7 +47,9 @@ class BucketSorting:
         buffers: BlockBuffers | None = None,
     ) -> None:
         self._buffers = buffers or BlockBuffers(source.limits.memory)
-        self._source, self._emit, self.value_min = source, emit, value_min
+        self._source = source
+        self._emit = emit
+        self.value_min = value_min
         self._out_bytes = out_bytes or min(OUT_BYTES, source.limits.out_bytes)
         self._lines: LineKeys | None = None
         if order is not None:
@@ -65,10 +67,12 @@ class BucketSorting:
         )
         self._path = self._merging.next_path()  # of the sorted runs, if there are any
         self._exit = contextlib.ExitStack()
-        self.records_in = self.records_out = 0
+        self.records_in = 0
+        self.records_out = 0
 
     def __iter__(self) -> Iterator[bytes | memoryview]:
-        groups, spill = list(self._groups()), None
+        groups = list(self._groups())
+        spill = None
         if len(groups) > 1:
             self._source.close_files()
         with contextlib.ExitStack() as writing:
@@ -98,7 +102,8 @@ class BucketSorting:
 
     def _groups(self) -> Iterator[list[RunSegment]]:
         """Yields consecutive runs, as many at a time as a merge could read with half the memory."""
-        runs, limits = self._source.runs, self._source.limits
+        runs = self._source.runs
+        limits = self._source.limits
         limits = limits._replace(memory=limits.memory // 2, runs=RUNS_MAX)
         at = 0
         while at < len(runs):
@@ -107,7 +112,8 @@ class BucketSorting:
             at += count
 
     def _sorter(self, runs: list[RunSegment]) -> BucketSorter:
-        source, largest = self._source, max(run.segment.block_max for run in runs)
+        source = self._source
+        largest = max(run.segment.block_max for run in runs)
         needed = max(sum(run.segment.raw_bytes for run in runs), ENTRY_BYTES * sum(run.segment.records for run in runs))
         held = merge_memory(runs, source.limits)
         memory = min(2 * needed + 2 * ENTRY_BYTES * BLOCK_SIZE, source.limits.memory - held - largest)
@@ -129,7 +135,8 @@ class BucketSorting:
         """Writes what is loaded and all that follows. Buckets ascend, so only a partial load ends a run."""
         is_loaded = True
         while is_loaded:
-            before, is_open = sorter.records_out, True
+            before = sorter.records_out
+            is_open = True
             spill.begin()
             while is_loaded and is_open:
                 for block in sorter.chunks("records", BLOCK_SIZE):
@@ -139,7 +146,9 @@ class BucketSorting:
             spill.end(0, sorter.records_out - before)
 
     def _merged(self, spill: RunWriter) -> Iterable[bytes | memoryview]:
-        source, lines, merging = self._source, self._lines, self._merging
+        source = self._source
+        lines = self._lines
+        merging = self._merging
         self._exit.enter_context(merging).add([self._path], 0)
         is_text = lines is not None and self._emit == "lines"
         merge = merging.final("records" if is_text else self._emit, self.value_min, self._out_bytes)

@@ -44,9 +44,13 @@ if TYPE_CHECKING:
 
 SAMPLE_PAIRS = 20_000  # pairs of a process's first task, whose keys decide the key ranges of the sort
 RECORD_BYTES = 24  # approximate size of a pair in the buffer
-FLOATS_SHARE, FLOATS_BYTES = 8, 32 << 20  # the table of floats takes an eighth of the memory, up to 32 MiB
+# the table of floats takes an eighth of the memory, up to 32 MiB
+FLOATS_SHARE = 8
+FLOATS_BYTES = 32 << 20
 FLOATS_MEMORY = 64 << 20  # with less memory there is no table of floats, because the buffer needs the room
-BYPASS_PAIRS, BYPASS_PAIRS_MAX = 1 << 20, 1 << 24  # pairs that bypass the table; doubled if the next is no better
+# pairs that bypass the table; doubled if the next is no better
+BYPASS_PAIRS = 1 << 20
+BYPASS_PAIRS_MAX = 1 << 24
 
 
 class StoreScheme(NamedTuple):
@@ -116,8 +120,12 @@ class Collector:
         keys: KeyCodec | None = None,
     ) -> None:
         assert isinstance(program.shuffle, Shuffle)
-        self.store, self.shuffle, self.ctx, self.run = store, program.shuffle, ctx, run
-        self._where, self._pid = where, os.getpid()
+        self.store = store
+        self.shuffle = program.shuffle
+        self.ctx = ctx
+        self.run = run
+        self._where = where
+        self._pid = os.getpid()
         self.keys = keys or KeyCodec(key_type)
         self.values = ValueCodec(dumps, loads)
         aggregate = self.shuffle.aggregate
@@ -135,13 +143,17 @@ class Collector:
         self._floats = None if store.floats is None else FloatAdder(self.writer, store.floats, store.floats_bytes)
         self.sink = self._floats or self.writer  # takes the chain's pairs
         self._verify = program.verify and is_tried(self.shuffle)
-        self._passes = self._added = 0  # see _is_folded()
+        # see _is_folded()
+        self._passes = 0
+        self._added = 0
         self._bypass = BYPASS_PAIRS
         self._sample: CountTable | None = None
         if not store.has_ranges and store.table is None:
             self._sample = CountTable("lines", small=True)
             self.writer.sample(self._sample, SAMPLE_PAIRS)
-        self.spills = self.memory_peak = self.records = 0
+        self.spills = 0
+        self.memory_peak = 0
+        self.records = 0
 
     def _place(self, key: Any, partitions: int) -> int:
         assert self.shuffle.place is not None
@@ -162,11 +174,13 @@ class Collector:
         self._empty_table(self.store.buffer_bytes // RECORD_BYTES)
 
     def _empty_table(self, records: int) -> None:
-        table, buffer = self.store.table, self.store.buffer
+        table = self.store.table
+        buffer = self.store.buffer
         if table is None or not table.distinct:
             return
         if buffer.empty:
-            self._passes, self._added = 0, self.writer.added
+            self._passes = 0
+            self._added = self.writer.added
             buffer.choose_ranges(table, max(table.distinct, records))
             self.store.has_ranges = True
         self._passes += 1

@@ -90,11 +90,13 @@ def _blocks_of(reader: RunReader, run: RunSegment, buffer: memoryview | None) ->
     if run.keys is None or run.extent is None:
         yield from reader.blocks(run.segment, buffer=buffer)
         return
-    (start, _, last, stop), keys = run.extent, run.keys
+    (start, _, last, stop) = run.extent
+    keys = run.keys
     if reader.kind == "buckets":  # whose reader drops these records itself
         yield from reader.blocks(run.segment, (start, stop))
         return
-    has_begun, is_sum = False, reader.kind == "sum"
+    has_begun = False
+    is_sum = reader.kind == "sum"
     for between, bound in ((start, last), None), ((last, stop), keys.stop):
         for block in reader.blocks(run.segment, between):
             if not has_begun:
@@ -134,7 +136,9 @@ def _load_bytes(runs: int, limits: Limits) -> int:
 def fan_in(runs: list[RunSegment], limits: Limits, kind: str = "sum") -> int:
     """Returns how many of the runs, from the first on, can be merged at once."""
     files: set[bytes] = set()
-    held = largest = count = 0
+    held = 0
+    largest = 0
+    count = 0
     for run in runs[: limits.runs]:
         held += run.segment.block_max + RUN_BYTES
         largest = max(largest, run.segment.block_max)
@@ -170,10 +174,16 @@ class Merging:
         keeps_first: bool = False,
         numbers: Iterator[int] | None = None,
     ) -> None:
-        self.runs, self.limits, self.kind, self._states, self._keeps_first = runs, limits, kind, states, keeps_first
+        self.runs = runs
+        self.limits = limits
+        self.kind = kind
+        self._states = states
+        self._keeps_first = keeps_first
         self.passes = 1
-        self.merged_bytes = self.memory_peak = 0
-        self.name, self.disk = name, disk
+        self.merged_bytes = 0
+        self.memory_peak = 0
+        self.name = name
+        self.disk = disk
         self._numbers = numbers or itertools.count()
         self._temporary: dict[bytes, int] = {}  # path -> bytes
         self._readers: dict[bytes, RunReader] = {}  # the open files
@@ -227,7 +237,8 @@ class Merging:
 
     def _pass(self) -> None:
         """Merges neighbours into fewer runs, from the first on, and stops when one merge can take what there is."""
-        runs, merged = self.runs, list[RunSegment]()
+        runs = self.runs
+        merged = list[RunSegment]()
         while runs and (over := self._over(merged + runs)):
             many = fan_in(runs, self.limits, self.kind)
             if many < min(2, len(runs)):  # merging other runs first would not make a record smaller
@@ -253,7 +264,9 @@ class Merging:
         if len(group) == 1:
             return group
         path = self.next_path()
-        size, is_sorted = min(self.limits.out_bytes, BLOCK_SIZE), self.kind != "buckets"  # a chunk is a block
+        # a chunk is a block
+        size = min(self.limits.out_bytes, BLOCK_SIZE)
+        is_sorted = self.kind != "buckets"
         merge = self._merge(group, "records", None, size) if is_sorted else self._sort(group, size, as_chunks=True)
         partition = group[0].segment.partition
         with RunWriter(path, partition + 1, kind=self.kind, sync=False, disk=self.disk) as file:

@@ -116,7 +116,8 @@ def _group_keys(wanted: RowKeys, grouping: Grouping, batches: Iterator[Columns])
     env.folder = wanted.folder
     tables = tables_of(wanted.rows.steps, wanted.rows.sides, wanted.memory, env)
     pipeline = RowPipeline(wanted.rows.columns, wanted.rows.steps, tables)
-    by, layout = [grouping.index_of(name) for name in grouping.by], layout_of(grouping)
+    by = [grouping.index_of(name) for name in grouping.by]
+    layout = layout_of(grouping)
     table = GroupTable(by, States(layout.states), MEMORY, apart=bool(layout.series))
     for columns in batches:
         pipeline.begin()  # batches come from all over the files

@@ -77,7 +77,9 @@ def keys_in(texts: Iterable[bytes], keys: KeyExtraction) -> set[bytes]:
 class KeyCollector:
     """Collects keys in a set; a sink of :class:`mrcore.engine.text.keys.KeyFeed`."""
 
-    window, memory, key_share = PLACE_BYTES, PLACE_MEMORY, 1
+    window = PLACE_BYTES
+    memory = PLACE_MEMORY
+    key_share = 1
 
     def __init__(self, keys: KeyExtraction) -> None:
         self.seen: set[bytes] = set()
@@ -162,7 +164,8 @@ def _decompressed_head(source: Input, fd: int, size: int, encoding: str) -> byte
             return None
         if large_window(source.packing):  # only a task checks that there is memory for it
             return b""
-        head, filled = memoryview(bytearray(size)), 0
+        head = memoryview(bytearray(size))
+        filled = 0
         with open_text(source, encoding) as read:
             while filled < size and (count := read(head[filled:])):
                 filled += count

@@ -47,7 +47,9 @@ FIRST_TOKENS = 1 << 16  # tokens after which it is known: it does not, if more t
 FIRST_RATIO = 0.75
 AGAIN_RATIO = 0.99  # the same after a bypass. With so few repeats, the text has more keys than a table holds
 BYPASS_RATIO = 0.5  # distinct keys per token above which text bypasses the table
-BYPASS_BYTES, BYPASS_BYTES_MAX = 16 << 20, 256 << 20  # bytes that do so; doubled if the next full table is no better
+# bytes that do so; doubled if the next full table is no better
+BYPASS_BYTES = 16 << 20
+BYPASS_BYTES_MAX = 256 << 20
 
 
 class Runs(Protocol):
@@ -73,7 +75,8 @@ class TokenTooLong(Exception):
     """There is no room for the token at offset ``at``, which has ``size`` bytes or more."""
 
     def __init__(self, at: int, size: int) -> None:
-        self.at, self.size = at, size
+        self.at = at
+        self.size = size
 
 
 class UndecodableText(Exception):
@@ -119,8 +122,12 @@ class Combiner:
         self._bypass = 0  # bytes of text that are still to bypass the table
         self._bypass_next = BYPASS_BYTES
         self._run: Runs | None = None
-        self._keeps_ranges, self._records = False, 0  # for so many records the ranges of the buffer were chosen
-        self.tokens = self.spills = self.memory_peak = 0
+        # for so many records the ranges of the buffer were chosen
+        self._keeps_ranges = False
+        self._records = 0
+        self.tokens = 0
+        self.spills = 0
+        self.memory_peak = 0
 
     def _make_buffer(self) -> SortBuffer | Distributor:
         scheme = self.scheme
@@ -164,8 +171,10 @@ class Combiner:
         Args:
             keeps_ranges: it goes on after :meth:`finish` with text of the same kind, whose keys are spread alike.
         """
-        self._run, self._keeps_ranges = run, keeps_ranges
-        self.tokens = self.spills = 0
+        self._run = run
+        self._keeps_ranges = keeps_ranges
+        self.tokens = 0
+        self.spills = 0
         self._table.long_limited = False
 
     def feed(self, data: Buffer, start: int, stop: int, final: bool) -> int:
@@ -199,14 +208,16 @@ class Combiner:
 
     def _look(self) -> None:
         if self._look_ratio is not None and self._table.tokens >= FIRST_TOKENS:
-            ratio, self._look_ratio = self._look_ratio, None
+            ratio = self._look_ratio
+            self._look_ratio = None
             if self._table.distinct > ratio * self._table.tokens:
                 self._flush_table()
 
     def _flush_table(self) -> None:
         """Empties the full table, and decides whether the next text bypasses it."""
         if self._table.distinct > BYPASS_RATIO * self._table.tokens:
-            self._bypass, self._look_ratio = self._bypass_next, AGAIN_RATIO
+            self._bypass = self._bypass_next
+            self._look_ratio = AGAIN_RATIO
             self._bypass_next = min(2 * self._bypass_next, BYPASS_BYTES_MAX)
         else:
             self._bypass_next = BYPASS_BYTES
@@ -240,7 +251,8 @@ class Combiner:
         self._table.clear()
 
     def _feed_past_table(self, data: Buffer, start: int, stop: int, final: bool) -> int:
-        at, tokens = start, self._buffer.tokens
+        at = start
+        tokens = self._buffer.tokens
         while True:
             at = self._buffer.feed(data, at, stop, final)
             self.tokens += self._buffer.tokens - tokens
@@ -293,7 +305,8 @@ class Combiner:
         pairs = self._table.items()
         self._table = self._new_table(self._table_bytes)
         for key, count in pairs:
-            partition, block = partition_of(key, self.scheme.partitions, self.splitters), encode_record(key, count)
+            partition = partition_of(key, self.scheme.partitions, self.splitters)
+            block = encode_record(key, count)
             if isinstance(self._buffer, Distributor):
                 partition, block = self._buffer.block_of(key, block)
             self._run.segment(partition, [block], lambda: 1)
@@ -303,13 +316,17 @@ class Combiner:
         self.spills += 1
         if isinstance(self._buffer, SortBuffer):
             self._buffer.choose_largest()
-        tokens, written = self._buffer.tokens, self._write_runs()
+        tokens = self._buffer.tokens
+        written = self._write_runs()
         if self._bypass and written < BYPASS_RATIO * tokens:  # fewer of the tokens were distinct than expected
-            self._bypass, self._bypass_next = 0, BYPASS_BYTES
+            self._bypass = 0
+            self._bypass_next = BYPASS_BYTES
 
     def _write_runs(self) -> int:
         """Writes the buffer, clears it, and returns how many records it wrote."""
-        run, buffer, written = self._run, self._buffer, 0
+        run = self._run
+        buffer = self._buffer
+        written = 0
         assert run is not None
         self.memory_peak = max(self.memory_peak, self.memory_bytes)
         while buffer.begin_run():

@@ -49,7 +49,9 @@ class Indexer:
         self._run: RunWriter | None = None
         self._document = 0
         self._sampling = False
-        self.tokens = self.spills = self.memory_peak = 0
+        self.tokens = 0
+        self.spills = 0
+        self.memory_peak = 0
 
     def _new_table(self, bytes_max: int) -> CountTable:
         return CountTable(self.scheme.tokenizer, self.scheme.lower, bytes_max, small=True)
@@ -57,7 +59,8 @@ class Indexer:
     def begin(self, run: RunWriter) -> None:
         """Starts a task whose runs go to ``run``."""
         self._run = run
-        self.tokens = self.spills = 0
+        self.tokens = 0
+        self.spills = 0
 
     def begin_sample(self) -> None:
         """Begins a sample: text that is fed until :meth:`end_sample` serves only to choose the sort's key ranges."""
@@ -133,7 +136,8 @@ class Indexer:
         return end
 
     def _write_runs(self) -> None:
-        run, buffer = self._run, self._buffer
+        run = self._run
+        buffer = self._buffer
         assert run is not None
         self.memory_peak = max(self.memory_peak, self._table.memory_bytes + buffer.memory_bytes)
         while buffer.begin_run():

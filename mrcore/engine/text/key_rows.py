@@ -53,7 +53,8 @@ def write_rows(
     for chunk in chunks:
         held.append(bytes(chunk))
         if (end := held[-1].rfind(b"\n")) >= 0:
-            text, held = b"".join(held), [held[-1][end + 1 :]]
+            text = b"".join(held)
+            held = [held[-1][end + 1 :]]
             try:
                 for batch in read_rows(text, columns[-1].type == "int", files):
                     part.add(batch)

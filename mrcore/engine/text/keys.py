@@ -111,7 +111,9 @@ class KeyFeed:
     """
 
     def __init__(self, keys: KeyExtraction, sink: KeySink) -> None:
-        self.sink, self.skipped = sink, 0  # rows that were left out
+        # rows that were left out
+        self.sink = sink
+        self.skipped = 0
         self._stages = _stages(keys)
         self._borders: CountTable | DelimiterBorders = CountTable(border_tokenizer(keys))
         self.lookback = 1  # bytes before an offset that align() looks at
@@ -161,7 +163,8 @@ class KeyFeed:
         return self._run(0, data, start, stop, final)
 
     def _run(self, stage: int, data: Buffer, start: int, stop: int, final: bool) -> int:
-        expander, out = self._stages[stage], self._out[stage]
+        expander = self._stages[stage]
+        out = self._out[stage]
         at = start
         while True:
             held = self._held[stage]

@@ -30,7 +30,8 @@ class _OneBucket(NamedTuple):
 
 def sort_in_memory(order: LineOrder, texts: Iterable[bytes], sort_bytes: int = SORT_BYTES) -> Iterator[bytes]:
     """Yields the sorted lines of all texts, in blocks. Each text ends a line, or is a whole number of records."""
-    keys, blocks = LineKeys(order), list[bytes]()
+    keys = LineKeys(order)
+    blocks = list[bytes]()
     buckets = Distributor(2 * POOL_BYTES, _OneBucket(), lines=keys)
     for text in texts:
         at = 0

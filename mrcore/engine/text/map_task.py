@@ -27,7 +27,8 @@ if TYPE_CHECKING:
 
 def run_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     """Runs a native map task; see :func:`mrcore.engine.task.run_task`."""
-    source, target = spec.source, spec.target
+    source = spec.source
+    target = spec.target
     assert isinstance(source, TextSource)
     if isinstance(target, SketchWrite):
         return _run_sketch(spec, source, target, env)

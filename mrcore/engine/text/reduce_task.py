@@ -33,7 +33,8 @@ def run_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     """Runs a native reduce task; see :func:`mrcore.engine.task.run_task`."""
     buffers = env.take(BlockBuffers, spec.memory)
     env.drop()
-    operator, target = spec.operator, spec.target
+    operator = spec.operator
+    target = spec.target
     memory = spec.memory
     if isinstance(operator, IndexKeys):
         memory -= DOCUMENT_COPIES * os.path.getsize(env.file(operator.documents))
@@ -93,7 +94,8 @@ def _plan_chunks(
     spec: TaskSpec, env: TaskEnv, merging: Merging, buffers: BlockBuffers, stack: contextlib.ExitStack
 ) -> tuple[Merge | BucketSorting, Iterable[bytes | memoryview]]:
     """Returns the sorted records, and an iterable that yields the task's output while it consumes them."""
-    operator, target = spec.operator, spec.target
+    operator = spec.operator
+    target = spec.target
     if isinstance(operator, IndexKeys):
         from mrcore.kernels.text.postings import PostingsText
         from mrcore.storage.outputs.documents import read_documents
@@ -105,7 +107,8 @@ def _plan_chunks(
         text = PostingsText(documents, operator.counts, merging.limits.out_bytes)
         return postings, text.lines(postings)
     emit, top = (target.form, target.top) if isinstance(target, PartWrite) else ("nothing", None)
-    least, out_bytes = operator.least if isinstance(operator, CountKeys) else 0, TOP_BUFFER if top else None
+    least = operator.least if isinstance(operator, CountKeys) else 0
+    out_bytes = TOP_BUFFER if top else None
     merge: Merge | BucketSorting
     if merging.kind.startswith("unsorted"):
         order = operator.order if isinstance(operator, SortLines) else None

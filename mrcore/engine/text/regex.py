@@ -79,7 +79,8 @@ class RegexExpander:
 
     def expand(self, data: Buffer, start: int, stop: int, final: bool, out: bytearray) -> tuple[int, int]:
         """Writes the tokens of whole lines of ``data[start:stop]``, and returns ``(next, written)``."""
-        self.want = written = 0
+        self.want = 0
+        written = 0
         at = start
         view = memoryview(data)
         while True:
@@ -87,7 +88,8 @@ class RegexExpander:
                 text = self._take_lines(view, at, stop, final)
                 if not text:
                     return at, written
-                self._lines, self._after = self._expand(text), at + len(text)
+                self._lines = self._expand(text)
+                self._after = at + len(text)
             if not self._lines:
                 at = self._after
                 continue
@@ -96,7 +98,8 @@ class RegexExpander:
                 return at, written
             out[written : written + len(self._lines)] = self._lines
             written += len(self._lines)
-            at, self._lines = self._after, b""
+            at = self._after
+            self._lines = b""
 
     def _take_lines(self, view: memoryview, at: int, stop: int, final: bool) -> bytes:
         """Returns some whole lines, at least one if there is one."""

@@ -55,7 +55,9 @@ class Sketch:
 class KeyCounter(TokenCounter):
     """Counts all keys; a sink like :class:`Sketch`."""
 
-    window, key_share, memory_bytes = WINDOW, Sketch.key_share, 0
+    window = WINDOW
+    key_share = Sketch.key_share
+    memory_bytes = 0
 
     def __init__(self, tokenizer: str, lower: bool, memory: int) -> None:
         super().__init__(tokenizer)

@@ -33,7 +33,9 @@ class LineFeed:
         sizes: bytes of the lines in each partition, with their terminators.
     """
 
-    unit, window, skipped = "line", WINDOW, 0
+    unit = "line"
+    window = WINDOW
+    skipped = 0
     can_map = True
     lookback = 1
 
@@ -43,11 +45,15 @@ class LineFeed:
         keys = LineKeys(order)
         self.memory = min(memory, MEMORY_MAX)
         self.key_share = (GIANT_SHARE + 1) * (1 + -(-keys.bound(1 << 20) // (1 << 20)))
-        self._record_size, self.can_cut = order.record_size, not order.record_size
+        self._record_size = order.record_size
+        self.can_cut = not order.record_size
         self._buckets = Distributor(memory // 2, buckets, lines=keys, line_max=self.memory // GIANT_SHARE)
         self._span: Span
         self._run: RunWriter
-        self._base = self.lines = self.spills = self.memory_peak = 0
+        self._base = 0
+        self.lines = 0
+        self.spills = 0
+        self.memory_peak = 0
         self.sizes: list[int] = []
 
     @property
@@ -57,8 +63,11 @@ class LineFeed:
 
     def distribute(self, source: TextSource, run: RunWriter, env: TaskEnv) -> int:
         """Writes the lines of all spans; returns the bytes that these have."""
-        self._run, self.sizes = run, [0] * run.partitions
-        self.lines = self.spills = bytes_in = 0
+        self._run = run
+        self.sizes = [0] * run.partitions
+        self.lines = 0
+        self.spills = 0
+        bytes_in = 0
         for span in source.spans:
             if (size := self._record_size) and not span.packing and not span.is_stream:
                 span = replace(span, start=span.start + -span.start % size, stop=span.stop + -span.stop % size)
@@ -103,7 +112,9 @@ class LineFeed:
 
 def run_sort_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     """Runs a map task of a sort; see :func:`mrcore.engine.task.run_task`."""
-    source, operator, target = spec.source, spec.operator, spec.target
+    source = spec.source
+    operator = spec.operator
+    target = spec.target
     assert isinstance(source, TextSource) and isinstance(operator, SortLines) and isinstance(target, ShuffleWrite)
     assert target.buckets is not None
     feed = env.take(LineFeed, (operator.order, target.buckets, spec.memory - held_by_unpacking(source, spec.memory)))

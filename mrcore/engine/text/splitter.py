@@ -38,7 +38,9 @@ def _lines(text: bytes) -> list[bytes]:
 class _Expanded:
     """Collects the keys that the expanders of :mod:`mrcore.engine.text.keys` write, one per line."""
 
-    window, memory, key_share = 1 << 20, 1 << 40, 1
+    window = 1 << 20
+    memory = 1 << 40
+    key_share = 1
 
     def __init__(self, keys: KeyExtraction) -> None:
         self._lines: list[bytes] = []

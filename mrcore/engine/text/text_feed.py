@@ -104,12 +104,14 @@ def _feed_map(feed: KeyFeed, data: object, at: int, stop: int, progress: Callabl
 
 def _feed_unmapped(feed: KeyFeed, span: Span, progress: Callable[[int], None], *, copied: bool) -> int:
     """Feeds a span of a remote file, or of one that cannot be mapped. It reads forward only, for the read-ahead."""
-    stop, is_aligned = span.stop, False
+    stop = span.stop
+    is_aligned = False
 
     def read(view: memoryview, total: int) -> int:
         nonlocal stop, is_aligned
         if at + total == stop and not is_aligned:
-            stop, is_aligned = _align(feed, fd, stop, span.size), True
+            stop = _align(feed, fd, stop, span.size)
+            is_aligned = True
         return read_into(fd, view[: stop - at - total], at + total) if at + total < stop else 0
 
     with open_input(span.place, span.state) as fd:
@@ -117,9 +119,12 @@ def _feed_unmapped(feed: KeyFeed, span: Span, progress: Callable[[int], None], *
             check_head(span.path, read_at(fd, HEAD_BYTES, 0))
         at = _align(feed, fd, span.start, span.size)
         while at < span.stop:
-            stop, is_aligned = span.stop, False
+            stop = span.stop
+            is_aligned = False
             if not copied and feed.can_cut and (found := _feed_block(feed, span, fd, at, progress)) is not None:
-                at, stop = found, min(stop, found + 2 * ALIGN_BYTES)  # what lies around the block's end is copied
+                # what lies around the block's end is copied
+                at = found
+                stop = min(stop, found + 2 * ALIGN_BYTES)
             if at < stop and _feed_stream(feed, span.path, read, progress, at) < stop - at:
                 raise changed(span.path, span.state)
             at = stop
@@ -178,7 +183,10 @@ def _feed_stream(
 ) -> int:
     """Feeds what ``read(view, bytes read before)`` reads, until ``size`` bytes or the end; returns the bytes read."""
     buffer = bytearray(STREAM_BUFFER)
-    held = seen = total = 0  # bytes in the buffer; those fed in vain, of an unfinished token; all bytes read
+    # bytes in the buffer; those fed in vain, of an unfinished token; all bytes read
+    held = 0
+    seen = 0
+    total = 0
     while True:
         if held == len(buffer):  # one token fills the buffer
             if held > feed.sink.memory // feed.sink.key_share:
@@ -215,7 +223,8 @@ def _feed_stream(
             raise error.located(shown_name(path)) from error
         if last:
             return total
-        held = seen = held - fed
+        held = held - fed
+        seen = held
         if fed:  # else a long token would be copied onto itself
             buffer[:held] = buffer[fed : fed + held]
 
@@ -245,7 +254,8 @@ def _behind(first: bytes, read: Callable[[memoryview, int], int]) -> Reading:
         if not left:
             return read(view, 0)
         count = min(len(view), len(left))
-        view[:count], left = left[:count], left[count:]
+        view[:count] = left[:count]
+        left = left[count:]
         return count
 
     return read_on
@@ -253,7 +263,8 @@ def _behind(first: bytes, read: Callable[[memoryview, int], int]) -> Reading:
 
 def too_long(path: bytes, error: TokenTooLong, feed: KeyFeed) -> BudgetError:
     """Returns the error for a token that begins at byte ``error.at`` of a file."""
-    memory, fits = feed.sink.memory, feed.sink.memory // feed.sink.key_share
+    memory = feed.sink.memory
+    fits = feed.sink.memory // feed.sink.key_share
     return BudgetError(
         f"a {feed.unit} of {error.size:,} bytes or more: {shown(path)}, byte {error.at}: a task has {memory:,} bytes "
         f"of memory, and only a {feed.unit} of up to {fits:,} is guaranteed to fit: raise --memory, or lower -j"

@@ -50,7 +50,9 @@ _DISPATCH_CODE = getattr(functools.singledispatch(len), "__code__")  # noqa: B00
 _NAMED = (type, types.FunctionType, functools._lru_cache_wrapper)
 _SENTINELS = {name: getattr(dataclasses, name) for name in ("MISSING", "KW_ONLY")}
 _LAZY_ANNOTATIONS = sys.version_info >= (3, 14)
-_LAZY_IMPORT, _SENTINEL = getattr(types, "LazyImportType", None), getattr(builtins, "sentinel", None)  # Python 3.15
+# Python 3.15
+_LAZY_IMPORT = getattr(types, "LazyImportType", None)
+_SENTINEL = getattr(builtins, "sentinel", None)
 
 
 def dump_by_value(value: object, sent: dict[str, Any] | None = None) -> bytes:
@@ -145,9 +147,11 @@ class ValuePickler(cloudpickle.Pickler):  # type: ignore[misc]  # it has no type
         if not isinstance(value, type):
             return make, arguments, (name, fill, state), None, None, fill_function
         if "__slots__" in vars(value) and not isinstance(value, enum.EnumType):
-            make, arguments = _make_slotted, _slotted(value)
+            make = _make_slotted
+            arguments = _slotted(value)
         if _LAZY_ANNOTATIONS and (annotations := annotations_of(value)):
-            fill, state = _fill_annotated_class, (fill, state, annotations)
+            state = (fill, state, annotations)
+            fill = _fill_annotated_class
         owner = found("__main__", name.partition(".")[0]) if name else None
         return define_class, (token_of(value), make, arguments), (name, fill, state, owner), None, None, fill_class
 

@@ -38,7 +38,8 @@ BULK_ITEMS = 1024  # items that are encoded at once
 BYTES_LARGE = 4096  # longer str and bytes are hashed without marshal
 
 _ATOMS = {int, float, complex, str, bytes, bool, type(None), type(...)}
-_HEAD, _DIGEST = b"\1", b"\2"
+_HEAD = b"\1"
+_DIGEST = b"\2"
 _BY_VALUE = 2  # the version of marshal's format that has no references: equal atoms, equal bytes
 
 
@@ -68,7 +69,8 @@ class CanonicalHasher:
 
     def walk(self, value: object) -> str:
         """Returns the digest of a value, as 32 hexadecimal digits."""
-        stack, handlers = self._stack, self.handlers
+        stack = self._stack
+        handlers = self.handlers
         stack.append(value)
         while stack:
             value = stack.pop()
@@ -123,13 +125,18 @@ class CanonicalHasher:
             self._out.update(known[0])
         else:
             self._stack += (_Apart(value, self._out, self._numbers, self._open_sets), value)
-            self._out, self._numbers, self._open_sets, self._is_apart = xxh3_128(), {}, {}, True
+            self._out = xxh3_128()
+            self._numbers = {}
+            self._open_sets = {}
+            self._is_apart = True
         return True
 
     def _end_apart(self, apart: _Apart) -> None:
         token = _DIGEST + self._out.digest()
         self._apart[address_of(apart.value)] = token, apart.value
-        self._out, self._numbers, self._open_sets = apart.out, apart.numbers, apart.open_sets
+        self._out = apart.out
+        self._numbers = apart.numbers
+        self._open_sets = apart.open_sets
         self._is_apart = False
         self._out.update(token)
 
@@ -153,7 +160,8 @@ class CanonicalHasher:
     def begin(self, value: object) -> None:
         """Begins a value that may be constant: all that is written and pushed next, until that is walked."""
         self._stack.append(_End(value, self._out, self._mixed))
-        self._out, self._mixed = xxh3_128(), False
+        self._out = xxh3_128()
+        self._mixed = False
 
     def keep(self, value: object, token: bytes) -> None:
         """Writes the token of a constant value, and keeps it for the next meeting."""
@@ -165,8 +173,10 @@ class CanonicalHasher:
         self.keep(value, _HEAD + dumps(atoms, _BY_VALUE))
 
     def _end(self, end: _End) -> None:
-        token, is_mixed = _DIGEST + self._out.digest(), self._mixed
-        self._out, self._mixed = end.out, end.mixed
+        token = _DIGEST + self._out.digest()
+        is_mixed = self._mixed
+        self._out = end.out
+        self._mixed = end.mixed
         self._settle(end.value, token, is_mixed)
 
     def _settle(self, value: object, token: bytes, is_mixed: bool) -> None:
@@ -255,7 +265,9 @@ class CanonicalHasher:
         """Begins a member of a set; when it is popped a second time, it has been walked, and its digest is kept."""
         if member.kept is None:
             member.kept = self._out, self._numbers, self._mixed
-            self._out, self._numbers, self._mixed = xxh3_128(), {}, False
+            self._out = xxh3_128()
+            self._numbers = {}
+            self._mixed = False
             self._stack += (member, member.value)
         else:
             member.end.digests.append(self._out.digest())
@@ -299,7 +311,8 @@ class _SetEnd:
     __slots__ = ("digests", "mixed", "value")
 
     def __init__(self, value: Collection[Any]) -> None:
-        self.value, self.mixed = value, False
+        self.value = value
+        self.mixed = False
         self.digests: list[bytes] = []
 
 
@@ -309,7 +322,8 @@ class _Member:
     __slots__ = ("end", "kept", "value")
 
     def __init__(self, value: object, end: _SetEnd) -> None:
-        self.value, self.end = value, end
+        self.value = value
+        self.end = end
         self.kept: Any = None
 
 

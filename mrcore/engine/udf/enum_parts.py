@@ -52,8 +52,10 @@ def make_enum(
         return member
 
     inside: Any = metaclass.__prepare__(name, bases)
-    inside["__module__"], inside["__qualname__"] = module, qualname
-    inside["__new__"], inside["__init__"] = new, lambda member, *arguments: None
+    inside["__module__"] = module
+    inside["__qualname__"] = qualname
+    inside["__new__"] = new
+    inside["__init__"] = lambda member, *arguments: None
     for index, (member, _, _) in enumerate(members):
         inside[member] = index
     made = metaclass.__new__(metaclass, name, bases, inside, **options)

@@ -173,7 +173,8 @@ class _ObjectWalk(CanonicalHasher):
     def _function(self, function: types.FunctionType) -> None:
         if self._is_library(function) or self.is_apart(function) or self.is_met(function):
             return
-        code, known = function.__code__, function.__globals__
+        code = function.__code__
+        known = function.__globals__
         names = _names(code)
         is_dispatch = known.get("__name__") == "functools"
         cells = {
@@ -407,7 +408,8 @@ class _Empty:
 
 def _names(code: types.CodeType) -> tuple[str, ...]:
     """Returns the names of globals, attributes and modules in some code and in the code nested in it, sorted."""
-    names, left = set(code.co_names), [code]
+    names = set(code.co_names)
+    left = [code]
     while left:
         inner = [constant for constant in left.pop().co_consts if isinstance(constant, types.CodeType)]
         names.update(*(one.co_names for one in inner))

@@ -42,7 +42,8 @@ class LibraryModules:
 
         Returns None if it is the user's, or if a library made it at run time, such as a decorator's inner function.
         """
-        module, name = getattr(value, "__module__", None), getattr(value, "__qualname__", None)
+        module = getattr(value, "__module__", None)
+        name = getattr(value, "__qualname__", None)
         if isinstance(value, type) and not value.__flags__ & _HEAP_TYPE:  # written in C; its module may not have it
             return str(module), str(name), self.version(module) or ""
         version = self.version(module)

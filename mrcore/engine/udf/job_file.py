@@ -172,7 +172,8 @@ class _Token:
     __slots__ = ("digest", "value")
 
     def __init__(self, value: object) -> None:
-        self.value, self.digest = value, _digest(value)
+        self.value = value
+        self.digest = _digest(value)
 
     def is_other(self, value: object) -> bool:
         return value is not self.value or (self.digest is not None and _digest(value) != self.digest)

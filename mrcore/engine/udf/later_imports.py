@@ -35,8 +35,10 @@ def imported_later(places: Sequence[str]) -> list[str]:
 
 def imported_by(start: Sequence[str], places: Sequence[str]) -> list[str]:
     """Returns the further files of the user's that some files import, or these in their turn."""
-    own, files = list(start), dict.fromkeys(start)
-    found, seen = list[str](), dict[tuple[str, str], None]()
+    own = list(start)
+    files = dict.fromkeys(start)
+    found = list[str]()
+    seen = dict[tuple[str, str], None]()
     for at in range(FILES_MAX):
         if at == len(own):
             break
@@ -66,10 +68,12 @@ def _imports(path: str, places: Sequence[str]) -> Iterator[tuple[Sequence[str], 
         return
     for node in ast.walk(tree):
         if isinstance(node, ast.Import):
-            names, level = [alias.name for alias in node.names], 0
+            names = [alias.name for alias in node.names]
+            level = 0
         elif isinstance(node, ast.ImportFrom):
             start = f"{node.module}." if node.module else ""
-            names, level = [f"{start}{alias.name}" for alias in node.names], node.level
+            names = [f"{start}{alias.name}" for alias in node.names]
+            level = node.level
         else:
             continue
         folders = [os.path.join(os.path.dirname(path), *[".."] * (level - 1))] if level else places
@@ -81,7 +85,8 @@ def _imports(path: str, places: Sequence[str]) -> Iterator[tuple[Sequence[str], 
 def _files_of(name: str, folders: Sequence[str]) -> list[str]:
     """Returns the files that an import of a module loads, from the first folder that has some."""
     for folder in folders:
-        at, files = os.path.normpath(folder), list[str]()
+        at = os.path.normpath(folder)
+        files = list[str]()
         for part in name.split("."):
             at = os.path.join(at, part)
             files += [file for file in (f"{at}.py", os.path.join(at, "__init__.py")) if os.path.isfile(file)][-1:]

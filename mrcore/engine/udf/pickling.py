@@ -190,14 +190,16 @@ def _unpicklable(value: object, name: str, error: Exception) -> SerializationErr
 def _culprit(value: object) -> tuple[str, str]:
     """Returns path and type of the innermost part that cannot be pickled."""
     left = [PARTS_MAX]
-    path, current = "", value
+    path = ""
+    current = value
     for _ in range(DEPTH_MAX):
         for name, part in _found_parts(current):
             left[0] -= 1
             if left[0] < 0:
                 break
             if not _can(part):
-                path, current = path + name, part
+                path = path + name
+                current = part
                 break
         else:
             break

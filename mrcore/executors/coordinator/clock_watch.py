@@ -23,7 +23,8 @@ class ClockWatch:
     """
 
     def __init__(self, note: Callable[[str], None]) -> None:
-        self._note, self._next_ns = note, 0
+        self._note = note
+        self._next_ns = 0
         self._told_ns: dict[str, int] = {}  # by name, when the log has last said so
 
     def look(self, clocks: Iterable[tuple[str, int | None]], now_ns: int) -> None:

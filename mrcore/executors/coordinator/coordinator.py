@@ -75,7 +75,8 @@ class Coordinator:
     def __init__(
         self, log: ReplicatedLog, settings: Settings, jobs: Jobs, now_ns: int, observer: Observer | None = None
     ) -> None:
-        self._settings, self._observer = settings, observer or Observer()
+        self._settings = settings
+        self._observer = observer or Observer()
         self._log = log
         self._snapshot_bytes = len(log.recovery.snapshot or b"")
         self.scheduler, self._actions = Scheduler.recover(settings.scheduler, log.ledger, now_ns)
@@ -262,7 +263,8 @@ class Coordinator:
         """Returns the actions that wait, or None. Later actions belong to the next batch."""
         if not self._actions:
             return None
-        batch, self._actions = self._actions, []
+        batch = self._actions
+        self._actions = []
         self._early.wait(batch)
         return Batch(batch, [action.record for action in batch if isinstance(action, actions.AppendJournal)])
 
@@ -339,7 +341,8 @@ class Coordinator:
         if self._is_late(session):
             self.close(session, now_ns, is_broken=True)
             return
-        worker, out = session.worker, self._dispatcher
+        worker = session.worker
+        out = self._dispatcher
         out.granted.pop((worker, session.generation), None)
         session.generation = 0
         session.inputs_sent.clear()
@@ -360,8 +363,10 @@ class Coordinator:
     def _take_back(self, now_ns: int) -> None:
         """Handles actions that failed: closes broken connections, and reports attempts that could not be started."""
         out = self._dispatcher
-        broken, out.broken = out.broken, []
-        failed, out.failed = out.failed, []
+        broken = out.broken
+        out.broken = []
+        failed = out.failed
+        out.failed = []
         for session in broken:
             self.close(session, now_ns, is_broken=True)
         for event in failed:

@@ -121,7 +121,8 @@ class Dispatcher:
     """
 
     def __init__(self, scheduler: Scheduler, jobs: Jobs, secret: bytes = b"") -> None:
-        self._scheduler, self._jobs = scheduler, jobs
+        self._scheduler = scheduler
+        self._jobs = jobs
         self.sessions: dict[str, dict[Session, None]] = {}
         self.granted: dict[tuple[str, int], Session] = {}
         self.broken: list[Session] = []
@@ -133,11 +134,13 @@ class Dispatcher:
 
     def move(self, said: wire.Register) -> bool:
         """Notes where a worker runs and serves its outputs; returns whether the address is new."""
-        worker, addresses = said.worker, said.addresses
+        worker = said.worker
+        addresses = said.addresses
         if self._addresses.get(worker, ()) == addresses:
             return False
         self._addresses.pop(worker, None)
-        self._addresses[worker], self._hosts[worker] = addresses, said.host
+        self._addresses[worker] = addresses
+        self._hosts[worker] = said.host
         if len(self._addresses) > WORKERS_MAX:
             gone = next(iter(self._addresses))
             del self._addresses[gone], self._hosts[gone]
@@ -224,7 +227,8 @@ class Dispatcher:
         attempt = action.attempt
         try:
             spec = self._jobs.spec(attempt.job, attempt.stage, attempt.task)
-            job, inputs = self._scheduler.ledger.jobs.get(attempt.job), self._inputs(action.inputs)
+            job = self._scheduler.ledger.jobs.get(attempt.job)
+            inputs = self._inputs(action.inputs)
             options = JobOptions() if job is None else job.options
             self._say(
                 session,
@@ -279,7 +283,8 @@ class Dispatcher:
         output = self._scheduler.output(attempt) if further else None
         if output is None or not output.holder or output.size_bytes > COPY_BYTES_MAX:
             return
-        file, keys = self.file_of(output), self.holdings.keys([attempt.job])
+        file = self.file_of(output)
+        keys = self.holdings.keys([attempt.job])
         if file is None or not keys:
             return
         for worker in self._partners.of(output.holder, further, self._hosts, lambda one: bool(self._registered(one))):

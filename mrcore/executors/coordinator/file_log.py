@@ -49,12 +49,14 @@ class FileLog:
         Records come in one batch as long as a slow disk keeps the last one, and thousands of tasks with large results
         may end meanwhile. So there may be more than the journal takes at once.
         """
-        batch, size = list[bytes](), 0
+        batch = list[bytes]()
+        size = 0
         for record in records:
             size += len(record) + LENGTH_SIZE
             if size > journals.BATCH_BYTES_MAX and batch:
                 self._journal.append(batch, sync=False)
-                batch, size = [], len(record) + LENGTH_SIZE
+                batch = []
+                size = len(record) + LENGTH_SIZE
             batch.append(record)
         self._journal.append(batch)
 

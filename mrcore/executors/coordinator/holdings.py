@@ -71,7 +71,8 @@ class Holdings:
 
     def _key(self, job: str) -> JobKey:
         if (key := self._keys.get(job)) is None:
-            key = self._keys[job] = JobKey(job, key_of(self._secret, job))
+            key = JobKey(job, key_of(self._secret, job))
+            self._keys[job] = key
         return key
 
 

@@ -68,7 +68,8 @@ class Session:
         self.connection = connection
         self.open = True
         self.worker = "" if peer is None else peer.identity
-        self.generation = self.spoken = 0
+        self.generation = 0
+        self.spoken = 0
         self.inputs_sent: dict[AttemptId, tuple[InputRange, ...]] = {}
         self.offset = ClockOffset()
         self._handshake = handshake
@@ -97,7 +98,8 @@ class Session:
                 raise step.error
             if step.peer is None:
                 return
-            self._peer, self.worker = step.peer, step.peer.identity
+            self._peer = step.peer
+            self.worker = step.peer.identity
             data = step.rest
         for payload in self._frames.feed(data):
             message = FROM_WORKER.decode(payload, peer_is_newer=self._peer.is_newer)

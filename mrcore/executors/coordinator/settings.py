@@ -42,7 +42,11 @@ class Settings:
         unauthenticated_max: int = 256,
         secret: bytes = b"",
     ) -> None:
-        self.token, self.nonce = token, nonce
-        self.clock, self.scheduler = clock, scheduler or SchedulerConfig()
-        self.identity, self.compact_bytes, self.unauthenticated_max = identity, compact_bytes, unauthenticated_max
+        self.token = token
+        self.nonce = nonce
+        self.clock = clock
+        self.scheduler = scheduler or SchedulerConfig()
+        self.identity = identity
+        self.compact_bytes = compact_bytes
+        self.unauthenticated_max = unauthenticated_max
         self.secret = secret

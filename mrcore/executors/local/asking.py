@@ -94,7 +94,8 @@ def _is_native(wanted: RowKeys) -> bool:
     from mrcore.storage.filesystem.files import reading
     from mrcore.storage.inputs.mapped import open_input
 
-    path, columns = wanted.files[0][0], [column for column in wanted.rows.columns if not column.in_path]
+    path = wanted.files[0][0]
+    columns = [column for column in wanted.rows.columns if not column.in_path]
     with open_input(path) as fd, reading(path):
         return not isinstance(leaves_of(open_footer(fd, path, wanted.rows.form), columns), str)
 

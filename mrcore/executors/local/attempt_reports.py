@@ -31,7 +31,9 @@ class AttemptReports:
         steps: Mapping[str, StepTasks],
         shown: Callable[[AttemptId], AttemptId] = lambda attempt: attempt,
     ) -> None:
-        self._watcher, self._steps, self._shown = watcher, steps, shown
+        self._watcher = watcher
+        self._steps = steps
+        self._shown = shown
         self._running: dict[AttemptId, str] = {}  # attempts whose begin was reported, and their workers
         self._said: dict[AttemptId, tuple[AttemptFailed | AttemptFinished, int]] = {}  # last words, and their stamps
 

@@ -135,8 +135,11 @@ class LocalExecutor:
     ) -> None:
         check_not_worker()
         self.workers = workers
-        self._place, self._retries, self._record = place, retries, record or JobRecorder()
-        self._memory_bytes, self._cpu = memory_bytes, cpu
+        self._place = place
+        self._retries = retries
+        self._record = record or JobRecorder()
+        self._memory_bytes = memory_bytes
+        self._cpu = cpu
         self._variables = environment() | ({} if place.attachments is None else place.attachments.place(place.folder))
         self._pool = worker_pool()
         self._outputs = SharedFolder(place.folder, place.disk)
@@ -248,7 +251,9 @@ class LocalExecutor:
         watcher.say(StageBegan(step.name, tasks.name, 0, len(step.tasks), tasks.done(ledger, 0)))
         if step.merge is not None:
             watcher.say(StageBegan(step.merge.name, tasks.name, 1, step.merge.tasks, tasks.done(ledger, 1)))
-        stages, options, processes = self._stages(step), self._options(tasks), self._processes(step)
+        stages = self._stages(step)
+        options = self._options(tasks)
+        processes = self._processes(step)
         wanted = ProcessEnvironment(self._variables, _places(step))
         self._call(lambda job: job.begin(tasks, lost, stages, options, self._listener, processes, wanted))
         left = len(step.tasks) + (step.merge.tasks if step.merge is not None else 0)
@@ -297,7 +302,8 @@ class LocalExecutor:
         """Returns the job; the first call makes it and opens its journal."""
         if self._job is not None:
             return self._job
-        place, cpu = self._place, math.ceil(self._cpu)
+        place = self._place
+        cpu = math.ceil(self._cpu)
         workers = WorkerSettings(
             place.folder, self._socket_folder, self._token, self._memory_bytes, cpu, self._watcher, self._record
         )
@@ -324,7 +330,8 @@ class LocalExecutor:
         return max(1, min(self.workers, most))
 
     def _stages(self, step: Step) -> tuple[StageSpec, ...]:
-        memory, cpu = self._memory_bytes, int(self._cpu * 1000)
+        memory = self._memory_bytes
+        cpu = int(self._cpu * 1000)
         sizes = tuple([_bytes_of(spec) for spec in step.tasks])
         stages = [StageSpec(len(step.tasks), (), memory, cpu, sizes)]
         if step.merge is not None:

@@ -82,12 +82,15 @@ class LocalJob(Observer):
         *,
         durable: bool,
     ) -> None:
-        self._pool, self._settings, self._disk = pool, settings, disk
+        self._pool = pool
+        self._settings = settings
+        self._disk = disk
         self._outputs = outputs
         self._supply: LocalSupply | None = None
         self._steps: dict[str, StepTasks] = {}  # by name: the one at work, and one that is repaired for it
         self._order: dict[int, int] = {}  # by number, the position of each step that this run has opened
-        self._is_over = self._is_stopped = False
+        self._is_over = False
+        self._is_stopped = False
         self._next_tick = 0.0
         self._reports = AttemptReports(settings.watcher, self._steps)
         now_ns = time.monotonic_ns()
@@ -103,10 +106,11 @@ class LocalJob(Observer):
                 self.coordinator.cancel(name, now_ns)
                 continue
             first = job.specs[0]  # its tasks need what the journal says, not what this run asks for
-            self._settings = settings = settings._replace(
+            settings = settings._replace(
                 memory_bytes=max(settings.memory_bytes, first.memory_bytes),
                 slots=max(settings.slots, -(-first.cpu_milli // 1000)),
             )
+            self._settings = settings
         self.coordinator.flush(now_ns)
         self._journal = journal_writer(pool.loop, self.coordinator.write, self._go_on) if durable else None
 
@@ -216,7 +220,8 @@ class LocalJob(Observer):
 
     def on_message(self, worker: str, message: wire.FromWorker, now_ns: int) -> None:
         """Passes on progress and notes, which the scheduler does not need, and keeps the texts of failures."""
-        supply, say = self._supply, self._settings.watcher.say
+        supply = self._supply
+        say = self._settings.watcher.say
         slot = supply.workers.get(worker) if supply is not None else None
         if supply is None or slot is None:
             return
@@ -284,7 +289,8 @@ class LocalJob(Observer):
             return
         if self._journal is not None and not kill:
             self._journal.close()
-        self._is_over = self._is_stopped = True
+        self._is_over = True
+        self._is_stopped = True
         self._pool.loop.remove(self)
 
         def part() -> None:

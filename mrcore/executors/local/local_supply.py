@@ -103,8 +103,13 @@ class LocalSupply:
     ) -> None:
         self.workers: dict[str, WorkerSlot] = {}
         self._silent_ends = 0  # new processes in a row that ended before they registered
-        self._pool, self._settings, self._disk, self._coordinator = pool, settings, disk, coordinator
-        self._listener, self._guarded, self._owner = listener, guarded, owner
+        self._pool = pool
+        self._settings = settings
+        self._disk = disk
+        self._coordinator = coordinator
+        self._listener = listener
+        self._guarded = guarded
+        self._owner = owner
         self._environment: ProcessEnvironment | None = None
         self._target = 0
         self._is_fresh = False
@@ -227,7 +232,8 @@ class LocalSupply:
         """Reports a function that is at one record for long: once a second, and when it has gone on."""
         record = slot.process.record() if slot.attempts else None
         if record is None or record != slot.record:
-            slot.record, slot.record_since = record, now
+            slot.record = record
+            slot.record_since = now
             if slot.told_s:
                 slot.told_s = 0
                 self._settings.watcher.say(RecordAtWork(slot.name, b"", 0, 0.0))
@@ -404,7 +410,9 @@ class LocalSupply:
             self._coordinator.receive(session, data, time.monotonic_ns())
             if session not in self._by_session and (slot := self.workers.get(session.worker)) is not None:
                 self._by_session[session] = slot
-                slot.session, slot.connection, slot.heard_ns = session, connection, time.monotonic_ns()
+                slot.session = session
+                slot.connection = connection
+                slot.heard_ns = time.monotonic_ns()
 
     def _end(self, connection: LocalConnection, session: Session) -> None:
         """Notes that the other side has closed a connection. A process of ours must then end within :data:`BREAK_S`."""

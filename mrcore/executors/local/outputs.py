@@ -31,7 +31,8 @@ class SharedFolder:
     """
 
     def __init__(self, path: bytes, disk: DiskBudget | None) -> None:
-        self.path, self._disk = path, disk
+        self.path = path
+        self._disk = disk
         self._left: list[bytes] | None = None  # what was in the folder before the first step
 
     def publish(self, attempt: AttemptId, *, again: bool) -> None:

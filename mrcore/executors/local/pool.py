@@ -133,7 +133,8 @@ class WorkerPool:
             process = self._take_idle(lambda one: one.fits(wanted) and one.environment.places is None)
         if process is None:
             try:
-                process, missing = WorkerProcess(), missing - 1
+                process = WorkerProcess()
+                missing = missing - 1
             except OSError:  # take() will report the error
                 return
         from mrcore.executors.questions import Question  # while the process starts
@@ -201,7 +202,8 @@ class WorkerPool:
         """Ends an idle process, or the template."""
         self._idle = [idle for idle in self._idle if idle.process is not process]
         if self._is_template(process):
-            self._template, self._clones = None, []
+            self._template = None
+            self._clones = []
         self._unwatch(process)
         process.close()
 
@@ -216,7 +218,8 @@ class WorkerPool:
         from mrcore.executors.questions import CLONES_MAX, encode_question
 
         channels = _make_channels(min(clones, CLONES_MAX))
-        self._asked[process] = asked = _Asked(answered, channels, environment, FrameDecoder())
+        asked = _Asked(answered, channels, environment, FrameDecoder())
+        self._asked[process] = asked
         self.loop.watch(process.control.fileno(), select.POLLIN, lambda mask: self._hear_answer(process, asked))
         process.ask(encode_question(question, tuple([channel.mark for channel in channels])), channels)
 
@@ -229,7 +232,8 @@ class WorkerPool:
             return
         except OSError:
             data = b""
-        told, is_over = b"", not data
+        told = b""
+        is_over = not data
         for payload in asked.frames.feed(data):
             if names_clones(payload):
                 pids = decode_clones(payload)
@@ -241,7 +245,8 @@ class WorkerPool:
                     self.give(clone, asked.environment, reusable=True)
                 is_over |= not pids and asked.answered is None
             elif payload:  # an empty one says that the process is free of its last job
-                told, is_over = payload, True
+                told = payload
+                is_over = True
         if not is_over:
             return
         del self._asked[process]
@@ -380,7 +385,8 @@ def forking_pool(release: Callable[[], None] = lambda: None) -> WorkerPool:
     """
     from mrcore.executors.program_fork import can_fork, fork_worker
 
-    template, variables = None, environment()
+    template = None
+    variables = environment()
     if can_fork():
         with contextlib.suppress(OSError, RuntimeError):  # no room, or an interpreter that cannot fork: spawn instead
             template = fork_worker(release)

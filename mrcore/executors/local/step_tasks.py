@@ -58,7 +58,10 @@ class StepTasks:
     def __init__(
         self, name: str, step: Step, folder: bytes, disk: DiskBudget | None = None, watcher: Watcher = NOBODY
     ) -> None:
-        self.name, self.step, self.folder, self.disk = name, step, folder, disk
+        self.name = name
+        self.step = step
+        self.folder = folder
+        self.disk = disk
         self.results: dict[tuple[int, int], TaskResult] = {}
         self.error: MrcoreError | None = None
         self.failures: dict[AttemptId, AttemptFailed] = {}
@@ -236,7 +239,8 @@ class StepTasks:
 
     def let_go(self) -> None:
         """Drops the specs of a step that is over, so that its functions and their data can be freed."""
-        self.step, self._merges = self.step._replace(tasks=(), merge=None), None
+        self.step = self.step._replace(tasks=(), merge=None)
+        self._merges = None
 
     # ---- errors -------------------------------------------------------------------------------
 
@@ -264,7 +268,8 @@ class StepTasks:
             return f"{kind} task {task} ({where})"
         if not spans:
             return f"{kind} task {task}"
-        first, last = spans[0], spans[-1]
+        first = spans[0]
+        last = spans[-1]
         where = f"bytes {first.start} to {last.stop}" if len(spans) == 1 else f"from byte {first.start}"
         if first.messages is not None:
             where = f"from offset {first.messages.offsets_in(first.start, first.stop).start}"

@@ -71,7 +71,9 @@ class WorkerSlot:
     """A process that works for the job."""
 
     def __init__(self, name: str, process: WorkerProcess, disk_slot: int) -> None:
-        self.name, self.process, self.disk_slot = name, process, disk_slot
+        self.name = name
+        self.process = process
+        self.disk_slot = disk_slot
         self.session: Session | None = None
         self.connection: LocalConnection | None = None
         self.started = time.monotonic()

@@ -41,7 +41,8 @@ def is_as_stated(arrow: Any, found: Any, kind: str) -> bool:
     if kind in DECIMALS and arrow.types.is_decimal128(found):  # with fewer digits the bytes are the same
         return bool(found.scale == DECIMALS.index(kind) and found.precision <= DECIMAL_DIGITS)
     if kind in ("string", "binary"):  # who reads strings sees whether they are UTF-8
-        plain, large = (arrow.string(), arrow.binary()), (arrow.large_string(), arrow.large_binary())
+        plain = (arrow.string(), arrow.binary())
+        large = (arrow.large_string(), arrow.large_binary())
         coded = [arrow.dictionary(arrow.int32(), one) for one in plain]
         return found in (*plain, *coded, *large, arrow.string_view(), arrow.binary_view())
     return kind == "int" and bool(found == arrow.int32())
@@ -75,7 +76,8 @@ def typed_array(array: Any, kind: str) -> Any:
     Raises:
         pyarrow.ArrowInvalid: a value does not fit.
     """
-    arrow, wanted = import_pyarrow(), arrow_type(kind)
+    arrow = import_pyarrow()
+    wanted = arrow_type(kind)
     if kind == "json" or array.type == wanted:
         return array
     if array.null_count == len(array):
@@ -141,7 +143,9 @@ def _json_texts(arrow: Any, array: Any) -> Any:
     """Returns what :func:`_texts_of_objects` does, in large strings. Only rare types become Python objects."""
     from mrcore.kernels.expr.list_text import texts_of
 
-    text, count, bits = arrow.large_string(), len(array), array.offset % 8
+    text = arrow.large_string()
+    count = len(array)
+    bits = array.offset % 8
     if count and _is_list(arrow, array):
         starts = array.offsets.cast(arrow.int64())
         offsets = memoryview(starts.buffers()[1]).cast("B")[8 * starts.offset :][: 8 * count + 8].cast("q")
@@ -151,7 +155,8 @@ def _json_texts(arrow: Any, array: Any) -> Any:
         return arrow.Array.from_buffers(text, count, buffers, offset=bits)
     if not arrow.types.is_struct(array.type) or not 0 < len(set(array.type.names)) == array.type.num_fields:
         return _texts_of_objects(arrow, array).cast(text)
-    compute, parts = import_pyarrow(with_compute=True).compute, list[Any]()
+    compute = import_pyarrow(with_compute=True).compute
+    parts = list[Any]()
     for name, field in zip(array.type.names, array.flatten(), strict=True):
         parts.append(arrow.scalar(f"{', ' if parts else '{'}{json_of(name)}: ", text))
         buffers = [None, *map(arrow.py_buffer, texts_of(_batches_of(arrow, field), count))]
@@ -167,7 +172,8 @@ def _batches_of(arrow: Any, array: Any) -> Iterator[Columns]:
         is_taken = kind == "string" and array.type in (arrow.string(), arrow.large_string())
         arrays = [array if is_taken else typed_array(array, kind)]
     else:
-        kind, arrays = "json", [_json_texts(arrow, array)]
+        kind = "json"
+        arrays = [_json_texts(arrow, array)]
     columns = Columns([kind])
     reader = ArrowReader(columns)
     reader.begin(len(array), addresses_of(arrays), arrays)
@@ -193,20 +199,23 @@ def addresses_of(arrays: list[Any]) -> list[tuple[int, ...]]:
         arrays: as of :func:`typed_array`. The list must live as long as the addresses are used: arrays that must be
             copied are replaced in it, and more buffers are added at its end.
     """
-    arrow, found = import_pyarrow(), []
+    arrow = import_pyarrow()
+    found = []
     for index, array in enumerate(tuple(arrays)):
         if arrow.types.is_dictionary(array.type):
             found.append(_coded_buffers(array))
             continue
         if arrow.types.is_null(array.type):
-            arrays[index] = array = arrow.array([None] * len(array), arrow.bool_())
+            array = arrow.array([None] * len(array), arrow.bool_())
+            arrays[index] = array
         buffers = [0 if buffer is None else buffer.address for buffer in array.buffers()]
         valid, data, text = (*buffers, 0, 0)[:3]
         layout = "narrow" if array.type in (arrow.int32(), arrow.date32()) else "plain"
         if array.type in (arrow.large_string(), arrow.large_binary()):
             layout = "large"
         elif array.type in (arrow.string_view(), arrow.binary_view()):
-            layout, places = "views", struct.pack(f"={len(buffers)}Q", *buffers[2:], 0, 0)
+            layout = "views"
+            places = struct.pack(f"={len(buffers)}Q", *buffers[2:], 0, 0)
             arrays.append(arrow.py_buffer(places))
             text = arrays[-1].address
         found.append((array.offset, valid, data, text, LAYOUTS.index(layout)))
@@ -241,7 +250,8 @@ def table_of(rows: Sequence[dict[str, Any]], columns: Sequence[Column] | None) -
     arrow = import_pyarrow()
     if columns is not None and all(column.type in PLAIN_TYPES for column in columns):
         return arrow.Table.from_pylist(rows, schema=schema_of(columns))
-    arrays, types = {}, {column.name: column.type for column in columns or ()}
+    arrays = {}
+    types = {column.name: column.type for column in columns or ()}
     for name in dict.fromkeys(name for row in rows for name in row) | types:
         try:
             arrays[name] = arrow.array([row.get(name) for row in rows])

@@ -54,7 +54,8 @@ class ArrowFile(TableFile):
 
     def __init__(self, fd: int, path: bytes, form: Arrow = _DEFAULT_FORM) -> None:
         super().__init__(path)
-        self._fd, self._size = fd, size_of(fd)
+        self._fd = fd
+        self._size = size_of(fd)
         self._is_stream = read_at(fd, len(MAGIC), 0) != MAGIC
         self._is_old = read_at(fd, 4, 0 if self._is_stream else 8) != b"\xff" * 4  # of 2019 or before
         self._file = self._try(lambda: self._open(None))
@@ -77,7 +78,8 @@ class ArrowFile(TableFile):
 
     def _open(self, columns: Sequence[str] | None) -> Any:
         """Returns what reads some columns, or all of them."""
-        arrow, source = self._arrow, self._source(self._fd)
+        arrow = self._arrow
+        source = self._source(self._fd)
         if isinstance(source, str):
             source = arrow.memory_map(source) if self._size > MAP_BYTES else arrow.OSFile(source)
         # Before version 25, pyarrow cannot choose columns of old files.
@@ -113,7 +115,10 @@ class ArrowFile(TableFile):
 
 def _record_batches(fd: int, size: int) -> list[RowGroup]:
     """Returns where the record batches of a file are."""
-    found, rows, blocks, one = [], 0, _blocks(fd, size), object_of(fd)
+    found = []
+    rows = 0
+    blocks = _blocks(fd, size)
+    one = object_of(fd)
     with expect_samples((one.reference(), start, start + length) for start, length, _ in blocks if one is not None):
         for index, (start, length, _) in enumerate(blocks):
             found.append(RowGroup(index, start, rows, _rows(read_at(fd, length, start))))
@@ -141,7 +146,8 @@ def _rows(message: bytes) -> int:
 
 def is_complete(fd: int) -> bool:
     """Whether a file has its trailer. Values may look like the end of a stream, so its messages are traversed."""
-    at, size = 0, os.fstat(fd).st_size
+    at = 0
+    size = os.fstat(fd).st_size
     if size <= 8 or os.pread(fd, 8, size - 8) != STREAM + bytes(4):
         return has_trailer(fd)
     with contextlib.suppress(struct.error):  # the last message is incomplete

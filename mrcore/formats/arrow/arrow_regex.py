@@ -96,7 +96,8 @@ def _array_of(data: memoryview, offsets: memoryview, is_utf8: bool) -> Any:
 
 
 def _call(function: str, data: bytes, bounds: bytes, *options: str) -> Any:
-    arrow, count = _library(), len(bounds) // 8 - 1
+    arrow = _library()
+    count = len(bounds) // 8 - 1
     valid = b"\x55" * (count // 8 + 1)  # the gaps between the texts are nulls
     texts = arrow.Array.from_buffers(arrow.large_string(), count, [*map(arrow.py_buffer, (valid, bounds, data))])
     return _apply(function, texts, *options)

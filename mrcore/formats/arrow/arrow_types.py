@@ -29,8 +29,13 @@ if TYPE_CHECKING:
 
     from mrcore.formats.row_form import Column
 
-PLAIN, TEXT, STORED, LIST_OF = "plain", "text", "stored:", "list of "
-DECIMAL_DIGITS, WIDE_DIGITS = 19, 38  # of an int64, and of Arrow's decimal128
+PLAIN = "plain"
+TEXT = "text"
+STORED = "stored:"
+LIST_OF = "list of "
+# of an int64, and of Arrow's decimal128
+DECIMAL_DIGITS = 19
+WIDE_DIGITS = 38
 _IPC = "ipc:"
 _INTERVAL = "interval"
 _KEPT_EXTENSIONS = ("arrow.uuid", "arrow.json", "arrow.fixed_shape_tensor")
@@ -278,7 +283,8 @@ def common_type(found: Iterable[Any]) -> Any:
     if len({type_of_array(arrow.types, kind) for kind in kinds}) != 1:
         return None
     if arrow.types.is_timestamp(kinds[0]):
-        units, zones = {kind.unit for kind in kinds}, {kind.tz for kind in kinds}
+        units = {kind.unit for kind in kinds}
+        zones = {kind.tz for kind in kinds}
         zone = kinds[0].tz if len(zones) == 1 else None if None in zones else "UTC"
         return arrow.timestamp(kinds[0].unit if len(units) == 1 else "us", zone)  # nanoseconds end in 2262
     try:

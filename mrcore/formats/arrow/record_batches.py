@@ -50,7 +50,8 @@ def table_made(found: Any, columns: Sequence[Column] | None = None) -> Any:
         found = arrow.table(found)  # also of pandas, Polars and others that share Arrow's memory
     if columns is None:
         return found
-    names, made = found.column_names, []
+    names = found.column_names
+    made = []
     if sorted(names) != sorted(column.name for column in columns):
         wanted = ", ".join([column.name for column in columns])
         raise TypeError(f"map_batches() got the columns {', '.join(names)}, not {wanted}: declare them with schema=")
@@ -106,7 +107,8 @@ def columns_of(schema: Any) -> tuple[Column, ...]:
 
 
 def _column_of(field: Any) -> Column:
-    types, found = import_pyarrow().types, field.type
+    types = import_pyarrow().types
+    found = field.type
     kind = type_of_array(types, found)
     if types.is_decimal(found) and DECIMAL_DIGITS < found.precision <= WIDE_DIGITS and found.scale >= WIDE_PLACES:
         kind = WIDE_DECIMALS[found.scale]

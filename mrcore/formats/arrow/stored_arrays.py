@@ -60,7 +60,8 @@ def stored_array(array: Any, wanted: Any) -> Any:
     Raises:
         pyarrow.ArrowException: its values do not have that type.
     """
-    arrow, wanted = import_pyarrow(), changed(wanted)
+    arrow = import_pyarrow()
+    wanted = changed(wanted)
     if array.null_count == len(array):
         array = arrow.nulls(len(array), wanted)
     elif array.type != wanted:

@@ -48,7 +48,8 @@ class _Target:
     is_wanted = True
 
     def __init__(self, write: Callable[[memoryview], None]) -> None:
-        self._write, self._size = write, 0
+        self._write = write
+        self._size = 0
 
     def write(self, data: Any) -> int:
         view = memoryview(data).cast("B")  # a whole column of a group, which is too large to be copied at once
@@ -96,7 +97,8 @@ class FixedBatches:
         while start < batch.num_rows:
             some = batch.slice(start, STEP_ROWS - self._rows)
             self._held.append(some if schema is None else some.cast(schema))
-            start, self._rows = start + some.num_rows, self._rows + some.num_rows
+            start = start + some.num_rows
+            self._rows = self._rows + some.num_rows
             if self._rows == STEP_ROWS:
                 yield from self.flush()
 
@@ -113,7 +115,10 @@ class FixedBatches:
 
     def flush(self) -> Iterator[Batch]:
         """Yields a batch of the rows that are held, if there are any."""
-        held, rows, self._held, self._rows = self._held, self._rows, [], 0
+        held = self._held
+        rows = self._rows
+        self._held = []
+        self._rows = 0
         if rows:
             yield (held[0] if len(held) == 1 else self._arrow.concat_batches(held)).take(self._indices[:rows])
 
@@ -131,8 +136,10 @@ class TableWriter:
     group_rows = GROUP_ROWS
 
     def __init__(self, write: Callable[[memoryview], None], columns: tuple[Column, ...]) -> None:
-        self._arrow, self._target = import_pyarrow(), _Target(write)
-        self._columns, self._schema = columns, output_schema(columns)
+        self._arrow = import_pyarrow()
+        self._target = _Target(write)
+        self._columns = columns
+        self._schema = output_schema(columns)
         self._given = self._arrow.schema([(column.name, arrow_type(cell_type(column))) for column in columns])
         are_plain = all(column.type in PLAIN_TYPES for column in columns)
         self._needs_conversion = not are_plain or self._given != self._schema
@@ -141,8 +148,12 @@ class TableWriter:
         self._runs: list[tuple[int, tuple[str, ...]]] = []  # of its rows with equal types: the first, and these types
         self._file = self._open(self._arrow.PythonFile(self._target, mode="w"))
         self._batches: list[Batch] = []
-        self._rows = self._held = 0  # of these batches: their rows, and about their bytes
-        self._measured = self._size = 0  # their first rows whose exact size is known, and that size
+        # of these batches: their rows, and about their bytes
+        self._rows = 0
+        self._held = 0
+        # their first rows whose exact size is known, and that size
+        self._measured = 0
+        self._size = 0
 
     def add(self, columns: Columns) -> None:
         """Appends rows, whose columns have the types of :func:`cell_type`, or cells or JSON in the place of bytes.
@@ -191,7 +202,8 @@ class TableWriter:
 
         That must not depend on the batches in which the rows came, as the size of their buffers does.
         """
-        arrow, most = self._arrow, min(self._rows, self.group_rows)
+        arrow = self._arrow
+        most = min(self._rows, self.group_rows)
         if self._held >= GROUP_BYTES // 2:
             table = arrow.Table.from_batches(self._batches, self._schema)
             plain = arrow.schema([field.with_type(without_views(field.type)) for field in self._schema])
@@ -213,8 +225,11 @@ class TableWriter:
     def _write(self, rows: int) -> None:
         table = self._arrow.Table.from_batches(self._batches, self._schema)
         self._write_group(table.slice(0, rows))
-        self._batches, self._rows = table.slice(rows).to_batches(), self._rows - rows
-        self._held, self._measured, self._size = sum([one.get_total_buffer_size() for one in self._batches]), 0, 0
+        self._batches = table.slice(rows).to_batches()
+        self._rows = self._rows - rows
+        self._held = sum([one.get_total_buffer_size() for one in self._batches])
+        self._measured = 0
+        self._size = 0
 
     def close(self) -> None:
         """Writes what is left, and the end of the file."""

@@ -44,7 +44,8 @@ _KINDS = {  # by format: endings of names, and a program that unpacks to standar
     "7z": ((b".7z",), "7z x -so"),
     "tar": ((b".tar",), "tar -xOf"),
 }
-_GZIP, _ZSTD = b"\x1f\x8b", b"\x28\xb5\x2f\xfd"
+_GZIP = b"\x1f\x8b"
+_ZSTD = b"\x28\xb5\x2f\xfd"
 _MAGIC = (  # format, first bytes, and what follows after one more byte; no text begins so
     ("gzip", _GZIP),
     ("compress", b"\x1f\x9d"),
@@ -115,12 +116,14 @@ def packing_of(path: bytes, head: bytes) -> str:
         return "gzip"
     if encoding := unicode_of(head):
         return encoding
-    name, how = _named(path), "by its first bytes"
+    name = _named(path)
+    how = "by its first bytes"
     kind = _marked(head) or _of_hadoop(head, "deflate" if shown_name(path) == STDIN else name)
     if not kind:
         if not name or not head or name in READABLE or (name not in _UNMARKED and not _is_binary(head)):
             return ""  # text, which a browser may have unpacked
-        kind, how = name, "by its name"
+        kind = name
+        how = "by its name"
     if kind not in READABLE or _has_tar_name(shown_name(path)):
         raise _refused(path, kind, how)
     window = window_of(kind, head)
@@ -211,7 +214,8 @@ def _of_hadoop(head: bytes, name: str | None) -> str:
         return ""
     from mrcore.formats.codecs.hadoop_blocks import CHUNK_MAX, snappy_size
 
-    block, chunk = int.from_bytes(head[:4], "big"), int.from_bytes(head[4:8], "big")
+    block = int.from_bytes(head[:4], "big")
+    chunk = int.from_bytes(head[4:8], "big")
     if name in ("snappy", "lz4") and chunk <= CHUNK_MAX:
         return f"hadoop-{name}"
     is_snappy = 0 < chunk <= 32 + block * 7 // 6 and block == snappy_size(head[8:])
@@ -261,8 +265,10 @@ def _refused(path: bytes, kind: str, how: str) -> InputError:
     is_archive = _has_tar_name(name)  # the other programs would only make a tar file of it
     unpack = _KINDS["tar" if is_archive else kind][1]
     if name == b"-":
-        where, remedy = "standard input", f"pipe it through {unpack}"
+        where = "standard input"
+        remedy = f"pipe it through {unpack}"
     else:
         file = os.fsdecode(name)
-        where, remedy = shown(name), f"decompress it: {unpack} {shown(shlex.quote(file))} | mrcore ..."
+        where = shown(name)
+        remedy = f"decompress it: {unpack} {shown(shlex.quote(file))} | mrcore ..."
     return InputError(f"{kind} data, {how}: {where}: {remedy}; or read its raw bytes: {AS_BYTES}")

@@ -39,7 +39,8 @@ class Compressor:
     """
 
     def __init__(self, compression: str) -> None:
-        self._compression, self._size = compression, block_bytes(compression)
+        self._compression = compression
+        self._size = block_bytes(compression)
         self._compress = _function_of(compression)
         self._held = bytearray()
 
@@ -55,7 +56,8 @@ class Compressor:
     def flush(self) -> Iterator[bytes]:
         """Yields the block of the text that is left."""
         if self._held:
-            text, self._held = self._held, bytearray()
+            text = self._held
+            self._held = bytearray()
             yield self._compress(text)
 
     def trailer(self, *, is_empty: bool) -> bytes:
@@ -78,7 +80,8 @@ def compressed(pieces: Iterable[bytes], compression: str) -> Iterator[bytes]:
     if not compression:
         yield from pieces
         return
-    compressor, size = Compressor(compression), 0
+    compressor = Compressor(compression)
+    size = 0
     for piece in pieces:
         size += len(piece)
         yield from compressor.feed(piece)

@@ -143,19 +143,24 @@ class Decompressor:
     """
 
     def __init__(self, read: Reading, packing: str, path: bytes, *, may_grow: bool = False, looks: bool = True) -> None:
-        self._kind, self._path, self._may_grow, self.is_cut = kind_of(packing), path, may_grow, False
+        self._kind = kind_of(packing)
+        self._path = path
+        self._may_grow = may_grow
+        self.is_cut = False
         self._window = max(WINDOW_FREE, large_window(packing))
         self._source = _Source(read)
         self._text: Any
         self._errors: _Errors
         if packing in UNICODE:
-            self._text, self._errors = self._source, ()
+            self._text = self._source
+            self._errors = ()
         elif packing == "gzip" and not may_grow:
             self._text, self._errors = _open_gzip(self._source)
         elif packing.startswith("hadoop-"):
             from mrcore.formats.codecs.hadoop_blocks import HadoopBlocks
 
-            self._text, self._errors = HadoopBlocks(self._source.read, packing.partition("-")[2]), (ValueError, OSError)
+            self._text = HadoopBlocks(self._source.read, packing.partition("-")[2])
+            self._errors = (ValueError, OSError)
         else:
             make, self._errors = _frame_of(self._kind, self._window)
             if self._kind == "zstd":
@@ -200,7 +205,8 @@ class Decompressor:
         if not self._head:
             return self._unpack(view)
         count = min(len(view), len(self._head))
-        view[:count], self._head = self._head[:count], self._head[count:]
+        view[:count] = self._head[:count]
+        self._head = self._head[count:]
         return count
 
     def _unpack(self, view: memoryview) -> int:
@@ -257,10 +263,15 @@ class _Recoder:
         self, read: Reading, encoding: str, path: bytes, *, may_grow: bool = False, is_marked: bool = False
     ) -> None:
         encoding, _, errors = encoding.partition(ERRORS)
-        self._read, self._encoding, self._path = read, encoding, path
-        self._may_grow, self._is_marked = may_grow, is_marked
+        self._read = read
+        self._encoding = encoding
+        self._path = path
+        self._may_grow = may_grow
+        self._is_marked = is_marked
         self._decoder = codecs.getincrementaldecoder(encoding)(errors or "strict")
-        self._buffer, self._left, self._at = bytearray(_PIECE), memoryview(b""), 0
+        self._buffer = bytearray(_PIECE)
+        self._left = memoryview(b"")
+        self._at = 0
 
     @property
     def is_cut(self) -> bool:
@@ -286,7 +297,8 @@ class _Recoder:
             if not count:
                 break
         count = min(len(view), len(self._left))
-        view[:count], self._left = self._left[:count], self._left[count:]
+        view[:count] = self._left[:count]
+        self._left = self._left[count:]
         return count
 
     def _error(self, at: int, *, has_mark: bool) -> BadRecordError:
@@ -383,7 +395,8 @@ def _without_padding(read: Reading) -> Reading:
         nonlocal has_begun
         while (count := read(view)) and not has_begun:
             if (piece := bytes(view[:count])) != bytes(count):
-                text, has_begun = piece.lstrip(b"\0"), True
+                text = piece.lstrip(b"\0")
+                has_begun = True
                 view[: len(text)] = text
                 return len(text)
         return count
@@ -393,7 +406,9 @@ def _without_padding(read: Reading) -> Reading:
 
 def _complete_lines(read: Reading) -> Reading:
     """Returns what reads a text up to its last newline. It holds one line in memory."""
-    held, ready = bytearray(), 0  # `ready`: how many of these bytes are in complete lines
+    # `ready`: how many of these bytes are in complete lines
+    held = bytearray()
+    ready = 0
 
     def read_lines(view: memoryview) -> int:
         nonlocal ready
@@ -434,7 +449,8 @@ class _Source:
     """The compressed bytes, as the libraries want to read them."""
 
     def __init__(self, read: Reading) -> None:
-        self._read, self.total = read, 0
+        self._read = read
+        self.total = 0
         self._tail: bytes | None = b""  # the last bytes, as long as the data may be BGZF
 
     def readinto(self, view: memoryview) -> int:
@@ -473,9 +489,13 @@ class _Frames:
     """
 
     def __init__(self, source: _Source, make: Callable[[], Any], mark: bytes) -> None:
-        self._source, self._make, self._mark = source, make, mark
+        self._source = source
+        self._make = make
+        self._mark = mark
         self._frame: Any = None
-        self._data = self.head = b""  # the latter: the first bytes of the present frame
+        # the latter: the first bytes of the present frame
+        self._data = b""
+        self.head = b""
 
     def readinto(self, view: memoryview) -> int:
         while True:
@@ -599,7 +619,8 @@ class _GzipMember:
         import zlib
 
         self._reader = zlib.decompressobj(bits)
-        self._left, self.needs_input = b"", True
+        self._left = b""
+        self.needs_input = True
 
     @property
     def eof(self) -> bool:
@@ -691,8 +712,12 @@ def open_head(source: Input, least: int, encoding: str = "") -> Iterator[Head]:
             text.write(small)
             yield Head(text.fileno(), len(small), True)
         return
-    buffer, size, lines = bytearray(_PIECE), 0, 0  # `lines`: bytes up to the last end of a line
-    is_stream, unpacker = source.is_stream, None
+    # `lines`: bytes up to the last end of a line
+    buffer = bytearray(_PIECE)
+    size = 0
+    lines = 0
+    is_stream = source.is_stream
+    unpacker = None
     with contextlib.ExitStack() as opened:
         if memory_of(source.packing) and not (is_stream or encoding or is_followed_log(source)):  # it may be cut
             fd = opened.enter_context(open_packed(source))
@@ -757,7 +782,8 @@ def open_start(source: Input, most: int) -> Iterator[Reading]:
         yield io.BytesIO(small).readinto
         return
     with open_packed(source) as fd:
-        read, is_packed = reader_of(fd), memory_of(source.packing) > 0
+        read = reader_of(fd)
+        is_packed = memory_of(source.packing) > 0
         yield Decompressor(read, source.packing, source.path, may_grow=True).readinto if is_packed else read
 
 

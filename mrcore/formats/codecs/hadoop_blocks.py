@@ -27,8 +27,10 @@ class HadoopBlocks:
     """
 
     def __init__(self, read: Callable[[], bytes], codec: str) -> None:
-        self._read, self._decompress = read, _snappy if codec == "snappy" else _lz4
-        self._data, self._text = bytearray(), memoryview(b"")
+        self._read = read
+        self._decompress = _snappy if codec == "snappy" else _lz4
+        self._data = bytearray()
+        self._text = memoryview(b"")
         self._left = 0  # bytes of text that the present block still has
 
     def readinto(self, view: memoryview) -> int:
@@ -56,7 +58,8 @@ class HadoopBlocks:
             self._left -= len(self._text)
             del self._data[: 4 + size]
         count = min(len(view), len(self._text))
-        view[:count], self._text = self._text[:count], self._text[count:]
+        view[:count] = self._text[:count]
+        self._text = self._text[count:]
         return count
 
     def _has(self, size: int) -> bool:

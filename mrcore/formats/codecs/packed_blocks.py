@@ -25,7 +25,8 @@ APART = 256 << 10
 """Bytes of text between two places that are kept, at least."""
 
 _MEMBER = struct.Struct("<4s6xH2sHH")  # of gzip: magic, flags; length, name and size of the extra field; last byte
-_ZSTD, _SKIPPABLE = 0xFD2FB528, 0x184D2A50
+_ZSTD = 0xFD2FB528
+_SKIPPABLE = 0x184D2A50
 
 
 class Entry(NamedTuple):
@@ -43,13 +44,17 @@ def find_entries(source: Input) -> list[Entry]:
     hops = {"gzip": _next_member, "zstd": _next_frame}.get(kind_of(source.packing))
     if hops is None or source.size is None:
         return []
-    found, packed, text, blocks = [Entry(0, 0)], 0, 0, 0
+    found = [Entry(0, 0)]
+    packed = 0
+    text = 0
+    blocks = 0
     with open_packed(source) as fd:
         while packed < source.size:
             hop = hops(fd, packed, source.size)
             if hop is None:
                 return []
-            packed, text = packed + hop.packed, text + hop.text
+            packed = packed + hop.packed
+            text = text + hop.text
             blocks += hop.text > 0
             if text >= found[-1].text + APART:
                 found.append(Entry(packed, text))
@@ -60,7 +65,8 @@ def find_entries(source: Input) -> list[Entry]:
 
 def _is_recoded(fd: int, source: Input) -> bool:
     """Whether the text is in UTF-16 or UTF-32, so that the sizes of blocks are not those of what tasks read."""
-    text, head = Decompressor(reader_of(fd), source.packing, source.path, looks=False), bytearray(HEAD_BYTES)
+    text = Decompressor(reader_of(fd), source.packing, source.path, looks=False)
+    head = bytearray(HEAD_BYTES)
     size = 0
     with suppress_unless_outage(InputError):  # the task that reads it says so
         while size < len(head) and (count := text.readinto(memoryview(head)[size:])):
@@ -90,7 +96,8 @@ def _next_frame(fd: int, at: int, size: int) -> Entry | None:
     if magic != _ZSTD or len(head) < 9:
         return None
     flags = head[4]
-    is_single, size_bytes = flags >> 5 & 1, (0, 2, 4, 8)[flags >> 6]
+    is_single = flags >> 5 & 1
+    size_bytes = (0, 2, 4, 8)[flags >> 6]
     size_bytes = size_bytes or is_single
     start = 5 + (not is_single) + (0, 1, 2, 4)[flags & 3]
     text = int.from_bytes(head[start : start + size_bytes], "little") + 256 * (size_bytes == 2)

@@ -95,7 +95,8 @@ def stated_form(options: CsvOptions, paths: Sequence[bytes]) -> Csv:
     usual = {"delimiter": "\t" if are_tsv else ",", "quote": '"', "escape": "", "comment": "", "decimal": "."}
     chosen: dict[str, Any] = {}
     for what in (*usual, "thousands"):
-        byte = chosen[what] = usual.get(what, "") if getattr(options, what) is None else getattr(options, what)
+        byte = usual.get(what, "") if getattr(options, what) is None else getattr(options, what)
+        chosen[what] = byte
         least = what in ("delimiter", "decimal")
         if not isinstance(byte, str) or not least <= len(byte) <= 1 or not byte.isascii() or byte in tuple("\r\n\0"):
             raise UsageError(f"{what} must be one ASCII character, got {byte!r}")
@@ -148,7 +149,8 @@ def detect(form: Csv, options: CsvOptions, texts: Sequence[Text], names: Collect
         form: as stated.
         names: of the columns whose types the user states.
     """
-    form = stated = msgspec.structs.replace(form, is_tolerant=True)
+    form = msgspec.structs.replace(form, is_tolerant=True)
+    stated = form
     first = next((text for text in texts if b"\n" in text.head.strip()), texts[0])
     start = behind_lines(first.head, len(BOM) * first.head.startswith(BOM), form.skip_lines)
     if start < 0:
@@ -284,14 +286,17 @@ class _Trial(NamedTuple):
 
 
 def _try(form: Csv, text: Text) -> _Trial:
-    head, faults, rows = text.head, list[str](), 0
+    head = text.head
+    faults = list[str]()
+    rows = 0
     try:
         header = header_in(head, text.path, form, is_whole=True)
     except BadRecordError:  # a name has a CR, which needs its quotes; reading the file reports all else
         return _Trial(("header",) * _FAULTS_MAX, 0, 0)
     if header is None or not header.names:
         return _Trial((), 0, 0)
-    reader, at = reader_of(form, header, Columns(()), ()), header.end
+    reader = reader_of(form, header, Columns(()), ())
+    at = header.end
     while at < len(head) and len(faults) < _FAULTS_MAX:
         reader.begin(head, at)
         while found := reader.read(len(head), len(head), text.is_whole):
@@ -341,7 +346,8 @@ def _quoting_of_tsv(form: Csv, text: Text) -> Csv | None:
     """Returns the form in which quotes are text, or count as in CSV, if a text with quotes shows which they do."""
     detected = (*[name for name in form.detected if name not in ("lazy_quotes", "quote")], "quote")
     quoted = msgspec.structs.replace(form, lazy_quotes=False, detected=detected)
-    strict, bare = _try(quoted, text), _try(msgspec.structs.replace(form, quote=""), text)
+    strict = _try(quoted, text)
+    bare = _try(msgspec.structs.replace(form, quote=""), text)
     header = header_in(text.head, text.path, quoted, is_whole=True)
     if not strict.faults and header is not None and b'"' in header.line and re.fullmatch(_QUOTED_NAMES, header.line):
         return quoted
@@ -377,7 +383,8 @@ def _changed(form: Csv, change: dict[str, Any]) -> Csv:
 
 def describe(form: Csv, *, only_detected: bool = False) -> dict[str, str | int | bool]:
     """Returns how a form differs from plain CSV, by the names of the options."""
-    plain, found = Csv(), {}
+    plain = Csv()
+    found = {}
     for field, name in _SHOWN.items():
         if (value := getattr(form, field)) != getattr(plain, field) and (field in form.detected or not only_detected):
             found[name] = value

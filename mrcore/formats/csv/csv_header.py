@@ -159,10 +159,15 @@ def header_in(head: bytes, path: bytes, form: Csv, *, is_whole: bool) -> Header 
         at = sep_line(head, at)[1]
     if form.names is not None:
         return Header(form.names, at) if is_whole or not form.is_tolerant or b"\n" in head else None
-    first, title, lines, titles, known = None, b"", 0, 0, set(form.header)
+    first = None
+    title = b""
+    lines = 0
+    titles = 0
+    known = set(form.header)
     while at < len(head) and titles <= TITLE_LINES_MAX:
         end = head.find(b"\n", at) + 1 or len(head)
-        line, lines = head[at:end], lines + 1
+        line = head[at:end]
+        lines = lines + 1
         if line.strip(b" \r\n" if form.is_tolerant else b"\r\n"):
             is_comment = bool(form.comment) and line.startswith(form.comment.encode())
             header = _header_at(head, at, path, form, is_whole=is_whole)
@@ -172,7 +177,8 @@ def header_in(head: bytes, path: bytes, form: Csv, *, is_whole: bool) -> Header 
             is_known = 2 * len(known.intersection(names)) > len(known)
             if (is_known and len(header.names) >= len(known)) or not (known or is_comment):
                 return _checked(header._replace(title=title), path, form)
-            first, title = first or (None if is_comment else header), title or line.rstrip()
+            first = first or (None if is_comment else header)
+            title = title or line.rstrip()
             if not is_comment and not line.startswith(b"#") and line.strip(form.delimiter.encode() + b" \r\n"):
                 titles += 1
                 if lines > form.title_lines and len(header.names) >= len(known) > 0 and "" not in header.names:
@@ -220,13 +226,17 @@ def _header_at(head: bytes, at: int, path: bytes, form: Csv, *, is_whole: bool) 
         return None
     names = [""] * form.row_names + names
     named = [index for index, name in enumerate(names) if name.strip()] or [0]
-    leading, end = min(form.leading, named[0]), max(len(names) - form.trailing, named[-1] + 1)
+    leading = min(form.leading, named[0])
+    end = max(len(names) - form.trailing, named[-1] + 1)
     return Header(tuple(names[leading:end]), text.tell(), line.rstrip(b"\r\n"), leading)
 
 
 def _checked(header: Header, path: bytes, form: Csv) -> Header:
     """Returns a header whose names differ."""
-    taken, made, renamed, numbers = set(header.names), dict[str, None](), [], dict[str, int]()
+    taken = set(header.names)
+    made = dict[str, None]()
+    renamed = []
+    numbers = dict[str, int]()
     if len(taken) == len(header.names):
         return header
     for place, name in enumerate(header.names, 1):
@@ -234,7 +244,8 @@ def _checked(header: Header, path: bytes, form: Csv) -> Header:
             if not form.is_tolerant:
                 remedy = "rename one in the header line, or name all of them, as in --skip-lines 1 --header a,b,c"
                 raise BadRecordError(f"duplicate column name: {shown(path)}: {name!r}: {remedy}")
-            old, name = name, name or f"c{place}"
+            old = name
+            name = name or f"c{place}"
             while name in taken:
                 numbers[old] = numbers.get(old, 0) + 1
                 name = f"{old}_{numbers[old]}"
@@ -262,7 +273,8 @@ def utf_16(head: bytes) -> str:
     """
     if head.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
         return "utf-16"
-    even, odd = head[:16:2], head[1:16:2]
+    even = head[:16:2]
+    odd = head[1:16:2]
     if not odd or any(even) == any(odd):
         return ""
     return "utf-16-le" if any(even) else "utf-16-be"

@@ -272,7 +272,9 @@ def _is_apart(title: Record, header: Record) -> bool:
 
 def _is_below_titles(table: Sequence[Record], index: int) -> bool:
     """Whether a record is the header, and those before it are titles."""
-    titles, header, rows = table[:index], table[index], table[index + 1 :]
+    titles = table[:index]
+    header = table[index]
+    rows = table[index + 1 :]
     if not rows or header.filled < 2:
         return False
     is_apart = _is_apart(titles[-1], header)

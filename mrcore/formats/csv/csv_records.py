@@ -19,7 +19,9 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-_LINES, _BYTES = 200, 64 << 10  # that are looked at behind the leading comments; of long lines, at least three
+# that are looked at behind the leading comments; of long lines, at least three
+_LINES = 200
+_BYTES = 64 << 10
 _ROWS = 30  # that decide what a column holds
 _MOST = 0.7  # of its values must be numbers or times, which leaves room for footnotes and totals
 _PREAMBLE_LINES_MAX = 20  # of keys and values in one block; more are a table
@@ -70,13 +72,16 @@ class Record(NamedTuple):
 
 def first_lines(text: bytes, *, is_whole: bool) -> list[str]:
     """Returns the lines to look at."""
-    found, size, count = list[str](), 0, 0
+    found = list[str]()
+    size = 0
+    count = 0
     for line in io.BytesIO(text):
         if count >= _LINES or (size > _BYTES and count >= 3) or not (is_whole or line.endswith(b"\n")):
             break
         found.append(line.decode("utf-8", "replace"))
         if count or not (line.startswith(b"#") or line.isspace()):
-            size, count = size + len(line), count + 1
+            size = size + len(line)
+            count = count + 1
     return found
 
 

@@ -44,7 +44,8 @@ class Sample:
     """
 
     def __init__(self, names: tuple[str, ...], form: Csv, types: Mapping[str, str]) -> None:
-        self.names, self._form = names, form
+        self.names = names
+        self._form = form
         self._examples: dict[str, dict[bytes, int]] = {name: {} for name in names}  # see CsvReader.classify()
         for name, kind in types.items():
             if name not in self._examples:
@@ -73,7 +74,8 @@ class Sample:
             self._read(text, header, places[first : first + _COLUMNS_AT_ONCE], at, is_whole=is_whole, is_cut=is_cut)
 
     def _read(self, text: bytes, header: Header, places: list[int], at: int, *, is_whole: bool, is_cut: bool) -> None:
-        columns, short = Columns(["binary"] * len(places)), bytearray()
+        columns = Columns(["binary"] * len(places))
+        short = bytearray()
         reader = reader_of(self._form, header, columns, places)
         while at < len(text):
             reader.begin(text, at)
@@ -192,7 +194,8 @@ class Sample:
 
 def replacements(separators: str) -> list[tuple[str, str]]:
     """Returns what to replace in numbers with these separators, one after the other, to make them plain."""
-    decimal, thousands = separators[:1], separators[1:]
+    decimal = separators[:1]
+    thousands = separators[1:]
     dropped = " \u00a0\u202f" if thousands == " " else thousands
     return [(character, "") for character in dropped] + ([(decimal, ".")] if decimal.strip(".") else [])
 

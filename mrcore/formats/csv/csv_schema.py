@@ -138,7 +138,8 @@ def with_later_decimal_commas(inputs: Sequence[Input], form: Csv, columns: Seque
 
 def _decisions(detection: Detection, options: CsvOptions, separators: Separators) -> Iterator[str]:
     """Yields a note for each way in which files are not read as plain CSV."""
-    form, text = detection.form, detection.text
+    form = detection.form
+    text = detection.text
     described = describe(form, only_detected=True)
     described.pop("header", None)
     described.pop("row names", None)
@@ -166,7 +167,9 @@ def _decisions(detection: Detection, options: CsvOptions, separators: Separators
 
 def _doubts(detection: Detection, options: CsvOptions) -> Iterator[str]:
     """Yields a note for each thing that is read as it stands, and may be meant otherwise."""
-    form, text, layout = detection.form, detection.text, detection.layout
+    form = detection.form
+    text = detection.text
+    layout = detection.layout
     if other := detection.other_delimiter:
         yield (
             f"read with the delimiter {form.delimiter!r}, under which all lines have the same number of fields: "
@@ -206,9 +209,11 @@ def _check_is_csv(text: Text) -> None:
     """Refuses JSON, and the one line that a server sends in place of a file."""
     line = text.head[:200].removeprefix(BOM).strip()
     if line.startswith((b"{", b"[")) and re.match(_JSON, line):
-        what, remedy = "JSON", "read it with --format jsonl, in Python mr.read_jsonl()"
+        what = "JSON"
+        remedy = "read it with --format jsonl, in Python mr.read_jsonl()"
     elif len(line) < 40 and text.is_whole and re.fullmatch(_HTTP_ERROR, line):
-        what, remedy = "a server's error response", "fetch the file again"
+        what = "a server's error response"
+        remedy = "fetch the file again"
     else:
         return
     found = line.splitlines()[0][:60].decode(errors="replace")
@@ -315,16 +320,20 @@ def _find_columns(
     infers_all: bool,
 ) -> tuple[Column, ...]:
     found: Sample | None = None
-    first, cut = b"", ""  # the file that names the columns; the error of a file that ends too early
+    # the file that names the columns; the error of a file that ends too early
+    first = b""
+    cut = ""
     is_told = bool(form.title_lines or form.comment)
     for source in inputs:
         with open_head(source, SAMPLE_BYTES, form.encoding) as text, reading(source.path):
-            header, cut = read_header(text.fd, source.path, form), cut or text.cut
+            header = read_header(text.fd, source.path, form)
+            cut = cut or text.cut
             if not header.names:
                 continue
             if found is None:
                 names = _checked_names(header, source.path)
-                found, first = Sample(union or names, form, types), source.path
+                found = Sample(union or names, form, types)
+                first = source.path
             elif set(header.names) != set(found.names) and (not union or hint(header.names, form)):
                 raise _other_columns(source.path, header.names, first, found.names, form)
             if header.title and not is_told:
@@ -407,7 +416,8 @@ def _checked_names(header: Header, path: bytes) -> tuple[str, ...]:
 
 
 def _other_columns(path: bytes, names: tuple[str, ...], first: bytes, known: tuple[str, ...], form: Csv) -> InputError:
-    new, gone = sorted(set(names) - set(known), key=names.index), sorted(set(known) - set(names), key=known.index)
+    new = sorted(set(names) - set(known), key=names.index)
+    gone = sorted(set(known) - set(names), key=known.index)
     what = f"has a column {new[0]!r}" if new else f"has no column {gone[0]!r}"
     remedy = "read all columns with --union-by-name, read them separately, or give their common columns with --schema"
     if hint(names, form):

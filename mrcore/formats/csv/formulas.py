@@ -31,7 +31,8 @@ class FormulaEscaper:
     """
 
     def __init__(self, form: str) -> None:
-        self._cells, self._has_quotes = re.compile(_CELLS[form]), form != "tsv"
+        self._cells = re.compile(_CELLS[form])
+        self._has_quotes = form != "tsv"
         self._held = bytearray()  # the beginning of a row
         self._is_inside = False  # it ends inside quotes
 
@@ -41,7 +42,8 @@ class FormulaEscaper:
         end = self._last_row_end(text)
         rows = b""
         if end:
-            rows, self._held = bytes(self._held) + text[:end], bytearray()
+            rows = bytes(self._held) + text[:end]
+            self._held = bytearray()
         self._held += text[end:]
         return self._cells.sub(_escape, rows)
 
@@ -49,7 +51,8 @@ class FormulaEscaper:
         if not self._has_quotes:
             return text.rfind(b"\n") + 1
         self._is_inside ^= text.count(b'"') % 2 == 1
-        is_inside, end = self._is_inside, len(text)
+        is_inside = self._is_inside
+        end = len(text)
         while (at := text.rfind(b"\n", 0, end)) >= 0:
             is_inside ^= text.count(b'"', at, end) % 2 == 1
             if not is_inside:

@@ -85,7 +85,8 @@ def read_current(folder: bytes) -> Current | None:
         with open_input(path) as fd, reading(path):
             head, *names = read_at(fd, size_of(fd), 0).splitlines()
     except ValueError:
-        head, names = b"", []
+        head = b""
+        names = []
     except InputError as error:
         if isinstance(error.__cause__, FileNotFoundError):
             return None

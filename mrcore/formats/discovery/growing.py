@@ -203,7 +203,8 @@ def _may_end_in_a_line(fd: int, source: Input, state: FileState, form: object) -
 
 def _is_complete(fd: int, snapshot: Snapshot, form: object) -> bool:
     """Whether the planned bytes are known to end with a row. Of compressed or recoded text that is not known."""
-    path, size = snapshot.path, snapshot.state.size
+    path = snapshot.path
+    size = snapshot.state.size
     encoding: str = getattr(form, "encoding", "")
     if size and (encoding or _packing(fd, path)):
         return False
@@ -234,7 +235,8 @@ def _end_of_rows(fd: int, path: bytes, size: int, form: object) -> int:
     inside = re.search(b"%b[^%b\r\n]" % (re.escape(quote), re.escape(quote + form.delimiter.encode())), text)
     if (1 + text.count(quote, inside.end()) if inside else count_byte(fd, quote, start, end)) % 2 == 0:
         return end
-    at, is_quoted = len(text), True
+    at = len(text)
+    is_quoted = True
     while at and is_quoted:
         before = text.rfind(b"\n", 0, at - 1) + 1
         is_quoted ^= text.count(quote, before, at) % 2 == 1

@@ -22,7 +22,8 @@ if TYPE_CHECKING:
 
     from mrcore.formats.discovery.paths import Paths, Reader
 
-NAME_BYTES, PIECE = 200, 1 << 20
+NAME_BYTES = 200
+PIECE = 1 << 20
 
 
 class HeldPaths(AllFiles):
@@ -48,7 +49,8 @@ def held_file(name: bytes, reader: Reader) -> Iterator[tuple[HeldPaths, BinaryIO
     folder = OwnedFolder(choose_tmp(None, small=False, option="TMPDIR")[0])
     path = folder.file("")[:-1] + HELD + name
     paths = HeldPaths([path])
-    paths.folder, paths.reader = folder, reader
+    paths.folder = folder
+    paths.reader = reader
     try:
         with writing(path), open(path, "xb") as file:
             yield paths, file
@@ -100,5 +102,6 @@ def _read(source: Any) -> bytes:
 def _restored(name: bytes, reader: Reader, origin: str, decoding: str, contents: bytes) -> HeldPaths:
     with held_file(name, reader) as (paths, file):
         file.write(contents)
-    paths.origin, paths.decoding = origin, decoding
+    paths.origin = origin
+    paths.decoding = decoding
     return paths

@@ -77,10 +77,17 @@ _UNCOMPRESSED = frozenset(("", STREAM, RECODED, *UNICODE))
 UNREADABLE = "unreadable"
 """What a worker says of a file's packing if mrcore refuses it. Only the driver knows whether the file is wanted."""
 
-OUTPUT_MARKER, OUTPUT_MANIFEST, OUTPUT_IDENTITY, OUTPUT_WORK = b"_SUCCESS", b"_manifest.json", b"_identity", b"_work"
-OUTPUT_SKIPPED, OUTPUT_RECEIPT = b"_skipped.jsonl", b"_receipt.json"
+OUTPUT_MARKER = b"_SUCCESS"
+OUTPUT_MANIFEST = b"_manifest.json"
+OUTPUT_IDENTITY = b"_identity"
+OUTPUT_WORK = b"_work"
+OUTPUT_SKIPPED = b"_skipped.jsonl"
+OUTPUT_RECEIPT = b"_receipt.json"
 OUTPUT_VERSION = 7  # the version in the manifest of an output folder: docs/reference/formats/output.md
-OUTPUT_STREAM, OUTPUT_STAGED, OUTPUT_MERGED = b"_stream", b"_staged", b"_merged"  # of a stream, which may still run
+# of a stream, which may still run
+OUTPUT_STREAM = b"_stream"
+OUTPUT_STAGED = b"_staged"
+OUTPUT_MERGED = b"_merged"
 OUTPUT_EXTRAS = (
     OUTPUT_MARKER,
     OUTPUT_MANIFEST,
@@ -205,7 +212,9 @@ def _add_each(found: _Found, paths: Iterable[bytes]) -> None:
 
 def _find_operands(paths: Operands, *, raw: bool) -> list[Input]:
     """Returns an input for each operand; standard input has nothing left when it is named again."""
-    inputs, has_read_stdin, given = list[Input](), False, [os.fsencode(path) for path in paths]
+    inputs = list[Input]()
+    has_read_stdin = False
+    given = [os.fsencode(path) for path in paths]
     listing = _listing_of(paths, given)
     for path in given:
         if b"\0" in path:
@@ -320,7 +329,9 @@ class _Found:
     def __init__(self, paths: Paths, raw: bool, looks_at_all: bool, listing: ObjectListing | None) -> None:
         self.inputs: list[Input] = []
         self.skipping = Skipping(paths)
-        self._paths, self._raw, self._looks_at_all = paths, raw, looks_at_all
+        self._paths = paths
+        self._raw = raw
+        self._looks_at_all = looks_at_all
         self._named: list[Input] = []  # the files that the user has named themselves
         self._seen: dict[tuple[int, int], bytes] = {}  # by device and inode, the first path
         self._real_paths: dict[tuple[int, int], set[bytes]] = {}  # of the files that were met more than once
@@ -341,7 +352,8 @@ class _Found:
         """Adds the object that a URL names, or those of its prefix or pattern, ordered by their URLs."""
         from mrcore.formats.discovery.object_inputs import state_of_object, with_content
 
-        listing, text = self._listing, url.decode()
+        listing = self._listing
+        text = url.decode()
         assert listing is not None
         named = listing.named(text)
         by_url = {one.url.encode(): one for one in ([named] if named else listing.listed(text, self.skipping))}
@@ -375,7 +387,8 @@ class _Found:
 
     def add_all(self, paths: Iterable[bytes]) -> None:
         """Adds the files of a folder or a pattern, in the order of the bytes of their paths."""
-        start, look = len(self.inputs), False
+        start = len(self.inputs)
+        look = False
         is_text = self._paths.reader == "text"
         for number, path in enumerate(sorted(paths)):
             if source := self._add(path, look=look or (is_text and (number < LOOK_FILES or has_binary_name(path)))):
@@ -439,7 +452,8 @@ class _Found:
         """Adds files on the disk of a worker, in the order that they have there."""
         import zlib
 
-        start, given = len(self.inputs), b"%s:%s" % (host.encode(), place)
+        start = len(self.inputs)
+        given = b"%s:%s" % (host.encode(), place)
         listed = look_there(host, place, is_raw=self._raw)
         paths = [path for path, _ in listed]
         # Asking for the markers of a folder takes a connection.
@@ -649,7 +663,8 @@ def walk_folder(folder: bytes, skipping: Skipping) -> Iterator[bytes]:
             if written_by_us and child.name in OUTPUT_EXTRAS:
                 continue
             try:
-                inside, wanted = child.is_dir(follow_symlinks=False), child.is_file()
+                inside = child.is_dir(follow_symlinks=False)
+                wanted = child.is_file()
             except OSError as error:
                 raise read_error(child.path, error) from error
             path = prefix + child.name

@@ -86,8 +86,10 @@ class ObjectListing:
         Raises:
             InputError: there are none, or they are the output of an unfinished job.
         """
-        folder, before = url.removesuffix("/") + "/", skipping.count
-        is_pattern, can_list = glob.has_magic(split_url(url)[1]), access.store_of(url).can_list
+        folder = url.removesuffix("/") + "/"
+        before = skipping.count
+        is_pattern = glob.has_magic(split_url(url)[1])
+        can_list = access.store_of(url).can_list
         found: dict[StoredObject, None] = {}
         with skipping.looking_at(self._names, self._markers):
             if can_list and (not is_pattern or "[" in url):  # brackets may be a part of a name
@@ -150,7 +152,8 @@ class ObjectListing:
 
     def _matches(self, pattern: str, skipping: Skipping) -> Iterator[StoredObject]:
         root, key = split_url(pattern)
-        parts, asked = key.removesuffix("/").split("/"), pattern.encode().split(b"/")
+        parts = key.removesuffix("/").split("/")
+        asked = pattern.encode().split(b"/")
         folders = [f"{root}/"]
         for part in parts[:-1]:
             if not glob.has_magic(part):
@@ -275,12 +278,14 @@ class ObjectListing:
             self._stems[folder] = stem
 
     def _add(self, top: str, objects: Iterable[StoredObject]) -> None:
-        levels, linked = self._levels, {top}
+        levels = self._levels
+        linked = {top}
         levels.setdefault(top, {})
         for one in objects:
             while one.url != top:
                 cut = one.url.rfind("/", 0, -1) + 1
-                folder, name = one.url[:cut], one.url[cut:]
+                folder = one.url[:cut]
+                name = one.url[cut:]
                 if name not in (level := levels.setdefault(folder, {})) or not level[name].size:  # perhaps a marker
                     level[name] = one
                 if folder in linked:

@@ -88,7 +88,9 @@ class Paths(tuple[str | bytes, ...]):
     is_sampled = False
     unites_columns = False
     copies: tuple[Paths, ...] = ()
-    decoding = origin = reader_call = ""
+    decoding = ""
+    origin = ""
+    reader_call = ""
 
     def __new__(cls, paths: Iterable[str | bytes] = ()) -> Self:
         return super().__new__(cls, [_accepted(path) if is_url(path) else path for path in paths])
@@ -178,7 +180,9 @@ def table_paths(
     if hive_partitioning is not None and not isinstance(hive_partitioning, bool):
         raise UsageError(f"hive_partitioning must be True, False or None, got {hive_partitioning!r}")
     made = text_paths(paths, all_files=all_files)
-    made.reader, made.hive_partitioning, made.is_followed = "table", hive_partitioning, follow
+    made.reader = "table"
+    made.hive_partitioning = hive_partitioning
+    made.is_followed = follow
     return _local(made) if follow else made
 
 

@@ -50,7 +50,9 @@ _BESIDE_TABLES = rb"""(?sx)
     | (dataset_infos?|dataset_dict|dataset-metadata|datapackage)\.json
     | .*~ | .*_\$folder\$ | Thumbs\.db | desktop\.ini
 """
-_DESCRIPTION, _STATE = b"dataset_info.json", b"state.json"  # Hugging Face's save_to_disk() writes both
+# Hugging Face's save_to_disk() writes both
+_DESCRIPTION = b"dataset_info.json"
+_STATE = b"state.json"
 _UNFINISHED = (b".tmp", b".part")
 _SKIPPED = "skipped as not data"
 _UNCOMMITTED = "files that Databricks marks as uncommitted or removed"
@@ -70,7 +72,8 @@ class Skipping:
     """Applies the rules of a reader to the names of one listing, and keeps what it has skipped."""
 
     def __init__(self, paths: Paths) -> None:
-        self._paths, self._is_table = paths, paths.reader == "table"
+        self._paths = paths
+        self._is_table = paths.reader == "table"
         self.skipped: dict[bytes, None] = {}
         self.extras: set[bytes] = set()  # files beside the parts of an output that a pattern has matched
         self._last: tuple[bytes, Sequence[bytes], bool] = b"", (), False  # a folder, what was asked, and the answer
@@ -94,7 +97,8 @@ class Skipping:
         try:
             yield
         finally:
-            self._names_in = self._markers_in = os.listdir
+            self._names_in = os.listdir
+            self._markers_in = self._names_in
 
     @property
     def count(self) -> int:

@@ -40,11 +40,14 @@ class Spool:
     """
 
     def __init__(self, tmp: bytes | None, option: str, memory_bytes_max: int, disk_bytes_max: int | None) -> None:
-        self._tmp, self._option = tmp, option
-        self._memory_bytes_max, self._disk_bytes_max = memory_bytes_max, disk_bytes_max
+        self._tmp = tmp
+        self._option = option
+        self._memory_bytes_max = memory_bytes_max
+        self._disk_bytes_max = disk_bytes_max
         self._files = contextlib.ExitStack()
         self._copies: dict[bytes, bytes] = {}  # their paths, by that of the pipe
-        self.memory_bytes = self.disk_bytes = 0
+        self.memory_bytes = 0
+        self.disk_bytes = 0
 
     def __enter__(self) -> Spool:
         return self
@@ -85,7 +88,8 @@ class Spool:
         name = _shown_name(path)
         with open_input(path) as pipe:
             _enlarge(pipe)
-            head, size = self._files.enter_context(memory_file()), 0
+            head = self._files.enter_context(memory_file())
+            size = 0
             while self.memory_bytes + size <= self._memory_bytes_max:
                 with reading(name):
                     if not (count := _transfer(pipe, head.fileno())):

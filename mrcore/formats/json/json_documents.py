@@ -38,7 +38,8 @@ def is_document(head: bytes) -> bool:
 
 def read_up_to(read: Reading, size: int) -> bytes:
     """Returns so many bytes of a text, or fewer if it ends."""
-    data, held = bytearray(size), 0
+    data = bytearray(size)
+    held = 0
     with memoryview(data) as view:
         while held < size and (count := read(view[held:])):
             held += count
@@ -53,8 +54,12 @@ class LinesOfDocuments:
     """
 
     def __init__(self, read: Reading, path: bytes, *, is_whole: bool = True) -> None:
-        self._read, self._path, self._is_whole = read, path, is_whole
-        self._walk, self._left, self._at = JsonPass(), memoryview(b""), 0
+        self._read = read
+        self._path = path
+        self._is_whole = is_whole
+        self._walk = JsonPass()
+        self._left = memoryview(b"")
+        self._at = 0
         self.is_document = False
 
     def readinto(self, view: memoryview) -> int:
@@ -68,13 +73,16 @@ class LinesOfDocuments:
                 return self._read(view)
             self._left = memoryview(self._next())
         count = min(len(view), len(self._left))
-        view[:count], self._left = self._left[:count], self._left[count:]
+        view[:count] = self._left[:count]
+        self._left = self._left[count:]
         return count
 
     def _next(self) -> bytes:
-        piece, mark = read_up_to(self._read, _PIECE if self._at else LOOK_BYTES), b""
+        piece = read_up_to(self._read, _PIECE if self._at else LOOK_BYTES)
+        mark = b""
         if not self._at:
-            self.is_document, mark = is_document(piece), BOM if piece.startswith(BOM) else b""
+            self.is_document = is_document(piece)
+            mark = BOM if piece.startswith(BOM) else b""
         self._at += len(piece)
         if not piece and self._walk.is_open and self._is_whole:
             raise BadRecordError(

@@ -40,7 +40,9 @@ if TYPE_CHECKING:
 
 COLUMNS_MAX = 20_000
 INNER_MAX = 1000  # columns inside objects, because the keys of some objects are data
-SPARSE_COLUMNS, SPARSE_SHARE = 1000, 100  # more keys, of which rows have less than one in a hundred, are data, too
+# more keys, of which rows have less than one in a hundred, are data, too
+SPARSE_COLUMNS = 1000
+SPARSE_SHARE = 100
 KEYS_MAX = 10 * COLUMNS_MAX  # that are remembered; a large file with ids as keys may have more than memory holds
 PIPE_BYTES = 16 << 20  # that are held to find the end of a first row
 DEPTH_MAX = 200  # MR_JSON_DEPTH
@@ -113,7 +115,9 @@ def _find_json_columns(
     is_each: bool,
     infers_all: bool,
 ) -> JsonColumns:
-    sample, cut, has_documents = _Sample(nulls), "", False
+    sample = _Sample(nulls)
+    cut = ""
+    has_documents = False
     # A join may hold so few rows in memory, and then keeps only their columns.
     are_few = not any(source.is_stream for source in inputs) and sum(source.bytes for source in inputs) <= SAMPLE_BYTES
     count = len(ordered) if are_few or is_each else FILES_MAX
@@ -138,7 +142,8 @@ def _find_json_columns(
     if sample.faulty and not sample.rows and not cut:
         remedy = 'write one object per line, such as {"a": 1}, or one array of such objects'
         raise BadRecordError(f"not JSON lines: {sample.faulty}: {remedy}")
-    found, stated = sample.kinds, {}
+    found = sample.kinds
+    stated = {}
     for name, kind in types.items():
         check_type(kind, is_json=True)
         path = (name,) if (name,) in found else tuple(name.split("."))
@@ -158,7 +163,8 @@ def _find_json_columns(
 
 def stated_json_columns(stated: Iterable[Column]) -> JsonColumns:
     """Returns the columns that a schema states. An object with a value that is a column is one, too."""
-    whole, inner = dict[str, Column](), list[Column]()
+    whole = dict[str, Column]()
+    inner = list[Column]()
     for column in stated:
         if len(column.path) > 1:
             inner.append(column)
@@ -212,8 +218,11 @@ class _Sample:
 
     def __init__(self, nulls: Sequence[str]) -> None:
         self.kinds: dict[Path, int] = {}
-        self.rows, self.faulty, self.is_whole = 0, "", True
-        self._nulls, self._inner = frozenset(nulls), 0
+        self.rows = 0
+        self.faulty = ""
+        self.is_whole = True
+        self._nulls = frozenset(nulls)
+        self._inner = 0
         self._markers: dict[Path, dict[str, None]] = {}
         self._texts: dict[str, str] = {}  # of keys that have numbers, the first string that is no marker
         self._counts = Counter[str]()  # of the rows that have each key
@@ -260,12 +269,14 @@ class _Sample:
             if now is None:
                 if above and self._inner >= INNER_MAX:
                     continue
-                now, self._inner = 0, self._inner + bool(above)
+                now = 0
+                self._inner = self._inner + bool(above)
             kind = _KINDS.get(type(value), _TEXT)
             if self._nulls and kind != _NESTED and (value if kind == _TEXT else json.dumps(value)) in self._nulls:
                 kind = 0
             elif kind == _TEXT and not now & _TEXT and len(value) < 16 and is_missing(value.encode(errors="replace")):
-                kind, self._markers.setdefault(path, {})[value] = _MARKER, None
+                kind = _MARKER
+                self._markers.setdefault(path, {})[value] = None
             elif kind == _INT and abs(value) > 1 << 53:
                 kind = _LONG if -(1 << 63) <= value < 1 << 63 else _HUGE
             elif kind == _FLOAT and value - value:
@@ -361,7 +372,8 @@ def first_lines(source: Input) -> tuple[bytes, bool, bool]:
             head = read_up_to(lines.readinto, SAMPLE_BYTES)
             if found := utf_16(head):
                 raise BadRecordError(f"text in UTF-16: {shown(source.path)}: convert it: iconv -f {found} -t utf-8")
-            is_all, head = is_whole and len(head) < SAMPLE_BYTES, head.removeprefix(BOM)
+            is_all = is_whole and len(head) < SAMPLE_BYTES
+            head = head.removeprefix(BOM)
             text = head if is_all else head.rpartition(b"\n")[0]
             if is_all or text.strip():
                 return text, lines.is_document, is_all
@@ -405,7 +417,8 @@ def _outline(piece: bytes, read: Reading) -> tuple[bytes, bytes | None, bytes]:
     None in the place of the LF says that the outline was cut before the end of the line.
     """
     # Where the outline with inner objects is too long, that without them serves. That is cut behind a member.
-    walks, outlines = {DEPTH_MAX // 4: JsonPass(), 1: JsonPass()}, {DEPTH_MAX // 4: b"", 1: b""}
+    walks = {DEPTH_MAX // 4: JsonPass(), 1: JsonPass()}
+    outlines = {DEPTH_MAX // 4: b"", 1: b""}
     while piece:
         line, end, rest = (piece if outlines[1] else piece.lstrip()).partition(b"\n")
         for depth, walk in walks.items():
@@ -415,7 +428,8 @@ def _outline(piece: bytes, read: Reading) -> tuple[bytes, bytes | None, bytes]:
             break
         piece = read_up_to(read, SAMPLE_BYTES)
     else:
-        end = rest = b""
+        end = b""
+        rest = b""
     text = next((one for one in outlines.values() if len(one) < SAMPLE_BYTES), None)
     if text is None:
         members = re.match(rb'\{(?>"(?>[^"\\]++|\\.)*+":(?:"(?>[^"\\]++|\\.)*+"|[^,"]++),)*+', outlines[1])

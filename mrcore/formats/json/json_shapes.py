@@ -29,9 +29,13 @@ if TYPE_CHECKING:
 Shape = Any
 """None if there were only nulls, a name of :data:`_LEAVES`, a list of the shape of the items, or shapes by key."""
 
-DEPTH_MAX, KEYS_MAX = 30, 1000  # pyarrow takes types 64 deep; objects with more keys have data in them
-PIECE_BYTES, LINE_BYTES_MAX = 256 << 10, 8 << 20
-_EXACT, _INT64 = 1 << 53, 1 << 63
+# pyarrow takes types 64 deep; objects with more keys have data in them
+DEPTH_MAX = 30
+KEYS_MAX = 1000
+PIECE_BYTES = 256 << 10
+LINE_BYTES_MAX = 8 << 20
+_EXACT = 1 << 53
+_INT64 = 1 << 63
 _SMALL = Annotated[int, msgspec.Meta(ge=-_EXACT, le=_EXACT)]
 _LEAVES: dict[str, tuple[str, Any]] = {  # the type in Arrow, and in msgspec
     "int": ("int64", _SMALL),
@@ -75,7 +79,8 @@ def _pieces(source: Input, encoding: str) -> Iterator[bytes]:
                 raise _NoShapeError
             yield read_at(head.fd, head.size, 0)
         return
-    buffer, left = bytearray(PIECE_BYTES), b""
+    buffer = bytearray(PIECE_BYTES)
+    left = b""
     with open_text(source, encoding) as read:
         while count := read(memoryview(buffer)):
             lines, _, left = (left + buffer[:count]).rpartition(b"\n")

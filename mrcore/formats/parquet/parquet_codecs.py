@@ -20,7 +20,12 @@ if TYPE_CHECKING:
 
     Decompress = Callable[[memoryview, memoryview], bool]
 
-UNCOMPRESSED, SNAPPY, GZIP, ZSTD, LZ4_RAW = 0, 1, 2, 6, 7  # their numbers in a footer
+# their numbers in a footer
+UNCOMPRESSED = 0
+SNAPPY = 1
+GZIP = 2
+ZSTD = 6
+LZ4_RAW = 7
 
 _PIECE_BYTES = 256 << 10  # that a library gets or returns at once, so that it holds no copy of a large page
 _CONTEXT_BYTES = 4 << 20  # of a Zstandard context that is kept; it has a window only for frames without a size
@@ -156,7 +161,8 @@ def _decompress_frames(
         begin: returns the decompressor of a frame.
         step: gives it some of the bytes that are left. Returns its output, and by how many bytes the input advances.
     """
-    read = written = 0
+    read = 0
+    written = 0
     while written < len(page):
         frame = begin()
         while not frame.eof:
@@ -164,5 +170,6 @@ def _decompress_frames(
             if not (made or taken or frame.eof) or written + len(made) > len(page):
                 return False
             page[written : written + len(made)] = made
-            read, written = read + taken, written + len(made)
+            read = read + taken
+            written = written + len(made)
     return read == len(stored)

@@ -37,13 +37,16 @@ if TYPE_CHECKING:
     from mrcore.formats.schemas.column_ranges import Range
     from mrcore.storage.inputs.byte_ranges import ByteRanges
 
-MAGIC, ENCRYPTED = b"PAR1", b"PARE"
+MAGIC = b"PAR1"
+ENCRYPTED = b"PARE"
 DEFAULT_FORM = Parquet()
 TAIL_BYTES = 64 << 10  # the first read, which contains most footers
 RECENT_MAX = 8  # footers that are cached besides the last one
 RECENT_BYTES_MAX = 128 << 10  # of each of them
 RANGES_KEPT = 2048  # ranges of column chunks that a footer caches
-RECORD_BATCH_ROWS, RECORD_BATCH_BYTES = 1 << 16, 32 << 20  # functions on batches see these
+# functions on batches see these
+RECORD_BATCH_ROWS = 1 << 16
+RECORD_BATCH_BYTES = 32 << 20
 _DICTIONARY_ENCODINGS = 1 << 2 | 1 << 8  # PLAIN_DICTIONARY and RLE_DICTIONARY
 _OLD_HEADER_BYTES = 100  # parquet-mr before 1.2.9 left the dictionary's page header out of a chunk's size (PARQUET-816)
 
@@ -209,7 +212,10 @@ class Footer:
     @functools.cached_property
     def row_groups(self) -> list[RowGroup]:
         """The row groups, in their order; none if the file has no columns."""
-        found, offsets, first_row, leaves = list[RowGroup](), list[Any](), 0, self.schema.leaves
+        found = list[RowGroup]()
+        offsets = list[Any]()
+        first_row = 0
+        leaves = self.schema.leaves
         for number, at in enumerate(self._groups[:-1] if leaves else ()):
             chunks, size, rows = self._struct(at, _ROW_GROUP)
             if chunks is None or len(chunks) != len(leaves) + 1 or size is None or rows is None or rows < 0:

@@ -120,7 +120,8 @@ class _IntervalWriter:
     def close(self) -> None:
         if self._end.held is not None:
             return
-        self._end.held = held = bytearray()
+        held = bytearray()
+        self._end.held = held
         self._writer.close()
         footer_start = len(held) - 8 - int.from_bytes(held[-8:-4], "little")
         footer = self._annotated(bytes(held[footer_start:-8]))

@@ -124,7 +124,9 @@ def parse_schema(elements: bytes, count: int, stored: bytes | None) -> Schema:
     Raises:
         ValueError: the bytes are no schema.
     """
-    leaves, columns, at = list[Leaf](), list[tuple[str, Leaf | None]](), 0
+    leaves = list[Leaf]()
+    columns = list[tuple[str, Leaf | None]]()
+    at = 0
     groups: list[list[Any]] = []  # the name of each open group, and the number of children that are still to come
     originals: Sequence[_Original | None] | None = None
     for number in range(count):
@@ -139,7 +141,8 @@ def parse_schema(elements: bytes, count: int, stored: bytes | None) -> Schema:
             originals = None if stored is None else _originals(stored, children or 0)
             continue
         groups[-1][1] -= 1
-        path, leaf = (*[group[0] for group in groups[1:]], name.decode()), None
+        path = (*[group[0] for group in groups[1:]], name.decode())
+        leaf = None
         if children or physical is None:
             groups.append([path[-1], children or 0])
         elif not BOOLEAN <= physical <= FIXED_LEN_BYTE_ARRAY or repetition not in (REQUIRED, OPTIONAL, REPEATED):
@@ -237,7 +240,13 @@ def _digits(physical: int, width: int) -> int:
 
 # ---- the stored Arrow schema -------------------------------------------------------------------
 
-_INT, _BINARY, _UTF8, _DECIMAL, _TIMESTAMP, _FIXED_SIZE_BINARY, _DURATION = 2, 4, 5, 7, 10, 15, 18
+_INT = 2
+_BINARY = 4
+_UTF8 = 5
+_DECIMAL = 7
+_TIMESTAMP = 10
+_FIXED_SIZE_BINARY = 15
+_DURATION = 18
 _UNCHANGED = frozenset((1, _INT, 3, _BINARY, _UTF8, 6, 8, 9, _FIXED_SIZE_BINARY))  # also null, float, bool, date, time
 _LAYOUTS = {
     (19, "binary"): "large_binary", (20, "string"): "large_string", (23, "binary"): "binary_view",
@@ -277,10 +286,12 @@ def _originals(stored: bytes, count: int) -> Sequence[_Original | None]:
 
 def _original(buffer: bytes, field: int) -> _Original | None:
     keys = [flatbuffers.string(buffer, pair, 0) for pair in flatbuffers.tables(buffer, field, 6)]
-    code, details = flatbuffers.scalar(buffer, field, 2, "B"), flatbuffers.child(buffer, field, 3)
+    code = flatbuffers.scalar(buffer, field, 2, "B")
+    details = flatbuffers.child(buffer, field, 3)
     if b"ARROW:extension:name" in keys or not details:
         return None
-    size, index = 0, None
+    size = 0
+    index = None
     if code in (_DECIMAL, _DURATION):
         size = flatbuffers.scalar(buffer, details, *((2, "i", 128) if code == _DECIMAL else (0, "h", 1)))
     if dictionary := flatbuffers.child(buffer, field, 4):

@@ -49,7 +49,9 @@ def range_of(found: Statistics, leaf: Leaf, kind: str) -> Range:
     Args:
         kind: the type as which the column is read.
     """
-    has_nulls, has_values, has_nan = found.nulls != 0, found.nulls != found.values, kind == "float"
+    has_nulls = found.nulls != 0
+    has_values = found.nulls != found.values
+    has_nan = kind == "float"
     stored = leaf.type.kind if leaf.type else ""
     if stored == "string" and kind in ("int", "float"):  # markers such as NA, which are read as null
         return Range()
@@ -73,7 +75,8 @@ def _ends(found: Statistics, leaf: Leaf, kind: str) -> tuple[Any, Any] | None:
     if kind == "float":
         if (code := _FLOATS.get((leaf.physical, len(found.least)))) is None or len(found.most) != len(found.least):
             return None
-        (low,), (high,) = struct.unpack(code, found.least), struct.unpack(code, found.most)
+        (low,) = struct.unpack(code, found.least)
+        (high,) = struct.unpack(code, found.most)
         return None if math.isnan(low) or math.isnan(high) else (low, high)
     if (counts := counts_of(found, leaf)) is None or kind == "int":
         return counts
@@ -95,7 +98,8 @@ def counts_of(found: Statistics, leaf: Leaf) -> tuple[int, int] | None:
         is_cut = leaf.physical == FIXED_LEN_BYTE_ARRAY and not len(found.least) == len(found.most) == leaf.width
         if is_cut:
             return None
-        least, most = int.from_bytes(found.least, signed=True), int.from_bytes(found.most, signed=True)
+        least = int.from_bytes(found.least, signed=True)
+        most = int.from_bytes(found.most, signed=True)
     elif len(found.least) == len(found.most) == _INT_BYTES.get(leaf.physical):
         least, most = [int.from_bytes(end, "little", signed=not leaf.is_unsigned) for end in (found.least, found.most)]
     else:

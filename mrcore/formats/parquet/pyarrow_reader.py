@@ -74,7 +74,8 @@ class TableFile:
     schema: Any  # of its columns, as pyarrow has it
 
     def __init__(self, path: bytes) -> None:
-        self._arrow, self._path = import_pyarrow(), path
+        self._arrow = import_pyarrow()
+        self._path = path
         self._paths: dict[Path | str, Path] = {}
         self._index: pandas_index.RangeIndex | None = None
         self._changes: dict[Path, Callable[[Any], Any]] = {}  # of the leaves that are not read as they are stored
@@ -246,7 +247,8 @@ class TableFile:
         """
         pandas_index.report_omissions((self.schema.metadata or {}).get(pandas_index.KEY), self._path)
         for column in map(logical_column, columns):
-            path, name = self.path_of(column), ".".join(column.path) or column.name
+            path = self.path_of(column)
+            name = ".".join(column.path) or column.name
             if not path and not column.optional:
                 known = did_you_mean(name, self.types, f"its columns are {', '.join(self.types)}")
                 raise InputError(f"no column {name!r}: {shown(self._path)}{known}")
@@ -265,7 +267,8 @@ class TableFile:
 
     def columns_of(self, batch: Batch, columns: Sequence[Column], rows: Sequence[int] | None = None) -> list[Any]:
         """Returns the arrays of columns as the file has them, or only some of their rows."""
-        arrow, paths = self._arrow, map(self.path_of, columns)
+        arrow = self._arrow
+        paths = map(self.path_of, columns)
         arrays = [array_at(batch, path) if path else arrow.nulls(batch.num_rows) for path in paths]
         for index, column in enumerate(columns):
             if column.type in NUMBERS and type_of_array(arrow.types, arrays[index].type) == "string":
@@ -341,7 +344,8 @@ class TableFile:
         Raises:
             BadRecordError: a number does not fit the column's type.
         """
-        arrow, made = self._arrow, []
+        arrow = self._arrow
+        made = []
         for array, column in zip(arrays, columns, strict=True):
             if arrow.types.is_dictionary(array.type) and array.dictionary.null_count:
                 array = decoded(array)
@@ -402,10 +406,12 @@ class ParquetFile(TableFile):
     def __init__(self, fd: int, path: bytes, form: Parquet = DEFAULT_FORM) -> None:
         global _last
         super().__init__(path)
-        self._place, self._footer = self._source(fd), open_footer(fd, path, form)
+        self._place = self._source(fd)
+        self._footer = open_footer(fd, path, form)
         if (last := _last) is None or last[0] is not self._footer:  # another thread may replace it
             self._file = self._open()
-            last = _last = self._footer, self._file.metadata, self._try(lambda: self._file.schema_arrow)
+            last = (self._footer, self._file.metadata, self._try(lambda: self._file.schema_arrow))
+            _last = last
         else:
             self._file = self._open(metadata=last[1])
         self._coded: dict[tuple[str, ...], Any] = {}
@@ -443,7 +449,8 @@ class ParquetFile(TableFile):
     def batches(self, group: RowGroup, paths: Sequence[Path], *, coded: bool = False) -> Iterator[Batch]:
         """See :meth:`TableFile.batches`."""
         columns = [".".join(path) for path in self._stored_paths(paths)]
-        file, names = self._file, self._repeated(group, columns) if coded else ()
+        file = self._file
+        names = self._repeated(group, columns) if coded else ()
         if names:
             if names not in self._coded:
                 self._coded[names] = self._open(read_dictionary=list(names), metadata=file.metadata)
@@ -469,7 +476,8 @@ class ParquetFile(TableFile):
         def first(file: Any) -> Any:
             return self._try(lambda: next(file.iter_batches(INT96_ROWS, [group.number], names, False), None))
 
-        coarse, int64 = first(self._file), self._arrow.int64()
+        coarse = first(self._file)
+        int64 = self._arrow.int64()
         fine = first(self._open(metadata=self._file.metadata, coerce_int96_timestamp_unit="ns"))
         for name in names if coarse is not None else ():
             if not compute.multiply(coarse[name].cast(int64), 1000).equals(fine[name].cast(int64)):  # both wrap around

@@ -48,9 +48,11 @@ def _of_csv(source: Input, form: Csv, names: list[str], most: int) -> Iterator[l
             return
         columns = Columns(["binary"] * len(names))
         reader = reader_of(form, header, columns, [places[name] for name in names])
-        base, size = header.end, PIECE_BYTES
+        base = header.end
+        size = PIECE_BYTES
         while base < min(head.size, header.end + most) and size <= ROW_BYTES:
-            text, at = read_at(head.fd, min(size, head.size - base), base), 0
+            text = read_at(head.fd, min(size, head.size - base), base)
+            at = 0
             is_end = base + len(text) >= head.size
             while at < len(text):
                 reader.begin(text, at)
@@ -63,7 +65,8 @@ def _of_csv(source: Input, form: Csv, names: list[str], most: int) -> Iterator[l
             reader.end()
             if is_end:
                 return
-            base, size = base + at, size if at else 2 * size
+            base = base + at
+            size = size if at else 2 * size
 
 
 def _lines(columns: Columns, index: int) -> list[str]:
@@ -74,7 +77,8 @@ def _of_json(source: Input, paths: list[tuple[str, ...]], most: int) -> Iterator
     from mrcore.formats.json.json_documents import LinesOfDocuments, read_up_to
 
     with open_start(source, most) as read:
-        lines, rest = LinesOfDocuments(read, source.path, is_whole=False), b""
+        lines = LinesOfDocuments(read, source.path, is_whole=False)
+        rest = b""
         for _ in range(0, most, PIECE_BYTES):
             piece = read_up_to(lines.readinto, PIECE_BYTES)
             *whole, rest = (rest + piece + b"\n" * (len(piece) < PIECE_BYTES)).split(b"\n")

@@ -66,13 +66,17 @@ def read_schema(given: Given, *, is_json: bool = False, is_wide: bool = False) -
         path = os.fsencode(unfolded(given))
         if is_url(path):
             with local_copy(path := os.fsencode(Paths([path])[0]), must_exist=True) as copy:
-                stated, place = _parsed(read_source(copy).decode("utf-8", "replace"), shown(path)), shown(path)
+                stated = _parsed(read_source(copy).decode("utf-8", "replace"), shown(path))
+                place = shown(path)
         elif os.path.lexists(path) or not (b" " in path or b"\n" in path):
-            stated, place = _parsed(read_source(path).decode("utf-8", "replace"), shown(path)), shown(path)
+            stated = _parsed(read_source(path).decode("utf-8", "replace"), shown(path))
+            place = shown(path)
         else:
-            stated, place = _parsed(os.fsdecode(path), "schema"), "schema"
+            stated = _parsed(os.fsdecode(path), "schema")
+            place = "schema"
     else:
-        stated, place = [_Stated(name, kind) for name, kind in given.items()], "schema"
+        stated = [_Stated(name, kind) for name, kind in given.items()]
+        place = "schema"
     found: dict[str, Column] = {}
     for one in stated:
         if one.name in found:

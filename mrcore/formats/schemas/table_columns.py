@@ -76,7 +76,8 @@ def find_table_columns(
         UsageError: pyarrow is missing.
         NeedsArrow: ``open_file`` returns footers, and these do not tell enough.
     """
-    look, schemas = _Look(open_file), dict[object, _Files]()
+    look = _Look(open_file)
+    schemas = dict[object, _Files]()
     alike = _Files({}, [])  # those with the schema of the last file
     with expect_footers(inputs):
         for source in inputs:
@@ -118,7 +119,8 @@ def columns_and_inner(
         stated: the columns of a schema, if there is one. A struct with a field in it is a column, as in JSON.
         found: by :func:`find_table_columns`; none if the files were not looked at.
     """
-    known, names = {column.name: column for column in found}, {one.name: one.type for one in stated}
+    known = {column.name: column for column in found}
+    names = {one.name: one.type for one in stated}
     made = {} if stated else known
     for column in stated:
         is_inner = len(column.path) > 1 and names.get(column.path[0]) == "json"
@@ -173,7 +175,8 @@ class _Look:
 
     def column(self, path: Path, groups: list[_Files], schemas: int) -> Column:
         """Returns a column, given the files that have it, and how many schemas there are."""
-        name, is_inner = ".".join(path), len(path) > 1
+        name = ".".join(path)
+        is_inner = len(path) > 1
         optional = len(groups) < schemas or is_inner
         if len(groups) == 1 and _is_decided(field := groups[0].fields[path]):  # usual, and asked for each column
             return Column(name, field.kind, path=path * is_inner, arrow=_name_of(field, field.kind), optional=optional)
@@ -207,7 +210,8 @@ class _Look:
 
     def stated(self, path: Path, kind: str, groups: list[_Files]) -> Column:
         """Returns a column whose type the user states. In output it keeps that of the files, if it is such a one."""
-        found, is_inner = [files.fields[path] for files in groups if path in files.fields], len(path) > 1
+        found = [files.fields[path] for files in groups if path in files.fields]
+        is_inner = len(path) > 1
         common = _common_field(found)
         is_kept = common is not None and common.kind == narrow_type(kind) and not common.is_null
         optional = len(found) < len(groups) or is_inner
@@ -226,13 +230,15 @@ class _Look:
         places = 0 if kind == "int" else DECIMALS.index(kind)
         if places >= WIDE_PLACES and DECIMAL_DIGITS < digits <= WIDE_DIGITS:
             return WIDE_DECIMALS[places]
-        largest = total = 0
+        largest = 0
+        total = 0
         for files in groups:
             scale = files.fields[path].scale
             for file in self._opened(files):
                 for magnitude, rows in file.magnitudes(path):
                     units = magnitude * 10 ** (places - scale)
-                    largest, total = max(largest, units), total + units * rows
+                    largest = max(largest, units)
+                    total = total + units * rows
         is_summed = places and digits > DECIMAL_DIGITS  # numbers without places are mostly ids
         if (total if is_summed else largest) <= INT_MAX:
             return kind

@@ -147,8 +147,13 @@ class TimeSample:
     """
 
     def __init__(self) -> None:
-        self.orders, self.shown, self.first, self.other = list(ORDERS), list[str](), "", ""
-        self.common = self.numeric = self.others = 0
+        self.orders = list(ORDERS)
+        self.shown = list[str]()
+        self.first = ""
+        self.other = ""
+        self.common = 0
+        self.numeric = 0
+        self.others = 0
         self.has_clock = False
         self._orders_of: dict[str, list[str]] = {}  # by the first characters of a value
 
@@ -157,16 +162,20 @@ class TimeSample:
         for text in texts:
             data = text.encode(errors="replace")
             if read_time("day", data, b"") is not None:
-                self.common, self.first = self.common + 1, self.first or text
+                self.common = self.common + 1
+                self.first = self.first or text
                 self.has_clock = self.has_clock or read_time("date", data, b"") is None
                 continue
             orders = self._orders_of.get(head := text[: len("[25/Dec/2025 ")].partition(" ")[0])
             if orders is None:
-                orders = self._orders_of[head] = orders_of(head)
+                orders = orders_of(head)
+                self._orders_of[head] = orders
             if not orders or read_time("day", data, orders[0].encode()) is None:
-                self.others, self.other = self.others + 1, self.other or text
+                self.others = self.others + 1
+                self.other = self.other or text
                 continue
-            self.numeric, self.first = self.numeric + 1, self.first or text
+            self.numeric = self.numeric + 1
+            self.first = self.first or text
             self.has_clock = self.has_clock or read_time("date", data, orders[0].encode()) is None
             left = [order for order in self.orders if order in orders]
             if not self.shown or left != self.orders:

@@ -95,7 +95,8 @@ def find_undecodable(inputs: Iterable[Input], encoding: str) -> tuple[bytes, int
     """
     buffer = bytearray(_READ_BYTES)
     for source in inputs:
-        decoder, at = codecs.getincrementaldecoder(encoding)(), 0
+        decoder = codecs.getincrementaldecoder(encoding)()
+        at = 0
         with reading(source.path), open_text(source) as read:
             while True:
                 data = bytes(buffer[: read(memoryview(buffer))])

@@ -97,7 +97,9 @@ def separator_byte(text: str | bytes) -> int:
 def _parse_key(text: str) -> tuple[SortKey, str, str]:
     """Returns the positions of a key, and the letters after its start and after its end."""
     start_field, start_char, start_letters, rest = _parse_position(text, text, is_start=True)
-    end_field, end_char, end_letters = 0, 0, ""
+    end_field = 0
+    end_char = 0
+    end_letters = ""
     if rest.startswith(","):
         end_field, end_char, end_letters, rest = _parse_position(text, rest[1:], is_start=False)
     if rest:
@@ -131,7 +133,8 @@ def _parse_record_key(text: str, record_size: int) -> tuple[SortKey, str, str]:
     found = re.fullmatch(rf"(\d{{1,19}}):(\d{{1,19}})([{_ALL_LETTERS}]*)", text, re.ASCII)
     if not found or not int(found[2]):
         raise UsageError(f"invalid record key {text!r}: write OFFSET:LENGTH in bytes, such as 0:10")
-    offset, end = int(found[1]), int(found[1]) + int(found[2])
+    offset = int(found[1])
+    end = int(found[1]) + int(found[2])
     if end > record_size:
         raise UsageError(
             f"record key {text!r} ends at byte {end}, but a record has {record_size}: "

@@ -40,10 +40,8 @@ def definition_of(name: str) -> bytes:
         tokenizer = kind.from_file(name) if os.path.isabs(name) else kind.from_pretrained(name)
         return str(tokenizer.to_str()).encode()
     except Exception as error:  # the library and its HTTP client have no common class
-        why, how = (
-            str(error).strip().partition("\n")[0],
-            "name a tokenizer.json, or a model such as openai-community/gpt2",
-        )
+        why = str(error).strip().partition("\n")[0]
+        how = "name a tokenizer.json, or a model such as openai-community/gpt2"
         raise InputError(f"cannot load the tokenizer: {shown(name)}: {shown(why)}: {how}") from error
 
 

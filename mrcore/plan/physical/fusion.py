@@ -158,7 +158,8 @@ def native_map(stage: Stage, source: Source) -> RowWriting | RowPairing | None:
     emit = stage.emit if stage.exchange is None else None  # all that the result depends on besides the source
     known = source.__dict__.get("native_map")
     if known is None or known[0] is not emit:
-        known = source.__dict__["native_map"] = emit, _native_map(source, emit)
+        known = (emit, _native_map(source, emit))
+        source.__dict__["native_map"] = known
     return cast("RowWriting | RowPairing | None", known[1])
 
 

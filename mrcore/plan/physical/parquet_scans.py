@@ -78,7 +78,10 @@ def plan_scan(source: Source, inputs: Sequence[Input], *, is_fused: bool) -> Par
         columns = read.columns
     columns = [column for column in columns if not column.in_path]
     reasons = []
-    most = footer_bytes = rows = value_bytes = 0
+    most = 0
+    footer_bytes = 0
+    rows = 0
+    value_bytes = 0
     with expect_footers(some := _largest_and_others(sampled(inputs))):
         for file in some:
             # A task reports the error.

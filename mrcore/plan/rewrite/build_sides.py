@@ -47,7 +47,9 @@ def choose_build_sides(plan: Node) -> Node:
         if not isinstance(node, Join) or node.held:
             return node
         spared = SPARED[node.how]
-        left, right, sizes = _estimate(node.left), _estimate(node.right), []
+        left = _estimate(node.left)
+        right = _estimate(node.right)
+        sizes = []
         for side, own, name, other in (("left", left, "right", right), ("right", right, "left", left)):
             if name in spared and (own.fraction <= MOST or 0 < own.size <= SMALL * other.size):
                 sizes.append((own.size, side))
@@ -61,7 +63,8 @@ def _estimate(node: Node) -> _Estimate:
     if isinstance(node, Table):
         return _Estimate(node.size or 0, 1)
     if isinstance(node, Join):
-        left, right = _estimate(node.left), _estimate(node.right)
+        left = _estimate(node.left)
+        right = _estimate(node.right)
         if node.how in ("semi", "anti"):
             return _Estimate(left.size * right.fraction, left.fraction * right.fraction)
         return _Estimate(max(left.size * right.fraction, right.size * left.fraction), left.fraction * right.fraction)

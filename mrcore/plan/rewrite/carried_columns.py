@@ -80,7 +80,8 @@ def _named(nodes: list[Node], at_end: Iterable[str]) -> dict[str, bool]:
     """Returns the names of the columns that steps name, each with whether one, or the end, may look at its values."""
     named = dict.fromkeys(at_end, True)
     for node in reversed(nodes):
-        read, passed = list[str](), list[str]()
+        read = list[str]()
+        passed = list[str]()
         if isinstance(node, Select):
             for name, one in node.columns:
                 if isinstance(one, Col) and not named.get(name):

@@ -86,7 +86,8 @@ def plain_operands(
 
 def _parsed_by_reader(groups: GroupBy) -> GroupBy:
     """Has the reader parse columns that are used only as numbers: it can name a faulty line, and leave it out."""
-    steps, below = list[Node](), groups.input
+    steps = list[Node]()
+    below = groups.input
     while isinstance(below, Select | Where | Clocked | InWindows | InSessions):
         steps.append(below)
         below = below.input

@@ -48,7 +48,8 @@ def _table_of(node: Node) -> Node | None:
         scan = scan.input
     if not isinstance(scan, Scan) or scan.form is not None or codecs.lookup(scan.encoding or "utf-8").name != "utf-8":
         return None
-    code, decoding = node.code, options_of(scan.paths).decoding
+    code = node.code
+    decoding = options_of(scan.paths).decoding
     if decoding and not decoding.startswith("utf-8:"):
         return None
     if isinstance(code, TextRow) and node.kind == "map" and code.columns and len(code.columns) == 1:

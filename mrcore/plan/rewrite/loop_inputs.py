@@ -88,7 +88,8 @@ def _may_finish_in_place(node: Node) -> bool:
 def _candidates(group: Node, readers: Counter[bytes]) -> Iterator[_Candidate]:
     """Yields the join inputs from which keys reach an aggregation unchanged, in rows that nothing else reads."""
     assert isinstance(group, GroupBy)
-    node, names = group.input, list(group.by)
+    node = group.input
+    names = list(group.by)
     for _ in range(DEPTH_MAX):
         if not names or readers[node.digest] > 1:
             return

@@ -109,7 +109,8 @@ def _read(table: Table, named: Mapping[str, bool]) -> Carried:
             is_seen = column.path or named.get(column.name) or not table.is_bounded  # ends of a stream read together
             name = f"{HIDDEN}stored {column.name}" if is_seen else ""
             kind = "int" if is_time else "binary"
-            arrow, path = STORED + name_of(output_type(column), ""), column.path or (column.name,)
+            arrow = STORED + name_of(output_type(column), "")
+            path = column.path or (column.name,)
             stored[column.name] = Column(name, kind, path=path, arrow=arrow, optional=column.optional)
     if not stored:
         return Carried(table, {})

@@ -62,7 +62,8 @@ def _are_made_natively(rows: Node) -> bool:
         made += [one for _, one in node.columns] if isinstance(node, Select) else []
         if any(map(may_fail, made)):
             return False
-    left, seen = [rows], set[bytes]()
+    left = [rows]
+    seen = set[bytes]()
     while left:
         maker = before_steps(left.pop())
         if isinstance(maker, Cache | Checkpoint) or (isinstance(maker, Union) and columns_of(maker) is not None):

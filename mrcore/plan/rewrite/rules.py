@@ -96,11 +96,13 @@ def absorb_row_steps(plan: Node) -> Node:
     def change(node: Node) -> Node:
         if not isinstance(node, nodes.GroupBy | nodes.RowBatches):
             return node
-        below, steps = node.input, list[RowStep]()
+        below = node.input
+        steps = list[RowStep]()
         if isinstance(below, nodes.InSessions):
             if not isinstance(node, nodes.GroupBy):
                 return node
-            steps, below = [row_spec.Sessions(below.by, below.gap, below.grace, below.close_delay)], below.input
+            steps = [row_spec.Sessions(below.by, below.gap, below.grace, below.close_delay)]
+            below = below.input
         while isinstance(below, _ROW_STEPS):
             if isinstance(below, nodes.Where):
                 steps.append(row_spec.Where(below.condition))

@@ -48,14 +48,17 @@ def place_samples(plan: Node) -> Node:
         new = node.reading(tuple([made[one.digest] for one in node.inputs]))
         if isinstance(node, Sample):
             seed = xxh3_64_intdigest(b"%d %d" % (node.seed, many))
-            new, many = _sampled(new.inputs[0], Sampling(node.fraction, seed)), many + 1
-        made[node.digest], below[node.digest] = new, many
+            new = _sampled(new.inputs[0], Sampling(node.fraction, seed))
+            many = many + 1
+        made[node.digest] = new
+        below[node.digest] = many
     return made[plan.digest]
 
 
 def _sampled(node: Node, sample: Sampling) -> Node:
     """Returns the elements of a node that a sample has."""
-    made, left = dict[bytes, Node](), [node]
+    made = dict[bytes, Node]()
+    left = [node]
     while left:
         branches = left[-1].inputs if isinstance(left[-1], Union) else ()
         if missing := [one for one in branches if one.digest not in made]:

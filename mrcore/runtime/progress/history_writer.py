@@ -47,7 +47,8 @@ class _NoRecord(JobRecorder):
     """Stands for the record of a job that has none, and keeps nothing."""
 
     def __init__(self) -> None:
-        self.id, self._began_ns = new_id(), time.monotonic_ns()
+        self.id = new_id()
+        self._began_ns = time.monotonic_ns()
 
     def now_ns(self) -> int:
         return time.monotonic_ns() - self._began_ns
@@ -68,7 +69,8 @@ class HistoryWriter(JobRecorder):
     """
 
     def __init__(self, record: JobRecord | None, meter: ProgressMeter) -> None:
-        self._record, self._meter = record or _NoRecord(), meter
+        self._record = record or _NoRecord()
+        self._meter = meter
         self._export: TraceExport | None = None
         self._usage: Usage | None = None
         self._is_over = False
@@ -120,7 +122,9 @@ class HistoryWriter(JobRecorder):
         else:
             outcome = "succeeded" if error is None else "detached" if isinstance(error, JobDetached) else "interrupted"
             self._say("ended", outcome=outcome)
-        export, self._export, self._is_over = self._export, None, True
+        export = self._export
+        self._export = None
+        self._is_over = True
         if export is not None:
             export.end(is_hurried=outcome == "interrupted")
 
@@ -166,7 +170,8 @@ class HistoryWriter(JobRecorder):
 
     def tick(self) -> None:
         """Writes the progress and the events that have waited; to be called several times a second."""
-        meter, now = self._meter, self._meter.now()
+        meter = self._meter
+        now = self._meter.now()
         self._record.progress(
             workers=now.workers,
             failed=now.failed,

@@ -70,7 +70,11 @@ class _Stage:
     __slots__ = ("done", "name", "operators", "share", "tasks")
 
     def __init__(self, name: str, operators: str) -> None:
-        self.name, self.operators, self.tasks, self.done, self.share = name, operators, 0, 0, 0.0
+        self.name = name
+        self.operators = operators
+        self.tasks = 0
+        self.done = 0
+        self.share = 0.0
 
 
 class ProgressMeter:
@@ -86,7 +90,10 @@ class ProgressMeter:
         self.speculative = 0
         self._stages: dict[tuple[str, int], _Stage] = {}
         self._current: _Stage | None = None
-        self._planned = self._input_bytes = self._bytes = self._failed = 0
+        self._planned = 0
+        self._input_bytes = 0
+        self._bytes = 0
+        self._failed = 0
         self._workers: dict[str, RecordAtWork | None] = {}
         self._status = ""
         self._began_s = time.monotonic()
@@ -115,7 +122,8 @@ class ProgressMeter:
             case Noted("status", text):
                 self._status = text
             case Planned():
-                self._input_bytes, self._planned = event.input_bytes, event.stages
+                self._input_bytes = event.input_bytes
+                self._planned = event.stages
             case Ended():
                 self._ended_s = time.monotonic()
 
@@ -127,7 +135,9 @@ class ProgressMeter:
         """A stage may begin again, for example after a wrong guess of its tasks. It then keeps its place."""
         stage = self._stages.setdefault((event.step, event.stage), _Stage(event.name, event.operators))
         self._count(stage, event.done - stage.done, event.tasks - stage.tasks)
-        stage.tasks, stage.done, stage.share = event.tasks, event.done, 0.0
+        stage.tasks = event.tasks
+        stage.done = event.done
+        stage.share = 0.0
         self._current = self._current if self._current and event.stage else stage
 
     def _end_attempt(self, event: AttemptEnded) -> None:

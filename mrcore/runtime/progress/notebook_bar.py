@@ -43,7 +43,8 @@ class NotebookBar:
     """An output that appears with the first :meth:`show`."""
 
     def __init__(self, shell: Any, identity: str) -> None:
-        self._shell, self._identity = shell, identity
+        self._shell = shell
+        self._identity = identity
         self._shown = ""
         self._due_s = 0.0
 
@@ -66,4 +67,5 @@ class NotebookBar:
                 transient={"display_id": self._identity},
                 update=bool(self._shown),
             )
-        self._shown, self._due_s = made, time.monotonic() + INTERVAL_S
+        self._shown = made
+        self._due_s = time.monotonic() + INTERVAL_S

@@ -12,7 +12,9 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.plan.physical.stages import StageGraph
 
-STAGES_MAX, SOURCES_MAX, TEXT_MAX = 100, 8, 400
+STAGES_MAX = 100
+SOURCES_MAX = 8
+TEXT_MAX = 400
 _HARMLESS = r"\b(?:tokenizer=|separator=|sort\(|column )'[^']*'"
 _QUOTED = r"""(?<!\w)b?(?:'(?:[^'\\]|\\.)*'?|"(?:[^"\\]|\\.)*"?)"""
 

@@ -44,7 +44,8 @@ class StatusLine:
         with self._lock:
             if self._is_closed or not self._is_at_start:
                 return
-            columns, text = self._columns(), self._as_displayed(text)
+            columns = self._columns()
+            text = self._as_displayed(text)
             if columns is not None:
                 text = fitting(text, columns - (ROOM_FOR_ECHO if columns > NARROW else 1))
             cells = cells_of(text)
@@ -75,7 +76,8 @@ class StatusLine:
     @contextlib.contextmanager
     def watched(self) -> Iterator[None]:
         """While the body runs, each write to ``sys.stderr``, or to an equal ``sys.stdout``, wipes the line first."""
-        err, out = sys.stderr, sys.stdout
+        err = sys.stderr
+        out = sys.stdout
         sys.stderr = cast(TextIO, _Watched(self, err))
         if out is err:
             sys.stdout = sys.stderr
@@ -83,7 +85,8 @@ class StatusLine:
             yield
         finally:
             self.close()
-            sys.stderr, sys.stdout = err, out
+            sys.stderr = err
+            sys.stdout = out
 
     def pass_on(self, out: TextIO, text: str) -> int:
         """Writes other text to ``out``, after wiping the line; returns what ``out.write`` returns."""
@@ -125,7 +128,8 @@ class _Watched:
     """Wipes the line before it writes to the stream below, which does all else. It may outlive the line."""
 
     def __init__(self, line: StatusLine, below: TextIO) -> None:
-        self._line, self._below = line, below
+        self._line = line
+        self._below = below
 
     def write(self, text: str) -> int:
         return self._line.pass_on(self._below, text)

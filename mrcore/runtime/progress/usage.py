@@ -12,7 +12,8 @@ import time
 GAP_LEAST_NS = 100_000_000
 GAPS = 200  # the gap between two samples is at least the job's age divided by this
 LOOK_NS = 1_000_000_000  # between two looks at the memory, where samples are rarer
-_TICKS_PER_S, _PAGE_BYTES = os.sysconf("SC_CLK_TCK"), os.sysconf("SC_PAGE_SIZE")
+_TICKS_PER_S = os.sysconf("SC_CLK_TCK")
+_PAGE_BYTES = os.sysconf("SC_PAGE_SIZE")
 
 
 class Usage:
@@ -24,10 +25,14 @@ class Usage:
     """
 
     def __init__(self) -> None:
-        self.cpu_s, self.memory_peak = 0.0, 0
+        self.cpu_s = 0.0
+        self.memory_peak = 0
         self._driver_s = time.process_time()
         self._workers: dict[str, tuple[int, int]] = {}  # by name: process ID, and its ticks at the last look
-        self._ticks = self._memory = self._look_ns = self._sample_ns = 0
+        self._ticks = 0
+        self._memory = 0
+        self._look_ns = 0
+        self._sample_ns = 0
 
     def add(self, worker: str, pid: int) -> None:
         """Counts a worker from now on. It may have worked for earlier jobs."""
@@ -49,7 +54,8 @@ class Usage:
         if not is_due:
             return None
         self._sample_ns = t_ns + max(GAP_LEAST_NS, t_ns // GAPS)
-        memory, self._memory = self._memory, 0
+        memory = self._memory
+        self._memory = 0
         return {"cpu_s": self.cpu_s, "memory": memory}
 
     def _look(self) -> None:
@@ -60,7 +66,8 @@ class Usage:
             self._ticks += ticks - before
             memory += _memory_of(pid)
         self.cpu_s = round(time.process_time() - self._driver_s + self._ticks / _TICKS_PER_S, 3)
-        self._memory, self.memory_peak = max(self._memory, memory), max(self.memory_peak, memory)
+        self._memory = max(self._memory, memory)
+        self.memory_peak = max(self.memory_peak, memory)
 
 
 def _ticks_of(pid: int) -> int:

@@ -120,7 +120,9 @@ class ResumableSink(Sink, Protocol):
 class Unresumed:
     """Base of the sinks whose jobs cannot be resumed."""
 
-    resumed = is_resumable = is_final = False
+    resumed = False
+    is_resumable = False
+    is_final = False
     ending = ""
 
     def find_finished(self) -> list[Part] | None:

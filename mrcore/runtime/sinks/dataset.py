@@ -41,7 +41,9 @@ class DatasetSink(Unresumed):
         cluster: where the job runs; None: here. Then the environment says where the dataset goes.
     """
 
-    ordered, durable, is_final = False, False, True
+    ordered = False
+    durable = False
+    is_final = True
 
     def __init__(
         self,
@@ -51,9 +53,12 @@ class DatasetSink(Unresumed):
         spelling: Spelling = COMMAND,
         note: Callable[[str], None] = lambda text: None,
     ) -> None:
-        self.path, self.spelling = b"cluster:" + os.fsencode(name), spelling
+        self.path = b"cluster:" + os.fsencode(name)
+        self.spelling = spelling
         self.cluster: ClusterPlace | EnginePlace | None = None
-        self._name, self._overwrite, self._note = name, overwrite, note
+        self._name = name
+        self._overwrite = overwrite
+        self._note = note
         self._parts: list[TaskResult] = []
         self._fetch: Fetch = lambda outputs: None
         self._writer: DatasetWriter
@@ -84,7 +89,8 @@ class DatasetSink(Unresumed):
             if not self._overwrite:
                 claim_dataset(self.path, is_new=True)
             undo.pop_all()
-        self._parts, self._work = [], temporary(tmp)
+        self._parts = []
+        self._work = temporary(tmp)
         return self._work
 
     def leave(self, fetch: Fetch) -> bool:

@@ -60,7 +60,12 @@ class DirectorySink:
         spelling: how errors name the options.
     """
 
-    ordered, durable, is_resumable, is_final, ending, upload = False, True, True, False, "", ""
+    ordered = False
+    durable = True
+    is_resumable = True
+    is_final = False
+    ending = ""
+    upload = ""
     has_begun_commit = False
 
     def __init__(
@@ -70,12 +75,14 @@ class DirectorySink:
         self.path = path.rstrip(b"/") or b"/"
         self.resumed = False
         self.spelling = spelling
-        self._overwrite, self.may_resume = overwrite, resume
+        self._overwrite = overwrite
+        self.may_resume = resume
         self._made: list[bytes] = []
         self._mode: int | None = None  # permissions that the directory gets at the end
         self._known: set[str] = set()  # our parts in the directory
         self._is_output = False  # whether the directory has a manifest of ours
-        elsewhere, anew = f"choose another directory with {spelling.output}", f"start over with {spelling.overwrite}"
+        elsewhere = f"choose another directory with {spelling.output}"
+        anew = f"start over with {spelling.overwrite}"
         self._remedies = Remedies(elsewhere, anew)
         self._publication = Publication(self.path, self._in(OUTPUT_WORK), elsewhere)
         self._parts: list[TaskResult] = []
@@ -133,7 +140,10 @@ class DirectorySink:
 
     def open(self, tmp: bytes) -> WorkDir:
         """Makes the directory and ``_work`` in it; see :class:`mrcore.runtime.sinks.base.Sink`."""
-        self.resumed, self._made, self._parts = False, [], []  # a job that runs again opens it again
+        # a job that runs again opens it again
+        self.resumed = False
+        self._made = []
+        self._parts = []
         check_output(self.path)
         self._check_kind()
         work = self._open_work()

@@ -153,7 +153,8 @@ def target_of(
             raise UsageError(f"cannot partition a single file: {shown(path)}: for a directory, name it {shown(path)}/")
         if resume:
             note(f"{shown(path)} is one file, which cannot be resumed: for a directory, name it {shown(path)}/")
-        single, resume = True, False
+        single = True
+        resume = False
     name = os.path.basename(path).lower()
     stem, ending = os.path.splitext(name)
     if not single and is_named and ending in (*_FORMATS, *_COMPRESSED, *_UNWRITABLE) and not os.path.lexists(path):

@@ -34,7 +34,9 @@ class Publication:
     """
 
     def __init__(self, folder: bytes, work: bytes, elsewhere: str) -> None:
-        self._folder, self._work, self._elsewhere = folder, work, elsewhere
+        self._folder = folder
+        self._work = work
+        self._elsewhere = elsewhere
         self._published: list[bytes] = []
         self._made: list[bytes] = []  # folders
         self._replaced: list[tuple[bytes, bytes]] = []  # files of an earlier output, and what they are called in `work`
@@ -115,7 +117,8 @@ class Publication:
         if not os.path.lexists(moves):
             return
         for source, name in json.loads(sample(moves, 0, os.path.getsize(moves))):
-            path, target = os.path.join(self._work, os.fsencode(source)), os.fsencode(name)
+            path = os.path.join(self._work, os.fsencode(source))
+            target = os.fsencode(name)
             self._check_folders(target)
             if os.path.lexists(self._in(target)) and not os.path.lexists(path):
                 os.rename(self._in(target), path)

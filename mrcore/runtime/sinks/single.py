@@ -44,7 +44,8 @@ _MADE = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW | os.O_CLOEXEC
 class FileSink(Unresumed):
     """One file, sorted as a whole, that appears when it is complete; a link to a file is followed."""
 
-    ordered, durable = True, True
+    ordered = True
+    durable = True
     compression = ""  # of a result that is a number; for all others the plan says it
     _mode = 0o666  # of the hidden file, before the umask
 
@@ -56,7 +57,9 @@ class FileSink(Unresumed):
         self._temporary = os.path.join(folder, b"." + name + b".mrcore")
         self._old = self._temporary + b"-old"  # the file that the result replaces, until the commit is final
         self._fd = -1
-        self._has_old = self._can_undo = False  # whether there is such a file, and a published result to take back
+        # whether there is such a file, and a published result to take back
+        self._has_old = False
+        self._can_undo = False
 
     def open(self, tmp: bytes) -> WorkDir:
         """Makes the file and a work directory; see :class:`mrcore.runtime.sinks.base.Sink`."""
@@ -232,13 +235,17 @@ class DescriptorSink(Unresumed):
         is_raw: a terminal gets control codes unescaped.
     """
 
-    ordered, durable = True, False
+    ordered = True
+    durable = False
     path: bytes | None = None
 
-    spelling, is_raw, compression = COMMAND, False, ""
+    spelling = COMMAND
+    is_raw = False
+    compression = ""
 
     def __init__(self, fd: int, name: bytes = b"standard output") -> None:
-        self.fd, self._name = fd, name
+        self.fd = fd
+        self._name = name
         self._escaper = ControlEscaper()
         self._reserved_from: int | None = None  # offset of the first range that tasks fill
         self.announce: Callable[[], None] = _nothing
@@ -281,7 +288,8 @@ class DescriptorSink(Unresumed):
         import fcntl
 
         try:
-            status, flags = os.fstat(self.fd), fcntl.fcntl(self.fd, fcntl.F_GETFL)
+            status = os.fstat(self.fd)
+            flags = fcntl.fcntl(self.fd, fcntl.F_GETFL)
             if not stat.S_ISREG(status.st_mode) or flags & os.O_APPEND or flags & os.O_ACCMODE == os.O_RDONLY:
                 return False
             return os.lseek(self.fd, 0, os.SEEK_CUR) == status.st_size and not os.path.samestat(status, os.fstat(2))
@@ -290,7 +298,8 @@ class DescriptorSink(Unresumed):
 
     def write(self, blocks: Iterable[bytes], records: int) -> int:
         """Writes the text, with the errors of :meth:`take`; returns its size in bytes."""
-        size, escapes = 0, not self.is_raw and needs_escapes(self.fd)
+        size = 0
+        escapes = not self.is_raw and needs_escapes(self.fd)
         for block in blocks:
             self.announce()
             with self._writing():
@@ -316,7 +325,8 @@ class DescriptorSink(Unresumed):
 
     def abandon(self) -> None:
         """Truncates the file before the reserved ranges, which may have gaps. Other bytes cannot be taken back."""
-        start, self._reserved_from = self._reserved_from, None
+        start = self._reserved_from
+        self._reserved_from = None
         if start is not None:
             with contextlib.suppress(OSError):
                 os.ftruncate(self.fd, start)
@@ -365,7 +375,8 @@ class DeviceSink(DescriptorSink):
 
     def _close(self) -> None:
         if self.fd >= 0:
-            fd, self.fd = self.fd, -1
+            fd = self.fd
+            self.fd = -1
             os.close(fd)
 
 

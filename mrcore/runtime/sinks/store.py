@@ -55,8 +55,11 @@ if TYPE_CHECKING:
     from mrcore.runtime.skipped import Skipped
     from mrcore.storage.outputs.manifest import Part
 
-SUCCESS, MANIFEST, WORK = "_SUCCESS", "_manifest.json", "_work/"
-MARKER, COMING = "job.tmp", "manifest.tmp"
+SUCCESS = "_SUCCESS"
+MANIFEST = "_manifest.json"
+WORK = "_work/"
+MARKER = "job.tmp"
+COMING = "manifest.tmp"
 COPY_S = 600.0  # how long a store may take to finish copies that it has accepted, as Azure does
 CLEAN_S = 5.0  # how long a job that has failed waits for its objects to be removed
 FREE_S = 1.0  # and one that keeps them, for its lease to be marked free
@@ -73,16 +76,26 @@ class StoreSink:
         upload: the URL of the folder into which tasks upload their parts; known after :meth:`open`.
     """
 
-    ordered, durable, is_resumable, is_final, ending = False, True, True, True, ""
+    ordered = False
+    durable = True
+    is_resumable = True
+    is_final = True
+    ending = ""
 
     def __init__(self, url: str, *, overwrite: bool, resume: bool, spelling: Spelling) -> None:
         check_flags(overwrite, resume, spelling)
         self._url = url.rstrip("/") + "/"
-        self.path, self.spelling, self.resumed, self.may_resume = self._url[:-1].encode(), spelling, False, resume
-        self._overwrite, self.upload = overwrite, ""
+        self.path = self._url[:-1].encode()
+        self.spelling = spelling
+        self.resumed = False
+        self.may_resume = resume
+        self._overwrite = overwrite
+        self.upload = ""
         self._elsewhere = f"choose another prefix with {spelling.output}"
         self._parts: list[TaskResult] = []
-        self.has_begun_commit = self._is_committed = self._has_leftovers = False
+        self.has_begun_commit = False
+        self._is_committed = False
+        self._has_leftovers = False
         self._lease: Lease
         self._work: _Work
 
@@ -142,7 +155,11 @@ class StoreSink:
 
     def open(self, tmp: bytes) -> WorkDir:
         """Takes the lease, and returns the local work directory; see :class:`mrcore.runtime.sinks.base.Sink`."""
-        self.resumed, self._parts, self.upload, self.has_begun_commit, self._is_committed = False, [], "", False, False
+        self.resumed = False
+        self._parts = []
+        self.upload = ""
+        self.has_begun_commit = False
+        self._is_committed = False
         with interruptible():
             access.refresh()
             access.check_writable(self._url)
@@ -187,7 +204,8 @@ class StoreSink:
         if self._known(present) or SUCCESS in present:  # the commit has to delete these, which needs a right of its own
             access.delete([f"{self._url}{WORK}{name}/{os.urandom(16).hex()}.tmp"])
         guard_url(self.path, claims=True)
-        self.upload, self.resumed = f"{self._url}{WORK}{name}/", f"{WORK}{name}/{MARKER}" in present
+        self.upload = f"{self._url}{WORK}{name}/"
+        self.resumed = f"{WORK}{name}/{MARKER}" in present
         if self.resumed:
             self._remove_staged([key for key in present if not key.startswith(WORK)], keeps_coming=True)
             return
@@ -224,7 +242,8 @@ class StoreSink:
             raise
 
     def _check_free(self, present: Mapping[str, StoredObject], *, again: bool = False) -> None:
-        words, is_unfinished = self.spelling, any(name.startswith(WORK) for name in present)
+        words = self.spelling
+        is_unfinished = any(name.startswith(WORK) for name in present)
         if any(sign.decode() in present for sign in OUTPUT_SIGNS[1:]):
             raise OutputExistsError(f"this is the output of a stream: {shown(self.path)}: {self._elsewhere}")
         may_resume = self.may_resume and (is_unfinished or (again and SUCCESS not in present))
@@ -241,7 +260,8 @@ class StoreSink:
         manifests = [name for name in (MANIFEST, *_ours(present)) if name == MANIFEST or name.endswith(COMING)]
         listed = {name: self._parts_in(present.get(name)) for name in manifests}
         known = {part.file: None for parts in listed.values() for part in parts or ()}
-        is_output, coming = any(parts is not None for parts in listed.values()), set(coming)
+        is_output = any(parts is not None for parts in listed.values())
+        coming = set(coming)
         for name, one in sorted(present.items()):
             if name == MANIFEST:
                 is_ours = listed[name] is not None
@@ -305,7 +325,8 @@ class StoreSink:
 
     def _publish(self, named: Mapping[str, TaskResult], beside: Mapping[str, bytes]) -> None:
         present = self._list()
-        known, moves = self._known(present, named), self._moves(named, present)
+        known = self._known(present, named)
+        moves = self._moves(named, present)
         old = [name for name in (*_BESIDE[1:], *known) if name in present and (name in moves or name not in named)]
         self._lease.check()
         self.has_begun_commit = True
@@ -330,7 +351,8 @@ class StoreSink:
 
     def _moves(self, named: Mapping[str, TaskResult], present: Mapping[str, StoredObject]) -> dict[str, StoredObject]:
         """Returns the staged object of each part, unless an interrupted commit has renamed it."""
-        moves, was_begun = dict[str, StoredObject](), (self.upload + COMING)[len(self._url) :] in present
+        moves = dict[str, StoredObject]()
+        was_begun = (self.upload + COMING)[len(self._url) :] in present
         for name, part in named.items():
             url = part.output.decode()
             staged = present.get(url[len(self._url) :]) if url.startswith(self.upload) else None
@@ -349,7 +371,8 @@ class StoreSink:
             with open_file(moves[name]) as file:
                 access.put(self._url + name, file, guard=self._lease.check)
 
-        names, limit = [*moves], access.store_of(self._url).copy_bytes_max
+        names = [*moves]
+        limit = access.store_of(self._url).copy_bytes_max
         count = 1 if limit is not None and any(one.size > limit for one in moves.values()) else THREADS_MAX - 1
         for first in range(0, len(names), count):
             self._lease.check()
@@ -357,7 +380,8 @@ class StoreSink:
                 pass
 
     def _await_copies(self, named: Mapping[str, TaskResult]) -> None:
-        until, pause = time.monotonic() + COPY_S, 0.1
+        until = time.monotonic() + COPY_S
+        pause = 0.1
         while True:
             sizes = {name: one.size for name, one in self._list().items()}
             late = next((name for name, part in named.items() if sizes.get(name) != part.bytes_out), None)
@@ -394,7 +418,10 @@ class StoreSink:
                     self._remove_staged(own, keeps_coming=not is_whole)
             lease.release(removes=is_clean)
 
-        lease, upload, is_committed = self._lease, self.upload, self._is_committed  # the thread may outlive this run
+        # the thread may outlive this run
+        lease = self._lease
+        upload = self.upload
+        is_committed = self._is_committed
         request = Request(leave)
         try:
             if (is_committed and not keeps) or request.wait(FREE_S if keeps else CLEAN_S):
@@ -446,7 +473,8 @@ class _Work(WorkDir):
             file.write(self.name.encode())
 
     def _end(self, *, keeps: bool) -> None:
-        leave, self._leave = self._leave, None
+        leave = self._leave
+        self._leave = None
         try:
             if leave is not None:
                 leave(keeps)

@@ -28,13 +28,15 @@ NEW_BYTES = 8 << 20  # a create-only request has the whole object in memory
 class ObjectSink(FileSink):
     """One object, which appears whole or not at all. Nothing brings back the one that it replaces."""
 
-    durable, is_final = False, True
+    durable = False
+    is_final = True
 
     def __init__(self, url: str, *, overwrite: bool, spelling: Spelling) -> None:
         super().__init__(url.encode(), overwrite=overwrite, spelling=spelling)
         if url.endswith("/") or not split_url(url)[1]:
             raise UsageError(f"a single file needs a name: {shown(url)}: add one behind the slash")
-        self._url, self._tmp = url, b""
+        self._url = url
+        self._tmp = b""
         self._folder: WorkDir | None = None
 
     def files(self) -> dict[FileId, bytes]:
@@ -92,7 +94,8 @@ class ObjectSink(FileSink):
     def abandon(self) -> None:
         """Removes the local file."""
         if self._fd >= 0:
-            fd, self._fd = self._fd, -1
+            fd = self._fd
+            self._fd = -1
             os.close(fd)
         if self._folder is not None:
             self._folder.remove()

@@ -86,11 +86,14 @@ class TableSink(Unresumed):
         columns: of the rows.
     """
 
-    ordered, durable, path = True, False, None
+    ordered = True
+    durable = False
+    path = None
     spelling = PYTHON
 
     def __init__(self, columns: Sequence[Column]) -> None:
-        self._arrow, self._schema = import_pyarrow(), output_schema(columns)
+        self._arrow = import_pyarrow()
+        self._schema = output_schema(columns)
         self._parts: list[Any] = []
 
     @property

@@ -126,7 +126,8 @@ class _Boundaries:
 
     def record(self, stop: int, rows: RowRange) -> None:
         """Takes the result of a scan."""
-        self._ends[stop, rows.first] = self._likely[stop] = rows.end
+        self._ends[stop, rows.first] = rows.end
+        self._likely[stop] = rows.end
 
     def verify(self) -> list[Span]:
         """Chains the scanned ranges together; returns the spans that were not scanned from their likely first row."""

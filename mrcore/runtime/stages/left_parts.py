@@ -220,7 +220,8 @@ def ranges_of(files: Iterable[Span], size: int, before: int = 0) -> Iterator[tup
         while start < file.size:
             stop = min(file.size, start + room)
             spans.append(replace(file, start=start, stop=stop))
-            start, room = stop, room - (stop - start)
+            room = room - (stop - start)
+            start = stop
             if not room:
                 yield tuple(spans)
                 spans = []

@@ -160,7 +160,11 @@ class PartMerger:
 
     def _write(self, path: bytes, slices: int, blocks: Iterable[tuple[Buffer, int, int]]) -> LeftPart:
         """Writes blocks, each with the numbers of records, and bytes of elements, that there are up to its end."""
-        number = size = told = records = written = 0
+        number = 0
+        size = 0
+        told = 0
+        records = 0
+        written = 0
         with RunWriter(path, slices, kind="values", sync=False, disk=self._disk) as file:
             file.begin()
             for block, up_to, payload in blocks:
@@ -186,7 +190,8 @@ def _blocks_of(part: TaskResult) -> Iterator[Buffer]:
 
 def _first(blocks: Iterable[Buffer], limit: int) -> Iterator[tuple[Buffer, int, int]]:
     """Yields what :meth:`PartMerger._write` takes, up to so many elements."""
-    records = payload = 0
+    records = 0
+    payload = 0
     for block in blocks if limit else ():
         first, count, more_records, more_payload = first_elements(block, limit)
         records = records + more_records

@@ -105,7 +105,8 @@ class StageSteps:
 
     def enter(self, executor: Executor) -> None:
         """Runs all later steps with this executor."""
-        self.executor = self.left.executor = executor
+        self.executor = executor
+        self.left.executor = executor
         scope = self.execution
         self.numbers = StepNumbers(
             len(self.graph.stages),

@@ -57,7 +57,9 @@ def _partial_success(body: bytes, content_type: str) -> tuple[int, str]:
 
 def _fields(message: bytes) -> tuple[dict[int, int], dict[int, bytes]]:
     """Returns the varint fields and the other fields of a protobuf message, by their numbers."""
-    reader, numbers, others = io.BytesIO(message), {}, {}
+    reader = io.BytesIO(message)
+    numbers = {}
+    others = {}
     while reader.tell() < len(message):
         field, kind = divmod(_varint(reader), 8)
         if kind == 0:

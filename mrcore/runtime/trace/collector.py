@@ -20,7 +20,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     import ssl
 
-TIMEOUT_S, TIMEOUT_S_MAX = 10.0, 600.0
+TIMEOUT_S = 10.0
+TIMEOUT_S_MAX = 600.0
 _OWN_HEADERS = ("connection", "content-encoding", "content-length", "content-type", "host", "transfer-encoding")
 
 
@@ -44,7 +45,8 @@ class Collector:
         if protocol not in ("http/json", "http/protobuf"):
             how = "set it to http/protobuf, and use the collector's HTTP port, which is usually 4318"
             raise UsageError(f"unsupported protocol {shown(protocol)}: OTEL_EXPORTER_OTLP_PROTOCOL: {how}")
-        self.wants_protobuf, self._compresses = protocol == "http/protobuf", _setting("COMPRESSION").lower() == "gzip"
+        self.wants_protobuf = protocol == "http/protobuf"
+        self._compresses = _setting("COMPRESSION").lower() == "gzip"
         timeout = _setting("TIMEOUT")
         ms = int(timeout) if timeout.isdecimal() and len(timeout) < 20 else TIMEOUT_S * 1000
         self.timeout_s = min(ms / 1000 or TIMEOUT_S_MAX, TIMEOUT_S_MAX)  # 0 stands for no limit

@@ -41,11 +41,15 @@ if TYPE_CHECKING:
 
 
 QUEUE_TASKS = 16_384  # more than a job has whose tasks do not fail
-BATCH_TASKS, BATCH_SPANS = 512, 2048  # a request of about a megabyte
+# a request of about a megabyte
+BATCH_TASKS = 512
+BATCH_SPANS = 2048
 DELAY_S = 5.0  # after which a batch goes that is not full
 PAUSES_S = (1.0, 2.0, 4.0)  # between the tries of a request
 RETRY_AFTER_S_MAX = 60.0
-PATIENCE_S, HURRY_S = 2.0, 0.5  # the latter for all requests together, if somebody has interrupted the job
+# the latter for all requests together, if somebody has interrupted the job
+PATIENCE_S = 2.0
+HURRY_S = 0.5
 _PASSING = (429, 502, 503, 504)  # answers after which OTLP wants another try
 
 
@@ -54,15 +58,24 @@ class TraceExport(threading.Thread):
 
     def __init__(self, job: str, origin: Origin, collector: Collector) -> None:
         super().__init__(name="mrcore-trace", daemon=True)
-        self._collector, self._pid = collector, os.getpid()
+        self._collector = collector
+        self._pid = os.getpid()
         self.tree = SpanTree(job, origin, self._put)
         self._tasks: collections.deque[Task] = collections.deque()
         self._last: list[Span] = []  # of the stages and the job
-        self._is_due, self._is_over, self._is_done = threading.Event(), threading.Event(), threading.Event()
-        self._limit_s, self._heard = collector.timeout_s, 0.0
-        self._ended = self._not_before = 0.0  # when the job ended, and until when the collector wants no request
-        self._complaint, self._has_complained = "", threading.Lock()
-        self._failure, self._rejected, self._was_warned = "", 0, False
+        self._is_due = threading.Event()
+        self._is_over = threading.Event()
+        self._is_done = threading.Event()
+        self._limit_s = collector.timeout_s
+        self._heard = 0.0
+        # when the job ended, and until when the collector wants no request
+        self._ended = 0.0
+        self._not_before = 0.0
+        self._complaint = ""
+        self._has_complained = threading.Lock()
+        self._failure = ""
+        self._rejected = 0
+        self._was_warned = False
 
     def _put(self, task: Task) -> None:
         if len(self._tasks) >= QUEUE_TASKS:
@@ -76,7 +89,8 @@ class TraceExport(threading.Thread):
         """Has the last spans sent, after the event that has ended the job. It does not wait for that."""
         self._last = self.tree.finish(0, "", "")
         self._limit_s = min(self._limit_s, HURRY_S) if is_hurried else self._limit_s
-        self._heard = self._ended = time.monotonic()
+        self._heard = time.monotonic()
+        self._ended = self._heard
         self._is_over.set()
         self._is_due.set()
 

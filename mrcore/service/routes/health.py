@@ -54,12 +54,14 @@ async def show_version(call: Call) -> Version:
 
 async def show_metrics(call: Call) -> Response:
     """Sends metrics for Prometheus: those of the service, followed by those of its cluster."""
-    service, jobs = call.service, Metric("mrcore_jobs", "Jobs in the history.", "state")
+    service = call.service
+    jobs = Metric("mrcore_jobs", "Jobs in the history.", "state")
     counts = await service.database.read(count_jobs)
     for state in get_args(State):
         jobs.set(counts.get(state, 0), state)
     streams = await asyncio.to_thread(metrics_of, await service.streams.all())
-    metrics, cluster = [jobs, *service.meters.metrics(), *streams, service.requests], b""
+    metrics = [jobs, *service.meters.metrics(), *streams, service.requests]
+    cluster = b""
     if service.settings.cluster:
         with contextlib.suppress(Refusal):  # the service's own metrics matter most when the cluster is away
             cluster = await service.commands.text("cluster", "metrics", *service.settings.cluster, seconds=CLUSTER_S)

@@ -14,7 +14,8 @@ from mrcore.service.operations import API, BYTES, Call, Operation
 from mrcore.service.refusal import bad_request
 from mrcore.service.settings import Option
 
-KEY, TRACEPARENT = "Idempotency-Key", "traceparent"
+KEY = "Idempotency-Key"
+TRACEPARENT = "traceparent"
 KEY_MAX = 200
 
 
@@ -128,7 +129,8 @@ async def list_verbs(call: Call) -> Verbs:
         {verb: [_described(name, one) for name, one in options.items()] for verb, options in its.items()}
         for its in (settings.grammar.verbs, settings.grammar.streams)
     ]
-    has_jobs_dir, has_cluster = bool(settings.jobs_dir), bool(settings.cluster)
+    has_jobs_dir = bool(settings.jobs_dir)
+    has_cluster = bool(settings.cluster)
     fields = {verb: list(names) for verb, names in settings.grammar.fields.items()}
     return Verbs(verbs, list(settings.roots), settings.takes_bundles, has_jobs_dir, has_cluster, streams, fields)
 

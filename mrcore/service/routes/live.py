@@ -18,7 +18,8 @@ if TYPE_CHECKING:
 
 EVENTS = "text/event-stream"
 LISTENERS_MAX = 500
-KEEP_ALIVE_S, PAUSE_S = 15.0, 0.05
+KEEP_ALIVE_S = 15.0
+PAUSE_S = 0.05
 
 
 class Listening(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -48,14 +49,17 @@ async def listen(call: Call, query: Listening) -> Response:
 
 
 async def _counted(call: Call, jobs: list[str], *, polls: bool) -> AsyncIterator[bytes]:
-    service, changes = call.service, call.service.changes
-    number, sent = changes.number_of(call.request.headers.get("last-event-id", "")), time.monotonic()
+    service = call.service
+    changes = call.service.changes
+    number = changes.number_of(call.request.headers.get("last-event-id", ""))
+    sent = time.monotonic()
     service.listeners += 1
     try:
         yield b"retry: 1000\n\n"
         while not changes.is_closed and service.gate.caller_of(call.request) is not None:
             found = None if number is None else changes.since(number, jobs)
-            found, number = _anew(call, jobs) if found is None else found, changes.number
+            found = _anew(call, jobs) if found is None else found
+            number = changes.number
             if found or time.monotonic() >= sent + KEEP_ALIVE_S:
                 yield found or b": keep-alive\n\n"
                 sent = time.monotonic()

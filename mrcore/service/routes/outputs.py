@@ -23,7 +23,8 @@ from mrcore.storage.job_history.history_reader import StoredJob
 from mrcore.storage.job_history.history_served import RESULT
 from mrcore.urls import is_url
 
-MANIFEST, MANIFEST_BYTES_MAX = "_manifest.json", 64 << 20
+MANIFEST = "_manifest.json"
+MANIFEST_BYTES_MAX = 64 << 20
 BESIDE_PARTS = (MANIFEST, "_skipped.jsonl", "_receipt.json", "_removed.jsonl", "_report.json", "_report.html")
 ATTEMPT_LOG_BYTES_MAX = 8 << 20
 _Name = Annotated[str, msgspec.Meta(max_length=200)]
@@ -64,7 +65,8 @@ async def show_output(call: Call) -> Output:
 
 async def read_output(call: Call) -> Response:
     """Sends a file of a job's output: a part, or its ``_manifest.json``."""
-    (record, output), name = _output(call), call.path["file"]
+    (record, output) = _output(call)
+    name = call.path["file"]
     part = next((one for one in output.parts if one.file == name), None)
     if part is None and not (output.has_manifest and name in BESIDE_PARTS):
         raise Refusal(404, "no_part", f"no file {name[:200]} in the output of job {record.id}: list its output")
@@ -76,7 +78,8 @@ async def read_output(call: Call) -> Response:
 
 
 def _output(call: Call) -> tuple[StoredJob, Output]:
-    job, record = call.service.jobs.detail(call.path["id"]), record_of(call)
+    job = call.service.jobs.detail(call.path["id"])
+    record = record_of(call)
     if job.state != "succeeded":
         raise Refusal(409, "no_output", f"no output: job {job.id} is {job.state}: only a job that succeeded has output")
     path = output_of(record)
@@ -155,7 +158,8 @@ async def _log_of_attempt(call: Call, record: StoredJob, attempt: str) -> bytes:
 
 async def read_trace(call: Call, query: TraceChoice) -> Response:
     """Sends the trace of a job, as ``mrcore trace`` makes it."""
-    record, (media_type, ending) = record_of(call), _TRACES[query.format]
+    record = record_of(call)
+    (media_type, ending) = _TRACES[query.format]
     if not record.id:
         raise Refusal(409, "not_begun", f"job {call.path['id']} has not started: try again when it is running")
     with tempfile.TemporaryDirectory(prefix="mrcore-trace-") as folder:

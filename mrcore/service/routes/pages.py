@@ -72,7 +72,9 @@ async def read_static(call: Call) -> Response:
 
 async def sign_in(call: Call) -> Response:
     """Gives a cookie for a code in the query, or for a token or a code in a form."""
-    service, request, address = call.service, call.request, call.who.address
+    service = call.service
+    request = call.request
+    address = call.who.address
     if request.method == "POST":
         secret = parse_qs((await call.body(FORM_BYTES_MAX)).decode(errors="replace")).get("token", [""])[0].strip()
         who = service.access.by_token(secret, address) or service.access.by_code(secret, address)

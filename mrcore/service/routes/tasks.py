@@ -26,7 +26,8 @@ from mrcore.storage.job_history.history_reader import StoredJob
 from mrcore.storage.job_history.history_served import DRIVER
 from mrcore.storage.job_history.history_timeline import count_in
 
-STAGES_MAX, WORKERS_MAX = 200, 1000
+STAGES_MAX = 200
+WORKERS_MAX = 1000
 
 
 class Counters(msgspec.Struct):
@@ -93,14 +94,16 @@ async def show_usage(call: Call) -> Usage:
     """Shows how much processor time and memory a job has used over time."""
     from mrcore.service.attempt_queries import samples_of
 
-    table, limit = await table_of(call), count_in(record_of(call).about.get("memory"))
+    table = await table_of(call)
+    limit = count_in(record_of(call).about.get("memory"))
     cpu_s, peak = [max([one[at] for one in table.usage], default=0) for at in (1, 2)]
     return Usage(samples_of(table), cpu_s, int(peak), limit, table.read)
 
 
 async def list_job_workers(call: Call) -> Workers:
     """Lists the first 1,000 workers of a job."""
-    record, table = record_of(call), await table_of(call)
+    record = record_of(call)
+    table = await table_of(call)
     workers = [msgspec.structs.replace(one, log_bytes=record.log_size(one.name)) for one in table.workers[:WORKERS_MAX]]
     return Workers(workers, record.log_size(DRIVER), table.read)
 
@@ -112,13 +115,15 @@ async def show_counters(call: Call) -> Counters:
 
 async def list_errors(call: Call) -> Errors:
     """Lists the errors of a job, with the traceback of the user's function."""
-    job, table = call.service.jobs.detail(call.path["id"]), await table_of(call)
+    job = call.service.jobs.detail(call.path["id"])
+    table = await table_of(call)
     return Errors(job.error, job.traceback, sorted(table.errors.values(), key=lambda one: -one.count), table.read)
 
 
 async def list_events(call: Call, query: EventRange) -> EventPage:
     """Lists the recorded events of a job."""
-    tail, events = EventTail(record_of(call), query.after), list[dict[str, Any]]()
+    tail = EventTail(record_of(call), query.after)
+    events = list[dict[str, Any]]()
     for at, line in tail.read(query.limit * 512):
         if len(events) == query.limit:
             return EventPage(events, at, True)

@@ -50,7 +50,8 @@ class ViewQuery(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 async def list_views(call: Call) -> ViewList:
     """Lists the views in the folders that ``--views`` has named, with their parts, cuts and watermarks."""
-    catalog, found = call.service.views, ViewList([], {})
+    catalog = call.service.views
+    found = ViewList([], {})
     for name in await catalog.names():
         try:
             found.views.append(facts_of(catalog.found(name)))
@@ -65,7 +66,8 @@ async def read_view(call: Call, query: ViewQuery) -> ViewRows:
     The batch part and the live part are merged. For a key that the view does not have, the response has no rows, but
     still has the cut and the watermark.
     """
-    catalog, (key, prefix) = call.service.views, _bytes_of(call, query)
+    catalog = call.service.views
+    (key, prefix) = _bytes_of(call, query)
     question = ViewQuestion(key, prefix, query.top, query.by, query.limit, query.after)
     try:
         moment = await catalog.now(call.path["name"])

@@ -26,7 +26,8 @@ from mrcore.storage.filesystem.small_files import read_own_file, replace_file
 NAME = b"skipped.jsonl"
 LETTER_BYTES = 1 << 20
 """No line is longer."""
-_COUNT, _PATH = b"skipped.count", b"skipped.path"
+_COUNT = b"skipped.count"
+_PATH = b"skipped.path"
 
 
 def path_of_letters(state: bytes) -> bytes:
@@ -42,7 +43,8 @@ class LetterSpool:
     """Where a worker keeps letters until the end of the epoch. It opens no file before the first one."""
 
     def __init__(self, state: bytes, worker: int) -> None:
-        self._path, self._counter = _spool_path(state, worker), os.path.join(state, _COUNT)
+        self._path = _spool_path(state, worker)
+        self._counter = os.path.join(state, _COUNT)
         self._file: BinaryIO | None = None
 
     def next_number(self) -> int:
@@ -60,7 +62,8 @@ class LetterSpool:
     def close(self) -> None:
         """Leaves the letters to :meth:`DeadLetters.append`."""
         if self._file is not None:
-            file, self._file = self._file, None
+            file = self._file
+            self._file = None
             with writing(self._path):
                 file.close()
 
@@ -81,9 +84,13 @@ class DeadLetters:
     def __init__(
         self, path: bytes | None, state: bytes, stream: str, epoch: int, count: int, *, syncs: bool = False
     ) -> None:
-        self.path, self.count = path or os.path.join(state, NAME), count
-        self._state, self._start = state, b'{"stream":"%b","epoch":' % stream.encode()
-        self._syncs, self._is_synced, self._workers = syncs, True, 0
+        self.path = path or os.path.join(state, NAME)
+        self.count = count
+        self._state = state
+        self._start = b'{"stream":"%b","epoch":' % stream.encode()
+        self._syncs = syncs
+        self._is_synced = True
+        self._workers = 0
         if path is not None:  # so that a wrong path fails at the start, and not at the first bad row
             if os.path.exists(path) and not os.path.isfile(path):
                 raise OutputExistsError(f"not a regular file: {shown(path)}: choose a regular file for skipped rows")
@@ -99,7 +106,8 @@ class DeadLetters:
     def _remove_behind(self, file: BinaryIO, epoch: int) -> None:
         """Removes the letters of later epochs, the last of which may be incomplete."""
         ours = re.compile(re.escape(self._start) + rb"([0-9]+),")
-        size = end = file.seek(0, os.SEEK_END)
+        size = file.seek(0, os.SEEK_END)
+        end = size
         while end:
             start = file.seek(max(0, end - LETTER_BYTES))
             lines = file.read(end - start).splitlines(keepends=True)
@@ -151,7 +159,8 @@ class DeadLetters:
                     with open(path, "rb") as spool:
                         file.writelines(start + letter[1:] for letter in spool)
                     os.unlink(path)
-        self.count, self._is_synced = count, False
+        self.count = count
+        self._is_synced = False
         if self._syncs:
             self.sync()
 

@@ -40,7 +40,8 @@ class StreamMarker:
             undo.callback(self.close)
             if not try_lock(self._fd):
                 raise OutputExistsError(f"another stream is writing there: {shown(folder)}: choose another directory")
-            self.names, found = _other_names(folder), os.pread(self._fd, _ID_BYTES_MAX, 0)
+            self.names = _other_names(folder)
+            found = os.pread(self._fd, _ID_BYTES_MAX, 0)
             if found != stream.encode():
                 if found or self.names:
                     raise _exists(folder)

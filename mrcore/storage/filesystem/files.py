@@ -75,7 +75,8 @@ def sync_output(fd: int) -> None:
 
 def take_sync_times() -> tuple[int, int] | None:
     """Returns from when to when this thread synced outputs since its last call, by the monotonic clock; None: never."""
-    times, _syncs.times = _syncs.times, None
+    times = _syncs.times
+    _syncs.times = None
     return times
 
 

@@ -50,7 +50,8 @@ class FileBuffers:
             return self._map(size)
         if size > len(self._free):
             self._free = self._map(SEGMENT_BYTES)
-        made, self._free = self._free[:size], self._free[size + -size % _ALIGNMENT :]
+        made = self._free[:size]
+        self._free = self._free[size + -size % _ALIGNMENT :]
         return made
 
     def _map(self, size: int) -> memoryview:

@@ -26,7 +26,9 @@ _TRASH = b".mrcore-trash-%d"  # one for each user, who may share /tmp
 _LEFTOVER = rb"\.(?:nfs|fuse_hidden|smb|__smb|__afs)[0-9A-Fa-f]{4,}|\.mrcore-trash-[0-9]+"
 _IN_USE = (errno.ENOTEMPTY, errno.EEXIST, errno.EBUSY)
 _PAUSES_S = (0.001, 0.004, 0.02)  # a placeholder goes a moment after the close has returned
-_THREAD_BYTES, _THREADS_MAX = 32 << 20, 16  # of files that justify a thread
+# of files that justify a thread
+_THREAD_BYTES = 32 << 20
+_THREADS_MAX = 16
 
 
 def is_leftover(name: str | bytes) -> bool:

@@ -20,7 +20,8 @@ def being_written(paths: Iterable[bytes]) -> set[bytes]:
     are open for reading too. A file that this process has open for writing, perhaps by inheritance, is no log.
     """
     wanted = {os.path.realpath(path): path for path in paths}
-    found, own = set[bytes](), set[bytes]()
+    found = set[bytes]()
+    own = set[bytes]()
     for process in _names(b"/proc") if wanted else ():
         for number in _names(b"/proc/%s/fd" % process) if process.isdigit() else ():
             with contextlib.suppress(OSError):  # the descriptor was closed meanwhile

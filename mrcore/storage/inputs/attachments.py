@@ -31,7 +31,9 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
-FILES_MAX, FILES_BYTES_MAX = 100, 50 << 20  # leaves room for code in a bundle of the service
+# leaves room for code in a bundle of the service
+FILES_MAX = 100
+FILES_BYTES_MAX = 50 << 20
 VARIABLES_BYTES_MAX = 100 << 10  # Linux starts no process with a variable of 128 KiB
 FILES_VARIABLE = "MRCORE_FILES"
 """Has the path of each data file by its name, as JSON."""
@@ -39,7 +41,9 @@ STORES_VARIABLE = "MRCORE_STORES"
 """Has the settings of stores (:mod:`mrcore.storage.stores.settings`)."""
 SOURCES_VARIABLE = "MRCORE_SOURCES"
 """Has the sources of messages (:mod:`mrcore.engine.scan.job_sources`). It travels in a blob that is never written."""
-_NAME_BYTES_MAX, _SALT_BYTES, _PIECE_BYTES = 200, 16, 1 << 20
+_NAME_BYTES_MAX = 200
+_SALT_BYTES = 16
+_PIECE_BYTES = 1 << 20
 _environment_lock = threading.RLock()
 
 

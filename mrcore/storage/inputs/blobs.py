@@ -100,7 +100,9 @@ class BlobStore:
     """
 
     def __init__(self, folder: bytes, limit: int, budget: DiskBudget | None = None) -> None:
-        self._folder, self._limit, self._budget = folder, limit, budget
+        self._folder = folder
+        self._limit = limit
+        self._budget = budget
         self._lock = threading.RLock()
         self._sizes: dict[str, int] = {}  # the blob that was not used for the longest time is in front
         self._pins: dict[str, set[str]] = {}  # by owner
@@ -277,8 +279,12 @@ class BlobWriter:
     """
 
     def __init__(self, store: BlobStore, name: str, size: int, path: bytes) -> None:
-        self.name, self.size, self.written = name, size, 0
-        self._store, self._path, self._digest = store, path, hashlib.sha256()
+        self.name = name
+        self.size = size
+        self.written = 0
+        self._store = store
+        self._path = path
+        self._digest = hashlib.sha256()
         with writing(path):
             fd = open_own_file(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL)
             self._file = open(fd, "wb", CHECK_BYTES)  # noqa: SIM115 - closed in leave()
@@ -313,7 +319,8 @@ class BlobWriter:
 
     def leave(self) -> None:
         """Closes the file, and removes it if the store has not taken it."""
-        arrived, self.written = self.written, 0
+        arrived = self.written
+        self.written = 0
         self._store.arrive(-arrived)
         with contextlib.suppress(OSError):  # what a full disk did not take was told by then, and is tried once more
             self._file.close()

@@ -39,7 +39,8 @@ class FileRanges:
 
     def __init__(self, fd: int) -> None:
         state = state_of(os.fstat(fd))
-        self._fd, self.size = fd, state.size
+        self._fd = fd
+        self.size = state.size
         self.version: Hashable = state
 
     def read(self, offset: int, size: int) -> bytes:
@@ -58,7 +59,9 @@ class ObjectRanges:
     """The :class:`ByteRanges` of a descriptor that stands for an object."""
 
     def __init__(self, fd: int, size: int, version: Hashable) -> None:
-        self._fd, self.size, self.version = fd, size, version
+        self._fd = fd
+        self.size = size
+        self.version = version
 
     def read(self, offset: int, size: int) -> bytes:
         """See :meth:`ByteRanges.read`."""

@@ -40,7 +40,8 @@ STDIN = b"-"
 
 SAMPLED_BYTES = 64 << 10
 """The limit of a :func:`prefix_checksum` that other machines compute again and again."""
-_HASHED_BYTES, _SAMPLES = 256 << 10, 16
+_HASHED_BYTES = 256 << 10
+_SAMPLES = 16
 
 
 def shown_name(path: bytes) -> bytes:

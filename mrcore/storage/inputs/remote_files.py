@@ -305,7 +305,8 @@ def read_at(fd: int, size: int, offset: int) -> bytes:
     """Returns up to so many bytes of an input file from an offset on; see :func:`read_into`."""
     if not _open or (remote := _open.get(fd)) is None:
         return os.pread(fd, size, offset)
-    data, at = bytearray(max(0, min(size, remote.file.size - offset))), 0
+    data = bytearray(max(0, min(size, remote.file.size - offset)))
+    at = 0
     with memoryview(data) as view:
         while at < len(data):
             at += remote.read(view[at:], offset + at)

@@ -27,13 +27,17 @@ class Stream:
     """
 
     def __init__(self, path: bytes) -> None:
-        self.path, self.head, self.is_whole = path, b"", False
+        self.path = path
+        self.head = b""
+        self.is_whole = False
         with reading(path):
             self._fd = os.dup(standard_input.descriptor()) if path == STDIN else open_apart(path, os.O_RDONLY)
 
     def look(self, least: int, *, line: bool = True) -> None:
         """Reads on until ``head`` has so many bytes and, with ``line``, the end of a line; or the stream has ended."""
-        pieces, size, has_line = [self.head], len(self.head), not line or b"\n" in self.head
+        pieces = [self.head]
+        size = len(self.head)
+        has_line = not line or b"\n" in self.head
         while not self.is_whole and (size < least or not has_line):
             with reading(self.path):
                 piece = os.read(self._fd, _PIECE)
@@ -47,7 +51,8 @@ class Stream:
         """Reads the head, and then what follows it."""
         if self.head:
             count = min(len(view), len(self.head))
-            view[:count], self.head = self.head[:count], self.head[count:]
+            view[:count] = self.head[:count]
+            self.head = self.head[count:]
             return count
         return 0 if self.is_whole else os.readv(self._fd, [view])
 
@@ -82,7 +87,9 @@ def look(path: bytes, least: int, *, line: bool = True) -> Stream:
     if stream is None:
         if path == STDIN and path in _held:
             raise read_before(path)
-        stream = _held[path] = Stream(path)  # a pipe with a name may have another writer now
+        # a pipe with a name may have another writer now
+        stream = Stream(path)
+        _held[path] = stream
     stream.look(least, line=line)
     return stream
 

@@ -45,7 +45,10 @@ ones."""
 SLOTS_MAX = 1024 + 1
 """Slots of a counter: one for the coordinator, and one for each of up to 1024 workers."""
 
-_HELD, _PEAK, _SLOTS = 0, 1, 2  # places of the numbers, the last one that of the first slot
+# places of the numbers, the last one that of the first slot
+_HELD = 0
+_PEAK = 1
+_SLOTS = 2
 _BYTES = 8 * (_SLOTS + SLOTS_MAX)
 
 
@@ -75,7 +78,11 @@ class DiskBudget:
         self, path: bytes, limit: int | None, slot: int = 0, remedy: str = RAISE, *, is_machines: bool = False
     ) -> None:
         assert 0 <= slot < SLOTS_MAX, slot
-        self.path, self.limit, self.slot, self._remedy, self._is_machines = path, limit, slot, remedy, is_machines
+        self.path = path
+        self.limit = limit
+        self.slot = slot
+        self._remedy = remedy
+        self._is_machines = is_machines
         with reading(path), closing_fd(open_own_file(path, os.O_RDWR)) as fd:
             shared = map_shared(fd, _BYTES)
             self._counter = _LockedCounter(fd) if shared is None else _MappedCounter(shared)

@@ -42,7 +42,9 @@ if TYPE_CHECKING:
 
 VERSION = 1
 HEADER = b"MRCOLS" + VERSION.to_bytes(2, "little")
-ENTRY, SIZES, CHECK = struct.Struct("<QII"), struct.Struct("<QQ"), struct.Struct("<Q")
+ENTRY = struct.Struct("<QII")
+SIZES = struct.Struct("<QQ")
+CHECK = struct.Struct("<Q")
 WRITE_BYTES = 256 << 10
 PARTITIONS = 256  # of a million groups, those of one partition stay in the cache
 CHUNKS_MAX = 1024  # that a writer holds for all columns and partitions, at 9 KiB each
@@ -74,7 +76,8 @@ class ColumnWriter:
         by = [at for at, (name, _) in enumerate(schema) if name in partition_by]
         self._encoder = BatchEncoder([kind for _, kind in schema], self._append, partitions, by)
         self.sizes = [0] * partitions
-        self._buffer, self._index = bytearray(HEADER), bytearray()
+        self._buffer = bytearray(HEADER)
+        self._index = bytearray()
         self._file = PartWriter(path, sync=sync, disk=disk)
 
     def add(self, columns: Columns) -> None:
@@ -117,7 +120,8 @@ class ColumnWriter:
             self._flush()
 
     def _flush(self) -> None:
-        full, self._buffer = self._buffer, bytearray()
+        full = self._buffer
+        self._buffer = bytearray()
         self._file.write(memoryview(full))
 
     def __enter__(self) -> Self:
@@ -140,7 +144,9 @@ class ColumnFile:
     """
 
     def __init__(self, path: bytes, names: Sequence[str], columns: Columns, first_row: int | None = None) -> None:
-        self._path, self._first_row, self.bytes_read = path, first_row, 0
+        self._path = path
+        self._first_row = first_row
+        self.bytes_read = 0
         self._partitions: dict[int, list[tuple[int, int, int]]] = {}
         with contextlib.ExitStack() as stack:
             self._fd = stack.enter_context(open_input(path))
@@ -152,7 +158,8 @@ class ColumnFile:
             if missing := [column for column in wanted if column not in places]:
                 raise _corrupt(path, self._end, f"no column {missing[0][0]!r} of type {missing[0][1]}")
             decoder = BatchDecoder(columns, len(schema), [places[column] for column in wanted], first_row is not None)
-            self._decode, self._number = decoder.decode, decoder.number
+            self._decode = decoder.decode
+            self._number = decoder.number
             self._open = stack.pop_all()
 
     def read_range(self, start: int = 0, stop: int | None = None) -> Iterator[tuple[int, int]]:

@@ -29,17 +29,21 @@ class RunIndexer:
 
     def __init__(self, samples: int, seed: int, *, is_sum: bool) -> None:
         self._is_sum = is_sum
-        self._samples_max, self._phase = 2 * samples, xxh3_64_intdigest(b"", seed)
-        self._stride, self._seen = STRIDE_BYTES_MIN, 0
+        self._samples_max = 2 * samples
+        self._phase = xxh3_64_intdigest(b"", seed)
+        self._stride = STRIDE_BYTES_MIN
+        self._seen = 0
         self._samples: list[tuple[int, int, bytes]] = []  # position among all bytes of records, segment, key
         self._partitions: list[int] = []  # of each finished segment
         self._entries: list[bytes] = []
-        self._blocks, self._blocks_per_entry = 0, 1
+        self._blocks = 0
+        self._blocks_per_entry = 1
 
     def add(self, block: memoryview | bytes, offset: int) -> None:
         """Takes the next block of a segment, and its offset in the segment."""
         if self._blocks == ENTRIES_MAX * self._blocks_per_entry:
-            self._entries, self._blocks_per_entry = self._entries[::2], 2 * self._blocks_per_entry
+            self._entries = self._entries[::2]
+            self._blocks_per_entry = 2 * self._blocks_per_entry
         if self._blocks % self._blocks_per_entry == 0:
             self._entries.append(encode_record(key_at(block, 0, KEY_BYTES_MAX, self._is_sum), offset))
         self._blocks += 1
@@ -56,7 +60,9 @@ class RunIndexer:
         """Ends a segment, and returns the records of its index."""
         self._partitions.append(partition)
         index = b"".join(self._entries)
-        self._entries, self._blocks, self._blocks_per_entry = [], 0, 1
+        self._entries = []
+        self._blocks = 0
+        self._blocks_per_entry = 1
         return index
 
     @property

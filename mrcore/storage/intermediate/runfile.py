@@ -81,7 +81,10 @@ if TYPE_CHECKING:
     from mrcore.storage.intermediate.run_index import RunIndexer
 
 BLOCK_SIZE = 64 << 10  # intended raw bytes of a block; LZ4's window is as large
-VERSION, VERSION_INDEXED, VERSION_STATES, READABLE = 3, 4, 5, (2, 3, 4, 5)
+VERSION = 3
+VERSION_INDEXED = 4
+VERSION_STATES = 5
+READABLE = (2, 3, 4, 5)
 KINDS = ("sum", "posting", "values", "states", "unsorted sum", "unsorted lines", "buckets")  # numbered from 0
 UNSORTED = KINDS[4:6]
 LZ4_ACCELERATION = 8  # on sorted words 970 MB/s and 80 % of the size, against 460 MB/s and 62 % at 1
@@ -154,13 +157,22 @@ class RunWriter:
             from mrcore.storage.intermediate import run_index
 
             self._indexer = run_index.RunIndexer(samples, seed, is_sum=kind == "sum")
-        self.path, self.partitions = path, partitions
-        self._sync, self._disk, self._compress = sync, disk, compress
+        self.path = path
+        self.partitions = partitions
+        self._sync = sync
+        self._disk = disk
+        self._compress = compress
         self._check = xxh3_64()
         self._skip = 0  # how many blocks to store without a try at compression
         self._segments: list[Segment] = []
-        self.size = self._at = self._taken = self._sent = 0
-        self._start = self._raw = self._largest = 0  # numbers of the run that was begun
+        self.size = 0
+        self._at = 0
+        self._taken = 0
+        self._sent = 0
+        # numbers of the run that was begun
+        self._start = 0
+        self._raw = 0
+        self._largest = 0
         with writing(path):
             file = open(path, "xb", _WRITE_BUFFER, opener=open_apart)  # noqa: SIM115 - closed in __exit__
             self._file: BufferedWriter = file  # type: ignore[assignment]  # known for a literal buffer size only
@@ -197,7 +209,9 @@ class RunWriter:
 
     def begin(self) -> None:
         """Begins a run of a partition, whose blocks are then given to :meth:`block`."""
-        self._start, self._raw, self._largest = self._at, 0, 0
+        self._start = self._at
+        self._raw = 0
+        self._largest = 0
 
     def end(self, partition: int, records: int) -> None:
         """Ends the run that was begun. Its blocks held this number of records."""
@@ -344,7 +358,8 @@ class RunReader:
             raise self.corrupt(6, f"version {self.version}, but this release reads versions 2 to 5")
         if self.size < _HEAD.size + _TRAILER.size or len(head) < _HEAD.size:
             raise self.corrupt(self.size, "the file ends inside its trailer")
-        self.head, kind = head, _HEAD.unpack(head)[2]
+        self.head = head
+        kind = _HEAD.unpack(head)[2]
         if kind >= {2: 3, 3: 4, 5: 4}.get(self.version, len(KINDS)):
             raise self.corrupt(8, f"values of an unknown kind {kind}")
         self.kind = KINDS[kind]
@@ -458,7 +473,8 @@ class RunReader:
             buffer: of :func:`buffer_size` bytes. Blocks are read into it, so each may overwrite the one before.
         """
         at, end = between or (segment.offset, self._blocks_end(segment))
-        left, largest = segment.raw_bytes, 0
+        left = segment.raw_bytes
+        largest = 0
         head = self._read(at, min(BLOCK_HEAD, end - at))
         while at < end:
             if len(head) < BLOCK_HEAD:
@@ -471,8 +487,10 @@ class RunReader:
             if len(data) < stored_size:
                 raise self.corrupt(at, "the file ends inside a block")
             block = self._unpack(head, memoryview(data)[:stored_size], raw_size, at)
-            head, at = bytes(data[stored_size:]), body + stored_size
-            left, largest = left - raw_size, max(largest, raw_size)
+            head = bytes(data[stored_size:])
+            at = body + stored_size
+            left = left - raw_size
+            largest = max(largest, raw_size)
             del data
             yield block
             del block

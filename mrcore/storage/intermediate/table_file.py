@@ -49,7 +49,8 @@ def write_table(
     path: bytes, table: LookupTable, progress: Callable[[int], None], *, sync: bool, disk: DiskBudget | None
 ) -> PartWriter:
     """Writes a table file; returns the closed writer, whose errors it raises."""
-    view, first = table.view(), WRITE_BYTES - len(HEADER)
+    view = table.view()
+    first = WRITE_BYTES - len(HEADER)
     with PartWriter(path, sync=sync, disk=disk) as file:
         file.write(HEADER + view[:first])
         for start in range(first, len(view), WRITE_BYTES):
@@ -75,7 +76,8 @@ def map_table(path: bytes, key_types: Sequence[str], value_types: Sequence[str],
         try:
             view = memoryview(map_read_only(file.fileno()))
         except NoMappingError:
-            view, sharers = memoryview(file.read()), 1
+            view = memoryview(file.read())
+            sharers = 1
     if view[: len(HEADER)] != HEADER:
         raise _corrupt(path, f"not a table file of version {VERSION}")
     if xxh3_64_intdigest(view[:-CHECK_BYTES]) != int.from_bytes(view[-CHECK_BYTES:], "little"):

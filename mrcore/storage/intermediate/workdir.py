@@ -97,7 +97,8 @@ class WorkDir:
 
     def __init__(self, path: bytes, lock: int = -1, *, named: bool = False) -> None:
         self.path = path
-        self._lock, self._named = lock, named
+        self._lock = lock
+        self._named = named
         self._spare: list[int] = []  # descriptors for the removal, in case the job has taken all others
         if lock >= 0:
             return
@@ -167,7 +168,8 @@ class WorkDir:
                 _remove_named(self.path)
             except OSError as error:
                 is_refused = isinstance(error, PermissionError)  # FUSE without rename cannot delete an open file
-        lock, self._lock = self._lock, -1
+        lock = self._lock
+        self._lock = -1
         if lock >= 0:
             os.close(lock)
         if self._named:

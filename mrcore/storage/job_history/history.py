@@ -36,7 +36,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from typing import Self
 
-FORMAT, VERSION = "mrcore-job", 4
+FORMAT = "mrcore-job"
+VERSION = 4
 BUFFER_BYTES = 64 << 10
 DETACHED = "detached"
 OUTCOMES = ("succeeded", "failed", "cancelled", "interrupted", DETACHED)
@@ -58,11 +59,15 @@ class JobRecord:
 
     def __init__(self, identity: str, folder: bytes, lock: int, events: int) -> None:
         """Called by :meth:`begin`. The record owns both descriptors from then on."""
-        self.id, self.folder = identity, folder
-        self._lock, self._events = lock, events
+        self.id = identity
+        self.folder = folder
+        self._lock = lock
+        self._events = events
         self._began_ns = time.monotonic_ns()
         self._waiting: list[bytes] = []
-        self._waiting_bytes = self._waiting_since_ns = self._written_bytes = 0
+        self._waiting_bytes = 0
+        self._waiting_since_ns = 0
+        self._written_bytes = 0
         self._progress: dict[str, object] = {}
         self._phases: dict[object, list[int]] = {}  # by step and stage: the entry of _tasks that counts its tasks
         self._tasks: dict[str, list[int]] = {}  # by the name of a phase: committed tasks, and all
@@ -230,7 +235,9 @@ class JobRecord:
             self._stop_events()
 
     def _flush(self) -> None:
-        lines, self._waiting, self._waiting_bytes = self._waiting, [], 0
+        lines = self._waiting
+        self._waiting = []
+        self._waiting_bytes = 0
         if lines and self._events >= 0:
             write_fully(self._events, b"".join(lines))
 
@@ -244,14 +251,17 @@ class JobRecord:
         write_atomically(path, msgspec.json.encode(_plain(content)) + b"\n", sync=False, mode=PRIVATE)
 
     def _stop_events(self) -> None:
-        fd, self._events = self._events, -1
-        self._waiting, self._waiting_bytes = [], 0
+        fd = self._events
+        self._events = -1
+        self._waiting = []
+        self._waiting_bytes = 0
         if fd >= 0:
             os.close(fd)
 
     def _close(self) -> None:
         self._stop_events()
-        lock, self._lock = self._lock, -1
+        lock = self._lock
+        self._lock = -1
         if lock >= 0:
             with contextlib.suppress(OSError):  # the descriptor is closed either way
                 release_lock(lock)

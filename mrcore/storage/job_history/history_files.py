@@ -32,7 +32,12 @@ _NAME_MAX = 100  # bytes of a worker's escaped name that are kept
 _ODD = re.compile(rb"[^A-Za-z0-9_-]")
 
 ID = re.compile(r"[0-9]{8}-[0-9]{6}-[0-9a-f]{6}")
-LOCK, JOB, STATUS, EVENTS, CANCEL, LOGS = "lock", "job.json", "status.json", "events.jsonl", "cancel", "logs"
+LOCK = "lock"
+JOB = "job.json"
+STATUS = "status.json"
+EVENTS = "events.jsonl"
+CANCEL = "cancel"
+LOGS = "logs"
 PRUNED = ".pruned"
 """The process that removes records holds the lock of this file. Its time of change says when mrcore last added up the
 sizes of all records."""
@@ -173,12 +178,14 @@ def swept_ids(root: bytes) -> list[str]:
 def _prune(root: bytes, jobs_max: int, bytes_max: int | None) -> None:
     names = swept_ids(root)
     sizes = [0 if bytes_max is None else bytes_of(os.path.join(root, name.encode())) for name in names]
-    jobs, size = len(names), sum(sizes)
+    jobs = len(names)
+    size = sum(sizes)
     for name, its_size in zip(names, sizes, strict=True):
         if jobs <= jobs_max and size <= (bytes_max or 0):
             break
         if remove_record(root, name):
-            jobs, size = jobs - 1, size - its_size
+            jobs = jobs - 1
+            size = size - its_size
 
 
 def bytes_of(folder: bytes) -> int:
@@ -196,7 +203,8 @@ def bytes_of(folder: bytes) -> int:
 
 def remove_record(root: bytes, name: str) -> bool:
     """Removes a record unless its job lives. Returns whether the record is gone."""
-    folder, hidden = os.path.join(root, name.encode()), os.path.join(root, b"." + name.encode())
+    folder = os.path.join(root, name.encode())
+    hidden = os.path.join(root, b"." + name.encode())
     if not _is_own(folder):
         return False
     try:

@@ -41,7 +41,8 @@ if TYPE_CHECKING:
     from io import BufferedReader
     from typing import Any
 
-RUNNING, CRASHED = "running", "crashed"
+RUNNING = "running"
+CRASHED = "crashed"
 LAST = "last"
 JSON_BYTES_MAX = 16 << 20  # a command line alone may take 2 MiB
 LINE_BYTES_MAX = 16 << 20
@@ -87,7 +88,8 @@ class StoredJob:
     """
 
     def __init__(self, identity: str, folder: bytes) -> None:
-        self.id, self.folder = identity, folder
+        self.id = identity
+        self.folder = folder
         self.damage: list[str] = []
 
     @property
@@ -154,7 +156,9 @@ class StoredJob:
 
     def summary(self) -> JobSummary:
         """Returns the job as a list of jobs shows it."""
-        state, status, about = self.state, self.status(), self.about
+        state = self.state
+        status = self.status()
+        about = self.about
         paths = about.get("paths")
         words = [text_of(about.get(word)) for word in ("verb", "name")]
         words += map(text_of, paths if isinstance(paths, list) else ())
@@ -338,7 +342,8 @@ def _decode_event(line: bytes) -> Event | None:
         return None
     if not isinstance(content, dict) or not _is_plausible(content):
         return None
-    t_ns, name = content.pop("t", None), content.pop("event", None)
+    t_ns = content.pop("t", None)
+    name = content.pop("event", None)
     return Event(t_ns, name, content) if type(t_ns) is int and t_ns >= 0 and isinstance(name, str) else None
 
 

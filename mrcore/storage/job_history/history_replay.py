@@ -21,7 +21,8 @@ if TYPE_CHECKING:
     from mrcore.storage.job_history.history_reader import Event, StoredJob
     from mrcore.storage.job_history.history_timeline import Stage
 
-NUMBERS, COMMITTED = history_timeline.NUMBERS, history_timeline.COMMITTED
+NUMBERS = history_timeline.NUMBERS
+COMMITTED = history_timeline.COMMITTED
 OPEN = ""
 """The outcome of an attempt if no event says how it ended."""
 
@@ -152,14 +153,15 @@ class Replay(TimelineReader):
         """Ends the latest incarnation of a worker."""
         alive = [one for one in self.workers if one.name == worker and one.end_ns < 0]
         if alive:
-            alive[-1].end_ns, alive[-1].how = t_ns, how
+            alive[-1].end_ns = t_ns
+            alive[-1].how = how
         else:
             self.workers.append(Worker(worker, 0, t_ns, t_ns, how))
 
     def on_start(self, attempt: history_timeline.Attempt) -> None:
         """Adds an attempt."""
         stage = attempt.stage
-        kept = self._latest[attempt.key] = Attempt(
+        kept = Attempt(
             attempt.key,
             stage.step,
             stage.repeat,
@@ -171,14 +173,18 @@ class Replay(TimelineReader):
             speculative=attempt.speculative,
             stamp=attempt.stamp,
         )
+        self._latest[attempt.key] = kept
         self.attempts.append(kept)
         if phase := self.phase_of(kept):
             phase.attempts.append(kept)
 
     def on_end(self, attempt: history_timeline.Attempt) -> None:
         """Stores the result of an attempt."""
-        kept, fields = self._latest[attempt.key], attempt.ending
-        kept.end_ns, kept.outcome, kept.error = attempt.end_ns, attempt.outcome, text_in(fields.get("error"))
+        kept = self._latest[attempt.key]
+        fields = attempt.ending
+        kept.end_ns = attempt.end_ns
+        kept.outcome = attempt.outcome
+        kept.error = text_in(fields.get("error"))
         kept.numbers = {name: count_in(fields[name]) for name in NUMBERS if name in fields}
         log = fields.get("log")
         if isinstance(log, list) and len(log) == 2 and all(type(at) is int for at in log) and 0 <= log[0] <= log[1]:

@@ -23,7 +23,9 @@ class ServedRecord(JobRecord):
     """A record that lasts as long as its process: it begins before the job is planned, and ends behind its output."""
 
     events_bytes_max = 1 << 30  # two million tasks
-    buffer_age_ns = status_interval_ns = 50_000_000  # somebody may be watching
+    # somebody may be watching
+    buffer_age_ns = 50_000_000
+    status_interval_ns = 50_000_000
 
     def __init__(self, identity: str, folder: bytes, lock: int, events: int) -> None:
         super().__init__(identity, folder, lock, events)

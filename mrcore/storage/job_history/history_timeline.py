@@ -22,7 +22,9 @@ OPEN_MAX = 1 << 16
 TIME_MAX = 1 << 62
 NUMBERS = ("bytes_in", "bytes_out", "records_in", "records_out")
 PARTS = ("stage_input", "run", "sync", "publish")
-COMMITTED, UNKNOWN, RUNNING = "committed", "unknown", "running"
+COMMITTED = "committed"
+UNKNOWN = "unknown"
+RUNNING = "running"
 
 
 class Stage:
@@ -38,10 +40,15 @@ class Stage:
     __slots__ = ("end_ns", "key", "name", "number", "operators", "repeat", "start_ns", "step", "tasks")
 
     def __init__(self, step: int, repeat: int, number: int, t_ns: int) -> None:
-        self.step, self.repeat, self.number = step, repeat, number
-        self.key, self.name, self.tasks = f"{step_name(step, repeat)}.{number}", "", 0
+        self.step = step
+        self.repeat = repeat
+        self.number = number
+        self.key = f"{step_name(step, repeat)}.{number}"
+        self.name = ""
+        self.tasks = 0
         self.operators = ""
-        self.start_ns = self.end_ns = t_ns
+        self.start_ns = t_ns
+        self.end_ns = t_ns
 
     def label(self, task: int) -> str:
         """Returns the name of one of its tasks for people, such as ``map 3``."""
@@ -65,15 +72,24 @@ class Attempt:
     )  # fmt: skip
 
     def __init__(self, key: str, stage: Stage, task: int, number: int, t_ns: int) -> None:
-        self.key, self.stage, self.task, self.number = key, stage, task, number
-        self.start_ns = self.end_ns = t_ns
-        self.worker, self.host, self.pid, self.stamp = "", "", 0, 0
-        self.speculative, self.outcome = False, RUNNING
+        self.key = key
+        self.stage = stage
+        self.task = task
+        self.number = number
+        self.start_ns = t_ns
+        self.end_ns = t_ns
+        self.worker = ""
+        self.host = ""
+        self.pid = 0
+        self.stamp = 0
+        self.speculative = False
+        self.outcome = RUNNING
         self.ending: Mapping[str, Any] = {}
 
     def parts(self) -> Iterator[tuple[str, int, int]]:
         """Yields name, start and end of its parts. They follow each other, inside the attempt."""
-        found, at = self.ending.get("spans"), self.start_ns
+        found = self.ending.get("spans")
+        at = self.start_ns
         for one in found if isinstance(found, list | tuple) else ():
             match one:
                 case (str(name), int(start), int(end)) if name in PARTS:
@@ -178,7 +194,8 @@ class Timeline:
 
     def _phase(self, fields: Mapping[str, Any]) -> None:
         if (stage := self._stage(text_in(fields.get("step", "0")), count_in(fields.get("stage")))) is not None:
-            stage.name, stage.tasks = stage.name or text_in(fields.get("name")), count_in(fields.get("tasks"))
+            stage.name = stage.name or text_in(fields.get("name"))
+            stage.tasks = count_in(fields.get("tasks"))
             stage.operators = text_in(fields.get("operators"))
             self._reader.on_stage(stage)
 
@@ -188,7 +205,8 @@ class Timeline:
         self._reader.on_worker(name)
 
     def _worker_ended(self, fields: Mapping[str, Any]) -> None:
-        worker, how = text_in(fields.get("worker")), text_in(fields.get("how"))
+        worker = text_in(fields.get("worker"))
+        how = text_in(fields.get("how"))
         self._reader.on_worker_end(self.last_ns, worker, how, count_in(fields.get("at")))
 
     def _start(self, fields: Mapping[str, Any]) -> None:
@@ -206,14 +224,16 @@ class Timeline:
         elif len(self._open) >= OPEN_MAX:
             self._close(self._open.popitem(last=False)[1], UNKNOWN)
         attempt = Attempt(key, stage, int(words[1]) % TIME_MAX, int(words[2]) % TIME_MAX, self.last_ns)
-        attempt.worker, attempt.stamp = text_in(fields.get("worker")), count_in(fields.get("at"))
+        attempt.worker = text_in(fields.get("worker"))
+        attempt.stamp = count_in(fields.get("at"))
         attempt.pid, attempt.host = self.workers.get(attempt.worker, (0, ""))
         attempt.speculative = fields.get("speculative") is True
         self._open[key] = attempt
         self._reader.on_start(attempt)
 
     def _end(self, fields: Mapping[str, Any]) -> None:
-        key, outcome = text_in(fields.get("attempt")), text_in(fields.get("outcome")) or UNKNOWN
+        key = text_in(fields.get("attempt"))
+        outcome = text_in(fields.get("outcome")) or UNKNOWN
         if (attempt := self._open.pop(key, None)) is not None:
             attempt.ending = fields
             self._close(attempt, outcome)
@@ -222,7 +242,8 @@ class Timeline:
 
     def _close(self, attempt: Attempt, outcome: str) -> None:
         attempt.outcome = outcome
-        attempt.end_ns = attempt.stage.end_ns = self.last_ns
+        attempt.end_ns = self.last_ns
+        attempt.stage.end_ns = self.last_ns
         self._reader.on_end(attempt)
 
     def _note(self, fields: Mapping[str, Any]) -> None:

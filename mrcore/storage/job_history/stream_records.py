@@ -24,10 +24,12 @@ from mrcore.storage.filesystem.ownership import open_own_file
 from mrcore.storage.job_history.history_files import jobs_folder, make_folders
 from mrcore.storage.journals.disk import LOCK
 
-RUNNING, CRASHED = "running", "crashed"
+RUNNING = "running"
+CRASHED = "crashed"
 STREAMS_MAX = 200
 _BYTES_MAX = 1 << 20
-_END, _STATUS = ".json", b".status"
+_END = ".json"
+_STATUS = b".status"
 T = TypeVar("T")
 
 
@@ -151,7 +153,8 @@ def _status_beside(path: bytes) -> bytes:
 
 def _paths() -> list[bytes]:
     """Returns the paths of all records; that which was written last is the last."""
-    folder, times = _folder(), {}
+    folder = _folder()
+    times = {}
     if os.path.isdir(folder):
         for name in os.listdir(folder):
             path = os.path.join(folder, name)

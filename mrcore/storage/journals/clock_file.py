@@ -58,7 +58,8 @@ class ClockFile:
     """
 
     def __init__(self, path: bytes, up_ns: Callable[[], int] = _up_ns) -> None:
-        self.path, self._up_ns = path, up_ns
+        self.path = path
+        self._up_ns = up_ns
         self._boot = _read_boot()
 
     def first(self, now_ms: int) -> int:

@@ -36,7 +36,9 @@ from mrcore.storage.filesystem.locks import lock_file
 from mrcore.storage.filesystem.ownership import open_own_file, open_own_folder
 
 LOCK = "journal.lock"
-_LOCK_TRIES, _LOCK_AGAIN_S = 4, 0.005  # because whoever asks whether the lock is held takes it for a moment
+# because whoever asks whether the lock is held takes it for a moment
+_LOCK_TRIES = 4
+_LOCK_AGAIN_S = 0.005
 
 
 class DiskFile(Protocol):
@@ -123,7 +125,8 @@ class RealFile:
     def close(self) -> None:
         """Closes the file; a second call does nothing."""
         if self._fd >= 0:
-            fd, self._fd = self._fd, -1
+            fd = self._fd
+            self._fd = -1
             os.close(fd)
 
 
@@ -189,7 +192,8 @@ class RealDisk:
         for fd in (self._lock, self._fd):
             if fd >= 0:
                 os.close(fd)
-        self._lock = self._fd = -1
+        self._lock = -1
+        self._fd = -1
 
     def _open(self, name: str) -> int:
         return open_own_file(name.encode(), os.O_RDWR | os.O_CREAT, dir_fd=self._fd)

@@ -97,7 +97,8 @@ def open_journal(disk: Disk, salt: int) -> tuple[Journal, Recovery]:
         if NAME in names:
             generation, recovery = _open_existing(disk, salt)
         else:
-            generation, recovery = _begin(disk, salt), Recovery(1, None, [], 0)
+            generation = _begin(disk, salt)
+            recovery = Recovery(1, None, [], 0)
         return Journal(disk, generation, salt), recovery
     except BaseException:
         disk.close()
@@ -113,7 +114,9 @@ class Journal:
 
     def __init__(self, disk: Disk, generation: Generation, salt: int) -> None:
         self.path = _path(disk)
-        self._disk, self._generation, self._salt = disk, generation, salt
+        self._disk = disk
+        self._generation = generation
+        self._salt = salt
         self._syncing = threading.Lock()  # for one sync or compaction at a time; whoever needs both takes it first
         self._writing = threading.Lock()  # for the end of the file
         self._usable = True
@@ -271,7 +274,8 @@ def _open_existing(disk: Disk, salt: int) -> tuple[Generation, Recovery]:
         if found.head.version == VERSION:
             _make_durable(disk, file, found, generation)
         else:
-            old, generation = generation, _begin(disk, salt, found, generation)
+            old = generation
+            generation = _begin(disk, salt, found, generation)
             old.close()
     except BaseException:
         file.close()
@@ -281,7 +285,8 @@ def _open_existing(disk: Disk, salt: int) -> tuple[Generation, Recovery]:
 
 def _make_durable(disk: Disk, file: DiskFile, found: Replay, generation: Generation) -> None:
     """Cuts off a torn tail, and makes durable what is before it."""
-    path, end = _path(disk), found.position.offset
+    path = _path(disk)
+    end = found.position.offset
     with reading(path):
         doubtful = file.read(found.durable, end - found.durable)
     with writing(path):
@@ -296,9 +301,13 @@ def _make_durable(disk: Disk, file: DiskFile, found: Replay, generation: Generat
 
 def _begin(disk: Disk, salt: int, found: Replay | None = None, old: Generation | None = None) -> Generation:
     """Begins a journal, or writes one that was found anew, and puts it in its place, durably."""
-    number, sequence, snapshot = 1, 0, None
+    number = 1
+    sequence = 0
+    snapshot = None
     if found is not None:
-        number, sequence, snapshot = found.head.generation, found.first.sequence, found.snapshot
+        number = found.head.generation
+        sequence = found.first.sequence
+        snapshot = found.snapshot
     path = _path(disk)
     with writing(path):
         new = Generation.create(disk, number, salt, sequence, snapshot)

@@ -89,7 +89,8 @@ class BadBatchError(Exception):
     """A batch is not as it was written. ``at`` is the byte, and ``what`` says what is wrong."""
 
     def __init__(self, at: int, what: str) -> None:
-        self.at, self.what = at, what
+        self.at = at
+        self.what = what
 
 
 def corrupt(path: bytes, at: int, what: str) -> CorruptionError:
@@ -189,10 +190,15 @@ class BatchReader:
     """
 
     def __init__(self, file: DiskFile, path: bytes, head: Head, position: Position, stop: int) -> None:
-        self.position, self.durable = position, 0
-        self._file, self._path, self._head, self._stop = file, path, head, stop
+        self.position = position
+        self.durable = 0
+        self._file = file
+        self._path = path
+        self._head = head
+        self._stop = stop
         self._head_size = batch_head_size(head.version)
-        self._window, self._window_at = memoryview(b""), 0
+        self._window = memoryview(b"")
+        self._window_at = 0
 
     def __iter__(self) -> Iterator[list[bytes]]:
         """Yields the records of each batch that is left. Errors are those of :meth:`read`."""
@@ -235,13 +241,18 @@ class BatchReader:
         begin = at - self._window_at
         if begin < 0 or begin + size > len(self._window):
             wanted = min(max(size, _READ_BYTES), self._stop - at)
-            self._window, self._window_at, begin = memoryview(self._file.read(at, wanted)), at, 0
+            self._window = memoryview(self._file.read(at, wanted))
+            self._window_at = at
+            begin = 0
         return self._window[begin : begin + size]
 
 
 def _decode_records(body: memoryview) -> list[bytes] | None:
     """Returns the records of a batch; None if they do not fill it."""
-    at, size, unpack, records = 0, len(body), _LENGTH.unpack_from, []
+    at = 0
+    size = len(body)
+    unpack = _LENGTH.unpack_from
+    records = []
     while at + _LENGTH.size <= size:
         begin = at + _LENGTH.size
         at = begin + unpack(body, at)[0]

@@ -39,8 +39,12 @@ class Generation:
     """
 
     def __init__(self, file: DiskFile, head: Head, position: Position, durable: int = 0, recorded: int = 0) -> None:
-        self.head, self.position, self.durable = head, position, durable
-        self._file, self._recorded, self._said = file, recorded, durable
+        self.head = head
+        self.position = position
+        self.durable = durable
+        self._file = file
+        self._recorded = recorded
+        self._said = durable
 
     @classmethod
     def create(cls, disk: Disk, number: int, salt: int, sequence: int, snapshot: bytes | None) -> Generation:
@@ -56,7 +60,8 @@ class Generation:
         data, head = encode_head(number, salt)
         records = [] if snapshot is None else [snapshot]
         pieces, position = encode_batch(first_position(head, sequence), HEAD_SIZE, records)
-        file, end = disk.open(NEW), 0
+        file = disk.open(NEW)
+        end = 0
         try:
             for piece in (data, *pieces):
                 file.write(end, piece)
@@ -79,7 +84,8 @@ class Generation:
         self._file.write(self.position.offset, b"".join(pieces))
         if records:
             self._recorded = position.offset
-        self.position, self._said = position, durable
+        self.position = position
+        self._said = durable
 
     def copy(self, old: Generation, position: Position, path: bytes) -> Position:
         """Appends the batches that another generation has from a position on, and returns the position behind them.

@@ -59,7 +59,8 @@ class Replay:
 
     def __init__(self, file: DiskFile, path: bytes) -> None:
         size = file.size()
-        self._file, self._path = file, path
+        self._file = file
+        self._path = path
         self.head = decode_head(file.read(0, HEAD_SIZE), path)
         batches = BatchReader(file, path, self.head, first_position(self.head), size)
         self.snapshot = self._read_snapshot(batches)
@@ -101,7 +102,8 @@ class Replay:
         of power left on the same blocks, and those in records that quote their journal. When they were written, the
         file was durable up to the bad batch at most.
         """
-        at, head_size = bad + 1, batch_head_size(self.head.version)
+        at = bad + 1
+        head_size = batch_head_size(self.head.version)
         while len(piece := self._file.read(at, _READ_BYTES)) >= head_size:
             found = piece.find(MARK)
             while found >= 0:

@@ -49,15 +49,19 @@ class _Summing:
     """Makes the checksums of bytes that come piece by piece."""
 
     def __init__(self) -> None:
-        self._size, self._all, self._sums = 0, xxh3_64(), bytearray()
-        self._block, self._left = xxh3_64(), BLOCK_BYTES
+        self._size = 0
+        self._all = xxh3_64()
+        self._sums = bytearray()
+        self._block = xxh3_64()
+        self._left = BLOCK_BYTES
 
     def add(self, data: bytes | memoryview) -> None:
         view = memoryview(data)
         self._size += len(view)
         self._all.update(view)
         while view:
-            some, view = view[: self._left], view[self._left :]
+            some = view[: self._left]
+            view = view[self._left :]
             self._block.update(some)
             self._left -= len(some)
             if not self._left:
@@ -65,7 +69,8 @@ class _Summing:
 
     def _end_block(self) -> None:
         self._sums += self._block.digest()
-        self._block, self._left = xxh3_64(), BLOCK_BYTES
+        self._block = xxh3_64()
+        self._left = BLOCK_BYTES
 
     def end(self) -> PartSums:
         if self._left < BLOCK_BYTES:
@@ -82,7 +87,9 @@ class CheckedWriter:
     """
 
     def __init__(self, path: bytes, disk: DiskBudget | None = None) -> None:
-        self._part, self._summing, self._disk = PartWriter(path, disk=disk), _Summing(), disk
+        self._part = PartWriter(path, disk=disk)
+        self._summing = _Summing()
+        self._disk = disk
 
     @property
     def size(self) -> int:
@@ -106,7 +113,8 @@ class CheckedWriter:
             self.abandon()
             raise CorruptionError(f"corrupt part: {shown(target)}: its {size} bytes were damaged in transfer")
         self._part.__exit__(None, None, None)
-        path, old = self._part.path, _counted_bytes(target)
+        path = self._part.path
+        old = _counted_bytes(target)
         free = old
         try:
             with contextlib.suppress(FileNotFoundError):
@@ -195,8 +203,12 @@ class CheckedFile:
             if (sums := read_sums(path)) is None:
                 raise FileNotFoundError(2, os.strerror(2))
             self._fd = open_own_file(path)
-        self._path, self._sums, self.size = path, sums, sums.size
-        self._block, self._number = bytearray(), -1  # the last block of which a reader has got a part
+        self._path = path
+        self._sums = sums
+        self.size = sums.size
+        # the last block of which a reader has got a part
+        self._block = bytearray()
+        self._number = -1
 
     def close(self) -> None:
         """Closes the file."""
@@ -213,7 +225,8 @@ class CheckedFile:
         Raises:
             CorruptionError: a block fails its checksum. The buffer may have bytes of others then.
         """
-        size, done = max(0, min(len(view), self.size - offset)), 0
+        size = max(0, min(len(view), self.size - offset))
+        done = 0
         while done < size:
             number, start = divmod(offset + done, self._sums.block_bytes)
             whole = min(self._sums.block_bytes, self.size - number * self._sums.block_bytes)
@@ -222,7 +235,8 @@ class CheckedFile:
                 done += whole
                 continue
             if number != self._number:
-                self._number, self._block = -1, bytearray(whole)
+                self._number = -1
+                self._block = bytearray(whole)
                 with memoryview(self._block) as block:
                     self._read_block(number, block)
                 self._number = number
@@ -232,7 +246,8 @@ class CheckedFile:
         return done
 
     def _read_block(self, number: int, view: memoryview) -> None:
-        at, offset = 0, number * self._sums.block_bytes
+        at = 0
+        offset = number * self._sums.block_bytes
         with reading(self._path):
             while at < len(view) and (count := os.preadv(self._fd, [view[at:]], offset + at)):
                 at += count
@@ -241,7 +256,8 @@ class CheckedFile:
 
     def count(self, byte: int, start: int, stop: int) -> int:
         """Returns how often a byte occurs in a range. Errors are those of :meth:`read_into`."""
-        found, piece = 0, bytearray(self._sums.block_bytes)
+        found = 0
+        piece = bytearray(self._sums.block_bytes)
         with memoryview(piece) as view:
             while start < min(stop, self.size):
                 edge = (start // len(piece) + 1) * len(piece)  # so that most blocks are read once

@@ -42,12 +42,15 @@ if TYPE_CHECKING:
 
     from typing_extensions import Buffer
 
-VERSION_SUMS, VERSION = 1, 2
+VERSION_SUMS = 1
+VERSION = 2
 PIECE_BLOCKS = 4, 256
 """How many blocks a scan reads at first, and at most. Most scans end after a few rows."""
 
-_HEAD, _TRAILER = struct.Struct("<6sHQ"), struct.Struct(f"<QQQQ{COMMON_MAX}sQ")
-_ENTRY_SIZE, _WORD_SIZE = 16, 8
+_HEAD = struct.Struct("<6sHQ")
+_TRAILER = struct.Struct(f"<QQQQ{COMMON_MAX}sQ")
+_ENTRY_SIZE = 16
+_WORD_SIZE = 8
 
 
 class Written(NamedTuple):
@@ -67,7 +70,10 @@ def write_key_file(path: bytes, pieces: Iterable[Buffer], *, is_sum: bool, sync:
         OutputExistsError, DiskFullError: it cannot be written.
     """
     head = _HEAD.pack(b"mrckey", VERSION_SUMS, 0) if is_sum else _HEAD.pack(b"mrckey", VERSION, 2)
-    index, heads, left, records = bytearray(), bytearray(), b"", 0
+    index = bytearray()
+    heads = bytearray()
+    left = b""
+    records = 0
     with PartWriter(path, sync=sync) as file:
 
         def take(data: bytes, *, is_last: bool) -> bytes:
@@ -92,7 +98,8 @@ def write_key_file(path: bytes, pieces: Iterable[Buffer], *, is_sum: bool, sync:
 
 def _words_of(heads: bytearray) -> tuple[bytes, bytearray]:
     """Returns what the sorted beginnings of keys have in common, and the eight bytes behind that of each."""
-    first, last = bytes(heads[:COMMON_MAX]), heads[-HEAD_SIZE:]
+    first = bytes(heads[:COMMON_MAX])
+    last = heads[-HEAD_SIZE:]
     common = first[: next((at for at, byte in enumerate(first) if byte != last[at]), COMMON_MAX)]
     words = bytearray(len(heads) // HEAD_SIZE * _WORD_SIZE)
     for at in range(_WORD_SIZE):
@@ -135,7 +142,8 @@ class KeyFile:
     """
 
     def __init__(self, path: bytes, *, is_sum: bool, remedy: str) -> None:
-        self._kind, damage = "sum" if is_sum else "states", f"corrupt key file: {shown(path)}: {remedy}"
+        self._kind = "sum" if is_sum else "states"
+        damage = f"corrupt key file: {shown(path)}: {remedy}"
         try:
             with closing_fd(open_plain_file(path)) as fd:
                 self.size = os.fstat(fd).st_size
@@ -161,11 +169,13 @@ class KeyFile:
 
     def scan(self, start: bytes = b"", stop: bytes | None = None) -> Iterator[bytes]:
         """Yields pieces of whole records, from a key on, up to another one without it."""
-        block, (count, most) = self.index.block_of(start), PIECE_BLOCKS
+        block = self.index.block_of(start)
+        (count, most) = PIECE_BLOCKS
         last = None if stop is None else self.index.block_of(stop)
         is_first = True
         while piece := self.index.read(block, count if last is None else max(0, min(count, last + 1 - block))):
-            block, count = block + count, min(2 * count, most)
+            block = block + count
+            count = min(2 * count, most)
             begin = seek(piece, 0, start, self._kind) if is_first else 0
             is_last = stop is not None and last is not None and block > last
             yield piece[begin : seek(piece, begin, stop or b"", self._kind) if is_last else None]

@@ -33,7 +33,10 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
 DIGEST_BYTES = 32
-_FILE, _RUNS, _LEAF, _NODE = b"F", b"R", b"L", b"N"
+_FILE = b"F"
+_RUNS = b"R"
+_LEAF = b"L"
+_NODE = b"N"
 _COUNT = struct.Struct("<Q")
 
 
@@ -83,7 +86,8 @@ def leaves_of(path: bytes) -> list[bytes]:
 
 def proof_of(leaves: Sequence[bytes], partition: int) -> bytes:
     """Returns what proves that a slice is that of a partition."""
-    proof, place = [], partition
+    proof = []
+    place = partition
     for level in _levels(leaves)[:-1]:
         if (partner := place ^ 1) < len(level):
             proof.append(level[partner])
@@ -102,7 +106,8 @@ def check_slice(path: bytes, partition: int, proof: bytes, digest: bytes) -> Non
         InputError: it cannot be read.
     """
     with RunReader(path) as reader, reading(path):
-        partitions, leaf = reader.partitions, _digest_of(_LEAF, reader.fileno(), [(0, reader.size)])
+        partitions = reader.partitions
+        leaf = _digest_of(_LEAF, reader.fileno(), [(0, reader.size)])
     partners = [proof[at : at + DIGEST_BYTES] for at in range(0, len(proof), DIGEST_BYTES)]
     if partition >= partitions or _climb(leaf, partition, partitions, partners) != digest:
         raise CorruptionError(f"a fetched slice does not match the digest that workers agreed on: {shown(path)}")
@@ -117,7 +122,8 @@ def _climb(node: bytes, place: int, count: int, partners: list[bytes]) -> bytes:
                 return b""
             partner = partners.pop(0)
             node = _join(partner, node) if place & 1 else _join(node, partner)
-        place, count = place >> 1, (count + 1) >> 1
+        place = place >> 1
+        count = (count + 1) >> 1
     return b"" if partners else _top(partitions, node)
 
 
@@ -147,5 +153,6 @@ def _digest_of(kind: bytes, fd: int, pieces: Iterable[bytes | tuple[int, int]]) 
         at, left = piece
         while left and (data := os.pread(fd, min(left, CHECK_BYTES), at)):
             digest.update(data)
-            at, left = at + len(data), left - len(data)
+            at = at + len(data)
+            left = left - len(data)
     return digest.digest()

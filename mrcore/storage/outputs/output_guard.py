@@ -66,7 +66,8 @@ def claim_output(path: bytes) -> None:
 def guard_url(url: bytes, *, claims: bool) -> None:
     """Does what :func:`check_output` does for a place in a store, or with ``claims`` what :func:`claim_output` does."""
     if (who := current_submitter()) is not None:
-        owners, place = Owners(), place_of(url)
+        owners = Owners()
+        place = place_of(url)
         owners.forget_gone(place, who)
         (owners.claim if claims else owners.check)(place, who)
 
@@ -79,7 +80,8 @@ def claim_dataset(name: bytes, *, is_new: bool) -> None:
 
 def check_streams(path: bytes, kind: Kind | None = None, own: Collection[bytes] = ()) -> None:
     """Does what :func:`check_output` does, except for the submitter."""
-    real, exempt = os.path.realpath(path), [os.path.realpath(one) for one in own]
+    real = os.path.realpath(path)
+    exempt = [os.path.realpath(one) for one in own]
     if (found := _kind_of(real)) is not None:
         if found == kind:  # an earlier run has made it, and the caller checks that it is its own
             return
@@ -147,7 +149,8 @@ def _is_running(folder: bytes, kind: Kind) -> bool:
 
 def _marked_below(top: bytes) -> Iterator[bytes]:
     """Yields the folders below one that have a file with the name of a marker."""
-    waiting, left = collections.deque([top]), ENTRIES_MAX
+    waiting = collections.deque([top])
+    left = ENTRIES_MAX
     while waiting:
         with contextlib.suppress(OSError), os.scandir(folder := waiting.popleft()) as entries:
             for entry in entries:

@@ -26,7 +26,8 @@ if TYPE_CHECKING:
     import sqlite3
     from collections.abc import Callable, Iterable, Iterator
 
-NAME, VERSION = b"owners.db", 2
+NAME = b"owners.db"
+VERSION = 2
 SUBMITTER_VARIABLE = "MRCORE_SUBMITTER"
 DATASET = b"cluster:"
 BUSY_S = 60.0

@@ -45,7 +45,8 @@ class PartWriter:
         self.size = 0
         self._check = xxh3_64()
         self._sync = sync
-        self._disk, self._taken = disk, 0
+        self._disk = disk
+        self._taken = 0
         self._sent = 0  # bytes whose writing to the disk was started
         with writing(path):
             self._file = open(path, "xb", buffering=0, opener=open_apart)  # noqa: SIM115 - closed in __exit__
@@ -126,7 +127,8 @@ def file_check(path: bytes) -> tuple[int, str]:
     Raises:
         InputError: the file cannot be read.
     """
-    size, check = 0, xxh3_64()
+    size = 0
+    check = xxh3_64()
     with (
         reading(path),
         open(path, "rb", buffering=0, opener=own_opener) as file,
@@ -158,9 +160,12 @@ def measure_file(path: bytes) -> tuple[int, str, int]:
     Raises:
         InputError: the file cannot be read.
     """
-    size, check, lines = 0, xxh3_64(), 0
+    size = 0
+    check = xxh3_64()
+    lines = 0
     with reading(path), open(path, "rb") as file:
         while piece := file.read(CHECK_BYTES):
             check.update(piece)
-            size, lines = size + len(piece), lines + piece.count(b"\n")
+            size = size + len(piece)
+            lines = lines + piece.count(b"\n")
     return size, check.hexdigest(), lines

@@ -93,13 +93,15 @@ def store_of(url: str) -> Store:
 def _store(url: str, *, renew: bool = False) -> tuple[Store, float]:
     if _made_in[0] != os.getpid():
         refresh()
-    (prefix, settings), root = settings_of(url), split_url(url)[0]
+    (prefix, settings) = settings_of(url)
+    root = split_url(url)[0]
     if not renew and (found := _stores.get(prefix)) is not None:
         return found
     with _lock:
         if (found := _stores.get(prefix)) is None or time.monotonic() - found[1] > STALE_S:
             try:
-                found = _stores[prefix] = _factory_of(url)(root, settings), time.monotonic()
+                found = (_factory_of(url)(root, settings), time.monotonic())
+                _stores[prefix] = found
             except ImportError as error:
                 package = (error.name or "it").partition(".")[0]
                 is_ours = package in ("obstore", "botocore", "hdfs_native")
@@ -234,7 +236,8 @@ def list_folder(
         stem: only names that begin so are needed. Subfolders may then come as they do in a deep listing.
         most: so many are enough.
     """
-    found, root = list[StoredObject](), split_url(url)[0]
+    found = list[StoredObject]()
+    root = split_url(url)[0]
 
     def work(store: Store, key: str) -> None:
         found.clear()
@@ -247,7 +250,8 @@ def list_folder(
     if most is not None or threading.current_thread() is not threading.main_thread():
         _ask(url, work, writes=writes)
         return found
-    request, seconds = Request(lambda: _ask(url, work, writes=writes)), TELL_S
+    request = Request(lambda: _ask(url, work, writes=writes))
+    seconds = TELL_S
     try:
         while not request.wait(seconds):
             note(f"still listing {shown(url)}" + f": {len(found):,} objects so far" * bool(found))
@@ -355,9 +359,12 @@ def variable_for_workers(urls: Iterable[str]) -> dict[str, str]:
     """Returns the environment variable with which workers on other machines reach the stores of some URLs."""
     import json
 
-    prefixes, schemes, registered = {}, {}, configured()["schemes"]
+    prefixes = {}
+    schemes = {}
+    registered = configured()["schemes"]
     for url in urls:
-        (prefix, settings), scheme = settings_of(url), url.partition("://")[0]
+        (prefix, settings) = settings_of(url)
+        scheme = url.partition("://")[0]
         shared = _ask(url, functools.partial(_settings_for_workers, settings), is_request=False)
         prefixes[prefix] = encode_settings(shared)
         if scheme in registered:

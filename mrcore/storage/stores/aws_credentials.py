@@ -67,7 +67,8 @@ class AwsAccess:
     """
 
     def __init__(self, settings: StoreSettings, options: dict[str, Any]) -> None:
-        self._profile, get = settings.profile, os.environ.get
+        self._profile = settings.profile
+        get = os.environ.get
         keys, endpoint, region = take_access_options(options)
         self.source = "the options"
         if not any(keys) and not settings.profile:
@@ -84,7 +85,9 @@ class AwsAccess:
             self._read_profile()
         if self.region and not re.fullmatch(r"[\w.-]+", self.region, re.ASCII):
             raise UsageError(f"invalid region: {shown(self.region)!r}: write a name such as us-east-1")
-        self._keys, self._asked_at, self._lock = keys, 0.0, threading.Lock()
+        self._keys = keys
+        self._asked_at = 0.0
+        self._lock = threading.Lock()
         self._renewable: Any = None
         if not keys[0] and not settings.anonymous:
             self._use_chain()

@@ -36,7 +36,9 @@ class FsspecStore(Store):
     credentials = "the options, fsspec's configuration, or the plug-in's own sources"
 
     def __init__(self, root: str, settings: StoreSettings, kind: Any) -> None:
-        self.root, self.options, self._is_async = root, dict(settings.options), kind.async_impl
+        self.root = root
+        self.options = dict(settings.options)
+        self._is_async = kind.async_impl
         # A plug-in may have an option max_retries of its own.
         names = ("retry_timeout",) if type(self) is FsspecStore else RETRY_OPTIONS
         self._retries = RetryPolicy({name: self.options.pop(name) for name in names if name in self.options})
@@ -71,7 +73,8 @@ class FsspecStore(Store):
                 except Exception:
                     self._system = None
             try:
-                system = self._system = self.connect()
+                system = self.connect()
+                self._system = system
                 return work(system)
             except (ConnectionError, TimeoutError, EOFError) as error:
                 why = getattr(error, "strerror", None) or str(error) or "timed out"

@@ -34,10 +34,13 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 PORT = 8020
-DEFAULT_FS, ATTEMPTS = "fs.defaultFS", "dfs.client.failover.max.attempts"
+DEFAULT_FS = "fs.defaultFS"
+ATTEMPTS = "dfs.client.failover.max.attempts"
 _ARGUMENTS = ("config_dir", "kerberos_principal", "kerberos_keytab", "kerberos_cache")  # of the client
 _PIECE_BYTES = 1 << 20
-_PACKETS, _ENTRIES = 32, 1000  # that have to arrive within the timeout
+# that have to arrive within the timeout
+_PACKETS = 32
+_ENTRIES = 1000
 _MADE_FOR_OUTPUT = r"(?s)(?:.*/)?(?:_work|_work/[0-9a-f]{32}|[^/=]+=[^/]*)"
 _TRANSIENT = ("SafeModeException", "StandbyException", "RetriableException")
 _ABSENT = FileNotFoundError, NotADirectoryError
@@ -66,7 +69,8 @@ class Hdfs(Store):
         if _requests_in not in (0, os.getpid()):  # every request would hang
             what = f"cannot use {shown(root)} in a process that was forked after a request to HDFS"
             raise UsageError(f"{what}: start it with the method 'spawn' or 'forkserver'")
-        _requests_in, options = os.getpid(), dict(settings.options)
+        _requests_in = os.getpid()
+        options = dict(settings.options)
         self._seconds = read_timeout(options)
         self._retries = RetryPolicy(options)
         arguments = {name: options.pop(name) for name in _ARGUMENTS if name in options}
@@ -87,7 +91,8 @@ class Hdfs(Store):
 
     def _call(self, work: Callable[..., T], *arguments: object) -> T:
         """Calls the library in a thread that can be abandoned, because it waits forever for a silent NameNode."""
-        results, errors = list[T](), list[BaseException]()
+        results = list[T]()
+        errors = list[BaseException]()
 
         def run() -> None:
             try:
@@ -245,7 +250,8 @@ def _address(url: str, config: dict[str, str]) -> str:
 
 def _site_settings(folder: str | None) -> dict[str, str]:
     """Returns the settings in Hadoop's files. The library reads them too, but does not show them."""
-    home, found = os.environ.get("HADOOP_HOME"), dict[str, str]()
+    home = os.environ.get("HADOOP_HOME")
+    found = dict[str, str]()
     folder = folder or os.environ.get("HADOOP_CONF_DIR") or (home and os.path.join(home, "etc", "hadoop"))
     for path in [os.path.join(folder, name) for name in ("core-site.xml", "hdfs-site.xml")] if folder else ():
         try:

@@ -227,7 +227,8 @@ class Response:
 
     def close(self) -> None:
         """Gives the connection back if the whole answer has arrived, and else closes it."""
-        connection, self._connection = self._connection, None
+        connection = self._connection
+        self._connection = None
         if connection is None:
             return
         is_complete = self._body.length == 0 or (self._body.chunked and self._body.isclosed())
@@ -239,7 +240,8 @@ class Response:
 
     def abort(self) -> None:
         """Closes the connection, in whatever state it is."""
-        connection, self._connection = self._connection, None
+        connection = self._connection
+        self._connection = None
         self._body.close()
         if connection is not None:
             connection.close()

@@ -38,7 +38,8 @@ if TYPE_CHECKING:
 
     from mrcore.urls import StoredObject
 
-RENEW_S, EXPIRY_S = 2.0, 10.0
+RENEW_S = 2.0
+EXPIRY_S = 10.0
 PERMANENT_RENEW_S = 1.5  # Google Cloud Storage takes one write a second to an object
 PERMANENT_EXPIRY_S = 6.0  # shorter than that of a job: a stream waits for it, and loses no work if it is too short
 NAME = r"lease-([1-9][0-9]{0,17})"
@@ -78,10 +79,15 @@ class Lease:
     """
 
     def __init__(self, folder: str, owner: str, taken: Callable[[], MrcoreError]) -> None:
-        self._folder, self._owner, self._taken = folder, owner, taken
-        self._token, self._number, self._renewals = os.urandom(16).hex(), 0, 0
+        self._folder = folder
+        self._owner = owner
+        self._taken = taken
+        self._token = os.urandom(16).hex()
+        self._number = 0
+        self._renewals = 0
         self._has_stale_holder = False  # an earlier holder may wake up, and has to find a higher lease then
-        self._stop, self._lock = threading.Event(), threading.Lock()
+        self._stop = threading.Event()
+        self._lock = threading.Lock()
         self._own: StoredObject | None = None  # the last version in which the token was found
 
     def claim(self, dead_owner: str) -> None:
@@ -96,7 +102,9 @@ class Lease:
         before = self._leases()
         if before:
             self._await_end(before[max(before)], dead_owner)
-        number = self._number = max(before, default=0) + 1  # an interrupted request may still create it
+        # an interrupted request may still create it
+        number = max(before, default=0) + 1
+        self._number = number
         if not access.put_new(self._url(number), self._content()):
             self._number = 0
             raise self._taken()
@@ -111,7 +119,8 @@ class Lease:
         start_thread(self._renew)
 
     def _withdraw(self) -> None:
-        number, self._number = self._number, 0
+        number = self._number
+        self._number = 0
         access.delete([self._url(number)])
 
     def _await_end(self, lease: StoredObject, dead_owner: str) -> None:
@@ -120,7 +129,8 @@ class Lease:
         self._has_stale_holder = bool(content.get("has_stale_holder"))
         if content.get("is_free") or (dead_owner and content.get("owner") == dead_owner):
             return
-        began, is_told = time.monotonic(), False
+        began = time.monotonic()
+        is_told = False
         while (waited := time.monotonic() - began) < EXPIRY_S:
             if waited > 2 * RENEW_S and not is_told:
                 note(f"waiting for the lease of an interrupted job to expire: {shown(lease.url)}")
@@ -177,7 +187,8 @@ class Lease:
         if not self._number:
             return
         with self._lock:  # a renewal that came later would take the lease again
-            leases, number = self._leases(), self._number
+            leases = self._leases()
+            number = self._number
             if max(leases, default=0) > number:
                 self._withdraw()
             elif self.is_held():
@@ -272,7 +283,8 @@ class PermanentLease(Lease):
     def try_to_claim(self) -> Turn:
         """Takes the next lease if the last is free or has expired. Call :meth:`give_back` even if it fails."""
         before = self._seen
-        self._seen = number, content = self._look()
+        self._seen = self._look()
+        number, content = self._seen
         now_s = _now_s()
         if content.get("token") == self._token:  # the answer to an earlier attempt was lost
             return self._begin(number)

@@ -38,7 +38,9 @@ class ObjectReader:
 
     def __init__(self, file: StoredObject) -> None:
         self.file = file
-        self._start, self._data = 0, memoryview(b"")  # the last of these blocks
+        # the last of these blocks
+        self._start = 0
+        self._data = memoryview(b"")
 
     def read(self, view: memoryview, offset: int) -> int:
         """See :meth:`mrcore.storage.inputs.remote_files.RemoteReader.read`."""
@@ -72,9 +74,11 @@ class ObjectReader:
 
     def count(self, byte: int, start: int, stop: int) -> int:
         """See :meth:`mrcore.storage.inputs.remote_files.RemoteReader.count`. It downloads the range."""
-        buffer, count = bytearray(1 << 20), 0
+        buffer = bytearray(1 << 20)
+        count = 0
         while start < stop and (size := self.read(memoryview(buffer)[: stop - start], start)):
-            count, start = count + buffer.count(byte, 0, size), start + size
+            count = count + buffer.count(byte, 0, size)
+            start = start + size
         return count
 
     def check(self) -> None:
@@ -119,7 +123,8 @@ def clear_cache() -> None:
 
 class _ObjectFile(io.RawIOBase):
     def __init__(self, one: StoredObject) -> None:
-        self._reader, self._at = ObjectReader(one), 0
+        self._reader = ObjectReader(one)
+        self._at = 0
 
     def readable(self) -> bool:
         return True
@@ -132,9 +137,11 @@ class _ObjectFile(io.RawIOBase):
         return self._at
 
     def readinto(self, buffer: Buffer) -> int:
-        view, done = memoryview(buffer).cast("B"), 0
+        view = memoryview(buffer).cast("B")
+        done = 0
         while count := self._reader.read(view[done:], self._at):
-            done, self._at = done + count, self._at + count
+            done = done + count
+            self._at = self._at + count
         return done
 
 

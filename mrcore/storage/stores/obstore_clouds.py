@@ -105,7 +105,8 @@ class Azure(ObstoreStore):
         chosen: dict[str, Any] = {}  # the last source that has credentials; obstore would mix them with the variables
         for source in (by_string, given):
             if settings.anonymous or source.keys() & {*_AZURE_CREDENTIALS}:
-                found, chosen = {name: value for name, value in found.items() if name not in _AZURE_CREDENTIALS}, source
+                found = {name: value for name, value in found.items() if name not in _AZURE_CREDENTIALS}
+                chosen = source
             found |= source
         self.config = found | ({"endpoint": settings.endpoint} if settings.endpoint else {})
         if self.config.pop(_NEEDS_KEY, False) and "encryption_key" not in self.config:

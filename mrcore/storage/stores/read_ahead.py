@@ -30,7 +30,8 @@ if TYPE_CHECKING:
 
     Range = tuple[StoredObject, int, int]
 
-BLOCK_MIN, BLOCK_MAX = 64 << 10, 8 << 20
+BLOCK_MIN = 64 << 10
+BLOCK_MAX = 8 << 20
 SAMPLES_BYTES = 16 << 20  # the window of a sampler
 BLOCKS = 5  # in a window at least: the one that is read, and four in flight
 REUSED_MIN = 256 << 10  # bytes of a block whose buffer serves the next one
@@ -44,7 +45,11 @@ class Block:
     __slots__ = ("buffer", "group", "is_passed", "object", "range", "request", "start", "stop")
 
     def __init__(self, one: StoredObject, start: int, stop: int, group: int, number: int) -> None:
-        self.object, self.start, self.stop, self.group, self.range = one, start, stop, group, number
+        self.object = one
+        self.start = start
+        self.stop = stop
+        self.group = group
+        self.range = number
         self.request: Request[memoryview] | None = None
         self.buffer: mmap.mmap | None = None
         self.is_passed = False
@@ -61,7 +66,8 @@ class ReadAhead:
     """
 
     def __init__(self, groups: Iterable[Sequence[Range]], window: int, *, keeps: bool = False) -> None:
-        self.window, self.keeps = window, keeps
+        self.window = window
+        self.keeps = keeps
         self._waiting = collections.deque[Block]()
         self._of_url: dict[str, list[Block]] = {}
         for number, group in enumerate(groups):
@@ -71,7 +77,8 @@ class ReadAhead:
         self._held: dict[Block, None] = {}
         self._unread: set[Block] = set()
         self._spare: list[mmap.mmap] = []  # of dropped blocks; malloc would return them to the system, or hoard them
-        self._bytes, self._group = 0, 0
+        self._bytes = 0
+        self._group = 0
         self._fill()
 
     def find(self, one: StoredObject, offset: int) -> tuple[int, memoryview] | None:
@@ -113,7 +120,9 @@ class ReadAhead:
             self._waiting.popleft()
 
     def _begin(self, block: Block) -> Request[memoryview]:
-        one, start, stop = block.object, block.start, block.stop
+        one = block.object
+        start = block.start
+        stop = block.stop
         if stop - start >= REUSED_MIN and not self.keeps:
             size = -(-(stop - start) // BLOCK_MIN) * BLOCK_MIN
             self._spare = [spare for spare in self._spare if len(spare) == size]
@@ -130,7 +139,8 @@ class ReadAhead:
             block.request.cancel()
             if block.buffer is not None and block.request.wait(0):
                 self._spare.append(block.buffer)
-            block.request = block.buffer = None
+            block.request = None
+            block.buffer = None
             del self._held[block]
             self._unread.discard(block)
             self._bytes -= block.stop - block.start

@@ -34,7 +34,8 @@ THREADS_MAX = 32
 STACK_BYTES = 1 << 20  # the usual 8 MiB would count against a worker's limit of memory
 NAME = "mrcore-store"
 CLEANUP_S = 3.0  # how long an interrupted caller waits for its call to abort an upload
-_IDLE_S, _CHECK_S = 1.0, 0.25
+_IDLE_S = 1.0
+_CHECK_S = 0.25
 _PAUSE_STEP_S = 0.05
 
 _running: contextvars.ContextVar[Request[Any] | None] = contextvars.ContextVar("running_request", default=None)
@@ -143,7 +144,8 @@ def in_parallel(work: Callable[[S], T], items: Iterable[S]) -> Iterator[T]:
 
 def start_thread(work: Callable[[], None]) -> threading.Thread:
     """Starts a thread like those of the requests."""
-    before, stack = signal.pthread_sigmask(signal.SIG_BLOCK, ()), threading.stack_size(STACK_BYTES)
+    before = signal.pthread_sigmask(signal.SIG_BLOCK, ())
+    stack = threading.stack_size(STACK_BYTES)
     try:
         signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals() - {signal.SIGSEGV, signal.SIGBUS})
         thread = threading.Thread(target=work, name=NAME, daemon=True)

@@ -190,7 +190,9 @@ def registered_factory(scheme: str) -> Factory | None:
 
 def settings_of(url: str) -> tuple[str, StoreSettings]:
     """Returns the longest configured prefix of a URL with its settings; if there is none, the root and the defaults."""
-    prefixes, root, prefix = configured()["prefixes"], split_url(url)[0], url.rstrip("/")
+    prefixes = configured()["prefixes"]
+    root = split_url(url)[0]
+    prefix = url.rstrip("/")
     while prefixes and len(prefix) > len(root) and prefix not in prefixes:
         prefix = prefix.rpartition("/")[0]
     if prefix not in prefixes:
@@ -212,7 +214,9 @@ def accepted_url(path: str | bytes, what: str) -> str:
         return url
     url, _, query = url.partition("#")[0].partition("?")
     with _lock:
-        name, number, prefixes = url.replace("://", "://1@", 1) if query else url, 1, configured()["prefixes"]
+        name = url.replace("://", "://1@", 1) if query else url
+        number = 1
+        prefixes = configured()["prefixes"]
         while query and prefixes.get(name.rstrip("/"), {}).get("options", {}).get(QUERY, query) != query:
             number += 1
             name = url.replace("://", f"://{number}@", 1)

@@ -133,7 +133,9 @@ class _Download:
             return os.pread(self._file.fileno(), min(stop, self._size) - start, start) if start < self._size else b""
 
     def _extend(self, get: Callable[[], Response], stop: int) -> None:
-        response, self._response = self._response, None  # after an error, the next read begins again
+        # after an error, the next read begins again
+        response = self._response
+        self._response = None
         with contextlib.ExitStack() as on_error:
             if response is None:
                 response = on_error.enter_context(get())

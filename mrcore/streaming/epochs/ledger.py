@@ -83,7 +83,8 @@ if TYPE_CHECKING:
 
 HASTE_US = 100_000
 """Of :meth:`Ledger.hasten_snapshot`. Logs that are rotated together share one snapshot."""
-LOSSES_MAX, LOSSES_US = 5, 600_000_000
+LOSSES_MAX = 5
+LOSSES_US = 600_000_000
 """If so many workers die within ten minutes, and no new epoch lies in between, it is no accident: most likely they die
 of the same row."""
 
@@ -110,8 +111,10 @@ class Ledger:
         self, options: Options, records: Sequence[Record] = (), workers: int = 1, tables: tuple[int, ...] = ()
     ) -> None:
         self._newest_tables = tables
-        self._options, self._workers = options, workers
-        self.machine, self._state = Machine(TABLE), READING
+        self._options = options
+        self._workers = workers
+        self.machine = Machine(TABLE)
+        self._state = READING
         first = records[0] if records else None
         self._snapshot = first if isinstance(first, Snapshot) else Snapshot(0, (), 0, TIME_MIN, ())
         self._journal = [record for record in records if isinstance(record, Epoch)]  # behind the snapshot
@@ -119,13 +122,17 @@ class Ledger:
         self._stop_epoch = 0  # in which that was said
         self._wants_cut = False
         self._losses = deque[int](maxlen=LOSSES_MAX)  # when workers were lost since the last new epoch
-        self._cut_us = self._early_us = self._snapshot_us = 0  # when these happened last
+        # when these happened last
+        self._cut_us = 0
+        self._early_us = 0
+        self._snapshot_us = 0
         self._backlog = Backlog(options.epoch_us, may_grow=not options.is_paced)
         self._go_back(0)
 
     def _go_back(self, now_us: int) -> None:
         """Forgets all that came after the last snapshot."""
-        self.epoch, self.counters = 1 + self._snapshot.epoch, dict(self._snapshot.counters)
+        self.epoch = 1 + self._snapshot.epoch
+        self.counters = dict(self._snapshot.counters)
         self._partitions = Partitions(self._snapshot, self._workers, self._options.sources, now_us)
         self._latest = dict(self._snapshot.latest)
         self._tables: tuple[int, ...] = ()  # that the workers use
@@ -135,7 +142,10 @@ class Ledger:
         self._answers = dict[int, CutDone | Staged]()
         self._sealing = Sealing(self._workers)
         self._record: Epoch  # of the epoch at work, when it was cut
-        self._is_early = self._is_last = self._is_wanted = False  # what is special about the cut that is under way
+        # what is special about the cut that is under way
+        self._is_early = False
+        self._is_last = False
+        self._is_wanted = False
         self._had_backlog = False  # whether input was waiting at that cut
         self._owes_early = True  # whether windows have changed since their last early rows
         self._has_looked = False  # whether the sources have said what there is, since a partition has finished
@@ -179,7 +189,9 @@ class Ledger:
     def begin(self, now_us: int) -> list[Action]:
         """Returns what to do first: restore the state, and read again what was read since then."""
         self._go_back(now_us)
-        self._cut_us = self._early_us = self._snapshot_us = now_us
+        self._cut_us = now_us
+        self._early_us = now_us
+        self._snapshot_us = now_us
         if self._options.is_paced:  # the time lies between epochs, so the first one need not wait
             self._cut_us -= self._options.epoch_us
         last = self._journal[-1] if self._journal else self._snapshot
@@ -198,7 +210,8 @@ class Ledger:
         if self._state == READING:
             self._backlog.note_reading(now_us)
         if isinstance(event, StopWanted):
-            self._stop, self._stop_epoch = event, self.epoch
+            self._stop = event
+            self._stop_epoch = self.epoch
         elif isinstance(event, CutWanted):
             self._wants_cut = True
         elif isinstance(event, Refreshed):
@@ -235,7 +248,8 @@ class Ledger:
 
     def _restore(self, now_us: int) -> list[Action]:
         """Gives the last snapshot to new workers."""
-        runs, before = self._snapshot.runs, self._snapshot.layout
+        runs = self._snapshot.runs
+        before = self._snapshot.layout
         restored = [Restore(one, runs, self.watermark, before, self._layout) for one in range(self._workers)]
         return [*restored, *self._partitions.assign_all(), *self._begin_epoch(now_us)]
 
@@ -275,7 +289,8 @@ class Ledger:
         """Has somebody read what was found, and cuts the epoch if something is due."""
         if self._state != READING or self.is_replaying:
             return []
-        options, assigned = self._options, self._partitions.assign_found()
+        options = self._options
+        assigned = self._partitions.assign_found()
         since_us = None if options.early_us is None or not self._owes_early else now_us - self._early_us
         is_early = since_us is not None and (self._wants_cut or since_us >= (options.early_us or 0))
         # What a worker has said before it could know of the wish may be out of date. So an epoch has to lie in between.
@@ -288,7 +303,9 @@ class Ledger:
         is_due |= self._tables != self._newest_tables
         if not is_forced and (not is_due or self._rest_us(now_us)):
             return [*assigned]
-        self._is_early, self._is_last, self._is_wanted = is_early, is_last, self._wants_cut
+        self._is_early = is_early
+        self._is_last = is_last
+        self._is_wanted = self._wants_cut
         self._had_backlog = self._input_waits
         return [*assigned, *self._cut(None)]
 
@@ -339,7 +356,8 @@ class Ledger:
 
     def _can_close(self, now_us: int) -> bool:
         """Whether windows would close if the epoch were cut now."""
-        due, reports = self._due, self._reports.values()
+        due = self._due
+        reports = self._reports.values()
         if due == TIME_MAX or (self._input_waits and now_us - self._cut_us < self._options.epoch_us):
             return False
         return self._partitions.ahead(self._clock_us(reports) if len(reports) == self._workers else 0) >= due
@@ -382,7 +400,8 @@ class Ledger:
             self._latest = dict(self._record.latest)
         else:
             self._record = self._make_record(answers)
-        record, idle = self._record, self._partitions.idle
+        record = self._record
+        idle = self._partitions.idle
         return [
             Close(one, self.epoch, record.watermark, idle(one), record.is_early, record.parts, record.latest)
             for one in range(self._workers)
@@ -423,14 +442,16 @@ class Ledger:
         self._step(STAGED)
         found = [output for answer in answers for output in answer.outputs]
         outputs = sorted(found, key=lambda one: (one.end, one.name))
-        record, made = msgspec.structs.replace(self._record, outputs=tuple(outputs)), list[Action]()
+        record = msgspec.structs.replace(self._record, outputs=tuple(outputs))
+        made = list[Action]()
         if not self.is_replaying:
             record = msgspec.structs.replace(record, counters=self._count(answers))
             self._journal.append(record)
             self._losses.clear()
             made.append(WriteJournal(record))
             if record.is_early:
-                self._early_us, self._owes_early = now_us, False
+                self._early_us = now_us
+                self._owes_early = False
         elif record != self._replayed.popleft() and self._options.checks_replay:
             raise CorruptionError(
                 f"epoch {record.epoch} produced different rows on replay: its input changed, or a function is not "
@@ -445,7 +466,8 @@ class Ledger:
             self._step(STOPPED)
             return [*made, End(is_drained=True)]
         if self._is_wanted:
-            self._is_wanted = self._wants_cut = False
+            self._is_wanted = False
+            self._wants_cut = False
             made.append(TellCut(self.epoch, tuple(self.cuts.values())))
         if not self.is_replaying and (self._pauses or self._is_snapshot_due(now_us)):
             made += self._seal()
@@ -491,7 +513,8 @@ class Ledger:
         """Begins the journal anew when all workers have written their state."""
         if (snapshot := self._sealing.take(event)) is None:
             return []
-        self._snapshot, self._snapshot_us = snapshot, now_us
+        self._snapshot = snapshot
+        self._snapshot_us = now_us
         self._journal = [record for record in self._journal if record.epoch > snapshot.epoch]
         compact = Compact(snapshot)
         if self._state != SEALING:

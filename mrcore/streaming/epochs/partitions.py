@@ -39,7 +39,8 @@ class Partitions:
     """
 
     def __init__(self, snapshot: Snapshot, workers: int, sources: Sequence[TimedSource] = (), now_us: int = 0) -> None:
-        self._workers, self.next_number = workers, snapshot.next_number
+        self._workers = workers
+        self.next_number = snapshot.next_number
         self._marks = SourceMarks(sources) if sources else Watermarks(is_open=True)
         self.tick(now_us)
         self.cuts = dict[str, PartitionCut]()
@@ -112,10 +113,13 @@ class Partitions:
 
     def _begin(self, name: str, number: int) -> Assign:
         self.next_number = number + 1
-        watermark, greatest, ahead = self.watermark, TIME_MIN, TIME_MIN
+        watermark = self.watermark
+        greatest = TIME_MIN
+        ahead = TIME_MIN
         before = self.cuts.get(name)
         if before is not None and before.watermark > watermark:  # else it says nothing, and may be forgotten by now
-            watermark, (greatest, ahead, _) = before.watermark, before.times
+            watermark = before.watermark
+            (greatest, ahead, _) = before.times
         cut = PartitionCut(name, number, b"", (greatest, ahead, self.watermark), 0, "waiting", watermark)
         self._take([cut])
         return Assign(self.owner(cut), cut)
@@ -148,7 +152,8 @@ class Partitions:
             at = next((at for at in reversed(range(len(self.future))) if self.future[at].file == new.file), None)
             if at is not None:
                 last = self.future[at]
-                least, horizon = min(last.least, new.least), max(last.horizon, new.horizon)
+                least = min(last.least, new.least)
+                horizon = max(last.horizon, new.horizon)
                 if horizon < least:
                     del self.future[at]
                     new = msgspec.structs.replace(new, rows=last.rows + new.rows, least=least, horizon=horizon)

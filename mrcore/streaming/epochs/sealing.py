@@ -22,7 +22,8 @@ class Sealing:
     """
 
     def __init__(self, workers: int) -> None:
-        self._workers, self.is_compacting = workers, False
+        self._workers = workers
+        self.is_compacting = False
         self._snapshot: Snapshot | None = None  # without runs
         self._sealed: dict[int, Sealed] = {}
 
@@ -33,7 +34,8 @@ class Sealing:
 
     def begin(self, snapshot: Snapshot) -> None:
         """Workers begin to write a snapshot, which has no runs yet. It takes the place of the one before."""
-        self._snapshot, self._sealed = snapshot, {}
+        self._snapshot = snapshot
+        self._sealed = {}
 
     def take(self, event: Sealed) -> Snapshot | None:
         """Takes what a worker has written. Returns the snapshot if it is complete."""
@@ -44,5 +46,7 @@ class Sealing:
             return None
         answers = [self._sealed[one] for one in range(self._workers)]
         runs = tuple([msgspec.structs.replace(run, worker=one.worker) for one in answers for run in one.runs])
-        complete, self._snapshot, self.is_compacting = msgspec.structs.replace(self._snapshot, runs=runs), None, True
+        complete = msgspec.structs.replace(self._snapshot, runs=runs)
+        self._snapshot = None
+        self.is_compacting = True
         return complete

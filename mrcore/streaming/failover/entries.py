@@ -22,8 +22,13 @@ from xxhash import xxh3_64_digest
 
 from mrcore.errors import CorruptionError, shown
 
-FORMAT, VERSION = "mrcore-stream-store", 1
-MARKER, LEASES, JOURNAL, FILES, SKIPPED = "stream.json", "leases/", "journal/", "files/", "skipped/"
+FORMAT = "mrcore-stream-store"
+VERSION = 1
+MARKER = "stream.json"
+LEASES = "leases/"
+JOURNAL = "journal/"
+FILES = "files/"
+SKIPPED = "skipped/"
 ENTRY_BYTES_MAX = 256 << 20
 NOTE_BYTES_MAX = 64 << 10
 NOTE_NAME = r"(?:done|destination)-[0-9]{1,9}"

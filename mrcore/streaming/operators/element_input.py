@@ -72,23 +72,30 @@ class ElementInput:
     """
 
     def __init__(self, reading: Reading, sink: Sink, memory: int, last: tuple[Step, ...] = ()) -> None:
-        self.ctx, self._memory = Context(0, "map", lambda kind, text: None), memory
-        self._reading, self._sink, self._last = reading, sink, last
-        self._name, self._passing = "", -1  # the number of the element whose results go on, if they were held back
+        self.ctx = Context(0, "map", lambda kind, text: None)
+        self._memory = memory
+        self._reading = reading
+        self._sink = sink
+        self._last = last
+        # the number of the element whose results go on, if they were held back
+        self._name = ""
+        self._passing = -1
         self._names = () if reading.source is None else tuple([column.name for column in reading.source.columns])
         self._made: list[Any] = []
         self._rest: Chain | None = None  # takes what was held back; None: nothing is
         self._retried: tuple[int, int] | None = None  # the last line that ran again without some words
         self._feed: Any
         self._keys: KeyFeed | None = None
-        program, keys = reading.program, reading.keys
+        program = reading.program
+        keys = reading.keys
         self._yields = bool(program.batches) or any(kind in ("flat_map", "map_record") for kind, _ in program.steps)
         self._has_words = keys is not None and (keys.tokenizer != "lines" or not is_plain(keys))
         self._connect(Chain((*record_steps(reading.program, self.ctx), *last), sink, self.ctx))
 
     def _connect(self, chain: Chain) -> None:
         """Makes what feeds a chain."""
-        self._chain, (program, keys, source) = chain, self._reading
+        self._chain = chain
+        (program, keys, source) = self._reading
         if keys is not None:
             self._feed = record_feed(program, keys, chain)
             self._records = RecordSink(self._feed, self._memory, not is_plain(keys))
@@ -154,16 +161,20 @@ class ElementInput:
         if not (self._rest or self._yields or self._has_words) and (rows is not None or self._keys is not None):
             self._take_around(batch if rows is None else rows, first, bad)
             return
-        rest = self._rest = self._rest or self._hold_back()
+        rest = self._rest or self._hold_back()
+        self._rest = rest
         # A piece is a range of rows or lines, of which these are the places in the batch.
         places: Sequence[int] = range(batch.rows + 1) if self._keys is None else _places_of_lines(batch)
-        left, again = self._pieces(places, first, bad.history.known), list[tuple[int, int]]()
-        feed, made = self._feed, self._made
+        left = self._pieces(places, first, bad.history.known)
+        again = list[tuple[int, int]]()
+        feed = self._feed
+        made = self._made
         while True:
             try:
                 with UserCode(self.where, self._memory):
                     while piece := again.pop() if again else next(left, None):
-                        start, stop = places[piece[0]], places[piece[1]]
+                        start = places[piece[0]]
+                        stop = places[piece[1]]
                         self._passing = -1
                         made.clear()
                         if rows is None:
@@ -180,7 +191,8 @@ class ElementInput:
 
     def _take_around(self, batch: Any, first: int, bad: bad_rows.BadRows) -> None:
         """Runs a list of rows, or lines, of which each gives one element at most: a failure leaves nothing behind."""
-        feed, start = self._feed, 0
+        feed = self._feed
+        start = 0
         feed.skip = bad.history.known or None
         while start < len(batch):
             try:
@@ -241,9 +253,11 @@ class ElementInput:
         bad: bad_rows.BadRows,
     ) -> bool:
         """Skips the row that has failed, or adds to the pieces to run again. Returns False to stop before the piece."""
-        (start, stop), keys = piece, self._reading.keys
+        (start, stop) = piece
+        keys = self._reading.keys
         is_passed = self._passing >= 0 and len(self._made) > 1  # the sink has refused one of several elements
-        reason, words = self._reason_of(error), self._feed.skip or set()
+        reason = self._reason_of(error)
+        words = self._feed.skip or set()
         if is_passed and stop - start > 1:
             raise error
         retries = self._has_words and self._passing < 0 and self._reading.program.batches is None
@@ -258,7 +272,8 @@ class ElementInput:
                 raise error
             return False
         if retries and len(failed) <= WORDS_MAX and failed != words:  # as in a batch job, the other words count
-            self._feed.skip, self._retried = failed, piece
+            self._feed.skip = failed
+            self._retried = piece
             again.append(piece)
         return True
 

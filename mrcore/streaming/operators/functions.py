@@ -152,7 +152,8 @@ class FedRows:
     def __init__(
         self, functions: SourceFunctions, columns: tuple[Column, ...], forward: Take, memory: int, *, numbers_rows: bool
     ) -> None:
-        self.encoder = encoder = functions.encoder
+        encoder = functions.encoder
+        self.encoder = encoder
         self.source = ""
         self.surplus = 0
         self.base = 0
@@ -203,7 +204,8 @@ class PassedLines:
         """Takes a batch of a partition."""
         lines = self._partitions.get(partition)
         if lines is None:
-            lines = self._partitions[partition] = _PartitionLines(self._functions, self._memory)
+            lines = _PartitionLines(self._functions, self._memory)
+            self._partitions[partition] = lines
         before = lines.output.records
         lines.input.take(batch, self.source, first)
         lines.output.finish()

@@ -43,7 +43,8 @@ if TYPE_CHECKING:
     Functions = Mapping[str, Any]
     """What operators call, by their names: functions of the user, and those that do what native code cannot."""
 
-LEAST_BYTES, RESERVED_BYTES = 8 << 20, 16 << 20
+LEAST_BYTES = 8 << 20
+RESERVED_BYTES = 16 << 20
 """Aggregates get half of a worker's memory. In a budget below 160 MiB, the other half is too little for Python, the
 readers and the merges, so they take less: 20 MiB of 64."""
 
@@ -115,7 +116,8 @@ class OperatorGraph:
             elif isinstance(operator, spec.Functions):
                 self._add_functions(operator)
             elif not isinstance(operator, spec.Source):
-                self.stateful[operator.name] = self.states[operator.name] = self._add_stateful(operator)
+                self.stateful[operator.name] = self._add_stateful(operator)
+                self.states[operator.name] = self.stateful[operator.name]
         for source, _, clock in with_ids:
             entry = self.entries[source.number]
             self.states[source.ids_name] = entry.keep_ids(clock.within, self._ids_memory // len(with_ids), folder)
@@ -194,7 +196,8 @@ class OperatorGraph:
         if operator.name in self.taken:
             take = functools.partial(_count, self.taken, operator.name, take)
         if self._program.adds_rows(operator, given):
-            self.states[f"numbers of {operator.name} {number}"] = numbering = RowNumbers(take)
+            numbering = RowNumbers(take)
+            self.states[f"numbers of {operator.name} {number}"] = numbering
             take = numbering.take
         if given.steps:
             columns = self._program.columns_of(given.origin)
@@ -252,7 +255,8 @@ class OperatorGraph:
         readers = [one for one in self._program.operators if any(its.origin == operator.name for its in one.inputs)]
         numbers_rows = any(isinstance(reader, spec.Aggregate) for reader in readers)
         fed = FedRows(functions, operator.columns, forward, self._memory // 2, numbers_rows=numbers_rows)
-        self.fed[operator.name] = self.states[operator.name] = fed
+        self.fed[operator.name] = fed
+        self.states[operator.name] = fed
         self._read_by(given, fed)
 
     def _add_stateful(self, operator: spec.Stateful) -> Operator:

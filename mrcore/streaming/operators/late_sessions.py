@@ -164,11 +164,14 @@ class _Sessions:
     """The rows that wait for their turn, and the bounds of the sessions of each key."""
 
     def __init__(self, gap: int, grace: int, memory: int, folder: bytes) -> None:
-        self._gap, self._grace, self._closed = gap, grace, TIME_MIN
+        self._gap = gap
+        self._grace = grace
+        self._closed = TIME_MIN
         self.due = TIME_MAX
         self.waiting = Changes(memory // 4, folder, kind="values")
         self.bounds = RunningValues(memory // 2, folder, self._is_expired)
-        self._new, self._size = list[tuple[bytes, bytes]](), 0
+        self._new = list[tuple[bytes, bytes]]()
+        self._size = 0
 
     def _is_expired(self, packed: Any) -> bool:
         return bool(array.array("q", packed)[-1] - 1 + self._grace <= self._closed)
@@ -176,12 +179,15 @@ class _Sessions:
     def take(self, row: Queued[tuple[Any, int, Any]]) -> None:
         turn = _TURN.pack(row.watermark - TIME_MIN, row.partition.encode(), *divmod(row.position, 1 << 32))
         self._new.append((turn, event := pickle.dumps(row.event)))
-        self._size, self.due = self._size + len(turn) + len(event), min(self.due, row.watermark + 1)
+        self._size = self._size + len(turn) + len(event)
+        self.due = min(self.due, row.watermark + 1)
         if self._size >= CHUNK_BYTES:
             self._sort()
 
     def _sort(self) -> None:
-        new, self._new, self._size = sorted(self._new), [], 0
+        new = sorted(self._new)
+        self._new = []
+        self._size = 0
         if new:
             self.waiting.add(b"".join([record_of(turn, event) for turn, event in new]))
 
@@ -197,11 +203,13 @@ class _Sessions:
             for number in self._late_among(rows):
                 yield rows[number][3]
         self.waiting.runs = [run for run in self.waiting.runs if not run.is_empty]
-        self._closed, self.due = watermark, watermark + 1 if self.waiting.runs else TIME_MAX
+        self._closed = watermark
+        self.due = watermark + 1 if self.waiting.runs else TIME_MAX
 
     def _late_among(self, rows: list[tuple[Any, ...]]) -> list[int]:
         """Adds rows to their sessions, each a watermark, a key and a time. Returns the indices of the late ones."""
-        of_key, late = dict[bytes, list[int]](), list[int]()
+        of_key = dict[bytes, list[int]]()
+        late = list[int]()
         for number, row in enumerate(rows):
             of_key.setdefault(row[1], []).append(number)
 

@@ -43,7 +43,9 @@ class NativeSessions(Operator):
         self._pieces = self._pipeline.pieces
         self._state = SessionState(aggregate, row_spec.columns_after(columns, steps), memory, spill_path(folder))
         self.key_columns = len(aggregate.by) - len(BOUNDS)
-        self._watermark, self._is_early = TIME_MIN, False  # of the last close
+        # of the last close
+        self._watermark = TIME_MIN
+        self._is_early = False
         self._pace = Pace()
 
     @property
@@ -71,7 +73,9 @@ class NativeSessions(Operator):
         return dict((*self._pipeline.counters(), *([("rows_late", late)] if late else [])))
 
     def close(self, watermark: int, *, is_early: bool) -> Sequence[Iterable[Buffer]]:
-        self._watermark, self._is_early, self._pieces.due = watermark, is_early, TIME_MAX
+        self._watermark = watermark
+        self._is_early = is_early
+        self._pieces.due = TIME_MAX
         return (self._state.close(),)
 
     def rows(self, closed: Sequence[Sequence[Iterable[Buffer]]]) -> Iterator[Columns]:

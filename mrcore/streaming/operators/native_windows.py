@@ -42,13 +42,15 @@ class WindowedRows(Operator):
     ) -> None:
         windows = aggregate.windows
         assert isinstance(windows, Windows)
-        self._spill, self._paths = spill_path(folder), SpillPaths(folder)
+        self._spill = spill_path(folder)
+        self._paths = SpillPaths(folder)
         at = next((at for at, step in enumerate(steps) if isinstance(step, Clock)), len(steps))
         self._before = RowPipeline(columns, steps[:at]) if at else None
         self._timed = RowPipeline(columns_after(columns, steps[:at]), steps[at:])
         self._clock = self._timed.clock if at < len(steps) else None
         columns = columns_after(columns, steps)
-        self._grouping = grouping = aggregate.grouping(columns)
+        grouping = aggregate.grouping(columns)
+        self._grouping = grouping
         overlap = overlap_of((windows,), grouping)
         self._state = WindowState(grouping, windows, overlap, memory)
         self._numbers = None
@@ -98,7 +100,8 @@ class WindowedRows(Operator):
 
     def _group(self, timed: Columns) -> None:
         """Groups rows that have times."""
-        panes, places = self._state.panes, self._places
+        panes = self._state.panes
+        places = self._places
         if panes is None or places is None:
             self._group_by_window(timed)
             return

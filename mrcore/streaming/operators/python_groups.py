@@ -65,9 +65,11 @@ class PythonGroups(Operator):
     """
 
     def __init__(self, functions: GroupFunctions, source: RowSource, memory: int, folder: bytes) -> None:
-        self._functions, self._pipeline = functions, RowPipeline(source.columns, source.steps)
+        self._functions = functions
+        self._pipeline = RowPipeline(source.columns, source.steps)
         self._names = tuple([column.name for column in columns_after(source.columns, source.steps)])
-        self._changes, self._groups = Changes(memory // 4, folder, kind="values"), RunningValues(memory // 2, folder)
+        self._changes = Changes(memory // 4, folder, kind="values")
+        self._groups = RunningValues(memory // 2, folder)
         self._has_steps = bool(source.steps)
         self._has_clock = any(isinstance(step, row_spec.Clock) for step in source.steps)
         self._states: dict[int, list[Any]] = {}  # of the group at work, by partition
@@ -78,7 +80,8 @@ class PythonGroups(Operator):
 
     def take(self, batch: Columns, partition: int, first: int) -> None:
         """See :class:`mrcore.streaming.operators.base.Operator`, as for the other methods."""
-        functions, groups = self._functions, dict[bytes, list[Any]]()
+        functions = self._functions
+        groups = dict[bytes, list[Any]]()
         number = first
         with UserCode(lambda: f"{self.source}, row {number + 1:,}"):
             if (bad := bad_rows.current()).is_careful:
@@ -94,7 +97,8 @@ class PythonGroups(Operator):
         self, batch: Columns, first: int, groups: dict[bytes, list[Any]], bad: bad_rows.BadRows
     ) -> None:
         """Groups the rows on which no function fails; see :mod:`mrcore.streaming.worker.bad_rows`."""
-        functions, number = self._functions, first
+        functions = self._functions
+        number = first
         guard = UserErrors(lambda: f"{self.source}, row {number + 1:,}")
         for number, rows in enumerate(self._each_row(batch), first):
             try:
@@ -133,9 +137,11 @@ class PythonGroups(Operator):
         return (self._changes.take(),)
 
     def rows(self, closed: Sequence[Sequence[Iterable[Buffer]]]) -> Iterator[tuple[int, Buffer]]:
-        functions, bad = self._functions, bad_rows.current()
+        functions = self._functions
+        bad = bad_rows.current()
         for _ in self._groups.update(read_groups(closed[0][0]), self._with):
-            bad.results, result = bad.results + 1, None
+            bad.results = bad.results + 1
+            result = None
             try:
                 with UserErrors(_of_a_group):
                     states = [state for partition in sorted(self._states) for state in self._states[partition]]

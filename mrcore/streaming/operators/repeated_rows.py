@@ -48,10 +48,12 @@ class KnownIds:
     """
 
     def __init__(self, clocks: Sequence[Clock], within: int, memory: int, folder: bytes) -> None:
-        self._within, self._folder = within, folder
+        self._within = within
+        self._folder = folder
         self._ids = [clock.seen for clock in clocks if clock.seen is not None]
         for ids in self._ids:
-            ids.memory, ids.store = memory // len(clocks), functools.partial(map_out, folder=folder)
+            ids.memory = memory // len(clocks)
+            ids.store = functools.partial(map_out, folder=folder)
         self._blocks: list[_Block] = []
         self._last = b"", b""  # the file with the block that is not full, and what is in it
         self._closed = TIME_MIN
@@ -74,7 +76,8 @@ class KnownIds:
         """Returns what was counted since the last call."""
         counts = {"rows_late": self._ids[0].late, "rows_repeated": self._ids[0].repeated}
         for ids in self._ids:
-            ids.late = ids.repeated = 0
+            ids.late = 0
+            ids.repeated = 0
         return counts
 
     def forget(self, watermark: int) -> None:

@@ -43,7 +43,8 @@ class FixedWindows:
 
     def __init__(self, layout: Layout, grace: int = 0, *, early: bool = False, delta: bool = False) -> None:
         self.late: list[Any] = []
-        self._layout, self._grace = layout, grace
+        self._layout = layout
+        self._grace = grace
         self._panes = Panes(layout, grace, early=early, delta=delta)
         self._rows: dict[Place, dict[Any, list[Any]]] = {}
 

@@ -40,7 +40,8 @@ class RunningCounts(Operator):
         combiner = Combiner(Scheme(*table_keys(keys), 1, None, share))
         self._changes = Changes(memory // 8, folder)
         combiner.begin(self._changes, keeps_ranges=True)
-        self._combiner, self._feed = combiner, KeyFeed(keys, combiner)
+        self._combiner = combiner
+        self._feed = KeyFeed(keys, combiner)
         self._totals = RunningTotals(memory * 5 // 8, folder, least=least)
 
     def take(self, batch: memoryview, partition: int, first: int) -> None:

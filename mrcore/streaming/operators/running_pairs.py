@@ -73,13 +73,17 @@ class RunningPairs(Operator):
     """
 
     def __init__(self, functions: PairFunctions, memory: int, folder: bytes) -> None:
-        self._functions, self._program, self._memory = functions, functions.reading.program, memory // 2
+        self._functions = functions
+        self._program = functions.reading.program
+        self._memory = memory // 2
         self._changes = Changes(memory // 8, folder, kind="values")
         self._store = PairStore(scheme_of(self._program, 1, self._memory))
         self._store.has_ranges = True  # the sample from which they would be chosen is outside of the budget
-        self._values, self._stored = ValueCodec(dumps, loads), RunningValues(memory * 3 // 8, folder)
+        self._values = ValueCodec(dumps, loads)
+        self._stored = RunningValues(memory * 3 // 8, folder)
         assert isinstance(self._program.shuffle, Shuffle)
-        self._shuffle, self._aggregate = self._program.shuffle, cast("Any", self._program.shuffle.aggregate)
+        self._shuffle = self._program.shuffle
+        self._aggregate = cast("Any", self._program.shuffle.aggregate)
         self._folder = None if self._aggregate is None else folder_of(self._aggregate, self._values)
         # The order of values means nothing to sums. To others it may, so those of several files stay apart.
         self._has_order = self._aggregate is None or self._aggregate.native not in ("sum", "mean")
@@ -119,7 +123,8 @@ class RunningPairs(Operator):
     # ---- results ------------------------------------------------------------------------------------
 
     def rows(self, closed: Sequence[Sequence[Iterable[Buffer]]]) -> Iterator[tuple[int, Buffer]]:
-        program, made = self._program, list[bytes]()
+        program = self._program
+        made = list[bytes]()
         output = Output(
             lambda text: made.append(bytes(text)),
             self._values,
@@ -136,7 +141,8 @@ class RunningPairs(Operator):
             fold=self._folder or (self._aggregate and self._aggregate.result),
             each=self._shuffle.each,
         )
-        has_more, told = True, 0
+        has_more = True
+        told = 0
         while has_more:
             has_more = self._reduce(reducer)
             if not has_more:
@@ -148,7 +154,8 @@ class RunningPairs(Operator):
 
     def _reduce(self, reducer: Reducer) -> bool:
         """Makes the results of some keys, or skips one on which a function fails. Returns whether there are more."""
-        bad, before = bad_rows.current(), reducer.records
+        bad = bad_rows.current()
+        before = reducer.records
         try:
             with UserCode(lambda: f"key {shown_value(reducer.key)}", self._memory):
                 has_more = reducer.run(GROUPS_A_CALL)
@@ -164,7 +171,8 @@ class RunningPairs(Operator):
 
     def _by_key(self, changes: Iterable[Buffer]) -> Iterator[tuple[bytes, list[bytes]]]:
         """Yields the keys that have got values, in their order, with those of each partition behind its number."""
-        places, self._places = self._places, {}
+        places = self._places
+        self._places = {}
         placed = ((key[PLACE_BYTES:], [key[:PLACE_BYTES] + values]) for key, values in read_stored(changes))
         if len(places) < 2:
             yield from placed
@@ -182,7 +190,8 @@ class RunningPairs(Operator):
             return None
         held = {part[:PLACE_BYTES]: part[PLACE_BYTES:] for part in _parts_of(before)}
         for part in new:
-            place, values = part[:PLACE_BYTES], part[PLACE_BYTES:]
+            place = part[:PLACE_BYTES]
+            values = part[PLACE_BYTES:]
             held[place] = self._merged(key, held[place] + values) if place in held else values
         made = tuple([one + held[one] for one in sorted(held)])
         return made if len(made) > 1 else made[0]

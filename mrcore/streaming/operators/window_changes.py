@@ -47,11 +47,14 @@ class WindowChanges(WindowedRows):
     def __init__(
         self, aggregate: Aggregate, columns: tuple[Column, ...], steps: tuple[RowStep, ...], memory: int, folder: bytes
     ) -> None:
-        share, step = memory // SHARES, aggregate.windows
+        share = memory // SHARES
+        step = aggregate.windows
         assert isinstance(step, Windows)
         plain = replace(aggregate, windows=replace(step, grace=0, early=0))
         super().__init__(plain, columns, steps, share * (SHARES - 2), folder)
-        self._grace, self._share, self._pace = step.grace, share, Pace()
+        self._grace = step.grace
+        self._share = share
+        self._pace = Pace()
         self._late = LateGroups(self._columns, step, self._grouping, self._groups(), share)
         self._seen = self._groups()
         self._borders: tuple[bytes | None, ...] = (None, None, None)  # see close()
@@ -98,7 +101,9 @@ class WindowChanges(WindowedRows):
             yield from self._state.empty()
 
     def rows(self, closed: Sequence[Sequence[Iterable[Buffer]]]) -> Iterator[Columns]:
-        (on_time, late, early), (first, last, kept), seen = closed, self._borders, self._seen
+        (on_time, late, early) = closed
+        (first, last, kept) = self._borders
+        seen = self._seen
         with self._pace:
             if self._grace:
                 seen.add(self._one(on_time))

@@ -60,7 +60,8 @@ def with_kept_schema(table: Table, kept: KeptSchema, stated: Mapping[str, str], 
     if not kept.arguments:  # the order of all columns is not known; as_begun() gives them their types
         return replace(table, columns=_joined(table.columns, kept.columns), inner=_joined(table.inner, kept.inner))
     if arguments == kept.arguments:
-        columns, inner = _joined(kept.columns, table.columns), _joined(kept.inner, table.inner)
+        columns = _joined(kept.columns, table.columns)
+        inner = _joined(kept.inner, table.inner)
         return replace(table, form=kept.form, columns=columns, inner=inner)
     given = {column.name: column for column in (*table.columns, *table.inner) if column.name in stated}
     columns = _joined(tuple([given.get(one.name, one) for one in kept.columns]), table.columns)
@@ -70,7 +71,8 @@ def with_kept_schema(table: Table, kept: KeptSchema, stated: Mapping[str, str], 
 
 def _with_kept_header(table: Table, kept: KeptSchema) -> Table:
     """Returns a table whose files have a header if they had one when the stream began, whatever is detected now."""
-    form, old = table.form, kept.form
+    form = table.form
+    old = kept.form
     if not isinstance(form, Csv) or not isinstance(old, Csv):
         return table
     folders = tuple([column for column in table.columns if column.in_path])

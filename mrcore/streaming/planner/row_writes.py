@@ -17,7 +17,8 @@ _FUNCTIONS_MAX = 100
 
 def may_write(function: object) -> bool:
     """Whether a function assigns to an item of anything, or names a function that does."""
-    left, seen = [function], list[object]()
+    left = [function]
+    seen = list[object]()
     while left and len(seen) < _FUNCTIONS_MAX:
         one = left.pop()
         if isinstance(one, functools.partial | MethodType):

@@ -18,7 +18,9 @@ def clock_of(clocked: Clocked, *, needs_watermark: bool) -> StreamClock:
 
 def _with_unfiltered(clock: StreamClock, clocked: Clocked) -> StreamClock:
     """Adds the steps up to the clock without their filters, if there are filters and native code can take the rest."""
-    node, steps, has_filter = clocked.input, list[row_spec.RowStep](), False
+    node = clocked.input
+    steps = list[row_spec.RowStep]()
+    has_filter = False
     while not isinstance(node, Table):
         if isinstance(node, Select):
             steps.insert(0, row_spec.Select(node.columns, node.keeps))

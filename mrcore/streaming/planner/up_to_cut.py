@@ -38,7 +38,8 @@ def up_to_cut(plan: Node, cut: Cut) -> Node:
     def change(node: Node) -> Node:
         if isinstance(node, FollowedTable | FollowedScan):
             own = cut.of_source(node.paths)
-            paths, data = tuple([position.path for position in own.files if position.offset]), own.encode()
+            paths = tuple([position.path for position in own.files if position.offset])
+            data = own.encode()
             headers = {position.header for position in own.files if position.header}
         if isinstance(node, FollowedTable) and messages_of(node.paths) is not None:
             return Table(node.paths, node.form, node.columns, node.raw, node.inner, node.steps, cut=data)
@@ -76,7 +77,9 @@ def with_horizons(clock: Clock, cut: Cut) -> Clock:
     """
     if cut.time is None or clock.max_ahead < 0:
         return clock
-    horizon, runs, horizons = cut.time + clock.max_ahead, dict[int, list["FutureRows"]](), []
+    horizon = cut.time + clock.max_ahead
+    runs = dict[int, list["FutureRows"]]()
+    horizons = []
     for one in cut.future:
         runs.setdefault(one.file[0], []).append(one)
     for inode, found in runs.items():

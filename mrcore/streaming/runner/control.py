@@ -103,7 +103,8 @@ class StreamControl:
     """
 
     def __init__(self, state: bytes, output: str) -> None:
-        self._state, self._output = state, output
+        self._state = state
+        self._output = output
         self._ended = Ended("failed")
         self._waiting: list[socket.socket] = []
         self._publisher: Publisher | None = None
@@ -125,8 +126,10 @@ class StreamControl:
     @contextlib.contextmanager
     def attend(self, loop: StreamLoop, views: Mapping[str, ServedSink]) -> Iterator[None]:
         """Answers requests while the body runs the stream, and keeps its record."""
-        self._views, record = views, begin_record(self._state, self._output)
-        self._publisher = publisher = Publisher(loop)
+        self._views = views
+        record = begin_record(self._state, self._output)
+        publisher = Publisher(loop)
+        self._publisher = publisher
         listener = self._listen(loop)
         try:
             yield
@@ -294,7 +297,8 @@ def _ask(state: bytes, request: Request, patience_s: float | None) -> bytes:
 
 def _exchange(state: bytes, request: Request, patience_s: float | None) -> bytes:
     """Sends a request and returns the answer; empty: the stream has ended meanwhile."""
-    answer, peer = b"", _connect(state)
+    answer = b""
+    peer = _connect(state)
     if peer is None:
         return answer
     with peer, contextlib.suppress(ConnectionError):

@@ -26,7 +26,9 @@ class FirstStart:
     """
 
     def __init__(self, stream: str, state: bytes, outputs: Sequence[bytes]) -> None:
-        self._stream, self._state, self._outputs = stream, state, outputs
+        self._stream = stream
+        self._state = state
+        self._outputs = outputs
         self._new = [folder for folder in (*outputs, state) if not os.path.lexists(folder)]
         self._names: list[bytes] = []
         with contextlib.suppress(OSError):

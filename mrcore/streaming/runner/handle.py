@@ -59,7 +59,8 @@ class StreamHandle(JobHandle[StreamResult]):
 
     def _began(self, loop: StreamLoop, views: Mapping[str, ServedSink]) -> None:
         with self._starting:
-            self._loop, self._views = loop, views
+            self._loop = loop
+            self._views = views
             if self._wanted is not None:
                 loop.stop(drains=self._wanted)
         self._is_open.set()

@@ -136,9 +136,13 @@ class StreamLoop:
         outages: Outages,
     ) -> None:
         self.outages = outages
-        self.meter, self._turn = meter, meter.watch.turn
-        self._open_source, self._start_workers = open_source, start_workers
-        self.state, self._output, self._letters = state, output, letters
+        self.meter = meter
+        self._turn = meter.watch.turn
+        self._open_source = open_source
+        self._start_workers = start_workers
+        self.state = state
+        self._output = output
+        self._letters = letters
         self._error: MrcoreError | None = None  # of a bad row: it ends the stream when the rows before it are published
         self._retry: Retry | None = None
         self._tables = tables
@@ -155,11 +159,18 @@ class StreamLoop:
         self._wanted = collections.deque[StopWanted | CutWanted]()  # by other threads
         self._cuts = collections.deque[Future[Cut]]()  # who waits for one
         self._failure: str | None = None  # the error that has ended the run, for cuts that come too late
-        self._drains, self._looked_s, self._reported_s = False, -math.inf, -math.inf
+        self._drains = False
+        self._looked_s = -math.inf
+        self._reported_s = -math.inf
         self._woken, self._wake = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
         self._lock = threading.Lock()
-        self._reports, self._lost_before = reports, self.ledger.counters.get(_LOST, 0)  # as of the snapshot
-        self.rows_out = self.epochs = self.losses = self._published = 0
+        # as of the snapshot
+        self._reports = reports
+        self._lost_before = self.ledger.counters.get(_LOST, 0)
+        self.rows_out = 0
+        self.epochs = 0
+        self.losses = 0
+        self._published = 0
 
     def stop(self, *, drains: bool) -> None:
         """Ends the stream soon; from any thread."""
@@ -227,7 +238,8 @@ class StreamLoop:
             with self._lock:
                 os.close(self._wake)
                 os.close(self._woken)
-                self._wake = self._woken = -1
+                self._wake = -1
+                self._woken = -1
             while self._cuts:
                 self._cuts.popleft().set_exception(_too_late(self._failure))
         return self._is_drained
@@ -364,7 +376,8 @@ class StreamLoop:
             case Publish(epoch, outputs):
                 self._output.publish(epoch, outputs, self.ledger.watermark)
                 if epoch > self._published:  # else a worker has died, and it comes once more
-                    self._published, self.epochs = epoch, self.epochs + 1
+                    self._published = epoch
+                    self.epochs = self.epochs + 1
                     self.rows_out += sum(one.rows for one in outputs if not one.end)
             case TellCut() if self._error is not None:
                 raise self._error
@@ -415,8 +428,10 @@ class StreamLoop:
         self.source.close()
         self._output.clear()
         self.state.go_back()
-        self._looked_s, self._error = -math.inf, None
-        self.source, self._lost_before = self._open_source(self._snapshot), self.ledger.counters.get(_LOST, 0)
+        self._looked_s = -math.inf
+        self._error = None
+        self.source = self._open_source(self._snapshot)
+        self._lost_before = self.ledger.counters.get(_LOST, 0)
         if self._drains:
             self.source.finish()
         self._workers = self._start_workers(self.source, self._retry)

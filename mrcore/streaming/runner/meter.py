@@ -84,7 +84,9 @@ class Totals(NamedTuple):
     def rates_since(self, old: Totals) -> tuple[float, float, float]:
         """Returns the rows read, the bytes read and the rows published, each by the second."""
         seconds = max(1e-3, self.at_s - old.at_s)
-        rows, size, out = self.rows - old.rows, self.size - old.size, self.rows_out - old.rows_out
+        rows = self.rows - old.rows
+        size = self.size - old.size
+        out = self.rows_out - old.rows_out
         return round(rows / seconds, 1), round(size / seconds, 1), round(out / seconds, 1)
 
     def processes_since(self, old: Totals) -> tuple[ProcessLoad, ...]:
@@ -130,7 +132,8 @@ class Meter:
     """
 
     def __init__(self, workers: int) -> None:
-        self.watch, self.cut_size = Stopwatch(), 0
+        self.watch = Stopwatch()
+        self.cut_size = 0
         self.state_sizes: dict[int, dict[str, int]] = {}
         self._flows = dict[str, tuple[int, int]](), time.monotonic()  # as of Totals
         self._told = [Spent()] * (workers if workers > 1 else 0)

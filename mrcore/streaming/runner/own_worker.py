@@ -51,7 +51,8 @@ class OwnWorker:
             program, sources.sources, settings.memory, self._tell, sources.check_replay, is_remote=False
         )
         self._worker = StreamWorker(program, functions, settings, exchange, self._opened.open, watch)
-        self._rest_s, self._has_performed = 0.0, False
+        self._rest_s = 0.0
+        self._has_performed = False
 
     def _tell(self, source: int, note: Any, asks: bool) -> bool:
         return self._sources.take(source, 0, note)
@@ -61,7 +62,8 @@ class OwnWorker:
 
     def perform(self, action: Action) -> Event | None:
         """Does what the ledger wants, and returns the answer, if it waits for one."""
-        self._rest_s, self._has_performed = 0.0, True
+        self._rest_s = 0.0
+        self._has_performed = True
         if isinstance(action, Assign):
             name = action.cut.name
             self._opened.handles[name] = self._sources.hand_over(name, self._send, is_remote=False)
@@ -72,7 +74,8 @@ class OwnWorker:
 
     def hear(self) -> list[Event]:
         """Reads a piece, and writes one of a snapshot. Returns what there was."""
-        report, sealed = self._worker.read(), self._worker.write_on()
+        report = self._worker.read()
+        sealed = self._worker.write_on()
         self._rest_s = WAIT_S if report.silence_us else POLL_S if report.is_at_end else 0.0
         if self._worker.is_writing:
             self._rest_s = 0.0
@@ -83,7 +86,8 @@ class OwnWorker:
         if not self._rest_s:
             return
         if self._has_performed:  # a reader that the last epoch has woken may be waiting for this core
-            self._rest_s, self._has_performed = POLL_S, False
+            self._rest_s = POLL_S
+            self._has_performed = False
         else:
             self._worker.prepare()
         select.select(watched, [], [], min(patience_s, self._rest_s if len(watched) > 1 else self._worker.poll_s))

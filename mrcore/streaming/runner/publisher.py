@@ -27,7 +27,9 @@ class Publisher:
     """See the module. It works from now until :meth:`stop`."""
 
     def __init__(self, loop: StreamLoop) -> None:
-        self._loop, self._is_over, state = loop, threading.Event(), loop.state
+        self._loop = loop
+        self._is_over = threading.Event()
+        state = loop.state
         state.checkpoint = published_checkpoint(state.path, state.settled)
         self._thread = threading.Thread(target=self._run, name="mrcore-status", daemon=True)
         self._thread.start()

@@ -74,7 +74,8 @@ class Reports:
         self, totals: Mapping[str, int], *, is_command: bool = False, letters: bytes = b"", has_keyed: bool = False
     ) -> None:
         self._kinds = (replace(KINDS[0], what=LATE_FOR_OPERATORS), *KINDS[1:]) if has_keyed else KINDS
-        self._told, self._is_command = dict(totals), is_command
+        self._told = dict(totals)
+        self._is_command = is_command
         self._letters = f"see {shown(letters)}"
         self._told_s: dict[str, float] = {}
         self._empty_s = 0.0  # since when a partition has been empty beside others
@@ -90,9 +91,11 @@ class Reports:
     def tell_new(self, totals: Mapping[str, int], now_s: float) -> None:
         """Prints the counters that have grown, unless they were printed a short while ago."""
         for kind in self._kinds:
-            total, told = totals.get(kind.counter, 0), self._told.get(kind.counter, 0)
+            total = totals.get(kind.counter, 0)
+            told = self._told.get(kind.counter, 0)
             if total > told and now_s - self._told_s.get(kind.counter, -math.inf) >= INTERVAL_S:
-                self._told[kind.counter], self._told_s[kind.counter] = total, now_s
+                self._told[kind.counter] = total
+                self._told_s[kind.counter] = now_s
                 count = f"{total - told:,} more, {total:,} so far" if told else f"{total:,} so far"
                 self._note(f"{kind.what}: {count}: {kind.advice or self._letters}")
 

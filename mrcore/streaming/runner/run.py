@@ -203,7 +203,8 @@ def _opened(
     if not state.program.is_shared:  # which may be that of an earlier start
         plan = plan._replace(workers=1)
     with contextlib.ExitStack() as opened:
-        supply, is_checked = None, plan.options.checks_replay
+        supply = None
+        is_checked = plan.options.checks_replay
         open_source = source_opener(plan, state)
         output = _HeldSinks(plan.ends, state, plan.memory // 4, plan.sync, plan.outages, is_checked=is_checked)
         opened.callback(output.leave)
@@ -261,7 +262,8 @@ def _recover(plan: StreamPlan, identity: Identity, records: list[Record], progra
     """Makes the epochs behind the last snapshot again, and ends them with a snapshot, before any new row is read."""
     with _open_state(plan, identity) as state:
         state.commit()
-        state.records, state.program = records, program
+        state.records = records
+        state.program = program
         with _opened(plan, state, _NoReports) as (loop, _):
             loop.stop_behind_journal()
             loop.run()

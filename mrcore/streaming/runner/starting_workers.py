@@ -34,8 +34,10 @@ def start_workers(
     retry: Retry | None,
 ) -> Workers:
     """Starts the workers of a source."""
-    memory, count = plan.memory // plan.workers, plan.workers
-    code, limit = plan.code, plan.settings.skip_bad
+    memory = plan.memory // plan.workers
+    count = plan.workers
+    code = plan.code
+    limit = plan.settings.skip_bad
     letters.begin(count, is_counted=limit.rows > 0)
     skipping = Skipping(limit, state.path, code.listener is not None, letters.count > 0, retry)
     sources = {number: SourceSettings(one.idle_us, one.clock) for number, one in code.sources.items()}

@@ -56,7 +56,10 @@ VERSION = 7
 that goes on gets this version, so earlier releases refuse it."""
 SYNC_S = 1.0
 _CLOSE_DELAY_SINCE = 5  # the version
-PROGRAM, _CHANGE, RUNS, _FIRST_LOOK = b"program.json", b"upgrade", b"runs", b"first-look"
+PROGRAM = b"program.json"
+_CHANGE = b"upgrade"
+RUNS = b"runs"
+_FIRST_LOOK = b"first-look"
 
 
 class StateTakenError(OutputExistsError):
@@ -239,7 +242,9 @@ class StateFolder:
     """
 
     def __init__(self, path: bytes, identity: Identity, sync: str) -> None:
-        self.path, self.runs, self._sync = path, os.path.join(path, RUNS), sync
+        self.path = path
+        self.runs = os.path.join(path, RUNS)
+        self._sync = sync
         with writing(path):
             os.makedirs(path, 0o700, exist_ok=True)
             fd = open_own_folder(path)
@@ -263,7 +268,9 @@ class StateFolder:
                 encoded = change.records
             self._check(identity, has_records=bool(encoded))
             self.records = decode_records(path, encoded, identity.program)
-            self.identity, self.id, self.program = identity, identity.id, identity.program
+            self.identity = identity
+            self.id = identity.id
+            self.program = identity.program
         except BaseException:
             self._journal.close()
             raise
@@ -277,7 +284,8 @@ class StateFolder:
         self._left: collections.deque[Future[bool]] = collections.deque()
         self._compaction: Future[bool] | None = None  # the last one
         self._marked = self._journal.position  # where the records behind the next snapshot begin
-        self._synced_s, self._is_synced = time.monotonic(), True
+        self._synced_s = time.monotonic()
+        self._is_synced = True
         self._marked_s = time.monotonic()
         self.checkpoint: Checkpoint | None = None  # the last snapshot that is on the disk
 
@@ -343,7 +351,9 @@ class StateFolder:
         """
         if self._compaction is not None:  # the place must be one of the journal that the snapshot will end
             self._compaction.result()
-        self._marked, self._kept, self._marked_s = self._journal.position, kept, time.monotonic()
+        self._marked = self._journal.position
+        self._kept = kept
+        self._marked_s = time.monotonic()
 
     def compact(self, snapshot: Snapshot, sync_output: Callable[[], None]) -> None:
         """Begins the journal anew with a snapshot, and the records behind its mark; removes the runs that nothing needs
@@ -379,7 +389,8 @@ class StateFolder:
         while self._left and self._left[0].done():
             has_compacted |= self._left.popleft().result()
         if not self._is_synced and not self._left and time.monotonic() - self._synced_s >= SYNC_S:
-            self._synced_s, self._is_synced = time.monotonic(), True
+            self._synced_s = time.monotonic()
+            self._is_synced = True
             self._left.append(self._beside.submit(self._sync_journal, sync_output))
         return has_compacted
 
@@ -424,7 +435,8 @@ class StateFolder:
 
     def replace(self, identity: Identity, records: Sequence[Record]) -> None:
         """Replaces program and journal atomically. Nothing but leaving the context may follow."""
-        text, path = msgspec.json.encode(identity), os.path.join(self.path, PROGRAM)
+        text = msgspec.json.encode(identity)
+        path = os.path.join(self.path, PROGRAM)
         if list(records) == self.records:
             replace_file(path, text)
             return

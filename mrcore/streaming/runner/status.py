@@ -132,8 +132,10 @@ def status_of_loop(loop: StreamLoop) -> StreamStatus:
     status = status_of_stream(RUNNING, progress, loop.source)
     meter = loop.meter
     sizes: dict[bytes, int] = {}
-    old, now = meter.oldest, meter.totals(loop.rows_out)
-    (rows, read, out), processes = now.rates_since(old), now.processes_since(old)
+    old = meter.oldest
+    now = meter.totals(loop.rows_out)
+    (rows, read, out) = now.rates_since(old)
+    processes = now.processes_since(old)
     lag = status.lag_bytes and max(0, status.lag_bytes - max(0, now.size - meter.cut_size))  # an epoch may be long
     with contextlib.suppress(OSError):  # no descriptor is free, or somebody has removed the folder
         sizes = sizes_in(loop.state.path)

@@ -26,7 +26,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.storage.epochs.epoch_records import PartitionCut, Record
 
-PROGRAM, RUNS = "program.json", "runs"
+PROGRAM = "program.json"
+RUNS = "runs"
 _OURS = (PROGRAM, f"{PROGRAM}.new", RUNS, LOCK, NAME, NEW, os.fsdecode(SOCKET))
 _TRIES = 3
 
@@ -106,11 +107,15 @@ class StoredStream:
     def progress(self) -> StreamProgress:
         """How far the stream was at its last epoch."""
         cuts: dict[str, PartitionCut] = {}
-        epoch, watermark, counters = 0, TIME_MIN, dict[str, int]()
+        epoch = 0
+        watermark = TIME_MIN
+        counters = dict[str, int]()
         records: list[Record] = [] if self.snapshot is None else [self.snapshot]
         for record in [*records, *self.epochs]:
             cuts.update({cut.name: cut for cut in record.partitions})
-            epoch, watermark, counters = record.epoch, record.watermark, dict(record.counters)
+            epoch = record.epoch
+            watermark = record.watermark
+            counters = dict(record.counters)
         return StreamProgress(epoch, watermark, tuple(cuts.values()), counters)
 
     def sizes(self) -> dict[bytes, int]:

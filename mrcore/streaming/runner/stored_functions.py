@@ -30,14 +30,16 @@ FILE = b"functions"
 
 def store_functions(state: bytes, digest: str, functions: Functions) -> None:
     """Writes the functions, unless they are there. Those that cannot be pickled leave only the first line."""
-    path, head = os.path.join(state, FILE), _head(digest)
+    path = os.path.join(state, FILE)
+    head = _head(digest)
     if read_beginning(path, len(head)) != head:
         replace_file(path, head + _dump(functions))
 
 
 def load_functions(state: bytes, digest: str) -> Functions | None:
     """Returns the functions that have a digest; None if they were not kept, or do not load."""
-    data, head = read_own_file(os.path.join(state, FILE)) or b"", _head(digest)
+    data = read_own_file(os.path.join(state, FILE)) or b""
+    head = _head(digest)
     try:
         return pickle.loads(data[len(head) :]) if data.startswith(head) else None
     except Exception:  # it runs the user's code, and names classes that may be gone

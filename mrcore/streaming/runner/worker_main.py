@@ -55,7 +55,8 @@ class Link:
     """The connection to the coordinator."""
 
     def __init__(self, peer: socket.socket) -> None:
-        self._peer, self._frames = peer, FrameDecoder()
+        self._peer = peer
+        self._frames = FrameDecoder()
         self._inbox = collections.deque[Any]()
         self.fds: list[int] = []  # that have come with messages
 
@@ -116,10 +117,13 @@ class Process:
             begin.program, sources, settings.memory, self._tell, link.check_coordinator, is_remote=True
         )
         exchange = Exchange(link.fds, settings.number, settings.state)
-        self._watch, self._told, self._told_s = Stopwatch(), Spent(), 0.0
+        self._watch = Stopwatch()
+        self._told = Spent()
+        self._told_s = 0.0
         functions = _loaded(begin.functions, begin.places) if begin.functions else {}
         self._worker = StreamWorker(begin.program, functions, settings, exchange, self._sources.open, self._watch)
-        self._may_read, self._read_s = False, 0.0
+        self._may_read = False
+        self._read_s = 0.0
 
     def serve(self) -> None:
         """Works until the coordinator ends."""
@@ -138,7 +142,9 @@ class Process:
         return not self._may_read or self._link.has_come(wait_ms, self._sources.descriptors() if wait_ms else ())
 
     def _tell_spent(self) -> None:
-        before, self._told, self._told_s = self._told, self._watch.read(), time.monotonic()
+        before = self._told
+        self._told = self._watch.read()
+        self._told_s = time.monotonic()
         self._link.send(self._told.plus(before, -1))
 
     def _read(self) -> int:

@@ -56,10 +56,12 @@ class _Worker:
         self, process: WorkerProcess, begin: Begin, files: list[int], watch: Callable[[int, int], None]
     ) -> None:
         self.process = process
-        frame, sent = encode_message(begin), 0
+        frame = encode_message(begin)
+        sent = 0
         with contextlib.suppress(OSError):  # it is dead already, which will be heard
             sent = socket.send_fds(self.process.control, [frame], files)
-        self.link, self._frames = LocalConnection(self.process.control, watch), FrameDecoder()
+        self.link = LocalConnection(self.process.control, watch)
+        self._frames = FrameDecoder()
         self.send_bytes(frame[sent:])
 
     def send(self, message: object) -> None:
@@ -100,7 +102,8 @@ class WorkerProcesses:
     ) -> None:
         self._sources = sources
         self._hear_spent = hear_spent
-        self._poll, self._ready = select.poll(), dict[int, int]()
+        self._poll = select.poll()
+        self._ready = dict[int, int]()
         self._workers = list[_Worker]()
         self._laid = dict[int, Laid]()
         sent = _to_send(dict(sources.sources), functions)
@@ -181,7 +184,8 @@ class WorkerProcesses:
         """Has workers make rows when all have laid down their records."""
         self._laid[laid.worker] = laid
         if len(self._laid) == len(self._workers):
-            all_laid, self._laid = [self._laid[number] for number in range(len(self._workers))], {}
+            all_laid = [self._laid[number] for number in range(len(self._workers))]
+            self._laid = {}
             for merge in merges_of(all_laid, len(self._workers)):
                 self._workers[merge.worker].send(merge)
 

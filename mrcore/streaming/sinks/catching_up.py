@@ -20,7 +20,8 @@ class CatchingUp:
     """
 
     def __init__(self, workers: int) -> None:
-        self._is_silent, self._has_looked = [False] * workers, False
+        self._is_silent = [False] * workers
+        self._has_looked = False
         self.has_asked = False
 
     def note(self, event: Event) -> None:

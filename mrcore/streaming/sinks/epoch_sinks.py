@@ -159,7 +159,8 @@ class EpochSinks:
         self._sinks = list[EpochSink]()
         epochs = [one for one in state.records if isinstance(one, Epoch)]
         self._unchecked = {} if is_checked else {one.epoch: one.outputs for one in epochs}
-        kept, last = state.snapshot.kept, state.snapshot.epoch
+        kept = state.snapshot.kept
+        last = state.snapshot.epoch
         try:
             for number, (end, files) in enumerate(zip(ends, state.program.ends, strict=True)):
                 own = [(one.epoch, tuple([file for file in one.outputs if file.end == number])) for one in epochs]

@@ -98,7 +98,8 @@ class ExternalSink(NotedSink):
         super().__init__(place, self._commit, is_synced=self._kind == "expiring")
         self._finished_path = os.path.join(place.state, b"finished-%d" % place.number)
         self.is_finished = os.path.exists(self._finished_path) if end.is_external else None
-        self._outages = outages = place.outages or Outages()
+        outages = place.outages or Outages()
+        self._outages = outages
         kept = self._read_kept()
         self._checkpointed = kept.cursor
         self._destination_id = kept.destination_id

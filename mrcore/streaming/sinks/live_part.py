@@ -70,7 +70,8 @@ def _open_in_view(end: ServedEnd, place: SinkPlace, mark: bytes) -> LivePart:
         os.makedirs(end.at, exist_ok=True)
     with contextlib.ExitStack() as opened:
         with taking_turn(end.at):
-            current, (folder, rank) = read_current(end.at), place_for(end.at, place.stream)
+            current = read_current(end.at)
+            (folder, rank) = place_for(end.at, place.stream)
             if current is not None and current.name != end.rows.view:
                 raise OutputExistsError(f"the view {current.name!r} exists: {where}: use its name, or another folder")
             notes = read_document(os.path.join(folder, STREAM), StreamNotes)
@@ -93,8 +94,10 @@ def _open_in_view(end: ServedEnd, place: SinkPlace, mark: bytes) -> LivePart:
 
 def _notes_of(end: ServedEnd, place: SinkPlace, rank: int, since: int) -> StreamNotes:
     added = None if place.added is None else added_form(place.added, place.number, end.rows.key)
-    form, refusal = added or newest_form(end.plan, end.rows.key), "" if added else refusal_of(end.plan, end.rows.key)
-    state, view = os.fsdecode(place.state), os.fsdecode(end.at)
+    form = added or newest_form(end.plan, end.rows.key)
+    refusal = "" if added else refusal_of(end.plan, end.rows.key)
+    state = os.fsdecode(place.state)
+    view = os.fsdecode(end.at)
     steps = steps_of(end.plan)
     return StreamNotes(place.stream, state, end.rows.view, form, steps, refusal, rank, view, since, build=own_build())
 
@@ -127,7 +130,9 @@ class LivePart:
     """
 
     def __init__(self, folder: bytes, place: SinkPlace, lock: int | None, cut: int | None) -> None:
-        self._place, self._lock, self._mark = place, lock, f"-live{place.number}-"
+        self._place = place
+        self._lock = lock
+        self._mark = f"-live{place.number}-"
         begun = Live(place.stream, 0, 0, TIME_MIN)
         for name in [name for name in place.kept if self._mark in name]:
             begun = self._restore(os.path.join(place.runs, name.encode()))
@@ -135,7 +140,8 @@ class LivePart:
         self._pins = {place.epoch: begun.parts}  # by the epochs of snapshots
         self._epoch = place.epoch if cut is None else cut  # the last one that it has got
         self._whole_epoch = max(place.epoch, place.published)
-        notes, current = self._files.notes, self._files.current
+        notes = self._files.notes
+        current = self._files.current
         self._form = notes.form
         self.is_behind = notes.rank > (current.rank if current else 0) and not notes.since  # else it lacks the past
         self._show(self._epoch, TIME_MIN)
@@ -173,7 +179,8 @@ class LivePart:
         files = self._files
         files.move_on(epoch, watermark)
         if self._epoch >= self._whole_epoch:
-            notes, settled = files.notes, self._place.settled()
+            notes = files.notes
+            settled = self._place.settled()
             files.move_on(max(notes.cuts, default=notes.since), notes.watermark)  # epochs without rows come only once
             self._pins = {at: parts for at, parts in self._pins.items() if at >= settled}
             files.show([part.name for parts in self._pins.values() for part in parts])
@@ -192,7 +199,8 @@ class LivePart:
             self.is_behind = False
 
     def keep(self, epoch: int) -> tuple[str, ...]:
-        live, name = self._files.live, f"{epoch:012}{self._mark}0"
+        live = self._files.live
+        name = f"{epoch:012}{self._mark}0"
         self._pins[epoch] = (*self._pins.get(epoch, ()), *live.parts)
         self._place.do_beside(functools.partial(self._write, name, live))
         return (name,)
@@ -210,7 +218,8 @@ class LivePart:
         """Lets go of the files, and removes them if a later stream has replaced this one."""
         let_readers_look()
         if self._lock is not None:
-            lock, self._lock = self._lock, None
+            lock = self._lock
+            self._lock = None
             view = os.path.dirname(self._files.folder)
             self._place.do_beside(functools.partial(_let_go, lock, view))  # a snapshot may still be syncing the files
 

@@ -67,7 +67,8 @@ def choose(sizes: Sequence[int], limit: int) -> tuple[int, int] | None:
     """
     stop = len(sizes)
     while stop:
-        first, total = stop - 1, sizes[stop - 1]
+        first = stop - 1
+        total = sizes[stop - 1]
         while first and sizes[first - 1] <= min(total, limit - total):
             first -= 1
             total += sizes[first]
@@ -111,7 +112,8 @@ def check_retract(output: bytes, epoch: int) -> None:
 
 def put_away(output: bytes, name: bytes) -> None:
     """Moves a folder to where only jobs look for it that have found it before."""
-    source, target = os.path.join(output, name), os.path.join(output, REPLACED, name)
+    source = os.path.join(output, name)
+    target = os.path.join(output, REPLACED, name)
     os.makedirs(os.path.dirname(target), exist_ok=True)
     if os.path.lexists(target):  # left by a merge that was undone, so no job reads its files
         remove_tree(target)
@@ -144,8 +146,11 @@ class EpochMerger:
     """
 
     def __init__(self, output: bytes, files: Files, limit: int, settled: Callable[[], int], since: int = 0) -> None:
-        self._output, self._files, self._limit = output, files, limit
-        self._settled, self._since = settled, since
+        self._output = output
+        self._files = files
+        self._limit = limit
+        self._settled = settled
+        self._since = since
         self._sizes = dict[bytes, int]()  # of folders that were looked at
         self._beside = ThreadPool(1, "mrcore-stream-merge")
         self._merging: Future[None] | None = None
@@ -228,9 +233,12 @@ class EpochMerger:
 
     def _concatenate(self, parts: Sequence[bytes], path: bytes) -> None:
         """Writes one durable file with the rows of some parts. Text is copied as it is, even if it is compressed."""
-        head, table, text = self._files.head, self._files.table, self._files.text
+        head = self._files.head
+        table = self._files.table
+        text = self._files.text
         if table is not None and table.form not in COLUMNAR:
-            head, table = head_of(table.form, table.columns), None
+            head = head_of(table.form, table.columns)
+            table = None
         if text is not None:  # the files begin with the escaped names
             head = b"".join(TextEncoder(text).encode([head]))
         with open_part(path, PartWrite(head=head, table=table), sync=True, disk=None) as merged:

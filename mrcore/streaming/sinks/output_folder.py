@@ -82,7 +82,9 @@ class OutputFolder:
     def __init__(self, path: bytes, stream: str, sync: str, merger: Callable[[], EpochMerger] | None = None) -> None:
         if dataset_of(path) is not None:
             raise UsageError(f"a stream cannot write to an immutable dataset: {shown(path)}: choose a directory")
-        self.path, self.staged, self._sync = path, os.path.join(path, OUTPUT_STAGED), sync
+        self.path = path
+        self.staged = os.path.join(path, OUTPUT_STAGED)
+        self._sync = sync
         self._marker = StreamMarker(path, stream, sync=sync != "none")
         with contextlib.ExitStack() as undo:
             undo.callback(self._marker.close)
@@ -99,7 +101,8 @@ class OutputFolder:
     def publish(self, epoch: int, outputs: Iterable[Output], watermark: int) -> None:
         """Shows the staged rows of an epoch. If readers see all of them already, nothing changes."""
         for folder in dict.fromkeys(os.path.dirname(one.name.encode()) for one in outputs):
-            staged, shown_as = os.path.join(self.staged, folder), os.path.join(self.path, folder)
+            staged = os.path.join(self.staged, folder)
+            shown_as = os.path.join(self.path, folder)
             with writing(shown_as):
                 if self._sync == "epoch":
                     _sync_files(staged)

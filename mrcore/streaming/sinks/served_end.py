@@ -60,7 +60,8 @@ class ServedSink:
     is_finished: bool | None = None
 
     def __init__(self, end: ServedEnd, place: SinkPlace) -> None:
-        self.end, self._place = end, place
+        self.end = end
+        self._place = place
         self.memory = None if end.at else end.rows.open(place)
         self.staged = make_staged(place) if self.memory is None else self.memory.staged
         self._own = os.path.join(place.state, b"live-%d" % place.number)

@@ -33,13 +33,16 @@ class Changes(RunsInMemory):
 
     def __init__(self, memory: int, folder: bytes, states: States | None = None, *, kind: str = "") -> None:
         super().__init__()
-        self._memory, self._states = memory, states
+        self._memory = memory
+        self._states = states
         self._path = spill_path(folder)
         self._kind = kind or ("sum" if states is None else "states")
 
     def segment(self, partition: int, blocks: Iterable[memoryview | bytes], count: Callable[[], int]) -> None:
         """Takes a run. Its blocks go straight to a file when they do not fit."""
-        held, left, room = list[bytes](), map(bytes, blocks), self._memory
+        held = list[bytes]()
+        left = map(bytes, blocks)
+        room = self._memory
         for block in left:
             held.append(block)
             room -= len(block)
@@ -57,10 +60,12 @@ class Changes(RunsInMemory):
 
     def fit(self) -> None:
         """Makes room for what follows."""
-        held, stored = [run for run in self.runs if run.held], [run for run in self.runs if not run.held]
+        held = [run for run in self.runs if run.held]
+        stored = [run for run in self.runs if not run.held]
         if sum(run.held for run in held) > self._memory:
             if len(stored) >= RUNS_MAX:
-                held, stored = self.runs, []
+                held = self.runs
+                stored = []
             self.runs = [*stored, *write_run(self._path, self._merge(held), self._kind)]
             os.unlink(self._path)
         elif len(held) > RUNS_MAX:
@@ -74,7 +79,8 @@ class Changes(RunsInMemory):
 
     def take(self) -> Iterator[Buffer]:
         """Yields blocks of sorted records with the changes of all keys, and forgets them."""
-        runs, self.runs = self.runs, []
+        runs = self.runs
+        self.runs = []
         # A run may have several records with the states of one key, if these are large.
         yield from runs[0].take(None) if len(runs) == 1 and self._kind == "sum" else self._merge(runs)
 

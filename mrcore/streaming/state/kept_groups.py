@@ -54,7 +54,9 @@ class KeptGroups:
     """
 
     def __init__(self, states: States, memory: int, path: bytes) -> None:
-        self._states, self._memory, self._path = states, memory, path
+        self._states = states
+        self._memory = memory
+        self._path = path
         self._held: list[list[_Chunk]] = []
         self._filed: list[list[_Chunk]] = []
         self._border = b""
@@ -71,7 +73,8 @@ class KeptGroups:
 
     def add(self, blocks: Iterable[Buffer]) -> None:
         """Adds groups, sorted by key. If they were there before, both are parts of them."""
-        run, left = list[_Chunk](), filter(None, map(bytes, blocks))
+        run = list[_Chunk]()
+        left = filter(None, map(bytes, blocks))
         room = self._memory - sum(len(chunk.records) for one in self._held for chunk in one)
         for block in left:
             run.append(_Chunk(first_key(block), block))
@@ -82,7 +85,8 @@ class KeptGroups:
         if run:
             self._held.append(run)
         if len(self._held) > RUNS_MAX:
-            runs, self._held = [self._read(run, b"", None) for run in self._held], []
+            runs = [self._read(run, b"", None) for run in self._held]
+            self._held = []
             self.add([bytes(block) for block in self._merge(runs)])
 
     def read(self, low: bytes, high: bytes | None) -> list[Iterator[bytes]]:
@@ -100,7 +104,8 @@ class KeptGroups:
     def forget(self, border: bytes | None) -> None:
         """Forgets all groups before a key; None: all."""
         if border is None:
-            self._held, self._filed = [], []
+            self._held = []
+            self._filed = []
             return
         self._border = max(self._border, border)
         for runs in (self._held, self._filed):
@@ -122,16 +127,20 @@ class KeptGroups:
         """Moves a new run and those in memory into a file, with those in files if these are many."""
         kept = self._filed if len(self._filed) < RUNS_MAX else []
         runs = [self._read(run, self._border, None) for run in (*self._held, *([] if kept else self._filed))]
-        starts, merge, written = list[bytes](), self._merge([*runs, new]), 0
+        starts = list[bytes]()
+        merge = self._merge([*runs, new])
+        written = 0
         with RunWriter(self._path, 1, kind="states", sync=False) as writer:
             for chunk in _chunks(merge):
-                before, written = written, merge.records_out
+                before = written
+                written = merge.records_out
                 writer.segment(0, chunk, functools.partial(int, written - before))
                 starts.append(first_key(chunk[0]))
         file = RunFile(self._path)
         os.unlink(self._path)
         made = [_Chunk(start, b"", file, file.reader.segment(number)) for number, start in enumerate(starts)]
-        self._held, self._filed = [], [*kept, made]
+        self._held = []
+        self._filed = [*kept, made]
 
     def _merge(self, runs: list[Iterator[bytes]]) -> Merge:
         return Merge(runs, "records", room=BLOCK_SIZE, kind="states", states=self._states)
@@ -139,12 +148,14 @@ class KeptGroups:
 
 def _chunks(blocks: Iterable[Buffer]) -> Iterator[list[bytes]]:
     """Yields blocks, some at a time."""
-    chunk, size = list[bytes](), 0
+    chunk = list[bytes]()
+    size = 0
     for block in map(bytes, blocks):
         chunk.append(block)
         size += len(block)
         if size >= CHUNK_BYTES:
             yield chunk
-            chunk, size = [], 0
+            chunk = []
+            size = 0
     if chunk:
         yield chunk

@@ -36,7 +36,8 @@ class KeyRanges:
     """
 
     def __init__(self, states: States, bytes_max: int) -> None:
-        self._states, self._bytes_max = states, bytes_max
+        self._states = states
+        self._bytes_max = bytes_max
         self._begun = 0
         self._chosen: KeyRange | None = None
 
@@ -58,7 +59,9 @@ class KeyRanges:
         found = [(0, 0, 0) if dense is None else dense.count(), (0, 0, 0) if others is None else others.bounds()]
         if not (known := [one for one in found if one[0]]):
             return None
-        groups, least, most = sum(one[0] for one in known), min(one[1] for one in known), max(one[2] for one in known)
+        groups = sum(one[0] for one in known)
+        least = min(one[1] for one in known)
+        most = max(one[2] for one in known)
         size = most - least + 1
         if size > SPARSE * groups + FEW:
             return None

@@ -39,7 +39,9 @@ class LateGroups:
     ) -> None:
         self._pipeline = RowPipeline(columns, (MAYBE_LATE, step), closed=True)
         self._grouper = Grouper(GroupScheme(grouping, 1, None, max(memory, grouper_least(1))))
-        self._groups, self._runs, self._is_clean = groups, RunsInMemory(), True
+        self._groups = groups
+        self._runs = RunsInMemory()
+        self._is_clean = True
         self._grouper.begin(self._runs, 0)
         self.due = TIME_MAX
 
@@ -72,8 +74,10 @@ class LateGroups:
         Args:
             due: the least watermark at which their windows are closed.
         """
-        taken, self._groups = self.groups, self.groups.behind(border)
-        self._pipeline.windows.due, self.due = TIME_MAX, TIME_MAX if self._groups.is_empty else due
+        taken = self.groups
+        self._groups = self.groups.behind(border)
+        self._pipeline.windows.due = TIME_MAX
+        self.due = TIME_MAX if self._groups.is_empty else due
         return taken
 
     def counters(self) -> tuple[tuple[str, int], ...]:

@@ -28,7 +28,8 @@ if TYPE_CHECKING:
     from mrcore.kernels.streaming.dense import DenseTable
 
 T = TypeVar("T")
-ORIGIN, PARTITIONS = 1 << 63, (1 << 64) - 1
+ORIGIN = 1 << 63
+PARTITIONS = (1 << 64) - 1
 FAN = 32
 
 
@@ -71,7 +72,10 @@ class PanePart:
         blocks: Iterable[list[bytes]] = (),
         run: PaneRun | None = None,
     ) -> None:
-        self.dense, self.table, self.blocks, self.run = [*dense], table, [*blocks], run
+        self.dense = [*dense]
+        self.table = table
+        self.blocks = [*blocks]
+        self.run = run
         self.is_busy = False
 
     @property
@@ -96,7 +100,8 @@ class PanePart:
 
 def sort_table(table: GroupTable, buffer: SortBuffer) -> Generator[None, None, list[list[bytes]]]:
     """Returns the groups of a table as sorted blocks, and leaves the table as it is. Each item ends a slice."""
-    found, slot = list[list[bytes]](), 0
+    found = list[list[bytes]]()
+    slot = 0
     table.choose_ranges(buffer, table.distinct)
     yield
     while True:
@@ -127,12 +132,14 @@ def at_once(slices: Generator[None, None, T]) -> T:
 def choose_parts(parts: Sequence[PanePart]) -> tuple[int, int]:
     """Returns how many of the last parts are to be merged into a run, of which the last one has none yet; and the run's
     level."""
-    count, level = 1, 0
+    count = 1
+    level = 0
     while True:
         before = [one.run is not None and one.run.level == level for one in parts[:-count]]
         if sum(before) < FAN - 1:
             return count, level
-        count, level = count + sum(before), level + 1
+        count = count + sum(before)
+        level = level + 1
 
 
 class PaneWriting:
@@ -156,7 +163,10 @@ class PaneWriting:
         states: States,
         buffer: SortBuffer,
     ) -> None:
-        self.parts, self.named, self._states, self._buffer = parts, named, states, buffer
+        self.parts = parts
+        self.named = named
+        self._states = states
+        self._buffer = buffer
         self.written = dict[int, PaneRun]()
         self.runs: list[StateRun] = []
         self._slices = self._write(path)

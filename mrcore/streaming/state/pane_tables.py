@@ -81,8 +81,10 @@ class _Pane:
             part = PanePart([], None, self.runs)
             self.runs = []
             if tables:
-                part.dense, part.table = [] if self.dense is None else [self.dense], self.table
-                self.dense = self.table = None
+                part.dense = [] if self.dense is None else [self.dense]
+                part.table = self.table
+                self.dense = None
+                self.table = None
             self.parts.append(part)
 
 
@@ -99,12 +101,16 @@ class PaneTables:
     """
 
     def __init__(self, by: list[int], states: States, lattice: Lattice, memory: int, *, is_counted: bool) -> None:
-        self._by, self._states, self._lattice = by, states, lattice
+        self._by = by
+        self._states = states
+        self._lattice = lattice
         self._table_bytes = memory * 3 // 4 // TABLES
         self._left = self._table_bytes * (TABLES - 1)  # bytes that more tables may take; the last one is for _join()
         self._ranges = KeyRanges(states, self._table_bytes) if is_counted else None
         share = max(memory // 8, bytes_min(1))
-        self._buffer, self._slow = SortBuffer(share, kind="values"), SortBuffer(share, kind="values")  # for snapshots
+        # for snapshots
+        self._buffer = SortBuffer(share, kind="values")
+        self._slow = SortBuffer(share, kind="values")
         self._writing: PaneWriting | None = None
         is_scattered = any(of in SCATTERED for kind, of, *_ in states.kinds if kind not in ("rows", "nulls"))
         self._keeps_dense = states.can_join and not is_scattered
@@ -210,7 +216,8 @@ class PaneTables:
             return None
         joined = self._joined
         if joined is None or joined.keys != wanted:
-            joined = self._joined = DenseTable(self._by[0], self._states, *wanted)
+            joined = DenseTable(self._by[0], self._states, *wanted)
+            self._joined = joined
         joined.clear()
         return joined if all(joined.join(table) for table in tables) else None
 
@@ -259,7 +266,8 @@ class PaneTables:
             return
         self._writing = None
         for start, (parts, _) in writing.parts.items():
-            dense, run = [table for part in parts for table in part.dense], writing.written[start]
+            dense = [table for part in parts for table in part.dense]
+            run = writing.written[start]
             pane = self._panes.get(start)
             is_kept = self._keeps_dense and len(dense) <= DENSE_MAX and all(part.has_only_dense for part in parts)
             if pane is None or parts[0] not in pane.parts:  # it has closed meanwhile
@@ -268,7 +276,8 @@ class PaneTables:
                 at = pane.parts.index(parts[0])
                 pane.parts[at : at + len(parts)] = [PanePart(dense if is_kept else (), run=run)]
             for part in parts:
-                part.run, part.is_busy = run, False
+                part.run = run
+                part.is_busy = False
                 if is_kept:
                     part.dense = []
             self._give_parts(parts)
@@ -288,7 +297,9 @@ class PaneTables:
                 if part.table is not None:
                     part.table.clear()
                     self._free.append(part.table)
-                part.dense, part.table, part.blocks = [], None, []
+                part.dense = []
+                part.table = None
+                part.blocks = []
 
     # ---- tables ---------------------------------------------------------------------------------------
 
@@ -357,20 +368,23 @@ class PaneTables:
         if pane.table is not None:
             pane.table.clear()
             self._free.append(pane.table)
-        pane.dense = pane.table = None
+        pane.dense = None
+        pane.table = None
 
     def _point(self) -> None:
         """Chooses the two panes to which most rows come. One that has no neighbour may be that of a wrong time."""
         if self._near is None:
             return
-        lattice, panes = self._lattice, self._panes
+        lattice = self._lattice
+        panes = self._panes
         pairs = [start for start in panes if start - lattice.pane_size in panes]
         if pairs or self._newest not in panes:
             self._newest = max(pairs or panes, default=0)
         if not panes:
             self._near.choose(None, None, 0, 0, 0, (0, 0))
             return
-        border, begin = self._newest, self._newest - lattice.pane_size
+        border = self._newest
+        begin = self._newest - lattice.pane_size
         older = panes.get(begin)
         self._near.choose(
             panes[border].dense,

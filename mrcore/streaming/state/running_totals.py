@@ -70,7 +70,9 @@ class TableAndRuns(ABC, Generic[T]):
     """
 
     def __init__(self, table: T, kind: str, folder: bytes) -> None:
-        self._table, self._kind, self._spill_path = table, kind, spill_path(folder)
+        self._table = table
+        self._kind = kind
+        self._spill_path = spill_path(folder)
         self._runs: list[StoredTotals] = []  # the newest first
         self._spills = 0  # how many of the first ones have no name
         self._is_whole = True  # whether the table has all totals
@@ -87,7 +89,8 @@ class TableAndRuns(ABC, Generic[T]):
         that have the totals, the newest first."""
         self._go_on()
         if self._table.changed or self._spills:
-            self._slices, self._is_copying = self._write(path, COPIED), True
+            self._slices = self._write(path, COPIED)
+            self._is_copying = True
             slices = self._slices
             while slices is self._slices:
                 yield None
@@ -130,11 +133,13 @@ class TableAndRuns(ABC, Generic[T]):
             new.append(copied)
             yield
         self._is_copying = False
-        size, count = sum(len(block) for run in new for block in run), 0
+        size = sum(len(block) for run in new for block in run)
+        count = 0
         for run in self._runs:
             if run.size > GROWTH * size and (spills or count >= self._spills):
                 break
-            size, count = size + run.size, count + 1
+            size = size + run.size
+            count = count + 1
         old = self._runs[:count]
         merge, records = self._newest([*new, *[run.blocks() for run in old]])
         with RunWriter(path, 1, kind=self._kind, sync=False) as writer:
@@ -162,7 +167,8 @@ class RunningTotals(TableAndRuns[Totals]):
     """
 
     def __init__(self, memory: int, folder: bytes, *, states: States | None = None, least: int = 0) -> None:
-        kind, self._states = "sum" if states is None else "states", states
+        kind = "sum" if states is None else "states"
+        self._states = states
         super().__init__(Totals(memory, kind, states=states, lines=states is None, least=least), kind, folder)
 
     def add(self, changes: Buffer) -> Iterator[tuple[int, memoryview]]:
@@ -172,10 +178,13 @@ class RunningTotals(TableAndRuns[Totals]):
             BudgetError: the totals of a few keys do not fit the memory.
         """
         self._go_on(until_copied=True)
-        table, start, block = self._table, 0, memoryview(changes)
+        table = self._table
+        start = 0
+        block = memoryview(changes)
         has_spilled = False
         while start < len(block):
-            before, count = start, table.records
+            before = start
+            count = table.records
             if self._is_whole or self._load(block[start:]):
                 for totals in table.add(block, start):
                     yield table.records - count, totals

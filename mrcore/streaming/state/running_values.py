@@ -32,7 +32,9 @@ New = TypeVar("New")
 VALUES = b"-values.run"
 """Ends the names of the runs in a snapshot."""
 ENTRY_BYTES = 200  # two objects, and their entries in two dicts that may just have grown
-LOOKUP_KEYS, LOOKUP_BYTES = 4096, 256 << 10  # that are looked up at a time
+# that are looked up at a time
+LOOKUP_KEYS = 4096
+LOOKUP_BYTES = 256 << 10
 
 
 def record_of(key: bytes, value: Stored) -> bytes:
@@ -56,7 +58,8 @@ class _Table:
     """See :class:`mrcore.streaming.state.running_totals.Table`. Bytes count twice, because a snapshot copies them."""
 
     def __init__(self, memory: int) -> None:
-        self._memory, self.room = memory, memory
+        self._memory = memory
+        self.room = memory
         self.values: dict[bytes, Stored] = {}
         self._changed: dict[bytes, None] = {}
 
@@ -78,12 +81,15 @@ class _Table:
         return self.room >= 0
 
     def write(self, block_size: int, most: int) -> Iterator[list[bytes]]:
-        keys, self._changed = list(self._changed), {}
+        keys = list(self._changed)
+        self._changed = {}
         for at in range(0, len(keys), most):
             yield list(blocks_of(record_of(key, self.values[key]) for key in sorted(keys[at : at + most])))
 
     def clear(self) -> None:
-        self.room, self.values, self._changed = self._memory, {}, {}
+        self.room = self._memory
+        self.values = {}
+        self._changed = {}
 
 
 def _size(value: Stored) -> int:
@@ -113,7 +119,8 @@ class RunningValues(TableAndRuns[_Table]):
             combine: gets a key, its value or None, and what is new. It returns the new value; None: it stays.
         """
         self._go_on(until_copied=True)
-        table, left = self._table, iter(changes)
+        table = self._table
+        left = iter(changes)
         while some := self._next_of(left):
             while some:
                 found = self._look_up([key for key, _ in some if key not in table.values])
@@ -140,7 +147,8 @@ class RunningValues(TableAndRuns[_Table]):
     @staticmethod
     def _next_of(changes: Iterator[tuple[bytes, Any]]) -> list[tuple[bytes, Any]]:
         """Returns the next changes, the last one first. What is new of a key is bytes, or a sequence of them."""
-        some, size = [], 0
+        some = []
+        size = 0
         for key, new in itertools.islice(changes, LOOKUP_KEYS):
             some.append((key, new))
             size += len(key) + (len(new) if isinstance(new, bytes) else sum(map(len, new)))
@@ -168,7 +176,8 @@ class RunningValues(TableAndRuns[_Table]):
         return read_groups(Merge(runs, "records", room=BLOCK_SIZE, kind="values"), pickle.loads)  # the files are ours
 
     def _newest(self, runs: list[Iterable[Buffer]]) -> tuple[Iterable[bytes], Callable[[], int]]:
-        count, is_expired = itertools.count(), self._is_expired
+        count = itertools.count()
+        is_expired = self._is_expired
         groups = enumerate(self._groups_of(runs))  # the first one stays, because a run is never empty
         kept = (one for at, one in groups if is_expired is None or not at or not is_expired(one[1][0]))
         numbered = zip(kept, count, strict=False)

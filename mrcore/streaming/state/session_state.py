@@ -55,10 +55,14 @@ class SessionState:
         step = aggregate.windows
         assert isinstance(step, Pieces)
         pieces = aggregate.pieces(columns)
-        layout, share = layout_of(pieces), max(memory // SHARES, bytes_min(1))
-        self._states, self._spill, self._runs_max = States(layout.states), spill, share
+        layout = layout_of(pieces)
+        share = max(memory // SHARES, bytes_min(1))
+        self._states = States(layout.states)
+        self._spill = spill
+        self._runs_max = share
         self._grouper = Grouper(GroupScheme(pieces, 1, None, max(share, grouper_least(1))))
-        self._due, self._staying = SortBuffer(share, kind="values"), SortBuffer(share, kind="values")
+        self._due = SortBuffer(share, kind="values")
+        self._staying = SortBuffer(share, kind="values")
         self._writer = KeptSessions(
             len(pieces.by) - len(PIECE_KEY),
             self._states,
@@ -92,7 +96,8 @@ class SessionState:
 
     def take_late(self) -> int:
         """Returns how many rows were late for all sessions since the last call."""
-        before, self._late = self._late, self._writer.late
+        before = self._late
+        self._late = self._writer.late
         return self._late - before
 
     def close(self) -> Iterator[Buffer]:
@@ -161,7 +166,8 @@ class SessionState:
         if not self._is_clean:
             self._grouper.finish()
             self._is_clean = True
-        runs, self._new.runs = self._new.runs, []
+        runs = self._new.runs
+        self._new.runs = []
         return runs
 
     def _merge(self, runs: list[Iterable[Buffer]]) -> Merge:
@@ -177,7 +183,9 @@ def _empty(buffer: SortBuffer, runs: Changes | RunsWithin) -> None:
 def _reader_of(grouping: Grouping, *, has_panes: bool) -> tuple[States, GroupReader]:
     """Returns the states of sessions, and what makes rows of them."""
     layout = layout_of(grouping)
-    keys, states, results = [grouping.type_of(name) for name in grouping.by], layout.states, layout.results
+    keys = [grouping.type_of(name) for name in grouping.by]
+    states = layout.states
+    results = layout.results
     if has_panes:  # behind the end is the kind of the row
         keys.insert(1, "int")
         results = tuple(

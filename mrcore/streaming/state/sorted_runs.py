@@ -46,7 +46,9 @@ class SpillPaths:
     """
 
     def __init__(self, folder: bytes) -> None:
-        self._folder, self._epoch, self._count = folder, 0, 0
+        self._folder = folder
+        self._epoch = 0
+        self._count = 0
 
     def follow(self, path: bytes) -> None:
         """A snapshot is being written into a file."""
@@ -65,7 +67,9 @@ class RunFile:
     """An open run file. It is closed when nobody needs it any more, and may be removed before."""
 
     def __init__(self, path: bytes) -> None:
-        self.path, self.name, self.reader = path, os.path.basename(path).decode(), RunReader(path)
+        self.path = path
+        self.name = os.path.basename(path).decode()
+        self.reader = RunReader(path)
         weakref.finalize(self, self.reader.close)
 
 
@@ -81,7 +85,8 @@ class SortedRun:
     """
 
     def __init__(self, blocks: Iterable[Buffer], held: int = 0) -> None:
-        self._blocks, self.held = iter(blocks), held
+        self._blocks = iter(blocks)
+        self.held = held
         self._next = self._take_block()
 
     @property
@@ -135,7 +140,8 @@ class RunsWithin:
     """
 
     def __init__(self, memory: int, path: bytes) -> None:
-        self._memory, self._path = memory, path
+        self._memory = memory
+        self._path = path
         self._runs: list[tuple[SortedRun, int]] = []
         self._file = contextlib.ExitStack()
         self._writer: RunWriter | None = None

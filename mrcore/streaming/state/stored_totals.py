@@ -29,7 +29,8 @@ class StoredTotals:
     """
 
     def __init__(self, path: bytes, number: int) -> None:
-        self.name, self.number = os.path.basename(path).decode(), number
+        self.name = os.path.basename(path).decode()
+        self.number = number
         self._reader = RunReader(path)
         self._segment = self._reader.segment(number)
         self.size = self._segment.raw_bytes
@@ -44,7 +45,8 @@ class StoredTotals:
         """Yields the records whose keys are among sorted records. Blocks that have none of them are not read."""
         if not self._keys:
             self._look()
-        kind, at = self._reader.kind, 0
+        kind = self._reader.kind
+        at = 0
         for index in range(max(0, bisect_right(self._keys, first_key(wanted)) - 1), len(self._keys)):
             is_last = index + 1 == len(self._keys)
             end = len(wanted) if is_last else seek(wanted, at, self._keys[index + 1], kind)
@@ -57,13 +59,16 @@ class StoredTotals:
 
     def _look(self) -> None:
         """Notes where blocks are, and with which keys they begin; only every so many, if the keys are too large."""
-        segment, stride, size = self._segment, 1, 0
+        segment = self._segment
+        stride = 1
+        size = 0
         for number, block in enumerate(self.blocks()):
             if number % stride == 0:
                 self._keys.append(first_key(block))
                 size += len(self._keys[-1])
             if size > INDEX_BYTES and len(self._keys) > 1:
-                self._keys, stride = self._keys[::2], 2 * stride
+                self._keys = self._keys[::2]
+                stride = 2 * stride
                 size = sum(map(len, self._keys))
         found = [(at, raw_size) for at, raw_size, _ in self._reader.block_sizes(segment)]
         starts = [*[at for at, _ in found[::stride]], segment.offset + segment.size]

@@ -55,7 +55,8 @@ class Closing:
     """
 
     def __init__(self, records: Iterator[Buffer], rows: Iterator[Columns]) -> None:
-        self._records, self.rows = records, rows
+        self._records = records
+        self.rows = rows
 
     def __iter__(self) -> Iterator[Buffer]:
         return self._records
@@ -78,10 +79,12 @@ class WindowState:
     """
 
     def __init__(self, grouping: Grouping, step: Windows, overlap: tuple[int, int], memory: int) -> None:
-        layout, self._step = layout_of(grouping), step
+        layout = layout_of(grouping)
+        self._step = step
         lattice = Lattice(step.size, step.every, step.offset)
         self._layout: Layout = days_of(step) if step.zone else lattice
-        self.states, has_series = States(layout.states), bool(layout.series)
+        self.states = States(layout.states)
+        has_series = bool(layout.series)
         self.panes: PaneTables | None = None
         if not has_series and not step.zone:
             by = [grouping.index_of(name) for name in grouping.by[2:]]
@@ -168,7 +171,8 @@ class WindowState:
 
     def _begin_closing(self, watermark: int) -> tuple[int, list[Iterable[bytes]], PaneTables | None]:
         """Moves the watermark on. Returns what it was, the runs with records that are due, and the panes."""
-        before, self.closed = self.closed, max(self.closed, watermark)
+        before = self.closed
+        self.closed = max(self.closed, watermark)
         self._empty_table()
         border = self.border(self.closed)
         return before, [run.take(border) for run in self._runs if run.begins_before(border)], self.panes

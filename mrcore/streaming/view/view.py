@@ -33,7 +33,8 @@ if TYPE_CHECKING:
     from mrcore.streaming.sinks.epoch_sinks import SinkPlace
 
 V = TypeVar("V")
-PIECE_ROWS, PIECE_BYTES = 1 << 13, 8 << 20
+PIECE_ROWS = 1 << 13
+PIECE_BYTES = 8 << 20
 """Most single rows in a file of a snapshot, and about how much text of blocks. Nobody gets an answer while a file
 is put together."""
 FILES_MAX = 4096
@@ -133,7 +134,10 @@ class ViewSink:
     """The part in memory of a :class:`mrcore.streaming.sinks.served_end.ServedSink`, which takes the rows of epochs."""
 
     def __init__(self, end: ViewEnd, place: SinkPlace) -> None:
-        self.view, self._keep_us, self._runs, self._do_beside = end.view, end.keep_us, place.runs, place.do_beside
+        self.view = end.view
+        self._keep_us = end.keep_us
+        self._runs = place.runs
+        self._do_beside = place.do_beside
         self.staged = make_staged(place)
         self._form = ViewForm(place.files.columns, end.key, place.files.form == "pairs")
         self._text = row_text(self._form)
@@ -143,8 +147,10 @@ class ViewSink:
         self._files = {name: self._restore(name) for name in place.kept if self._mark in name}
         self._table.take_changes()
         self._table.take_blocks()
-        self._epoch, self._whole_epoch = place.epoch, max(place.epoch, place.published)
-        self._lock, self._is_whole = threading.Lock(), threading.Event()
+        self._epoch = place.epoch
+        self._whole_epoch = max(place.epoch, place.published)
+        self._lock = threading.Lock()
+        self._is_whole = threading.Event()
         self._note_epoch(place.epoch)
 
     def _restore(self, name: str) -> _File:
@@ -186,7 +192,8 @@ class ViewSink:
     def publish(self, epoch: int, outputs: Sequence[Output], watermark: int) -> None:
         if epoch > self._epoch:
             paths = [os.path.join(self.staged, one.name.encode()) for one in outputs]
-            single, files = list[bytes](), list[list[Block]]()
+            single = list[bytes]()
+            files = list[list[Block]]()
             for path in paths:
                 blocks = self._text.blocks(b"".join(pieces_of_part(path)), has_head=True)
                 if blocks is None:
@@ -205,11 +212,13 @@ class ViewSink:
         remove_epoch(self.staged, outputs)
 
     def keep(self, epoch: int) -> tuple[str, ...]:
-        changes, (blocks, forgotten) = self._table.take_changes(), self._table.take_blocks()
+        changes = self._table.take_changes()
+        (blocks, forgotten) = self._table.take_blocks()
         self._files = {name: file for name, file in self._files.items() if file.end >= forgotten}
         rows = sum([file.rows for file in self._files.values()]) + len(changes) + sum(map(len, blocks))
         if rows > 2 * len(self._table) + PIECE_ROWS or len(self._files) >= FILES_MAX:
-            changes, (blocks, forgotten) = self._table.all_rows(), self._table.take_blocks(all_of_them=True)
+            changes = self._table.all_rows()
+            (blocks, forgotten) = self._table.take_blocks(all_of_them=True)
             self._files = {}
         pieces: list[tuple[list[Block], list[Change]]] = [(group, []) for group in _groups_of(blocks)]
         pieces += [([], changes[at : at + PIECE_ROWS]) for at in range(0, len(changes), PIECE_ROWS)]
@@ -217,7 +226,8 @@ class ViewSink:
             pieces = [([], [])]
         for number, (group, some) in enumerate(pieces):
             name = f"{epoch:012}{self._mark}{number}"
-            self._files[name], self._forgotten = _about(group, some, forgotten), forgotten
+            self._files[name] = _about(group, some, forgotten)
+            self._forgotten = forgotten
             self._do_beside(functools.partial(self._write, name, group, some, forgotten))
         return tuple(self._files)
 

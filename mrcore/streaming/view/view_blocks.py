@@ -59,9 +59,15 @@ class Block:
 
     def __init__(self, text: bytes, rows: OrderedRows) -> None:
         self._begin = rows.span(0)[0]
-        self._text, self._rows, self._count, self.is_new = text[self._begin : rows.stop], rows, len(rows), True
-        self.least_end, self.end, self.since = rows.least_end, rows.end, TIME_MIN
-        self.first, self.last = rows.key(0), rows.key(len(rows) - 1)
+        self._text = text[self._begin : rows.stop]
+        self._rows = rows
+        self._count = len(rows)
+        self.is_new = True
+        self.least_end = rows.least_end
+        self.end = rows.end
+        self.since = TIME_MIN
+        self.first = rows.key(0)
+        self.last = rows.key(len(rows) - 1)
         self._ends: array[int] | None = None
         self.held = rows.held + len(self._text) + self.ends_held
 
@@ -111,7 +117,8 @@ class Block:
         """Forgets the rows of windows that ended before a time."""
         if before > self.since:
             ends = self.sorted_ends()
-            self.since, self._count = before, len(ends) - bisect_left(ends, before)
+            self.since = before
+            self._count = len(ends) - bisect_left(ends, before)
 
     def _row(self, at: int) -> bytes:
         start, stop = self._rows.span(at)
@@ -143,12 +150,14 @@ class BlockReader:
         return found[0]
 
     def _read(self, text: bytes, at: int, least: int, enough: int) -> list[Block] | None:
-        made, reader = list[Block](), self._reader
+        made = list[Block]()
+        reader = self._reader
         rows = self._new(least)
         reader.begin(text, at)
         try:
             while count := reader.read(len(text), len(text), True):
-                offsets, taken = reader.offsets(), 0
+                offsets = reader.offsets()
+                taken = 0
                 while (taken := rows.add(self._columns, offsets, taken)) < count:
                     if not _append(made, text, rows):
                         return None
@@ -182,8 +191,10 @@ class Blocks:
     """
 
     def __init__(self, blocks: Iterable[Block] = ()) -> None:
-        self._blocks, self._firsts = list[Block](), list[bytes]()
-        self.held = self._size = 0
+        self._blocks = list[Block]()
+        self._firsts = list[bytes]()
+        self.held = 0
+        self._size = 0
         self._shrunk = 0  # how many of the first ones shrink() has looked at
         for block in blocks:
             self.append(block)
@@ -202,13 +213,15 @@ class Blocks:
         """Adds a block that follows the others."""
         self._blocks.append(block)
         self._firsts.append(block.first)
-        self.held, self._size = self.held + block.held, self._size + len(block)
+        self.held = self.held + block.held
+        self._size = self._size + len(block)
 
     def shrink(self, room: int, put: Callable[[Block], Block]) -> None:
         """Puts blocks that take less memory in the place of the first ones, until all take no more than ``room``."""
         while self.held > room and self._shrunk < len(self._blocks):
             before = self._blocks[self._shrunk]
-            self._blocks[self._shrunk] = now = put(before)
+            now = put(before)
+            self._blocks[self._shrunk] = now
             self.held += now.held - before.held
             self._shrunk += 1
 
@@ -220,7 +233,8 @@ class Blocks:
     def remove(self, block: Block) -> None:
         """Forgets a block."""
         at = bisect_left(self._firsts, block.first)
-        self.held, self._size = self.held - block.held, self._size - len(block)
+        self.held = self.held - block.held
+        self._size = self._size - len(block)
         del self._blocks[at], self._firsts[at]
         self._shrunk -= at < self._shrunk
 

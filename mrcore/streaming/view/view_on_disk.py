@@ -29,7 +29,8 @@ class _File:
     """A file without a name, which goes with the last block that is in it."""
 
     def __init__(self, folder: bytes) -> None:
-        self._folder, self.size = folder, 0
+        self._folder = folder
+        self.size = 0
         with writing(folder):
             self._file = tempfile.TemporaryFile(dir=os.fsdecode(folder))  # noqa: SIM115 - see __del__()
 
@@ -62,10 +63,17 @@ class StoredBlock(Block):
 
     def __init__(self, block: Block, store: BlockStore, file: _File) -> None:
         text = block.text
-        self._store, self._file, self._count, self._size = store, file, len(block), len(text)
+        self._store = store
+        self._file = file
+        self._count = len(block)
+        self._size = len(text)
         self._at = file.append(text)
-        self.first, self.last, self.is_new = block.first, block.last, block.is_new
-        self.least_end, self.end, self.since = block.least_end, block.end, block.since
+        self.first = block.first
+        self.last = block.last
+        self.is_new = block.is_new
+        self.least_end = block.least_end
+        self.end = block.end
+        self.since = block.since
         self._ends = None if self.least_end == self.end else array("q", sorted(block.ends()))
         self.held = _bytes_of(block)
 
@@ -101,7 +109,8 @@ class BlockStore:
     """
 
     def __init__(self, folder: bytes, rows: RowText) -> None:
-        self._folder, self._rows = folder, rows
+        self._folder = folder
+        self._rows = rows
         self._file: _File | None = None
         self._last: tuple[StoredBlock, Block] | None = None
 

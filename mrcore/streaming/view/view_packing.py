@@ -30,7 +30,8 @@ def merge_files(files: Sequence[list[Block]], text: RowText) -> list[Block] | No
     """
     if len(files) < 2:
         return [block for blocks in files for block in blocks]
-    rows, made = heapq.merge(*[_rows_of(blocks) for blocks in files]), list[Block]()
+    rows = heapq.merge(*[_rows_of(blocks) for blocks in files])
+    made = list[Block]()
     while some := b"".join([row for _, row in itertools.islice(rows, PIECES * ROWS_ENOUGH)]):
         found = text.blocks(some, has_head=False)
         if found is None or (made and found[0].first <= made[-1].last):
@@ -54,7 +55,8 @@ def pack(blocks: Iterable[Block], keys: Sequence[bytes], rows: Mapping[bytes, by
     Returns:
         All blocks; empty: the rows can be in none.
     """
-    made, near = list[Block](), list[Block | bytes]()
+    made = list[Block]()
+    near = list[Block | bytes]()
     for piece in _pieces(blocks, keys, rows):
         is_large = not isinstance(piece, bytes) and len(piece) >= ROWS_LEAST
         if (is_large or len(near) == PIECES) and not _put_together(near, made, store):

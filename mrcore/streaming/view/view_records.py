@@ -54,7 +54,9 @@ def records_of_rows(
         UsageError: a key has objects or lists.
     """
     names, types = zip(*form.columns, *more, strict=True)
-    keys, width, places = RowKeys(form), len(form.columns), [names.index(name) for name in form.key]
+    keys = RowKeys(form)
+    width = len(form.columns)
+    places = [names.index(name) for name in form.key]
     end = -1 if watermark == TIME_MAX else names.index(BOUNDS[1])
     replaces = names.index(REPLACES, width) if REPLACES in names[width:] and BOUNDS[0] in form.key else -1
     for columns in CsvPieces(types).read_all(pieces_of_part(path, len(encode_row(names)))):

@@ -34,7 +34,9 @@ class ViewTable:
     """
 
     def __init__(self, memory: int, store: BlockStore | None = None) -> None:
-        self._memory, self._store, self._held = memory, store, 0
+        self._memory = memory
+        self._store = store
+        self._held = 0
         self._rows: dict[bytes, bytes] = {}
         self._ends: dict[bytes, int] = {}  # of the windows of rows that have one
         self._keys: dict[int, set[bytes]] = {}  # by the end of their windows
@@ -73,7 +75,8 @@ class ViewTable:
         if self._new:
             self._sorted += self._new
             self._sorted.sort()
-        self._new, self._has_lost = {}, False
+        self._new = {}
+        self._has_lost = False
 
     def apply(self, changes: Iterable[Change], *, keeps_later: bool = True) -> None:
         """Takes rows, each in the place of the last one of its key.
@@ -148,7 +151,11 @@ class ViewTable:
         if blocks := pack(self._blocks, self._sorted, self._rows, store):
             self._blocks = Blocks(blocks)
             self._changed = {key: None for key in self._changed if key not in self._rows}  # blocks know if they are new
-            self._rows, self._ends, self._keys, self._sorted, self._held = {}, {}, {}, [], 0
+            self._rows = {}
+            self._ends = {}
+            self._keys = {}
+            self._sorted = []
+            self._held = 0
 
     def forget(self, before: int) -> None:
         """Removes the rows of windows that ended before a time."""
@@ -171,7 +178,8 @@ class ViewTable:
 
     def take_changes(self) -> list[Change]:
         """Returns what has changed since the last call, so that :meth:`restore` can bring it back."""
-        changed, self._changed = self._changed, {}
+        changed = self._changed
+        self._changed = {}
         return [Change(key, self._rows.get(key), self._ends.get(key, TIME_MIN)) for key in changed]
 
     def all_rows(self) -> list[Change]:
@@ -186,7 +194,8 @@ class ViewTable:
             self._new[key] = None
             self._held += len(key) + ROW_BYTES
         self._held += len(row) - len(before or b"")
-        self._rows[key], self._changed[key] = row, None
+        self._rows[key] = row
+        self._changed[key] = None
         if end != TIME_MIN and end != (old := self._ends.get(key)):
             if old is not None:
                 self._leave_window(key, old)

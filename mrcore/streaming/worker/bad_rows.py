@@ -84,7 +84,8 @@ class History:
 
     def replay(self, skips: Skips | None) -> None:
         """Begins to read an epoch again; None: it has skipped nothing, or is over."""
-        self.replayed, self.known = skips, frozenset(() if skips is None else skips.failed)
+        self.replayed = skips
+        self.known = frozenset(() if skips is None else skips.failed)
         self.recent = self.recent if skips is None else skips.recent
 
 
@@ -102,14 +103,18 @@ class BadRows:
     """
 
     def __init__(self, skipping: Skipping, worker: int) -> None:
-        self._skipping, self._spool = skipping, LetterSpool(skipping.state, worker)
+        self._skipping = skipping
+        self._spool = LetterSpool(skipping.state, worker)
         self._is_careful = bool(skipping.limit or skipping.takes_unreadable or skipping.retry)
         self._tokens: list[Token[BadRows]] = []
         self._of_results = History(None)
         self.file: PartitionReader[Any]
         self.history = History(None)
-        self.is_replaying = self.is_forked = False
-        self.first = self.count = self.results = 0
+        self.is_replaying = False
+        self.is_forked = False
+        self.first = 0
+        self.count = 0
+        self.results = 0
         self.error: MrcoreError | None = None
 
     def __enter__(self) -> BadRows:
@@ -140,7 +145,8 @@ class BadRows:
         Args:
             error: returns what to tell the user if it is not.
         """
-        file, replayed = self.file, self.history.replayed
+        file = self.file
+        replayed = self.history.replayed
         if self.is_replaying:
             if not self._skipping.takes_unreadable and (replayed is None or file.unreadable >= replayed.unreadable):
                 raise error()
@@ -197,15 +203,20 @@ class BadRows:
     def take_count(self) -> list[tuple[str, int]]:
         """Hands the letters over to the coordinator. Returns the counter of their rows, unless there are none."""
         self._spool.close()
-        count, self.count = self.count, 0
+        count = self.count
+        self.count = 0
         return [("records_skipped", count)] if count else []
 
     def _refusal(self, history: History, number: int) -> str:
         """Counts a bad row that has so many before it. Returns why it may not be skipped; empty: it may."""
-        limit, (block, in_block, in_previous) = self._skipping.limit, history.recent
+        limit = self._skipping.limit
+        (block, in_block, in_previous) = history.recent
         if (now := number // BLOCK_ROWS) != block:
-            block, in_block, in_previous = now, 0, in_block if now == block + 1 else 0
-        bad, rows = 1 + in_block + in_previous, 1 + number - max(0, block - 1) * BLOCK_ROWS
+            in_previous = in_block if now == block + 1 else 0
+            in_block = 0
+            block = now
+        bad = 1 + in_block + in_previous
+        rows = 1 + number - max(0, block - 1) * BLOCK_ROWS
         if not limit:
             return "To skip such rows, start the stream again with skip_bad=100 or with a rate, such as skip_bad='1%'"
         if limit.per_million and bad > limit.allowed_among(ROWS_MIN + rows):

@@ -65,7 +65,9 @@ class Exchange:
     """
 
     def __init__(self, files: Sequence[int], number: int, folder: bytes) -> None:
-        self._files, self._own, self._folder = files, files[number], folder
+        self._files = files
+        self._own = files[number]
+        self._folder = folder
         self._size = 0
 
     def begin_epoch(self) -> None:
@@ -109,7 +111,8 @@ class Exchange:
 
     def _write(self, data: bytes) -> int:
         """Appends bytes, and returns where they are."""
-        at, view = self._size, memoryview(data)
+        at = self._size
+        view = memoryview(data)
         try:
             while view:
                 written = os.pwrite(self._own, view, self._size)

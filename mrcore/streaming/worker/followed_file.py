@@ -82,10 +82,12 @@ class FollowedFile(PartitionReader[B]):
 
     def take_position(self) -> Position | None:
         """Returns the position for the journal: with the ends of the files that were left since the last call."""
-        position, lineage = self.position, self._lineage
+        position = self.position
+        lineage = self._lineage
         if position is None or not isinstance(lineage, Lineage):
             return position
-        passed, lineage.passed = tuple([end for end in lineage.passed if end.number < position.number]), []
+        passed = tuple([end for end in lineage.passed if end.number < position.number])
+        lineage.passed = []
         return msgspec.structs.replace(position, passed=passed)
 
     @property
@@ -126,8 +128,10 @@ class FollowedFile(PartitionReader[B]):
             return
         while not self.is_finished:
             self._offset = self._offset or self._lineage.begin()
-            before, stop = self._offset, -1 if until is None else self._offset_of(until)
-            records, unreadable = self.records, self.unreadable
+            before = self._offset
+            stop = -1 if until is None else self._offset_of(until)
+            records = self.records
+            unreadable = self.unreadable
             if before != stop:
                 yield from self._completed(self._take_or_jump(stop))
                 self._taken += self._size_since(before)
@@ -172,15 +176,19 @@ class FollowedFile(PartitionReader[B]):
 
     def _take_up_to(self, end: Position) -> Iterator[B]:
         self._offset = self._offset or self._lineage.begin(is_replay=True)
-        stop, before = self._offset_of(end), -1
+        stop = self._offset_of(end)
+        before = -1
         while before < self._offset and not 0 <= stop <= self._offset:
             before = self._offset
             yield from self._completed(self._take_or_jump(stop))
             self._taken += self._size_since(before)
         if self._tail and end.is_complete and not 0 <= stop <= self._offset:
-            self._tail, offset = self._tail[: stop - self._offset] if stop >= 0 else self._tail, self._offset
+            self._tail = self._tail[: stop - self._offset] if stop >= 0 else self._tail
+            offset = self._offset
             yield from self._take_last_line(Opened(self._lineage.fd, self._lineage.path, self._lineage.packing))
-            self._offset, self._tail, self._long = max(offset, stop), b"", None
+            self._offset = max(offset, stop)
+            self._tail = b""
+            self._long = None
 
     def _take_last_line(self, file: Opened) -> Iterator[B]:
         self._taken += len(self._tail)
@@ -193,7 +201,10 @@ class FollowedFile(PartitionReader[B]):
         return batches if self.complete is None else map(self.complete, batches)
 
     def _change_file(self) -> None:
-        self._offset, self._tail, self._long, self._before_tail = 0, b"", None, None
+        self._offset = 0
+        self._tail = b""
+        self._long = None
+        self._before_tail = None
         self._begin_file()
 
     def catch_up(self, position: Position | None, *, is_finished: bool) -> None:
@@ -225,7 +236,8 @@ class FollowedFile(PartitionReader[B]):
         """Does what :meth:`_take` does, unless a line has to be skipped first."""
         jump = self._offset_of(self._jumps_ahead[-1][0]) if self._jumps_ahead else -1
         if jump == self._offset:
-            self._offset, self._tail = self._jumps_ahead.pop()[1], b""
+            self._offset = self._jumps_ahead.pop()[1]
+            self._tail = b""
             self.unreadable += 1
         elif self._long is not None:
             self._find_end_of_line(*self._long)
@@ -235,7 +247,8 @@ class FollowedFile(PartitionReader[B]):
 
     def _skip_long_line(self, text: bytearray, error: MrcoreError) -> None:
         """Skips the line at the offset, of whose row a full buffer has the beginning, as soon as it has an end."""
-        bad, end = bad_rows.current(), text.find(b"\n") + 1
+        bad = bad_rows.current()
+        end = text.find(b"\n") + 1
         self._tail = bytes(text[: min(end or len(text), bad_rows.TEXT_BYTES)])
         if end or not (bad.skips_unreadable or bad.is_replaying):
             self._jump(self._offset + end, self._tail, _TOO_LONG, error)
@@ -256,7 +269,9 @@ class FollowedFile(PartitionReader[B]):
         self._skip_line(self._lineage.path, text, reason, error)
         if not bad_rows.current().is_replaying:
             self.jumps.append((msgspec.msgpack.encode(self.position), end))
-        self._offset, self._tail, self._long = end, b"", None
+        self._offset = end
+        self._tail = b""
+        self._long = None
 
     def _skip_line(self, path: bytes, text: bytes, reason: str, error: MrcoreError) -> None:
         if not bad_rows.current().skip_unreadable(bad_rows.row_at(path, self._offset, text, "", reason), lambda: error):

@@ -50,7 +50,9 @@ class RowFormat:
     """
 
     def __init__(self, source: RowSource, memory: int) -> None:
-        self.form, self._source, self._memory = source.form, source, memory
+        self.form = source.form
+        self._source = source
+        self._memory = memory
         self._files = files_of(source, memory)
         self.columns = self._files.columns
         self.buffer = bytearray(WINDOW)
@@ -133,15 +135,18 @@ class FollowedRows(FollowedFile["Columns"]):
     def locate(self, index: int) -> tuple[SkippedRow, int]:
         """See :class:`mrcore.streaming.worker.followed_file.FollowedFile`, as for the other method."""
         assert self._opened is not None
-        reader, (path, text, base, first) = self._opened[0], self._batch
+        reader = self._opened[0]
+        (path, text, base, first) = self._batch
         start, stop = (*reader.starts(0), reader.next)[index : index + 2]
         return bad_rows.row_at(path, base + start, text[start:stop]), first + self.unreadable + index
 
     def go_back(self, index: int) -> None:
-        self._offset, self.records = self.locate(index)[0].at, self._batch[3] + index
+        self._offset = self.locate(index)[0].at
+        self.records = self._batch[3] + index
 
     def _begin_file(self) -> None:
-        self._opened, self._waits = None, (-1, 0.0)
+        self._opened = None
+        self._waits = (-1, 0.0)
 
     def _take_tail(self, file: Opened) -> Iterator[Columns]:
         file = file._replace(padding=self._padding)
@@ -154,7 +159,8 @@ class FollowedRows(FollowedFile["Columns"]):
 
     def _take(self, stop: int) -> Iterator[Columns]:
         """Yields the rows of the present file that begin before an offset; -1: all that are there, up to a window."""
-        text, lineage = self._text, self._lineage
+        text = self._text
+        lineage = self._lineage
         if self._opened is None:
             self._padding = self._offset and lineage.begin(is_replay=True)
         held = lineage.read_into(text.buffer, self._offset)
@@ -192,12 +198,14 @@ class FollowedRows(FollowedFile["Columns"]):
             return
         if self._waits[0] != self._offset:
             self._waits = self._offset, time.monotonic()
-        reader, tail = self._opened[0], self._tail
+        reader = self._opened[0]
+        tail = self._tail
         if time.monotonic() - self._waits[1] < QUOTE_S:
             return
         lines = tail.split(b"\n", 1 + QUOTE_LINES)[:-1]
         if any(_is_row(reader, line + b"\n") for line in lines[1:]):
-            reason, self._tail = "a quote that is never closed", b""
+            reason = "a quote that is never closed"
+            self._tail = b""
             error = BadRecordError(f"{reason}: {shown(file.path)}, byte {self._offset}: {shown(lines[0][:80])}")
             self._jump(self._offset + len(lines[0]) + 1, lines[0], reason, error)
 
@@ -210,7 +218,8 @@ class FollowedRows(FollowedFile["Columns"]):
         """
         if self._opened is None:  # the file has no more than a header without its end
             return
-        text, reader = self._text, self._opened[0]
+        text = self._text
+        reader = self._opened[0]
         if isinstance(reader, CsvReader):
             reader.set_growing(may_go_on)
         reader.begin(text.buffer)
@@ -218,7 +227,8 @@ class FollowedRows(FollowedFile["Columns"]):
             yield from self._batches(file, text.buffer, self._offset, held, last)
             if not reader.fault or (may_go_on and reader.fault == "open quote"):
                 break
-            start, behind = reader.next, fault_end(reader, text.buffer, held, final=True)
+            start = reader.next
+            behind = fault_end(reader, text.buffer, held, final=True)
             if row := text.mended(reader, behind):
                 reader.begin(row)
                 yield from self._batches(file, row, self._offset + start, len(row), len(row))
@@ -234,7 +244,9 @@ class FollowedRows(FollowedFile["Columns"]):
     def _batches(self, file: Opened, text: bytearray, base: int, held: int, last: int) -> Iterator[Columns]:
         """Yields the rows of a text that begins at an offset of the file, up to a fault."""
         assert self._opened is not None
-        reader, path, columns = self._opened[0], file.path, self._text.columns
+        reader = self._opened[0]
+        path = file.path
+        columns = self._text.columns
         while rows := reader.read(held, last, True):
             self._batch = path, text, base, self.records
             self.records += rows
@@ -248,7 +260,8 @@ class FollowedRows(FollowedFile["Columns"]):
             Halted: it may not be skipped.
         """
         assert self._opened is not None
-        text, reader = self._text, self._opened[0]
+        text = self._text
+        reader = self._opened[0]
         row = bad_rows.row_at(file.path, self._offset + start, text.buffer[start:stop], *text.fault_of(reader))
         header = self._opened[2]
         if not bad_rows.current().skip_unreadable(row, lambda: text.error(file, header, reader, base, held)):

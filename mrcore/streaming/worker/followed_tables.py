@@ -61,7 +61,8 @@ class FollowedTables(FollowedFile["Columns"]):
         return self._row_at(self._offset + index), self.records + self.unreadable + index
 
     def go_back(self, index: int) -> None:
-        self._offset, self.records = self._offset + index - self._rows, self.records + index - self._rows
+        self._offset = self._offset + index - self._rows
+        self.records = self.records + index - self._rows
         self._is_read = False
 
     def _row_at(self, number: int, column: str = "", reason: str = "") -> SkippedRow:

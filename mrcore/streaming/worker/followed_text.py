@@ -27,7 +27,8 @@ class TextBuffer:
     """
 
     def __init__(self, memory: int) -> None:
-        self.buffer, self._memory = bytearray(WINDOW), memory
+        self.buffer = bytearray(WINDOW)
+        self._memory = memory
 
     def grow(self) -> bool:
         """Makes room for a line that is longer. Returns False if the memory does not allow that."""
@@ -49,24 +50,28 @@ class FollowedText(FollowedFile[memoryview]):
 
     def locate(self, index: int) -> tuple[SkippedRow, int]:
         """See :class:`mrcore.streaming.worker.followed_file.FollowedFile`, as for the other method."""
-        (path, text, base, size), (start, lines) = self._batch, self._counted
+        (path, text, base, size) = self._batch
+        (start, lines) = self._counted
         self._counted = index, lines + text.count(b"\n", start, index)
         line = text[index : text.find(b"\n", index, size) + 1 or size]
         return row_at(path, base + index, line), self._counted[1] + self.unreadable
 
     def go_back(self, index: int) -> None:
         row, number = self.locate(index)
-        self._offset, self.lines = row.at, number - self.unreadable
+        self._offset = row.at
+        self.lines = number - self.unreadable
         self.records -= self._batch[3] - index
 
     def _take(self, stop: int) -> Iterator[memoryview]:
-        text, path = self._text, self._lineage.path
+        text = self._text
+        path = self._lineage.path
         held = self._lineage.read_into(text.buffer, self._offset)
         last = held if stop < 0 else min(held, stop - self._offset)
         end = text.buffer.rfind(b"\n", 0, last) + 1
         self.is_at_end = stop < 0 and held < len(text.buffer) and not self._lineage.packing
         if end:
-            self._batch, self._counted = (path, text.buffer, self._offset, end), (0, self.lines)
+            self._batch = (path, text.buffer, self._offset, end)
+            self._counted = (0, self.lines)
             self._offset += end
             self.records += end
             self.lines += count(memoryview(text.buffer)[:end], "lines")
@@ -76,13 +81,15 @@ class FollowedText(FollowedFile[memoryview]):
         elif text.grow():
             yield from self._take(stop)
         else:
-            size, place = len(text.buffer), f"{shown(path)}, byte {self._offset}"
+            size = len(text.buffer)
+            place = f"{shown(path)}, byte {self._offset}"
             error = BudgetError(f"a line of {size:,} bytes or more: {place}: raise the stream's memory")
             self._skip_long_line(text.buffer, error)
             text.buffer = bytearray(WINDOW)
 
     def _take_tail(self, file: Opened) -> Iterator[memoryview]:
-        self._batch, self._counted = (file.path, self._tail, self._offset, len(self._tail)), (0, self.lines)
+        self._batch = (file.path, self._tail, self._offset, len(self._tail))
+        self._counted = (0, self.lines)
         self.records += len(self._tail)
         self.lines += 1
         yield memoryview(self._tail)

@@ -39,7 +39,8 @@ def move_keys(
 
 def _copy(reader: RunReader, number: int, path: bytes, part: int, parts: int, operator: Operator) -> int:
     """Copies the records of a part. Returns in how many segments they are: one, or none."""
-    kind, segment = reader.kind, reader.segment(number)
+    kind = reader.kind
+    segment = reader.segment(number)
 
     def own() -> Iterator[memoryview]:
         for block in reader.blocks(segment):

@@ -15,7 +15,8 @@ class Pace:
     """
 
     def __init__(self) -> None:
-        self._began_s = self._rests_until_s = 0.0
+        self._began_s = 0.0
+        self._rests_until_s = 0.0
 
     @property
     def rests(self) -> bool:

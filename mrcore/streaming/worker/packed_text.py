@@ -40,7 +40,8 @@ def head_of(file: Opened, size: int) -> Iterator[int]:
     with memory_file() as head, reading(file.path):
         os.lseek(file.fd, file.padding, os.SEEK_SET)
         read = _text_of(file).readinto if file.packing else reader_of(file.fd)
-        buffer, padding = memoryview(bytearray(size)), file.padding if file.packing else 0
+        buffer = memoryview(bytearray(size))
+        padding = file.padding if file.packing else 0
         while padding and (count := read(buffer[:padding])):
             padding -= count
         while len(buffer) and (count := read(buffer)):

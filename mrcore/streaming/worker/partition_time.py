@@ -56,7 +56,9 @@ class SharedTime:
     """
 
     def __init__(self, clock: StreamClock | None, columns: tuple[Column, ...], idle_us: int | None) -> None:
-        self.has_time, self.idle_us, self.closed = clock is not None, idle_us, TIME_MIN
+        self.has_time = clock is not None
+        self.idle_us = idle_us
+        self.closed = TIME_MIN
         self.max_ahead_us = clock and clock.max_ahead_us
         self.unfiltered = None
         types = {column.name: column.type for column in columns}
@@ -72,13 +74,17 @@ class PartitionTime:
     """
 
     def __init__(self, shared_time: SharedTime, cut: PartitionCut, file: PartitionReader[Any]) -> None:
-        self._shared_time, self._file = shared_time, file
+        self._shared_time = shared_time
+        self._file = file
         self.times: Times = cut.times
-        self.watermark, self.filtered = cut.watermark, cut.filtered
+        self.watermark = cut.watermark
+        self.filtered = cut.filtered
         self._unfiltered: tuple[int, ...] = (TIME_MIN, TIME_MIN, TIME_MIN)  # the same for the rows that were dropped
         self._horizon = TIME_MIN
         self._future: dict[tuple[int, int], tuple[int, int]] = {}  # of this epoch, by file: how many, and the least
-        self._rows, self._filtered_before = 0, TIME_MIN  # of the read at work
+        # of the read at work
+        self._rows = 0
+        self._filtered_before = TIME_MIN
         self._dropping_s = 0.0  # since when it has been read to its end, with no row that could move time
         self._blind_s = 0.0  # since when those rows have not had later times either
 
@@ -97,7 +103,8 @@ class PartitionTime:
                 self._horizon = min(self._horizon, least - 1)
         greatest, ahead, floor = self.times
         entry.times = greatest, ahead, max(floor, self._shared_time.closed), self._horizon, 0, 0, TIME_MAX
-        self._rows, self._filtered_before = 0, self.filtered
+        self._rows = 0
+        self._filtered_before = self.filtered
 
     def note_batch(self, entry: SourceEntry, batch: Any) -> None:
         """Takes the times of a batch that the operators have taken, if none of its rows could move time.
@@ -108,14 +115,16 @@ class PartitionTime:
         if pipeline is None or not self._file.is_at_end:
             return
         rows, future_rows = entry.times[4:6]
-        before, self._rows = self._rows, rows - future_rows
+        before = self._rows
+        self._rows = rows - future_rows
         if self._rows == before:
             clock = pipeline.clock
             clock.state = (*self._unfiltered[:3], self._horizon, 0, 0, TIME_MAX)
             with Findings(), contextlib.suppress(OverflowError):  # nobody wants to hear of rows that were dropped
                 for _ in pipeline.run(batch):
                     pass
-            self._unfiltered, self.filtered = clock.state, max(self.filtered, clock.watermark)
+            self._unfiltered = clock.state
+            self.filtered = max(self.filtered, clock.watermark)
 
     def end_read(self, entry: SourceEntry, now_s: float, *, was_idle: bool) -> tuple[int, bool]:
         """Takes the clock back behind a read that has found rows.
@@ -127,16 +136,20 @@ class PartitionTime:
             How many rows were future-dated, and whether the partition is idle although it grows.
         """
         greatest, ahead, floor, _, rows, future_rows, future_least = entry.times
-        self.times, self.watermark = (greatest, ahead, floor), entry.watermark
+        self.times = (greatest, ahead, floor)
+        self.watermark = entry.watermark
         if future_rows:
             file = self._file.file_key
             count, least = self._future.get(file, (0, TIME_MAX))
             self._future[file] = count + future_rows, min(least, future_least)
         if not self._shared_time.has_time or not self._file.is_at_end or (rows > future_rows and not self._is_untimed):
-            self._dropping_s = self._blind_s = 0.0
+            self._dropping_s = 0.0
+            self._blind_s = 0.0
             return future_rows, False
-        is_blind, idle_us = self.filtered == self._filtered_before, self._shared_time.idle_us
-        self._dropping_s, self._blind_s = self._dropping_s or now_s, (self._blind_s or now_s) if is_blind else 0.0
+        is_blind = self.filtered == self._filtered_before
+        idle_us = self._shared_time.idle_us
+        self._dropping_s = self._dropping_s or now_s
+        self._blind_s = (self._blind_s or now_s) if is_blind else 0.0
         if idle_us is not None and (was_idle or self.dropping_us(now_s) >= idle_us):
             return future_rows, True
         return future_rows, is_blind and (was_idle or now_s - self._blind_s >= FILTERED_IDLE_S)
@@ -174,9 +187,11 @@ class PartitionTime:
             return ()
         horizon = min([self._horizon, *[least - 1 for _, least in self._future.values()]])
         found = tuple([FutureRows(file, rows, least, horizon) for file, (rows, least) in self._future.items()])
-        self._future, self._horizon = {}, TIME_MIN
+        self._future = {}
+        self._horizon = TIME_MIN
         return found
 
     def replay(self, cut: PartitionCut) -> None:
         """Prepares to read an epoch of the journal again."""
-        self._horizon, self.filtered = min([one.least - 1 for one in cut.future], default=TIME_MAX), cut.filtered
+        self._horizon = min([one.least - 1 for one in cut.future], default=TIME_MAX)
+        self.filtered = cut.filtered

@@ -78,7 +78,8 @@ class SinkWriter:
                 name = file_name(*self._name, number)
                 ahead = None if number else self._ahead
                 staged = StagedFiles(self._folders, name, self._output, self._first_end, ahead)
-                files = self._open[number] = _OpenFiles(staged, lines)
+                files = _OpenFiles(staged, lines)
+                self._open[number] = files
             self.rows += files.add(batch)
 
         return hold if is_read else stage

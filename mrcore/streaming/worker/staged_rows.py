@@ -33,7 +33,8 @@ class StageAhead:
     """
 
     def __init__(self, folders: tuple[bytes, ...], output: Files) -> None:
-        self._folders, self._output = folders, output
+        self._folders = folders
+        self._output = output
         self.name = ""
         self._parts = list[Part]()
 
@@ -51,7 +52,9 @@ class StageAhead:
         """Returns the open files of this name, which belong to the caller. All others are removed."""
         if name != self.name:
             self.close()
-        taken, self._parts, self.name = self._parts, [], ""
+        taken = self._parts
+        self._parts = []
+        self.name = ""
         return taken
 
     def close(self) -> None:
@@ -60,7 +63,8 @@ class StageAhead:
             with contextlib.suppress(OSError):  # somebody has removed it, or there is another one in its folder
                 part.discard()
                 os.rmdir(os.path.dirname(part.path))
-        self._parts, self.name = [], ""
+        self._parts = []
+        self.name = ""
 
 
 class StagedFiles:

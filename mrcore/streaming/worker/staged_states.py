@@ -46,7 +46,8 @@ class StagedStates:
 
     def tee(self, taken: Sequence[Iterable[Buffer]], name: str) -> Iterator[Buffer]:
         """Yields the merged records of all workers, and writes them into files of a name, unless there are none."""
-        kind, name = "sum" if self._states is None else "states", name + ADDED
+        kind = "sum" if self._states is None else "states"
+        name = name + ADDED
         merge = Merge(taken, "records", room=BLOCK_SIZE, kind=kind, states=self._states)
         with contextlib.ExitStack() as opened:
             parts = dict[int, PartWriter]()
@@ -63,5 +64,6 @@ class StagedStates:
 
     def take_outputs(self) -> list[Output]:
         """Returns the files that are complete since the last call."""
-        outputs, self._outputs = self._outputs, []
+        outputs = self._outputs
+        self._outputs = []
         return outputs

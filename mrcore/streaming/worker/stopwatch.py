@@ -34,18 +34,26 @@ class Stopwatch:
     """
 
     def __init__(self, stage: int = OPERATOR) -> None:
-        self._ns, self._stage, self._since = [0] * len(STAGES), stage, perf_counter_ns()
-        self.rows = self.size = 0
+        self._ns = [0] * len(STAGES)
+        self._stage = stage
+        self._since = perf_counter_ns()
+        self.rows = 0
+        self.size = 0
 
     def turn(self, stage: int) -> int:
         """Counts the time from now on for a stage; returns the one before."""
-        now, before = perf_counter_ns(), self._stage
+        now = perf_counter_ns()
+        before = self._stage
         self._ns[before] += now - self._since
-        self._stage, self._since = stage, now
+        self._stage = stage
+        self._since = now
         return before
 
     def read(self) -> Spent:
         """Returns all up to now, so that a function which never returns shows, too."""
-        ns, stage, since = self._ns[:], self._stage, self._since  # no call, so no other thread comes between
+        # no call, so no other thread comes between
+        ns = self._ns[:]
+        stage = self._stage
+        since = self._since
         ns[stage] += perf_counter_ns() - since
         return Spent(tuple(ns), self.rows, self.size)

@@ -62,7 +62,8 @@ if TYPE_CHECKING:
 
 SLICES_S = 0.0005
 """How long slices of a snapshot are written before rows are read again: the last slice may take a millisecond more."""
-POLL_S, POLL_MAX_S = 0.002, 0.02
+POLL_S = 0.002
+POLL_MAX_S = 0.02
 COUNT_S = 1.0
 """An epoch of that age ends if it has late, untimed, future-dated or skipped rows, so that these get reported."""
 
@@ -125,13 +126,18 @@ class _Partition:
     """
 
     def __init__(self, cut: PartitionCut, file: PartitionReader[Any], shared_time: SharedTime) -> None:
-        self.cut, self.file, self.shared_time = cut, file, shared_time
+        self.cut = cut
+        self.file = file
+        self.shared_time = shared_time
         self.source, self.own_name = split_partition_name(cut.name)
-        self.time, self.state = PartitionTime(shared_time, cut, file), cut.state
+        self.time = PartitionTime(shared_time, cut, file)
+        self.state = cut.state
         if file.lines is not None:
             file.lines = cut.lines or 0
-        self.history, file.unreadable = History(cut.skips), cut.skips.unreadable if cut.skips else 0
-        self.empty_s, self.silence_us = 0.0, 0
+        self.history = History(cut.skips)
+        file.unreadable = cut.skips.unreadable if cut.skips else 0
+        self.empty_s = 0.0
+        self.silence_us = 0
         self.is_new = True
         self.read_at = 0
 
@@ -153,35 +159,36 @@ class _Partition:
 
     def take_cut(self) -> PartitionCut | None:
         """Returns how far it has been read; None: as far as at the last cut."""
-        future, skips = self.time.take_future(), self._take_skips()
+        future = self.time.take_future()
+        skips = self._take_skips()
         is_as_before = self.state == self.cut.state and not self.file.has_moved
         if not self.is_new and not self.is_ahead_of(self.cut) and is_as_before:
             return None
         position = self.file.cut(is_first=self.is_new)
-        self.is_new, self.cut = (
-            False,
-            PartitionCut(
-                self.cut.name,
-                self.cut.number,
-                position,
-                self.time.times,
-                self.file.records,
-                self.state,
-                self.time.watermark,
-                lines=self.file.lines,
-                filtered=self.time.filtered,
-                future=future,
-                skips=skips,
-            ),
+        self.is_new = False
+        self.cut = PartitionCut(
+            self.cut.name,
+            self.cut.number,
+            position,
+            self.time.times,
+            self.file.records,
+            self.state,
+            self.time.watermark,
+            lines=self.file.lines,
+            filtered=self.time.filtered,
+            future=future,
+            skips=skips,
         )
         return self.cut
 
     def _take_skips(self) -> Skips | None:
-        file, history = self.file, self.history
+        file = self.file
+        history = self.history
         if not file.unreadable and not any(history.recent):
             return None
         skips = Skips(file.unreadable, history.recent, tuple(history.failed), tuple(file.jumps))
-        history.failed, file.jumps = [], []
+        history.failed = []
+        file.jumps = []
         return skips
 
     def is_ahead_of(self, cut: PartitionCut) -> bool:
@@ -201,7 +208,8 @@ class _Writing:
     """
 
     def __init__(self, epoch: int, runs: Iterable[StateRun | None]) -> None:
-        self.epoch, self._left = epoch, iter(runs)
+        self.epoch = epoch
+        self._left = iter(runs)
         self.runs: list[StateRun] = []
 
     def go_on(self) -> bool:
@@ -252,14 +260,20 @@ class StreamWorker:
         self._has_rows = False
         self._reads = 0
         self._owes_counts = False  # of the operators, for the last epoch
-        self._epoch = self._prepared = 0  # the next epoch, and the last one for which all is prepared
+        # the next epoch, and the last one for which all is prepared
+        self._epoch = 0
+        self._prepared = 0
         self._closing: Close  # the epoch at its end
         self._unclosed: list[str] = []  # its operators that have yet to make their rows
         self._outputs: list[Output] = []  # its files
-        self._empty_s, self._silence_us = 0.0, 0  # since when no partition has had rows
+        # since when no partition has had rows
+        self._empty_s = 0.0
+        self._silence_us = 0
         self._writing: _Writing | None = None
         self._findings = Findings(has_driver=False)
-        self._counters, self._counted_s = collections.Counter[str](), time.monotonic()  # of the epoch, so far
+        # of the epoch, so far
+        self._counters = collections.Counter[str]()
+        self._counted_s = time.monotonic()
         self._rows_read = dict.fromkeys(self._shared_times, 0)  # in the epoch, by source
         self._filtered_us = 0
         self._bad = BadRows(settings.skipping, settings.number)
@@ -273,8 +287,11 @@ class StreamWorker:
         piece: it stays behind, so the others would never be read.
         """
         counts = self._take_counts() if self._owes_counts else ()
-        found, is_at_end, self._bad.is_replaying = list[_Partition](), False, False
-        has_piece, waiting = False, [one for one in self._partitions.values() if not one.file.is_finished]
+        found = list[_Partition]()
+        is_at_end = False
+        self._bad.is_replaying = False
+        has_piece = False
+        waiting = [one for one in self._partitions.values() if not one.file.is_finished]
         if len(waiting) > 1:
             waiting.sort(key=_turn_of)
         for partition in waiting:
@@ -291,7 +308,8 @@ class StreamWorker:
         now_s = time.monotonic()
         self._empty_s = 0.0 if has_found else self._empty_s or now_s
         is_pending = not has_found and any(one.file.is_pending for one in waiting)
-        silence = self._silence_us = 0 if has_found or is_pending else self._silence_among(waiting, now_s)
+        silence = 0 if has_found or is_pending else self._silence_among(waiting, now_s)
+        self._silence_us = silence
         progress = tuple(
             [Progress(name, one.time.watermark, one.state, one.time.filtered) for name, one in self._changed.items()]
         )
@@ -356,7 +374,9 @@ class StreamWorker:
             case Assign(_, cut):
                 source, _ = split_partition_name(cut.name)
                 self._partitions[cut.name] = _Partition(cut, self._open_partition(action), self._shared_times[source])
-                self._empty_s, self._silence_us, self._filtered_us = 0.0, 0, 0
+                self._empty_s = 0.0
+                self._silence_us = 0
+                self._filtered_us = 0
             case Restore():
                 self._set_floor(action.watermark)
                 self._graphs.restore(action)
@@ -414,13 +434,19 @@ class StreamWorker:
 
     def _read(self, partition: _Partition, now_s: float) -> bool:
         """Reads a piece of a partition. Returns whether there were rows."""
-        entry, file, watch = self._graphs.entries[partition.source], partition.file, self._watch
+        entry = self._graphs.entries[partition.source]
+        file = partition.file
+        watch = self._watch
         watch.turn(SOURCE)
         partition.time.begin_read(entry, None if now_s == math.inf else now_s)
         entry.turn(partition.own_name)
         rows = file.rows
-        before, bad = file.records + file.unreadable, self._bad
-        bad.file, bad.history, bad.first, bad.is_forked = file, partition.history, file.records, entry.is_forked
+        before = file.records + file.unreadable
+        bad = self._bad
+        bad.file = file
+        bad.history = partition.history
+        bad.first = file.records
+        bad.is_forked = entry.is_forked
         with self._findings, bad:
             self._findings.file = partition.own_name
             try:
@@ -447,7 +473,9 @@ class StreamWorker:
         future_rows, is_idle = partition.time.end_read(entry, file.clock_s(), was_idle=partition.state == "idle")
         if future_rows:
             self._counters["rows_future"] += future_rows
-        partition.empty_s, partition.silence_us, partition.state = 0.0, 0, "idle" if is_idle else "active"
+        partition.empty_s = 0.0
+        partition.silence_us = 0
+        partition.state = "idle" if is_idle else "active"
         self._changed[partition.cut.name] = partition
         return True
 
@@ -456,9 +484,15 @@ class StreamWorker:
 
         Native windows take so little time for a batch that each call in this loop shows in their throughput.
         """
-        bad, file, take, turn = self._bad, partition.file, entry.take, self._watch.turn
-        name, number, retry = partition.cut.name, partition.cut.number, self._settings.skipping.retry
-        is_careful, has_filter = bad.is_careful, partition.shared_time.unfiltered is not None
+        bad = self._bad
+        file = partition.file
+        take = entry.take
+        turn = self._watch.turn
+        name = partition.cut.name
+        number = partition.cut.number
+        retry = self._settings.skipping.retry
+        is_careful = bad.is_careful
+        has_filter = partition.shared_time.unfiltered is not None
         for batch in batches:
             turn(OPERATOR)
             if is_careful:
@@ -472,7 +506,8 @@ class StreamWorker:
                     if bad.is_replaying or not is_of_row(error):
                         raise
                     # A copy has no traceback, which would keep this worker's memory.
-                    bad.error, self._unclean = copy.copy(error), (name, file.records)
+                    bad.error = copy.copy(error)
+                    self._unclean = (name, file.records)
             if bad.error:
                 return
             if has_filter:
@@ -482,7 +517,8 @@ class StreamWorker:
 
     def _take_carefully(self, entry: SourceEntry, batch: Any, number: int) -> None:
         """Gives the operators the rows around those on which an expression fails."""
-        bad, start = self._bad, 0
+        bad = self._bad
+        start = 0
         if not entry.failing:
             self._take_whole(entry, batch, number, bad.first)
             return
@@ -508,8 +544,11 @@ class StreamWorker:
         if not is_silent or not TIME_MIN < ahead <= 1e6 * time.time():
             return False
         entry = self._graphs.entries[partition.source]
-        entry.times = partition.time.times = max(greatest, ahead), TIME_MIN, floor
-        partition.time.watermark, partition.is_new = entry.watermark, True  # the journal gets this decision
+        entry.times = (max(greatest, ahead), TIME_MIN, floor)
+        partition.time.times = entry.times
+        # the journal gets this decision
+        partition.time.watermark = entry.watermark
+        partition.is_new = True
         return True
 
     def _read_again(self, partition: _Partition, cut: PartitionCut) -> None:
@@ -526,7 +565,8 @@ class StreamWorker:
         partition.history.replay(None)
         partition.state = cut.state
         if cut.state in ("idle", "finished"):
-            partition.time.times, partition.time.watermark = cut.times, cut.watermark
+            partition.time.times = cut.times
+            partition.time.watermark = cut.watermark
         partition.file.end_replay(is_finished=cut.state == "finished")
 
     # ---- the end of an epoch ------------------------------------------------------------------------
@@ -537,7 +577,9 @@ class StreamWorker:
         self._partitions = {name: one for name, one in self._partitions.items() if one.state != "finished"}
         counted = self._counted([*self._counters.items(), *self._graphs.counters().items()])
         self._counters.clear()
-        self._changed, self._has_rows, self._counted_s = {}, False, time.monotonic()
+        self._changed = {}
+        self._has_rows = False
+        self._counted_s = time.monotonic()
         return CutDone(self._settings.number, epoch, tuple(cuts), self._silence_us, *counted, self._filtered_us, latest)
 
     def _latest(self) -> tuple[tuple[int, int], ...]:

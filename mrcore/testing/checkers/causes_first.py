@@ -34,7 +34,8 @@ class CausesFirst(Law):
 
     def on_attempt_started(self, process: WorkerProcess, run: SimulatedAttempt) -> None:
         """Checks that this was after the coordinator had started it."""
-        stamp = self._begun[run.attempt] = self._stamp(process.host.name)
+        stamp = self._stamp(process.host.name)
+        self._begun[run.attempt] = stamp
         if stamp <= self._started[run.attempt]:
             self.broken(f"{run.attempt} begins on {process.name} before the coordinator starts it")
 

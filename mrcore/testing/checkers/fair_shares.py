@@ -48,7 +48,8 @@ class FairShares(Promise):
 
     def on_start(self, run: Run, action: StartAttempt) -> None:
         """Checks that the worker has room, and notes the share of every job."""
-        spec, room = self._spec(run), self._room(run.worker)
+        spec = self._spec(run)
+        room = self._room(run.worker)
         if not _fits(spec, room):
             self.broken(f"{run.worker.name} has {room} left of slots, memory and processors: {action}")
         if not self._suits(run.id.job, run.worker):
@@ -87,7 +88,8 @@ class FairShares(Promise):
         """Counts that a job was served in the place of another one that holds as many."""
         passed = self._passed.setdefault(name, Counter())
         passed[given] += 1
-        before, weight = self._weights.get(name, 1), self._weights[given]
+        before = self._weights.get(name, 1)
+        weight = self._weights[given]
         if (passed[given] - 1) * before > weight:
             self.broken(f"{given} is served {passed[given]} times, and {name}, which holds as many, waits")
 

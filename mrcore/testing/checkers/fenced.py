@@ -57,7 +57,8 @@ class Fenced(Law):
 
     def _check_resumption(self, event: of.WorkerRegistered, actions: Sequence[Action]) -> None:
         """Checks that a worker goes on only from a lease that lasts, or from one of an earlier life."""
-        worker, resumes = event.worker, event.resumes
+        worker = event.worker
+        resumes = event.resumes
         life = self.cluster.coordinator.scheduler.ledger.life if self.cluster.coordinator is not None else 0
         holds = worker in self._heard and resumes in (self._heard[worker][0], self._resumed.get(worker))
         if not holds and resumes >> LIFE_SHIFT >= life:
@@ -67,7 +68,8 @@ class Fenced(Law):
         self._resumed[worker] = resumes
 
     def _check_speaker(self, event: of.Event, actions: Sequence[Action], now_ns: int) -> None:
-        worker, generation = event.worker, event.generation  # type: ignore[attr-defined]
+        worker = event.worker  # type: ignore[attr-defined]
+        generation = event.generation  # type: ignore[attr-defined]
         holds = self._heard.get(worker, (0, 0))[0] == generation
         if holds and isinstance(event, of.WorkerEnded):
             if event.cause is of.EndCause.BROKEN:
@@ -83,7 +85,8 @@ class Fenced(Law):
     def _check_leases(self, now_ns: int) -> None:
         coordinator = self.cluster.coordinator
         assert coordinator is not None
-        lease_ns, known = self.cluster.scenario.config.lease_ns, coordinator.scheduler._core.workers
+        lease_ns = self.cluster.scenario.config.lease_ns
+        known = coordinator.scheduler._core.workers
         for worker, (_, heard_ns) in list(self._heard.items()):
             if now_ns - heard_ns >= lease_ns:
                 if known[worker].state not in (ABSENT, LOST):

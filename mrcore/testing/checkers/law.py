@@ -17,7 +17,8 @@ class BrokenLawError(AssertionError):
 
     def __init__(self, law: str, text: str) -> None:
         super().__init__(f"{law}: {text}")
-        self.law, self.text = law, text
+        self.law = law
+        self.text = text
 
 
 class Law(Witness):

@@ -105,12 +105,14 @@ class LimitsKept(Promise):
 
     def _silent_ns(self, run: Run) -> int:
         """For how long it has read nothing, though its inputs are there."""
-        model, (job, stage, _, _) = self.model, run.id
+        model = self.model
+        (job, stage, _, _) = run.id
         return model.now_ns - max(run.progress_ns, model.jobs[job].opened_ns[stage])
 
     def _check_silence(self) -> None:
         """Checks that no attempt runs on which was silent for too long when the scheduler last looked."""
-        config, jobs = self.cluster.scenario.config, self.model.jobs
+        config = self.cluster.scenario.config
+        jobs = self.model.jobs
         slack_ns = config.speculation_interval_ns + 2 * config.tick_ns
         for run in self.model.runs.values():
             job = jobs[run.id.job]

@@ -79,7 +79,8 @@ class LosersCleared(Promise):
             self.broken(f"{name} was told to stop, and its worker may not have heard that")
         for action in actions:
             if isinstance(action, DiscardOutput):
-                name, holder = action.attempt, self._to_discard.pop(action.attempt, None)
+                name = action.attempt
+                holder = self._to_discard.pop(action.attempt, None)
                 job = self.model.jobs[name.job]
                 if not job.is_over and job.committed[name.stage].get(name.task) == name.attempt:
                     self.broken(f"the output of a task is discarded: {action}")

@@ -50,7 +50,8 @@ class LostForAReason(Promise):
 
     def on_answered(self, event: of.Event, actions: Sequence[Action], now_ns: int) -> None:
         """Checks that the event is a reason for each loss, and that a holder that serves nobody is given up."""
-        lost, self._lost = self._lost, []
+        lost = self._lost
+        self._lost = []
         is_heard = not any(isinstance(action, RevokeLease) for action in actions)
         is_dark = is_heard and isinstance(event, of.FetchFailed) and self._serves_nobody(event)
         for holder, record in lost:
@@ -71,7 +72,8 @@ class LostForAReason(Promise):
 
     def _serves_nobody(self, event: of.FetchFailed) -> bool:
         """Adds a report; returns whether there are enough about its holder."""
-        model, holder = self.model, self._holder
+        model = self.model
+        holder = self._holder
         if not holder or event.reason is not LossReason.UNREACHABLE:
             return False
         host = model.workers[event.worker].host if event.worker else ""
@@ -96,7 +98,8 @@ class LostForAReason(Promise):
 
     def _check_avoided(self, actions: Sequence[Action]) -> None:
         """Checks that a worker which serves nobody gets no work, if another one can take it."""
-        known, holder = self.model.scheduler._core.workers, self._holder
+        known = self.model.scheduler._core.workers
+        holder = self._holder
         build = known[holder].build
         others = [name for name, worker in known.items() if worker.state == LIVE and worker.build == build]
         gets_work = any(isinstance(action, StartAttempt) and action.worker == holder for action in actions)

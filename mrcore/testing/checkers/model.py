@@ -55,13 +55,18 @@ class Worker:
     )  # fmt: skip
 
     def __init__(self, event: of.WorkerRegistered, now_ns: int) -> None:
-        self.name, self.slots, self.build = event.worker, event.slots, event.build
-        self.memory_bytes, self.cpu_milli = event.memory_bytes, event.cpu_milli
-        self.host, self.keeps_outputs = event.host, event.keeps_outputs
+        self.name = event.worker
+        self.slots = event.slots
+        self.build = event.build
+        self.memory_bytes = event.memory_bytes
+        self.cpu_milli = event.cpu_milli
+        self.host = event.host
+        self.keeps_outputs = event.keeps_outputs
         self.generation = 0  # until it is granted
         self.resumed = event.resumes
         self.heard_ns = now_ns
-        self.is_present, self.is_gone = True, False
+        self.is_present = True
+        self.is_gone = False
         self.runs: dict[AttemptId, Run] = {}
 
 
@@ -73,16 +78,20 @@ class Run:
     )  # fmt: skip
 
     def __init__(self, name: AttemptId, worker: Worker, now_ns: int, is_speculative: bool = False) -> None:
-        self.id, self.worker, self.is_speculative = name, worker, is_speculative
+        self.id = name
+        self.worker = worker
+        self.is_speculative = is_speculative
         self.is_stopping = False
-        self.listed_ns = self.progress_ns = now_ns
+        self.listed_ns = now_ns
+        self.progress_ns = now_ns
         self.progress_bytes = 0
 
     def list(self, progress_bytes: int, now_ns: int) -> None:
         """Notes that its worker has named it."""
         self.listed_ns = now_ns
         if progress_bytes > self.progress_bytes:
-            self.progress_bytes, self.progress_ns = progress_bytes, now_ns
+            self.progress_bytes = progress_bytes
+            self.progress_ns = now_ns
 
 
 class Job:
@@ -94,7 +103,10 @@ class Job:
     )  # fmt: skip
 
     def __init__(self, specs: tuple[StageSpec, ...], options: JobOptions, known: Mapping[str, Job]) -> None:
-        self.specs, self.options, self.is_over, self.running = specs, options, False, 0
+        self.specs = specs
+        self.options = options
+        self.is_over = False
+        self.running = 0
         self.readers: list[list[tuple[Job, int]]] = [[] for _ in specs]  # of each stage, those that read it
         self.sources: list[list[tuple[Job, int]]] = []  # of each stage, those that it reads
         for index, spec in enumerate(specs):
@@ -177,7 +189,8 @@ class Model(Witness):
 
     def on_recovered(self, recovery: Recovery, scheduler: Scheduler) -> None:
         """Begins anew from the durable records, as the new coordinator does."""
-        self.scheduler, self.now_ns = scheduler, 0
+        self.scheduler = scheduler
+        self.now_ns = 0
         self.jobs: dict[str, Job] = {}
         self.workers: dict[str, Worker] = {}
         self.runs: dict[AttemptId, Run] = {}
@@ -225,7 +238,8 @@ class Model(Witness):
         if worker is None or worker.is_gone or worker.generation != event.generation:  # type: ignore[attr-defined]
             return []
         if isinstance(event, of.WorkerEnded):
-            worker.is_present, worker.is_gone = False, event.cause is not of.EndCause.BROKEN
+            worker.is_present = False
+            worker.is_gone = event.cause is not of.EndCause.BROKEN
             return list(worker.runs.values()) if worker.is_gone else []
         if not worker.is_present:
             return []
@@ -275,7 +289,8 @@ class Model(Witness):
             run = Run(action.attempt, worker, self.now_ns, action.is_speculative)
             for tell in self._on_start:
                 tell(run, action)
-            self.runs[run.id] = worker.runs[run.id] = run
+            self.runs[run.id] = run
+            worker.runs[run.id] = run
             self.of_task.setdefault(run.id[:3], []).append(run)
             self.jobs[run.id.job].running += 1
             self.waits.pop(run.id[:3], None)
@@ -305,12 +320,14 @@ class Model(Witness):
             self.jobs[run.id.job].running += 1
         else:
             run.progress_ns = min(run.progress_ns + self.now_ns - run.worker.heard_ns, self.now_ns)
-        run.worker, worker.runs[run.id] = worker, run
+        run.worker = worker
+        worker.runs[run.id] = run
         run.list(dict(event.running)[run.id], self.now_ns)
 
     def _apply(self, record: Record) -> None:
         if isinstance(record, JobAdmitted):
-            job = self.jobs[record.job] = Job(record.stages, record.options, self.jobs)
+            job = Job(record.stages, record.options, self.jobs)
+            self.jobs[record.job] = job
             job.opened_ns = [self.now_ns] * len(record.stages)
         elif isinstance(record, AttemptCommitted):
             self._commit(self.jobs[record.job], record)
@@ -320,19 +337,22 @@ class Model(Witness):
         elif isinstance(record, OutputShared):
             self.jobs[record.job].holders[record.job, record.stage, record.task] = ""
         elif isinstance(record, AttemptCharged):
-            job, task = self.jobs[record.job], (record.job, record.stage, record.task)
+            job = self.jobs[record.job]
+            task = (record.job, record.stage, record.task)
             job.failures[task] = job.failures.get(task, 0) + 1
             self.spent.add((*task, record.attempt))
             if record.record:
                 job.charged[task, record.record] = job.charged.get((task, record.record), 0) + 1
         elif isinstance(record, RecordSkipped):
-            job, task = self.jobs[record.job], (record.job, record.stage, record.task)
+            job = self.jobs[record.job]
+            task = (record.job, record.stage, record.task)
             job.failures[task] = 0
             job.charged.pop((task, record.record), None)
             job.skipped.setdefault(task, []).append(record.record)
         elif isinstance(record, OptionsChanged):
             job = self.jobs[record.job]
-            job.options, job.changed_ns = record.options, self.now_ns
+            job.options = record.options
+            job.changed_ns = self.now_ns
         elif isinstance(record, JobEnded):
             self.jobs[record.job].is_over = True
 

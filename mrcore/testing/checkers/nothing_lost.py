@@ -74,7 +74,8 @@ class NothingLost(Law):
         """Checks that the final outputs of each job that succeeded are published."""
         for job, outcome in story.outcomes.items():
             if outcome == "succeeded":
-                stages, found = story.cluster.jobs[job].tasks, set(story.published(job))
+                stages = story.cluster.jobs[job].tasks
+                found = set(story.published(job))
                 finals = {(spec.stage, spec.task) for stage in stages for spec in stage if spec.is_final}
                 if finals != found:
                     self.broken(f"{job}: published are {sorted(found)}, not {sorted(finals)}")

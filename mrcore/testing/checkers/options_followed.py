@@ -38,7 +38,8 @@ class OptionsFollowed(Promise):
         """Checks that the job allows one more second attempt."""
         if not action.is_speculative:
             return
-        model, job = self.model, self.model.jobs[run.id.job]
+        model = self.model
+        job = self.model.jobs[run.id.job]
         if not self._said[run.id.job].speculate:
             self.broken(f"the job disables speculative attempts: {action}")
         twins = model.of_task.get(run.id[:3], [])

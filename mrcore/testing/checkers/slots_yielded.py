@@ -44,14 +44,17 @@ class SlotsYielded(Promise):
         """Checks at each tick that nobody has waited for too long."""
         if not isinstance(event, of.TimePassed):
             return
-        now_ns, config, before = self.model.now_ns, self.cluster.scenario.config, self._since_ns
+        now_ns = self.model.now_ns
+        config = self.cluster.scenario.config
+        before = self._since_ns
         self._since_ns = {}
         for name, job in self.model.scheduler._core.jobs.items():
             first = next((stage for stage in job.stages if stage.pending and stage.is_active), None)
             waiting = [] if first is None else _waiting(first) or self._waiting_elsewhere(first)
             if first is None or first.state != OPEN or not waiting:
                 continue
-            since_ns = self._since_ns[name, first.index] = before.get((name, first.index), now_ns)
+            since_ns = before.get((name, first.index), now_ns)
+            self._since_ns[name, first.index] = since_ns
             if now_ns - since_ns > config.lease_ns + 2 * config.tick_ns:
                 self.broken(f"{name}.{first.index} needs a slot, and {waiting} keep theirs and wait for inputs")
 
@@ -72,7 +75,9 @@ class SlotsYielded(Promise):
 
 def _waiting(stage: Stage) -> list[str]:
     """The attempts that wait for outputs of a stage, directly or not, where its tasks could run."""
-    seen, found, build = [stage], [], stage.job.ledger.options.build
+    seen = [stage]
+    found = []
+    build = stage.job.ledger.options.build
     for one in seen:
         seen += [reader for reader in one.readers if reader.state != COMPLETE and reader not in seen]
         if one.state == FETCHING:

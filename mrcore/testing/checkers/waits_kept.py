@@ -25,7 +25,9 @@ class WaitsKept(Promise):
 
     def on_start(self, run: Run, action: StartAttempt) -> None:
         """Checks that the back-off is over, and that no other worker could take the task."""
-        model, task, worker = self.model, run.id[:3], run.worker.name
+        model = self.model
+        task = run.id[:3]
+        worker = run.worker.name
         if (wait_ns := model.waits.get(task, 0) - model.now_ns) > 0:
             self.broken(f"{run.id} is started, and its task failed and is to wait for {wait_ns:,} ns more")
         kept = model.kept.get(task, {})

@@ -50,9 +50,14 @@ class SimulatedAttempt:
     )  # fmt: skip
 
     def __init__(self, process: WorkerProcess, message: wire.StartAttempt, name: str, end: End) -> None:
-        plan, rng = process.plan, process.rng
-        self._process, self._total = process, message.inputs_total
-        self.attempt, self.generation, self.name, self.end = message.attempt, message.generation, name, end
+        plan = process.plan
+        rng = process.rng
+        self._process = process
+        self._total = message.inputs_total
+        self.attempt = message.attempt
+        self.generation = message.generation
+        self.name = name
+        self.end = end
         self._spec = SPEC.decode(message.spec)
         self._skip = [number_at(position) for position in message.skip]
         self._known: dict[Key, fields.InputFile] = {}
@@ -122,7 +127,8 @@ class SimulatedAttempt:
 
     def _fetch(self) -> None:
         """Takes what has come of the inputs, and reports those that do not come."""
-        process, now_ns = self._process, self._process.world.clock.now_ns
+        process = self._process
+        now_ns = self._process.world.clock.now_ns
         failed = False
         for key, fetch in list(self._fetches.items()):
             found = fetch.step(now_ns)
@@ -144,7 +150,8 @@ class SimulatedAttempt:
             self._after(max(1, next_ns - now_ns), self._fetch)
 
     def _work(self) -> None:
-        process, work_ns = self._process, self._work_ns
+        process = self._process
+        work_ns = self._work_ns
         self._started_ns = process.world.clock.now_ns
         if self._forgets:
             process.count("forget")

@@ -32,7 +32,9 @@ class Client:
     """
 
     def __init__(self, clock: Clock, node: CoordinatorNode, jobs: dict[str, JobPlan]) -> None:
-        self._clock, self._node, self._jobs = clock, node, jobs
+        self._clock = clock
+        self._node = node
+        self._jobs = jobs
         self._wanted: dict[str, JobOptions] = {}  # jobs that were submitted, with the options of the last time
         self._unwanted: dict[str, None] = {}  # jobs that were cancelled
         self._released: dict[str, None] = {}  # jobs that are no longer held
@@ -51,12 +53,14 @@ class Client:
     def _submit(self, job: str, options: JobOptions | None = None) -> None:
         """Submits a job, perhaps with other options than the last time; one that reads others comes after them."""
         known = self._wanted.get(job)
-        plan, node = self._jobs[job], self._node
+        plan = self._jobs[job]
+        node = self._node
         if known is None and not self._knows(plan.reads):
             self._clock.after(S, self._submit, job, options)
             return
         said = options or known or plan.options
-        said = self._wanted[job] = msgspec.structs.replace(said, hold=said.hold and job not in self._released)
+        said = msgspec.structs.replace(said, hold=said.hold and job not in self._released)
+        self._wanted[job] = said
         node.count("submit" if known is None else "submit_again" if said == known else "submit_changed")
         node.ask(lambda it: it.submit(job, plan.stages, said, b"%d" % plan.tasks[0][0].seed, node.now_ns))
 

@@ -53,7 +53,8 @@ class Cluster:
         self.world = World(scenario.seed, scenario.faults, trace)
         self.hosts = {plan.host: Host(self.world, plan.host) for plan in scenario.workers}
         self.outputs = Outputs(self.world)
-        self.context = context = ClusterContext(self.world, self.outputs, heard_by)
+        context = ClusterContext(self.world, self.outputs, heard_by)
+        self.context = context
         self.node = CoordinatorNode(context, scenario)
         self._client = Client(self.world.clock, self.node, self.jobs)
         self._collector = Collector(context, self.node, self.jobs)
@@ -79,7 +80,8 @@ class Cluster:
 
     def run(self) -> None:
         """Starts all nodes, and lets everything happen until the story is over or out of time."""
-        scenario, clock = self.scenario, self.world.clock
+        scenario = self.scenario
+        clock = self.world.clock
         self._start()
         while clock.now_ns < scenario.bound_ns and not self.is_over:
             if clock.now_ns >= scenario.calm_ns and not self.world.is_calm:
@@ -87,8 +89,10 @@ class Cluster:
             clock.run(clock.now_ns + S)
 
     def _start(self) -> None:
-        world, scenario = self.world, self.scenario
-        clock, rng = world.clock, world.rng
+        world = self.world
+        scenario = self.scenario
+        clock = world.clock
+        rng = world.rng
         self.node.start()
         for worker in self.workers.values():
             clock.after(rng.randint(0, S), worker.start)

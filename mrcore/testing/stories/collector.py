@@ -30,18 +30,23 @@ class Collector:
     """
 
     def __init__(self, context: ClusterContext, node: CoordinatorNode, jobs: dict[str, JobPlan]) -> None:
-        self._context, self._node, self._jobs = context, node, jobs
+        self._context = context
+        self._node = node
+        self._jobs = jobs
         self._wanted: dict[str, object] = {}  # by task: what the last word about its output has begun
         node.when_held = self.collect
 
     def collect(self, attempt: AttemptId) -> None:
         """Begins to fetch an output; a coordinator that has just started says it again."""
         if self._jobs[attempt.job].is_fetched:
-            begun = self._wanted[attempt.task_name] = object()
+            begun = object()
+            self._wanted[attempt.task_name] = begun
             self._context.world.clock.after(0, self._go_on, attempt, begun, None)
 
     def _go_on(self, attempt: AttemptId, begun: object, fetch: Fetch | None) -> None:
-        node, outputs, clock = self._node, self._context.outputs, self._context.world.clock
+        node = self._node
+        outputs = self._context.outputs
+        clock = self._context.world.clock
         coordinator = node.coordinator
         if coordinator is None or self._wanted[attempt.task_name] is not begun or node.outcome(attempt.job):
             return
@@ -68,7 +73,8 @@ class Collector:
 
     def _take(self, attempt: AttemptId, fetch: Fetch) -> None:
         """Takes a piece. The whole output gets its final name at once; what is wrong is reported."""
-        node, outputs = self._node, self._context.outputs
+        node = self._node
+        outputs = self._context.outputs
         found = fetch.step(self._context.world.clock.now_ns)
         if isinstance(found, LossReason):
             node.count("missed")

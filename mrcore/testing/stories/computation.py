@@ -132,7 +132,8 @@ def expect(
     for stage in tasks:
         for spec in stage:
             output, counters = compute(spec, known, spec.bad)
-            outputs[spec.stage, spec.task] = known[spec.stage, spec.task] = output
+            outputs[spec.stage, spec.task] = output
+            known[spec.stage, spec.task] = output
             for name, count in counters.items():
                 totals[name] = totals.get(name, 0) + count
     return outputs, totals

@@ -73,7 +73,9 @@ class CoordinatorNode(Observer):
     """
 
     def __init__(self, context: ClusterContext, scenario: Scenario) -> None:
-        self._context, self._world, self._scenario = context, context.world, scenario
+        self._context = context
+        self._world = context.world
+        self._scenario = scenario
         self._tasks = {plan.name: plan.tasks for plan in scenario.jobs}
         self.history: list[Record] = []
         self.told: list[tuple[str, str, str]] = []
@@ -138,7 +140,9 @@ class CoordinatorNode(Observer):
         self.count(f"crash_{kind}")
         self._world.say(COORDINATOR, "crash", kind)
         self.count_rows()
-        self.coordinator, self._flushing, self._actions_left = None, False, -1
+        self.coordinator = None
+        self._flushing = False
+        self._actions_left = -1
         self._life += 1
         if self._directory is not None:
             self._directory.close()
@@ -345,7 +349,8 @@ class _Receiver:
     """The node's side of a connection."""
 
     def __init__(self, node: CoordinatorNode, end: End) -> None:
-        self._node, self._life = node, node._life
+        self._node = node
+        self._life = node._life
         self._session: Session | None = None
         if node.coordinator is None:
             end.abort()
@@ -364,7 +369,8 @@ class _Receiver:
 
     def on_closed(self, end: End, why: str) -> None:
         """Tells the coordinator that the connection is over, and whether it ended in order."""
-        node, session = self._node, self._session
+        node = self._node
+        session = self._session
         if self._life == node._life and node.coordinator is not None and session is not None:
             is_broken = why != "closed"
             if is_broken and session.worker:

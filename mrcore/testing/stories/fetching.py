@@ -49,9 +49,15 @@ class Fetch:
     __slots__ = ("_at", "_coverage", "_data", "_from", "_key", "_outputs", "_reader", "_silent_ns", "file", "next_ns")
 
     def __init__(self, outputs: Outputs, coverage: Coverage, reader: str, key: bytes, file: InputFile) -> None:
-        self._outputs, self._coverage, self._reader, self._key, self.file = outputs, coverage, reader, key, file
+        self._outputs = outputs
+        self._coverage = coverage
+        self._reader = reader
+        self._key = key
+        self.file = file
         self._data = bytearray()
-        self._at = self.next_ns = self._silent_ns = 0
+        self._at = 0
+        self.next_ns = 0
+        self._silent_ns = 0
         self._from = ""  # the address of the last bytes
 
     def move(self, file: InputFile) -> None:
@@ -59,7 +65,9 @@ class Fetch:
         if file.check != self.file.check:
             self._data.clear()
         self.file = file
-        self._at = self.next_ns = self._silent_ns = 0
+        self._at = 0
+        self.next_ns = 0
+        self._silent_ns = 0
 
     def step(self, now_ns: int) -> bytes | LossReason | None:
         """Takes the next piece. Returns the output when it is whole, or what is wrong with it; None: it goes on."""
@@ -87,7 +95,8 @@ class Fetch:
             self._coverage.add("fetch.resumed")
             if address != self._from:
                 self._coverage.add("fetch.moved")
-        self._from, self._silent_ns = address, 0
+        self._from = address
+        self._silent_ns = 0
 
     def _wait(self, now_ns: int, fault: str) -> LossReason | None:
         """Tries the other address next, as long as the patience lasts."""
@@ -100,7 +109,8 @@ class Fetch:
         return self._fail(now_ns, LossReason.UNREACHABLE) if now_ns - self._silent_ns >= _PATIENCE_NS[fault] else None
 
     def _check(self, now_ns: int) -> bytes | LossReason:
-        data, file = bytes(self._data), self.file
+        data = bytes(self._data)
+        file = self.file
         if len(data) == file.size_bytes and encode_check(xxhash.xxh3_64_intdigest(data)) == file.check:
             return data
         self._data.clear()

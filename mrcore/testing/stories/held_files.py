@@ -34,7 +34,10 @@ class HeldFiles:
     """
 
     def __init__(self, host: Host, worker: str, outputs: Outputs, *, keeps: bool) -> None:
-        self._host, self._directory, self._outputs, self._keeps = host, f"/{worker}", outputs, keeps
+        self._host = host
+        self._directory = f"/{worker}"
+        self._outputs = outputs
+        self._keeps = keeps
         self._keys: dict[str, bytes] = {}
         self._unlisted: dict[str, None] = {}  # names that no heartbeat of this generation has listed
 
@@ -44,7 +47,8 @@ class HeldFiles:
 
     def listed(self) -> tuple[HeldFile, ...]:
         """The files that the next heartbeat adds."""
-        names, self._unlisted = self._unlisted, {}
+        names = self._unlisted
+        self._unlisted = {}
         found = [(name, read_file(self._host.disk, self._directory, name, 1 << 20)) for name in names]
         return tuple(
             [

@@ -19,7 +19,8 @@ if TYPE_CHECKING:
     from mrcore.testing.stories.held_files import HeldFiles
     from mrcore.testing.world.world import World
 
-SHARED, FINAL = "/shared", "/final"
+SHARED = "/shared"
+FINAL = "/final"
 """Directories of the shared disk: of outputs that later stages read, and of those that are the job's."""
 
 PIECE_BYTES = 15
@@ -51,7 +52,8 @@ class Outputs:
     """
 
     def __init__(self, world: World) -> None:
-        self._network, self._coverage = world.network, world.coverage
+        self._network = world.network
+        self._coverage = world.coverage
         self.disk = world.disk("shared", rots=lambda path: path.startswith(SHARED))  # final ones are not read again
         self.holders: dict[str, Holder] = {}
         self.ports = Ports(world)

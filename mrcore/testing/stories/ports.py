@@ -49,7 +49,8 @@ class Ports:
     def _fail(self, worker: str, interval_ns: int, rng: random.Random) -> None:
         if self._world.is_calm:
             return
-        kind, until_ns = rng.choice(KINDS), self._world.clock.now_ns + rng.randint(1, _FAILURE_NS_MAX)
+        kind = rng.choice(KINDS)
+        until_ns = self._world.clock.now_ns + rng.randint(1, _FAILURE_NS_MAX)
         self._world.coverage.add(f"port.{kind}")
         self._world.say(worker, "port", kind)
         for first in _FIRST if rng.random() < 0.7 else (rng.choice(_FIRST),):

@@ -207,7 +207,8 @@ _WORKER_FAULTS = (
 def _workers(rng: random.Random, theme: Theme) -> tuple[WorkerPlan, ...]:
     count = rng.randint(theme.workers_min, 6)
     hosts = rng.randint(1, count)
-    keeps, builds = rng.choice(theme.keeps), rng.choice(theme.builds)
+    keeps = rng.choice(theme.keeps)
+    builds = rng.choice(theme.builds)
     off = {name: name not in theme.on and not _tossed(rng) for name in _WORKER_FAULTS}
     failures = tuple([failure for failure in theme.failures if _tossed(rng)]) or theme.failures[:1]
     if rng.random() < theme.bad_input:
@@ -353,7 +354,8 @@ def _other_options(
 
 def _stages(rng: random.Random, theme: Theme, hosts: list[str]) -> tuple[StageSpec, ...]:
     """A chain, or any graph; every task fits into the smallest worker."""
-    count, is_chain = rng.randint(theme.stages_min, 4), _tossed(rng)
+    count = rng.randint(theme.stages_min, 4)
+    is_chain = _tossed(rng)
     tasks_max = min(TASKS_MAX if count < 3 else 6, theme.tasks_max)
     made: list[StageSpec] = []
     for index in range(count):

@@ -103,7 +103,8 @@ def play_scenario(scenario: Scenario, witnesses: Sequence[Witness] = (), trace: 
     for witness in witnesses:
         witness.cluster = cluster
     cluster.run()
-    is_over, world = cluster.is_over, cluster.world
+    is_over = cluster.is_over
+    world = cluster.world
     cluster.node.count_rows()
     story = Story(scenario.seed, scenario, world.trace, world.coverage, cluster, is_over, world.clock.now_ns)
     for tell in heard_by["on_end"]:

@@ -28,10 +28,12 @@ class UnauthenticatedPeer:
     """A peer of a kind that is drawn. A receiver of its connection."""
 
     def __init__(self, world: World, coordinator: str, rng: random.Random) -> None:
-        self._world, self._rng = world, rng
+        self._world = world
+        self._rng = rng
         self._kind = rng.choice(KINDS)
         world.coverage.add(f"{NODE}.{self._kind}")
-        now_ns, nonce = world.clock.now_ns, rng.randbytes(32)
+        now_ns = world.clock.now_ns
+        nonce = rng.randbytes(32)
         role = Role.DRIVER if nonce[0] & 1 else Role.WORKER
         self._handshake = Handshake(role, NODE, b"not the token of the cluster", nonce, now_ns + TIMEOUT_NS)
         world.network.connect(NODE, coordinator, self)

@@ -74,7 +74,9 @@ class WorkerNode:
     def __init__(
         self, context: ClusterContext, plan: WorkerPlan, host: Host, report_death: Callable[[str, bytes], None]
     ) -> None:
-        self.context, self.plan, self.host = context, plan, host
+        self.context = context
+        self.plan = plan
+        self.host = host
         self.rng = context.world.rng_of(plan.name)
         self.process: WorkerProcess | None = None
         self.lives = 0
@@ -89,7 +91,8 @@ class WorkerNode:
 
     def die(self, kind: str, pause_ns: int) -> None:
         """Ends the process, and starts another one after a pause."""
-        process, self.process = self.process, None
+        process = self.process
+        self.process = None
         world = self.context.world
         if process is not None:
             if kind == "die_process" and process.plan.is_child and not world.is_calm:

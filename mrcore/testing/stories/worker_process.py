@@ -48,15 +48,20 @@ class WorkerProcess:
     """
 
     def __init__(self, node: WorkerNode) -> None:
-        self._node, self.host, self.context, self.world = node, node.host, node.context, node.context.world
+        self._node = node
+        self.host = node.host
+        self.context = node.context
+        self.world = node.context.world
         self.rng: random.Random = node.rng
         self.plan: WorkerPlan = node.plan if not self.world.is_calm else honest(node.plan)
         self.name = node.plan.name
         self.addresses = addresses_of(self.name, node.lives)
         self.files = HeldFiles(self.host, self.name, self.context.outputs, keeps=self.plan.keeps_outputs)
-        self.alive, self.is_stalled = True, False
+        self.alive = True
+        self.is_stalled = False
         self.runs: dict[AttemptId, SimulatedAttempt] = {}
-        self.generation = self.woke_ns = 0
+        self.generation = 0
+        self.woke_ns = 0
         self._lease = WorkerLease()
         self._heartbeat_ns = 0
         self._is_registered = False  # on the present connection
@@ -182,7 +187,8 @@ class WorkerProcess:
                 return
             if step.peer is None:
                 return
-            self._is_known, data = True, step.rest
+            self._is_known = True
+            data = step.rest
             self._patience.cancel()
             if self._zombies and not self.generation and self.rng.random() < 0.8:
                 self.count("register_late")
@@ -201,7 +207,8 @@ class WorkerProcess:
         if self.plan.is_zombie and self.rng.random() < 0.5:
             self._give_up_attempts()
         pause_ns = self.rng.randint(0, 2 * S) if not self.world.is_calm else S // 10
-        self._is_known = self._is_registered = False
+        self._is_known = False
+        self._is_registered = False
         self.after(pause_ns, self._reconnect, self._end)
 
     def _reconnect(self, end: End) -> None:
@@ -211,7 +218,8 @@ class WorkerProcess:
 
     def _register(self) -> None:
         """Asks for a lease, and goes on with what it runs, if it still has one."""
-        plan, lease = self.plan, self._lease
+        plan = self.plan
+        lease = self._lease
         addresses = self.addresses if plan.keeps_outputs else ()
         running = self._running()
         running += tuple([fields.RunningAttempt(name, 0) for name in lease.unheard() if name not in self.runs])
@@ -258,11 +266,14 @@ class WorkerProcess:
             lease.give_up()
             self._register()
             return
-        self.generation, self._heartbeat_ns, self._is_registered = message.generation, message.heartbeat_ns, True
+        self.generation = message.generation
+        self._heartbeat_ns = message.heartbeat_ns
+        self._is_registered = True
         self.files.begin_anew()
         self.world.say(self.name, "generation", message.generation)
         for run in self.runs.values():
-            run.generation, run.end = message.generation, self._end
+            run.generation = message.generation
+            run.end = self._end
         for end in ends:
             self.count("say_again")
             self.say(end)
@@ -302,7 +313,8 @@ class WorkerProcess:
         """Gives up, and registers again, here or on another connection; the one that it leaves may stay open."""
         self._give_up_attempts()
         self._is_registered = False
-        end, drawn = self._end, self.rng.random()
+        end = self._end
+        drawn = self.rng.random()
         if drawn < 0.6 or self.world.is_calm:
             self.count("register_again")
             self.after(self.rng.randint(0, S), self._register_again, end)
@@ -317,7 +329,8 @@ class WorkerProcess:
 
     def _give_up_attempts(self) -> None:
         """Stops all attempts; a zombie goes on with some."""
-        generation, self.generation = self.generation, 0
+        generation = self.generation
+        self.generation = 0
         self._lease.give_up()
         for run in list(self.runs.values()):
             if self.plan.is_zombie and self.rng.random() < 0.7:
@@ -344,7 +357,8 @@ class WorkerProcess:
             return
         self.files.take_keys(message.keys)
         name = str(message.attempt)
-        run = self.runs[message.attempt] = SimulatedAttempt(self, message, name, self._end)
+        run = SimulatedAttempt(self, message, name, self._end)
+        self.runs[message.attempt] = run
         self.context.tell("on_attempt_started", self, run)
 
     def _cancel(self, message: wire.CancelAttempt) -> None:
@@ -397,7 +411,8 @@ class WorkerProcess:
 
     def stall(self, stall_ns: int) -> None:
         """Does nothing for a while, and then what it would have done."""
-        self.is_stalled, self.woke_ns = True, self.world.clock.now_ns + stall_ns
+        self.is_stalled = True
+        self.woke_ns = self.world.clock.now_ns + stall_ns
         self.world.clock.at(self.woke_ns, self._wake)
 
     def _wake(self) -> None:

@@ -49,7 +49,8 @@ class Timer:
     def cancel(self) -> None:
         """Keeps it from happening; does nothing, if it has happened."""
         if self._callback is not None:
-            self._callback, self._args = None, ()
+            self._callback = None
+            self._args = ()
             self._clock._forget_one()
 
 
@@ -100,7 +101,9 @@ class Clock:
         Raises:
             LivelockError: ``events_max`` events happened and more are due, unless ``patient``.
         """
-        heap, pop, done = self._heap, heapq.heappop, 0
+        heap = self._heap
+        pop = heapq.heappop
+        done = 0
         while heap and (until_ns is None or heap[0][0] <= until_ns):
             timer = heap[0][2]
             callback = timer._callback

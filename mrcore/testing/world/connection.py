@@ -89,7 +89,9 @@ class End:
     other: End
 
     def __init__(self, network: NetworkState, number: int, node: str, peer: str) -> None:
-        self.number, self.node, self.peer = number, node, peer
+        self.number = number
+        self.node = node
+        self.peer = peer
         self.open = True
         self.receiver: Receiver | None = None
         self._network = network
@@ -151,7 +153,8 @@ class End:
             silence_ns_max: within this the other side is told, by nobody but its own patience; 0: the node's system
                 tells it behind the bytes. It closes the connection in order, unless the node had left bytes unread.
         """
-        self.open, self.receiver = False, None
+        self.open = False
+        self.receiver = None
         if not arrives:
             self._out.buffer.clear()
         if silence_ns_max:
@@ -200,7 +203,8 @@ class _Pipe:
     def wake(self) -> None:
         """Plans the next delivery, if there is something to deliver and nothing holds it."""
         if self._timer is None and not self.held and (self.buffer or self._finish):
-            faults, rng = self._network.faults, self._network.rng
+            faults = self._network.faults
+            rng = self._network.rng
             least = faults.delay_ns_min
             delay_ns = least + int(rng.random() * (faults.delay_ns_max - least))
             self._timer = self._network.clock.after(delay_ns, self._deliver)
@@ -216,7 +220,8 @@ class _Pipe:
 
     def _deliver(self, calmly: bool = False) -> None:
         self._timer = None
-        network, end = self._network, self._end
+        network = self._network
+        end = self._end
         if network.blocked(end.node, end.peer):
             self.held = True
             network.stall(self)
@@ -247,13 +252,18 @@ class _Pipe:
         if self.buffer or not self._finish:
             self.wake()
         else:
-            self._cut_off, self.held = True, True  # it is over: nothing more comes
+            # it is over: nothing more comes
+            self._cut_off = True
+            self.held = True
             other.learn(self._finish)
 
     def _break(self, fault: str) -> None:
         """Breaks the connection. The kind of fault says what still arrives, and when each side learns of it."""
-        near, far, network = self._end, self._end.other, self._network
-        faults, rng = network.faults, network.rng
+        near = self._end
+        far = self._end.other
+        network = self._network
+        faults = network.faults
+        rng = network.rng
         far._out.cut_off()
         self._stop()
         if fault == "break_delivered":

@@ -65,7 +65,8 @@ class SimulatedDisk:
         block_bytes: Sequence[int] = BLOCK_BYTES,
     ) -> None:
         self._block_bytes = block_bytes
-        self.rng, self._coverage = rng, coverage
+        self.rng = rng
+        self._coverage = coverage
         self._faults = faults
         self._rots = rots
         self._names = Names()
@@ -201,7 +202,8 @@ class SimulatedDirectory:
     """
 
     def __init__(self, disk: SimulatedDisk, path: bytes) -> None:
-        self._disk, self._path = disk, path
+        self._disk = disk
+        self._path = path
         self._name = os.fsdecode(path).rstrip("/")
         self._boot = disk._boot
 
@@ -260,7 +262,9 @@ class SimulatedFile:
     """An open file of a simulated disk."""
 
     def __init__(self, disk: SimulatedDisk, path: str, content: Content) -> None:
-        self._disk, self._path, self._content = disk, path, content
+        self._disk = disk
+        self._path = path
+        self._content = content
         self._boot = disk._boot
 
     def size(self) -> int:

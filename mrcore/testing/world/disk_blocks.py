@@ -132,7 +132,9 @@ class Content:
         size = _moment(sizes, rng, fate)
         data = bytearray(self._disk)
         _resize(data, size)
-        kept = lost = holes = 0
+        kept = 0
+        lost = 0
+        holes = 0
         for index, changes in sorted(self._changed_blocks(width, max(sizes)).items()):
             start = index * width
             moment = _moment(range(len(changes) + 1), rng, fate)

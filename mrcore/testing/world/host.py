@@ -38,7 +38,8 @@ class Host:
 
     def __init__(self, world: World, name: str) -> None:
         self._world = world
-        self.name, self.is_up = name, True
+        self.name = name
+        self.is_up = True
         self.disk = world.disk(name)
         self.clock = world.node_clock(world.rng_of(f"clock {name}"), AGE_NS)
         self.residents: list[Resident] = []

@@ -82,7 +82,9 @@ class Network:
         faults: NetworkFaults = CALM_NETWORK,
         trace: Trace | None = None,
     ) -> None:
-        self.clock, self.rng, self.coverage = clock, rng, coverage
+        self.clock = clock
+        self.rng = rng
+        self.coverage = coverage
         self.faults = faults
         self._trace = trace
         self._connections = 0
@@ -102,8 +104,10 @@ class Network:
     def connect(self, node: str, peer: str, receiver: Receiver) -> End:
         """Connects a node to another one. It may send at once, and is told whether the connection came about."""
         self._connections += 1
-        near, far = End(self, self._connections, node, peer), End(self, self._connections, peer, node)
-        near.other, far.other = far, near
+        near = End(self, self._connections, node, peer)
+        far = End(self, self._connections, peer, node)
+        near.other = far
+        far.other = near
         near.receiver = receiver
         self._ends.setdefault(node, {})[near.number] = near
         self.clock.after(self._delay_ns(), self._establish, near)
@@ -138,7 +142,8 @@ class Network:
             return
         self._partitions.remove(partition)
         self._count("network", "heal")
-        stalled, self._stalled = self._stalled, {}
+        stalled = self._stalled
+        self._stalled = {}
         for pipe in stalled:
             pipe.held = False
             pipe.wake()  # and stalls again if another partition holds it
@@ -216,7 +221,8 @@ class Network:
                 near.receiver.on_connected(near)
 
     def _divide(self) -> None:
-        nodes, rng = list(self._ends), self.rng
+        nodes = list(self._ends)
+        rng = self.rng
         self._timer = None
         if len(nodes) > 1:
             rng.shuffle(nodes)

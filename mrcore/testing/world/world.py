@@ -47,8 +47,11 @@ class World:
     """
 
     def __init__(self, seed: int, faults: Faults = CALM, trace: Trace | None = None) -> None:
-        self.seed, self.faults, self.is_calm = seed, faults, False
-        self.clock, self.coverage = Clock(), Coverage()
+        self.seed = seed
+        self.faults = faults
+        self.is_calm = False
+        self.clock = Clock()
+        self.coverage = Coverage()
         self.trace = Trace() if trace is None else trace
         self.rng = self.rng_of("cluster")
         self.network = Network(self.clock, self.rng_of("network"), self.coverage, faults.network, self.trace)

@@ -113,7 +113,8 @@ def test_the_advice_of_an_error_works(shell, run, words, advice, followed, place
     shell.write("old", b"old")
     shell.write("old.csv", b"old")
     (shell.folder / "empty").mkdir()
-    before, refused = sorted(os.listdir(shell.folder)), run(words)
+    before = sorted(os.listdir(shell.folder))
+    refused = run(words)
     assert refused.status and advice in refused.err.decode()
     assert sorted(set(os.listdir(shell.folder)) - {"__pycache__"}) == before
     assert run(followed).status == 0

@@ -22,7 +22,9 @@ class Count(mr.MapReduce):
 def run(*args: str) -> int:
     """Runs the command in this process."""
     arguments = parse(list(args))
-    arguments.command, arguments.requests = ("mrcore", *args), Requests()  # which hears nothing
+    # which hears nothing
+    arguments.command = ("mrcore", *args)
+    arguments.requests = Requests()
     return arguments.run(arguments, set())
 
 

@@ -56,7 +56,8 @@ def test_a_job_has_a_track_a_worker_and_an_event_an_attempt(shell, record):
 
 def test_what_has_a_stamp_says_where_it_is_in_the_logs_of_machines(shell):
     """A record of version 1 has none, as that of the other tests."""
-    record, stamp = JobRecord.begin({}), 1_772_000_000_123 << 16
+    record = JobRecord.begin({})
+    stamp = 1_772_000_000_123 << 16
     record.say("start", at=stamp, attempt="p0.0.0.0", worker="w0")
     record.say("note", at=stamp + 1, attempt="p0.0.0.0", kind="log", text="so far")
     record.say("note", at=1 << 90, attempt="p0.0.0.0", kind="log", text="forged")
@@ -106,7 +107,8 @@ def test_each_format_is_the_same_in_a_file_and_on_standard_output(shell, record)
 
 
 def test_the_log_has_a_stamp_before_each_line(shell):
-    record, stamp = JobRecord.begin({}), 1_772_000_000_123 << 16
+    record = JobRecord.begin({})
+    stamp = 1_772_000_000_123 << 16
     with open(record.log_file("w0"), "wb") as log:
         log.write(b"before\nb\na \x1b\xff\n")
     record.say("start", at=stamp, attempt="p0.0.0.0", worker="w0")

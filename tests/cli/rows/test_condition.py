@@ -129,7 +129,9 @@ def test_an_error_points_at_its_place(tables, text, said):
 
 
 def test_any_words_are_a_condition_or_a_usage_error(tables):
-    rows, chance, parsed = tables[0], random.Random(7), 0
+    rows = tables[0]
+    chance = random.Random(7)
+    parsed = 0
     words = "n x t day 1 -2.5 1e999 'a' \"b\" 2026-13-01 = < + / ( ) , and not is null in like between true"
     words += " year ' \0 \udcff"
     for _ in range(3000):

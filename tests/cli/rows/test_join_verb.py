@@ -8,7 +8,8 @@ from each import some
 from mrcore.cli.rows.join import HOWS
 from mrcore.plan import joins
 
-LEFT, RIGHT = b"k,v\n1,a\n2,b\n3,c\n", b'{"id":1,"v":1.5}\n{"id":3,"v":2}\n{"id":9,"v":2}\n'
+LEFT = b"k,v\n1,a\n2,b\n3,c\n"
+RIGHT = b'{"id":1,"v":1.5}\n{"id":3,"v":2}\n{"id":9,"v":2}\n'
 
 
 @pytest.fixture(autouse=True)

@@ -67,7 +67,8 @@ def test_options_that_do_not_fit_are_refused(shell, options, said):
 
 @pytest.mark.slow
 def test_several_workers(shell):
-    counts, words = {}, b"the cat and a dog sat on my mat".split()
+    counts = {}
+    words = b"the cat and a dog sat on my mat".split()
     for name in ("a.log", "b.log"):
         shell.write(name, b" ".join(words) + b"\n")
     with shell.start("wordcount", "--follow", "-j", "2", "a.log", "b.log") as process:

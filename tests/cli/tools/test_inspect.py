@@ -20,7 +20,8 @@ LONG = b"abcdefghijklmnopqrstuvwxyz0123"  # thirty bytes that do not become fewe
 
 def write_run(shell, name="run"):
     """Three partitions; the second is empty, the third has two runs, of which one has two blocks."""
-    first, second = [(b"be", 2), (b"caf\xc3\xa9", -1)], [(b"\n\t\xff", 7), (LONG, 1 << 62)]
+    first = [(b"be", 2), (b"caf\xc3\xa9", -1)]
+    second = [(b"\n\t\xff", 7), (LONG, 1 << 62)]
     with RunWriter(os.fsencode(shell.folder / name), 3, sync=False) as run:
         run.segment(2, [reference.encode_records(first)], lambda: 2)
         run.segment(0, [reference.encode_records(first)], lambda: 2)

@@ -6,7 +6,8 @@ import pytest
 
 
 def test_a_seed_ends_in_one_line_with_the_digest_of_its_story(shell):
-    first, second = shell.run("simulate", "--seed", "5"), shell.run("simulate", "--seed", "5")
+    first = shell.run("simulate", "--seed", "5")
+    second = shell.run("simulate", "--seed", "5")
     assert (first.status, first.err, first.out) == (0, b"", second.out)
     assert re.fullmatch(rb"seed 5: [\d.]+ s, [\d,]+ lines, job-0 \w+.*; digest [0-9a-f]{64}\n", first.out)
 

@@ -37,10 +37,20 @@ class RingWorld:
     """
 
     def __init__(self, seed, size=6, config=None, kind=ChordNode, loss=0.1, hosts=1000):
-        self.rng, self.clock, self.config = random.Random(seed), Clock(), config or ChordConfig()
-        self.kind, self.loss, self._hosts = kind, loss, hosts
-        self.nodes, self.ends, self.changes, self.steps = {}, [], [0, 0], 0
-        self._flying, self._lost, self._lists, self._incarnation = {}, set(), {}, 0
+        self.rng = random.Random(seed)
+        self.clock = Clock()
+        self.config = config or ChordConfig()
+        self.kind = kind
+        self.loss = loss
+        self._hosts = hosts
+        self.nodes = {}
+        self.ends = []
+        self.changes = [0, 0]
+        self.steps = 0
+        self._flying = {}
+        self._lost = set()
+        self._lists = {}
+        self._incarnation = 0
         members = [self.new_member(f"n{number}") for number in range(size)]
         for member in members:
             self.nodes[member.name] = kind(member, self.config, self.rng)
@@ -57,7 +67,8 @@ class RingWorld:
     def join(self, name):
         """Starts a process, which asks any member."""
         contact = self.rng.choice(self.members())
-        node = self.nodes[name] = self.kind(self.new_member(name), self.config, self.rng)
+        node = self.kind(self.new_member(name), self.config, self.rng)
+        self.nodes[name] = node
         self.do(name, node.join([contact.me]))
 
     def kill(self, name):
@@ -79,7 +90,8 @@ class RingWorld:
     def churn(self, names, changes, pause_ns):
         """Lets processes come and go at random, and checks the ring at each step."""
         for _ in range(changes):
-            name, chance = self.rng.choice(names), self.rng.random()
+            name = self.rng.choice(names)
+            chance = self.rng.random()
             if name in self.nodes and chance < 0.2:
                 self.leave(name)
             elif name not in self.nodes or (self.kill(name) and chance < 0.5):
@@ -154,7 +166,8 @@ class RingWorld:
         Lists that members will have when an answer arrives count, too. So it is stronger than the paper's.
         """
         members = self.members()
-        live, places = {node.me for node in members}, [node.me.id for node in members]
+        live = {node.me for node in members}
+        places = [node.me.id for node in members]
         lists = [(node.me, *node.successors) for node in members]
         lists += [entries for state in self._flying.values() if (entries := self._list_from(state))]
         skipped = set()
@@ -162,7 +175,8 @@ class RingWorld:
             if not any(entry in live for entry in entries[1:]):
                 return f"{entries[0].name} has no live successor"
             for one, following in pairwise(entries):
-                first, last = bisect_right(places, one.id), bisect_left(places, following.id)
+                first = bisect_right(places, one.id)
+                last = bisect_left(places, following.id)
                 skipped.update(places[first:last] if one.id < following.id else places[first:] + places[:last])
         if len(places) - len(skipped) <= self.config.entries:
             return f"only {len(places) - len(skipped)} members are skipped by no list"

@@ -161,7 +161,8 @@ def test_between_goes_around_the_circle():
 
 def test_messages_as_bytes():
     """Whatever comes from a peer is a message or an error, and names no place that there is not."""
-    a, b = make_member("a", "x", 1), make_member("b", "y", 2)
+    a = make_member("a", "x", 1)
+    b = make_member("b", "y", 2)
     sent = [Step(a, b, 7, b, (a, b), (a,)), State(a, b, 7, b, (b,)), Store(a, b, 7, 9, b"state"), Value(a, b, 7, None)]
     for message in [*sent, Ping(a, b, 1), Notice(a, b, 0)]:
         data = encode(message)

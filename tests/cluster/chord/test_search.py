@@ -52,7 +52,8 @@ def test_members_find_their_own_places(calm):
 
 
 def test_nobody_is_closer_to_a_place_than_the_node_itself_by_being_it():
-    me, *others = ring = sorted(make_member(name, name, 1) for name in "abcde")
+    ring = sorted(make_member(name, name, 1) for name in "abcde")
+    me, *others = ring
     routes = Routes(me)
     routes.learn(ring)
     routes.fingers = {1: me, 2: others[0]}

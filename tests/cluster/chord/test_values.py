@@ -44,7 +44,8 @@ def ask(world, what, place, *states):
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize("seed", range(10))
 def test_nothing_is_lost_while_members_come_and_go_one_by_one(seed):
-    world, kept = RingWorld(seed, 7, ChordConfig(), make_node), dict.fromkeys(PLACES, words())
+    world = RingWorld(seed, 7, ChordConfig(), make_node)
+    kept = dict.fromkeys(PLACES, words())
     names = [f"n{number}" for number in range(10)]
     for number in range(12):
         for place in world.rng.sample(PLACES, 3):

@@ -117,7 +117,9 @@ class NodeThatBelieves(ChordNode):
 class NodeThatForgetsItsPredecessor(PublishedNode):
     """Drops its predecessor from time to time, as if that kept it fresh."""
 
-    _hear_join, _hear_successor, _tell_state = ChordNode._hear_join, ChordNode._hear_successor, ChordNode._tell_state
+    _hear_join = ChordNode._hear_join
+    _hear_successor = ChordNode._hear_successor
+    _tell_state = ChordNode._tell_state
 
     def _stabilise(self):
         ChordNode._stabilise(self)

@@ -15,7 +15,9 @@ steps = st.lists(
 
 def history(plan):
     """Plays a plan; returns of each event its node, all events that it knows of, and the message that it receives."""
-    known, sent, events = dict.fromkeys(NODES, frozenset()), [], []
+    known = dict.fromkeys(NODES, frozenset())
+    sent = []
+    events = []
     for number, (node, what, which) in enumerate(plan):
         message = sent[which % len(sent)] if what == "receive" and sent else None
         causes = known[node] if message is None else known[node] | events[message][1] | {message}
@@ -30,14 +32,17 @@ def history(plan):
 def test_a_cause_has_the_smaller_stamp_and_a_vector_says_what_has_none(plan, drifts):
     lamport, hybrid = ({node: kind() for node in NODES} for kind in (LamportClock, lambda: HybridClock(0, 1 << 40)))
     vector = dict.fromkeys(NODES, VectorClock())
-    stamps, all_causes = [], []
+    stamps = []
+    all_causes = []
     for (node, causes, message), drift in zip(history(plan), drifts, strict=False):
         now_ms = 1_000_000 + drift
         if message is None:
-            first, vector[node] = lamport[node].stamp(), vector[node].stamp(node)
+            first = lamport[node].stamp()
+            vector[node] = vector[node].stamp(node)
         else:
             number, stamp, counts = stamps[message]
-            first, vector[node] = lamport[node].receive(number), vector[node].receive(counts, node)
+            first = lamport[node].receive(number)
+            vector[node] = vector[node].receive(counts, node)
             assert hybrid[node].receive(stamp, now_ms)
         stamps.append((first, hybrid[node].stamp(now_ms), vector[node]))
         all_causes.append(causes)
@@ -69,7 +74,8 @@ def test_a_full_counter_moves_the_time_ahead():
 
 
 def test_a_stamp_that_is_far_ahead_is_not_taken_over():
-    clock, wrong = HybridClock(), HybridClock()
+    clock = HybridClock()
+    wrong = HybridClock()
     before = clock.stamp(10_000)
     assert not clock.receive(wrong.stamp(10_001 + AHEAD_MAX_MS), 10_000)
     assert clock.stamp(10_000) == before + 1
@@ -80,7 +86,8 @@ def test_a_stamp_that_is_far_ahead_is_not_taken_over():
 @given(st.integers(0, 500), st.integers(0, 500), st.integers(-500, 500), st.integers(-500, 500))
 def test_after_a_commit_wait_every_clock_is_later_than_the_stamp(one, other, off, off_there):
     """The clocks are wrong by ``off`` and ``off_there``, within what each says of itself."""
-    here, there = IntervalClock(max(one, abs(off), 1)), IntervalClock(max(other, abs(off_there), 1))
+    here = IntervalClock(max(one, abs(off), 1))
+    there = IntervalClock(max(other, abs(off_there), 1))
     true_ns = 1_000_000
     stamp = here.now(true_ns + off).latest_ns
     assert not here.is_over(stamp, true_ns + off) and stamp >= true_ns

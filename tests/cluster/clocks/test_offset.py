@@ -6,7 +6,9 @@ from mrcore.cluster.clocks.offset import ClockOffset
 
 def heard(ahead_ms, delays=(3, 40, 900, 3), third_ms=None):
     """By how much a clock seems to be ahead. It may hear of a third one just before each message."""
-    offset, there, here = ClockOffset(), HybridClock(), HybridClock()
+    offset = ClockOffset()
+    there = HybridClock()
+    here = HybridClock()
     for number, delay_ms in enumerate(delays):
         now_ms = 9_000_000 + 2_000 * number
         if third_ms is not None:
@@ -35,7 +37,8 @@ def test_what_stamps_can_bear_is_right():
 
 
 def test_a_clock_that_was_set_back_gives_stamps_that_are_ahead():
-    offset, there = ClockOffset(), HybridClock()
+    offset = ClockOffset()
+    there = HybridClock()
     there.stamp(3_600_000 + 1_000_000)
     for now_ms in (1_000_000, 1_002_000, 1_006_000):
         stamp = there.stamp(now_ms)

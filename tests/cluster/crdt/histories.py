@@ -42,7 +42,8 @@ class Sums:
     """Counters. Their deltas bring all that the replica has counted before in the same direction."""
 
     def __init__(self, make, amounts):
-        self.make, self.amounts = make, amounts
+        self.make = make
+        self.amounts = amounts
 
     def change(self, state, replica, known, number, choice, _):
         amount = self.amounts[choice % len(self.amounts)]
@@ -58,7 +59,9 @@ class Grown:
     """What only grows, and all of it counts."""
 
     def __init__(self, make, key, value):
-        self.make, self.key, self._value = make, key, value
+        self.make = make
+        self.key = key
+        self._value = value
 
     def change(self, state, replica, known, number, choice, _):
         element = ELEMENTS[choice % len(ELEMENTS)]
@@ -103,7 +106,9 @@ class Dotted:
     """
 
     def __init__(self, make, acts, shape):
-        self.make, self.acts, self.value_of = make, acts, shape
+        self.make = make
+        self.acts = acts
+        self.value_of = shape
 
     def change(self, state, replica, known, number, choice, other):
         act = self.acts[other % len(self.acts)]
@@ -182,7 +187,8 @@ class History:
     """
 
     def __init__(self, kind, *, is_named_anew=True, nodes=NODES):
-        self.kind, self.is_named_anew = KINDS[kind], is_named_anew
+        self.kind = KINDS[kind]
+        self.is_named_anew = is_named_anew
         self.names = [Replica(0, f"node-{node}") for node in range(nodes)]
         self.states = [self.kind.make() for _ in range(nodes)]
         self.known = [frozenset()] * nodes
@@ -197,7 +203,8 @@ class History:
 
     def change(self, node, one, two):
         self.changes += 1
-        state, known = self.states[node], self.known[node]
+        state = self.states[node]
+        known = self.known[node]
         delta, brought = self.kind.change(state, self.names[node], known, self.changes, one, two)
         self.known[node] |= brought
         self.messages.append((delta.encode(), frozenset(brought)))
@@ -228,10 +235,12 @@ class History:
         """The node loses its state."""
         incarnation, name = self.names[node]
         self.names[node] = Replica(incarnation + self.is_named_anew, name)
-        self.states[node], self.known[node] = self.kind.make(), frozenset()
+        self.states[node] = self.kind.make()
+        self.known[node] = frozenset()
 
     def check(self, node):
-        state, known = self.states[node], self.known[node]
+        state = self.states[node]
+        known = self.known[node]
         assert state.value() == self.kind.value(known)
         if isinstance(state, Causal):
             assert len(state._live) == len(live(known)), "an add replaces the dots that it has seen"

@@ -81,7 +81,9 @@ def changed(part, rng):
 
 @pytest.mark.parametrize("kind", KINDS)
 def test_changed_bytes_are_refused_or_are_a_state(kind):
-    rng, empty, refused = random.Random(1), KINDS[kind].make(), 0
+    rng = random.Random(1)
+    empty = KINDS[kind].make()
+    refused = 0
     for data in states_of(kind):
         use(kind, empty.decode(data), data)
         for _ in range(TRIES):
@@ -106,7 +108,8 @@ def test_changed_bytes_are_refused_or_are_a_state(kind):
 
 @pytest.mark.parametrize("kind", KINDS)
 def test_other_bytes_are_refused(kind):
-    empty, others = KINDS[kind].make(), [KINDS[other].make() for other in KINDS if other != kind]
+    empty = KINDS[kind].make()
+    others = [KINDS[other].make() for other in KINDS if other != kind]
     deep = b"\x91" * 100_000
     for data in (b"", b"\xc1", b"\x00", deep, msgspec.msgpack.encode([empty.encode()])[:-1] + deep):
         with pytest.raises(ProtocolError, match=type(empty).__name__):

@@ -73,7 +73,8 @@ MISTAKES = {  # what is known to go wrong: in whose histories it shows, the file
 
 def check_lattice(one, two, three):
     """Joins are associative, commutative and idempotent, to the byte."""
-    left, right = joined(joined(one, two), three), joined(one, joined(two, three))
+    left = joined(joined(one, two), three)
+    right = joined(one, joined(two, three))
     assert left.encode() == right.encode()
     assert joined(one, two).encode() == joined(two, one).encode()
     assert joined(left, left).encode() == joined(left, one).encode() == left.encode()

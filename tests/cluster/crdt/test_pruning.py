@@ -11,7 +11,8 @@ from tests.cluster.crdt.histories import KINDS, History
 from tests.simulation.planted import planted
 
 STEPS = ("change", "change", "deliver", "deliver", "send_all", "group")
-STAYING, LEAVING = (0, 1, 2), 3
+STAYING = (0, 1, 2)
+LEAVING = 3
 PRUNED = [kind for kind in KINDS if hasattr(KINDS[kind].make(), "prune")]
 
 
@@ -20,7 +21,9 @@ class Farewell(History):
 
     def __init__(self, kind, seed):
         super().__init__(kind, nodes=len(STAYING) + 1)
-        self.rng, self.late, self.has_pruned = random.Random(seed), [], [False] * (len(STAYING) + 1)
+        self.rng = random.Random(seed)
+        self.late = []
+        self.has_pruned = [False] * (len(STAYING) + 1)
 
     def some(self, steps, nodes, count):
         for _ in range(count):
@@ -53,7 +56,8 @@ class Farewell(History):
         heard = len(self.messages)
         for number in range(9):
             self.change(LEAVING, number, number * 4)
-        self.messages, self.late = self.messages[:heard], self.messages[heard:]
+        self.late = self.messages[heard:]
+        self.messages = self.messages[:heard]
         for number in range(heard):
             self.deliver(STAYING[0], number, 0)
         self.names = [Replica(1, node) for _, node in self.names]
@@ -102,7 +106,8 @@ def test_a_law_finds_a_pruned_node_that_is_heard(kind, file, old, new):
 
 @pytest.mark.parametrize("make", [GCounter, ORSet])
 def test_a_pruned_replica_needs_a_new_name(make):
-    state, amount = make(), 5
+    state = make()
+    amount = 5
     state.add(Replica(1, "a"), amount)
     state.prune(2)
     with pytest.raises(ValueError, match="pruned"):

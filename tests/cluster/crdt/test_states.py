@@ -23,12 +23,14 @@ from mrcore.cluster.crdt.lattice import encode_value
 from mrcore.kernels.aggregates.hyperloglog import HyperLogLog as Sketch
 from mrcore.kernels.base.hash import xxh3_64
 
-A, B = Replica(1, "a"), Replica(1, "b")
+A = Replica(1, "a")
+B = Replica(1, "b")
 
 
 def test_a_location_that_is_registered_again_survives_the_removal_of_the_old_one():
     """Shuffle locations: a fetch failure removes what it has seen."""
-    driver, worker = ORMap(ORSet()), ORMap(ORSet())
+    driver = ORMap(ORSet())
+    worker = ORMap(ORSet())
     driver.join(worker.update("part-7", ORSet.add, B, ("w3", 1)))
     failed = driver.update("part-7", ORSet.remove, ("w3", 1))
     again = worker.update("part-7", ORSet.add, B, ("w3", 1))
@@ -56,8 +58,10 @@ def test_a_set_keeps_nothing_of_what_was_removed():
 
 
 def test_a_register_keeps_what_was_written_concurrently_until_somebody_has_seen_it():
-    one, other = MVRegister(), MVRegister()
-    first, second = one.write(A, "x"), other.write(B, "y")
+    one = MVRegister()
+    other = MVRegister()
+    first = one.write(A, "x")
+    second = other.write(B, "y")
     one.join(second)
     other.join(first)
     assert one.value() == other.value() == ("x", "y")
@@ -74,7 +78,8 @@ def test_whoever_has_seen_a_write_replaces_it_even_with_a_clock_that_is_behind()
 
 
 def test_a_node_that_lost_its_state_is_told_to_take_a_new_incarnation():
-    before, after = ORSet(), ORSet()
+    before = ORSet()
+    after = ORSet()
     before.add(A, 1)
     after.join(before.add(A, 2))  # the second of its changes; the first is missing
     with pytest.raises(ValueError, match="a#1 needs a new incarnation"):
@@ -118,7 +123,8 @@ def test_numbers_that_are_out_of_range_are_refused(change):
 @given(st.integers(4, 18), st.lists(st.integers(), max_size=300))
 def test_a_sketch_goes_on_with_that_of_the_kernel_and_the_other_way_round(precision, numbers):
     keys = [str(number).encode() for number in numbers]
-    ours, kernel = HyperLogLog(precision), Sketch(precision)
+    ours = HyperLogLog(precision)
+    kernel = Sketch(precision)
     for key in keys:
         ours.add(xxh3_64(key))
         kernel.add(key)

@@ -74,11 +74,13 @@ def test_who_lives_and_is_heard_is_not_dead_for_good(seed):
 @pytest.mark.parametrize("seed", range(22, 26))
 def test_lies_about_members_do_not_last(seed):
     """Also not those about addresses, and those with incarnations that are as high as others believe."""
-    cluster, chance = MemberCluster(seed), random.Random(seed)
+    cluster = MemberCluster(seed)
+    chance = random.Random(seed)
     names = cluster.start_all(4)
     for _ in range(30):
         name = chance.choice(names)
-        status, address = chance.choice(list(MemberStatus)), chance.choice((f"@{name}", "", "@elsewhere"))
+        status = chance.choice(list(MemberStatus))
+        address = chance.choice((f"@{name}", "", "@elsewhere"))
         lie = Member(name, chance.choice((0, 1, 3, JUMP_MAX, JUMP_MAX + 1)), status, address)
         liar = cluster.running[name].core.members[name]
         cluster.running[chance.choice(names)].receive(encode(Message(Kind.NEWS, liar, None, 0, "", (lie,))))
@@ -166,7 +168,8 @@ def test_who_was_stopped_hears_what_suspects_said_meanwhile(reads_first):
     names = cluster.start_all(10)
     cluster.run(2)
     cluster.end(names[3])
-    sleeper, sender = cluster.running[names[0]], cluster.running[names[2]].core.members[names[2]]
+    sleeper = cluster.running[names[0]]
+    sender = cluster.running[names[2]].core.members[names[2]]
     accused = tuple(sleeper.core.members[name].but(SUSPECT) for name in (names[1], names[3]))
     sleeper.receive(encode(Message(Kind.NEWS, sender, None, 0, "", accused)))
     assert sleeper.core.members[names[1]] == accused[0]

@@ -124,7 +124,8 @@ def test_a_peer_cannot_fill_the_memory_nor_send_to_strangers_through_a_member():
 
 def test_no_message_is_too_long():
     """Also with the longest names, addresses and incarnations, and with more news than have room."""
-    cluster, sizes = MemberCluster(1), []
+    cluster = MemberCluster(1)
+    sizes = []
     addresses = [f"{number:@>{ADDRESS_MAX}}" for number in range(60)]
     for number, address in enumerate(addresses):
         cluster.start(f"{number:0{NAME_MAX}}", addresses[:1], address=address, incarnation=1 << 41)
@@ -185,7 +186,8 @@ def any_record(chance):
 def test_whatever_peers_say_a_member_lives_and_sends_what_others_can_read():
     chance = random.Random(1)
     for _ in range(60):
-        one, now_ns = member(members_max=4, forget_ns=3 * 10**9), 0
+        one = member(members_max=4, forget_ns=3 * 10**9)
+        now_ns = 0
         for _ in range(100):
             what = chance.random()
             if what < 0.3:
@@ -194,7 +196,8 @@ def test_whatever_peers_say_a_member_lives_and_sends_what_others_can_read():
             elif what < 0.36:
                 actions = one.vouch("ward", now_ns) if what < 0.33 else one.renounce("ward", now_ns)
             else:
-                kind, target = chance.choice(list(Kind)), chance.choice((None, one.members["me"], any_record(chance)))
+                kind = chance.choice(list(Kind))
+                target = chance.choice((None, one.members["me"], any_record(chance)))
                 members = [any_record(chance) for _ in range(chance.randrange(4))]
                 subject = chance.choice(("", "me", "a", "stranger"))
                 payload = message(kind, *members, sender=any_record(chance), target=target, subject=subject)

@@ -68,7 +68,10 @@ class Node:
     """
 
     def __init__(self, me, others, disk, send):
-        self.me, self.others, self.disk, self.send = me, others, disk, send
+        self.me = me
+        self.others = others
+        self.disk = disk
+        self.send = send
         self.ballot = None  # with which this node wants to lead, or does
         self.promises = {}  # by node, what it has accepted
         self.values = {}  # by slot, what this node proposes
@@ -91,7 +94,8 @@ class Node:
     def lead(self):
         """Takes a larger ballot than any that it has seen."""
         self.ballot = (max(self.disk.promised[0], self.ballot[0] if self.ballot else 0) + 1, self.me)
-        self.promises, self.values = {}, {}
+        self.promises = {}
+        self.values = {}
         self.tell(Prepare(self.ballot))
 
     @property

@@ -15,8 +15,13 @@ class World:
     """Three nodes and a bad network. ``chosen`` has what was ever chosen, by slot."""
 
     def __init__(self, seed, kind):
-        self.rng, self.clock, self.kind = random.Random(seed), Clock(), kind
-        self.disks, self.nodes, self.chosen, self.asked = {name: Disk() for name in NAMES}, {}, {}, 0
+        self.rng = random.Random(seed)
+        self.clock = Clock()
+        self.kind = kind
+        self.disks = {name: Disk() for name in NAMES}
+        self.nodes = {}
+        self.chosen = {}
+        self.asked = 0
         for name in NAMES:
             self.start(name)
 
@@ -36,7 +41,8 @@ class World:
 
     def play(self):
         for _ in range(30):
-            name, chance = self.rng.choice(NAMES), self.rng.random()
+            name = self.rng.choice(NAMES)
+            chance = self.rng.random()
             if chance < 0.3:
                 self.start(name)  # killed, and started again with its disk
             elif chance < 0.5:

@@ -78,7 +78,8 @@ class Replayer(Liar):
         super().receive(payload, is_request)
 
     def say(self, to, message):
-        rng, said = self.world.rng, [message]
+        rng = self.world.rng
+        said = [message]
         self.heard.append(message)
         if rng.random() < 0.5:
             old = rng.choice(self.heard)
@@ -95,7 +96,10 @@ class Mutant(Liar):
         rng = self.world.rng
         if rng.random() < 0.6:
             return [message]
-        kind, view, sequence, digest = message.kind, message.view, message.sequence, message.digest
+        kind = message.kind
+        view = message.view
+        sequence = message.sequence
+        digest = message.digest
         match rng.randrange(5):
             case 0:
                 view = max(0, view + rng.choice([-1, 1, 4, 1 << 50]))
@@ -111,7 +115,8 @@ class Mutant(Liar):
 
     def change(self, message):
         """Another body."""
-        rng, body = self.world.rng, message.body
+        rng = self.world.rng
+        body = message.body
         if message.kind is Kind.VIEW_CHANGE:
             return encode(invent(read_body(body, ViewChange), message.view, rng))
         if message.kind is Kind.PRE_PREPARE:
@@ -131,7 +136,8 @@ def pretend(batch, rng):
 
 def invent(change, view, rng):
     """A view change that says less, or more, than is true."""
-    stable, window = change.stable, 8
+    stable = change.stable
+    window = 8
     digest = rng.choice([NULL, digest_of(b"x"), *(one[1] for one in change.pre_prepared)])
     votes = tuple((stable + 1 + at, digest, view - 1) for at in range(rng.randrange(1, window + 1)))
     match rng.randrange(5):
@@ -225,7 +231,8 @@ class Forger(Liar):
     others are killed when they have just voted.
     """
 
-    victim = other = -1
+    victim = -1
+    other = -1
 
     @classmethod
     def begin(cls, world, me):
@@ -262,7 +269,8 @@ class Inventor(Liar):
         message = None if is_request else decode(payload)
         if message is None or message.kind is not Kind.STATUS or self.world.are_liars_silent:
             return
-        low, states = self.replica.slots.low, self.replica.execution.states
+        low = self.replica.slots.low
+        states = self.replica.execution.states
         votes = ((low + self.world.config.window, digest_of(b"x"), message.view),)
         body = encode(ViewChange(low, states.names(low), votes, votes))
         change = self.sign(Kind.VIEW_CHANGE, message.view + 1, 0, digest_of(body), body)

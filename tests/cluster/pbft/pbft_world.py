@@ -56,11 +56,13 @@ class Disk:
     """What a replica has written: ``wanted`` is what a crash may lose."""
 
     def __init__(self):
-        self.kept, self.wanted = {}, []
+        self.kept = {}
+        self.wanted = []
 
     def sync(self, count):
         """Makes the first writes durable; returns the number of the last one."""
-        done, self.wanted = self.wanted[:count], self.wanted[count:]
+        done = self.wanted[:count]
+        self.wanted = self.wanted[count:]
         for write in done:
             self.kept.update(write.keep)
             for name in write.drop:
@@ -74,11 +76,16 @@ class Process:
     is_honest = True
 
     def __init__(self, world, me, disk):
-        self.world, self.me, self.disk = world, me, disk
+        self.world = world
+        self.me = me
+        self.disk = disk
         clock_ns = world.skews[me]
         self.replica = PbftReplica(me, world.config, signer(me), verify, disk.kept, world.clock.now_ns, clock_ns)
-        self.state, self.last, self.time_ns = b"", 0, 0
-        self.syncing, self.timer = False, None
+        self.state = b""
+        self.last = 0
+        self.time_ns = 0
+        self.syncing = False
+        self.timer = None
         self.wait()
 
     @property
@@ -98,7 +105,8 @@ class Process:
                 case TakeCheckpoint():
                     self.later(self.replica.checkpointed, self.state)
                 case Restore():
-                    self.state, self.last = action.state, action.sequence
+                    self.state = action.state
+                    self.last = action.sequence
                     if self.is_honest:
                         self.world.restored(action)
         self.wait()
@@ -113,7 +121,8 @@ class Process:
         self.state, results = self.world.apply(self.state, action)
         if self.is_honest:
             self.world.executed(self, action, results)
-        self.last, self.time_ns = action.sequence, action.time_ns
+        self.last = action.sequence
+        self.time_ns = action.time_ns
         self.later(self.replica.executed, results)
 
     def later(self, tell, what):
@@ -159,17 +168,22 @@ class Customer:
     """A client that always wants something."""
 
     def __init__(self, world, name):
-        self.world, self.name = world, name
+        self.world = world
+        self.name = name
         self.client = PbftClient(name, world.config, signer(name), verify)
-        self.answers, self.tries, self.asked_ns = 0, 0, 0
+        self.answers = 0
+        self.tries = 0
+        self.asked_ns = 0
         self.timer = world.clock.after(world.rng.randrange(1, 100 * MS), self.go_on)
 
     def go_on(self):
-        world, client = self.world, self.client
+        world = self.world
+        client = self.client
         if client.request is None:
             client.ask(world.question())
             world.asked[self.name, client.request.sequence] = client.request.data
-            self.tries, self.asked_ns = 0, world.clock.now_ns
+            self.tries = 0
+            self.asked_ns = world.clock.now_ns
         to = [client.view % world.config.size] if self.tries == 0 else range(world.config.size)
         for one in to:
             world.send(self.name, one, encode(client.request), is_request=True)
@@ -203,16 +217,28 @@ class PbftWorld:
     slowest_ns = 0
 
     def __init__(self, seed, liars, config=CONFIG):
-        self.rng, self.clock, self.config = random.Random(seed), Clock(10 * SECOND), config
-        self.sync_ns, self.loss = self.rng.choice([MS, 10 * MS, 60 * MS]), self.rng.choice([0, 0.02, 0.1])
-        self.slow, self.rest_ns = self.rng.choice([0, 0.02]), self.rng.choice([20 * MS, 200 * MS])
+        self.rng = random.Random(seed)
+        self.clock = Clock(10 * SECOND)
+        self.config = config
+        self.sync_ns = self.rng.choice([MS, 10 * MS, 60 * MS])
+        self.loss = self.rng.choice([0, 0.02, 0.1])
+        self.slow = self.rng.choice([0, 0.02])
+        self.rest_ns = self.rng.choice([20 * MS, 200 * MS])
         self.skews = [self.rng.randrange(-400 * MS, 400 * MS) for _ in range(config.size)]
-        self.liars, self.cut, self.start_ns, self.are_liars_silent = liars, set(), self.clock.now_ns, False
+        self.liars = liars
+        self.cut = set()
+        self.start_ns = self.clock.now_ns
+        self.are_liars_silent = False
         self.honest = [one for one in range(config.size) if one not in liars]
         self.disks = [Disk() for _ in range(config.size)]
-        self.asked, self.log, self.states, self.places, self.results = {}, {}, {0: b""}, {}, {}
+        self.asked = {}
+        self.log = {}
+        self.states = {0: b""}
+        self.places = {}
+        self.results = {}
         self.counts = dict.fromkeys(("executed", "answers", "kills", "views", "restored"), 0)
-        self.processes, self.lives = [[] for _ in range(config.size)], [0] * config.size
+        self.processes = [[] for _ in range(config.size)]
+        self.lives = [0] * config.size
         self.crash = self.rng.choice([0, 0, 0.03])  # the share of votes after which a replica is killed
         for me in range(config.size):
             self.start(me)
@@ -293,7 +319,8 @@ class PbftWorld:
     def check_bounds(self):
         for me in self.honest:
             for process in self.processes[me]:
-                replica, window = process.replica, self.config.window
+                replica = process.replica
+                window = self.config.window
                 self.check(len(replica.slots) <= 2 * window, "a log that grows")
                 self.check(len(replica.execution.states.held) <= 3 + self.config.size, "too many checkpoints")
                 self.check(len(process.disk.kept) <= 3 * 2 * window + 20, "a disk that fills")
@@ -302,7 +329,8 @@ class PbftWorld:
 
     def trouble(self):
         """Lets something go wrong, or right again."""
-        chance, me = self.rng.random(), self.rng.randrange(self.config.size)
+        chance = self.rng.random()
+        me = self.rng.randrange(self.config.size)
         if not self.processes[me]:
             self.start(me)
         elif chance < 0.3:
@@ -331,7 +359,11 @@ class PbftWorld:
     def heal(self):
         """Ends all trouble but the liars, of whom nobody may need to hear anything any more."""
         self.are_liars_silent = self.rng.random() < 0.5
-        self.cut, self.loss, self.slow, self.sync_ns, self.crash = set(), 0, 0, 5 * MS, 0
+        self.cut = set()
+        self.loss = 0
+        self.slow = 0
+        self.sync_ns = 5 * MS
+        self.crash = 0
         for me in range(self.config.size):
             self.start_again(me)
 

@@ -11,7 +11,8 @@ class Jumps(PbftWorld):
 
     def __init__(self, *how):
         super().__init__(*how)
-        self.counts["jumps"], self.right = 0, list(self.skews)
+        self.counts["jumps"] = 0
+        self.right = list(self.skews)
 
     def trouble(self):
         if self.rng.random() < 0.3:
@@ -47,7 +48,9 @@ def test_no_story_breaks_a_law(seeds):
 def test_replicas_whose_clocks_were_ahead_when_they_led_can_lead_again():
     """Each of them has proposed a time that the others have refused, and must not keep to it."""
     world = Jumps(1, {})
-    world.loss = world.slow = world.crash = 0
+    world.loss = 0
+    world.slow = 0
+    world.crash = 0
     for me in range(4):
         world.set_clocks([3600 * SECOND * (one == me) for one in range(4)])
         while world.replica((me + 1) % 4).views.view <= me:

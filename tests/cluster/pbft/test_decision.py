@@ -7,7 +7,9 @@ from mrcore.cluster.pbft.decision import Decision, decide
 from mrcore.cluster.pbft.messages import NULL, ViewChange
 
 CONFIG = PbftConfig(interval=4)
-A, B, ROOT = b"a" * 32, b"b" * 32, b"r" * 32
+A = b"a" * 32
+B = b"b" * 32
+ROOT = b"r" * 32
 NOTHING = ViewChange(0, ((0, NULL),), (), ())
 
 

@@ -19,16 +19,19 @@ class Registers(PbftWorld):
     """A state is the digest of all that has run, and two registers."""
 
     def __init__(self, *how):
-        self.answers, self.seen = [], {}
+        self.answers = []
+        self.seen = {}
         super().__init__(*how)
 
     def question(self):
-        key, new = self.rng.choice("xy"), self.rng.getrandbits(32)
+        key = self.rng.choice("xy")
+        new = self.rng.getrandbits(32)
         what = self.rng.choice([("get",), ("put", new), ("cas", self.seen.get(key), new)])
         return msgspec.msgpack.encode((key, what))
 
     def apply(self, state, action):
-        values, results = msgspec.msgpack.decode(state[DIGEST_BYTES:]) if state else {}, []
+        values = msgspec.msgpack.decode(state[DIGEST_BYTES:]) if state else {}
+        results = []
         for one in action.requests:
             key, what = read(one.data)
             result, values[key] = REGISTER.apply(values.get(key), what)
@@ -37,7 +40,8 @@ class Registers(PbftWorld):
 
     def answered(self, customer, sequence, result):
         super().answered(customer, sequence, result)
-        (key, what), value = read(self.asked[customer.name, sequence]), msgspec.msgpack.decode(result)
+        (key, what) = read(self.asked[customer.name, sequence])
+        value = msgspec.msgpack.decode(result)
         self.answers.append(Operation(customer.name, key, what, customer.asked_ns, value, self.clock.now_ns))
         if what == ("get",):
             self.seen[key] = value

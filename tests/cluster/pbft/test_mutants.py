@@ -18,7 +18,8 @@ MUTANTS = {mutant.name: mutant for mutant in mutants()}
 
 def hunt(name, seeds):
     """Returns the first seed at which a mutant is found, by a law or because the core itself sees that it is wrong."""
-    mutant, kind = MUTANTS[name], SEEDS[name][0]
+    mutant = MUTANTS[name]
+    kind = SEEDS[name][0]
     with planted(mutant.file.removeprefix("mrcore/"), mutant.old, mutant.new):
         for seed in seeds:
             try:

@@ -72,7 +72,9 @@ def accept(replica, kept, what, sequence=1, view=0):
 
 
 def test_a_batch_runs_after_three_steps():
-    replica, kept, what = replica_of(), Kept(), batch()
+    replica = replica_of()
+    kept = Kept()
+    what = batch()
     assert accept(replica, kept, what) == [Kind.PREPARE]
     digest = digest_of(encode(what))
     actions = replica.receive(say(2, Kind.PREPARE, 1, digest), NOW_NS)
@@ -97,7 +99,8 @@ def test_a_batch_runs_after_three_steps():
     ],
 )
 def test_what_no_honest_primary_proposes_is_refused(wrong):
-    replica, kept = replica_of(), Kept()
+    replica = replica_of()
+    kept = Kept()
     assert accept(replica, kept, wrong) == []
     assert accept(replica, kept, batch()) == [], "it had its chance for this place"
 
@@ -109,14 +112,17 @@ def test_the_clock_of_a_machine_that_was_set_counts():
 
 
 def test_time_does_not_go_back_from_one_batch_to_the_next():
-    replica, kept = replica_of(), Kept()
+    replica = replica_of()
+    kept = Kept()
     assert accept(replica, kept, batch(NOW_NS)) == [Kind.PREPARE]
     assert accept(replica, kept, batch(NOW_NS - 1), 2) == []
     assert accept(replica, kept, batch(NOW_NS), 3) == [Kind.PREPARE]
 
 
 def test_a_replica_remembers_its_votes_after_a_restart():
-    replica, kept, what = replica_of(), Kept(), batch()
+    replica = replica_of()
+    kept = Kept()
+    what = batch()
     accept(replica, kept, what)
     again = replica_of(kept=kept)
     assert Kind.PREPARE in kinds(again.pass_time(NOW_NS))
@@ -124,7 +130,8 @@ def test_a_replica_remembers_its_votes_after_a_restart():
 
 
 def test_a_replica_goes_on_from_its_checkpoint():
-    replica, kept = replica_of(config=msgspec.structs.replace(CONFIG, interval=1)), Kept()
+    replica = replica_of(config=msgspec.structs.replace(CONFIG, interval=1))
+    kept = Kept()
     digest = digest_of(encode(batch()))
     actions = replica.receive(say(0, Kind.PRE_PREPARE, 1, batch()), NOW_NS)
     for sender in (0, 2, 3):
@@ -168,7 +175,8 @@ def test_a_body_of_rubbish_does_nothing(kind):
 
 
 def test_what_was_changed_on_the_way_is_not_heard():
-    replica, message = replica_of(), say(0, Kind.PRE_PREPARE, 1, batch())
+    replica = replica_of()
+    message = say(0, Kind.PRE_PREPARE, 1, batch())
     for change in ({"view": 4}, {"sequence": 2}, {"digest": NULL}, {"sender": 2}, {"body": b"x"}, {"sender": 60}):
         assert replica.receive(msgspec.structs.replace(message, **change), NOW_NS) == []
     assert len(replica.slots) == 0
@@ -199,7 +207,8 @@ def test_a_client_that_asks_for_nothing_more_is_forgotten():
 
 def test_a_replica_with_a_new_key_says_anew_that_it_has_left_its_view():
     """All keys may be replaced while the replicas are down. With the old signature, nobody would ever begin a view."""
-    replica, kept = replica_of(), Kept()
+    replica = replica_of()
+    kept = Kept()
     kept.write(replica.request(ASKED, NOW_NS))
     kept.write(replica.pass_time(NOW_NS + 10 * SECOND))
     again = PbftReplica(1, CONFIG, lambda data: b"new" + signer(1)(data), verify, dict(kept), NOW_NS)

@@ -70,8 +70,11 @@ def test_no_story_of_many_breaks_a_law(kind, record_property):
 def test_a_primary_whose_window_moves_first_waits_for_nobody():
     """One replica is silent, so all others are needed, and each checkpoint moves the window."""
     world = PbftWorld(1, {3: Liar}, msgspec.structs.replace(CONFIG, interval=1, batches_max=8))
-    world.loss = world.slow = world.crash = 0
-    world.sync_ns, world.rest_ns = 2 * MS, 5 * MS
+    world.loss = 0
+    world.slow = 0
+    world.crash = 0
+    world.sync_ns = 2 * MS
+    world.rest_ns = 5 * MS
     world.run(2 * SECOND)
     assert world.counts["answers"] > 80
     assert world.slowest_ns < 200 * MS, "something was lost, and had to be said again"
@@ -81,10 +84,13 @@ def test_a_primary_whose_window_moves_first_waits_for_nobody():
 def test_a_request_that_the_next_primary_never_got_does_not_keep_its_view_from_working(told):
     """The first one dies when it has told some backups. If two have voted, the request must keep its place."""
     world = PbftWorld(1, {})
-    world.loss = world.slow = world.crash = 0
+    world.loss = 0
+    world.slow = 0
+    world.crash = 0
     for customer in world.customers.values():
         customer.timer.cancel()
-    ann, bob = world.customers["ann"], world.customers["bob"]
+    ann = world.customers["ann"]
+    bob = world.customers["bob"]
     world.cut = {(0, other) for other in (1, 2, 3) if other not in told}
     world.cut |= {(1, 0), (2, 0), (3, 0), (2, 1), (3, 1)}  # nothing becomes final, and nobody passes the proposal on
     ann.go_on()
@@ -104,6 +110,8 @@ def test_replicas_get_patient_in_a_slow_network():
     """A message takes up to 2 s, and the first view that fails has lasted 0.3 s."""
     config = msgspec.structs.replace(CONFIG, timeout_ns_max=60 * SECOND, clock_ns_max=10 * SECOND)
     world = PbftWorld(1, {0: Liar}, config)
-    world.loss, world.slow, world.crash = 0, 1, 0
+    world.loss = 0
+    world.slow = 1
+    world.crash = 0
     world.run(120 * SECOND)
     assert world.counts["answers"] > 20

@@ -17,8 +17,14 @@ class Client:
     """
 
     def __init__(self, world, name):
-        self.world, self.name, self.number, self.done = world, name, 0, 0
-        self.request, self.called, self.tries, self.timer = None, 0, 0, None
+        self.world = world
+        self.name = name
+        self.number = 0
+        self.done = 0
+        self.request = None
+        self.called = 0
+        self.tries = 0
+        self.timer = None
         self.seen = dict.fromkeys(KEYS)  # so that some of its changes fit
         self.node = world.rng.choice(world.names)
         self.rest()
@@ -31,10 +37,12 @@ class Client:
         """Wants something new."""
         rng = self.world.rng
         self.number += 1
-        key, value = rng.choice(KEYS), f"{self.name}{self.number}"
+        key = rng.choice(KEYS)
+        value = f"{self.name}{self.number}"
         actions = ("get",), ("put", value), ("cas", self.seen[key], value)
         self.request = Request(self.name, self.number, key, rng.choice(actions))
-        self.called, self.tries = self.world.clock.now_ns, rng.randrange(1, 8)
+        self.called = self.world.clock.now_ns
+        self.tries = rng.randrange(1, 8)
         self.ask()
 
     def ask(self):

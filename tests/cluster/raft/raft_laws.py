@@ -24,7 +24,8 @@ class BrokenLawError(AssertionError):
 
     def __init__(self, law, text):
         super().__init__(f"{law}: {text}")
-        self.law, self.text = law, text
+        self.law = law
+        self.text = text
 
 
 class Laws:
@@ -35,7 +36,9 @@ class Laws:
     """
 
     def __init__(self, world):
-        self.world, self.log, self.leaders = world, [], {}
+        self.world = world
+        self.log = []
+        self.leaders = {}
         self.store = world.store()
         self.terms = []  # in which they became final
         self.states = [b""]  # after each of them
@@ -84,6 +87,7 @@ class Laws:
 
     def is_short(self, process):
         """In memory and on the disk."""
-        log, entries = process.node.log, process.disk.state.entries
+        log = process.node.log
+        entries = process.disk.state.entries
         length = max(log.last - log.snapshot.index, len(entries))
         self.check(length <= self.world.length_max, "short log", f"{process.name} has {length} entries")

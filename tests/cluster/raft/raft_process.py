@@ -19,11 +19,14 @@ class Disk:
     """
 
     def __init__(self, state):
-        self.state, self.wanted, self.is_lying = state, [], False
+        self.state = state
+        self.wanted = []
+        self.is_lying = False
 
     def sync(self, count):
         """Makes the first writes durable; returns the number of the last one."""
-        done, self.wanted = self.wanted[:count], self.wanted[count:]
+        done = self.wanted[:count]
+        self.wanted = self.wanted[count:]
         for write in () if self.is_lying else done:
             log = RaftLog(self.state.snapshot, self.state.entries)
             if write.snapshot is not None:
@@ -59,12 +62,22 @@ class Process:
     """
 
     def __init__(self, world, name, place):
-        self.world, self.name, self.place = world, name, place
-        self.disk, self.clock = world.disks[place], world.clocks[place]
+        self.world = world
+        self.name = name
+        self.place = place
+        self.disk = world.disks[place]
+        self.clock = world.clocks[place]
         self.node = RaftNode(name, self.disk.state, Dice(world), self.clock.now_ns, world.config)
-        self.applied, self.store = self.disk.state.snapshot.index, world.store(self.disk.state.snapshot.data)
-        self.timer, self.timer_ns, self.syncing, self.stopped = None, 0, False, None
-        self.reads, self.late_reads, self.asked, self.numbers = {}, [], {}, 0
+        self.applied = self.disk.state.snapshot.index
+        self.store = world.store(self.disk.state.snapshot.data)
+        self.timer = None
+        self.timer_ns = 0
+        self.syncing = False
+        self.stopped = None
+        self.reads = {}
+        self.late_reads = []
+        self.asked = {}
+        self.numbers = 0
         self.told = 0  # the last term in which it led and found something final
 
     @property
@@ -91,7 +104,8 @@ class Process:
                         world.tell(self)
                 case Restore(snapshot=snapshot):
                     world.laws.restore(self, snapshot)
-                    self.applied, self.store = snapshot.index, world.store(snapshot.data)
+                    self.applied = snapshot.index
+                    self.store = world.store(snapshot.data)
                 case ReportRole(role=Role.LEADER, term=term):
                     world.laws.lead(self, term)
                     world.meet(self)

@@ -51,7 +51,8 @@ def finish(world):
 def recover(world):
     """Ends all trouble, and sees that the group goes on soon."""
     heal(world)
-    began_ns, wanted = world.clock.now_ns, {name: one.done + 2 for name, one in world.clients.items()}
+    began_ns = world.clock.now_ns
+    wanted = {name: one.done + 2 for name, one in world.clients.items()}
     await_all(
         world,
         RECOVERY_NS,
@@ -59,7 +60,8 @@ def recover(world):
         lambda: [name for name, count in wanted.items() if world.clients[name].done < count],
     )
     world.counts["recovery_ms"] = (world.clock.now_ns - began_ns) // MS
-    length, group = len(world.laws.log), world.leader().node.log.group
+    length = len(world.laws.log)
+    group = world.leader().node.log.group
     await_all(
         world,
         CATCH_UP_NS,

@@ -70,7 +70,8 @@ def stop(world, name, time_ns=0, sleeps=False):
     """A process does nothing for a while."""
     process = world.processes.get(name)
     if process is not None and process.stopped is None:
-        process.stopped = held = []
+        held = []
+        process.stopped = held
         since_ns = process.clock.now_ns if sleeps else 0
         world.clock.after(time_ns or world.rng.randrange(3 * SECOND), go_on, world, process, held, since_ns)
 
@@ -131,7 +132,8 @@ def change(world, name):
     if leader is None:
         return
     group = leader.node.log.group
-    voters, learners = set(group.voters), set(group.learners)
+    voters = set(group.voters)
+    learners = set(group.learners)
     if world.rng.random() < 0.3:  # which is refused, unless it happens to be one step
         voters = set(world.rng.sample(world.names, world.rng.randrange(1, len(world.names))))
         learners -= voters
@@ -166,7 +168,8 @@ def double(world, name):
     """Somebody copies the disk of a node, and starts it a second time under the same name."""
     place = f"{name}'"
     if place not in world.processes:
-        world.disks[place], world.clocks[place] = Disk(world.disks[name].state), world.clocks[name]
+        world.disks[place] = Disk(world.disks[name].state)
+        world.clocks[place] = world.clocks[name]
         world.twins[name] = (place,)
         world.start(place, name)
 
@@ -217,7 +220,8 @@ OUTSIDE = {  # of what Raft promises anything for: a law has to break, or the la
 
 def trouble(world):
     """Lets something go wrong, or right again."""
-    name, leader = world.rng.choice(world.names), world.leader()
+    name = world.rng.choice(world.names)
+    leader = world.leader()
     if leader is not None and world.rng.random() < 0.3:
         name = leader.name
     world.rng.choice(world.theme.troubles)(world, name)
@@ -225,8 +229,13 @@ def trouble(world):
 
 def heal(world):
     """Ends all trouble."""
-    world.cut, world.full, world.theme, world.is_healed = set(), set(), CALM, True
-    world.loss, world.slow, world.sync_ns = 0, 0, 20 * MS
+    world.cut = set()
+    world.full = set()
+    world.theme = CALM
+    world.is_healed = True
+    world.loss = 0
+    world.slow = 0
+    world.sync_ns = 20 * MS
     for name in world.names:
         world.start(name)
         if world.processes[name].stopped is not None:

@@ -64,7 +64,10 @@ class RaftWorld:
     """
 
     def __init__(self, seed, size=3, theme=CALM, store=Store):
-        self.rng, self.clock, self.theme, self.store = random.Random(seed), Clock(), theme, store
+        self.rng = random.Random(seed)
+        self.clock = Clock()
+        self.theme = theme
+        self.store = store
         rng = self.rng
         self.entries_max = rng.choice([10, 60])  # final ones in a log; then it is cut
         self.length_max = self.entries_max + TAIL_MAX + 20
@@ -85,10 +88,16 @@ class RaftWorld:
         self.clocks = {
             name: NodeClock(self.clock, rng.randrange(10**15), rng.choice(theme.speeds)) for name in self.names
         }
-        self.processes, self.twins, self.cut, self.full, self.old = {}, {}, set(), set(), []
+        self.processes = {}
+        self.twins = {}
+        self.cut = set()
+        self.full = set()
+        self.old = []
         self.is_healed = False
         self.counts = dict.fromkeys(("final", "answers", "leaders", "kills", "reads", "groups", "snapshots"), 0)
-        self.laws, self.history, self.numbers = Laws(self), [], 0
+        self.laws = Laws(self)
+        self.history = []
+        self.numbers = 0
         for name in self.names:
             self.start(name)
         self.clients = {name: Client(self, name) for name in ("ann", "bob", "cid", "dan")}
@@ -102,14 +111,16 @@ class RaftWorld:
     def start(self, place, name=None):
         """Starts the node of a place, if it does not run."""
         if place not in self.processes:
-            self.processes[place] = process = Process(self, name or place, place)
+            process = Process(self, name or place, place)
+            self.processes[place] = process
             process.do([])
 
     def kill(self, place):
         """Ends a process. What it had not synced is lost, or a part of it."""
         process = self.processes.pop(place)
         process.disk.sync(self.rng.randrange(len(process.disk.wanted) + 1))
-        process.disk.wanted, process.disk.is_lying = [], False
+        process.disk.wanted = []
+        process.disk.is_lying = False
         self.counts["kills"] += 1
 
     def restart(self, process):

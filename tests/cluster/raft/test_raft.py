@@ -87,7 +87,8 @@ def test_a_leader_counts_itself_when_it_has_written():
 
 
 def test_entries_are_acknowledged_when_they_are_written():
-    node, entry = node_of(1), Entry(2, Kind.DATA, b"x")
+    node = node_of(1)
+    entry = Entry(2, Kind.DATA, b"x")
     actions = node.receive("b", Append(2, 1, 1, (entry,), 0, 7), 0)
     assert said(actions) == []
     assert said(node.receive("b", Append(2, 2, 2, (), 0, 8), 0)) == [Appended(2, 8, 1, True)], "it lives"
@@ -102,7 +103,8 @@ def test_a_late_message_cuts_nothing():
 
 
 def test_entries_that_differ_are_replaced_and_what_is_missing_is_named():
-    node, new = node_of(1, 1, 2, 2), Entry(3, Kind.DATA, b"x")
+    node = node_of(1, 1, 2, 2)
+    new = Entry(3, Kind.DATA, b"x")
     assert said(node.receive("b", Append(3, 9, 3, (), 0, 1), 0)) == [Appended(3, 1, 4, False)]
     (no,) = said(node.receive("b", Append(3, 4, 3, (), 0, 2), 0))
     assert (no.fits, no.match) == (False, 2)
@@ -127,7 +129,8 @@ def test_an_old_snapshot_is_not_taken():
 
 
 def test_a_snapshot_that_was_cut_is_not_taken():
-    node, data = node_of(1), b"abcdef"
+    node = node_of(1)
+    data = b"abcdef"
     pieces = [SendChunk(1, 9, 1, GROUP, at, data[at : at + 2], at == 4, zlib.crc32(data), 1) for at in (0, 2, 4)]
     for piece in (pieces[0], pieces[2], msgspec.structs.replace(pieces[1], data=b"cX"), pieces[2]):
         (taken,) = said(node.receive("b", piece, 0))
@@ -194,7 +197,8 @@ def test_a_leader_that_was_replaced_answers_no_reader():
 
 def test_an_answer_to_an_old_leader_confirms_none_that_leads_now():
     """A node leads term 1, and then term 3. Another one hears only now what it said in term 1."""
-    node, other = node_of(), node_of(1, me="b")
+    node = node_of()
+    other = node_of(1, me="b")
     write(node, lead(node))
     heard = []
     for _ in range(9):
@@ -244,7 +248,8 @@ def test_a_group_changes_step_by_step():
 
 
 def test_messages_as_bytes():
-    append, chunk = Append(1, 2, 1, (Entry(1, Kind.GROUP, b"x"),), 0, 1), SendChunk(1, 2, 1, GROUP, 0, b"", True, 7, 1)
+    append = Append(1, 2, 1, (Entry(1, Kind.GROUP, b"x"),), 0, 1)
+    chunk = SendChunk(1, 2, 1, GROUP, 0, b"", True, 7, 1)
     for message in (AskVote(1, 2, 3, True), append, chunk):
         data = encode(message)
         assert decode(data) == message

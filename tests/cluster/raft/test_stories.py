@@ -65,7 +65,8 @@ def test_the_laws_see_a_log_that_is_never_cut():
 
 def calm_world():
     world = RaftWorld(4, 3)
-    world.loss = world.slow = 0
+    world.loss = 0
+    world.slow = 0
     world.run(3 * SECOND)
     return world
 
@@ -74,7 +75,8 @@ def calm_world():
 def test_a_leader_that_is_stopped_for_20_s_has_no_say_afterwards(sleeps):
     """Whether its clock goes on meanwhile, or not."""
     world = calm_world()
-    old, before = world.leader(), world.counts["answers"]
+    old = world.leader()
+    before = world.counts["answers"]
     stop(world, old.place, 20 * SECOND, sleeps=sleeps)
     world.run(19 * SECOND)
     assert world.counts["answers"] > before + 100, "others have gone on"

@@ -11,7 +11,8 @@ from mrcore.connectors.files.followed import Followed
 def test_a_file_grows_when_it_was_read_to_its_end_and_before_that_is_heard(tmp_path):
     (tmp_path / "a.csv").write_text("at\n1\n")
     followed, twin, now_s = *[Followed((tmp_path,), 0.0, 0.0) for _ in range(2)], time.time() + 10
-    (lineage,), (read,) = followed.look(now_s), twin.look(now_s)
+    (lineage,) = followed.look(now_s)
+    (read,) = twin.look(now_s)
     read.open()
     place = msgspec.structs.replace(read.position(5), is_complete=True)
     delegator = LineageDelegator(followed.files)
@@ -31,7 +32,8 @@ def test_a_file_grows_when_it_was_read_to_its_end_and_before_that_is_heard(tmp_p
 
 def test_a_file_is_renamed_before_its_reader_says_that_it_has_it(tmp_path):
     (tmp_path / "a.log").write_text("1\n")
-    followed, now_s = Followed((tmp_path / "*.log*",), 0.0, 0.0), time.time() + 10
+    followed = Followed((tmp_path / "*.log*",), 0.0, 0.0)
+    now_s = time.time() + 10
     (lineage,) = followed.look(now_s)
     LineageDelegator(followed.files).delegate(lineage, lambda origin: None)
     (tmp_path / "a.log").rename(tmp_path / "a.log.1")

@@ -43,11 +43,15 @@ class Log:
     """A log with numbered lines, its writer, and logrotate."""
 
     def __init__(self, root, directives, writer="reopens", kept=20):
-        self.root, self.path, self._writer = root, root / "logs/app.log", writer
+        self.root = root
+        self.path = root / "logs/app.log"
+        self._writer = writer
         self._directives = [f"rotate {kept}", "missingok", *directives]
         (root / "logs").mkdir()
         (root / "far/away").mkdir(parents=True)
-        self.lines, self._turn, self._file = [], 0, None
+        self.lines = []
+        self._turn = 0
+        self._file = None
 
     def write(self, count):
         lines = [f"line {number} {'.' * 20}" for number in range(len(self.lines), len(self.lines) + count)]

@@ -61,7 +61,8 @@ def compress(path: Path, meanwhile: Callable[[], object] = list) -> None:
     Args:
         meanwhile: what happens between its steps.
     """
-    packed, data = path.with_name(f"{path.name}.gz"), gzip.compress(path.read_bytes())
+    packed = path.with_name(f"{path.name}.gz")
+    data = gzip.compress(path.read_bytes())
     with packed.open("wb") as file:
         for piece in (data[: len(data) // 2], data[len(data) // 2 :]):
             file.write(piece)
@@ -75,7 +76,9 @@ def compress(path: Path, meanwhile: Callable[[], object] = list) -> None:
 
 def play_log(folder: Path, followed: str, is_copied: bool) -> None:
     """Somebody writes to a log, and somebody else rotates it, by renaming or by copying and emptying."""
-    log, old, older = folder / "app.log", folder / "app.log.1", folder / "app.log.2"
+    log = folder / "app.log"
+    old = folder / "app.log.1"
+    older = folder / "app.log.2"
     writer = Writer(f"{followed} {is_copied} {folder.name}")
     writer.write(log)
     # What was emptied before the last snapshot may be in no file any more: then the next start says so.

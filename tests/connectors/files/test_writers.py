@@ -208,7 +208,8 @@ def test_a_writer_that_kept_an_old_file_does_not_hide_those_behind_it(log):
 def test_a_month_of_rotations_takes_no_more_than_a_week(log, followed, monkeypatch):
     monkeypatch.setattr(known_files, "LAST_MAX", 4)
     log.write_text("0\n")
-    stream, used = LineStream(log.parent / followed), []
+    stream = LineStream(log.parent / followed)
+    used = []
     stream.run()
     for number in range(1, 31):
         with writer_of(log) as writer:

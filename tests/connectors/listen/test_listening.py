@@ -24,7 +24,8 @@ from mrcore.connectors.listen import spool as spools
 from mrcore.connectors.listen.listener import Listener
 from mrcore.errors import MrcoreError, OutputExistsError, UsageError
 
-HERE, SCHEMA = "unix:s", {"ts": int, "id": int}
+HERE = "unix:s"
+SCHEMA = {"ts": int, "id": int}
 
 
 @pytest.fixture(autouse=True)
@@ -76,7 +77,8 @@ def test_a_stream_that_is_killed_counts_what_was_sent_once(tmp_path, monkeypatch
     monkeypatch.setattr(spools, "PART_BYTES", 10_000)
     for module in ("dataflow.unbounded.stream_ends", "streaming.runner.handle", "streaming.runner.run"):
         importlib.import_module(f"mrcore.{module}")  # else each child would have to
-    draw, breaks = random.Random(3), []
+    draw = random.Random(3)
+    breaks = []
 
     def send_half(one):
         breaks.append(send_once(HERE, f"s{one}", objects(range(one, 30_000, 2))))
@@ -90,7 +92,8 @@ def test_a_stream_that_is_killed_counts_what_was_sent_once(tmp_path, monkeypatch
         return sum([path.stat().st_size for path in (tmp_path / "kept").glob("*")])
 
     while any(thread.is_alive() for thread in senders):
-        before, pid = heard(), os.fork()
+        before = heard()
+        pid = os.fork()
         if not pid:
             try:
                 rows = mr.listen(HERE, keep="kept", schema=SCHEMA)
@@ -139,7 +142,8 @@ def test_senders_wait_until_the_disk_has_room(tmp_path, small_disk, monkeypatch,
     with (small_disk / "other").open("wb", buffering=0) as file, contextlib.suppress(OSError):
         while True:
             file.write(bytes(4096))
-    sender, said = threading.Thread(target=send_once, args=(HERE, "a", objects(range(3000)))), ""
+    sender = threading.Thread(target=send_once, args=(HERE, "a", objects(range(3000))))
+    said = ""
     sender.start()
     while "no space for incoming data" not in said:
         time.sleep(0.001)
@@ -200,7 +204,8 @@ def test_a_sender_hears_why_it_is_refused(monkeypatch):
     with connect(address) as link:
         link.sendall(b"mrcore-resume a b\n")
         assert answer(link) == "error: send 'mrcore-resume NAME', and wait for the answer\n"
-    first, second = connect(address), connect(address)
+    first = connect(address)
+    second = connect(address)
     with connect(address) as third:
         assert third.recv(99) == b"error: too many connections\n"
     for link in (first, second):
@@ -254,7 +259,10 @@ def test_senders_wait_while_the_stream_is_behind_or_the_disk_is_full(tmp_path, m
     monkeypatch.setattr(server, "FULL_S", 0.01)
     spool = spools.Spool(bytes(tmp_path / "spool"), "jsonl")
     listener = Listener(HERE, b"spool", "jsonl", unread_bytes=10)
-    listening, unread, has_come, append = server.Server(listener, spool, is_durable=True), [10], threading.Event(), []
+    listening = server.Server(listener, spool, is_durable=True)
+    unread = [10]
+    has_come = threading.Event()
+    append = []
 
     def write_some(lines):
         append.append(len(lines))

@@ -20,7 +20,8 @@ def open_spool(folder: Path) -> Spool:
 
 def leave(spool: Spool) -> None:
     """Leaves a spool as the end of the process does."""
-    folder, live = Path(spool.path.decode()), f"part-{spool.live:012}.csv"
+    folder = Path(spool.path.decode())
+    live = f"part-{spool.live:012}.csv"
     spool.close()
     if (folder / live).exists():
         (folder / live).rename(folder / "_work" / live)
@@ -29,7 +30,8 @@ def leave(spool: Spool) -> None:
 @pytest.mark.parametrize(("written", "lines"), [(0, 0), (3, 0), (4, 1), (11, 2), (12, 3)])
 def test_the_last_write_was_cut_off(tmp_path: Path, written: int, lines: int) -> None:
     spool = open_spool(tmp_path)
-    senders, text = Senders(spool), b"1,1\n2,2\n3,3\n"
+    senders = Senders(spool)
+    text = b"1,1\n2,2\n3,3\n"
     senders.note("ann", 1, 0)  # a line that was refused
     senders.note("ann", 3, len(text))
     spool.append(memoryview(text[:written]))

@@ -6,7 +6,9 @@ import pytest
 
 import mrcore as mr
 
-STOP, BYTES, MIXED = {"the", "a"}, {b"the"}, ["the", b"the"]
+STOP = {"the", "a"}
+BYTES = {b"the"}
+MIXED = ["the", b"the"]
 LISTS = types.SimpleNamespace(stop=["the"])
 WORDS = mr.read_text("a.txt").words()
 

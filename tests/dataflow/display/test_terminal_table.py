@@ -35,7 +35,8 @@ def test_no_line_is_too_wide_or_has_a_control_code():
     chance = random.Random(38)
     letters = ["a", "b", " ", "日", "e\u0301", "🙂", "\x1b[2J", "\n", "\t", "\x9b", "\u202e", "\udcff"]
     for _ in range(300):
-        columns, width = chance.randint(1, 9), chance.randint(1, 100)
+        columns = chance.randint(1, 9)
+        width = chance.randint(1, 100)
         cells = [["".join(chance.choices(letters, k=chance.randint(0, 20))) for _ in range(columns)] for _ in range(3)]
         for line in fit_table(cells, width, whole=chance.sample(range(9), 2)):
             assert cells_of(line) <= width and line.isprintable()

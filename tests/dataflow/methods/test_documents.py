@@ -19,7 +19,8 @@ DOCUMENTS = [
     {"id": number, "lang": rng.choice(["de", "en", None]), "text": " ".join(rng.choices(PIECES, k=rng.randrange(6)))}
     for number in range(1100)
 ]
-DOCUMENTS[7]["text"], DOCUMENTS[8]["text"] = None, "cat " * 1100
+DOCUMENTS[7]["text"] = None
+DOCUMENTS[8]["text"] = "cat " * 1100
 
 
 def lines_of(document):

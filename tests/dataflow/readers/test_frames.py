@@ -154,7 +154,8 @@ def test_polars_frames():
 
 @pytest.mark.parametrize("nan_to_null", [True, False])
 def test_pandas_frames_are_read_as_polars_reads_them(nan_to_null):
-    pd, pl = pytest.importorskip("pandas"), pytest.importorskip("polars")
+    pd = pytest.importorskip("pandas")
+    pl = pytest.importorskip("polars")
     frame = pd.DataFrame(
         {
             "float": [1.5, math.nan, None],
@@ -185,7 +186,8 @@ def test_pandas_indexes_and_zones(capsys):
 
 @pytest.fixture
 def jobs(monkeypatch):
-    started, run = [], arrow_stream.run_now
+    started = []
+    run = arrow_stream.run_now
     monkeypatch.setattr(arrow_stream, "run_now", lambda job: started.append(1) or run(job))
     return started
 
@@ -220,7 +222,8 @@ def test_the_error_of_a_job_reaches_the_consumer(tmp_path):
 
 
 def test_duckdb_and_polars_read_a_dataset_with_one_job_each(jobs):
-    duckdb, pl = pytest.importorskip("duckdb"), pytest.importorskip("polars")
+    duckdb = pytest.importorskip("duckdb")
+    pl = pytest.importorskip("polars")
     rows = mr.from_arrow(duckdb.sql("select range as n, (range % 2)::varchar::enum('0', '1') as odd from range(10)"))
     groups = rows.group_by("odd").agg(total=mr.sum("n"))
     assert duckdb.sql("select * from groups where total > 0").fetchall() == [("0", 20), ("1", 25)]

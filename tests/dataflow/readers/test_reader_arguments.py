@@ -57,7 +57,8 @@ def test_the_order_of_day_and_month_is_not_guessed():
 
 
 def test_types_of_other_libraries():
-    pl, pa = pytest.importorskip("polars"), pytest.importorskip("pyarrow")
+    pl = pytest.importorskip("polars")
+    pa = pytest.importorskip("pyarrow")
     schema = {"id": pl.Decimal(9, 2), "day": pl.Date, "at": pl.Datetime("us"), "name": pl.String}
     expected = pl.read_csv("a.csv", **DIALECT, schema=schema)
     for arguments in {"schema": expected.schema}, {"schema_overrides": schema}, {"schema": expected.to_arrow().schema}:

@@ -18,7 +18,11 @@ class Wire:
     """Three coordinators, and the messages between them in their order."""
 
     def __init__(self, folder):
-        self.messages, self.copies, self.stores, self.cut, self.notes = [], {}, {}, set(), []
+        self.messages = []
+        self.copies = {}
+        self.stores = {}
+        self.cut = set()
+        self.notes = []
         for name in "123":
             os.mkdir(folder / name)
             self.stores[name] = BlobStore(os.fsencode(folder / name), 1 << 30)
@@ -49,7 +53,8 @@ def wire(tmp_path):
 @pytest.mark.parametrize("cut", ["", "3", "23"])
 def test_a_step_waits_until_a_quorum_has_its_blobs(wire, cut):
     wire.stores["1"].put(BLOB.name, DATA)
-    wire.cut, told = {*cut}, []
+    wire.cut = {*cut}
+    told = []
     wire.copies["1"].spread("j-p0", [BLOB], lambda: told.append(sum(BLOB.name in one for one in wire.stores.values())))
     wire.deliver()
     assert [count >= 2 for count in told] == [True] * (cut != "23")
@@ -63,7 +68,8 @@ def test_a_step_waits_until_a_quorum_has_its_blobs(wire, cut):
 def test_who_has_no_room_says_so_and_is_asked_again(wire, monkeypatch):
     monkeypatch.setattr(blob_copies, "AGAIN_S", 0.0)
     wire.stores["1"].put(BLOB.name, DATA)
-    wire.cut, told = {"3"}, []
+    wire.cut = {"3"}
+    told = []
     wire.stores["2"]._limit = 1000
     wire.copies["1"].spread("j-p0", [BLOB], lambda: told.append(True))
     wire.deliver()

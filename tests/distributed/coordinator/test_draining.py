@@ -44,10 +44,14 @@ class Scene:
 
     def __init__(self, stack, shell, folder, log, patience_s):
         kind, worker_token, driver_token = LOGS[log]
-        self.shell, self.folder, self.go, self.begun = shell, folder, folder / "go", folder / "begun"
+        self.shell = shell
+        self.folder = folder
+        self.go = folder / "go"
+        self.begun = folder / "begun"
         (folder / "cluster").mkdir()
         self.cluster = stack.enter_context(contextlib.closing(kind(folder / "cluster", workers=0)))
-        self.address, self.token = ",".join(map(str, self.cluster.addresses)), str(folder / "cluster" / driver_token)
+        self.address = ",".join(map(str, self.cluster.addresses))
+        self.token = str(folder / "cluster" / driver_token)
         where = ("--coordinator", self.address, "--token-file", str(folder / "cluster" / worker_token))
         how = ("--dir", str(folder / "leaver"), "--host", "leaver", "-j", "1", "--patience", str(patience_s))
         with (folder / "log").open("wb") as file:

@@ -134,7 +134,8 @@ def test_an_error_while_the_coordinator_looks_after_a_job_ends_that_job_alone(cl
 def test_a_driver_that_was_replaced_is_not_heard_any_more(tmp_path):
     cluster = SmallCluster(tmp_path, workers=0)
     try:
-        old, new = RawPeer(cluster, Role.DRIVER), RawPeer(cluster, Role.DRIVER)
+        old = RawPeer(cluster, Role.DRIVER)
+        new = RawPeer(cluster, Role.DRIVER)
         driver_session = cluster.server.driver_session("j1")
         old.say(wire.OpenJob("j1", ""))
         assert isinstance(old.next(), wire.JobOpened)

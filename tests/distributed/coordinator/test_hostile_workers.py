@@ -49,7 +49,8 @@ def is_well(cluster):
 
 
 def test_the_copy_of_a_worker_without_a_data_port_is_refused(cluster):
-    first, second = RawPeer(cluster, Role.WORKER), RawPeer(cluster, Role.WORKER)
+    first = RawPeer(cluster, Role.WORKER)
+    second = RawPeer(cluster, Role.WORKER)
     first.say(register())
     assert isinstance(first.next(), wire.Registered)
     second.say(register("127.0.0.1:1"))
@@ -58,7 +59,8 @@ def test_the_copy_of_a_worker_without_a_data_port_is_refused(cluster):
 
 
 def test_a_worker_that_speaks_before_it_registers_is_not_heard(cluster):
-    driver, worker = RawPeer(cluster, Role.DRIVER), RawPeer(cluster, Role.WORKER, "no/name")
+    driver = RawPeer(cluster, Role.DRIVER)
+    worker = RawPeer(cluster, Role.WORKER, "no/name")
     driver.say(told.OpenJob("j1", ""))
     assert isinstance(driver.next(), told.JobOpened)
     worker.say(NOTE, register())
@@ -69,7 +71,8 @@ def test_a_worker_that_speaks_before_it_registers_is_not_heard(cluster):
 
 
 def test_what_a_worker_says_of_attempts_that_it_never_had_reaches_no_driver(cluster):
-    driver, worker = RawPeer(cluster, Role.DRIVER), RawPeer(cluster, Role.WORKER)
+    driver = RawPeer(cluster, Role.DRIVER)
+    worker = RawPeer(cluster, Role.WORKER)
     driver.say(told.OpenJob("j1", ""))
     worker.say(register())
     generation = worker.next().generation
@@ -84,8 +87,11 @@ def test_what_a_worker_says_of_attempts_that_it_never_had_reaches_no_driver(clus
 
 
 def test_a_worker_that_does_not_wait_is_checked_once_and_not_heard_without_an_end():
-    checks, notes, closed = [], [], []
-    session, scheduler = SimpleNamespace(worker="w", open=True), SimpleNamespace(is_torn=False)
+    checks = []
+    notes = []
+    closed = []
+    session = SimpleNamespace(worker="w", open=True)
+    scheduler = SimpleNamespace(is_torn=False)
     coordinator = SimpleNamespace(
         admit=lambda *_: session, scheduler=scheduler, close=lambda *_, **how: closed.append(how)
     )
@@ -165,7 +171,8 @@ def test_one_who_talks_without_an_end_is_heard_for_a_while_and_then_others_are()
 def test_pieces_of_blobs_wait_until_the_worker_takes_them(cluster):
     data = os.urandom(PIECE_BYTES)
     cluster.server.blobs.put(name := name_of_bytes(data), data)
-    patient, greedy = RawPeer(cluster, Role.WORKER, "w"), RawPeer(cluster, Role.WORKER, "v")
+    patient = RawPeer(cluster, Role.WORKER, "w")
+    greedy = RawPeer(cluster, Role.WORKER, "v")
     patient.say(register())
     greedy.say(msgspec.structs.replace(register(), worker="v"))
     assert [type(peer.next()) for peer in (patient, greedy)] == [wire.Registered] * 2
@@ -179,7 +186,8 @@ def test_pieces_of_blobs_wait_until_the_worker_takes_them(cluster):
 
 
 def test_only_the_worker_that_was_asked_for_input_files_can_answer():
-    asked, heard = [], []
+    asked = []
+    heard = []
     questions = InputQuestions(
         SimpleNamespace(
             scheduler=SimpleNamespace(hosts=lambda: {"host": "w"}), say=lambda worker, message: asked.append(message)

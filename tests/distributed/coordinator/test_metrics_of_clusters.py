@@ -111,7 +111,8 @@ def test_of_coordinators_that_share_a_log_the_one_that_leads_tells(tmp_path, cap
 
 @pytest.mark.slow
 def test_coordinators_that_check_each_other_agree_and_each_adds_its_own_times(tmp_path, capsys):
-    keys, name = str(tmp_path / "keys" / "driver.keys"), "mrcore_cluster_attempts_total map committed"
+    keys = str(tmp_path / "keys" / "driver.keys")
+    name = "mrcore_cluster_attempts_total map committed"
     with contextlib.closing(SmallPbft(tmp_path)) as group:
         count(tmp_path, group.addresses, keys)
         agreed = printed(capsys, group.addresses, keys)
@@ -127,7 +128,10 @@ class Bare:
 
     def __init__(self):
         self.scheduler, _ = Scheduler.recover(SchedulerConfig(), Ledger(), 0)
-        self.coordinator, self.driver_sessions, self.ends, self.now_ns = self, {}, {}, 0
+        self.coordinator = self
+        self.driver_sessions = {}
+        self.ends = {}
+        self.now_ns = 0
         self.metrics = ClusterMetrics(self)
 
     def recent_refusals(self):
@@ -141,7 +145,8 @@ class Bare:
 
     def play(self, number):
         """A worker comes, makes an output that gets lost, and dies in the next attempt."""
-        worker, step = f"worker-{number}", f"job{number}-p0"
+        worker = f"worker-{number}"
+        step = f"job{number}-p0"
         generation = self.handle(events.WorkerRegistered(worker, 1, 0, 1000, f"host-{number}", True))[0].generation
         self.metrics.on_heartbeat(worker, Heartbeat(generation, 1, (), 0, counts={worker: 1, "hedged": 2}))
         self.handle(events.JobSubmitted(step, (StageSpec(1),), JobOptions(hold=True), b""))
@@ -183,8 +188,10 @@ def test_the_page_lists_all_metrics():
 
 
 def test_each_hedge_counts_once_whatever_becomes_of_heartbeats(tmp_path):
-    counts, bare = TransferCounts(), Bare()
-    told, beats = ToldCounts(counts, SimpleNamespace(held=5, limit=7, path=tmp_path)), []
+    counts = TransferCounts()
+    bare = Bare()
+    told = ToldCounts(counts, SimpleNamespace(held=5, limit=7, path=tmp_path))
+    beats = []
     for generation, sequence in [(1, 1), (1, 2), (1, 3), (2, 1), (2, 2)]:
         assert Hedges(counts=counts).take()
         beats.append(Heartbeat(generation, sequence, (), 0, (), (), *told.tell(anew=sequence == 1)))
@@ -248,7 +255,8 @@ class TestPort:
     def test_of_the_command_speaks_tls_with_a_certificate(self, tokens, tmp_path, monkeypatch):
         def serve(arguments, make):
             tls = ssl.create_default_context()
-            tls.check_hostname, tls.verify_mode = False, ssl.CERT_NONE
+            tls.check_hostname = False
+            tls.verify_mode = ssl.CERT_NONE
             with contextlib.closing(make(lambda text: None)) as port:
                 status, text = self.get(port, "/metrics", tokens.for_scrapers()[0], tls=tls)
             return int((status, series_in(text)["mrcore_workers live"]) != (200, 0))

@@ -52,7 +52,8 @@ def test_a_driver_with_a_wrong_token_does_not_try_again(tmp_path, monkeypatch, k
 
 def interrupt_next_handshake(monkeypatch, how):
     """Has the coordinator treat its next connection as a killed or suspended process does. Returns that connection."""
-    links, greet = [], Listener._greet
+    links = []
+    greet = Listener._greet
 
     def interrupt(listener, link, who):
         if links:

@@ -21,7 +21,9 @@ class Reset:
 
 def test_one_that_is_gone_before_it_is_refused_harms_nobody():
     clock = ProcessClock()
-    session, closed, notes = SimpleNamespace(worker="w", open=True), [], []
+    session = SimpleNamespace(worker="w", open=True)
+    closed = []
+    notes = []
     server = SimpleNamespace(
         coordinator=SimpleNamespace(admit=lambda *_: session, close=lambda one, now_ns: closed.append(one)),
         ports=SimpleNamespace(check=lambda worker, addresses, then: then("no answer")),
@@ -37,7 +39,8 @@ def test_one_that_is_gone_before_it_is_refused_harms_nobody():
 
 
 def test_a_worker_says_once_why_it_cannot_connect_and_again_after_a_connection(cluster):
-    worker, error = cluster.workers[0], MrcoreError("nobody listens")
+    worker = cluster.workers[0]
+    error = MrcoreError("nobody listens")
     for change in (error, error, None, error):
         worker.link_changed("connected to coordinator" if change is None else str(change), change)
     assert [note.partition(" (")[0] for note in cluster.notes if "nobody listens" in note] == [str(error)] * 2

@@ -7,7 +7,8 @@ from mrcore.scheduler.spec import JobOptions, StageSpec
 
 
 def test_a_picture_has_what_is_durable_with_the_next_records_even_if_these_never_end():
-    said, ledger = [], Ledger()
+    said = []
+    ledger = Ledger()
     snapshots = StepSnapshots(lambda step, message: said.append((step, message)))
     ledger.apply(JobAdmitted("j-p0", (StageSpec(3),), JobOptions(), b""))
     snapshots.want("j-p0")

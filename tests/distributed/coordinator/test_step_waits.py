@@ -7,7 +7,9 @@ class Story:
     """A coordinator with a clock that a test turns."""
 
     def __init__(self):
-        self.reasons, self.told, self.now = {"a": "there is no worker"}, [], 100.0
+        self.reasons = {"a": "there is no worker"}
+        self.told = []
+        self.now = 100.0
         self.waits = StepWaits(self.reasons.__getitem__, lambda step, reason: self.told.append((step, reason)))
 
     def after(self, seconds):

@@ -69,7 +69,9 @@ class Engine:
     """
 
     def __init__(self, name, folder, tmp, program):
-        self.name, self.folder, self.tmp = name, folder, tmp
+        self.name = name
+        self.folder = folder
+        self.tmp = tmp
         self.environment = {
             **os.environ,
             "PYTHONPATH": os.pathsep.join(sys.path),
@@ -129,7 +131,8 @@ class Engine:
 
     def workers(self):
         """Our own workers on the engine's nodes, each with the process of the engine that has started it."""
-        found, left = [], [self.process.pid]
+        found = []
+        left = [self.process.pid]
         while left:
             parent = left.pop()
             for child in resources.children(parent):

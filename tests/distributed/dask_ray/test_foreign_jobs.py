@@ -39,7 +39,11 @@ class ThreadPools:
     title = "the engine of this test"
 
     def __init__(self, tmp, nodes=2):
-        self.tmp, self.called, self.ran, self.lost, self.is_gone = os.fsencode(tmp), set(), [], 0, False
+        self.tmp = os.fsencode(tmp)
+        self.called = set()
+        self.ran = []
+        self.lost = 0
+        self.is_gone = False
         self.log = ""
         self.wanted = []
         self.alive = {f"node-{number}": Node("127.0.0.1", 1, 256 << 20) for number in range(nodes)}
@@ -117,7 +121,8 @@ class OnBegin(Notes):
 
     def __init__(self, count, call):
         super().__init__()
-        self.count, self.call = count, call
+        self.count = count
+        self.call = call
 
     def say(self, event):
         super().say(event)
@@ -136,7 +141,9 @@ def test_a_node_that_leaves_has_its_tasks_run_elsewhere(pool, tmp_path):
 
 @pytest.mark.slow
 def test_attempts_wait_for_a_slot_of_the_engine(pool, tmp_path):
-    slots_are_free, work, ended = threading.Event(), Work(tmp_path / "job"), []
+    slots_are_free = threading.Event()
+    work = Work(tmp_path / "job")
+    ended = []
     for threads in pool.threads.values():
         threads.submit(slots_are_free.wait)
 
@@ -153,7 +160,9 @@ def test_attempts_wait_for_a_slot_of_the_engine(pool, tmp_path):
 @pytest.mark.slow
 def test_attempts_that_wait_for_a_slot_can_be_stopped(pool, tmp_path, monkeypatch):
     monkeypatch.setattr(executor, "LEAVE_S", 1e6)
-    others_are_done, work, notes = threading.Event(), Work(tmp_path / "job"), Notes()
+    others_are_done = threading.Event()
+    work = Work(tmp_path / "job")
+    notes = Notes()
     for threads in pool.threads.values():
         threads.submit(others_are_done.wait)
 

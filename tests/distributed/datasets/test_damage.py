@@ -69,7 +69,8 @@ def test_the_key_of_a_dataset_that_is_written_gives_no_worker_a_part(put, cluste
     dataset = path.parent.name
     wait_for(lambda: not any(worker._parts._port._open for worker in cluster.workers))
     for name, end in list(cluster.server.ends.items()):
-        holder, key = Holder(name, name, end.addresses), cluster.server.datasets._key(dataset)
+        holder = Holder(name, name, end.addresses)
+        key = cluster.server.datasets._key(dataset)
         with pytest.raises(MrcoreError, match="cannot send"):
             part_sender.send_part([holder], dataset, key, 0, bytes(tmp_path / "a"))
     assert sum(len(cluster.stored(number)) for number in range(3)) == 1

@@ -11,7 +11,8 @@ from mrcore.distributed.datasets.dataset_catalog import DatasetCatalog
 from mrcore.scheduler.ledger import Ledger
 from mrcore.wire import dataset_messages as wire
 
-ID, CHECK = "0a" * 16, bytes(8)
+ID = "0a" * 16
+CHECK = bytes(8)
 KEY = hmac.digest(b"secret", b"dataset" + ID.encode(), hashlib.sha256)
 OWNER = wire.owner_mark(KEY)
 
@@ -20,7 +21,10 @@ class CatalogHarness:
     """A catalog, and all that it needs of a coordinator. Workers are called like their hosts."""
 
     def __init__(self, workers="ab"):
-        self.said, self.records, self.notes, self.ledger = [], [], [], Ledger()
+        self.said = []
+        self.records = []
+        self.notes = []
+        self.ledger = Ledger()
         there = [types.SimpleNamespace(name=one, host=one, state="active") for one in workers]
         scheduler = types.SimpleNamespace(ledger=self.ledger, workers=lambda: there)
         self.ends = {one: types.SimpleNamespace(addresses=(f"{one}:1",)) for one in workers}

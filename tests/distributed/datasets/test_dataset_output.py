@@ -29,7 +29,8 @@ def words(tmp_path):
 @pytest.fixture
 def uploads(monkeypatch):
     """The names of datasets to which a driver sends a part."""
-    found, take = [], part_port.PartPort._take
+    found = []
+    take = part_port.PartPort._take
 
     def _take(port, dataset, piece):
         found.append(dataset)

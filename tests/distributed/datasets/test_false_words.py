@@ -9,7 +9,9 @@ from mrcore.wire import driver_messages as told
 from mrcore.wire.greetings import Role
 from tests.distributed.raw_peer import RawPeer
 
-ID, OTHER, CHECK = "0a" * 16, "0b" * 16, bytes(8)
+ID = "0a" * 16
+OTHER = "0b" * 16
+CHECK = bytes(8)
 
 
 @pytest.fixture

@@ -11,14 +11,16 @@ import pytest
 
 from tests.net.ports import reserved_port
 
-SIZE, FILES = 2_000_000, 4
+SIZE = 2_000_000
+FILES = 4
 
 
 class Lab:
     """A coordinator and three workers, each a process of its own on a host of its own."""
 
     def __init__(self, folder):
-        self.folder, self.env = folder, {**os.environ, "MRCORE_TOKEN_FILE": str(folder / "token")}
+        self.folder = folder
+        self.env = {**os.environ, "MRCORE_TOKEN_FILE": str(folder / "token")}
         self.env["MRCORE_COORDINATOR"] = f"127.0.0.1:{reserved_port()}"
         self.run("token", "new", "--token-file", folder / "token")
         self.running = {}
@@ -72,7 +74,8 @@ def contents(folder):
 @pytest.mark.slow
 @pytest.mark.timeout(240)
 def test_a_dataset_is_whole_or_not_there_whoever_is_killed(lab, tmp_path):
-    rng, files = random.Random(7), tmp_path / "files"
+    rng = random.Random(7)
+    files = tmp_path / "files"
     files.mkdir()
     for number in range(FILES):
         (files / f"{number}.bin").write_bytes(rng.randbytes(SIZE))
@@ -104,7 +107,8 @@ def test_a_dataset_is_whole_or_not_there_whoever_is_killed(lab, tmp_path):
 @pytest.mark.slow
 @pytest.mark.timeout(240)
 def test_a_job_writes_all_of_its_dataset_whoever_is_killed(lab, tmp_path):
-    rng, text = random.Random(5), tmp_path / "text"
+    rng = random.Random(5)
+    text = tmp_path / "text"
     text.mkdir()
     for number in range(3):
         (text / f"{number}.txt").write_text(" ".join(f"w{rng.randrange(5000)}" for _ in range(200_000)))
@@ -119,7 +123,8 @@ def test_a_job_writes_all_of_its_dataset_whoever_is_killed(lab, tmp_path):
 
     began = time.monotonic()
     assert count("first").wait(timeout=100) == 0
-    took, counts = time.monotonic() - began, read("first")
+    took = time.monotonic() - began
+    counts = read("first")
     for victim in ("a", "coordinator"):
         job = count(f"while-{victim}")
         time.sleep(rng.uniform(0.6, 0.9) * took)

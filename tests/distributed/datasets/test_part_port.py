@@ -23,7 +23,8 @@ from mrcore.wire.dataset_messages import CopyPart, Holder, PartGone, list_name
 from mrcore.wire.fetch_messages import Kind
 from tests.distributed.small_cluster import wait_for
 
-ID, KEY = "0a" * 16, bytes(range(32))
+ID = "0a" * 16
+KEY = bytes(range(32))
 LIST = list_name(ID)
 
 
@@ -31,7 +32,10 @@ class Machine:
     """A store with its data port."""
 
     def __init__(self, folder, name, limit=None):
-        self.folder, self.told, self.gone, self.notes = folder / name, [], [], []
+        self.folder = folder / name
+        self.told = []
+        self.gone = []
+        self.notes = []
         self.folder.mkdir()
         self.disk = DiskBudget.create(bytes(self.folder / "disk"), limit, is_machines=True)
         self.start()
@@ -89,7 +93,9 @@ def test_a_part_goes_to_a_worker_with_room(machines, tmp_path):
     assert small.disk.held == 0
     sent = send_part([small.holder, large.holder], ID, KEY, 0, bytes(tmp_path / "file"))
     assert (sent.size, large.disk.held) == (len(data), len(data))
-    found, view = reader(machines, len(data)), memoryview(bytearray(len(data)))  # the first one does not have it
+    # the first one does not have it
+    found = reader(machines, len(data))
+    view = memoryview(bytearray(len(data)))
     assert found.read(view, 0) == len(data) and view == data
     assert found.count(10, 5, 4_000_000) == data.count(10, 5, 4_000_000)
     found.close()
@@ -209,7 +215,8 @@ def test_many_small_parts_go_over_one_connection(machines, tmp_path, monkeypatch
 
 def test_a_part_that_fails_after_a_long_time_is_sent_again(machines, tmp_path, monkeypatch):
     monkeypatch.setattr(part_sender, "PATIENCE_S", 5.0)
-    calls, clock = [], [0.0]
+    calls = []
+    clock = [0.0]
 
     def _send(*about):
         clock[0] += 100.0
@@ -224,7 +231,8 @@ def test_a_part_that_fails_after_a_long_time_is_sent_again(machines, tmp_path, m
 
 
 def test_a_copy_that_cannot_be_mended_is_still_there_and_the_coordinator_hears_why(machines, tmp_path):
-    own, said = machines[0], []
+    own = machines[0]
+    said = []
     (tmp_path / "file").write_bytes(b"a part")
     sent = send_part([own.holder], ID, KEY, 0, bytes(tmp_path / "file"))
     own.store.doubt(ID, 0, InputError("it cannot be read"))
@@ -240,7 +248,9 @@ def test_a_copy_that_cannot_be_mended_is_still_there_and_the_coordinator_hears_w
 
 
 def test_a_worker_that_is_stopped_does_not_wait_for_a_copy_that_comes_slowly(machines, tmp_path, monkeypatch):
-    own, said, reads = machines[0], [], []
+    own = machines[0]
+    said = []
+    reads = []
     endless = types.SimpleNamespace(read=lambda piece, at: reads.append(at) or 1, close=lambda: None)
     monkeypatch.setattr(part_agent, "PartReader", lambda file, path: endless)
     agent = PartAgent(bytes(tmp_path / "agent"), (own.address,), own.server, own.disk, said.append, print)

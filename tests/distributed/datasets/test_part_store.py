@@ -12,7 +12,9 @@ from mrcore.storage.intermediate.budget import DiskBudget
 from mrcore.storage.outputs import checked_parts
 from mrcore.wire.dataset_messages import HeldPart, owner_mark
 
-ID, KEY, DATA = "0a" * 16, bytes(range(32)), os.urandom(1_000_000)
+ID = "0a" * 16
+KEY = bytes(range(32))
+DATA = os.urandom(1_000_000)
 
 
 def facts(data=DATA):
@@ -27,7 +29,9 @@ class StoreHarness:
         self.start()
 
     def start(self):
-        self.told, self.gone, self.notes = [], [], []
+        self.told = []
+        self.gone = []
+        self.notes = []
         self.disk = DiskBudget.create(bytes(self.folder / "disk"), None, replace=True)
         self.store = PartStore(
             bytes(self.folder / "datasets"),

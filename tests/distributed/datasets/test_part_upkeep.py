@@ -5,14 +5,16 @@ import pytest
 from mrcore.distributed.datasets.part_upkeep import AWAY_S, MEND_S, REFUSED_S, PartUpkeep, Wanted
 from mrcore.wire.dataset_messages import CopyPart, DropParts, HeldPart, Holder, PartFacts
 
-ID, CHECK = "0a" * 16, bytes(8)
+ID = "0a" * 16
+CHECK = bytes(8)
 
 
 class Story:
     """Time goes by a second with each look."""
 
     def __init__(self, replicas=2, parts=1, hosts="abc"):
-        self.said, self.now = [], 1000.0
+        self.said = []
+        self.now = 1000.0
         self.upkeep = PartUpkeep(lambda worker, order: self.said.append((worker, order)), 0.0)
         self.wanted = Wanted(ID, bytes(32), replicas, [PartFacts(f"p{number}", 5, CHECK) for number in range(parts)])
         self.meet(hosts)

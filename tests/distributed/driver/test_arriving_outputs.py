@@ -8,7 +8,8 @@ from mrcore.ids import AttemptId
 
 
 def test_an_output_has_arrived_though_the_executor_has_given_it_its_name(tmp_path):
-    output, arrived = AttemptId(f"j{'0' * 24}-p0", 0, 2, 1), []
+    output = AttemptId(f"j{'0' * 24}-p0", 0, 2, 1)
+    arrived = []
     arriving = ArrivingOutputs(os.fsencode(tmp_path), None, SimpleNamespace(arrived=arrived.append), None, sync=False)
     arriving._fetchers[output.job] = SimpleNamespace(forget=lambda fetched: None)
     (tmp_path / output.task_name).write_bytes(b"taken by the other thread")

@@ -47,7 +47,9 @@ class Journal:
     timeout_s = None
 
     def __init__(self, node, path):
-        self.node, self.path, self.last = node, path, None
+        self.node = node
+        self.path = path
+        self.last = None
 
     def work(self, now_ns):
         ring = self.node.ring.node
@@ -69,7 +71,9 @@ class Process:
         listener = socket.create_server(("127.0.0.1", 0))
         address = f"127.0.0.1:{listener.getsockname()[1]}"
         server = SegmentServer(listener, certificate.context, certificate.binding)
-        self.loop, self.me, self.own = EventLoop(), Replica(time.time_ns(), name), {}
+        self.loop = EventLoop()
+        self.me = Replica(time.time_ns(), name)
+        self.own = {}
         me = Self(name, host, (address,))
         self.node = MemberNode(self.loop, me, (server,), lambda text: print(name, text, file=sys.stderr))
         self.loop.soon(lambda: self.node.learn_keys((b"k" * 32,)))
@@ -104,7 +108,8 @@ class Process:
     # ---- on the main thread: one question after the other
 
     def ask(self, what, key):
-        ends, done = [], threading.Event()
+        ends = []
+        done = threading.Event()
 
         def tell(end):
             ends.append(end)
@@ -119,7 +124,8 @@ class Process:
         say(*[f"k{at}" for at in number if values_in(self.ask("read", f"k{at}"), f"k{at}") != [f"v{at}"]])
 
     def times(self, count):
-        times, hops = [], 0
+        times = []
+        hops = 0
         for number in range(int(count)):
             then = time.perf_counter()
             hops += self.ask("look_up", f"q{number}").hops

@@ -13,7 +13,9 @@ class Member:
     """One process; ``killed_ns`` is when it was killed."""
 
     def __init__(self, prefix, name, host):
-        self.name, self.host, self.killed_ns = name, host, None
+        self.name = name
+        self.host = host
+        self.killed_ns = None
         with open(f"{prefix}.errors", "a") as errors:
             self.process = subprocess.Popen(
                 [sys.executable, "-P", PROGRAM, prefix, name, host],
@@ -48,7 +50,8 @@ class Processes:
 
     def __init__(self, folder, size):
         self.prefix = os.path.join(folder, "member")
-        self.all, self._number = [], 0
+        self.all = []
+        self._number = 0
         self.coordinator = Member(self.prefix, "~coordinator", "c")
         for number in range(size):
             self.start(f"h{number}")
@@ -79,7 +82,8 @@ class Processes:
         for one in self.alive:
             _, *successors = one.ask("ring")
             behind[one.host] = successors[0] if successors else None
-        at, seen = next(iter(behind)), set()
+        at = next(iter(behind))
+        seen = set()
         while at in behind and at not in seen:
             seen.add(at)
             at = behind[at]

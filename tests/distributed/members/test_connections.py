@@ -20,8 +20,11 @@ KEY = b"k" * 32
 
 def test_a_member_that_takes_nothing(monkeypatch):
     """The server's thread waits in its callback, so the connection fills up."""
-    heard, loop, listener = [], EventLoop(), socket.create_server(("127.0.0.1", 0))
-    go, address = os.eventfd(0), f"{PLAIN}127.0.0.1:{listener.getsockname()[1]}"
+    heard = []
+    loop = EventLoop()
+    listener = socket.create_server(("127.0.0.1", 0))
+    go = os.eventfd(0)
+    address = f"{PLAIN}127.0.0.1:{listener.getsockname()[1]}"
 
     def hear(body):
         heard.append(len(body))
@@ -48,14 +51,18 @@ def test_a_member_that_takes_nothing(monkeypatch):
 
 def test_what_a_member_hears_is_older_than_what_it_does_next(monkeypatch):
     """Both clocks stand still, and that of the speaker is 0.4 s ahead."""
-    speaker, listener = ProcessClock(lambda: 1_400_000_000), ProcessClock(lambda: 1_000_000_000)
+    speaker = ProcessClock(lambda: 1_400_000_000)
+    listener = ProcessClock(lambda: 1_000_000_000)
     monkeypatch.setattr(member_connections, "process_clock", lambda: speaker)
     monkeypatch.setattr(segment_server, "process_clock", lambda: listener)
-    effects, loop, port = [], EventLoop(), socket.create_server(("127.0.0.1", 0))
+    effects = []
+    loop = EventLoop()
+    port = socket.create_server(("127.0.0.1", 0))
     address = f"{PLAIN}127.0.0.1:{port.getsockname()[1]}"
     with SegmentServer(port) as server:
         server.hear_members({name_of(KEY): KEY}, lambda body: effects.append(listener.stamp()))
-        connections, cause = MemberConnections(loop, lambda: KEY, lambda text: None), speaker.stamp()
+        connections = MemberConnections(loop, lambda: KEY, lambda text: None)
+        cause = speaker.stamp()
         loop.soon(lambda: connections.say((address,), b"news"))
         wait_for(lambda: effects)
         loop.soon(connections.close)

@@ -18,7 +18,11 @@ class FakeNode:
 
     def __init__(self, join=join_entries):
         self.join = join
-        self.ring, self.number, self.is_joining, self.values, self.writes = self, 1, False, {}, 0
+        self.ring = self
+        self.number = 1
+        self.is_joining = False
+        self.values = {}
+        self.writes = 0
 
     def write(self, place, state, then):
         self.writes += 1
@@ -60,7 +64,8 @@ def test_outputs_are_found_with_all_who_have_them(node, monkeypatch):
     for worker in (one, two, one, two):
         worker.look_after(has_coordinator=False)
     assert node.writes == 3, "one for each entry, and none when nothing is new"
-    a, b = ("a:1", "a:2"), ("b:1", "b:2")
+    a = ("a:1", "a:2")
+    b = ("b:1", "b:2")
     assert found(node, [0, 1, 2, BLOCK]) == {"p0.0.0.1": (a, ()), "p0.0.1.1": (a, (b,)), f"p0.0.{BLOCK}.1": (a, ())}
     one.drop("p0.0.1.7")  # an attempt that was told to stop; the worker has the output of another one
     assert found(node, [1]) == {"p0.0.1.1": (a, (b,))}
@@ -87,7 +92,8 @@ def test_who_writes_last_does_not_hide_the_others(join):
 
 def test_few_entries_are_asked_for_at_a_time(node, monkeypatch):
     """However many outputs are missing, and however often somebody looks for them."""
-    asked, (reader,) = [], workers(node, "reader")
+    asked = []
+    (reader,) = workers(node, "reader")
     node.read = lambda place, then: asked.append(then)
     tasks = range(0, 100 * BLOCK, 7)
     for _ in range(5):
@@ -100,7 +106,8 @@ def test_few_entries_are_asked_for_at_a_time(node, monkeypatch):
 
 
 def test_nonsense_in_an_entry_is_left_out(node):
-    holders, me = ORMap(ORSet()), Replica(1, "x")
+    holders = ORMap(ORSet())
+    me = Replica(1, "x")
     values = ["text", ("a", 1), ("a", 1, -5, b"c" * 8, "a:1"), ("a", 2, 9, b"short", "a:1"), ("a", 3, 9, b"c" * 8, "")]
     for task, value in enumerate(values):
         holders.update(task, ORSet.add, me, value)

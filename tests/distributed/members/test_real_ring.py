@@ -40,13 +40,17 @@ def list_without_members(ring, size):
     """
     events = [(then, 0, name, hosts) for then, name, hosts in ring.lists()]
     events += [(one.killed_ns, 1, one.name, []) for one in ring.all if one.killed_ns is not None]
-    host_of, known, alive, has_begun = {one.name: one.host for one in ring.all}, {}, {}, False
+    host_of = {one.name: one.host for one in ring.all}
+    known = {}
+    alive = {}
+    has_begun = False
     for then, is_death, name, hosts in sorted(events):
         if is_death or not hosts:
             known.pop(name, None)
             alive.pop(host_of[name], None)
         else:
-            known[name], alive[host_of[name]] = hosts, name
+            known[name] = hosts
+            alive[host_of[name]] = name
         has_begun = has_begun or len(alive) == size
         for other, its in known.items() if has_begun else ():
             if not any(host in alive for host in its):
@@ -57,7 +61,9 @@ def list_without_members(ring, size):
 @pytest.mark.soak
 @pytest.mark.timeout(600)
 def test_the_ring_of_sixteen_processes_stays_one_for_five_minutes(tmp_path, record_property):
-    rng, kills, end = random.Random(2), 0, time.monotonic() + 300
+    rng = random.Random(2)
+    kills = 0
+    end = time.monotonic() + 300
     with Processes(str(tmp_path), 16) as ring:
         while time.monotonic() < end:
             victims = rng.sample(ring.alive, rng.choice([1, 1, 2]))

@@ -22,7 +22,10 @@ class Bus:
     """Seats that hear each other at once."""
 
     def __init__(self):
-        self.rings, self.said, self.notes, self.contacts = {}, [], [], {}
+        self.rings = {}
+        self.said = []
+        self.notes = []
+        self.contacts = {}
         for number in range(SIZE):
             self.add(number)
 
@@ -43,7 +46,8 @@ class Bus:
         end = time.monotonic() + 10
         while not is_done():
             assert time.monotonic() < end
-            said, self.said = self.said, []
+            said = self.said
+            self.said = []
             for to, body in said:
                 if to in self.rings:
                     self.rings[to].hear(body[1:])

@@ -50,7 +50,8 @@ def test_a_host_has_one_member():
 
 
 def test_a_ring_with_too_few_hosts_is_given_up():
-    membership, few = RingMembership(HOSTS, 0), workers(*"abc", ring=5)
+    membership = RingMembership(HOSTS, 0)
+    few = workers(*"abc", ring=5)
     assert membership.look(few, FEW_NS, 7) == []
     assert [(one.to, one.ring) for one in membership.look(few, FEW_NS + 1, 7)] == [("w0", 0), ("w1", 0), ("w2", 0)]
 

@@ -29,7 +29,8 @@ def test_a_member_that_says_nonsense_ends_nobody(cluster):
     first, *others = [worker._members.node for worker in cluster.workers]
     seen = cluster.server.members
     first._loop.soon(lambda: first._do(first._gossip.move("nonsense", time.monotonic_ns())))
-    heard, name = [node._gossip.members for node in [*others, seen.node]], first._gossip.name
+    heard = [node._gossip.members for node in [*others, seen.node]]
+    name = first._gossip.name
     wait_for(lambda: [members[name].address for members in heard] == ["nonsense"] * len(heard))
     seen._server.loop.soon(lambda: seen._welcome(seen.node, "long", ("a" * 200 + ":1",)))
     first._loop.soon(lambda: first._announce(first.ring.me))

@@ -45,7 +45,8 @@ def waiting_in(cluster):
 def test_attempts_fetch_to_the_end(tmp_path, monkeypatch, hosts):
     """The last map task ends when the coordinator is gone, so nobody tells the reduce task where its output is."""
     monkeypatch.setattr(ring_membership, "SETTLE_NS", 0)
-    go, reduced = tmp_path / "go", tmp_path / "reduced"
+    go = tmp_path / "go"
+    reduced = tmp_path / "reduced"
     inputs = [tmp_path / f"in-{number}" for number in range(FILES)]
     for path in inputs:
         path.write_text("slow\n" if path == inputs[-1] else "a\n")
@@ -72,7 +73,8 @@ def test_attempts_fetch_to_the_end(tmp_path, monkeypatch, hosts):
 
 def owner_of(node, key):
     """Who has a key, as a node finds out."""
-    ends, done = [], threading.Event()
+    ends = []
+    done = threading.Event()
 
     def tell(end):
         ends.append(end.owner)
@@ -88,7 +90,9 @@ def owner_of(node, key):
 def test_the_others_go_on_for_a_minute(tmp_path, monkeypatch, record_property):
     """Then the job goes on with what was done: only the task that ran has to run again."""
     monkeypatch.setattr(ring_membership, "SETTLE_NS", 0)
-    go, begun, lookups = tmp_path / "go", tmp_path / "begun", 0
+    go = tmp_path / "go"
+    begun = tmp_path / "begun"
+    lookups = 0
     inputs = [tmp_path / f"in-{number}" for number in range(FILES)]
     for path in inputs:
         path.write_text("slow\n" if path == inputs[-1] else "a\n")

@@ -25,7 +25,8 @@ class SmallPbft(SmallCluster):
     """
 
     def __init__(self, folder, workers=1, size=4, *, interval=128):
-        self.addresses, self.seats = free_addresses(size), dict.fromkeys(range(1, size + 1))
+        self.addresses = free_addresses(size)
+        self.seats = dict.fromkeys(range(1, size + 1))
         self.config = PbftConfig(size=size, interval=interval)
         make_keys(os.path.join(os.fsencode(folder), b"keys"), self.addresses)
         super().__init__(folder, workers)
@@ -50,7 +51,8 @@ class SmallPbft(SmallCluster):
 
     def stop_seat(self, number):
         """Stops a coordinator."""
-        seat, self.seats[number] = self.seats[number], None
+        seat = self.seats[number]
+        self.seats[number] = None
         seat.close()
 
     def make_link(self):

@@ -17,13 +17,18 @@ from mrcore.wire.ordered_messages import FROM_CLIENT, TO_CLIENT, Identify, Liste
 from mrcore.wire.peer_messages import OfferBlobs, OfferedBlob
 from mrcore.wire.stamped_frames import StampedFrames
 
-BINDING, BLOB = b"b" * 32, "a" * 64
+BINDING = b"b" * 32
+BLOB = "a" * 64
 
 
 class Owner:
     def __init__(self):
-        self.met, self.files, self.lost, self.notes = [], [], [], []
-        self.meet, self.note = self.met.append, self.notes.append
+        self.met = []
+        self.files = []
+        self.lost = []
+        self.notes = []
+        self.meet = self.met.append
+        self.note = self.notes.append
 
     def take_blobs(self, client, message):
         self.files.append(message)
@@ -36,12 +41,13 @@ class FakeConnection:
     """A connection of a client, with what it has heard."""
 
     def __init__(self, sessions, role=Role.WORKER):
-        self.fd, self.end, self.waiting, self.heard = id(self), None, 0, []
-        self._sessions, self._frames, self._said = (
-            sessions,
-            StampedFrames(process_clock()),
-            StampedFrames(process_clock()),
-        )
+        self.fd = id(self)
+        self.end = None
+        self.waiting = 0
+        self.heard = []
+        self._sessions = sessions
+        self._frames = StampedFrames(process_clock())
+        self._said = StampedFrames(process_clock())
         self._unread = [b""]
         sessions.admit(Known(self, Peer(role, "w", SPOKEN.newest, is_newer=False), b""))
 
@@ -70,7 +76,8 @@ def listen(key, connection, number=0):
 
 def test_a_client_that_listens_late_hears_all(sessions):
     """The cluster has heard it by others, and this coordinator knows of its new connection before it says so."""
-    key, connection = SigningKey(), FakeConnection(sessions)
+    key = SigningKey()
+    connection = FakeConnection(sessions)
     name = name_of_client(key.public)
     connection.say(listen(key, 1, 5))
     sessions.say(name, first := Said(2, 1, b"a"))
@@ -82,7 +89,8 @@ def test_a_client_that_listens_late_hears_all(sessions):
 
 def test_a_client_hears_its_next_connection_before_the_machine_knows_of_it(sessions):
     """While nobody agrees on anything, a coordinator looks at its clients all the same."""
-    key, connection = SigningKey(), FakeConnection(sessions)
+    key = SigningKey()
+    connection = FakeConnection(sessions)
     connection.say(listen(key, 2))
     sessions.look({name_of_client(key.public): 1})
     sessions.say(name_of_client(key.public), piece := Said(2, 1, b"registered"))
@@ -99,7 +107,8 @@ def test_a_client_that_comes_back_is_asked_again_for_its_files(sessions):
 
 
 def test_files_come_from_drivers_alone(sessions):
-    offer, piece = OfferBlobs("j-p0", (OfferedBlob(BLOB, 1),)), BlobPiece(BLOB, 0, b"x")
+    offer = OfferBlobs("j-p0", (OfferedBlob(BLOB, 1),))
+    piece = BlobPiece(BLOB, 0, b"x")
     for role, taken in ((Role.WORKER, []), (Role.DRIVER, [offer, piece])):
         connection = FakeConnection(sessions, role)
         for message in (listen(SigningKey(), 1), offer, piece):
@@ -124,7 +133,8 @@ def test_a_connection_has_one_client(sessions):
 
 
 def test_a_client_that_was_cut_off_because_it_takes_nothing_is_gone(sessions):
-    key, connection = SigningKey(), FakeConnection(sessions)
+    key = SigningKey()
+    connection = FakeConnection(sessions)
     connection.say(listen(key, 1))
     connection.end = End.SILENT
     sessions.look({})
@@ -133,7 +143,8 @@ def test_a_client_that_was_cut_off_because_it_takes_nothing_is_gone(sessions):
 
 def test_a_client_asks_in_no_other_name(sessions):
     """With ever new names, it could have any number of requests at a time."""
-    key, asked = SigningKey(), []
+    key = SigningKey()
+    asked = []
     sessions._owner.take_request = asked.append
     connection = FakeConnection(sessions)
     connection.say(listen(key, 1))

@@ -46,7 +46,8 @@ class Outside:
     """Keeps what a machine says."""
 
     def __init__(self):
-        self.said, self.notes = [], []
+        self.said = []
+        self.notes = []
 
     def say(self, client, connection, number, data, *, is_over):
         self.said.append((client, connection, number, data, is_over))
@@ -60,19 +61,22 @@ class Outside:
     def settle(self, step, blobs):
         pass
 
-    pin = unpin = settle
+    pin = settle
+    unpin = settle
 
 
 class Worker:
     """A client that says what a worker says."""
 
     def __init__(self, name, authority=JOIN, role=Role.WORKER):
-        self.key, self.worker = SigningKey(name.encode().ljust(32, b"-")), name
+        self.key = SigningKey(name.encode().ljust(32, b"-"))
+        self.worker = name
         self.name = name_of_client(self.key.public)
         self.authority = JOIN.public  # what it claims
         proof = authority.sign(certificate(role, name, self.key.public))
         self.introduction = Introduction(role.value, name, proof)
-        self.frames, self.sequence = StampedFrames(ProcessClock(lambda: SECOND)), 0
+        self.frames = StampedFrames(ProcessClock(lambda: SECOND))
+        self.sequence = 0
 
     def say(self, *messages, connection=1, is_new=False, ending=Ending.NOT):
         data = b"".join(self.frames.encode(FROM_WORKER.encode(one)) for one in messages)
@@ -100,7 +104,8 @@ def play(one, workers, seconds):
 
 
 def test_a_restored_machine_says_the_same_from_then_on():
-    (first, outside), (second, others) = machine(), machine()
+    (first, outside) = machine()
+    (second, others) = machine()
     workers = [Worker(name) for name in "abc"]
     play(first, workers, 5)
     second.restore(first.snapshot())
@@ -149,7 +154,9 @@ def test_one_coordinator_cannot_end_a_connection():
 
 def test_a_request_that_brings_a_defect_to_light_is_left_out(monkeypatch):
     one, outside = machine()
-    worker, real, errors = Worker("a"), ClusterServer.work, [ZeroDivisionError("a defect")]
+    worker = Worker("a")
+    real = ClusterServer.work
+    errors = [ZeroDivisionError("a defect")]
     play(one, [worker], 3)
 
     def work(server, now_ns):
@@ -182,7 +189,8 @@ print(one.said.hex())
 def test_a_defect_of_one_request_does_not_hit_others_that_were_ordered_with_it(monkeypatch):
     """A driver that is refused gives up."""
     one, outside = machine()
-    workers, real = [Worker(name) for name in "abc"], ClusterMachine._hear
+    workers = [Worker(name) for name in "abc"]
+    real = ClusterMachine._hear
 
     def hear(machine, client, words):
         if client == workers[1].name:
@@ -201,8 +209,10 @@ def test_a_defect_of_one_request_does_not_hit_others_that_were_ordered_with_it(m
 def test_old_requests_cannot_be_played_again():
     """After a day, replicas have forgotten that they have run. A coordinator may have kept them."""
     one, _ = machine()
-    worker, hour = Worker("a"), 3600 * SECOND
-    first, second = worker.say(register(worker), is_new=True), worker.say(Heartbeat(1, 1, (), 0))
+    worker = Worker("a")
+    hour = 3600 * SECOND
+    first = worker.say(register(worker), is_new=True)
+    second = worker.say(Heartbeat(1, 1, (), 0))
     assert one.execute(SECOND, [first, second]) == [DONE, DONE]
     assert one.execute(11 * hour, [second]) == [DONE] and one.callers, "until then, replicas see to it"
     assert one.execute(24 * hour, [second, first, second]) == [UNKNOWN, REFUSED, UNKNOWN]
@@ -214,7 +224,9 @@ REPLACED = msgspec.structs.replace(MEMBERS, serial=2, join=SigningKey().public, 
 
 def test_what_was_ordered_comes_to_the_same_under_new_keys():
     """Each coordinator has a checkpoint of its own age, and runs again what is behind that."""
-    (old, _), (restored, _), (rerun, _) = machine(), machine(REPLACED), machine(REPLACED)
+    (old, _) = machine()
+    (restored, _) = machine(REPLACED)
+    (rerun, _) = machine(REPLACED)
     for one in (old, rerun):
         play(one, [Worker("a")], 5)
     restored.restore(old.snapshot())
@@ -222,8 +234,11 @@ def test_what_was_ordered_comes_to_the_same_under_new_keys():
 
 
 def test_old_keys_let_nobody_in_and_nobody_go_on():
-    (old, _), (new, _), worker = machine(), machine(REPLACED), Worker("a")
-    first, second = worker.say(register(worker), is_new=True), worker.say(Heartbeat(1, 1, (), 0))
+    (old, _) = machine()
+    (new, _) = machine(REPLACED)
+    worker = Worker("a")
+    first = worker.say(register(worker), is_new=True)
+    second = worker.say(Heartbeat(1, 1, (), 0))
     assert [one.admits(said) for one in (old, new) for said in (first, second)] == [True, True, False, False]
     assert new.execute(SECOND, [first]) == [DONE]  # it was ordered before the keys were replaced
     worker.authority = REPLACED.join

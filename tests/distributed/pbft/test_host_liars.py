@@ -73,7 +73,8 @@ def test_a_job_is_right_though_the_one_that_leads_lies(group, tmp_path, lie):
 
 
 def test_nothing_runs_that_the_one_that_leads_has_invented(group):
-    honest, signatures = group.seats[2], []
+    honest = group.seats[2]
+    signatures = []
     execute = honest.machine.execute
 
     def watch(time_ns, requests):

@@ -19,8 +19,10 @@ from tests.distributed.pbft.small_pbft import SmallPbft
 
 @pytest.mark.parametrize("name", ["²", "9" * 5000], ids=["no number", "too long"])
 def test_a_coordinator_with_a_strange_number_ends_no_other_one(group, name):
-    liar, other = group.seats[1], group.seats[2]
-    introduce, meet = liar._introduction, liar.on_connected
+    liar = group.seats[1]
+    other = group.seats[2]
+    introduce = liar._introduction
+    meet = liar.on_connected
     liar._introduction = lambda to: msgspec.structs.replace(introduce(to), name=name)
 
     def ask(link):
@@ -45,9 +47,13 @@ def test_a_coordinator_has_one_name():
 
 def test_a_coordinator_cannot_answer_in_the_place_of_another_one(tmp_path):
     """It has all tokens. If it also gets the other one's address, its word must not count for two."""
-    group, loop, heard, links = SmallPbft(tmp_path, workers=0), EventLoop(), queue.Queue(), []
+    group = SmallPbft(tmp_path, workers=0)
+    loop = EventLoop()
+    heard = queue.Queue()
+    links = []
     try:
-        liar, folder = group.seats[1], os.fsencode(tmp_path / "state-1")
+        liar = group.seats[1]
+        folder = os.fsencode(tmp_path / "state-1")
         for number in (2, 4):
             group.stop_seat(number)
         with liar.loop.holding():
@@ -64,7 +70,8 @@ def test_a_coordinator_cannot_answer_in_the_place_of_another_one(tmp_path):
 
 def test_files_of_steps_that_have_ended_elsewhere_are_not_kept(group):
     """A coordinator that was away takes over a state in which they are not there any more."""
-    seat, state = group.seats[2], queue.Queue()
+    seat = group.seats[2]
+    state = queue.Queue()
     seat.loop.soon(lambda: state.put(seat.machine.snapshot()))
     before = state.get()
     seat.loop.soon(lambda: seat.pin("j-p0", ["a" * 64]))

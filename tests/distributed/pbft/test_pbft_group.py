@@ -24,7 +24,10 @@ class Stopping(Watcher):
     """Stops a coordinator when some attempts have begun."""
 
     def __init__(self, group, number):
-        self.group, self.number, self.begun, self.thread = group, number, 0, None
+        self.group = group
+        self.number = number
+        self.begun = 0
+        self.thread = None
 
     def say(self, event):
         self.begun += isinstance(event, AttemptBegan)

@@ -27,7 +27,8 @@ def runner():
 
 
 def test_a_coordinator_whose_clock_was_set_back_still_says_that_time_passes(runner):
-    name, later = name_of_coordinator(1), time.time_ns() + 3600 * 10**9
+    name = name_of_coordinator(1)
+    later = time.time_ns() + 3600 * 10**9
     requests = runner.replica.execution.requests
     requests.replies[name] = later, b"", time.time_ns()  # it has said so before the clock was set
     runner.work(time.monotonic_ns() + 10**9)
@@ -47,7 +48,8 @@ def test_a_client_that_is_gone_is_named_once(runner):
 @pytest.mark.parametrize("data", [b"old", b"new"])
 def test_only_what_the_machine_admits_is_ordered(runner, data):
     """Whether a client asks for it, another coordinator passes it on, or the one that leads proposes it."""
-    replica, primary = runner.replica, Outbox(0, [1, 2, 3], lambda data: b"")
+    replica = runner.replica
+    primary = Outbox(0, [1, 2, 3], lambda data: b"")
     now_ns = replica.now_ns
     replica.request(Request("a", 1, data, b""), now_ns)
     replica.receive(primary.make(Kind.REQUEST, 0, 0, Request("b", 1, data, b"")), now_ns)

@@ -33,8 +33,11 @@ def is_kept(vote, kept):
 @pytest.mark.parametrize("number", some([1, 2], 0), ids=["primary", "backup"])
 def test_a_coordinator_whose_disk_is_full_ends_and_has_said_no_vote_that_it_has_not_written(tmp_path, number):
     with contextlib.closing(SmallPbft(tmp_path, interval=2048)) as group:  # no checkpoint takes votes off the disk
-        seat, votes, write = group.seats[number], [], RealFile.write
-        folder, send = os.path.join(seat._options.folder, b"pbft"), seat.send
+        seat = group.seats[number]
+        votes = []
+        write = RealFile.write
+        folder = os.path.join(seat._options.folder, b"pbft")
+        send = seat.send
 
         def watch(to, message):
             if message.kind in (Kind.PRE_PREPARE, Kind.PREPARE, Kind.COMMIT) and message.sender == seat.number:
@@ -64,7 +67,9 @@ def test_a_coordinator_whose_disk_is_full_ends_and_has_said_no_vote_that_it_has_
 
 @pytest.mark.slow
 def test_a_primary_that_was_stopped_goes_on_as_a_backup(group, tmp_path):
-    seat, is_stopped, goes_on = group.seats[1], threading.Event(), threading.Event()
+    seat = group.seats[1]
+    is_stopped = threading.Event()
+    goes_on = threading.Event()
     seat.loop.soon(lambda: (is_stopped.set(), goes_on.wait()))
     try:
         is_stopped.wait()
@@ -81,7 +86,10 @@ def test_a_primary_that_was_stopped_goes_on_as_a_backup(group, tmp_path):
 @pytest.mark.parametrize("moment", ["before", "between", "after"])
 def test_a_primary_may_go_at_any_time_while_a_job_is_submitted(group, tmp_path, monkeypatch, moment):
     """Before a quorum has the job's files, when it has them and not the job, and when it has both."""
-    seats, spread, settle, holders = list(group.seats.values()), QuorumFiles.spread, group.seats[1].settle, []
+    seats = list(group.seats.values())
+    spread = QuorumFiles.spread
+    settle = group.seats[1].settle
+    holders = []
     stopping = threading.Thread(target=group.stop_seat, args=[1])
 
     def stop(now):
@@ -110,7 +118,8 @@ def test_a_primary_may_go_at_any_time_while_a_job_is_submitted(group, tmp_path, 
 
 @pytest.mark.slow
 def test_a_coordinator_that_the_driver_gives_no_files_gets_them_from_the_others(group, tmp_path):
-    seat, wanted = group.seats[4], []
+    seat = group.seats[4]
+    wanted = []
     settle = seat.settle
     seat.take_blobs = lambda client, message: None
     seat.settle = lambda step, blobs: (wanted.extend(blobs), settle(step, blobs))
@@ -120,7 +129,8 @@ def test_a_coordinator_that_the_driver_gives_no_files_gets_them_from_the_others(
 
 @pytest.mark.slow
 def test_the_thread_of_a_worker_meets_no_link_that_is_half_made(group, tmp_path, monkeypatch):
-    make, ran = ReplicaConnection.__init__, []
+    make = ReplicaConnection.__init__
+    ran = []
 
     def make_and_linger(link, loop, *more):
         make(link, loop, *more)

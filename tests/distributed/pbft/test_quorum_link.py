@@ -27,7 +27,8 @@ def link(tmp_path):
     make_keys(bytes(tmp_path), addresses := [Address("10.0.0.1", number) for number in range(1, 5)])
     party = party_at(addresses, TokenSource(bytes(tmp_path / WORKER)), Role.WORKER, "w")
     link = QuorumLink(StepLoop(), party, print, print, print)
-    link._number, link._connection = 1, QuorumConnection(lambda *what: None, lambda: None)
+    link._number = 1
+    link._connection = QuorumConnection(lambda *what: None, lambda: None)
     yield link
     link._connection.abort()
 
@@ -86,8 +87,10 @@ def test_a_coordinator_that_asks_for_much_fills_no_memory():
 
 def test_a_driver_hears_why_its_job_does_not_begin():
     """The disks of two coordinators may be full."""
-    files, told = QuorumFiles(lines := Lines(), 4, 3, print), []
-    lines.say_to_all, files.late = lines.said.append, lambda step, why: told.append((step, why[:17]))
+    files = QuorumFiles(lines := Lines(), 4, 3, print)
+    told = []
+    lines.say_to_all = lines.said.append
+    files.late = lambda step, why: told.append((step, why[:17]))
     files.spread("j-p0", [TaskBlob("a" * 64, 1)], print)
     for number in (0, 2, 2):
         files.hear(number, HaveBlobs("j-p0"))

@@ -44,7 +44,8 @@ def output(keys, tmp_path):
 
 def write_output(keys, out, texts):
     out.mkdir()
-    outputs, checks = [], []
+    outputs = []
+    checks = []
     for name, text in texts.items():
         (out / name).write_bytes(text)
         outputs.append(Output(len(text), file_digest(os.fsencode(out / name)).hex()))

@@ -36,7 +36,8 @@ def test_time_passes_at_half_the_speed_until_the_clock_has_caught_up():
 
 def test_a_primary_cannot_push_the_time_on():
     """It proposes the latest time that two of three others accept, again and again."""
-    clocks, order = {wall: BatchClock(2) for wall in (1000, 1001, 1002)}, 0
+    clocks = {wall: BatchClock(2) for wall in (1000, 1001, 1002)}
+    order = 0
     for _ in range(10):
         order = sorted(clock.read(0, wall, order) for wall, clock in clocks.items())[1] + 2
     assert order == 1003

@@ -31,7 +31,8 @@ class SmallGroup(SmallCluster):
     """
 
     def __init__(self, folder, workers=1, size=3):
-        self.addresses, self.seats = free_addresses(size), dict.fromkeys(range(1, size + 1))
+        self.addresses = free_addresses(size)
+        self.seats = dict.fromkeys(range(1, size + 1))
         super().__init__(folder, workers)
         self._hold_first_election()
 
@@ -46,7 +47,8 @@ class SmallGroup(SmallCluster):
         def expire():
             node = seat.runner.node
             if not node.term:
-                node._election_ns = node.due_ns = time.monotonic_ns()
+                node._election_ns = time.monotonic_ns()
+                node.due_ns = node._election_ns
 
         seat.loop.soon(expire)
 
@@ -64,7 +66,8 @@ class SmallGroup(SmallCluster):
 
     def stop_seat(self, number):
         """Stops a coordinator."""
-        seat, self.seats[number] = self.seats[number], None
+        seat = self.seats[number]
+        self.seats[number] = None
         seat.close()
 
     @property

@@ -37,7 +37,8 @@ def run_job(group, folder, watcher=None):
 
 def run_checked_job(group, folder, stop):
     """Starts two workers that check each other's results in a job, and calls ``stop`` when the first one is there."""
-    work, notes = Work(folder), Notes()
+    work = Work(folder)
+    notes = Notes()
     with mock.patch.object(opening, "SETTLE_S", 0), group.executor(work.folder, verify_tasks=1) as executor:
         group.workers = [group.start_worker(number) for number in range(2)]  # only now: one alone would be too few
         results = executor.run(work.count_step(6), notes)
@@ -64,7 +65,9 @@ class Stopping(Watcher):
     """Stops the coordinator that leads when some attempts have begun."""
 
     def __init__(self, group):
-        self.group, self.begun, self.thread = group, 0, None
+        self.group = group
+        self.begun = 0
+        self.thread = None
 
     def say(self, event):
         self.begun += isinstance(event, AttemptBegan)
@@ -76,7 +79,8 @@ class Stopping(Watcher):
 @pytest.mark.slow
 def test_a_job_goes_on_when_its_leader_is_gone(group, tmp_path):
     run_job(group, tmp_path / "first")
-    before, secret = group.leader, group.server.backend.secret
+    before = group.leader
+    secret = group.server.backend.secret
     run_job(group, tmp_path / "second", watcher := Stopping(group))
     watcher.thread.join()
     assert group.leader != before and group.server.backend.secret == secret
@@ -88,7 +92,9 @@ def test_a_job_goes_on_when_its_leader_is_gone(group, tmp_path):
 @pytest.mark.parametrize("moment", ["before", "between", "after"])
 def test_a_leader_may_go_at_any_time_while_a_job_is_submitted(group, tmp_path, monkeypatch, moment):
     """Before a quorum has the job's files, when it has them and not the job, and when it has both."""
-    leader, spread, submit = group.leader, RaftBackend.spread, ClusterServer.submit
+    leader = group.leader
+    spread = RaftBackend.spread
+    submit = ClusterServer.submit
     stopping = threading.Thread(target=group.stop_seat, args=[leader])
 
     def stop():
@@ -137,7 +143,8 @@ def test_a_coordinator_that_was_away_gets_what_the_log_has_come_to(group, tmp_pa
 
 @pytest.mark.slow
 def test_a_coordinator_whose_disk_fails_ends_and_the_others_go_on(group, tmp_path, monkeypatch):
-    seat, sync = group.seats[group.leader], RealFile.sync
+    seat = group.seats[group.leader]
+    sync = RealFile.sync
 
     def fail(file):
         if os.readlink(f"/proc/self/fd/{file._fd}").startswith(os.fsdecode(seat._options.folder)):
@@ -216,11 +223,13 @@ def test_a_coordinator_that_was_alone_founds_a_group(tmp_path):
     """What it knows comes with it, and it does not go back to its old log."""
     group = SmallGroup(tmp_path, workers=0, size=1)
     group.stop_seat(1)
-    state, notes = group.path(1, b""), group.notes.append
+    state = group.path(1, b"")
+    notes = group.notes.append
     shutil.rmtree(state)
     options = ServerOptions(state, group.addresses, group.tokens, notes)
     alone = ClusterServer(options)
-    secret, done = alone.backend.secret, threading.Event()
+    secret = alone.backend.secret
+    done = threading.Event()
     alone.loop.soon(lambda: (alone.detach("j1", is_detached=True), done.set()))
     done.wait()
     alone.close()

@@ -18,7 +18,8 @@ SAME = {"1": "1", "2": "2", "3": "3"}
     ],
 )
 def test_steps(here, steps):
-    group, found = Group(("1", "2", "3")), []
+    group = Group(("1", "2", "3"))
+    found = []
     while (after := next_group(group, here)) is not None:
         group = after
         found.append(after)

@@ -21,7 +21,8 @@ def test_a_worker_that_comes_while_its_coordinator_ends_hears_of_that(monkeypatc
     """Otherwise it would wait for an answer."""
     monkeypatch.setattr(RaftBackend, "count_voters", lambda backend: None)
     leader = SimpleNamespace(blobs=None, addresses=())
-    backend, loop = RaftBackend(leader, None, b""), EventLoop()
+    backend = RaftBackend(leader, None, b"")
+    loop = EventLoop()
     backend.listen(loop, lambda known: None)
     loop.close()
     ours, theirs = socket.socketpair()
@@ -50,7 +51,8 @@ def servers(group):
 
 def test_a_step_waits_until_the_group_says_that_a_quorum_has_its_files(monkeypatch):
     monkeypatch.setattr(RaftBackend, "count_voters", lambda backend: None)
-    asked, told = [], []
+    asked = []
+    told = []
     leader = SimpleNamespace(blobs=None, addresses=())
     leader.spread = lambda step, blobs, then: asked.append(then)
     backend = RaftBackend(leader, None, b"")
@@ -62,7 +64,9 @@ def test_a_step_waits_until_the_group_says_that_a_quorum_has_its_files(monkeypat
 
 
 def test_the_stamp_of_an_entry_is_the_latest_time_that_it_may_be():
-    entries, before_ns, wrong_ns = [], time.time_ns(), 3600 * 10**9
+    entries = []
+    before_ns = time.time_ns()
+    wrong_ns = 3600 * 10**9
     leader = SimpleNamespace(loop=SimpleNamespace(soon=lambda call: call()))
     leader.propose = lambda term, data, told: (entries.extend(data), told(1))
     RaftLog(leader, 1, Replica(), b"", IntervalClock(wrong_ns)).append([b"record"])

@@ -55,7 +55,8 @@ def test_damage_anywhere_is_an_error_or_costs_the_last_writes(how):
     known = RaftDisk(disk, 2, lambda: FIRST)
     for write in WRITES[1:4]:
         known.write([write])
-    size, outcomes = disk.open("journal").size(), set()
+    size = disk.open("journal").size()
+    outcomes = set()
     for at in range(size):
         broken = copy.deepcopy(disk)
         file = broken.open("journal")

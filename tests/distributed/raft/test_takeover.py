@@ -19,7 +19,8 @@ class Leader:
     def __init__(self, time_ns):
         self.replica = Replica()
         self.replica.time_ns = time_ns
-        self.reads, self.fetches = [], []
+        self.reads = []
+        self.fetches = []
 
     def read(self, term, told):
         self.reads.append(told)

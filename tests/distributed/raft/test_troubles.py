@@ -97,7 +97,10 @@ def test_who_was_away_gets_the_files_of_jobs(group, tmp_path):
 @pytest.mark.slow
 def test_an_old_server_writes_nothing_when_its_coordinator_leads_again(group):
     """Its thread is busy while others lead."""
-    old, server, free, others = group.leader, group.server, threading.Event(), 0
+    old = group.leader
+    server = group.server
+    free = threading.Event()
+    others = 0
     server.loop.soon(lambda: (free.wait(), server.coordinator.keep(DriverLeft("ghost", waits=True))))
     while (leader := depose(group)) != old or not others:
         others += leader != old
@@ -111,7 +114,8 @@ def test_an_old_server_writes_nothing_when_its_coordinator_leads_again(group):
 @pytest.mark.slow
 def test_a_clock_that_was_an_hour_ahead_keeps_nobody_from_leading(group, tmp_path, monkeypatch):
     class Clock:
-        monotonic, time_ns = time.monotonic, staticmethod(lambda: time.time_ns() + 3600 * 10**9)
+        monotonic = time.monotonic
+        time_ns = staticmethod(lambda: time.time_ns() + 3600 * 10**9)
 
     monkeypatch.setattr(raft_backend, "time", Clock)
     run_job(group, tmp_path / "job")
@@ -123,7 +127,8 @@ def test_a_clock_that_was_an_hour_ahead_keeps_nobody_from_leading(group, tmp_pat
 @pytest.mark.slow
 @pytest.mark.parametrize("error", some([MrcoreError("no room for a thread"), OSError(24, "Too many open files")], 1))
 def test_who_cannot_run_the_cluster_at_once_tries_again(group, monkeypatch, error):
-    real, errors = ClusterServer.__init__, [error]
+    real = ClusterServer.__init__
+    errors = [error]
 
     def init(*how):
         if errors:
@@ -150,7 +155,8 @@ def test_others_may_call_while_a_coordinator_begins(tmp_path, monkeypatch):
 
 @pytest.mark.slow
 def test_a_coordinator_ends_if_what_it_runs_has_a_defect(group):
-    seat, server = group.seats[group.leader], group.server
+    seat = group.seats[group.leader]
+    server = group.server
     server.loop.soon(lambda: 1 / 0)
     wait_for(lambda: not seat.is_alive)
     wait_for(lambda: group.server is not server)
@@ -172,7 +178,9 @@ def test_files_of_jobs_that_have_ended_make_room(tmp_path, monkeypatch):
 
 
 def test_a_leader_that_is_closed_while_its_server_starts_closes_that_server_first(tmp_path, monkeypatch):
-    has_started, is_stopping, closed = threading.Event(), threading.Event(), []
+    has_started = threading.Event()
+    is_stopping = threading.Event()
+    closed = []
 
     class SlowServer(ClusterServer):
         def __init__(self, *arguments):

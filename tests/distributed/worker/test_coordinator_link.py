@@ -33,7 +33,8 @@ def test_what_an_attempt_notes_without_a_connection_is_said_before_its_end_and_h
     link.say(wire.AttemptNoted(ATTEMPT, 1, NoteKind.LOG, "half way"))
     link.say(wire.AttemptFinished(ATTEMPT, 1, str(ATTEMPT), 1, bytes(8), {}))
     after = process_clock().stamp()
-    line, frames = Line(), StampedFrames(ProcessClock())
+    line = Line()
+    frames = StampedFrames(ProcessClock())
     registered = frames.encode(wire.FROM_COORDINATOR.encode(wire.Registered(3, 10**10, 10**9)))
     link._adopt(Known(line, SimpleNamespace(identity="coordinator"), registered))
     heard = [(wire.FROM_WORKER.decode(payload), frames.stamp) for payload in frames.feed(line.sent)]

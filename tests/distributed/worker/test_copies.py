@@ -34,7 +34,9 @@ def disk(request, tmp_path):
 
 
 def test_a_copy_is_held_like_an_output_of_this_worker_if_there_is_room(disk, tmp_path):
-    job, held, loop = tmp_path / "job", [], Loop()
+    job = tmp_path / "job"
+    held = []
+    loop = Loop()
     job.mkdir()
     place = Place(None, None, None, disk, 0, loop, None, None)
     with DataPort(tmp_path) as port:

@@ -24,7 +24,8 @@ class Port:
 
 
 def lists_in(tmp_path):
-    port, said = Port(), queue.SimpleQueue()
+    port = Port()
+    said = queue.SimpleQueue()
     lists = InputLists(os.fsencode(tmp_path / "inputs"), ("here:1",), port, said.put)
 
     def find(path):

@@ -29,7 +29,8 @@ class Here:
     """Attempts of a job in a folder, and what they have said."""
 
     def __init__(self, folder):
-        self.folder, self.said = os.fsencode(folder), queue.SimpleQueue()
+        self.folder = os.fsencode(folder)
+        self.said = queue.SimpleQueue()
         self.loop = worker_pool().loop
         settings = WorkerSettings(self.folder, self.folder, os.urandom(32), 0, 1, Watcher(), JobRecorder())
         self.attempts = self.call(

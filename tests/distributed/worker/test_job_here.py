@@ -27,7 +27,10 @@ class Machine:
     """A worker's folder, and a coordinator that has some blobs."""
 
     def __init__(self, folder, loop=None, make_attempts=None):
-        self.folder, self.said, self.asked, self.notes = folder, [], [], []
+        self.folder = folder
+        self.said = []
+        self.asked = []
+        self.notes = []
         for name in ("here", "there", "job"):
             os.mkdir(folder / name)
         self.there = BlobStore(os.fsencode(folder / "there"), 1 << 30)
@@ -83,7 +86,9 @@ class Here:
     """Stands for what runs on the machine: the loop, the processes of attempts, and a fetcher that has all at once."""
 
     def __init__(self):
-        self.started, self.fetched, self.forgotten = [], [], []
+        self.started = []
+        self.fetched = []
+        self.forgotten = []
 
     def soon(self, work):
         work()
@@ -95,7 +100,8 @@ class Here:
         return ()
 
     def fetcher(self, folder, step, key, tell, **how):
-        self.folder, self.tell = folder, tell
+        self.folder = folder
+        self.tell = tell
         return self
 
     def add(self, inputs):
@@ -110,7 +116,8 @@ class Here:
 
 
 def test_an_attempt_takes_slices_that_an_earlier_one_had_even_if_their_output_was_made_again(tmp_path, monkeypatch):
-    here, context = Here(), context_with()
+    here = Here()
+    context = context_with()
     monkeypatch.setattr(job_here, "Fetcher", here.fetcher)
     machine = Machine(tmp_path, here, lambda say: here)
     machine.there.put(name := name_of_bytes(context), context)

@@ -16,7 +16,10 @@ class Loop:
 
 
 def test_files_of_a_step_go_and_give_their_bytes_back_and_later_ones_stay(tmp_path):
-    folder, disk, loop, gone = tmp_path / "job", DiskBudget.create(os.fsencode(tmp_path / "disk"), None), Loop(), []
+    folder = tmp_path / "job"
+    disk = DiskBudget.create(os.fsencode(tmp_path / "disk"), None)
+    loop = Loop()
+    gone = []
     folder.mkdir()
     for name in ("j-p0.0.0.0", "j-p0.0.1.0", "j-p0.0.1.0.copy", "j-p01.0.0.0", "j-p1.0.0.0"):
         (folder / name).write_bytes(b"12345678")

@@ -35,7 +35,8 @@ def full(*_, **how):
 )
 def test_what_cannot_be_done_for_one_job_does_not_end_the_worker(tmp_path, monkeypatch, message):
     cluster = SmallCluster(tmp_path, workers=1)
-    loop, done = worker_pool().loop, threading.Event()
+    loop = worker_pool().loop
+    done = threading.Event()
 
     def take():
         with monkeypatch.context() as patch:
@@ -51,7 +52,8 @@ def test_what_cannot_be_done_for_one_job_does_not_end_the_worker(tmp_path, monke
 
 def test_a_job_whose_folder_somebody_has_removed_is_forgotten_all_the_same(tmp_path):
     cluster = SmallCluster(tmp_path, workers=1)
-    worker, loop = cluster.workers[0], worker_pool().loop
+    worker = cluster.workers[0]
+    loop = worker_pool().loop
     loop.soon(lambda: worker.take(wire.AddInputs(AttemptId(STEP, 0, 0, 0), 1, ())))
     wait_for(lambda: worker._jobs)
     shutil.rmtree(worker._jobs["j1"].folder)

@@ -52,7 +52,8 @@ def states_of(aggregate, values):
 
 def result_of(aggregate, blocks):
     """What a reduce task makes of a group's blocks."""
-    made, codec = [], ValueCodec(dumps, loads)
+    made = []
+    codec = ValueCodec(dumps, loads)
     output = Output(lambda view: made.extend(elements_of(bytes(view), loads)), codec, columns=0, keyed=True)
     fold = Folder(aggregate.native, codec) if aggregate.native else aggregate.result
     reducer = Reducer(blocks, KeyCodec("b"), codec, Chain([], output), output, fold=fold)
@@ -131,7 +132,8 @@ def test_any_grouping_gives_what_plain_python_does(name):
     @settings(max_examples=60, deadline=None, database=None, derandomize=True)
     @given(st.lists(NUMBERS, min_size=1, max_size=12), st.lists(st.integers(0, 12), max_size=4))
     def check(values, cuts):
-        found, expected = aggregated(aggregate, values, cuts), wanted(values)
+        found = aggregated(aggregate, values, cuts)
+        expected = wanted(values)
         assert same(found, expected), (values, cuts)
 
     check()
@@ -154,7 +156,8 @@ def test_value_by_value_it_comes_to_the_states_and_results_of_whole_groups(name)
     @settings(max_examples=40, deadline=None, database=None, derandomize=True)
     @given(st.lists(NUMBERS, min_size=1, max_size=8), st.integers(1, 8))
     def check(values, cut):
-        a, b = values[:cut], values[cut:]
+        a = values[:cut]
+        b = values[cut:]
         assert aggregate.encode(state_of(values)) == stored(aggregate, values)
         assert list(aggregate.fold(values)) == decode_values(stored(aggregate, values), loads)
         assert same(aggregate.finish(aggregate.merge(state_of(a), state_of(b))), wanted(values))

@@ -93,7 +93,8 @@ def numbers(tmp_path_factory):
 def test_native_code_and_functions_are_as_near(numbers):
     read, rows = numbers
     made = {f"{name}{place}": mr.quantile(name, place, approx=True) for name in "xn" for place in PLACES}
-    native, functions = read.group_by("k").agg(**made), read.map(dict).group_by("k").agg(**made)
+    native = read.group_by("k").agg(**made)
+    functions = read.map(dict).group_by("k").agg(**made)
     assert "native" in native.explain() and "native" not in functions.explain()
     found = native.collect(mr.Inline())
     assert repr(found) == repr(functions.collect(mr.Inline()))
@@ -101,7 +102,8 @@ def test_native_code_and_functions_are_as_near(numbers):
         for name in "xn":
             values = [one[name] for one in rows if one["k"] == row["k"]]
             for place in PLACES:
-                exact, estimate = aggregated("quantile", values, place), row[f"{name}{place}"]
+                exact = aggregated("quantile", values, place)
+                estimate = row[f"{name}{place}"]
                 assert estimate is None if exact is None else is_near(estimate, exact), (row["k"], name, place)
 
 
@@ -137,7 +139,8 @@ def test_a_value_in_an_object(tmp_path):
 def test_only_counts_of_buckets_travel(tmp_path):
     rng = random.Random(1)
     (tmp_path / "x.csv").write_text("k,v\n" + "".join(f"a,{rng.uniform(1, 1000)}\n" for _ in range(20_000)))
-    groups, sizes = mr.read_csv(tmp_path / "x.csv").group_by("k"), []
+    groups = mr.read_csv(tmp_path / "x.csv").group_by("k")
+    sizes = []
     for approx in (True, False):
         estimate = groups.agg(q=mr.quantile("v", 0.5, approx=approx))
         sizes.append(estimate.write_csv(tmp_path / f"{approx}", executor=mr.Inline()).counters["map_bytes"])

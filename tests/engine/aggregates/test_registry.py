@@ -11,7 +11,8 @@ from mrcore.engine.aggregates import Several
 from mrcore.engine.aggregates.registry import AGGREGATES, Definition, Native, identify
 
 HERE = mr.Inline()
-V, W = [4, 1, 4, 2, 9, 7], [1, 2, 3, 5, 8, 13]
+V = [4, 1, 4, 2, 9, 7]
+W = [1, 2, 3, 5, 8, 13]
 CASES = {  # the argument, and the result for V
     "count": ("", 6),
     "sum": ("", 27),
@@ -61,7 +62,8 @@ def results_everywhere(path, name, argument=""):
     assert identify(aggregate) == (name, argument)
     native, python = (rows.group_by("k").agg(x=aggregate) for rows in (mr.read_csv(path), mr.read_csv(path).map(dict)))
     assert "stage 0    native" in native.explain(HERE) and "    native" not in python.explain(HERE)
-    out, spec = path.with_name("out.jsonl"), f"x={name}:v:{argument}".rstrip(":")
+    out = path.with_name("out.jsonl")
+    spec = f"x={name}:v:{argument}".rstrip(":")
     assert main(["aggregate", "--by", "k", "--agg", spec, "-j0", "-o", str(out), str(path)]) == 0
     written = map(json.loads, out.read_text().splitlines())
     return [[row["x"] for row in rows] for rows in (native.collect(HERE), python.collect(HERE), written)]

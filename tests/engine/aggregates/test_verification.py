@@ -120,7 +120,8 @@ class Counted(mr.MapReduce):
 def test_the_jobs_counters_are_the_same_with_and_without(tmp_path):
     (tmp_path / "in").write_text("1\n2\n3\n4\n")
     run = functools.partial(mr.run, Counted, str(tmp_path / "in"), executor=mr.Inline())
-    plain, looked = run(), run(verify=True)
+    plain = run()
+    looked = run(verify=True)
     assert list(plain.read()) == list(looked.read()) == [(1, 10)]
     larger = {"map_bytes", "fetched_bytes", "merged_bytes"}  # by the samples
     assert {k: v for k, v in plain.counters.items() if k not in larger} == {

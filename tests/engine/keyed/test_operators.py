@@ -19,7 +19,8 @@ SIDE = steps.Side((Column("t", "int"), Column("k", "string"), Column("n", "int")
 NULLS = (None,) * 4
 COLUMNS = (*SIDE.columns, *[Column(name, "int") for name in TIMES], Column("unused", "int"), Column("rest", "binary"))
 SPAN = 400  # of the times of a history
-LITTLE, MUCH = 64 << 10, 64 << 20
+LITTLE = 64 << 10
+MUCH = 64 << 20
 
 
 class Halves:

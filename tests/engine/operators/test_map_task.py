@@ -59,7 +59,8 @@ def run(spec, env=None):
 
 def run_until_it_passes(spec):
     """Runs a task again and again, each time without the records that it failed on; result, output, their names."""
-    env, failed = TaskEnv(), []
+    env = TaskEnv()
+    failed = []
     while True:
         env.skip = frozenset(failed)
         try:
@@ -93,7 +94,8 @@ def columns(written):
 
 
 def test_a_task_passes_when_the_records_that_its_mapper_fails_on_are_passed_over(folder):
-    first, second = write(folder, b"in", LINES), write(folder, b"other\xff", LINES)
+    first = write(folder, b"in", LINES)
+    second = write(folder, b"other\xff", LINES)
     spec = spec_of(folder, Program((picky(b"17", b"60"),)), [whole(first), whole(second)])
     result, written, failed = run_until_it_passes(spec)
     assert failed == [(path, offset_in(LINES, bad)) for path in (first, second) for bad in (b"17", b"60")]
@@ -105,7 +107,8 @@ def test_a_task_passes_when_the_records_that_its_mapper_fails_on_are_passed_over
 def test_the_output_is_that_of_an_input_without_these_records(folder, emit):
     kept = [line for line in LINES if line not in (b"17", b"60")]
     program = Program((picky(b"17", b"60"),), shuffle=Shuffle() if emit == "pairs" else None)
-    less, path = write(folder, b"less", kept), write(folder, b"in", LINES)
+    less = write(folder, b"less", kept)
+    path = write(folder, b"in", LINES)
     result, written, failed = run_until_it_passes(spec_of(folder, program, [whole(path)], form=emit, partitions=2))
     wanted, wanted_bytes = run(spec_of(folder, program, [whole(less)], form=emit, partitions=2))
     assert len(failed) == result.skipped == 2
@@ -168,7 +171,8 @@ def test_batches_are_passed_over_whole(folder):
         for start, stop in offsets:
             yield bytes(data[start:stop]), 1 // (bytes(data[start:stop]) != b"60")
 
-    good, path = write(folder, b"good", LINES[:50]), write(folder, b"in", LINES)
+    good = write(folder, b"good", LINES[:50])
+    path = write(folder, b"in", LINES)
     spec = spec_of(folder, Program(batches=batches), [whole(good), whole(path)])
     result, written, failed = run_until_it_passes(spec)
     assert failed == [(path, 0)]
@@ -247,7 +251,8 @@ def looker(path):
 
 def test_the_page_says_what_the_context_says_and_nothing_at_the_end(folder, shared):
     path, page = shared
-    text, elements = write(folder, b"in", LINES), elements_file(folder, b"elements", LINES)
+    text = write(folder, b"in", LINES)
+    elements = elements_file(folder, b"elements", LINES)
     starts = [sum(len(line) + 1 for line in LINES[:i]) for i in range(100)]
     for how, offsets in (({"spans": (whole(text),)}, starts), ({"elements": (Elements(elements, 0),)}, range(100))):
         _, written = run(spec_of(folder, Program((looker(path),)), **how), TaskEnv(page=page))
@@ -266,7 +271,8 @@ def test_the_parent_of_a_process_that_a_record_kills_reads_which_one_it_was(fold
             yield from deadly(bytes(data[start:stop]), None)
 
     _, page = shared
-    path, elements = write(folder, b"in", LINES), elements_file(folder, b"elements", LINES)
+    path = write(folder, b"in", LINES)
+    elements = elements_file(folder, b"elements", LINES)
     deadly_map = Program((("map_record", deadly),))
     for program, how, record in (
         (deadly_map, {"spans": (whole(path),)}, (path, offset_in(LINES, b"60"))),
@@ -289,7 +295,8 @@ def test_the_parent_of_a_process_that_a_record_kills_reads_which_one_it_was(fold
 
 
 def test_an_attempt_counts_in_its_workers_slot_until_the_next_one_begins(folder):
-    path, counter = write(folder, b"in", LINES), os.path.join(folder, b"counter")
+    path = write(folder, b"in", LINES)
+    counter = os.path.join(folder, b"counter")
     budget = DiskBudget.create(counter, None)
     mine = DiskBudget(counter, None, 5)
     program = Program((picky(),), shuffle=Shuffle())

@@ -103,7 +103,9 @@ def program_of(kind, *bad):
 @pytest.mark.parametrize("emit", ["lines", "elements", "keyed lines"])
 @pytest.mark.parametrize("kind", ["reduce", "aggregate", "sort", "place"])
 def test_groups_that_fail_are_passed_over_and_the_output_is_that_of_an_input_without_them(folder, kind, emit):
-    failed, results, written = [], [], []
+    failed = []
+    results = []
+    written = []
     for spec in specs_of(folder, program_of(kind, *BAD), emit):
         result, part = run_until_it_passes(spec, failed)
         results.append(result)

@@ -66,7 +66,8 @@ def fill(part):
 
 @pytest.mark.parametrize("kind", KINDS)
 def test_text_and_batches_arrive_in_their_order(kind, tmp_path):
-    (target, read), path = KINDS[kind], bytes(tmp_path / "part")
+    (target, read) = KINDS[kind]
+    path = bytes(tmp_path / "part")
     with open_part(path, target, sync=False, disk=None) as part:
         fill(part)
         if target.folders:

@@ -21,7 +21,8 @@ def feed(function, tokenizer="lines", text=TEXT, step=None, columns=0):
         lambda view: made.extend(elements_of(bytes(view), None)), ValueCodec(None, None), columns=columns, keyed=True
     )
     fed = BatchFeed(function, Chain([], output), tokenizer)
-    at, stop = 0, 0
+    at = 0
+    stop = 0
     while stop < len(text):
         stop = len(text) if step is None else min(len(text), stop + step)
         at = fed.feed(text, at, stop, stop == len(text))
@@ -86,7 +87,9 @@ def test_no_text_no_call():
 
 def test_a_batch_is_named_by_its_first_record_and_passed_over_as_a_whole(monkeypatch):
     monkeypatch.setattr(batches, "BATCH_RECORDS", 2)
-    text, cell = b"a\nbb\nc\nd\n\ne", memoryview(bytearray(8)).cast("q")  # at 0, 2, 5, 7, 9, 10
+    # at 0, 2, 5, 7, 9, 10
+    text = b"a\nbb\nc\nd\n\ne"
+    cell = memoryview(bytearray(8)).cast("q")
     seen = []
 
     def function(data, offsets):
@@ -97,7 +100,8 @@ def test_a_batch_is_named_by_its_first_record_and_passed_over_as_a_whole(monkeyp
     for skip, wanted in ((None, every), ({105}, [100, 109]), ({102, 107}, every), ({109}, [100, 105])):
         seen.clear()
         fed = BatchFeed(function, Chain([], Output(lambda view: None)), "lines", cell=cell)
-        fed.base, fed.skip = 100, skip
+        fed.base = 100
+        fed.skip = skip
         fed.feed(text, 0, len(text), True)
         assert [at for at, _ in seen] == wanted
         assert (fed.records, fed.skipped) == (2 * len(wanted), 6 - 2 * len(wanted))

@@ -16,7 +16,8 @@ from mrcore.engine.python.record_page import PATH_BYTES_MAX, RECORD_PAGE_BYTES, 
 @each("offset", [0, 1, (1 << 63) - 1])
 def test_the_record_at_work_is_read(path, offset):
     buffer = bytearray(RECORD_PAGE_BYTES)
-    page, other = RecordPage(buffer), RecordPage(buffer)
+    page = RecordPage(buffer)
+    other = RecordPage(buffer)
     assert other.read() is None
     page.open(path)
     assert other.read() is None  # the file is open, and none of its records is at work

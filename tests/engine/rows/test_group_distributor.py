@@ -51,7 +51,8 @@ def parts_of(dataset, folder, memory=None):
 @pytest.fixture
 def bypassed(monkeypatch):
     """Makes trials short, and returns whether each batch has bypassed the table."""
-    found, add = [], GroupDistributor.add
+    found = []
+    add = GroupDistributor.add
     monkeypatch.setattr(group_distributor, "TRIAL_ROWS", 1024)
     monkeypatch.setattr(group_distributor, "GROUPS_MAX", 0)
     monkeypatch.setattr(GroupDistributor, "add", lambda self, batch: (found.append(self._bypasses), add(self, batch)))
@@ -117,7 +118,9 @@ VALUES = {
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize("name", VALUES)
 def test_quantiles_of_a_group_that_exceeds_the_memory(tmp_path, monkeypatch, name):
-    rng, write, files = random.Random(name), spilled_values.SpilledValues.write, []
+    rng = random.Random(name)
+    write = spilled_values.SpilledValues.write
+    files = []
     monkeypatch.setattr(group_tasks, "SELECTION_SHARE", 16)
     monkeypatch.setattr(spilled_values.SpilledValues, "write", lambda *given: (files.append(given[2]), write(*given)))
     values = [VALUES[name](rng, at) for at in range(300_000 if name == "few, then many" else 60_000)]
@@ -152,7 +155,8 @@ ORDERS = {
 @pytest.mark.parametrize("name", ORDERS)
 def test_the_table_is_emptied_while_keys_ascend(tmp_path, monkeypatch, bypassed, name):
     key, times = ORDERS[name]
-    emptied, empty = [], GroupDistributor._empty
+    emptied = []
+    empty = GroupDistributor._empty
     monkeypatch.setattr(
         GroupDistributor,
         "_empty",

@@ -47,7 +47,8 @@ def test_a_batch_goes_through_all_steps(source, tmp_path):
     tables = tables_of(source.steps, source.sides, 1 << 24, env)
     assert [table.rows for table in tables] == [3, 2]
     assert tables_of(source.steps, source.sides, 1 << 24, env) is tables
-    pipeline, found = RowPipeline(source.columns, source.steps, tables), []
+    pipeline = RowPipeline(source.columns, source.steps, tables)
+    found = []
     for columns in RowReader(source, 1 << 24).batches(source.spans[0]):
         for made in pipeline.run(columns):
             found += made.dicts(("name", "paid"))
@@ -70,11 +71,13 @@ def test_rows_that_do_not_fit_are_an_error(source, tmp_path):
 
 
 def test_any_damage_to_a_table_file_is_found(source, tmp_path):
-    env, path = TaskEnv(), tmp_path / "table"
+    env = TaskEnv()
+    path = tmp_path / "table"
     env.folder = bytes(tmp_path)
     table = tables_of(source.steps, source.sides, 1 << 24, env)[0]
     write_table(bytes(path), table, env.progress, sync=False, disk=None)
-    mapped, data = map_table(bytes(path), table.key_types, table.value_types, 2), path.read_bytes()
+    mapped = map_table(bytes(path), table.key_types, table.value_types, 2)
+    data = path.read_bytes()
     assert mapped.view() == table.view() and mapped.memory_bytes == table.memory_bytes // 2
     with pytest.raises(CorruptionError, match="table: the table has other columns"):
         map_table(bytes(path), table.key_types, ())

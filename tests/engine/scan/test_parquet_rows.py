@@ -58,10 +58,12 @@ def folder(tmp_path, monkeypatch):
 
 def random_table(dice, rows):
     """Each type, with a random number of different values and a random pattern of nulls."""
-    fields, arrays = [], []
+    fields = []
+    arrays = []
     for number, (kind, make) in enumerate(MAKERS):
         numbers = [dice.randrange(2**31) for _ in range(dice.choice([1, 5, 300, rows]))]
-        values, is_null = dice.choices([make(one) for one in numbers], k=rows), dice.choice(NULLS)
+        values = dice.choices([make(one) for one in numbers], k=rows)
+        is_null = dice.choice(NULLS)
         arrays.append(pa.array([None if is_null(dice, row) else values[row] for row in range(rows)], kind))
         fields.append(pa.field(f"c{number}", kind, bool(arrays[-1].null_count) or dice.random() < 0.5))
     return pa.table(arrays, pa.schema(fields))
@@ -97,7 +99,8 @@ def by_pyarrow(table, path, dice):
 
 def by_duckdb(table, path, dice):
     codec = dice.choice(["uncompressed", "snappy", "gzip", "lz4_raw", "zstd"])
-    version, rows = dice.choice(["v1", "v2"]), dice.choice([2048, 10**6])
+    version = dice.choice(["v1", "v2"])
+    rows = dice.choice([2048, 10**6])
     options = f"compression {codec}, parquet_version {version}, row_group_size {rows}"
     with pytest.importorskip("duckdb").connect() as connection:
         connection.register("given", table)
@@ -123,7 +126,8 @@ def spans_of(path, count):
 
 def scanned(span, columns, limit=1 << 30, **more):
     """The rows of a span with their numbers, and the reader."""
-    reader, found = ParquetReader(RowSource((span,), Parquet(), tuple(columns), **more), limit, folder=b"."), []
+    reader = ParquetReader(RowSource((span,), Parquet(), tuple(columns), **more), limit, folder=b".")
+    found = []
     for _ in reader.batches(span):
         rows, numbers = reader.rows_at()
         found += zip(numbers, rows, strict=True)
@@ -141,7 +145,8 @@ SOAK = [pytest.param(one, 150, marks=pytest.mark.soak) for one in (by_pyarrow, b
 def test_random_files_give_the_columns_of_pyarrow_and_the_rows_that_were_written(monkeypatch, write, files):
     without_pyarrow(monkeypatch)
     for seed in range(files):
-        dice, path = random.Random(seed), f"{seed}.parquet"
+        dice = random.Random(seed)
+        path = f"{seed}.parquet"
         table = random_table(dice, dice.choice([2100, 3500] if seed < 3 else [1, 1024, 5000]))
         write(table, path, dice)
         columns = find_table_columns(find_inputs((path,)), open_footer)

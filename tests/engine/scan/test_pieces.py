@@ -24,7 +24,8 @@ CSV = RowSource((), Csv(), ())
 
 def cut(text: bytes, source: TextSource | RowSource, ends: list[int]) -> list[tuple[Piece, bytes]]:
     """Each piece with its file, as far as the trailer."""
-    found, read = [], io.BytesIO(text).readinto
+    found = []
+    read = io.BytesIO(text).readinto
     cutter = PieceCutter(read, borders_of(source, b"f"))
     for end in [*sorted(ends), -1]:
         with tempfile.TemporaryFile() as file:
@@ -44,7 +45,9 @@ ENDS = st.lists(st.integers(1, 200), max_size=5)
 def test_csv_is_cut_between_rows_and_each_piece_has_the_header(rows, ends):
     file = io.StringIO()
     csv.writer(file, lineterminator="\n").writerows([("x\ny", "z"), *rows])
-    text, at, before = file.getvalue().encode(), 0, 0
+    text = file.getvalue().encode()
+    at = 0
+    before = 0
     for piece, content in cut(text, CSV, ends):
         assert (piece.start, content[piece.start :]) == (at, text[at : piece.stop])
         own = list(csv.reader(io.StringIO(content[piece.start :].decode(), newline="")))
@@ -60,7 +63,8 @@ def test_csv_is_cut_between_rows_and_each_piece_has_the_header(rows, ends):
 @given(st.text(st.sampled_from("ab \n\t"), max_size=200), ENDS, st.sampled_from(["lines", "whitespace", "json"]))
 def test_text_is_cut_between_keys(text, ends, how):
     source = RowSource((), JsonLines(), ()) if how == "json" else TextSource((), KeyExtraction(how))
-    data, at = text.encode(), 0
+    data = text.encode()
+    at = 0
     for piece, content in cut(data, source, ends):
         assert (piece.start, content[piece.start :]) == (at, data[at : piece.stop])
         at = piece.stop
@@ -86,7 +90,8 @@ def test_a_task_makes_a_piece_again_if_nobody_else_does(tmp_path, source):
     packed = tmp_path / "f.gz"
     packed.write_bytes(gzip.compress(text))
     env = TaskEnv()
-    env.folder, env.output = os.fsencode(tmp_path), os.fsencode(tmp_path / "out")
+    env.folder = os.fsencode(tmp_path)
+    env.output = os.fsencode(tmp_path / "out")
     ends = [1000, 20_000]
     for (piece, _), bounds in zip(cut(text, source, ends), [(0, 1000), (1000, 20_000), (20_000, -1)], strict=True):
         span = Span(os.fsencode(packed), 0, 1, 1, packing="gzip", piece=bounds)

@@ -22,7 +22,8 @@ MEMORY = 64 << 20
 @pytest.fixture
 def quoted(tmp_path):
     """A file whose quotes hold what looks like rows, and its rows."""
-    path, rows = os.fsencode(tmp_path / "quoted.csv"), list(enumerate(TEXTS * 2))
+    path = os.fsencode(tmp_path / "quoted.csv")
+    rows = list(enumerate(TEXTS * 2))
     text = "n,text\n" + "".join('{},"{}"\n'.format(number, text.replace('"', '""')) for number, text in rows)
     with open(path, "w", encoding="utf-8", newline="") as file:
         file.write(text)
@@ -44,7 +45,8 @@ def rows_of(source: RowSource, path: bytes, start: int, stop: int, **more) -> tu
 def test_each_cut_gives_each_row_once_or_ranges_that_do_not_meet(quoted, monkeypatch, look_behind):
     monkeypatch.setattr(row_boundaries, "LOOK_BEHIND", look_behind)
     path, rows = quoted
-    size, wrong = os.path.getsize(path), 0
+    size = os.path.getsize(path)
+    wrong = 0
     for cut in range(1, size):
         first, before = rows_of(RowSource((), Csv(), COLUMNS), path, 0, cut)
         end = before.ranges[0].end

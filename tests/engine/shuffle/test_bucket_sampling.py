@@ -16,7 +16,8 @@ from mrcore.formats.discovery.inputs import find_inputs
 from mrcore.formats.text.sort_options import line_order
 from mrcore.runtime.identity import TEXT_REVISION
 
-COUNT, TASKS = 40_000, 4
+COUNT = 40_000
+TASKS = 4
 SHAPES = {
     "random": lambda draw, at: b"%x" % draw.getrandbits(120),
     "sorted": lambda draw, at: b"%030d" % at,
@@ -43,7 +44,8 @@ def made(tmp_path, shape):
 def largest_share(buckets, lines):
     """Returns the share of the lines in the largest partition, times the number of partitions."""
     splitters = list(zip(buckets.splitters, buckets.positions or [(0, 0)] * len(buckets.splitters), strict=True))
-    sizes, offset = Counter(), 0
+    sizes = Counter()
+    offset = 0
     for line in lines:
         sizes[bisect.bisect_right(buckets.cuts, bisect.bisect_right(splitters, (line, (0, offset))))] += 1
         offset += len(line) + 1

@@ -43,9 +43,11 @@ def few_runs(monkeypatch):
 
 def shuffled(tmp_path, text, operator, splitters, maps, memory=4 * MIB, top=None, disk=None):
     """Returns the output of the only reduce task, and its result."""
-    path, step = os.fsencode(tmp_path / "in"), -(-len(text) // maps)
+    path = os.fsencode(tmp_path / "in")
+    step = -(-len(text) // maps)
     (tmp_path / "in").write_bytes(text)
-    target, runs = ShuffleWrite(1, buckets=Buckets(1, splitters, (), (), MIB)), []
+    target = ShuffleWrite(1, buckets=Buckets(1, splitters, (), (), MIB))
+    runs = []
     for task, at in enumerate(range(0, len(text), step)):
         span = Span(path, at, min(len(text), at + step), len(text), raw=True)
         source = TextSource((span,), LINES if isinstance(operator, SortLines) else WORDS)

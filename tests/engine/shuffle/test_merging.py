@@ -174,7 +174,8 @@ def test_what_is_emitted(tmp_path, name, emit):
 def test_the_order_of_the_runs_is_kept_through_all_passes(tmp_path, name, count, k):
     """Postings of a key follow one another as their runs do: were two runs exchanged, documents would not ascend."""
     rng = random.Random(count)
-    runs, lists = [], {}
+    runs = []
+    lists = {}
     for document in range(count):
         keys = sorted({b"every", *(b"k%d" % rng.randrange(40) for _ in range(30))})
         runs.append([posting_record(key, [(document, 1), (document + 1, 2)]) for key in keys])
@@ -185,10 +186,14 @@ def test_the_order_of_the_runs_is_kept_through_all_passes(tmp_path, name, count,
         block = b"".join(map(bytes, merging.final("records", None)))
     found = {}
     while block:
-        size, block = block[0], block[1:]
-        key, block = block[:size], block[size:]
-        size, at = reference.decode_varints(block[:2] if block[0] & 0x80 else block[:1])[0], 1 + (block[0] >> 7)
-        found[key], block = decode_postings(block[at : at + size]), block[at + size :]
+        size = block[0]
+        block = block[1:]
+        key = block[:size]
+        block = block[size:]
+        size = reference.decode_varints(block[:2] if block[0] & 0x80 else block[:1])[0]
+        at = 1 + (block[0] >> 7)
+        found[key] = decode_postings(block[at : at + size])
+        block = block[at + size :]
     assert list(found) == sorted(lists)
     for key, documents in lists.items():
         counts = Counter()
@@ -268,7 +273,8 @@ def test_a_merge_of_long_posting_lists_holds_no_more_than_its_memory(tmp_path, n
 def test_intermediate_runs_have_blocks_of_the_usual_size(tmp_path, name, monkeypatch):
     """Blocks as large as the output buffer would leave a later pass a fan-in of a few."""
     runs = [[reference.encode_records([(b"%06d" % i, 1) for i in range(r, 60_000, 40)])] for r in range(40)]
-    found, seen = find_runs(write(tmp_path, [runs]), 1), []
+    found = find_runs(write(tmp_path, [runs]), 1)
+    seen = []
     with Merging(found, Limits(8 * MIB, runs=8), name) as merging:
         final = merging.final("lines", None)
         for path in sorted(tmp_path.glob("part.merge-*")):

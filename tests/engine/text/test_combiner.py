@@ -63,7 +63,8 @@ def scheme(memory, partitions=1, splitters=None, tokenizer="whitespace", lower=F
 
 def feed(combiner, text, window=None):
     """Feeds all of a text in windows, as a map task does."""
-    at, wanted = 0, window or combiner.window
+    at = 0
+    wanted = window or combiner.window
     while at < len(text):
         until = min(at + wanted, len(text))
         fed = combiner.feed(text, at, until, until == len(text))
@@ -85,7 +86,8 @@ def count(path, text, how, combiner=None, window=None):
 
 def read(path, run):
     """The sum of each partition's runs. Each run ascends, and no key stands twice in it."""
-    parts, records = [], 0
+    parts = []
+    records = 0
     with RunReader(path) as reader:
         for partition in range(reader.partitions):
             parts.append(Counter())
@@ -262,7 +264,8 @@ def test_distinct_text_soon_goes_past_the_table(path, way):
 def test_distinct_long_tokens_leave_the_table_without_the_frequent_short_ones(path, lower):
     text = b" ".join(b"a b%d Identifier_number_%d" % (i % 7, i * 7 // 8) for i in range(300_000))
     how = Scheme("whitespace", lower, 1, None, 20 * MIB, buckets=Buckets(1, (b"b",), (), (), MIB))
-    combiner, counts = Combiner(how), {}
+    combiner = Combiner(how)
+    counts = {}
     with RunWriter(path, 1, sync=False) as run:
         combiner.begin(run)
         feed(combiner, text)
@@ -284,7 +287,8 @@ def test_frequent_text_never_goes_past_the_table(path, way):
 
 
 def test_text_that_is_distinct_only_later_goes_past_the_table_when_the_table_is_full(path, way):
-    first, then = frequent(300_000), distinct(300_000)
+    first = frequent(300_000)
+    then = distinct(300_000)
     text = first + b" " + then
     check(*count(path, text, scheme(4 * MIB)), text)
     assert way.bytes(0, len(first)) == 0
@@ -294,7 +298,8 @@ def test_text_that_is_distinct_only_later_goes_past_the_table_when_the_table_is_
 @pytest.mark.slow
 def test_text_that_is_frequent_only_later_goes_through_the_table_again_after_a_spill(path, way):
     """The spill shows it: few records came of many tokens."""
-    first, then = distinct(200_000), frequent(1_000_000)
+    first = distinct(200_000)
+    then = frequent(1_000_000)
     text = first + b" " + then
     check(*count(path, text, scheme(4 * MIB)), text)
     assert way.bytes(0, len(first)) > len(first) // 2

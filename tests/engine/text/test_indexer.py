@@ -44,7 +44,8 @@ def read(path):
         for p in range(reader.partitions):
             found.append([])
             for segment in reader.segments(p):
-                records, block = [], b"".join(bytes(b) for b in reader.blocks(segment))
+                records = []
+                block = b"".join(bytes(b) for b in reader.blocks(segment))
                 at = 0
                 while at < len(block):
                     key, at = take(block, at)
@@ -57,10 +58,13 @@ def read(path):
 
 def take(block, at):
     """Bytes behind their length."""
-    size = shift = 0
+    size = 0
+    shift = 0
     while True:
         byte = block[at]
-        at, size, shift = at + 1, size | (byte & 0x7F) << shift, shift + 7
+        at = at + 1
+        size = size | (byte & 0x7F) << shift
+        shift = shift + 7
         if byte < 0x80:
             return block[at : at + size], at + size
 

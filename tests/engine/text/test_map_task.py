@@ -143,7 +143,8 @@ def test_partitions_follow_the_splitters(folder, text):
     ids=ascii,
 )
 def test_every_cut_of_a_small_text_gives_the_same_counts(folder, content):
-    path, size = write(folder, content), len(content)
+    path = write(folder, content)
+    size = len(content)
     for first in range(size + 1):
         for second in range(first, size + 1):
             cuts = [Span(path, 0, first, size), Span(path, first, second, size), Span(path, second, size, size)]
@@ -155,7 +156,9 @@ def test_every_cut_of_a_small_text_gives_the_same_counts(folder, content):
 
 @pytest.mark.parametrize("split", [1000, 4096, 65_536, 70_001])
 def test_tokens_that_span_borders_and_whole_splits_are_counted_once(folder, text, split):
-    path, size, total = write(folder, text), len(text), Counter()
+    path = write(folder, text)
+    size = len(text)
+    total = Counter()
     env = TaskEnv()
     for start in range(0, size, split):
         total.update(dict(run(folder, [Span(path, start, min(start + split, size), size)], env)[1][0]))
@@ -245,7 +248,8 @@ def test_a_token_of_a_fifth_of_the_memory_is_counted_and_in_a_stream_one_of_a_si
 @pytest.mark.parametrize("before", [b"", b"a b\n", distinct(150_000) + b"  "], ids=len)
 def test_a_token_too_long_for_the_memory_is_named_by_its_byte(folder, before, piece):
     """In a file, in spans that do not begin at its begin, and in a stream; the same byte each time."""
-    memory, some = 4 * MIB, before + b"x" * (3 * MIB) + b" end"
+    memory = 4 * MIB
+    some = before + b"x" * (3 * MIB) + b" end"
     path = write(folder, some)
     said = f"a token of [0-9,]+ bytes or more: .*, byte {len(before)}: a task has 4,194,304 bytes of memory, and only"
     for span in (whole(path, len(some)), Span(path, len(before), len(some), len(some)), Span(path, 0, 0, -1)):
@@ -263,7 +267,9 @@ def test_a_token_too_long_for_the_memory_is_named_by_its_byte(folder, before, pi
 
 def test_a_giant_token_is_counted_by_the_split_of_its_first_byte(folder):
     some = b"a " + b"x" * 700_000 + b" b"
-    path, size, total = write(folder, some), len(some), Counter()
+    path = write(folder, some)
+    size = len(some)
+    total = Counter()
     env = TaskEnv()
     for start in range(0, size, 100_000):
         span = Span(path, start, min(start + 100_000, size), size)
@@ -282,7 +288,8 @@ def test_progress_tells_every_byte_once(folder, text):
 
 
 def test_the_combiner_is_used_again_and_is_clean(folder):
-    env, path = TaskEnv(), write(folder, b"a b a")
+    env = TaskEnv()
+    path = write(folder, b"a b a")
     made = []
 
     class Counted(Combiner):
@@ -303,7 +310,8 @@ def test_the_combiner_is_used_again_and_is_clean(folder):
 
 
 def test_a_combiner_that_met_an_error_is_not_used_again(folder, text):
-    env, path = TaskEnv(), write(folder, text)
+    env = TaskEnv()
+    path = write(folder, text)
     run(folder, [whole(path, len(text))], env)
     with pytest.raises(InputError):
         run(folder, [whole(path, len(text)), Span(b"missing", 0, 1, 1)], env)
@@ -313,7 +321,8 @@ def test_a_combiner_that_met_an_error_is_not_used_again(folder, text):
 @pytest.mark.parametrize("limit", [0, 100_000, 2_000_000])
 def test_a_disk_budget_that_is_too_small_is_said_and_given_back(folder, limit):
     some = distinct(400_000)
-    path, counter = write(folder, some), os.path.join(folder, b"counter")
+    path = write(folder, some)
+    counter = os.path.join(folder, b"counter")
     budget = DiskBudget.create(counter, limit)
     with pytest.raises(BudgetError, match=f"temporary files would take more than {limit:,} bytes"):
         run(folder, [whole(path, len(some))], memory=4 * MIB, disk=budget)
@@ -322,7 +331,8 @@ def test_a_disk_budget_that_is_too_small_is_said_and_given_back(folder, limit):
 
 
 def test_a_task_holds_the_bytes_of_its_output(folder, text):
-    path, counter = write(folder, text), os.path.join(folder, b"counter")
+    path = write(folder, text)
+    counter = os.path.join(folder, b"counter")
     budget = DiskBudget.create(counter, None)
     result, _ = run(folder, [whole(path, len(text))], disk=budget)
     assert budget.held == result.bytes_out > 0

@@ -36,9 +36,11 @@ def fan_in(monkeypatch):
 
 def make_runs(folder, texts, reducers=1):
     """A run file for each text; their paths."""
-    env, runs = TaskEnv(), []
+    env = TaskEnv()
+    runs = []
     for index, text in enumerate(texts):
-        source, run = folder / "text", os.fsencode(folder / f"run-{index}")
+        source = folder / "text"
+        run = os.fsencode(folder / f"run-{index}")
         source.write_bytes(text)
         span = Span(os.fsencode(source), 0, len(text), len(text))
         run_spec(map_spec((span,), partitions=reducers, task=index), run, env)
@@ -89,7 +91,9 @@ BLOCK_RECORDS = 8000
 
 @functools.cache
 def blocks_and_lines(count):
-    rng, total, blocks = random.Random(1), Counter(), []
+    rng = random.Random(1)
+    total = Counter()
+    blocks = []
     for _ in range(count):
         pairs = [(b"%05d" % key, 1 + key % 7) for key in sorted(rng.sample(range(20_000), BLOCK_RECORDS))]
         blocks.append(reference.encode_records(pairs))  # about 55 KiB

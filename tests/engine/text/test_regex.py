@@ -25,11 +25,13 @@ def tokens_of(text, pattern, lower=False):
 
 def expand(expander, pieces, room):
     """Everything that is written, for text in pieces and a buffer of so many bytes."""
-    out, written = bytearray(room), b""
+    out = bytearray(room)
+    written = b""
     text = b""
     for index, piece in enumerate(pieces):
         text += piece
-        at, final = 0, index == len(pieces) - 1
+        at = 0
+        final = index == len(pieces) - 1
         while True:
             at, size = expander.expand(text, at, len(text), final, out)
             written += out[:size]

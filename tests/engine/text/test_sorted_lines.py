@@ -15,7 +15,8 @@ class Inputs:
     """Input n has the lines "0 n" to "9 n". Counts how many are open."""
 
     def __init__(self, count, failing=None):
-        self.open = self.open_max = 0
+        self.open = 0
+        self.open_max = 0
         self.failing = failing
         self.all = [functools.partial(self.read, index) for index in range(count)]
 
@@ -35,7 +36,8 @@ class Inputs:
 @pytest.mark.parametrize(("descriptors", "memory_bytes"), [(22, 1 << 30), (1024, 6 << 20)])
 def test_passes_keep_the_limits_and_the_order_of_inputs(tmp_path, monkeypatch, unique, descriptors, memory_bytes):
     monkeypatch.setattr(sorted_lines, "descriptors", lambda: descriptors)
-    inputs, order = Inputs(40), line_order(["1,1"], stable=True, unique=unique)
+    inputs = Inputs(40)
+    order = line_order(["1,1"], stable=True, unique=unique)
     merged = b"".join(merge_sorted(order, inputs.all, str(tmp_path), memory_bytes))
     assert merged == b"".join(b"%d %d\n" % (key, index) for key in range(10) for index in range(1 if unique else 40))
     assert (inputs.open_max, inputs.open, os.listdir(tmp_path)) == (3, 0, [])

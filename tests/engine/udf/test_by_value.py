@@ -33,7 +33,8 @@ def test_code_keeps_its_file_and_line(function, file, line):
 
 def test_all_of_the_code_travels():
     function = eval("lambda a, /, b, *c, d=5, **e: (a, b, c, d, e, ..., 1 << 99, b'x', frozenset((1,)))")
-    code, copied = function.__code__, copy_of(function).__code__
+    code = function.__code__
+    copied = copy_of(function).__code__
     assert code == copied
     assert list(code.co_positions()) == list(copied.co_positions())
     assert code.co_exceptiontable == copied.co_exceptiontable

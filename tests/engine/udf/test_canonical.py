@@ -200,7 +200,8 @@ def test_sets_of_objects_have_no_order(order):
 
 
 def test_a_frozenset_of_objects_is_one_thing_and_not_the_next_that_equals_it():
-    one, other = frozenset({Thing(1), "x"}), frozenset({Thing(1), "x"})
+    one = frozenset({Thing(1), "x"})
+    other = frozenset({Thing(1), "x"})
     assert fingerprint_of([one, one]) != fingerprint_of([one, other])
 
 

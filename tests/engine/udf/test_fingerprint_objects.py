@@ -56,7 +56,8 @@ class Travels:
     """Leaves something behind."""
 
     def __init__(self, kept, left):
-        self.kept, self.left = kept, left
+        self.kept = kept
+        self.left = left
 
     def __getstate__(self):
         return {"kept": self.kept}
@@ -146,9 +147,11 @@ def test_two_that_differ_in(pair):
 
 
 def test_the_order_in_which_attributes_were_set_does_not_show():
-    one, other = Mine(1), Mine.__new__(Mine)
+    one = Mine(1)
+    other = Mine.__new__(Mine)
     one.later = 2
-    other.later, other.held = 2, 1
+    other.later = 2
+    other.held = 1
     assert list(vars(one)) != list(vars(other))
     assert fingerprint_of(one) == fingerprint_of(other)
 
@@ -174,7 +177,8 @@ def test_an_array_counts_by_its_values_however_they_lie_in_memory():
     assert {fingerprint_of(one) for one in same} == {fingerprint_of(array)}
     padded = np.zeros(2, np.dtype([("a", "i1"), ("b", "i8")], align=True))
     other = np.frombuffer(bytearray(b"\xff" * padded.nbytes), padded.dtype).copy()
-    other["a"], other["b"] = 0, 0
+    other["a"] = 0
+    other["b"] = 0
     assert fingerprint_of(padded) == fingerprint_of(other)
 
 
@@ -368,7 +372,11 @@ def test_calls_that_fill_a_cache_do_not_count():
 def test_a_module_of_the_users_counts_by_what_the_code_may_take_from_it(monkeypatch):
     inside = types.ModuleType("some_own.inside")
     own = types.ModuleType("some_own")
-    own.inside, own.self, own.value, own.unused, inside.value = inside, own, 1, 1, 1
+    own.inside = inside
+    own.self = own
+    own.value = 1
+    own.unused = 1
+    inside.value = 1
     monkeypatch.setitem(sys.modules, "some_own", own)
     monkeypatch.setitem(sys.modules, "some_own.inside", inside)
     by_global = eval("lambda: (some_own.value, some_own.inside.value, some_own.self)", {"some_own": own})

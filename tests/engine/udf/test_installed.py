@@ -131,16 +131,19 @@ def test_a_class_whose_attributes_raise_when_asked_for_is_not_found():
     class Strange(metaclass=Meta):
         pass
 
-    Strange.__module__, Strange.__qualname__ = "json", "Strange"
+    Strange.__module__ = "json"
+    Strange.__qualname__ = "Strange"
 
     def method():
         return 0
 
-    method.__module__, method.__qualname__ = "json", "Strange.method"
+    method.__module__ = "json"
+    method.__qualname__ = "Strange.method"
     json.Strange = Strange
     try:
         method = types.FunctionType(method.__code__, vars(json), "method")
-        method.__module__, method.__qualname__ = "json", "Strange.method"
+        method.__module__ = "json"
+        method.__qualname__ = "Strange.method"
         assert LibraryModules().place(method) is None
     finally:
         del json.Strange

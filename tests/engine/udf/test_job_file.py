@@ -67,7 +67,8 @@ def test_a_second_task_has_the_module_that_is_there(job):
 
 def test_what_the_driver_changed_since_travels_and_nothing_else(job):
     assert changes(job) == []
-    job.LIMIT, job.Job.least = 3, 1
+    job.LIMIT = 3
+    job.Job.least = 1
     job.CONFIG["x"] = [1]
     job.size("warm")
     found = {(holder, name): value for holder, name, value in changes(job)}

@@ -49,7 +49,8 @@ def test_functions_travel_and_do_the_same_there(function):
     program = load_program(dump_program(Program((("map", Local()), ("map", function)))))
     assert program.steps[0][1](2) == Local()(2)
     argument = "a" if function in (len, str.upper) else 2
-    there, here = program.steps[1][1](argument), function(argument)
+    there = program.steps[1][1](argument)
+    here = function(argument)
     assert there == here or there[1] == here[1]
 
 
@@ -96,7 +97,8 @@ def test_values_that_python_itself_cannot_pickle_travel_by_value():
 def test_each_copy_is_a_fresh_one():
     shared = [1]
     data = dump_program(Program((("map", shared.append), ("map", shared.extend))))
-    first, second = load_program(data), load_program(data)
+    first = load_program(data)
+    second = load_program(data)
     first.steps[0][1](2)
     first.steps[1][1]([3])
     assert first.steps[0][1].__self__ is first.steps[1][1].__self__ == [1, 2, 3]
@@ -145,7 +147,8 @@ def test_a_value_that_raises_stop_iteration_when_it_is_loaded_does_not_end_its_g
     ],
 )
 def test_a_set_has_the_same_bytes_however_it_was_put_together(held):
-    one, other = set(range(0, 48, 8)), set(range(40, -8, -8))
+    one = set(range(0, 48, 8))
+    other = set(range(40, -8, -8))
     assert one == other
     assert list(one) != list(other)
     assert dump_by_name(held(one)) == dump_by_name(held(other))

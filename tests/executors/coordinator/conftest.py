@@ -31,7 +31,9 @@ class Line:
     """A connection as the coordinator sees it."""
 
     def __init__(self) -> None:
-        self.sent, self.closed, self.is_broken = bytearray(), False, False
+        self.sent = bytearray()
+        self.closed = False
+        self.is_broken = False
 
     def send(self, data):
         if self.is_broken:
@@ -46,13 +48,16 @@ class Peer:
     """A worker that says what a test wants it to."""
 
     def __init__(self, room: Room, name: str, token: bytes = TOKEN) -> None:
-        self.room, self.name, self.line = room, name, Line()
+        self.room = room
+        self.name = name
+        self.line = Line()
         self.session = room.coordinator.accept(self.line, room.now_ns)
         self.frames = StampedFrames(ProcessClock())
         handshake = Handshake(Role.WORKER, name, token, room.rng.randbytes(32), room.now_ns + TIMEOUT_NS)
         self.give(handshake.handle_start(room.now_ns).send)
         while True:
-            data, self.line.sent = bytes(self.line.sent), bytearray()
+            data = bytes(self.line.sent)
+            self.line.sent = bytearray()
             step = handshake.handle_bytes(data, room.now_ns) if data else None
             if step is None or step.peer is not None or step.error is not None:
                 return
@@ -65,7 +70,8 @@ class Peer:
         self.give(b"".join(self.frames.encode(FROM_WORKER.encode(message)) for message in messages))
 
     def hear(self) -> list:
-        data, self.line.sent = bytes(self.line.sent), bytearray()
+        data = bytes(self.line.sent)
+        self.line.sent = bytearray()
         return [FROM_COORDINATOR.decode(payload) for payload in self.frames.feed(data)]
 
     def register(self, slots: int = 1, addresses: tuple[str, ...] = (), host: str = "host") -> list:
@@ -86,11 +92,14 @@ class Room(Observer):
     """A coordinator, its disk, and what it says."""
 
     def __init__(self) -> None:
-        self.rng, self.now_ns, self.compact_bytes = random.Random(1), 5 * S, 1 << 20
+        self.rng = random.Random(1)
+        self.now_ns = 5 * S
+        self.compact_bytes = 1 << 20
         self.disk = SimulatedDisk(self.rng, Coverage())
         self.log: list = []
         self.errors: list[tuple[str, str]] = []
-        self.spec_bytes, self.secret = 10, b""
+        self.spec_bytes = 10
+        self.secret = b""
         self.start()
 
     def start(self) -> None:

@@ -108,7 +108,8 @@ def test_what_was_submitted_survives_a_loss_of_power(room):
 
 def test_a_worker_that_disconnects_is_replaced_at_once(room):
     room.submit()
-    ann, bob = room.peer("ann"), room.peer("bob")
+    ann = room.peer("ann")
+    bob = room.peer("bob")
     (start,) = ann.register()
     assert bob.register() == []
     room.coordinator.close(ann.session, room.now_ns)
@@ -120,7 +121,8 @@ def test_a_worker_that_disconnects_is_replaced_at_once(room):
 
 def test_a_worker_that_says_goodbye_is_gone(room):
     room.submit()
-    ann, bob = room.peer("ann"), room.peer("bob")
+    ann = room.peer("ann")
+    bob = room.peer("bob")
     ann.register()
     bob.register()
     ann.say(wire.Goodbye(ann.generation), wire.Heartbeat(ann.generation, 1, (), 0))
@@ -142,7 +144,8 @@ def test_a_worker_that_says_goodbye_is_gone(room):
     ids=["garbage", "no stamp", "no message", "one of the other side", "an older register", "a false name"],
 )
 def test_a_mistake_of_a_peer_closes_its_connection_only(room, data):
-    ann, bob = room.peer("ann"), room.peer("bob")
+    ann = room.peer("ann")
+    bob = room.peer("bob")
     bob.register()
     ann.give(data)
     ann.give(data)
@@ -290,7 +293,8 @@ def test_the_journal_is_compacted_and_means_the_same(room):
             ann.finish(start)
     snapshots = room.heard(bytes)
     assert 1 < len(snapshots) < 20, "not each time"
-    life, live = room.coordinator.scheduler.ledger.life, room.coordinator.scheduler.snapshot()
+    life = room.coordinator.scheduler.ledger.life
+    live = room.coordinator.scheduler.snapshot()
     room.fall()
     ledger = room.coordinator.scheduler.ledger
     assert ledger.life == life + 1
@@ -299,7 +303,8 @@ def test_the_journal_is_compacted_and_means_the_same(room):
 
 
 def test_a_coordinator_that_is_stopped_closes_what_it_has(room):
-    ann, unauthenticated_peer = room.peer("ann"), room.unauthenticated_peer()
+    ann = room.peer("ann")
+    unauthenticated_peer = room.unauthenticated_peer()
     ann.register()
     room.coordinator.stop(room.now_ns)
     assert ann.line.closed and unauthenticated_peer.closed

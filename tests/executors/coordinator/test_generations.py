@@ -11,7 +11,8 @@ CHECK = bytes(8)
 
 
 def test_a_connection_that_breaks_while_it_is_spoken_to_is_closed(room):
-    ann, bob = room.peer("ann"), room.peer("bob")
+    ann = room.peer("ann")
+    bob = room.peer("bob")
     ann.register()
     bob.register()
     ann.line.is_broken = True
@@ -41,7 +42,8 @@ def test_a_worker_whose_connection_breaks_goes_on_with_its_attempts(room):
 
 def test_a_registration_that_comes_late_on_an_old_connection_ends_nothing(room):
     room.submit()
-    old, new = room.peer("ann"), room.peer("ann")
+    old = room.peer("ann")
+    new = room.peer("ann")
     (start,) = new.register()
     old.say(wire.Register("ann", 0, 1, 1 << 30, "host", ()))
     room.flush()
@@ -83,7 +85,8 @@ def test_a_second_registration_on_a_connection_begins_anew(room):
 
 def test_a_zombie_on_an_old_connection_hears_that_its_lease_is_over(room):
     room.submit()
-    old, new = room.peer("ann"), room.peer("ann")
+    old = room.peer("ann")
+    new = room.peer("ann")
     (start,) = old.register()
     (again,) = new.register()
     old.say(wire.Heartbeat(old.generation, 1, (), 0))

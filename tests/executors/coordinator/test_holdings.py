@@ -96,7 +96,8 @@ def of_kind(kind, peer):
 def test_a_worker_of_another_host_copies_outputs_and_readers_are_told_of_it(room, holder):
     room.submit("first", hold=True, replicas=2)
     (start,) = holder.hear()
-    near, far = room.peer("near"), room.peer("far")
+    near = room.peer("near")
+    far = room.peer("far")
     near.register(addresses=("near:1",))
     far.register(addresses=("far:1",), host="elsewhere")
     holder.finish(start)

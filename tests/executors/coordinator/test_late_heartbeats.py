@@ -11,8 +11,11 @@ from mrcore.wire.cluster_fields import RunningAttempt
 
 def test_a_heartbeat_after_the_end_of_its_attempt_takes_back_no_progress(tmp_path, monkeypatch):
     """A worker's second thread may have written it before the attempt began."""
-    work, notes = Work(tmp_path), Notes()
-    on_message, ended, late = LocalJob.on_message, [], []
+    work = Work(tmp_path)
+    notes = Notes()
+    on_message = LocalJob.on_message
+    ended = []
+    late = []
 
     def on_message_and_late_ones(job, worker, message, now_ns):
         on_message(job, worker, message, now_ns)

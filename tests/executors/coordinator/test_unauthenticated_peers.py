@@ -132,7 +132,8 @@ def test_a_defect_that_an_unauthenticated_peer_finds_costs_his_connection_alone(
     def fail(binding, deadline_ns):
         raise RuntimeError("a defect")
 
-    begin, ground.listener._begin = ground.listener._begin, fail
+    begin = ground.listener._begin
+    ground.listener._begin = fail
     ground.dial()
     ground.loop.until(lambda: ground.notes)
     assert "RuntimeError('a defect')" in ground.notes[-1]

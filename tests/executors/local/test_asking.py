@@ -31,7 +31,8 @@ if __name__ == "__main__":
 
 @pytest.fixture
 def path(tmp_path):
-    arrow, parquet = pytest.importorskip("pyarrow"), pytest.importorskip("pyarrow.parquet")
+    arrow = pytest.importorskip("pyarrow")
+    parquet = pytest.importorskip("pyarrow.parquet")
     keys = arrow.array(range(2000), arrow.int16()).cast(arrow.float32()).cast(arrow.float16())  # which needs pyarrow
     parquet.write_table(arrow.table({"k": keys}), tmp_path / "a.parquet", row_group_size=200)
     return tmp_path / "a.parquet"
@@ -44,7 +45,8 @@ def test_a_program_gets_groups_of_parquet_without_pyarrow(path, tmp_path):
 
 @pytest.mark.parametrize("limit", [0, asking.QUESTION_BYTES], ids=["too long", "no idle worker"])
 def test_this_process_looks_itself_if_no_worker_does(path, monkeypatch, limit):
-    rows, grouping = RowSource((), Parquet(), COLUMNS), Grouping(COLUMNS, ("k",), (RowAggregate("n", "count"),))
+    rows = RowSource((), Parquet(), COLUMNS)
+    grouping = Grouping(COLUMNS, ("k",), (RowAggregate("n", "count"),))
     wanted = RowKeys(((bytes(path), path.stat().st_size, False, None, ""),), 4, rows, grouping)
     expected = row_sampling.plan_row_splitters(wanted)
     monkeypatch.setattr(asking, "_may_ask", lambda: True)

@@ -12,7 +12,9 @@ from mrcore.testing.executor_work import Work
 
 def test_a_step_of_one_task_costs_two_syncs(tmp_path, monkeypatch):
     """One before it begins, and one before its output counts."""
-    sync, threads, work = RealFile.sync, [], Work(tmp_path)
+    sync = RealFile.sync
+    threads = []
+    work = Work(tmp_path)
     monkeypatch.setattr(RealFile, "sync", lambda file: threads.append(threading.current_thread().name) or sync(file))
     files = JobFiles(work.folder, work.folder, durable=True)
     with LocalExecutor(1, files, RetryPolicy()) as executor:

@@ -172,7 +172,8 @@ def test_a_stream_is_read_once_and_no_more(work):
 
 
 def test_a_file_system_without_sockets_is_no_hindrance(work, monkeypatch):
-    real, asked = local_executor.listen, []
+    real = local_executor.listen
+    asked = []
 
     def listen(folder):
         asked.append(folder)
@@ -240,7 +241,8 @@ def test_two_halves_go_on_to_the_same_bytes(work, after):
 
 @pytest.mark.parametrize("durable", [False, True])
 def test_a_later_step_reads_what_an_earlier_one_made_even_if_it_was_lost(work, durable):
-    record, control = JobRecord.begin({}), JobControl()
+    record = JobRecord.begin({})
+    control = JobControl()
     history = HistoryWriter(record, control.meter)
     control.add(history.read)
     with executor_of(work, 2, durable=durable, faults=RetryPolicy(attempts_max=1), record=history) as executor:
@@ -338,7 +340,8 @@ def test_who_is_interrupted_while_it_waits_for_the_end_waits_again(work, monkeyp
             return super().wait(timeout)
 
     monkeypatch.setattr(local_executor.threading, "Event", Interrupted)
-    ended, stop = [], LocalJob.stop
+    ended = []
+    stop = LocalJob.stop
 
     def stop_slowly(step, *, kill):
         time.sleep(0.3)
@@ -365,7 +368,8 @@ def test_a_stranger_on_the_socket_is_let_go_when_a_step_fails(work):
             time.sleep(0.01)
         strangers.append(connect(work.folder))
 
-    strangers, thread = [], threading.Thread(target=come)
+    strangers = []
+    thread = threading.Thread(target=come)
     thread.start()
     with executor_of(work, 1) as executor, pytest.raises(UserCodeError):
         list(executor.run(python_step(work, marking(folder, fails))))

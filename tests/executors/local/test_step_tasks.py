@@ -12,7 +12,8 @@ from mrcore.testing.executor_work import Work
 from mrcore.wire.cluster_fields import RecordPosition
 from mrcore.wire.cluster_messages import AttemptFailed
 
-FIRST, SECOND = AttemptId("p0", 0, 1, 0), AttemptId("p0", 0, 2, 0)
+FIRST = AttemptId("p0", 0, 1, 0)
+SECOND = AttemptId("p0", 0, 2, 0)
 
 
 @pytest.fixture
@@ -49,7 +50,8 @@ def test_the_end_of_a_process_is_told_with_the_task_that_it_ran(tasks):
 
 
 def test_the_end_of_a_process_elsewhere_is_told_in_the_same_words(tasks):
-    how, record = "a worker process ended: pid 7, killed by SIGKILL", RecordPosition(b"in", 4)
+    how = "a worker process ended: pid 7, killed by SIGKILL"
+    record = RecordPosition(b"in", 4)
     tasks.fail(SECOND, AttemptFailed(SECOND, 1, FailureClass.LOST_WORKER, "WorkerLostError", how, record=record))
     tasks.end_job(f"2 attempts failed, and no more may: {how}", SECOND)
     assert str(tasks.error) == f"2 attempts failed, and no more may: {how}, while it ran map task 2 (in, byte 4)"

@@ -126,7 +126,8 @@ def test_closing_ends_all_warm_processes(pool):
 
 def test_a_process_that_just_ended_a_job_answers_questions(pool, tmp_path):
     pytest.importorskip("pyarrow")
-    folder, answers = os.fsencode(tmp_path), queue.SimpleQueue()
+    folder = os.fsencode(tmp_path)
+    answers = queue.SimpleQueue()
     process = on(pool, WorkerProcess)
     question = Question(Parquet(), ((folder + b"/none.parquet", 1, None),))
 
@@ -155,7 +156,8 @@ def test_a_process_that_looks_at_files_makes_clones_of_itself(pool, tmp_path):
     """Each is a child of this process, answers for itself, and stays when another one is killed."""
     parquet = pytest.importorskip("pyarrow.parquet")
     parquet.write_table(importlib.import_module("pyarrow").table({"n": [1, 2]}), tmp_path / "n.parquet")
-    question, answers = Question(Parquet(), ((os.fsencode(tmp_path / "n.parquet"), 1, None),)), queue.SimpleQueue()
+    question = Question(Parquet(), ((os.fsencode(tmp_path / "n.parquet"), 1, None),))
+    answers = queue.SimpleQueue()
 
     def ask(processes):
         on(pool, lambda: pool.ask(question, answers.put, may_start=True))
@@ -181,13 +183,16 @@ def test_a_process_that_looks_at_files_makes_clones_of_itself(pool, tmp_path):
 
 
 def test_an_idle_process_finds_keys_that_divide_the_others(pool, tmp_path):
-    arrow, parquet = pytest.importorskip("pyarrow"), importlib.import_module("pyarrow.parquet")
+    arrow = pytest.importorskip("pyarrow")
+    parquet = importlib.import_module("pyarrow.parquet")
     path = tmp_path / "n.parquet"
     parquet.write_table(arrow.table({"n": list(range(3000))}), path, row_group_size=300)
     columns = (Column("n", "int"),)
-    rows, grouping = RowSource((), Parquet(), columns), Grouping(columns, ("n",), (RowAggregate("count", "count"),))
+    rows = RowSource((), Parquet(), columns)
+    grouping = Grouping(columns, ("n",), (RowAggregate("count", "count"),))
     wanted = RowKeys(((os.fsencode(path), path.stat().st_size, False, None, "", ""),), 3, rows, grouping)
-    question, answers = Question(keys=msgspec.msgpack.encode(wanted)), queue.SimpleQueue()
+    question = Question(keys=msgspec.msgpack.encode(wanted))
+    answers = queue.SimpleQueue()
     on(pool, lambda: pool.ask(question, answers.put, may_start=False))
     assert answers.get(timeout=30) == b"", "none is started for this"
     on(pool, lambda: pool.give(WorkerProcess(), ProcessEnvironment(environment(), None), reusable=True))

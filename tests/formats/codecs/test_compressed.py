@@ -64,7 +64,8 @@ def test_each_format_is_read_by_its_first_bytes_or_its_name(tmp_path, kind):
 @pytest.mark.parametrize("kind", MAKERS)
 def test_damage_is_an_error_with_the_file(tmp_path, kind):
     """At the end of a file of bzip2 or gzip, a few bytes more may be cut than the text needs."""
-    path, whole = tmp_path / f"f.{kind}", MAKERS[kind](TEXT * 40)
+    path = tmp_path / f"f.{kind}"
+    whole = MAKERS[kind](TEXT * 40)
     for size in range(12, len(whole), 3):
         path.write_bytes(whole[:size])
         with pytest.raises(mr.InputError, match=rf"f\.{kind}, in the {size} bytes"):
@@ -104,7 +105,8 @@ def test_text_that_begins_a_little_so_is_text_whatever_its_name_says(tmp_path, t
 def test_whatever_reads_text_reads_it(tmp_path, how):
     for name, size in (("f", 1), ("large.gz", 70_000)):
         (tmp_path / name).write_bytes(gzip.compress(TEXT * size))
-    data, count = mr.read_text(tmp_path), 70_001
+    data = mr.read_text(tmp_path)
+    count = 70_001
     match how:
         case "functions":
             assert sorted(data.map(len).collect(HERE)) == [1] * count + [3] * count
@@ -200,8 +202,11 @@ def test_small_files_are_decompressed_in_one_call_and_use_no_disk(tmp_path, monk
 
 @pytest.mark.parametrize("kind", MAKERS)
 def test_the_one_call_gives_the_text_of_the_general_reader_or_declines(tmp_path, kind):
-    path, whole = os.fsencode(tmp_path / f"f.{kind}"), MAKERS[kind](TEXT * 9)
-    packing, limit, taken = packing_of(path, whole), 2 * len(TEXT * 9), 0
+    path = os.fsencode(tmp_path / f"f.{kind}")
+    whole = MAKERS[kind](TEXT * 9)
+    packing = packing_of(path, whole)
+    limit = 2 * len(TEXT * 9)
+    taken = 0
     flipped = [whole[:at] + bytes([whole[at] ^ 0x10]) + whole[at + 1 :] for at in range(len(whole))]
     odd = [MAKERS[kind](text) for text in (b"", "a b".encode("utf-16"), gzip.compress(TEXT), b"PAR1\x15\0", TEXT * 18)]
     ends = [whole + end for end in (b"", b"\0", b"x", whole[:9], whole, MAKERS[kind](TEXT))]
@@ -211,7 +216,8 @@ def test_the_one_call_gives_the_text_of_the_general_reader_or_declines(tmp_path,
         source = Input(path, len(data), state=state_of(os.stat(path)), packing=packing)
         if (text := decompression.small_text(source, path, limit)) is not None:
             with decompression.open_text(source) as read:
-                view, general = memoryview(bytearray(999)), b""
+                view = memoryview(bytearray(999))
+                general = b""
                 while count := read(view):
                     general += view[:count]
             assert text == general and len(text) < limit

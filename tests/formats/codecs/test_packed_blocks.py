@@ -20,7 +20,9 @@ else:
     from backports import zstd
 
 TEXT = b"".join(b"line %d\n" % (number * number) for number in range(100_000))
-GZIP, BGZIP, FRAMES = gzip.compress(TEXT, 1), bgzip(TEXT), frames(TEXT)
+GZIP = gzip.compress(TEXT, 1)
+BGZIP = bgzip(TEXT)
+FRAMES = frames(TEXT)
 
 
 def streamed(text):
@@ -45,7 +47,8 @@ def test_from_each_place_the_rest_can_be_read(tmp_path, name, data, kind):
     for at in entries[:-1]:
         with open(tmp_path / name, "rb") as file:
             file.seek(at.packed)
-            text, buffer = Decompressor(reader_of(file.fileno()), kind, b"x"), bytearray(100)
+            text = Decompressor(reader_of(file.fileno()), kind, b"x")
+            buffer = bytearray(100)
             count = text.readinto(memoryview(buffer))
             assert count and buffer[:count] == TEXT[at.text : at.text + count]
 

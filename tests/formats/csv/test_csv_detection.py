@@ -320,7 +320,9 @@ def test_text_with_unquoted_commas_has_no_row_names(read):
 def test_each_message_shows_the_cell_that_keeps_a_column_from_being_numbers(tmp_path, capfd, cell, number):
     (path := tmp_path / "a.csv").write_text("k;v\n" + numbered(f"a;{number}\n", 30) + f"b;{cell}\n")
     (other := tmp_path / "b.csv").write_text("k;v\na;1.5\n")
-    rows, numbers, value = mr.read_csv(path), mr.read_csv(other), mr.col("v")
+    rows = mr.read_csv(path)
+    numbers = mr.read_csv(other)
+    value = mr.col("v")
     steps = [
         lambda: rows.agg(n=mr.sum("v")),
         lambda: rows.group_by("k").agg(n=value.mean()),

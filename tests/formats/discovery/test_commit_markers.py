@@ -9,8 +9,11 @@ import pytest
 import mrcore as mr
 
 HERE = mr.Inline()
-KEPT, RETRIED = "part-0-tid-11-a-1-c000.csv", "part-0-tid-11-a-2-c000.csv"
-RUNNING, UNMARKED, REMOVED = "part-0-tid-22-b-1-c000.csv", "part-0-tid-33-c-1-c000.csv", "old.csv"
+KEPT = "part-0-tid-11-a-1-c000.csv"
+RETRIED = "part-0-tid-11-a-2-c000.csv"
+RUNNING = "part-0-tid-22-b-1-c000.csv"
+UNMARKED = "part-0-tid-33-c-1-c000.csv"
+REMOVED = "old.csv"
 NAMES = (KEPT, UNMARKED, RETRIED, RUNNING, REMOVED)
 
 

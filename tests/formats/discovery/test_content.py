@@ -129,7 +129,9 @@ def test_utf_16_is_followed():
 
 
 def test_utf_16_that_grows_by_a_byte_at_a_time():
-    file, found, view = io.BytesIO(), b"", memoryview(bytearray(3))
+    file = io.BytesIO()
+    found = b""
+    view = memoryview(bytearray(3))
     text = Decompressor(file.readinto, "utf-16", b"a", may_grow=True)
     for byte in marked(TEXT):
         file.write(bytes([byte]))

@@ -69,7 +69,9 @@ class InMemory:
     """Byte ranges that are not those of a file."""
 
     def __init__(self, content):
-        self.content, self.size, self.reads = content, len(content), 0
+        self.content = content
+        self.size = len(content)
+        self.reads = 0
 
     def read(self, offset, size):
         self.reads += 1
@@ -130,7 +132,8 @@ def test_statistics_decide_whether_numbers_are_wide(tmp_path):
         os.remove(tmp_path / f"c{len(other)}.parquet")
 
 
-DAY, NOON = datetime.date(1969, 7, 20), datetime.datetime(1969, 7, 20, 12)
+DAY = datetime.date(1969, 7, 20)
+NOON = datetime.datetime(1969, 7, 20, 12)
 
 
 @each(
@@ -158,7 +161,8 @@ def test_the_range_of_a_chunk(array, kind, least, most):
 
 def test_row_groups_and_chunks_of_a_large_footer():
     content = encoded(pa.table({f"c{number}": range(60) for number in range(40)}), row_group_size=2)
-    source, metadata = InMemory(content), pq.ParquetFile(io.BytesIO(content)).metadata
+    source = InMemory(content)
+    metadata = pq.ParquetFile(io.BytesIO(content)).metadata
     footer = Footer(source, b"x")
     assert metadata.serialized_size > TAIL_BYTES and source.reads == 2
     assert [(group.first_row, group.rows) for group in footer.row_groups] == [(row, 2) for row in range(0, 60, 2)]
@@ -204,7 +208,9 @@ def test_a_truncated_file_is_an_error_that_names_it():
 
 @pytest.mark.parametrize("count", [1000, pytest.param(200_000, marks=pytest.mark.soak)])
 def test_a_damaged_footer_is_read_or_is_an_error_that_names_the_file(count):
-    content, dice, refused = sound_file(), random.Random(count), []
+    content = sound_file()
+    dice = random.Random(count)
+    refused = []
     start = len(content) - 8 - int.from_bytes(content[-8:-4], "little")
     for _ in range(count):
         damaged = bytearray(content)

@@ -188,7 +188,8 @@ def test_windows_of_any_size_are_one_text(level: str, window: int, lower: bool) 
     """As a map task feeds: an unfinished token is looked at again, in a larger window if it fills one."""
     data = MIXED * (3 if window < 64 else 200) + b"H" * (2 * window + 1) + MIXED
     sketch = HyperLogLog(10, lower=lower)
-    at, size = 0, window
+    at = 0
+    size = window
     while at < len(data):
         stop = min(at + size, len(data))
         next_at = sketch.feed(data, at, stop, stop == len(data))
@@ -311,7 +312,8 @@ def test_merging_a_sketch_with_itself_changes_nothing() -> None:
 def test_registers_that_no_sketch_has_are_refused(precision: int) -> None:
     sketch = fed(MIXED, precision)
     before = sketch.registers
-    m, most = 2**precision, 64 - precision + 1
+    m = 2**precision
+    most = 64 - precision + 1
     for wrong in (b"", bytes(m - 1), bytes(m + 1), bytes(2 * m)):
         with pytest.raises(ValueError, match=f"{len(wrong)} registers: a sketch of precision {precision} has {m}"):
             sketch.merge(wrong)
@@ -383,8 +385,11 @@ def test_the_estimate_of_any_registers_is_that_of_the_reference(precision: int, 
 @each("precision", PRECISIONS)
 def test_estimates_at_both_ends(precision: int) -> None:
     """One key: as linear counting, m ln(m / (m - 1)). All registers full but one: above 2**60. All full: infinite."""
-    m, most = 2**precision, 64 - precision + 1
-    one, nearly_full, full = HyperLogLog(precision), HyperLogLog(precision), HyperLogLog(precision)
+    m = 2**precision
+    most = 64 - precision + 1
+    one = HyperLogLog(precision)
+    nearly_full = HyperLogLog(precision)
+    full = HyperLogLog(precision)
     one.add(b"key")
     assert one.estimate() == pytest.approx(m * math.log(m / (m - 1)), rel=0.02)
     nearly_full.merge(bytes([most - 1]) + bytes([most]) * (m - 1))

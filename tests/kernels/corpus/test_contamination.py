@@ -33,7 +33,8 @@ def test_examples_are_found_across_the_ends_of_pieces(level):
 
 
 def test_a_damaged_index():
-    chance, refused = random.Random(1), 0
+    chance = random.Random(1)
+    refused = 0
     for _ in range(300):
         data = index_of(EXAMPLES)
         data[chance.randrange(len(data))] = chance.randrange(256)

@@ -23,7 +23,8 @@ def test_a_signature_depends_on_the_words_alone(level):
 
 @pytest.mark.parametrize("similarity", [0.5, 0.7, 0.8])
 def test_bands_follow_their_curve(similarity):
-    own, pairs = round(100 * (1 - similarity)), []
+    own = round(100 * (1 - similarity))
+    pairs = []
     for seed in range(50):
         runs = [[f"w{first + at}" for at in range(204)] for first in range(5000 * seed, 5000 * seed + 5000, 250)]
         pairs += zip(

@@ -22,7 +22,8 @@ def parsed(line, name=b"text"):
 
 
 def test_damaged_lines_are_judged_as_by_python(level):
-    chance, verdicts = random.Random(1), set()
+    chance = random.Random(1)
+    verdicts = set()
     for _ in range(3000):
         text = "".join(chance.choices(PIECES, k=chance.randrange(30)))
         line = bytearray(json.dumps({"": [1.5, {"": None}], "text": text}, ensure_ascii=chance.random() < 0.5).encode())

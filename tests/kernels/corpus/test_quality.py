@@ -76,7 +76,8 @@ def test_white_space_and_letters_are_those_of_python():
 def test_shortcuts_never_change_a_verdict():
     rng = random.Random(3)
     for _ in range(600):
-        text, setting = reference.random_text(rng), (rng.choice(LINE_RULES), rng.random() < 0.5)
+        text = reference.random_text(rng)
+        setting = (rng.choice(LINE_RULES), rng.random() < 0.5)
         _, _, table, new = kernel(ALL, *setting).judge(*pack([text]), True)
         exact = [pair for pair in zip(STATISTICS, table, strict=True) if rng.random() < 0.6]
         rules = [(name, rng.choice([0, 0, value]), rng.choice([value, 2 * value, inf])) for name, value in exact]
@@ -90,7 +91,8 @@ def test_shortcuts_never_change_a_verdict():
 
 
 def test_a_million_equal_words_get_more_memory_in_the_middle_of_a_batch():
-    sizes, texts = [], ["Menu\nThis one stays.", "word " * 1_000_000, "So does this.\nEnd"]
+    sizes = []
+    texts = ["Menu\nThis one stays.", "word " * 1_000_000, "So does this.\nEnd"]
     judge = kernel(ALL, C4, scratch=lambda size: sizes.append(size) or dirty_memory(size))
     _, _, table, new = judge.judge(*pack(texts), True)
     assert unpack(*new) == ["This one stays.", "", "So does this.\n"]

@@ -106,7 +106,8 @@ def same(a: Any, b: Any) -> bool:
 @pytest.mark.parametrize("kind", EDGES)
 @given(st.data())
 def test_both_compute_the_same(kind, data):
-    expression, rows = data.draw(expressions(kind)), data.draw(ROWS)
+    expression = data.draw(expressions(kind))
+    rows = data.draw(ROWS)
     compute = function_of(typed(expression, TYPES), dict.get)
     program = RowProgram(COLUMNS, (Select((("x", expression),)),))
     try:
@@ -253,7 +254,9 @@ def test_like_and_contains_agree_with_python(level):
 )
 def test_vector_loops_agree_with_python_on_all_pairs_of_edge_values(level, operation):
     for kind, a, b in [("bool", "b", "c")] if operation in ("and", "or") else [("int", "i", "j"), ("float", "f", "g")]:
-        call, rows, wanted = Call(operation, (Col(a), Col(b))), [], []
+        call = Call(operation, (Col(a), Col(b)))
+        rows = []
+        wanted = []
         compute = function_of(typed(call, TYPES), dict.get)
         with cpu.forced(level):
             program = RowProgram(COLUMNS, (Select((("x", call),)),))

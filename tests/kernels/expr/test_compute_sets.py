@@ -24,7 +24,9 @@ from mrcore.kernels.base.memory import mapped_bytes
 from mrcore.kernels.formats.json import JsonReader
 from mrcore.kernels.values.columns import Columns
 
-DAY, NOON, TOP = datetime.date(2026, 1, 31), datetime.datetime(2026, 1, 31, 12), (1 << 63) - 1
+DAY = datetime.date(2026, 1, 31)
+NOON = datetime.datetime(2026, 1, 31, 12)
+TOP = (1 << 63) - 1
 MIDNIGHT = NOON.replace(hour=0)
 NUMBERS = [0, 1, -3, 2**53 + 1, 2.0**53, -0.0, 1.5, 0.1, math.nan, math.inf, Decimal("1.50"), Decimal("-3.000")]
 TIMES = [DAY, NOON, MIDNIGHT, "2026-01-31", "2026-01-31 12:00:00", datetime.date(1, 1, 1)]
@@ -63,9 +65,11 @@ def in_both(expression, kind, values):
 
 @pytest.mark.parametrize("kind", CASES)
 def test_is_in_gives_what_comparisons_give(kind):
-    values, others = [*CASES[kind][0], None], [*CASES[kind][1], None]
+    values = [*CASES[kind][0], None]
+    others = [*CASES[kind][1], None]
     for wanted in [*itertools.combinations(others, 2), others, others[:-1]]:
-        made, spelled = x.is_in(wanted).made, functools.reduce(operator.or_, [x == mr.lit(one) for one in wanted]).made
+        made = x.is_in(wanted).made
+        spelled = functools.reduce(operator.or_, [x == mr.lit(one) for one in wanted]).made
         assert in_both(made, kind, values) == in_both(spelled, kind, values), wanted
         unknown = [function_of(one, dict.get) for one in (made, spelled)]  # as behind map()
         assert [unknown[0]({"x": one}) for one in values] == [unknown[1]({"x": one}) for one in values], wanted
@@ -109,17 +113,21 @@ def test_large_conditions_prune(condition, is_wanted):
 @pytest.mark.sampled(3)
 @pytest.mark.parametrize("seed", range(3))
 def test_random_programs_that_share_results_and_registers(seed):
-    dice, values = random.Random(seed), [*range(-5, 9), None]
+    dice = random.Random(seed)
+    values = [*range(-5, 9), None]
     made = [(x, values)]
     for _ in range(300):
-        (a, first), (b, second), number = made[-1], dice.choice(made), dice.randrange(1, 500)
+        (a, first) = made[-1]
+        (b, second) = dice.choice(made)
+        number = dice.randrange(1, 500)
         if dice.random() < 0.7:
             results = [None if None in pair else (sum(pair) + number) % 97 for pair in zip(first, second, strict=True)]
             made.append(((a + b + number) % 97, results))
         else:
             results = [q if p is not None and p < 50 else number for p, q in zip(first, second, strict=True)]
             made.append((mr.when(a < 50).then(b).otherwise(number), results))
-    (condition, tested), (last, wanted) = made[150], made[-1]
+    (condition, tested) = made[150]
+    (last, wanted) = made[-1]
     assert last.made.operation == LET and in_both(last.made, "int", values) == wanted
     kept = [one for one, test in zip(wanted, tested, strict=True) if test is not None and test % 3]
     assert natively([Where((condition % 3 > 0).made), Select((("y", last.made),))], "int", values) == kept
@@ -140,7 +148,8 @@ def test_infinities_survive_the_json_of_a_streams_program():
 @pytest.mark.parametrize("kind", ["string", "json"])
 @pytest.mark.parametrize("operation", ["parse_int", "parse_float"])
 def test_numbers_are_read_from_text_with_gaps(operation, kind):
-    call, texts = Call(operation, (Col("x"),)), ["9", " +100 ", "NA", "", None, "-", 7 if kind == "json" else "7"]
+    call = Call(operation, (Col("x"),))
+    texts = ["9", " +100 ", "NA", "", None, "-", 7 if kind == "json" else "7"]
     assert in_both(call, kind, texts) == [9, 100, None, None, None, None, 7]
     with pytest.raises(OverflowError, match=r"column x: '2\.5x'") as native:
         natively([Select((("y", call),))], kind, ["1", "2.5x"])

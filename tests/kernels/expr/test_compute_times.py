@@ -130,7 +130,8 @@ def batch(rows: list[dict[str, Any]]) -> Columns:
 )
 def test_both_compute_the_same(expression):
     made = expression_of(expression).made
-    function, kind = function_of(typed(made, TYPES), dict.get), type_of(made, TYPES)
+    function = function_of(typed(made, TYPES), dict.get)
+    kind = type_of(made, TYPES)
     columns = tuple([Column(name, one) for name, one in TYPES.items()])
     faults = 0
     for row in pairs():

@@ -19,7 +19,8 @@ from mrcore.kernels.formats.json import JsonReader
 from mrcore.kernels.values.columns import Columns
 from mrcore.plan.coercion import fit_expression
 
-EPOCH, US = datetime(1970, 1, 1), timedelta(microseconds=1)
+EPOCH = datetime(1970, 1, 1)
+US = timedelta(microseconds=1)
 x = mr.col("x")
 
 
@@ -31,8 +32,10 @@ def times(count, first=datetime(20, 1, 1), last=datetime(9980, 1, 1)):
 
 
 def native(expression, kind, values):
-    program, found = RowProgram((Column("x", kind),), (Select((("y", expression.made),)),)), []
-    columns, text = Columns([kind]), b"".join([json_line({"x": one}) for one in values]) + b"\n" * 500
+    program = RowProgram((Column("x", kind),), (Select((("y", expression.made),)),))
+    found = []
+    columns = Columns([kind])
+    text = b"".join([json_line({"x": one}) for one in values]) + b"\n" * 500
     reader = JsonReader(columns, [(b"x",)], [True])
     reader.begin(text)
     while reader.read(len(text), len(text), True):

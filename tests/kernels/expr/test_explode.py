@@ -16,7 +16,9 @@ from mrcore.kernels.values.columns import BATCH
 
 
 def natively(rows: list[dict[str, Any]], types: dict[str, str], step: Explode) -> list[list[dict[str, Any]]]:
-    names, kinds, found = tuple(types), tuple(types.values()), []
+    names = tuple(types)
+    kinds = tuple(types.values())
+    found = []
     lists = [(names.index(column.name), column.name, column.type) for column in step.columns]
     exploder = Exploder(kinds, lists, step.empty_as_null, step.keep_nulls)
     for batch in json_batches([tuple(map(row.get, names)) for row in rows], kinds):
@@ -60,7 +62,8 @@ def test_batches_that_repeat_long_strings_are_short() -> None:
     ids=range(6),
 )
 def test_faults(v: Any, w: Any, said: str) -> None:
-    row, step = {"v": v, "w": w}, Explode((Column("v", "int"), Column("w", "int")))
+    row = {"v": v, "w": w}
+    step = Explode((Column("v", "int"), Column("w", "int")))
     with pytest.raises(OverflowError, match=said):
         natively([row], {"v": "json", "w": "json"}, step)
     with pytest.raises(OverflowError, match=said):

@@ -41,7 +41,10 @@ def in_python(expression: Expression, types: dict[str, str], rows: list[dict[str
 
 
 def natively(expression: Expression, types: dict[str, str], rows: list[dict[str, Any]]) -> tuple[list[Any], bytes]:
-    program, writer, values, lines = program_of(expression, types), LineWriter("jsonl", ["made"]), [], []
+    program = program_of(expression, types)
+    writer = LineWriter("jsonl", ["made"])
+    values = []
+    lines = []
     for made in map(program.run, batches_of(rows, types)):
         values += made.values(0)
         lines += map(bytes, writer.write(made))
@@ -49,7 +52,8 @@ def natively(expression: Expression, types: dict[str, str], rows: list[dict[str,
 
 
 def check(expression: Expression, types: dict[str, str], rows: list[dict[str, Any]]) -> None:
-    expected, (values, text) = in_python(expression, types, rows), natively(expression, types, rows)
+    expected = in_python(expression, types, rows)
+    (values, text) = natively(expression, types, rows)
     assert list(map(repr, values)) == list(map(repr, expected)), expression
     if "float" not in types.values():  # lists have the bytes that Python writes
         assert text == b"".join([json_row({"made": one}) for one in expected])
@@ -57,13 +61,15 @@ def check(expression: Expression, types: dict[str, str], rows: list[dict[str, An
 
 @pytest.mark.parametrize("kind", CALLS)
 def test_methods_of_lists(kind: str) -> None:
-    rows, types = rows_with_lists(kind, 150, ODD_FLOATS * (kind == "float")), {"v": "json", "i": "int", "x": kind}
+    rows = rows_with_lists(kind, 150, ODD_FLOATS * (kind == "float"))
+    types = {"v": "json", "i": "int", "x": kind}
     for call in CALLS[kind]:
         check(of_elements(method(mr, "list", call), kind), types, rows)
 
 
 def test_splits() -> None:
-    rows, types = rows_with_texts(150), {"v": "string", "i": "int", "x": "string"}
+    rows = rows_with_texts(150)
+    types = {"v": "string", "i": "int", "x": "string"}
     for call in SPLITS:
         expression = method(mr, "str", call)._calls
         check(expression, types, rows)
@@ -72,7 +78,9 @@ def test_splits() -> None:
 
 def test_elements_of_any_type() -> None:
     values = [1, 1.0, True, "1", None, [1, [2]], {"a": "}", "b": {"a": 2}}, {"é": 1.5}, {}, TOP, TOP + 1, "x"]
-    rng, types, v = random.Random(1), {"v": "json", "f": "float"}, mr.col("v").list
+    rng = random.Random(1)
+    types = {"v": "json", "f": "float"}
+    v = mr.col("v").list
     rows = [{"v": rng.choices(values, k=rng.randrange(4))} for _ in range(200)]
     made = [v.len(), v.last(), v.reverse(), v.tail(2), *map(v.contains, (1, 1.0, True, "1", None, TOP))]
     first = of_elements(v.first(), "json")
@@ -102,7 +110,9 @@ def test_elements_of_any_type() -> None:
     ],
 )
 def test_conversions_and_faults(values: Any, expression: mr.Expr, kind: str, expected: Any) -> None:
-    rows, types, made = [{"v": values}], {"v": "json"}, of_elements(expression, kind)
+    rows = [{"v": values}]
+    types = {"v": "json"}
+    made = of_elements(expression, kind)
     for compute in (lambda: natively(made, types, rows)[0], lambda: in_python(made, types, rows)):
         if isinstance(expected, str):
             with pytest.raises(OverflowError, match=expected):
@@ -113,14 +123,16 @@ def test_conversions_and_faults(values: Any, expression: mr.Expr, kind: str, exp
 
 def test_damaged_text_is_an_error_or_gives_some_value() -> None:
     """The sanitizers see whether a byte outside of it is read."""
-    rng, pieces = random.Random(2), [*'[]{}",:\\ ', '"a"', "null", "1", "\\u00", "1e999", '"12345678']
+    rng = random.Random(2)
+    pieces = [*'[]{}",:\\ ', '"a"', "null", "1", "\\u00", "1e999", '"12345678']
     programs = [
         program_of(of_elements(method(mr, "list", call), kind), {"v": "json"})
         for call in ("len()", "sort()", "tail(2)", "last()")
         for kind in ("string", "float", "binary")
     ]
     programs.append(program_of(Call("list.field", (Col("v"), Lit("a"), Lit(True), Lit("string"))), {"v": "json"}))
-    faults, one_row = 0, Columns(())
+    faults = 0
+    one_row = Columns(())
     one_row.rows = 1
     for _ in range(400):
         first, last = rng.choice(["[]", "{}"])

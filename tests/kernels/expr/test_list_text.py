@@ -20,7 +20,8 @@ def split(ends: bytearray, text: bytes) -> list[str]:
 @pytest.mark.parametrize("kind", VALUES)
 def test_texts_are_those_of_python(kind: str) -> None:
     values = [None, *VALUES[kind], *ODD_FLOATS * (kind == "float"), *["\x01" * 300] * (kind == "string")] * 400
-    rows, offsets = [(one,) for one in values], array.array("q", [5, 5, 6, 9, 9, len(values) + 5])
+    rows = [(one,) for one in values]
+    offsets = array.array("q", [5, 5, 6, 9, 9, len(values) + 5])
     lists = [values[start - 5 : stop - 5] for start, stop in itertools.pairwise(offsets)]
     alone = split(*texts_of(json_batches(rows, (kind,)), len(values)))
     assert alone == [json.dumps(one, ensure_ascii=False) for one in values]

@@ -25,14 +25,17 @@ def spans_by_re(pattern: re.Pattern[str], text: str, groups: list[int]) -> list[
 @pytest.mark.parametrize("count", [300, pytest.param(10_000, marks=pytest.mark.soak)])
 def test_accepted_patterns_mean_what_they_do_in_re(monkeypatch: pytest.MonkeyPatch, library: str, count: int) -> None:
     use_library(monkeypatch, library)
-    rng, accepted, matches = random.Random(count), 0, 0
+    rng = random.Random(count)
+    accepted = 0
+    matches = 0
     for _ in range(count):
         text = random_pattern(rng, is_python=True)
         if python_pattern(text) is None:
             continue
         pattern = re.compile(text)
         groups = [group for group in range(pattern.groups + 1) if rng.random() < 0.8]
-        matcher, accepted = matcher_of(text, groups, is_python=True), accepted + 1
+        matcher = matcher_of(text, groups, is_python=True)
+        accepted = accepted + 1
         for value in random_texts(rng, 20):
             expected = spans_by_re(pattern, value, groups)
             assert matcher.spans(value.encode()) == expected, (text, value, groups)
@@ -50,7 +53,8 @@ def test_texts_of_several_vectors(level: str) -> None:
         for pattern in patterns:
             matcher = matcher_of(pattern, [0, 1], -1, is_python=True)
             for text in texts:
-                data, expected = text.encode(), [[found[0], found[1]] for found in re.finditer(pattern, text)]
+                data = text.encode()
+                expected = [[found[0], found[1]] for found in re.finditer(pattern, text)]
                 assert [[data[span].decode() for span in spans] for spans in matcher.spans(data)] == expected
 
 
@@ -115,7 +119,8 @@ def test_backtracking_is_never_exponential() -> None:
 
 
 def test_a_shape_is_matched_once(monkeypatch: pytest.MonkeyPatch) -> None:
-    asked, by_re = [], Search.by_re
+    asked = []
+    by_re = Search.by_re
     monkeypatch.setattr(Search, "by_re", lambda self, data, start: asked.append(data) or by_re(self, data, start))
     matcher = matcher_of(r"(\d+) ms", [1])
     for number in range(1, 2000, 7):
@@ -152,7 +157,8 @@ def test_all_matches_of_a_pattern_beyond_the_limits_of_re2() -> None:
 
 
 def test_bytes_that_are_no_characters_stay_inside_the_text() -> None:
-    rng, matcher = random.Random(2), matcher_of(r"\b\W+|é.", [0], -1)
+    rng = random.Random(2)
+    matcher = matcher_of(r"\b\W+|é.", [0], -1)
     for _ in range(300):
         data = bytes(rng.choices(b"a \x80\xa9\xc3\xe4\xf0\xf4\xff", k=rng.randrange(8)))
         assert all(0 <= span.start < span.stop <= len(data) for (span,) in matcher.spans(data))

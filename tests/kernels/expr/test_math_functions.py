@@ -115,7 +115,8 @@ def test_equal_numbers_have_one_hash():
 
 
 def test_a_required_value_names_what_it_was_made_of():
-    made, types = call("math.required", call("to_int", a), a), {"a": "string"}
+    made = call("math.required", call("to_int", a), a)
+    types = {"a": "string"}
     assert both(made, types, [{"a": "1"}, {"a": None}]) == [1, None]
     with pytest.raises(OverflowError, match=r"^to_int\(a\): cannot convert 'é': write strict=False"):
         native(made, types, [{"a": None}, {"a": "é"}])

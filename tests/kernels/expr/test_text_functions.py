@@ -42,7 +42,8 @@ def test_both_tiers_list_the_tokens(tokenizer, ngrams, lower, stop_words):
     rng = random.Random(2)
     texts = [None, "", *["".join(rng.choices(PIECES, k=size)) for size in (*range(40), 25_000)], "\x01" * 70_000]
     keys = KeyExtraction(tokenizer, lower, *ngrams, stop_words, tokenizer.startswith("regex:") or UNSET)
-    call, wanted = tokens_call(Col("text"), keys), [None if text is None else model(text, keys) for text in texts]
+    call = tokens_call(Col("text"), keys)
+    wanted = [None if text is None else model(text, keys) for text in texts]
     program = RowProgram((Column("text", "string"), Column("n", "int")), (Select((("words", call),)),))
     batches = CsvPieces(["string", "int"]).read_all([b"".join(encode_row([text, 1], b",") for text in texts)])
     assert [words for batch in batches for words in program.run(batch).values(0)] == wanted

@@ -33,7 +33,8 @@ def encoded(rows, step=1024, partitions=1):
 
 
 def reference(data, rows):
-    ends, found = struct.unpack_from("<3Q", data), []
+    ends = struct.unpack_from("<3Q", data)
+    found = []
     for number, (kind, start, end) in enumerate(zip(TYPES, (24, *ends), ends, strict=False)):
         check, width, has_nulls, base = struct.unpack_from("<IBBQ", data, start)
         assert check == (xxh3_64_intdigest(data[start + 4 : end]) + number) % 2**32

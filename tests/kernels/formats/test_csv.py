@@ -155,7 +155,8 @@ def test_faults_name_row_byte_and_column(text, fault, at, column):
     [("int", b"0", b"007"), ("int", b"-10", b"-07"), ("float", b"0.5", b"00.5"), ("float", b"-0.25", b"-01.5")],
 )
 def test_zeros_in_front_are_found_behind_many_plain_numbers(kind, plain, padded):
-    columns, text = Columns((kind,)), (plain + b"\r\n") * 40 + padded + b"\r\n"
+    columns = Columns((kind,))
+    text = (plain + b"\r\n") * 40 + padded + b"\r\n"
     reader = CsvReader(columns, 1, (0,), (True,))
     reader.begin(text)
     assert reader.read(len(text), len(text), True) == 40
@@ -174,7 +175,8 @@ def test_a_byte_that_is_not_utf_8_is_found_at_any_place_of_a_short_text():
 def test_strings_behind_plain_rows_are_checked_and_unquoted():
     plain = b"plain,1\n" * 3
     for at, behind in [(before, more) for before in range(35) for more in range(20)]:
-        front, back = b"a" * at, b"b" * behind
+        front = b"a" * at
+        back = b"b" * behind
         text = plain + b'"%b""%b",2\n"%b",3\n%b\x80%b,4\n' % (front, back, front, front, back)
         rows, fault = read(text, ("string", "int"))
         assert (rows[3:], fault) == ([(f'{"a" * at}"{"b" * behind}', 2), ("a" * at, 3)], "not utf-8")
@@ -246,7 +248,9 @@ def test_numbers_in_any_lane_are_read_as_on_the_scalar_path(kind, guessed, end):
     text = b"".join([b"x," + field + end for field in fields])
 
     def everything():
-        columns, found, at = Columns((kind,)), [], 0
+        columns = Columns((kind,))
+        found = []
+        at = 0
         reader = CsvReader(columns, 2, (1,), (guessed,))
         while at < len(text):
             reader.begin(text, at)
@@ -315,7 +319,8 @@ def test_quotes_count_in_complete_rows_and_not_in_comments():
 
 def test_times_that_come_again():
     """A time with the text of the one before is not read again, and a null between them is none."""
-    first, second = datetime.date(2026, 3, 2), datetime.date(2026, 3, 3)
+    first = datetime.date(2026, 3, 2)
+    second = datetime.date(2026, 3, 3)
     days = [first, first, None, None, first, second, second, first] * 500  # also at the border of a batch
     text = b"".join([b"%s,1\n" % (b"NA" if day is None else str(day).encode()) for day in days])
     assert read(text, ("date", "int"), nulls=[b"NA"]) == ([(day, 1) for day in days], "")

@@ -256,7 +256,8 @@ def test_a_line_with_more_marks_than_the_memory_holds_is_refused():
 @given(st.lists(OBJECTS, max_size=4), st.sampled_from([None, 0, 2]), st.booleans(), st.integers(1, 40))
 def test_documents_become_lines_at_the_same_offsets(rows, indent, is_array, size):
     text = json.dumps(rows, indent=indent) if is_array else "\r\n".join(json.dumps(row, indent=indent) for row in rows)
-    walk, data = JsonPass(), text.encode()
+    walk = JsonPass()
+    data = text.encode()
     lines = b"".join([walk.lines(data[at : at + size]) for at in range(0, len(data), size)])
     assert (len(lines), walk.is_open) == (len(data), False)
     assert [json.loads(line) for line in lines.rstrip().split(b"\n") if lines.strip()] == rows

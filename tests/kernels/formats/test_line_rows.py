@@ -10,7 +10,8 @@ from mrcore.kernels.values.columns import Columns
 
 
 def test_lines_end_with_lf_or_with_the_final_text() -> None:
-    columns, text = Columns(["string"]), "a\r\n\né\nlast".encode()
+    columns = Columns(["string"])
+    text = "a\r\n\né\nlast".encode()
     reader = LineReader(columns, [LINE])
     reader.begin(text)
     assert reader.read(len(text), 4, False) == 2 and columns.values(0) == ["a\r", ""] and reader.starts(10) == [10, 13]
@@ -19,7 +20,8 @@ def test_lines_end_with_lf_or_with_the_final_text() -> None:
 
 
 def test_a_batch_ends_before_a_faulty_line() -> None:
-    columns, text = Columns(["bool", "float", "int"]), b"1 1\nx\n- 2\n3 " + b"9" * 20 + b"\n1e999 4\n5 \xff\n"
+    columns = Columns(["bool", "float", "int"])
+    text = b"1 1\nx\n- 2\n3 " + b"9" * 20 + b"\n1e999 4\n5 \xff\n"
     reader = LineReader(columns, [MATCHED, 0, 1], matcher_of(r"(\S+) (\S+)", [1, 2], is_python=True))
     reader.begin(text)
     assert reader.read(len(text), len(text), True) == 3

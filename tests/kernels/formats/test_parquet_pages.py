@@ -39,7 +39,8 @@ from mrcore.kernels.values.columns import Columns
 
 pa = pytest.importorskip("pyarrow")
 
-INT, STRING = {"physical": 2, "type": "int"}, {"physical": 6, "type": "string"}
+INT = {"physical": 2, "type": "int"}
+STRING = {"physical": 6, "type": "string"}
 BINARY = {"physical": 6, "type": "binary"}
 
 
@@ -134,7 +135,8 @@ def test_a_value_that_no_column_holds_matters_only_if_its_row_is_read():
 def test_strings_are_utf8_exactly_if_python_decodes_them(level):
     edges = b"\x00\x7f\x80\x8f\x90\x9f\xa0\xbf\xc0\xc1\xc2\xdf\xe0\xe1\xec\xed\xee\xef\xf0\xf1\xf3\xf4\xf5\xff"
     tails = (b"", b"\x80", b"\xbf\x80", b"\x80a", b"a\x80", b"\x80\x80\x80", b"a" * 16 + b"\x80", b"\x80" + b"a" * 40)
-    dice, columns = random.Random(4), Columns(["string"])
+    dice = random.Random(4)
+    columns = Columns(["string"])
     for lead, tail in itertools.product(edges, tails):
         values = [b"a" * dice.choice([0, 13, 14, 15, 31]) + bytes([lead, second]) + tail for second in edges]
         with cpu.forced(level):
@@ -198,7 +200,8 @@ def test_a_batch_ends_before_the_page_of_its_strings_is_replaced():
 
 def test_strings_with_long_prefixes_take_no_more_memory_than_a_megabyte_or_their_page():
     values = [b"x" * 20_000 + b"%d" % number for number in range(400)]
-    chunk, pool = written(pa.array(values), BINARY, "DELTA_BYTE_ARRAY"), PagePool(2 << 20)
+    chunk = written(pa.array(values), BINARY, "DELTA_BYTE_ARRAY")
+    pool = PagePool(2 << 20)
     assert read_all(chunk, pool) == values
     found = read_rows(opened(chunk, exact_pool()), "binary", random.Random(5))
     assert found and found == {row: values[row] for row in found}
@@ -208,7 +211,9 @@ def test_strings_with_long_prefixes_take_no_more_memory_than_a_megabyte_or_their
 def test_a_large_page_stays_within_the_pool_or_overflows(codec):
     assert codec_of(CODECS[codec]) is not None
     values = [random.Random(6).randbytes(300_000) + bytes(1 << 20)]
-    chunk, small, large = written(pa.array(values), BINARY, codec=codec), PagePool(1 << 20), PagePool(4 << 20)
+    chunk = written(pa.array(values), BINARY, codec=codec)
+    small = PagePool(1 << 20)
+    large = PagePool(4 << 20)
     with pytest.raises(BudgetError, match=r"t\.parquet, column a: 1,3.* raise --memory"):
         read_all(chunk, small)
     assert read_all(chunk, large) == values and len(values[0]) < large.peak and large.used == 0
@@ -272,9 +277,11 @@ def test_snappy_of_numbers_whose_upper_bytes_repeat():
 def test_snappy_of_every_kind_of_element():
     dice = random.Random(7)
     for _ in range(60):
-        text, block = bytearray(b"\0" * 4), b"\x0c\0\0\0\0"
+        text = bytearray(b"\0" * 4)
+        block = b"\x0c\0\0\0\0"
         for _ in range(dice.choice([1, 5, 100])):
-            kind, offset = dice.randrange(4), dice.randint(1, min(len(text), dice.choice([3, 20, 2047])))
+            kind = dice.randrange(4)
+            offset = dice.randint(1, min(len(text), dice.choice([3, 20, 2047])))
             length = dice.randint(4, 11) if kind == 1 else dice.randint(1, 64)
             if kind == 0:
                 extra = dice.randint(length > 60, 4)
@@ -293,7 +300,9 @@ def test_snappy_of_every_kind_of_element():
 
 
 def test_damage_is_an_error_that_names_file_and_column():
-    one, two, optional = data_page(int64s(1), 1), dictionary_page(int64s(1, 2), 2), {**INT, "max_definition": 2}
+    one = data_page(int64s(1), 1)
+    two = dictionary_page(int64s(1, 2), 2)
+    optional = {**INT, "max_definition": 2}
     checked = written(pa.array([1, 2]), INT, write_page_checksum=True)
     cases = {
         "does not match its CRC": checked._replace(data=checked.data[:-1] + b"\1"),

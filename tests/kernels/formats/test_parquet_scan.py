@@ -41,7 +41,8 @@ def test_batches_for_a_function_end_where_those_of_pyarrow_do(tmp_path, monkeypa
 
 def test_batches_of_long_dictionary_strings_are_small(tmp_path):
     """DuckDB does not record the size that a chunk has when it is decoded."""
-    path, texts = tmp_path / "x", [letter * 100_000 for letter in "abc"] * 400
+    path = tmp_path / "x"
+    texts = [letter * 100_000 for letter in "abc"] * 400
     database = pytest.importorskip("duckdb").connect()
     database.register("texts", pa.table({"text": texts}))
     database.execute(f"copy texts to '{path}' (format parquet, string_dictionary_page_size_limit 1000000)")

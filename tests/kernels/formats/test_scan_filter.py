@@ -30,7 +30,8 @@ from tests.kernels.expr import test_compute as edges
 pa = pytest.importorskip("pyarrow")
 pq = pytest.importorskip("pyarrow.parquet")
 
-ROWS, MEMORY = 9000, 1 << 28
+ROWS = 9000
+MEMORY = 1 << 28
 TYPES = {"id": "int", "k": "int", "f": "float", "s": "string", "t": "string", "d": "date", "m": "decimal(2)",
          "b": "bool"}  # fmt: skip
 COLUMNS = tuple([Column(name, kind) for name, kind in TYPES.items()])
@@ -52,7 +53,8 @@ def select(**made):
 
 @pytest.fixture(scope="module")
 def files(tmp_path_factory):
-    dice, folder = random.Random(5), tmp_path_factory.mktemp("pushdown")
+    dice = random.Random(5)
+    folder = tmp_path_factory.mktemp("pushdown")
 
     def some(make):
         return [None if dice.random() < 0.1 else make() for _ in range(ROWS)]
@@ -78,7 +80,10 @@ def run(path, steps, *, pushed, columns=COLUMNS, tables=(), results=None, sample
     """Returns the reader, the numbers of the rows that it gave, the rows after the steps, and the sizes of batches."""
     size = os.path.getsize(path)
     reader = ParquetReader(RowSource((), Parquet(), columns, sample=sample), MEMORY)
-    pipeline, places, rows, sizes = RowPipeline(columns, tuple(steps), tables), [], [], []
+    pipeline = RowPipeline(columns, tuple(steps), tables)
+    places = []
+    rows = []
+    sizes = []
     if pushed:
         pipeline.push_down(reader, results)
     for batch in reader.batches(Span(os.fsencode(path), 0, size, size, raw=True)):
@@ -117,7 +122,8 @@ def test_the_scan_applies_leading_conditions(files, writer, steps):
 @pytest.fixture(scope="module")
 def edge_files(tmp_path_factory):
     """Edge values of each type; the ints of the first row groups are small, so statistics rule overflow out."""
-    dice, folder = random.Random(6), tmp_path_factory.mktemp("edges")
+    dice = random.Random(6)
+    folder = tmp_path_factory.mktemp("edges")
     made = {name: dice.choices(edges.EDGES[kind], k=2600) for name, kind in edges.TYPES.items()}
     made |= {name: dice.choices(edges.EDGES["int"][:7], k=2590) + made[name][:10] for name in "ij"}
     for name, options in WRITERS.items():
@@ -191,7 +197,8 @@ def test_statistics_let_conditions_pass_a_step_that_may_overflow(files):
     steps = [select(x=col("id") * (1 << 50), k=col("k")), where(col("k") == 7)]  # which overflows from row 8192 on
     reader = ParquetReader(RowSource((), Parquet(), COLUMNS), MEMORY)
     RowPipeline(COLUMNS, tuple(steps)).push_down(reader)
-    size, places = os.path.getsize(files / "plain"), []
+    size = os.path.getsize(files / "plain")
+    places = []
     for _ in reader.batches(Span(os.fsencode(files / "plain"), 0, size, size, raw=True)):
         places += reader.places()
     assert places[-1000:] == list(range(8000, ROWS)) and len(places) < 1200
@@ -235,7 +242,8 @@ def test_a_bad_value_fails_only_in_a_row_that_the_other_conditions_accept(tmp_pa
     ("key", "how"), [("id", "semi"), ("id", "anti"), ("t", "inner"), ("k", "inner"), ("d", "left")]
 )
 def test_the_keys_of_a_join_filter_the_scan(files, writer, key, how):
-    columns, size = tuple([one for one in COLUMNS if one.name == key]), os.path.getsize(files / "plain")
+    columns = tuple([one for one in COLUMNS if one.name == key])
+    size = os.path.getsize(files / "plain")
 
     def read(with_values):
         reader = ParquetReader(RowSource((), Parquet(), columns), MEMORY)

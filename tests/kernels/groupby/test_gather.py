@@ -232,7 +232,9 @@ def test_the_lists_of_a_row_share_its_limit():
 
 def test_damaged_series_are_corruption():
     found = Series("i", (RowAggregate("m", "median", "f"),))
-    key, group, once = encode_key([1]), b"\x02\x00", b"\x00\x01"
+    key = encode_key([1])
+    group = b"\x02\x00"
+    once = b"\x00\x01"
     values = [key + b"\x18" + encode_key([value]) for value in (1.0, 2.0)]
     sound = [(key, group), (values[0], once), (values[1], once)]
 
@@ -258,10 +260,12 @@ def test_damaged_series_are_corruption():
 
 def test_any_bytes_give_rows_or_an_error():
     """Below the checksums of run files, one byte after the other is changed."""
-    found, rng = Series("s", (*AGGREGATES, RowAggregate("a", "approx_distinct", "f"))), random.Random(8)
+    found = Series("s", (*AGGREGATES, RowAggregate("a", "approx_distinct", "f")))
+    rng = random.Random(8)
     found.add([(1, 0.5, "a"), (1 << 40, 1e300, "a"), (None, 7.0, "b"), (3, None, "b"), (4, 1e-300, None)])
     found.end()
-    (run,), errors = found.runs, 0
+    (run,) = found.runs
+    errors = 0
     for at in range(len(run[0])):
         damaged = bytearray(run[0])
         damaged[at] = rng.choice([0, 1, 0x18, 0x40, 0x7F, 0x80, 0xFF, damaged[at] ^ 1 << rng.randrange(8)])

@@ -26,7 +26,8 @@ STATES = States(
 
 
 def written(write):
-    runs, buckets = Runs(), BucketWriter((1, 1 << 20))
+    runs = Runs()
+    buckets = BucketWriter((1, 1 << 20))
     buckets.begin(runs)
     write(GroupWriter(buckets), buckets)
     buckets.finish()

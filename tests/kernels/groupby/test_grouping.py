@@ -42,7 +42,8 @@ class Groups:
     """Groups rows as a job does: tables that fill, a sort buffer that fills, and a merge of all runs."""
 
     def __init__(self, by: list[int], table_bytes: int = 1 << 20, buffer_bytes: int = 1 << 22, partitions: int = 1):
-        self.states, self.by = States(STATES), by
+        self.states = States(STATES)
+        self.by = by
         self.table = GroupTable(by, self.states, table_bytes, partials=True)
         self.buffer = SortBuffer(buffer_bytes, partitions, kind="values")
         self.runs: list[list[list[bytes]]] = []
@@ -140,7 +141,8 @@ def test_partial_sums_of_the_largest_addends_do_not_overflow(keys):
 
 
 def test_rows_of_a_table_with_long_keys():
-    states, rows = States(STATES), [(number, 0.5, "\0" * number) for number in (1, 7, 100_000, 3000)]
+    states = States(STATES)
+    rows = [(number, 0.5, "\0" * number) for number in (1, 7, 100_000, 3000)]
     table = GroupTable([2, 0], states, 1 << 24)
     assert sum(table.add(columns) for columns in batches(rows)) == len(rows)
     reader = GroupReader(["int", "int", "string", "int"], states, [("key", 2, 0), ("key", 3, 0)])
@@ -162,13 +164,15 @@ def test_keys_of_any_size_that_differ_in_one_byte_are_other_groups():
 
 def many_rows(count: int, keys: int, seed: int = 1) -> list[Row]:
     rng = random.Random(seed)
-    floats, texts = [None, 1e-9, *(rng.normalvariate(0, 1e9) for _ in range(50))], [None, *("x" * n for n in range(40))]
+    floats = [None, 1e-9, *(rng.normalvariate(0, 1e9) for _ in range(50))]
+    texts = [None, *("x" * n for n in range(40))]
     return [(rng.randrange(keys), rng.choice(floats), rng.choice(texts)) for _ in range(count)]
 
 
 def test_small_memory_gives_the_same_groups():
     rows = many_rows(30_000, 7000)
-    large, small = Groups([0], 1 << 24), Groups([0], 1 << 19, 1 << 20)
+    large = Groups([0], 1 << 24)
+    small = Groups([0], 1 << 19, 1 << 20)
     for groups in (large, small):
         groups.add(rows)
         groups.empty()
@@ -182,7 +186,8 @@ def test_dense_int_keys_mixed_with_others_give_the_same_groups(least):
     def shifted(count, keys):
         return [(least + key, *values) for key, *values in many_rows(count, keys)]
 
-    groups, dense = Groups([0], 1 << 26), shifted(17_500, 600)
+    groups = Groups([0], 1 << 26)
+    dense = shifted(17_500, 600)
     parts = [dense, [(None, 1.0, "a"), *shifted(500, 600)], shifted(500, 600), shifted(27_000, 2000)]
     for part in parts:
         groups.add(part)
@@ -225,7 +230,8 @@ def test_a_sum_beyond_int64_is_an_error_only_at_the_end():
     states = States([("rows", "int", 0), ("nulls", "int", 0), ("sum", "int", 0)])
     largest = (1 << 63) - 1
     for values, total in (([largest, 1, -5], largest - 4), ([largest, 1], None), ([-largest, -2], None)):
-        table, buffer = GroupTable([2], states, 1 << 20), SortBuffer(1 << 22, kind="values")
+        table = GroupTable([2], states, 1 << 20)
+        buffer = SortBuffer(1 << 22, kind="values")
         for columns in batches([(value, None, "") for value in values]):
             table.add(columns)
         table.move(buffer)

@@ -24,7 +24,8 @@ CODEC = ValueCodec(pickle.dumps, pickle.loads)
 
 def shuffled(table, by, order, limit, memory=1 << 20, pairs=()):
     """Returns the reader of the first rows, their layout, and how many rows were shuffled."""
-    runs, writer = Runs(), BucketWriter((1, 1 << 20))
+    runs = Runs()
+    writer = BucketWriter((1, 1 << 20))
     layout = RowLayout(TYPES, "grouped", [(column, False, False) for column in by])
     packer = TopPacker(writer, layout, [(column, False, descends) for column, descends in order], limit, memory)
     writer.begin(runs)
@@ -37,7 +38,8 @@ def shuffled(table, by, order, limit, memory=1 << 20, pairs=()):
 
 
 def read(reader, layout):
-    rows, found = ShuffledRows(reader, layout), []
+    rows = ShuffledRows(reader, layout)
+    found = []
     while rows.read():
         found += zip(*[rows.columns.values(at) for at in range(len(TYPES))], strict=True)
     return found
@@ -72,7 +74,8 @@ SHAPES = {  # group, sort key, limit, most rows that are shuffled
 @pytest.mark.sampled(2)
 @pytest.mark.parametrize("name", SHAPES)
 def test_few_rows_of_large_groups_are_shuffled(name):
-    rng, (make, limit, most) = random.Random(name), SHAPES[name]
+    rng = random.Random(name)
+    (make, limit, most) = SHAPES[name]
     table = [(*make(rng, at), at % 2 == 0, b"%d" % at) for at in range(40_000)]
     order = [(2, False)] if name == "common prefix" else [(1, True)]
     reader, layout, records = shuffled(table, [0], order, limit)

@@ -30,7 +30,8 @@ def table_of(rows: list[Row], on: tuple[int, ...], how: str, taken: tuple[int, .
 
 
 def probed(table: LookupTable, left: list[Row], on: tuple[int, ...], how: str) -> list[Row]:
-    made, found = Lookup(table, TYPES, on, how), list[Any]()
+    made = Lookup(table, TYPES, on, how)
+    found = list[Any]()
     for columns in json_batches(left, TYPES):
         batches = made.run(columns)
         for results in [batches] if isinstance(batches, Columns) else batches:
@@ -96,10 +97,12 @@ def test_texts_that_are_too_many_for_a_dictionary() -> None:
 
 
 def test_a_key_with_codes_from_an_earlier_join() -> None:
-    left, middle = rows_of([at % 50 for at in range(2500)]), rows_of([*range(40)])
+    left = rows_of([at % 50 for at in range(2500)])
+    middle = rows_of([*range(40)])
     right = [(at, 0.5, f"t{at}", True, b"") for at in range(2, 9)]
     first = Lookup(table_of(middle, (0,), "left", (2,)), TYPES, (0,), "left")
-    second, found = Lookup(table_of(right, (2,), "left", (0,)), (*TYPES, "string"), (5,), "left"), list[Any]()
+    second = Lookup(table_of(right, (2,), "left", (0,)), (*TYPES, "string"), (5,), "left")
+    found = list[Any]()
     for columns in json_batches(left, TYPES):
         found += second.run(first.run(columns)).values(6)  # type: ignore[arg-type, union-attr]
     assert found == [key % 7 if key < 40 and key % 5 and key % 7 > 1 else None for key, *_ in left]
@@ -136,8 +139,10 @@ def test_keys_of_other_types_are_refused() -> None:
 @pytest.mark.parametrize("on", [(0,), (2,)])
 def test_a_damaged_table_is_refused_or_read_within_its_bounds(on: tuple[int, ...]) -> None:
     """The sanitizers see the second case; the checksum of a table's file prevents it."""
-    draw, rows = random.Random(2), rows_of([at % 20 * 9 for at in range(30)])
-    table, refused = table_of(rows, on, "left", (1, 4)), 0
+    draw = random.Random(2)
+    rows = rows_of([at % 20 * 9 for at in range(30)])
+    table = table_of(rows, on, "left", (1, 4))
+    refused = 0
     for _ in range(300):
         data = bytearray(table.view())
         data[draw.randrange(len(data))] = draw.choice([0, 1, 0x7F, 0xFF])

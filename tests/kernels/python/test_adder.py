@@ -23,7 +23,9 @@ SLOTS_FILLED = 4096 * 66 // 100  # keys that the first slots of a table take
 
 def added(kind: str, pairs: list[Any], room: int = 1 << 20) -> tuple[dict[Any, float], int]:
     """The result of each key, and how many values reached the buffer."""
-    buffer, keys, codec = SortBuffer(16 << 20, kind="values", tag=TAG_INT), KeyCodec(), ValueCodec(None, None)
+    buffer = SortBuffer(16 << 20, kind="values", tag=TAG_INT)
+    keys = KeyCodec()
+    codec = ValueCodec(None, None)
     writer = PairWriter(None, keys, codec, buffer, fold=kind)  # its buffer is never full
     adder = FloatAdder(writer, AccumulatorTable(), room)
     chain = Chain([], adder)

@@ -30,7 +30,8 @@ def folded(values: Values, limit: int, cut: int) -> Values:
 @given(st.lists(st.sampled_from([b"", b"a", b"ab", b"b", b"b\0", b"\xff" * 9]), min_size=1), st.data())
 def test_the_first_ones_are_kept_and_equal_ones_stay_in_order(keys, data):
     values = [(key, number) for number, key in enumerate(keys)]
-    limit, cut = data.draw(st.integers(0, len(keys) + 1)), data.draw(st.integers(0, len(keys)))
+    limit = data.draw(st.integers(0, len(keys) + 1))
+    cut = data.draw(st.integers(0, len(keys)))
     assert folded(values, limit, cut) == sorted(values, key=lambda value: value[0])[:limit]
 
 

@@ -36,7 +36,8 @@ def test_a_group_of_any_size_is_folded_in_a_little_memory(kind: str, value: int)
 
 def test_states_as_large_as_their_group_are_cut_into_records() -> None:
     values = [bytes(100) for _ in range(5000)]
-    codec, counter = ValueCodec(None, None), Counter()
+    codec = ValueCodec(None, None)
+    counter = Counter()
     block = reference.encode_bytes_records([(b"key", encode_values(values, None))])
     blocks = list(fold_blocks([block], 30_000, lambda key, group: group, codec, counter))
     assert max(map(len, blocks)) < 50_000
@@ -44,7 +45,8 @@ def test_states_as_large_as_their_group_are_cut_into_records() -> None:
     assert list(read_groups(blocks)) == [(b"key", values)]
 
 
-MOST, TINY = 1.7976931348623157e308, 5e-324
+MOST = 1.7976931348623157e308
+TINY = 5e-324
 FAR = [2.0**exponent for exponent in (-1074, -1022, -200, -75, -74, -73, 0, 41, 42, 43, 73, 74, 75, 126, 127, 1023)]
 
 
@@ -54,7 +56,8 @@ def states(values: list[float]) -> bytes:
 
 def expansion(values: list[float]) -> list[float]:
     """The nearest float, then the one nearest to what is left, until nothing is."""
-    left, found = sum(map(Fraction, values)), list[float]()
+    left = sum(map(Fraction, values))
+    found = list[float]()
     while left:
         try:
             found.append(float(left))

@@ -22,7 +22,8 @@ def block_of(*records: tuple[int, list[object]]) -> bytes:
 
 def reduced(function: object, *blocks: bytes) -> None:
     """Runs ``function(key, values, ctx)`` on the groups of the blocks."""
-    output, codec = Output(lambda view: None, columns=2), ValueCodec(None, None)
+    output = Output(lambda view: None, columns=2)
+    codec = ValueCodec(None, None)
     reducer = Reducer(blocks, KeyCodec("i"), codec, Chain([], output), output, reduce=function)
     while reducer.run(1):
         pass
@@ -68,7 +69,8 @@ def test_values_that_nobody_reads_are_passed_over_whatever_cuts_them() -> None:
         read.append((key, [next(values) for _ in range(key)]))
         return []
 
-    first, second = block_of((0, [1, 2]), (0, [3])), block_of((0, [4]), (1, [5, 6]), (1, [7]))
+    first = block_of((0, [1, 2]), (0, [3]))
+    second = block_of((0, [4]), (1, [5, 6]), (1, [7]))
     reduced(reduce, first, second, block_of((2, [8]), (2, [9, 10])))
     assert read == [(0, []), (1, [5]), (2, [8, 9])]
 

@@ -29,7 +29,8 @@ def type_of(keys):
 def test_bytes_are_ordered_and_equal_as_the_keys_are(seed):
     draw = random.Random(seed)
     for _ in range(100):
-        kind, may_be_shorter = random_type(draw), draw.random() < 0.3
+        kind = random_type(draw)
+        may_be_shorter = draw.random() < 0.3
         keys = sorted([random_key(draw, kind, may_be_shorter=may_be_shorter) for _ in range(40)], key=none_last)
         kinds = type_of(keys)
         assert type_of(draw.sample(keys, len(keys))) == kinds

@@ -37,7 +37,9 @@ class Owner:
         self.writer = PairWriter(self, *codecs, self.buffer, self.table, **how)
         self.chain = Chain([], self.writer)
         self.runs: list[list[list[bytes]]] = []
-        self.relieved = self.spills = self.samplings = 0
+        self.relieved = 0
+        self.spills = 0
+        self.samplings = 0
 
     def flush_table(self) -> None:
         self.relieved += 1
@@ -123,14 +125,17 @@ def cell_of(value: int = -7) -> memoryview:
 
 @each("step", [None, 1, 3])
 def test_the_cell_says_where_each_record_begins_and_nothing_between_two_texts(step: int | None) -> None:
-    text, cell = b"ab\n\ncdefgh\ni", cell_of()
+    text = b"ab\n\ncdefgh\ni"
+    cell = cell_of()
     seen: list[tuple[bytes, int, int]] = []
     feed = RecordFeed(
         Chain([("map", lambda record: seen.append((record, cell[0], feed.offset)) or (0, 0))], Owner().writer),
         "lines",
         cell=cell,
     )
-    feed.base = at = stop = 0
+    feed.base = 0
+    at = 0
+    stop = 0
     while stop < len(text):
         stop = len(text) if step is None else min(len(text), stop + step)
         at = feed.feed(text, at, stop, stop == len(text))

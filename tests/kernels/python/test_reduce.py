@@ -28,7 +28,8 @@ KEYS = [b"", b"a", b"a\0", LONG[:4095], LONG, LONG + b"x", LONG + b"y", LONG * 2
 
 def reducer_of(keys: list[bytes], **how: Any) -> tuple[Reducer, list[bytes], bytearray]:
     """A reducer of two values a key, the keys that come out of it, and the page as each of them was at work."""
-    page, seen = bytearray(4 + NAME_BYTES_MAX), []
+    page = bytearray(4 + NAME_BYTES_MAX)
+    seen = []
 
     def reduce(key: bytes, values: object, ctx: object) -> list[object]:
         seen.append((key, name_on(page)))

@@ -48,7 +48,8 @@ def output(sorter, emit="lines", least=None):
 @pytest.mark.parametrize("shape", SHAPES)
 def test_counts_come_out_sorted_and_added(shape, count):
     draw = random.Random(count)
-    pairs, totals = [(SHAPES[shape](draw, at), draw.choice([1, 1, 9, 10**12])) for at in range(count)], Counter()
+    pairs = [(SHAPES[shape](draw, at), draw.choice([1, 1, 9, 10**12])) for at in range(count)]
+    totals = Counter()
     for key, number in pairs:
         totals[key] += number
     runs = [[chunk(5, pairs[at : at + 100])] for at in range(0, count, 100)]
@@ -95,7 +96,8 @@ def test_ranges_are_sorted_apart_and_may_continue_in_the_next_block():
 
 
 def test_a_bucket_beyond_the_memory_is_loaded_in_parts():
-    sorter, loads = sorter_of([[chunk(0, [(b"%d" % at, 1)] * 50) for at in range(3)] + [chunk(1, [(b"x", 1)])]], 0), []
+    sorter = sorter_of([[chunk(0, [(b"%d" % at, 1)] * 50) for at in range(3)] + [chunk(1, [(b"x", 1)])]], 0)
+    loads = []
     while sorter.load():
         loads.append((b"".join(map(bytes, sorter.chunks("lines", 100))), sorter.is_partial))
     assert loads == [(b"0\t50\n", True), (b"1\t50\n", True), (b"2\t50\n", False), (b"x\t1\n", False)]

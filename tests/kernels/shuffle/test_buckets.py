@@ -26,7 +26,9 @@ KEYS = {
 
 
 def written(tmp_path, records, partitions=1, files=2, memory=400_000):
-    writer, paths, size = BucketWriter((partitions, memory)), [], -(-len(records) // files)
+    writer = BucketWriter((partitions, memory))
+    paths = []
+    size = -(-len(records) // files)
     for number in range(files):
         paths.append(os.fsencode(tmp_path / f"run-{number}"))
         with RunWriter(paths[-1], partitions, kind="buckets", sync=False) as run:
@@ -64,7 +66,8 @@ def test_partitions_are_sorted_stably(tmp_path, name):
 @pytest.mark.parametrize("name", KEYS)
 def test_key_ranges_and_several_passes(tmp_path, name):
     records = records_of(name)
-    paths, keys = written(tmp_path, records), sorted([key[:200] for key, _ in records])
+    paths = written(tmp_path, records)
+    keys = sorted([key[:200] for key, _ in records])
     for start, stop, runs in (b"", keys[7000], 512), (keys[7000], keys[15000], 3), (keys[15000], None, 512):
         wanted = [record for record in records if start <= record[0] and (stop is None or record[0] < stop)]
         assert read(paths, 0, KeyRange(0, start, stop), runs)[0] == in_order(wanted)
@@ -85,7 +88,8 @@ def test_record_beyond_the_memory_is_refused(tmp_path):
 def test_damaged_blocks_are_refused_or_sorted(tmp_path):
     with RunReader(written(tmp_path, records_of("random", 600)[1:], files=1)[0]) as reader:
         (block,) = map(bytes, reader.blocks(reader.segment(0)))
-    rng, refused = random.Random(1), 0
+    rng = random.Random(1)
+    refused = 0
     for _ in range(300):
         damaged = bytearray(block[: rng.choice([len(block), rng.randrange(1, len(block))])])
         damaged[rng.randrange(len(damaged))] = rng.choice([0, 0x7F, 0x80, 0xFF])

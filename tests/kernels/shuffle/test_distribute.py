@@ -23,7 +23,8 @@ ONE = Buckets(1, (), (), (), MIB)
 
 
 def chunks_of(block):
-    at, block = 0, bytes(block)
+    at = 0
+    block = bytes(block)
     while at < len(block):
         number, size = struct.unpack_from("<II", block, at)
         yield number, block[at + 8 : at + 8 + size]
@@ -40,7 +41,8 @@ def drain(buckets):
 
 
 def fed(buckets, text, step=1 << 30):
-    at, until = 0, step
+    at = 0
+    until = step
     while at < len(text):
         stop = min(until, len(text))
         at = buckets.feed(text, at, stop, stop == len(text))
@@ -66,14 +68,16 @@ def test_each_key_is_in_the_bucket_of_its_hash_and_its_range(seed):
     keys = keys_with_prefixes(draw, 1500)
     splitters = sorted(draw.choices(keys, k=draw.choice([0, 1, 2, 7, 8, 300])))
     keys += [b"\0", b"\xff" * 9, *[key[: draw.randrange(1, len(key) + 1)] for key in splitters]]
-    hashed, cuts = draw.choice([1, 3, 4]), sorted(draw.choices(range(len(splitters) + 2), k=draw.randrange(4)))
+    hashed = draw.choice([1, 3, 4])
+    cuts = sorted(draw.choices(range(len(splitters) + 2), k=draw.randrange(4)))
     buckets = Distributor(MIB, Buckets(hashed, tuple(splitters), (), tuple(cuts), 1 << 16))
 
     def place(key):
         number = bisect.bisect_right(splitters, key)
         return xxh3_64_intdigest(key) % hashed * (len(cuts) + 1) + bisect.bisect_right(cuts, number), number
 
-    text, table = b" ".join(keys), CountTable()
+    text = b" ".join(keys)
+    table = CountTable()
     table.feed(text, 0, len(text), True)
     chunks = list(fed(buckets, text, draw.choice([100, 5000, 1 << 30])))
     while True:
@@ -98,7 +102,8 @@ def test_each_key_is_in_the_bucket_of_its_hash_and_its_range(seed):
 def test_tokens_are_those_of_the_table(tokenizer, level):
     draw = random.Random(7)
     text = b"".join(draw.choices([b"Ab", b"Z_", b" ", b"\n", b"\n\n", b"-", b"\xc3", b"x" * 200], k=20000))
-    table, counts = CountTable(tokenizer, True), Counter()
+    table = CountTable(tokenizer, True)
+    counts = Counter()
     table.feed(text, 0, len(text), True)
     with cpu.forced(level):
         for _, _, records in fed(Distributor(MIB, ONE, tokenizer=tokenizer, lower=True), text, 10_000):
@@ -107,7 +112,8 @@ def test_tokens_are_those_of_the_table(tokenizer, level):
 
 
 def test_a_token_longer_than_a_block_is_left_to_the_table():
-    buckets, text = Distributor(MIB, ONE), b"a b " + b"x" * 5000 + b" c"
+    buckets = Distributor(MIB, ONE)
+    text = b"a b " + b"x" * 5000 + b" c"
     assert buckets.feed(text, 0, len(text), True) == 4
     assert (buckets.long_size, buckets.full, buckets.tokens) == (4096, False, 2)
 

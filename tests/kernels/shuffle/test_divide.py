@@ -29,7 +29,8 @@ def test_records_are_divided_by_their_keys(records, parts):
 
 @given(st.lists(keys, max_size=40), st.sampled_from([1, 2, 3, 256]))
 def test_records_are_divided_by_the_first_columns_of_their_keys(records, parts):
-    expected, block = [b""] * parts, b""
+    expected = [b""] * parts
+    block = b""
     for values in records:
         group = encode_apart(values[:2])
         record = encode_bytes_record(group + encode_key(values[2:]), b"v")

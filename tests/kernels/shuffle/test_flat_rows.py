@@ -24,7 +24,8 @@ from mrcore.kernels.shuffle.buckets import BucketReader, BucketWriter
 from mrcore.kernels.shuffle.flat_rows import HOWS, PairPacker, RowLayout, RowPacker, ShuffledRows, tagged_blocks
 from mrcore.kernels.values.columns import Columns
 
-TYPES, NAMES = ("int", "float", "string", "bool", "binary"), tuple("abcde")
+TYPES = ("int", "float", "string", "bool", "binary")
+NAMES = tuple("abcde")
 VALUES = (
     st.sampled_from([None, 0, 1, -1, 255, -256, 2**56, 2**63 - 1, -(2**63)]),
     st.sampled_from([None, 0.0, -0.0, 1.5, -1.5, 1e300, 5e-324]),
@@ -57,7 +58,8 @@ class Runs:
 
 
 def shuffled(*sides, limit=0, pairs=()):
-    runs, writer = Runs(), BucketWriter((1, 1 << 20))
+    runs = Runs()
+    writer = BucketWriter((1, 1 << 20))
     writer.begin(runs)
     for layout, table in sides:
         packer = RowPacker(writer, layout, limit)
@@ -109,8 +111,10 @@ def test_a_limit_keeps_only_the_first_rows(limit, step):
 @pytest.mark.parametrize("descends", [False, True])
 @pytest.mark.parametrize("column", [0, 1])
 def test_a_limit_skips_no_row_that_ties_in_the_first_column(column, descends):
-    rng, by = random.Random(column), [(column, descends), (2, True)]
-    ints, floats = [None, -(2**63), -300, 0, 2**63 - 1], [None, -1e300, -0.0, 0.0, 1.5]
+    rng = random.Random(column)
+    by = [(column, descends), (2, True)]
+    ints = [None, -(2**63), -300, 0, 2**63 - 1]
+    floats = [None, -1e300, -0.0, 0.0, 1.5]
     for values in range(2, 6):  # the best value is rare, so the bound is the second best
         weights = [1] + [400] * (values - 2) + [1]
         picks = rng.choices(range(values), weights, k=2500)
@@ -128,9 +132,11 @@ def test_texts_of_any_size_sort_with_a_zero_at_any_place():
 
 
 def test_the_bits_of_zeros_and_nans_in_a_key_are_kept():
-    bits, columns = [0xFFF8000000000001, 1 << 63, 0x7FF8000000000000, 0, 0x7FF0000000000002], Columns(["float"])
+    bits = [0xFFF8000000000001, 1 << 63, 0x7FF8000000000000, 0, 0x7FF0000000000002]
+    columns = Columns(["float"])
     ctypes.memmove(columns.address(0), struct.pack("5Q", *bits), 40)
-    columns.rows, layout = 5, RowLayout(["float"], "sorted", [(0, False, False)])
+    columns.rows = 5
+    layout = RowLayout(["float"], "sorted", [(0, False, False)])
     found = ShuffledRows(shuffled((layout, columns)).reader(), layout)
     assert found.read() == 5
     assert struct.unpack("5Q", ctypes.string_at(found.columns.address(0), 40)) == (1 << 63, 0, *bits[::2])
@@ -156,7 +162,8 @@ def test_hot_keys_span_loads_and_are_spilled(tmp_path, how, held_max):
 
 
 def test_an_int_meets_the_float_that_is_nearest():
-    left, right = [(2**53 + 1, None, "a", None, b"a")], [(None, 2.0**53, "b", None, None)]
+    left = [(2**53 + 1, None, "a", None, b"a")]
+    right = [(None, 2.0**53, "b", None, None)]
     layouts = RowLayout(TYPES, "left", [(0, True, False)]), RowLayout(TYPES, "right", [(1, True, False)])
     reader = shuffled((layouts[1], right), (layouts[0], left)).reader()
     assert read(ShuffledRows(reader, *layouts, "inner", (2,))) == [(*left[0], "b")]
@@ -164,15 +171,18 @@ def test_an_int_meets_the_float_that_is_nearest():
 
 @given(table=TABLES, by=ORDERS, on=JOIN_KEYS)
 def test_functions_read_the_pairs_that_they_would_have_written(table, by, on):
-    dicts, packed = [dict(zip(NAMES, row, strict=True)) for row in table], Packed(NAMES)
-    order, names = tuple([(NAMES[at], descends) for at, descends in by]), [NAMES[at] for at in on]
+    dicts = [dict(zip(NAMES, row, strict=True)) for row in table]
+    packed = Packed(NAMES)
+    order = tuple([(NAMES[at], descends) for at, descends in by])
+    names = [NAMES[at] for at in on]
     left, right = join_layouts(on)
     for layout, pairs in (
         (sort_layout(by), [sort_record(order, packed, row) for row in dicts]),
         (left, [join_record(1, names, [], packed, row) for row in dicts]),
         (right, [join_record(0, names, [], packed, row) for row in dicts]),
     ):
-        native, python = tagged_blocks(shuffled((layout, table)).reader(), [layout]), shuffled(pairs=pairs).reader()
+        native = tagged_blocks(shuffled((layout, table)).reader(), [layout])
+        python = shuffled(pairs=pairs).reader()
         assert repr(list(read_groups(native))) == repr(list(read_groups(python)))
 
 
@@ -187,7 +197,8 @@ def test_what_functions_wrote_is_no_row():
 @pytest.mark.parametrize("odd", [2**63, 1.0, True, "a"])
 def test_rows_of_functions_become_flat_if_they_fit_the_layout(odd):
     def written(row):
-        runs, writer = Runs(), BucketWriter((1, 1 << 20))
+        runs = Runs()
+        writer = BucketWriter((1, 1 << 20))
         writer.begin(runs)
         sink = PairPacker(writer, ValueCodec(None, None), RowPacker(writer, layout))
         Chain((), sink, None).push_all([(b"key", row)], "map")
@@ -201,7 +212,9 @@ def test_rows_of_functions_become_flat_if_they_fit_the_layout(odd):
 
 
 def test_damaged_records_are_refused_or_read():
-    layout, rng, refused = sort_layout([(2, True), (0, False), (1, False)]), random.Random(2), 0
+    layout = sort_layout([(2, True), (0, False), (1, False)])
+    rng = random.Random(2)
+    refused = 0
     runs = shuffled((layout, [(-at, -0.0 if at % 3 else 1.0, "x" * at, None, b"y" * at) for at in range(20)]))
     (block,) = runs.runs[0]
     for _ in range(500):
@@ -215,7 +228,8 @@ def test_damaged_records_are_refused_or_read():
 
 
 def test_a_long_text_that_many_rows_share_ends_a_batch_as_if_each_had_its_own():
-    source, sizes = joined([(1, 0.0, "", True, b"")] * 1000, [(1, 0.0, "x" * 100_000, True, b"")], (0,), "inner"), []
+    source = joined([(1, 0.0, "", True, b"")] * 1000, [(1, 0.0, "x" * 100_000, True, b"")], (0,), "inner")
+    sizes = []
     while source.read():
         sizes.append(source.columns.rows)
     assert sizes == [11] * 90 + [10]

@@ -41,7 +41,8 @@ def test_keys_order_and_tie_as_documented_and_none_is_a_prefix_of_another(revers
 
 @pytest.mark.parametrize("separator", [None, b",", b"\0", b"\xff"])
 def test_a_field_is_found_at_every_offset(separator):
-    keys, gap = LineKeys(line_order(["2b,2"], separator=separator)), separator or b"\t"
+    keys = LineKeys(line_order(["2b,2"], separator=separator))
+    gap = separator or b"\t"
     for before, size in itertools.product(range(1, 40), range(1, 40)):
         field = (b"\x01!\x80" * size)[:size]
         assert keys.key(b"\r" * before + gap + field + gap + b"x") == LineKeys(line_order(["1"])).key(field)

@@ -75,7 +75,8 @@ def test_a_merge_of_endless_streams_writes_as_it_reads():
 
 @pytest.mark.parametrize("size", [(256 << 10) - 1, 256 << 10, (256 << 10) + 1, 4 << 20])
 def test_a_long_line_is_held_once_and_written_in_blocks(size):
-    order, long = line_order(["1,1n", "1,1", "2,2V"], unique=True), b"2 x " + b"y" * (size - 4)
+    order = line_order(["1,1n", "1,1", "2,2V"], unique=True)
+    long = b"2 x " + b"y" * (size - 4)
     inputs = [b"1\n" + long + b"\n3", b"2 x\n2 y\n"]
     assert b"".join(merge_streams(order, [blocks_of(text, 50_000) for text in inputs])) == b"1\n%s\n2 y\n3\n" % long
     tracemalloc.start()

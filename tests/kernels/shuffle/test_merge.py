@@ -14,7 +14,8 @@ from mrcore.errors import CorruptionError, MrcoreError
 from mrcore.kernels.shuffle.merge import EMITS, Merge, decode
 
 Pair = tuple[bytes, int]
-INT64_MIN, INT64_MAX = -(2**63), 2**63 - 1
+INT64_MIN = -(2**63)
+INT64_MAX = 2**63 - 1
 ROOM_MIN = 64  # one of less than 128 bytes is made that large
 EDGE_VALUES = [
     0,
@@ -377,7 +378,8 @@ def test_nothing_is_lost_when_a_producer_fails_and_the_merge_is_iterated_again()
 
     class FailsOften:
         def __init__(self) -> None:
-            self.blocks, self.calls = blocks_of(run, 3), 0
+            self.blocks = blocks_of(run, 3)
+            self.calls = 0
 
         def __iter__(self) -> Iterator[bytes]:
             return self
@@ -389,7 +391,8 @@ def test_nothing_is_lost_when_a_producer_fails_and_the_merge_is_iterated_again()
             return next(self.blocks)
 
     for room in (ROOM_MIN, 200, 1 << 20):
-        merge, found = Merge([FailsOften(), blocks_of(run, 7)], emit="records", room=room), b""
+        merge = Merge([FailsOften(), blocks_of(run, 7)], emit="records", room=room)
+        found = b""
         while merge.records_in < 2 * len(run) or not found:
             try:
                 for chunk in merge:

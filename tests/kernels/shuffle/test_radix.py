@@ -76,13 +76,16 @@ class Spills:
         kind: str = "sum",
     ) -> None:
         self.buffer = SortBuffer(bytes_max, partitions, splitters, tokenizer=tokenizer, lower=lower, kind=kind)
-        self.bytes_max, self.tokenizer, self.kind = bytes_max, tokenizer, kind
+        self.bytes_max = bytes_max
+        self.tokenizer = tokenizer
+        self.kind = kind
         self.long = CountTable(tokenizer, lower)
         self.runs: list[list[list[bytes]]] = [[] for _ in range(self.buffer.partitions)]
         self.times = 0
 
     def feed(self, data: bytes, window: int | None = None) -> None:
-        at, size = 0, window or len(data)
+        at = 0
+        size = window or len(data)
         while at < len(data):
             stop = min(at + size, len(data))
             fed = self.buffer.feed(data, at, stop, stop == len(data))
@@ -376,7 +379,8 @@ def test_any_ranges_give_the_same_and_may_be_chosen_anew_of_an_empty_buffer(part
 
 def test_ranges_stand_while_the_buffer_holds_records() -> None:
     spills = Spills(6 << 20)
-    low, high = table_of(b" ".join(b"a%d" % i for i in range(9000))), table_of(b" ".join(random_words(9000, LENGTHS)))
+    low = table_of(b" ".join(b"a%d" % i for i in range(9000)))
+    high = table_of(b" ".join(random_words(9000, LENGTHS)))
     spills.buffer.choose_ranges(low, 10**6)
     data = b" ".join(random_words(50_000, LENGTHS, seed=14))
     spills.feed(data)

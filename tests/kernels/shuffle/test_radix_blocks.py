@@ -64,7 +64,8 @@ def check_range(data: bytes, splitters: list[bytes]) -> None:
 
 
 def test_partitions_by_range_with_splitters_around_every_kind_of_key() -> None:
-    data, draw = b" ".join(KEYS), random.Random(6)
+    data = b" ".join(KEYS)
+    draw = random.Random(6)
     for count in (0, 1, 2, 3, 50, 2000):
         some = draw.sample(KEYS, count)
         check_range(data, sorted(set(some)))

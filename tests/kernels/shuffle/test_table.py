@@ -69,7 +69,8 @@ def check(
 
 def feed_windows(table: CountTable, data: bytes, window: int) -> None:
     """Feeds as a map task does: an unfinished token is looked at again, in a larger window if it fills one."""
-    at, size = 0, window
+    at = 0
+    size = window
     while at < len(data):
         stop = min(at + size, len(data))
         fed = table.feed(data, at, stop, stop == len(data))
@@ -411,7 +412,8 @@ def test_any_splits_own_each_token_once_and_by_its_first_byte(
     for low, high in itertools.pairwise(cuts):
         first, last = (bisect.bisect_left(begins, (cut, b"")) for cut in (low, high))
         table.clear()
-        start, stop = table.align(data, low), table.align(data, high)
+        start = table.align(data, low)
+        stop = table.align(data, high)
         table.feed(data, start, stop, True)
         check_counts(table, sorted(Counter(token for _, token in begins[first:last]).items()))
 

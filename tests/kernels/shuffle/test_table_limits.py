@@ -12,7 +12,10 @@ from mrcore.kernels.shuffle.table import CountTable
 
 def feed_emptying(table: CountTable, data: bytes, window: int) -> tuple[dict[bytes, int], int]:
     """Feeds as a map task whose table is emptied when it is full: all counts, and how often that was."""
-    total, times, at, size = Counter[bytes](), 0, 0, window
+    total = Counter[bytes]()
+    times = 0
+    at = 0
+    size = window
     while at < len(data):
         stop = min(at + size, len(data))
         fed = table.feed(data, at, stop, stop == len(data))

@@ -94,7 +94,8 @@ def test_a_batch_with_another_key_changes_nothing(key):
 
 def test_a_table_that_cannot_take_all_groups_says_so():
     states = States(KINDS)
-    small, large = DenseTable(0, states, 0, 5), DenseTable(0, states, 0, 9)
+    small = DenseTable(0, states, 0, 5)
+    large = DenseTable(0, states, 0, 9)
     assert all(large.add(columns) for columns in batches([(5, 1.0, "a")]))
     assert not small.join(large)
     with pytest.raises(ValueError, match="cannot be joined"):
@@ -121,16 +122,20 @@ def test_rows_of_two_panes(events, disorder, future, has_older):
     """Panes begin at 0 and 10, and are windows themselves. Batches that are not that simple are left to others."""
     clock, other = [Clock(TYPES, 0, disorder=disorder, future=future) for _ in range(2)]
     states = States(KINDS[:2])
-    newer, older = DenseTable(0, states, 0, 30), DenseTable(0, states, 0, 18)
-    near, taken = NearPanes(clock), list[int]()
+    newer = DenseTable(0, states, 0, 30)
+    older = DenseTable(0, states, 0, 18)
+    near = NearPanes(clock)
+    taken = list[int]()
     near.choose(newer, older if has_older else None, 0, 10, 20, (9, 19))
     for batch in events:
-        before, times = clock.state, [time for time, _ in batch]
+        before = clock.state
+        times = [time for time, _ in batch]
         for columns in batches([(time, 1.0, "") for time in times]):
             found = near.take(columns)
             left = None if found is None else [(pane, made.values(0)) for pane, made in found]
             other.run(columns)
-        greatest, pane = max(before[0], *times), min(times) // 10
+        greatest = max(before[0], *times)
+        pane = min(times) // 10
         is_simple = before[0] >= 0 > before[1] and max(times) < 20 and (future < 0 or max(times) <= before[0] + future)
         is_simple = is_simple and greatest - disorder - 1 < (9, 19)[pane]
         parts = [(start, [time for time in times if time // 10 == start // 10]) for start in (0, 10)]

@@ -27,7 +27,8 @@ def pairs_of(count, common=b""):
 @pytest.mark.parametrize("count", [0, 1, 40, 2000])
 def test_keys_and_ranges_are_those_of_a_dict(tmp_path, count, common):
     pairs = pairs_of(count, common)
-    file, known = made(tmp_path / "a", [encode_bytes(pairs)]), dict(pairs)
+    file = made(tmp_path / "a", [encode_bytes(pairs)])
+    known = dict(pairs)
     asked = [b"", b"\xff" * 10, common[:-1], *known, *[key for key, _ in pairs_of(count + 50, common) + pairs_of(9)]]
     assert [find_bytes((file.index,), key, True) for key in asked] == [known.get(key) for key in asked]
     draw = random.Random(0)
@@ -58,7 +59,8 @@ def test_the_first_record_of_a_key_is_known_across_pieces():
 def test_no_damaged_byte_gives_a_wrong_answer(tmp_path):
     known = {b"key%04d" % (2 * number): number for number in range(200)}
     made(tmp_path / "a", [encode_record(*pair) for pair in known.items()], is_sum=True)
-    whole, noticed = (tmp_path / "a").read_bytes(), 0
+    whole = (tmp_path / "a").read_bytes()
+    noticed = 0
     with (tmp_path / "a").open("r+b", buffering=0) as raw:
         for at, byte in enumerate(whole):
             os.pwrite(raw.fileno(), bytes([byte ^ 1 << at % 8]), at)

@@ -11,7 +11,8 @@ from mrcore.kernels.streaming.ordered_rows import OrderedRows
 from mrcore.kernels.values.columns import Columns, encode_key
 
 TYPES = ("int", "timestamp", "string", "date", "float", "bool")
-WHEN, DAY = datetime.datetime(1969, 12, 31, 23, 59, 59, 5), datetime.date(2026, 3, 2)
+WHEN = datetime.datetime(1969, 12, 31, 23, 59, 59, 5)
+DAY = datetime.date(2026, 3, 2)
 
 
 def field(value):
@@ -23,7 +24,9 @@ def field(value):
 def read(rows):
     """Returns what finds rows of an end and a key, how many it took of those that were read at once, and their text."""
     text = b"".join([b",".join(map(field, row)) + b"\n" for row in rows])
-    columns, found, taken = Columns(TYPES), OrderedRows(range(1, len(TYPES)), 0), 0
+    columns = Columns(TYPES)
+    found = OrderedRows(range(1, len(TYPES)), 0)
+    taken = 0
     reader = CsvReader(columns, len(TYPES), range(len(TYPES)))
     reader.begin(text)
     while reader.read(len(text), len(text), True):

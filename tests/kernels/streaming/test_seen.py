@@ -38,7 +38,8 @@ def clock_of(within, memory=1 << 20, ids=(1, 2, 3), types=TYPES, disorder=5):
 
 def placed(rows, disorder=5):
     """Rows with their watermarks."""
-    clock, found = PartitionClock(disorder), []
+    clock = PartitionClock(disorder)
+    found = []
     for row in rows:
         found.append((row, clock.watermark))
         clock.take(row[0])
@@ -73,7 +74,8 @@ def story(draw, count, again, within):
 @pytest.mark.sampled(2)
 @pytest.mark.parametrize("memory", [200_000, 1 << 24])
 def test_ids_that_do_not_fit_the_memory_are_known_all_the_same(memory):
-    rows, within = list(story(random.Random(7), 30 * BATCH, 0.3, 5 * BATCH)), 5 * BATCH
+    rows = list(story(random.Random(7), 30 * BATCH, 0.3, 5 * BATCH))
+    within = 5 * BATCH
     clock, stored = clock_of(within, memory, (1,), ("int", "int"))
     found = []
     for columns in json_batches(rows, ("int", "int")):
@@ -92,10 +94,15 @@ def test_too_little_memory_is_said():
 
 @pytest.mark.slow
 def test_partitions_have_ids_of_their_own_and_changes_bring_them_back():
-    draw, within, types = random.Random(8), 4 * BATCH, ("int", "int")
+    draw = random.Random(8)
+    within = 4 * BATCH
+    types = ("int", "int")
     events = {name: list(story(draw, 100 * BATCH, 0.1, within)) for name in (b"a", b"b")}
     clock, _ = clock_of(within, ids=(1,), types=types)
-    times, at, blocks, found = dict.fromkeys(events, clock.state), dict.fromkeys(events, 0), [], {b"a": [], b"b": []}
+    times = dict.fromkeys(events, clock.state)
+    at = dict.fromkeys(events, 0)
+    blocks = []
+    found = {b"a": [], b"b": []}
     while any(at[name] < len(rows) for name, rows in events.items()):
         name = draw.choice(list(events))
         clock.seen.turn(name)

@@ -21,7 +21,8 @@ from mrcore.windowing.times import CLOSE_DELAY
 
 EPOCH = datetime.datetime(1970, 1, 1)
 TYPES = ("string", "int", "int", "int")  # key, value, time, watermark
-ROWS, NULLS = ("rows", "int", 0), ("nulls", "int", 1)
+ROWS = ("rows", "int", 0)
+NULLS = ("nulls", "int", 1)
 PIECE = States([ROWS, ("min", "int", 5), ("max", "int", 5), NULLS, ("first", "int", 1, 6, 0), ("last", "int", 1, 6, 0)])
 SESSION = States([ROWS, NULLS, ("first", "int", 1), ("last", "int", 1)])
 RESULTS = [
@@ -41,7 +42,9 @@ def runs_of(buffer):
 
 def pieces_of(tasks, gap, grace=0):
     """The merged pieces of tasks, each a list of rows of TYPES."""
-    step, buffer, runs = Pieces(TYPES, (2, 3), (0, 1), gap, grace), SortBuffer(1 << 24, kind="values"), []
+    step = Pieces(TYPES, (2, 3), (0, 1), gap, grace)
+    buffer = SortBuffer(1 << 24, kind="values")
+    runs = []
     groups = GroupTable([0, 2, 3, 4], PIECE, 1 << 24, apart=True, inner=3)
     series = SeriesTable([0, 2, 3, 4], [("input", 1)], 1 << 24, inner=3)
     for task, rows in enumerate(tasks):
@@ -57,12 +60,15 @@ def pieces_of(tasks, gap, grace=0):
 
 def sessions_of(blocks, gap, memory=1 << 22):
     """The sessions of merged pieces by their bounds and key, and how many rows were late."""
-    writer, buffer, runs = SessionWriter(1, PIECE, gap, memory, apart=True), SortBuffer(1 << 20, kind="values"), []
+    writer = SessionWriter(1, PIECE, gap, memory, apart=True)
+    buffer = SortBuffer(1 << 20, kind="values")
+    runs = []
     for add in (*[lambda buffer, block=block: writer.read(block, buffer) for block in blocks], writer.finish):
         while not add(buffer):
             runs += runs_of(buffer)
     runs += runs_of(buffer)
-    reader, found = GroupReader(["timestamp", "timestamp", "string"], SESSION, RESULTS, apart=True), []
+    reader = GroupReader(["timestamp", "timestamp", "string"], SESSION, RESULTS, apart=True)
+    found = []
     for block in Merge(runs, "records", kind="states", states=SESSION):
         for columns in reader.read(block):
             found += zip(*[columns.values(at) for at in range(7)], strict=True)
@@ -105,7 +111,8 @@ def test_the_border_of_a_gap(distance, count):
 
 
 def test_a_session_may_have_more_doubtful_rows_than_the_memory_holds():
-    draw, rows = random.Random(3), []
+    draw = random.Random(3)
+    rows = []
     for at in range(60_000):
         late = at % 3 == 0
         rows.append(("a", at, at - draw.randrange(200) * late, at - 20 if at else -(1 << 63)))

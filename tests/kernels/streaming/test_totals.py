@@ -31,7 +31,8 @@ def written(totals, kind="sum", **how):
 @pytest.mark.parametrize("lines", [True, False])
 @given(epochs=st.lists(changes, max_size=4))
 def test_new_totals_come_in_the_order_of_changes(lines, epochs):
-    totals, held = Totals(1 << 22, lines=lines), {}
+    totals = Totals(1 << 22, lines=lines)
+    held = {}
     encode = reference.encode_lines if lines else reference.encode_records
     for epoch in epochs:
         pairs = sorted(epoch.items())
@@ -52,7 +53,9 @@ def test_small_sums_are_kept_and_not_given():
 
 
 def test_what_does_not_fit_is_left():
-    totals, held, draw = Totals(1 << 18), {}, random.Random(3)
+    totals = Totals(1 << 18)
+    held = {}
+    draw = random.Random(3)
     pairs = sorted({draw.randbytes(draw.randrange(30)): 1 for _ in range(20_000)}.items())
     block = reference.encode_records(pairs)
     found = reference.decode_records(b"".join(map(bytes, totals.add(block))))
@@ -83,8 +86,11 @@ def of_rows(rows, largest):
 
 def test_states_that_grow_move():
     """Each state has the number of rows and the largest string, which become longer and longer."""
-    states, draw = States([("rows", "int", 0), ("max", "string", 0)]), random.Random(5)
-    totals, held, changed = Totals(1 << 20, "states", states=states), {}, set()
+    states = States([("rows", "int", 0), ("max", "string", 0)])
+    draw = random.Random(5)
+    totals = Totals(1 << 20, "states", states=states)
+    held = {}
+    changed = set()
     for epoch in range(300):
         rows = {b"%d" % draw.randrange(50): b"%03d" % epoch + b"x" * draw.randrange(3 * epoch + 1) for _ in range(40)}
         for key, text in rows.items():
@@ -103,7 +109,8 @@ def test_states_that_grow_move():
 def test_records_are_found_in_sorted_blocks():
     draw = random.Random(7)
     here, there = [sorted({draw.randbytes(draw.randrange(3)): 1 for _ in range(300)}.items()) for _ in range(2)]
-    block, other = reference.encode_records(here), reference.encode_records(there)
+    block = reference.encode_records(here)
+    other = reference.encode_records(there)
     assert reference.decode_records(match(block, other, "sum")) == [pair for pair in here if pair in there]
     rest = leave_out(block, match(block, other, "sum"), "sum")
     assert reference.decode_records(rest) == [pair for pair in here if pair not in there]

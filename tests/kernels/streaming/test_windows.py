@@ -29,7 +29,9 @@ def rows_of(columns):
 
 def clocked(times, disorder, future):
     """The rows with their times and watermarks, and how many have none."""
-    clock, rows, left_out = PartitionClock(disorder, future), [], 0
+    clock = PartitionClock(disorder, future)
+    rows = []
+    left_out = 0
     for time in times:
         if time is None or not EVENT_MIN <= time <= EVENT_MAX:
             left_out += 1
@@ -41,7 +43,8 @@ def clocked(times, disorder, future):
 
 def windows(rows, layout, grace):
     """Pairs of a row and a window, and the number of late rows."""
-    found, late = [], 0
+    found = []
+    late = 0
     for time, text, _, watermark in rows:
         place = place_of(layout, grace, time, watermark)
         end, last = (1, 0) if place is None else (place.kept, layout.last_end(place.pane))
@@ -65,7 +68,8 @@ def test_rows_in_their_windows(times, disorder, future, size, every, offset, gra
     size = max(size, every)
     clock = Clock(TYPES, 0, 1, 1, -1 if disorder is None else disorder, -1 if future is None else future)
     made = Windows((*TYPES, "int", "int"), (2, 3), (0, 1), size, every, offset, grace)
-    rows, found = [], []
+    rows = []
+    found = []
     for columns in json_batches([(time, str(time)) for time in times], TYPES):
         taken = clock.run(columns)
         rows += rows_of(taken)
@@ -78,10 +82,13 @@ def test_rows_in_their_windows(times, disorder, future, size, every, offset, gra
 
 
 def test_what_is_late_does_not_depend_on_how_many_rows_come_at_once():
-    draw, found = random.Random(1), []
+    draw = random.Random(1)
+    found = []
     times = [(2 * at - draw.choice((0, 0, 5, 900)), "") for at in range(3 * BATCH)]
     for size in (1, 7, 1024, BATCH, len(times)):
-        clock, made, ends = Clock(TYPES, 0, disorder=20), Windows((*TYPES, "int", "int"), (2, 3), (0, 1), 10, 10), []
+        clock = Clock(TYPES, 0, disorder=20)
+        made = Windows((*TYPES, "int", "int"), (2, 3), (0, 1), 10, 10)
+        ends = []
         for at in range(0, len(times), size):
             for columns in json_batches(times[at : at + size], TYPES):
                 for batch in made.run(clock.run(columns)):
@@ -93,7 +100,8 @@ def test_what_is_late_does_not_depend_on_how_many_rows_come_at_once():
 
 @given(TIMES, st.integers(1, 12), st.integers(1, 12), st.integers(0, 20), st.integers(0, 30))
 def test_windows_that_were_closed_before_their_row(times, size, every, disorder, grace):
-    size, rows = max(size, every), clocked(times, disorder, None)[0]
+    size = max(size, every)
+    rows = clocked(times, disorder, None)[0]
     made = Windows((*TYPES, "int", "int"), (2, 3), (0, 1), size, every, 0, grace, closed=True)
     found = []
     for columns in json_batches(rows, (*TYPES, "int", "int")):
@@ -111,7 +119,9 @@ def test_windows_that_were_closed_before_their_row(times, size, every, disorder,
 
 @pytest.mark.parametrize("rows", [0, 1, BATCH - 1, BATCH, BATCH + 1])
 def test_rows_have_numbers(rows):
-    found, numbers, first = [], Numbers(TYPES), 7
+    found = []
+    numbers = Numbers(TYPES)
+    first = 7
     for columns in json_batches([(at, "a") for at in range(rows)], TYPES):
         made = numbers.run(columns, 3, first)
         assert made.values(0) == columns.values(0)
@@ -128,11 +138,13 @@ def shift_at(time):
 @pytest.mark.parametrize("kind", [(1, 0), (2, DAY // 5), (1, 1, 0, 0), (5, 2, 1, -DAY)])
 def test_rows_in_calendar_days_and_months(kind, monkeypatch):
     monkeypatch.setattr(calendar_days, "BLOCKS_MAX", 3)
-    draw, behind = random.Random(7), (3 if len(kind) == 2 else 150) * DAY
+    draw = random.Random(7)
+    behind = (3 if len(kind) == 2 else 150) * DAY
     times = [draw.choice((0, 8, 100, 499, 20_000, 2_000_000)) * DAY + draw.randrange(3 * DAY) for _ in range(3000)]
     rows = [(time, str(time), time, draw.choice((TIME_MIN, time + draw.randrange(behind)))) for time in times]
     layout = calendar_days.CalendarDays if len(kind) == 2 else calendar_days.CalendarMonths
-    days, grace = layout(*kind, shift_at), DAY // 3
+    days = layout(*kind, shift_at)
+    grace = DAY // 3
     types = ("int", "string", "int", "int")
     made = Windows(types, (2, 3), (0, 1), days.span, days.stride, 0, grace, days=calendar_days.DayTable(days))
     found = []

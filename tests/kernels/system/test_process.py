@@ -13,7 +13,8 @@ from each import each
 
 from mrcore.kernels.system.process import atomic_add, atomic_add_below, atomic_max, memfd_create, pidfd_open, signal_if
 
-INT64_MIN, INT64_MAX = -(2**63), 2**63 - 1
+INT64_MIN = -(2**63)
+INT64_MAX = 2**63 - 1
 
 
 def counters(shared: mmap.mmap | bytearray, count: int) -> list[int]:

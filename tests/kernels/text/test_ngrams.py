@@ -42,7 +42,8 @@ def expand_window(
     expander: NgramExpander, data: bytes, start: int, stop: int, final: bool, room: int = ROOM
 ) -> tuple[int, bytes]:
     """Expands one window whole, with a larger output when a token's n-grams are larger than it."""
-    found, out = b"", bytearray(room)
+    found = b""
+    out = bytearray(room)
     while True:
         reached, written = expander.expand(data, start, stop, final, out)
         assert start <= reached <= stop and written <= len(out)
@@ -57,7 +58,9 @@ def expand_window(
 
 def expand_windows(expander: NgramExpander, data: bytes, window: int, room: int = ROOM) -> bytes:
     """Expands as a map task does: what waits for more text is looked at again, in a larger window if it fills one."""
-    found, at, size = b"", 0, window
+    found = b""
+    at = 0
+    size = window
     while at < len(data):
         stop = min(at + size, len(data))
         reached, more = expand_window(expander, data, at, stop, stop == len(data), room)
@@ -220,7 +223,9 @@ def test_windows_of_any_size_are_one(level: str, tokenizer: str, window: int) ->
 @given(data=texts, rule=rules, cuts=st.lists(st.integers(0, 6000), max_size=5), room=st.integers(0, 100))
 @settings(max_examples=200)
 def test_windows_cut_anywhere_are_one(data: bytes, rule: tuple, cuts: list[int], room: int) -> None:
-    expander, at, found = NgramExpander(*rule), 0, b""
+    expander = NgramExpander(*rule)
+    at = 0
+    found = b""
     for stop in [*sorted(cut for cut in cuts if cut < len(data)), len(data)]:
         at, more = expand_window(expander, data, at, stop, stop == len(data), room)
         found += more
@@ -262,7 +267,9 @@ def test_any_room_is_enough_in_the_end(level: str, tokenizer: str, lower: bool) 
 
 
 def test_a_token_has_all_its_ngrams_written_or_none() -> None:
-    data, expander, whole = b"a bb ccc\n", NgramExpander("whitespace", 1, 3), b"a\na bb\na bb ccc\n"
+    data = b"a bb ccc\n"
+    expander = NgramExpander("whitespace", 1, 3)
+    whole = b"a\na bb\na bb ccc\n"
     for room in range(60):
         out = bytearray(room)
         reached, written = expander.expand(data, 0, len(data), True, out)

@@ -15,7 +15,8 @@ from mrcore.kernels.text.postings import PostingsText, decode, encode, escape_pa
 
 Posting = tuple[int, int]
 Record = tuple[bytes, bytes]
-ID_MAX, COUNT_MAX = 2**32 - 1, 2**63 - 1
+ID_MAX = 2**32 - 1
+COUNT_MAX = 2**63 - 1
 A_CALL = 1 << 20  # postings that a native call reads
 
 ids = st.integers(0, 300) | st.sampled_from([127, 128, 16383, 16384, 2**21, 2**28 - 1, 2**28, ID_MAX - 1, ID_MAX])
@@ -170,7 +171,8 @@ def test_a_few_records_in_any_room(records: int) -> None:
 def test_paths_and_words_around_the_stores_that_copy_them(length: int) -> None:
     """Neighbours of every length: what one store writes too much the next must cover, and nothing past the room."""
     paths = [bytes([65 + i]) * (length + i % 3) for i in range(6)]
-    word, all_six = b"w" * length, encode([(i, 10**i) for i in range(6)])
+    word = b"w" * length
+    all_six = encode([(i, 10**i) for i in range(6)])
     lines = [(word, all_six), (b"v", encode([(5, 1)])), (word, encode([(0, 2)]))]
     size = len(reference.postings(lines, paths, True))
     rooms = [1, 2, 3, 5, 84, 85, 86, max(length, 1), length + 1, length + 84, length + 85, size, size + 1]
@@ -226,7 +228,8 @@ def test_a_producer_may_use_its_buffer_again_when_it_is_asked_for_more(room: int
 
 
 def test_lines_may_be_asked_for_again_and_the_newest_call_has_the_buffer() -> None:
-    text, block = PostingsText([b"a", b"b"], False, 3), block_of([(b"word", encode([(0, 1), (1, 1)]))])
+    text = PostingsText([b"a", b"b"], False, 3)
+    block = block_of([(b"word", encode([(0, 1), (1, 1)]))])
     first = text.lines([block])
     assert bytes(next(first)) == b"wor"
     assert b"".join(map(bytes, text.lines([block]))) == b"word\ta,b\n"

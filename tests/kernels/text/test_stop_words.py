@@ -27,7 +27,10 @@ WORDS = [
 
 
 def expanded(expander, text, window, room):
-    made, at, stop, out = b"", 0, 0, bytearray(room)
+    made = b""
+    at = 0
+    stop = 0
+    out = bytearray(room)
     while at < len(text):
         stop = min(len(text), stop + window)
         while True:
@@ -47,10 +50,12 @@ def expanded(expander, text, window, room):
 def test_tokens_that_are_no_stop_words_come_out_by_line(tokenizer, lower, marks):
     rng = random.Random(1)
     for _ in range(40):
-        stop, size = set(rng.sample(WORDS, rng.randrange(8))), rng.randrange(60)
+        stop = set(rng.sample(WORDS, rng.randrange(8)))
+        size = rng.randrange(60)
         text = b"".join(rng.choice(WORDS) + rng.choice([b" ", b"\n", b" \n\n", b"\t"]) for _ in range(size))
         text = text[: rng.choice([len(text), len(text) - 1, 4096, 8192])]
-        window, room = rng.choice([97, 900, 1 << 20]), rng.choice([0, 40, 1 << 16])
+        window = rng.choice([97, 900, 1 << 20])
+        room = rng.choice([0, 40, 1 << 16])
         made = expanded(StopExpander(tokenizer, stop, lower, marks), text, window, room)
         lines = (text.lower() if lower else text).split(b"\n")
         kept = [[word for word in re.findall(PATTERNS[tokenizer], line) if word not in stop] for line in lines]

@@ -42,7 +42,8 @@ def check(data: bytes, tokenizer: str) -> None:
     assert [data[start:stop] for start, stop in spans] == reference.tokenize(data, tokenizer)
     assert all(stop < start for (_, stop), (start, _) in itertools.pairwise(spans))
     assert tokenize.count(data, tokenizer) == len(spans)
-    counter, cut = tokenize.TokenCounter(tokenizer), len(data) // 3
+    counter = tokenize.TokenCounter(tokenizer)
+    cut = len(data) // 3
     for _ in range(2):
         assert (counter.feed(data, 0, cut, False), counter.feed(data, cut, len(data), True)) == (cut, len(data))
     assert counter.tokens == 2 * len(spans)

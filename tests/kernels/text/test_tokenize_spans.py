@@ -43,7 +43,8 @@ texts = st.lists(st.sampled_from([b"a", b" ", b"\n", b"word ", b"\n\n", b"x" * 3
 @pytest.mark.parametrize("tokenizer", PATTERNS)
 @given(texts.map(b"".join), st.integers(1, 9), st.integers(0, 20), st.integers(0, 20))
 def test_any_text_any_window_any_rows(tokenizer: str, text: bytes, rows: int, left: int, right: int) -> None:
-    start, stop = min(left, len(text)), max(min(left, len(text)), len(text) - right)
+    start = min(left, len(text))
+    stop = max(min(left, len(text)), len(text) - right)
     assert spans(text, start, stop, tokenizer, rows) == expected(text, start, stop, tokenizer)
 
 

@@ -95,7 +95,9 @@ def expanded(
     data: bytes, fold: bool = False, mark_lines: bool = False, cuts: tuple[int, ...] = (), room: int = 1 << 16
 ) -> bytes:
     """What a caller gets that is given the text up to each of ``cuts``, then whole, and empties ``room`` bytes."""
-    expander, got, at = UnicodeExpander(fold, mark_lines), bytearray(), 0
+    expander = UnicodeExpander(fold, mark_lines)
+    got = bytearray()
+    at = 0
     for stop in (*cuts, len(data)):
         want = room
         while at < stop:
@@ -231,7 +233,8 @@ def test_every_pair_of_bytes_between_letters() -> None:
 @pytest.mark.exhaustive
 def test_broken_sequences_of_three_and_four_bytes_between_letters() -> None:
     ways = [(False, True), (True, False)]
-    threes, fours = itertools.product(range(0xC0, 256), range(0x70, 0xD0), EDGES), itertools.product(EDGES, repeat=3)
+    threes = itertools.product(range(0xC0, 256), range(0x70, 0xD0), EDGES)
+    fours = itertools.product(EDGES, repeat=3)
     check(b"".join(b"a%c%c%cb" % three for three in threes), ways)
     check(b"".join(b"a%c%c%c%cb" % (first, *rest) for rest in fours for first in range(0xE8, 256)), ways)
 
@@ -240,7 +243,8 @@ def test_a_sequence_that_may_go_on_waits_for_the_rest_and_no_other() -> None:
     """Exhaustive in one and two bytes; what may go on is the beginning of some code point in UTF-8."""
     sequences = [chr(point).encode() for point in range(0x80, 0x110000, 64) if not 0xD800 <= point < 0xE000]
     beginnings = {sequence[:size] for sequence in sequences for size in range(1, len(sequence))}
-    expander, out = UnicodeExpander(), bytearray(32)
+    expander = UnicodeExpander()
+    out = bytearray(32)
     endings = [
         *itertools.product(range(256)),
         *itertools.product(range(256), repeat=2),
@@ -288,7 +292,8 @@ def test_random_text_agrees_with_the_reference(data: bytes, fold: bool, mark_lin
 
 def test_a_token_larger_than_out_says_what_it_wants() -> None:
     token = "\u023a" * (1 << 20)
-    data, expander = b"- " + token.encode() + b"-b", UnicodeExpander(fold=True)
+    data = b"- " + token.encode() + b"-b"
+    expander = UnicodeExpander(fold=True)
     assert expander.expand(data, 0, len(data), True, bytearray(100)) == (2, 0)
     assert expander.want == 3 * len(token) + 1
     assert expander.expand(data, 2, len(data) - 2, False, bytearray(100)) == (2, 0)
@@ -319,7 +324,9 @@ def test_a_buffer_that_ends_with_its_page_is_not_read_beyond() -> None:
 
 
 def test_a_truncated_file_is_an_error_again_and_again_and_for_the_table_too() -> None:
-    expander, table, out = UnicodeExpander(), CountTable(), bytearray(8 * PAGE)
+    expander = UnicodeExpander()
+    table = CountTable()
+    out = bytearray(8 * PAGE)
     with memory_file((b"some words " * PAGE)[: 4 * PAGE]) as pages:
         os.ftruncate(pages.fd, PAGE)
         for _ in range(3):
@@ -348,7 +355,8 @@ class memory_file(mmap.mmap):  # noqa: N801
 
 
 def test_bounds_and_buffers_are_checked() -> None:
-    expander, out = UnicodeExpander(), bytearray(8)
+    expander = UnicodeExpander()
+    out = bytearray(8)
     for start, stop in ((2, 1), (0, 4), (4, 4)):
         with pytest.raises(IndexError):
             expander.expand(b"abc", start, stop, True, out)

@@ -87,14 +87,16 @@ def test_strings_with_large_offsets_and_in_views(column, offset, are_views):
     valid = np.packbits([True] * offset + [value is not None for value in values] + [True], bitorder="little")
     ends = np.cumsum([0, *map(len, texts)], dtype=np.int64)
     text = np.frombuffer(b"".join(texts) + b"\0", np.uint8)
-    data, place = ends, text.ctypes.data
+    data = ends
+    place = text.ctypes.data
     if are_views:  # long ones are in the second buffer
         made = zip(texts, ends.tolist(), strict=False)
         views = [
             struct.pack("<i12s", len(one), one) if len(one) < 13 else struct.pack("<i4sii", len(one), one[:4], 1, start)
             for one, start in made
         ]
-        data, lists = np.frombuffer(b"".join(views) + b"\0", np.uint8), np.array([0, text.ctypes.data], np.uint64)
+        data = np.frombuffer(b"".join(views) + b"\0", np.uint8)
+        lists = np.array([0, text.ctypes.data], np.uint64)
         place = lists.ctypes.data
     reader = ArrowReader(columns := Columns((kind,)))
     array = (offset, valid.ctypes.data, data.ctypes.data, place, LAYOUTS.index("views" if are_views else "large"))
@@ -119,7 +121,8 @@ def test_many_rows_and_several_batches():
 
 def test_text_that_is_not_utf8_is_named():
     reader = ArrowReader(Columns(("int", "string")))
-    offsets, text = np.array([0, 1, 3], np.int32), np.frombuffer(b"a\xffb", np.uint8)
+    offsets = np.array([0, 1, 3], np.int32)
+    text = np.frombuffer(b"a\xffb", np.uint8)
     numbers, owner = buffers_of("int", [1, 2], 0)
     reader.begin(2, [numbers, (0, 0, offsets.ctypes.data, text.ctypes.data)], owner)
     with pytest.raises(ValueError) as raised:
@@ -144,7 +147,8 @@ def test_strings_that_are_stored_once(column, places, offset):
 
 def test_a_row_with_text_that_is_not_utf8_is_named_where_strings_are_stored_once():
     reader = ArrowReader(columns := Columns(("string",)))
-    offsets, text = np.array([0, 1, 2], np.int32), np.frombuffer(b"a\xff", np.uint8)
+    offsets = np.array([0, 1, 2], np.int32)
+    text = np.frombuffer(b"a\xff", np.uint8)
     codes = np.array([0, 0, 1, 0], np.int32)
     for rows in (2, 4):  # the first two have other text
         reader.begin(rows, [(0, 0, offsets.ctypes.data, text.ctypes.data, codes.ctypes.data, 2)], codes)

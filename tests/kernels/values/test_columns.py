@@ -57,7 +57,8 @@ def lines_of(columns: Columns, **style) -> bytes:
 
 @given(ROWS, st.sets(st.integers(0, 19)))
 def test_some_rows_are_kept(rows, wanted):
-    columns, kept = columns_of(rows), sorted(row for row in wanted if row < len(rows))
+    columns = columns_of(rows)
+    kept = sorted(row for row in wanted if row < len(rows))
     columns.keep(kept)
     assert [list(row) for row in zip(*map(columns.values, range(4)), strict=True)] == [list(rows[row]) for row in kept]
     with pytest.raises(IndexError, match="of "):
@@ -105,7 +106,8 @@ def test_python_writes_rows_as_native_code_does(rows):
 @pytest.mark.parametrize("room", [50, 1 << 18])
 @pytest.mark.parametrize("digits", [1, 7, 8, 9, 18])
 def test_columns_of_numbers_are_written_as_single_ones_are(room, digits):
-    rng, low = random.Random(digits), -(10**digits) * (digits > 8)
+    rng = random.Random(digits)
+    low = -(10**digits) * (digits > 8)
     odd = [0.0, -0.0, 1e-4, 9.9e-5, 1e7, 9999999.99999999, 0.1 + 0.2, math.inf, None]
     rows = [
         (
@@ -148,7 +150,8 @@ def test_values_of_other_types_have_no_key(value):
 
 def test_a_range_of_rows_is_copied_with_its_nulls():
     rows = [(1, None), (None, "a"), (3, "b"), (4, None)]
-    source, copy = next(json_batches(rows, ("int", "string"))), Columns(("int", "string"))
+    source = next(json_batches(rows, ("int", "string")))
+    copy = Columns(("int", "string"))
     for start, stop in ((0, 4), (1, 3), (2, 3), (4, 4)):
         copy.copy_rows(source, start, stop)
         assert list(zip(copy.values(0), copy.values(1), strict=True)) == rows[start:stop]

@@ -16,7 +16,8 @@ from hypothesis import strategies as st
 from mrcore.kernels.values import number
 from mrcore.kernels.values.number import format_float, format_int, parse_float, parse_floats, parse_int, parse_ints
 
-LARGEST, SMALLEST = 1.7976931348623157e308, 5e-324
+LARGEST = 1.7976931348623157e308
+SMALLEST = 5e-324
 BEFORE = [b"\n", b'"', b"-", b"+", b".", b",7.5,", b"1234567890123456", b"-.5e+0,1.2.3.4.5", b"\0\xff/:" * 4]
 DIGITS = b"9081726354091827364558273"
 
@@ -310,7 +311,8 @@ def draw_decimals(draw, n):
     digits = draw.randbytes(25 * n).translate(b"0123456789" * 25 + b"012345").decode()
     texts = []
     for at in range(0, 25 * n, 25):
-        size, place = draw.randrange(1, 26), draw.randrange(25)
+        size = draw.randrange(1, 26)
+        place = draw.randrange(25)
         text = digits[at : at + size]
         texts.append(f"{text[:place]}.{text[place:]}e{draw.randrange(-350, 284)}")
     return texts
@@ -326,7 +328,8 @@ def draw_measurements(draw, n):
 @pytest.mark.timeout(3600)
 @pytest.mark.parametrize("draw_texts", [draw_any, draw_decimals, draw_measurements])
 def test_very_many_floats(draw_texts, record_property):
-    rounds, n = 333, 100_000
+    rounds = 333
+    n = 100_000
     for seed in range(rounds):
         texts = draw_texts(random.Random(seed), n)
         text, starts, ends = spans(texts)

@@ -14,7 +14,9 @@ import pytest
 
 CSRC = Path(__file__).parents[3] / "csrc" / "values"
 GENERATOR = runpy.run_path(str(CSRC / "generate_powers.py"))
-LOWEST, HIGHEST, exponent = GENERATOR["LOWEST"], GENERATOR["HIGHEST"], GENERATOR["exponent"]
+LOWEST = GENERATOR["LOWEST"]
+HIGHEST = GENERATOR["HIGHEST"]
+exponent = GENERATOR["exponent"]
 
 
 def first_between(step, modulus, low, high):
@@ -35,8 +37,10 @@ def first_between(step, modulus, low, high):
 
 def all_between(factor, modulus, low, high, numbers):
     """The numbers of a range whose product with the factor is, modulo the modulus, above low and below high."""
-    step, modulus = factor.numerator, modulus * factor.denominator
-    low, high = math.floor(low * factor.denominator) + 1, math.ceil(high * factor.denominator) - 1
+    step = factor.numerator
+    modulus = modulus * factor.denominator
+    low = math.floor(low * factor.denominator) + 1
+    high = math.ceil(high * factor.denominator) - 1
     start = numbers.start
     while low <= high and start < numbers.stop:
         before = start * step % modulus

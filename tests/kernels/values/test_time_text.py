@@ -114,7 +114,8 @@ def test_an_order_takes_dates_of_three_numbers_and_the_common_spellings(order, t
     ],
 )
 def test_formats_give_what_strptime_gives_also_of_damaged_text(form):
-    dice, native = random.Random(form), checked_format(form).encode()
+    dice = random.Random(form)
+    native = checked_format(form).encode()
     zone = datetime.timezone(datetime.timedelta(hours=5.5)) if "%z" in form else datetime.UTC
     for time in times(150, 1970, 2060):
         text = time.replace(tzinfo=zone).strftime(form)

@@ -72,7 +72,8 @@ def test_large_input_gets_workers_and_small_native_jobs_none(large, source):
 
 
 def test_a_stream_gets_workers_for_its_reduce_tasks_once_it_was_long():
-    graph, options = graph_for(counts(("/dev/null",)), ordered=True), Options(memory=GIB)
+    graph = graph_for(counts(("/dev/null",)), ordered=True)
+    options = Options(memory=GIB)
     sizing = size_graph(graph, options)
     assert (sizing.workers, sizing.partitions, sizing.samples_splitters) == (0, {0: 16}, {0})
     assert size_reduce(graph, options, sizing, 0, 16, config.SMALL_INPUT) == sizing
@@ -286,7 +287,8 @@ class TestMemory:
         ],
     )
     def test_the_least_is_exact(self, large, job, workers, parts, ordered):
-        graph, options = graph_for(job((large,)), ordered=ordered, parts=parts), Options(workers, memory=40 * GIB)
+        graph = graph_for(job((large,)), ordered=ordered, parts=parts)
+        options = Options(workers, memory=40 * GIB)
         least = size_graph(graph, options).memory_least
         sizing = size_graph(graph, options._replace(memory=least))
         assert (sizing.memory, sizing.memory_least) == (least, least)

@@ -44,8 +44,10 @@ def test_estimates_within_the_bounds_of_a_column(condition, expected):
 def test_the_side_with_fewer_bytes_goes_first(tmp_path):
     for name, rows in (("few", 100), ("many", 10_000)):
         (tmp_path / f"{name}.csv").write_text("k,v\n" + "".join(f"{number},{number}\n" for number in range(rows)))
-    few, many = mr.read_csv(tmp_path / "few.csv"), mr.read_csv(tmp_path / "many.csv")
-    some, others = few.where(col("v") > 5), many.where(col("v") > 5)
+    few = mr.read_csv(tmp_path / "few.csv")
+    many = mr.read_csv(tmp_path / "many.csv")
+    some = few.where(col("v") > 5)
+    others = many.where(col("v") > 5)
     assert "the keys of the left input filter" in some.join(others, "k").explain()
     assert "the keys of the right input filter" in others.join(some, "k").explain()
     assert "the keys of the left input filter" in few.join(many, "k").explain()

@@ -75,7 +75,8 @@ class RandomJoins:
 
     def query(self):
         rows = self.tree(self.rng.randint(3, 6))
-        key, value = self.column(rows), self.column(rows, "int")
+        key = self.column(rows)
+        value = self.column(rows, "int")
         ending = self.rng.choice(["groups", "ties"] * 3 + ["first", "rows", "correlated", "correlated"])
         if ending == "rows":
             return rows
@@ -97,7 +98,8 @@ class RandomJoins:
                 rows = self.step(rows).group_by(*KEYS).agg(f=mr.max("f"), v=mr.count())
             return self.step(rows)
         left_count = self.rng.choice([count - 1, self.rng.randrange(1, count)])
-        left, right = self.tree(left_count), self.tree(count - left_count)
+        left = self.tree(left_count)
+        right = self.tree(count - left_count)
         kinds = self.rng.choice([["a"]] * 4 + [["b"], ["s"], ["a", "b"], ["a", "s"], ["f"]])
         left_on, right_on = [
             [self.rng.choice([name for name in side.columns if name[0] == kind]) for kind in kinds]
@@ -108,7 +110,8 @@ class RandomJoins:
         return self.step(left.join(right, how=how, left_on=left_on, right_on=right_on, suffix=f"_{self.names}"))
 
     def step(self, rows):
-        first, second = col(self.column(rows, "int")), col(self.column(rows, "int"))
+        first = col(self.column(rows, "int"))
+        second = col(self.column(rows, "int"))
         self.names += 1
         return self.rng.choice(
             [

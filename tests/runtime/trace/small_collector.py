@@ -24,7 +24,9 @@ class SmallCollector(http.server.ThreadingHTTPServer):
         if tls is not None:
             self.socket = tls.wrap_socket(self.socket, server_side=True)
         self.url = f"{'https' if tls else 'http'}://127.0.0.1:{self.server_address[1]}"
-        self.answers, self.taken, self.may_answer = [], [], threading.Event()
+        self.answers = []
+        self.taken = []
+        self.may_answer = threading.Event()
         self.may_answer.set()
         self._thread = threading.Thread(target=self.serve_forever, args=(0.01,))
         self._thread.start()

@@ -26,7 +26,8 @@ from mrcore.telemetry.trace_files import trace_file
 from tests.runtime.trace.small_collector import SmallCollector, await_exports
 from tests.telemetry.made_records import attempt, attributes_of, check_tree, named, parse_request, spans_in
 
-TRACE, SPAN = "4bf92f3577b34da6a3ce929d0e0e4736", "00f067aa0ba902b7"
+TRACE = "4bf92f3577b34da6a3ce929d0e0e4736"
+SPAN = "00f067aa0ba902b7"
 
 
 def telling(failing=""):
@@ -117,7 +118,8 @@ def test_the_variables_say_where_and_how(collector, text, monkeypatch):
         monkeypatch.setenv(f"OTEL_{name}", value)
     monkeypatch.setattr(export, "DELAY_S", 600)  # one request, however slow the job is
     count(text)
-    (request,), ((path, headers, _),) = collector.requests(), collector.taken
+    (request,) = collector.requests()
+    ((path, headers, _),) = collector.taken
     assert [path, *map(headers.get, ["x-key", "x-team", "authorization", "content-type"])] == [
         "/own?a=b",
         "a b",
@@ -338,10 +340,12 @@ def certificate_for(address):
     from cryptography.hazmat.primitives import hashes, serialization
     from cryptography.hazmat.primitives.asymmetric import ec
 
-    key, name = ec.generate_private_key(ec.SECP256R1()), x509.Name.from_rfc4514_string("CN=collector")
+    key = ec.generate_private_key(ec.SECP256R1())
+    name = x509.Name.from_rfc4514_string("CN=collector")
     made = x509.CertificateBuilder(name, name, key.public_key(), 1, datetime(2020, 1, 1), datetime(2120, 1, 1))
     made = made.add_extension(x509.SubjectAlternativeName([x509.IPAddress(address)]), critical=False)
-    pem, plain = serialization.Encoding.PEM, serialization.NoEncryption()
+    pem = serialization.Encoding.PEM
+    plain = serialization.NoEncryption()
     secret = key.private_bytes(pem, serialization.PrivateFormat.PKCS8, plain)
     return secret + made.sign(key, hashes.SHA256()).public_bytes(pem)
 

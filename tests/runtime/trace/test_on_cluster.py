@@ -55,10 +55,12 @@ def test_attempts_of_a_second_half_that_began_anew_have_names_and_so_spans_of_th
 
 
 def test_of_many_holders_those_are_told_that_failed_or_came_last():
-    times, wanted = AttemptTimes(), Input("j-p0.0.0.0", 0, ())
+    times = AttemptTimes()
+    wanted = Input("j-p0.0.0.0", 0, ())
     times.miss("j-p0.0.0", ReportLost(wanted, LossReason.UNREACHABLE, "gone:1"))
     for number in [*range(100), 99]:
         times.get(f"j-p0.0.{number}", Fetched(wanted, b"", 10, f"host:{number}", is_hedged=number == 99))
     report = times.added_to(AttemptFailed(AttemptId("j-p0m", 0, 0, 0), 1, FailureClass.DEFECT, "", ""))
-    *_, last, lost = fetches = FROM_WORKER.decode(FROM_WORKER.encode(report)).fetches
+    fetches = FROM_WORKER.decode(FROM_WORKER.encode(report)).fetches
+    *_, last, lost = fetches
     assert (len(fetches), last[0], last[3:], lost[5]) == (FETCHES_MAX, "host:99", (20, True, ""), "unreachable")

@@ -21,9 +21,12 @@ class Proxy(socketserver.ThreadingTCPServer):
 
     def __init__(self, port, *, buffers):
         super().__init__(("127.0.0.1", 0), _Passing)
-        self.port, self.buffers, self.paths = port, buffers, []
+        self.port = port
+        self.buffers = buffers
+        self.paths = []
         self.url = f"http://127.0.0.1:{self.server_address[1]}{PREFIX}"
-        self._sockets, self._is_closed = [], False
+        self._sockets = []
+        self._is_closed = False
         self._thread = threading.Thread(target=self.serve_forever, args=(0.02,))
         self._thread.start()
 

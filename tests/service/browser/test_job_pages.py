@@ -147,7 +147,8 @@ def test_the_list_is_live_and_has_pages_filters_and_reasons(window, start):
 
 
 def test_a_log_is_followed_by_ranges(page, service):
-    identity, ranges = service.hold("talk"), []
+    identity = service.hold("talk")
+    ranges = []
     log = next(service.state.glob(f"**/{identity}/logs")) / log_name("quiet").decode()  # nobody else writes there
     log.write_bytes("first é".encode()[:-1])
     page.on("request", lambda request: "/logs" in request.url and ranges.append(request.headers["range"]))
@@ -209,7 +210,8 @@ def test_a_plan_that_branches_has_an_arrow_for_each_stage_that_is_read(page, ser
 
 
 def test_a_record_that_is_partly_read_says_so_until_all_is_there(page, service, monkeypatch):
-    identity, part = written_job(service, monkeypatch, 3), {"read": 0.4}
+    identity = written_job(service, monkeypatch, 3)
+    part = {"read": 0.4}
     stages = service.get(f"jobs/{identity}/stages")
     page.route("**/stages", lambda route: route.fulfill(json=stages | part))
     go(page, f"#/jobs/{identity}")
@@ -219,8 +221,10 @@ def test_a_record_that_is_partly_read_says_so_until_all_is_there(page, service, 
 
 
 def test_buttons_follow_the_token_and_a_job_that_is_deleted_says_so(window, service):
-    ann, bob = service.new_token("ann", "submitter"), service.new_token("bob", "submitter")
-    first, second = service.submit(ann), service.submit(bob)
+    ann = service.new_token("ann", "submitter")
+    bob = service.new_token("bob", "submitter")
+    first = service.submit(ann)
+    second = service.submit(bob)
     service.ended(first), service.ended(second)
     sign_in(window, service, bob)
     go(window, f"#/jobs/{first}")

@@ -123,7 +123,8 @@ def test_a_name_in_the_current_directory_will_do(tmp_path, monkeypatch):
 
 def test_content_is_synced_before_the_name_and_the_name_before_the_end(path, monkeypatch):
     done = []
-    fsync, rename = os.fsync, os.rename
+    fsync = os.fsync
+    rename = os.rename
 
     def watched_sync(fd):
         done.append("directory" if stat.S_ISDIR(os.fstat(fd).st_mode) else os.fstat(fd).st_size)

@@ -21,7 +21,8 @@ def names(*contents):
 
 
 def test_what_was_put_is_there_and_for_the_next_process_too(folder):
-    store, (name,) = BlobStore(folder, 100), names(ONE)
+    store = BlobStore(folder, 100)
+    (name,) = names(ONE)
     assert name not in store and is_blob_name(name)
     store.put(name, ONE)
     for one in (store, BlobStore(folder, 100)):
@@ -32,14 +33,16 @@ def test_what_was_put_is_there_and_for_the_next_process_too(folder):
 
 @pytest.mark.parametrize("data", [ONE[:-1], ONE[:-1] + b"!", ONE + b"a"], ids=["short", "others", "long"])
 def test_other_bytes_than_the_name_says_are_refused(folder, data):
-    store, (name,) = BlobStore(folder, 100), names(ONE)
+    store = BlobStore(folder, 100)
+    (name,) = names(ONE)
     with pytest.raises(CorruptionError, match="does not match blob"), store.begin(name, len(ONE)) as writer:
         writer.write(data)
     assert name not in store and os.listdir(folder) == []
 
 
 def test_the_one_that_was_not_used_for_the_longest_time_leaves(folder):
-    store, (one, two, three) = BlobStore(folder, 80), names(ONE, TWO, THREE)
+    store = BlobStore(folder, 80)
+    (one, two, three) = names(ONE, TWO, THREE)
     store.put(one, ONE)
     store.put(two, TWO)
     store.path(one)
@@ -49,7 +52,8 @@ def test_the_one_that_was_not_used_for_the_longest_time_leaves(folder):
 
 
 def test_what_a_job_has_pinned_stays_until_it_is_done(folder):
-    store, (one, two, three) = BlobStore(folder, 80), names(ONE, TWO, THREE)
+    store = BlobStore(folder, 80)
+    (one, two, three) = names(ONE, TWO, THREE)
     store.pin("job", [one, two])
     store.put(one, ONE)
     store.put(two, TWO)
@@ -69,7 +73,8 @@ def test_a_part_that_a_dead_process_left_is_removed(folder):
 
 
 def test_blobs_count_beside_other_files_and_make_room_if_nobody_needs_them(tmp_path):
-    folder, (one, two, three) = os.fsencode(tmp_path / "blobs"), names(ONE, TWO, THREE)
+    folder = os.fsencode(tmp_path / "blobs")
+    (one, two, three) = names(ONE, TWO, THREE)
     os.mkdir(folder)
     budget = DiskBudget.create(os.fsencode(tmp_path / "disk"), 100, is_machines=True)
     BlobStore(folder, 1000).put(one, ONE)
@@ -96,7 +101,8 @@ def test_a_full_disk_is_told_once_and_nothing_is_left(folder):
 
 
 def test_blobs_that_come_at_the_same_time_have_room_together(tmp_path):
-    store, data = BlobStore(os.fsencode(tmp_path), 100), [bytes(60), b"x" * 60]
+    store = BlobStore(os.fsencode(tmp_path), 100)
+    data = [bytes(60), b"x" * 60]
     first, second = [store.begin(name_of_bytes(one), 60) for one in data]
     second.write(data[1][:40])
     first.write(data[0][:60])

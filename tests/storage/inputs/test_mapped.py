@@ -69,7 +69,8 @@ def test_a_log_that_is_rotated_after_the_job_was_planned(tmp_path, is_replaced):
     log = tmp_path / "app.log"
     log.write_bytes(b"old\n")
     status = log.stat()
-    state, path = FileState(status.st_dev, status.st_ino, 4, GROWS), os.fsencode(log)
+    state = FileState(status.st_dev, status.st_ino, 4, GROWS)
+    path = os.fsencode(log)
     with log.open("ab") as file:
         file.write(b"more\n")
     with open_bytes(path, 4, state=state) as data:

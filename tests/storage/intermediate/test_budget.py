@@ -75,7 +75,8 @@ def test_a_limit_below_a_step(counter, path, limit):
 
 
 def test_two_that_opened_the_same_file_count_together(counter, path):
-    one, other = DiskBudget.create(counter, 3 * STEP), DiskBudget(counter, 3 * STEP)
+    one = DiskBudget.create(counter, 3 * STEP)
+    other = DiskBudget(counter, 3 * STEP)
     one.take(2 * STEP, path)
     assert other.held == 2 * STEP
     with pytest.raises(BudgetError):
@@ -161,7 +162,8 @@ def test_what_a_dead_workers_attempt_took_is_given_back_for_it(counter, path):
 
 
 def test_a_finished_attempts_bytes_stay_held_when_its_worker_dies_in_the_next_one(counter, path):
-    budget, worker = DiskBudget.create(counter, None), DiskBudget(counter, None, 5)
+    budget = DiskBudget.create(counter, None)
+    worker = DiskBudget(counter, None, 5)
     worker.take(3 * STEP, path)
     worker.begin()
     worker.take(2 * STEP, path)
@@ -170,7 +172,8 @@ def test_a_finished_attempts_bytes_stay_held_when_its_worker_dies_in_the_next_on
 
 
 def test_a_worker_that_dies_after_its_output_was_accepted_takes_nothing_away(counter, path):
-    budget, worker = DiskBudget.create(counter, None), DiskBudget(counter, None, 5)
+    budget = DiskBudget.create(counter, None)
+    worker = DiskBudget(counter, None, 5)
     worker.take(3 * STEP, path)
     budget.settle(5)
     assert budget.reclaim(5) == 0
@@ -178,7 +181,8 @@ def test_a_worker_that_dies_after_its_output_was_accepted_takes_nothing_away(cou
 
 
 def test_a_refused_take_is_not_in_the_slot_and_an_exact_one_is(counter, path):
-    budget, worker = DiskBudget.create(counter, STEP + 100), DiskBudget(counter, STEP + 100, 1)
+    budget = DiskBudget.create(counter, STEP + 100)
+    worker = DiskBudget(counter, STEP + 100, 1)
     assert [worker.take(1, path), worker.take(60, path)] == [STEP, 60]
     with pytest.raises(BudgetError):
         worker.take(41, path)
@@ -188,7 +192,8 @@ def test_a_refused_take_is_not_in_the_slot_and_an_exact_one_is(counter, path):
 
 def test_a_slot_below_zero_makes_no_room(counter):
     """Nothing of ours gives back more than it took; a worker that was out of its mind may have."""
-    budget, worker = DiskBudget.create(counter, None, 50), DiskBudget(counter, None, 1)
+    budget = DiskBudget.create(counter, None, 50)
+    worker = DiskBudget(counter, None, 1)
     worker.give(20)
     assert (budget.reclaim(1), budget.held) == (0, 30)
     assert budget.reclaim(1) == 0
@@ -325,7 +330,11 @@ def test_an_error_of_the_close_gives_everything_back_once(counter, path, monkeyp
 
     class Closing:
         def __init__(self, file):
-            self.write, self.flush, self.fileno, self.raw, self._file = file.write, file.flush, file.fileno, file, file
+            self.write = file.write
+            self.flush = file.flush
+            self.fileno = file.fileno
+            self.raw = file
+            self._file = file
 
         def close(self):
             self._file.close()

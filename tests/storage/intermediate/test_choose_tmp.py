@@ -17,7 +17,8 @@ def places(tmp_path, monkeypatch):
     """A place that cannot be written, which TMPDIR names, and one in memory that can."""
     (tmp_path / "no").mkdir()
     (tmp_path / "memory").mkdir()
-    closed, real = os.fsencode(tmp_path / "no"), os.access
+    closed = os.fsencode(tmp_path / "no")
+    real = os.access
     monkeypatch.setattr(os, "access", lambda path, mode: os.fsencode(path) != closed and real(path, mode))
     monkeypatch.setattr(workdir, "MEMORY", os.fsencode(tmp_path / "memory"))
     monkeypatch.setenv("TMPDIR", os.fsdecode(closed))

@@ -80,7 +80,8 @@ def test_every_changed_or_missing_byte_is_an_error(tmp_path, access):
 
 
 def test_a_file_that_is_truncated_while_it_is_read_is_an_error(tmp_path, access):
-    path, columns = write(tmp_path, 5000), Columns(("string",))
+    path = write(tmp_path, 5000)
+    columns = Columns(("string",))
     batches = read_batches(path, ("text",), columns)
     next(batches)
     os.truncate(path, 0)

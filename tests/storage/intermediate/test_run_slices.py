@@ -29,7 +29,8 @@ def blocks_of(reader, partition):
 @pytest.fixture
 def path(tmp_path):
     """A file of two runs. Partition 3 is empty, and so is the second run of partition 1."""
-    path, rng = os.fsencode(tmp_path / "run"), random.Random(3)
+    path = os.fsencode(tmp_path / "run")
+    rng = random.Random(3)
     with RunWriter(path, PARTITIONS) as run:
         for number in range(2):
             for partition in range(PARTITIONS):

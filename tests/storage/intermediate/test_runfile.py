@@ -21,7 +21,9 @@ from mrcore.storage.outputs.partfile import file_check
 SHORT = [(b"be", 24), (b"not", -12), (b"or", 1 << 40)]
 LONG = [(b"key %05d" % i, i) for i in range(60)]
 CONTENT = [[], [SHORT, LONG], [[(b"\xff\0" + b"y" * 40, 1)]], []]
-HEAD, TRAILER, BLOCK_HEAD = 16, 40, 24
+HEAD = 16
+TRAILER = 40
+BLOCK_HEAD = 24
 
 
 @pytest.fixture
@@ -134,7 +136,8 @@ def test_the_writer_tells_sizes(path):
 
 def test_many_blocks_of_which_some_do_not_compress(path):
     rng = random.Random(1)
-    same, noise = b"same" * 1000, [rng.randbytes(4000) for _ in range(40)]
+    same = b"same" * 1000
+    noise = [rng.randbytes(4000) for _ in range(40)]
     blocks = [same, same, *noise, same, *[same] * 20, b"", same, same[:1]]  # an empty block leaves no trace
     with RunWriter(path, 1) as run:
         run.segment(0, map(memoryview, blocks), lambda: 9)
@@ -236,7 +239,8 @@ def test_version_1_is_refused_by_its_number(path):
 
 def test_version_2_is_read(path, good):
     """It had the same form, but no states of aggregates."""
-    head, places = good[:6] + b"\x02" + good[7:HEAD], good[-TRAILER:-16]
+    head = good[:6] + b"\x02" + good[7:HEAD]
+    places = good[-TRAILER:-16]
     check = struct.pack("<Q", xxhash.xxh3_64_intdigest(head + places))
     replace(path, head + good[HEAD:-16] + check + b"mrcend\x02\0")
     assert content(path) == CONTENT

@@ -14,7 +14,8 @@ from mrcore.errors import CorruptionError
 from mrcore.kernels.shuffle.merge import Merge, decode
 from mrcore.storage.intermediate.runfile import VERSION, RunReader
 
-HEAD, BLOCK_HEAD = 16, 24
+HEAD = 16
+BLOCK_HEAD = 24
 
 
 @pytest.fixture

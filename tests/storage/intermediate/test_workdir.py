@@ -51,7 +51,9 @@ def test_removing_twice_is_harmless(tmp):
 
 
 def test_a_signal_in_the_middle_of_removing_does_not_stop_it(tmp, monkeypatch):
-    work, real, calls = temporary(tmp), os.rmdir, []
+    work = temporary(tmp)
+    real = os.rmdir
+    calls = []
 
     def interrupted(path):
         calls.append(path)

@@ -69,7 +69,8 @@ def test_records_around_the_size_of_a_read(path, size):
 @given(batches=st.lists(st.lists(st.binary(max_size=40), max_size=4), max_size=5), compact_at=st.integers(0, 5))
 def test_any_batches_and_a_compaction_anywhere(tmp_path_factory, batches, compact_at):
     path = os.fsencode(tmp_path_factory.mktemp("journal"))
-    snapshot, records = None, []
+    snapshot = None
+    records = []
     with opened(path)[0] as journal:
         for index, batch in enumerate(batches):
             if index == compact_at:
@@ -112,7 +113,8 @@ def test_what_was_appended_after_a_snapshot_was_taken_is_kept(path):
 
 def test_others_sync_and_compact_while_records_are_appended(path):
     journal, _ = opened(path)
-    done, failed = threading.Event(), []
+    done = threading.Event()
+    failed = []
 
     def disturb():
         try:

@@ -27,8 +27,11 @@ class Story:
     """
 
     def __init__(self, is_busy=False):
-        self.appended, self.written, self.promised = [], 0, 0
-        self._is_busy, self._journal = is_busy, None
+        self.appended = []
+        self.written = 0
+        self.promised = 0
+        self._is_busy = is_busy
+        self._journal = None
 
     def play(self, disk):
         """Batches of several sizes, synced or not, two compactions, two openings."""
@@ -73,7 +76,8 @@ class Story:
         self.promised = written
 
     def compact(self, journal):
-        written, position = self.written, journal.position
+        written = self.written
+        position = journal.position
         self.add(journal, 1)  # after the snapshot
         self.add(journal, 1, sync=False)
         last = self.written
@@ -110,7 +114,8 @@ CALLS = [(is_busy, at) for is_busy in (False, True) for at in range(calls_of_the
 
 def stopped(is_busy, at, fault=None):
     """A disk on which the story broke off at a call, and the story."""
-    disk, story = FaultyDisk().breaking(at, fault or Stop()), Story(is_busy)
+    disk = FaultyDisk().breaking(at, fault or Stop())
+    story = Story(is_busy)
     with pytest.raises((Stop, MrcoreError)):
         story.play(disk)
     return disk.sound(), story
@@ -193,7 +198,8 @@ def test_a_journal_that_failed_takes_nothing_more_until_it_is_opened_again(broke
 
 
 def test_a_torn_batch_of_many_records_whose_first_block_is_lost_is_a_torn_tail():
-    disk, story = FaultyDisk(), Story()
+    disk = FaultyDisk()
+    story = Story()
     journal, _ = open_journal(disk, 7)
     story.add(journal, 3)
     whole = journal.size
@@ -213,7 +219,8 @@ def test_blocks_of_an_older_generation_or_another_journal_are_garbage():
     """They hold sound batches, at the very bytes where they would stand here."""
 
     def journal_of(salt, generations, batches):
-        disk, story = FaultyDisk(), Story()
+        disk = FaultyDisk()
+        story = Story()
         journal, _ = open_journal(disk, salt)
         for _ in range(generations - 1):
             journal.compact(b"")
@@ -246,7 +253,8 @@ def test_batches_that_a_loss_of_power_took_do_not_come_back(first, again):
     for record in appended[1:]:
         journal.append([record], sync=False)
     content = disk.files[NAME]
-    size, blocks = len(content.live), sorted(content.dirty)
+    size = len(content.live)
+    blocks = sorted(content.dirty)
     for count in range(len(blocks) + 1):
         left = content.mixed(blocks[:count], size, content.remains.ljust(size, b"\0"))
         found = open_journal(FaultyDisk({NAME: Content(left)}), 7)[1].records
@@ -255,7 +263,9 @@ def test_batches_that_a_loss_of_power_took_do_not_come_back(first, again):
 
 @each("damage", ["flip", "zeros", "hole"])
 def test_damage_before_the_last_batch_is_never_dropped(damage):
-    disk, story, ends = FaultyDisk(), Story(), []
+    disk = FaultyDisk()
+    story = Story()
+    ends = []
     journal, _ = open_journal(disk, 7)
     for count in (1, 3, 2, 1):
         ends.append(journal.size)

@@ -26,7 +26,8 @@ def output(request, tmp_path):
 
 
 def test_an_output_moves_with_its_parts(tmp_path, output):
-    before, size = os.umask(0o027), os.path.getsize(output)
+    before = os.umask(0o027)
+    size = os.path.getsize(output)
     folder = mark_folder(os.fsencode(tmp_path))
     os.umask(before)
     assert move_into(output, folder, find_mark(folder))

@@ -34,9 +34,11 @@ def path_bytes(path):
 @pytest.mark.parametrize("partitions", [1, 2, 3, 4, 5, 7, 8, 13])
 def test_each_slice_is_proved_and_no_other(tmp_path, partitions):
     path = write(tmp_path / "run", partitions)
-    digest, leaves = output_digest(path), leaves_of(path)
+    digest = output_digest(path)
+    leaves = leaves_of(path)
     for partition in range(partitions):
-        found, proof = cut(path, partition, tmp_path / f"slice-{partition}"), proof_of(leaves, partition)
+        found = cut(path, partition, tmp_path / f"slice-{partition}")
+        proof = proof_of(leaves, partition)
         check_slice(found, partition, proof, digest)
         wrong = [(partition + 1, proof), (partition, proof + bytes(32)), (partition, proof[:-32] or bytes(32))]
         for place, said in wrong:
@@ -45,7 +47,8 @@ def test_each_slice_is_proved_and_no_other(tmp_path, partitions):
 
 
 def test_other_bytes_with_sound_checksums_are_found(tmp_path):
-    path, other = write(tmp_path / "run", 4), write(tmp_path / "other", 4, b"lies")
+    path = write(tmp_path / "run", 4)
+    other = write(tmp_path / "other", 4, b"lies")
     assert output_digest(path) != output_digest(other)
     slice_path = cut(other, 2, tmp_path / "slice")
     with pytest.raises(CorruptionError):
@@ -71,7 +74,8 @@ def test_a_file_that_is_gone_is_an_input_error(tmp_path):
 
 def test_a_run_file_that_is_damaged_has_another_digest(tmp_path):
     path = write(tmp_path / "run", 4)
-    digest, data = output_digest(path), bytearray(path_bytes(path))
+    digest = output_digest(path)
+    data = bytearray(path_bytes(path))
     data[40] ^= 1
     (tmp_path / "run").write_bytes(data)
     assert output_digest(path) != digest

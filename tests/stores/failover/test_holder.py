@@ -146,7 +146,8 @@ def test_a_living_holder_is_refused_and_a_dead_one_is_waited_for(holding, monkey
 
 def test_a_standby_takes_a_free_lease_at_once_and_can_be_stopped(holding):
     first = holding()
-    stopped, patient = holding(takes_over=False), holding(takes_over=False)
+    stopped = holding(takes_over=False)
+    patient = holding(takes_over=False)
     with ThreadPoolExecutor() as pool:
         waits = [pool.submit(holder.wait_for_lease, is_standby=True) for holder in (stopped, patient)]
         until(lambda: stopped._lease.seen_owner and patient._lease.seen_owner)

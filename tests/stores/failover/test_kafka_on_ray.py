@@ -40,7 +40,8 @@ finally:
 
 @pytest.mark.timeout(900)
 def test_each_count_comes_once_although_a_node_is_lost(kafka, bucket, shell):
-    topic, output = kafka.new_topic(PARTITIONS), kafka.new_topic()
+    topic = kafka.new_topic(PARTITIONS)
+    output = kafka.new_topic()
     expected = Counter()
 
     def send(minute):

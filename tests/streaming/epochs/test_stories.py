@@ -9,7 +9,8 @@ from epoch_world import try_seed
 from mrcore.streaming.epochs.epoch import TABLE
 from mrcore.streaming.epochs.events import Action
 
-SEEDS, SOAK_SEEDS = 300, 10_000
+SEEDS = 300
+SOAK_SEEDS = 10_000
 TRANSITIONS = {f"{row.source}.{row.event}" for row in TABLE.rows}
 DEATHS = {f"died.{action.__name__}" for action in get_args(Action)}
 

@@ -35,7 +35,8 @@ def last_counts(out):
     ids=["words", "unicode", "ngrams", "lines"],
 )
 def test_the_last_numbers_are_those_of_files(tmp_path, keys):
-    draw, log = random.Random(7), tmp_path / "a.log"
+    draw = random.Random(7)
+    log = tmp_path / "a.log"
     lines = [" ".join(draw.choices(["The", "the", "cat", "sät", "on"], k=draw.randrange(6))) for _ in range(900)]
     log.write_text("\n".join(lines[:500]))
     sink = keys(mr.read_text(log, follow=True)).count().changes(every="1ms").write_tsv(tmp_path / "out", run=False)
@@ -84,7 +85,8 @@ def test_the_last_rows_of_groups_are_those_of_files(tmp_path, monkeypatch, name)
     stop_on_the_way(mr.submit([sink], state=tmp_path / "state", epoch="1ms"))
     assert mr.submit([sink], state=tmp_path / "state", epoch="1ms").drain().is_drained
     assert (not plan_stream([sink.end]).functions) == (name in ("states", "order")), "native where it can be"
-    last, keys = {}, ("day", "shop")
+    last = {}
+    keys = ("day", "shop")
     for path in sorted((tmp_path / "out").glob("epoch-*/part-*")):
         rows = list(map(json.loads, path.read_text().splitlines()))
         found = {tuple(row.get(key) for key in keys): row for row in rows}

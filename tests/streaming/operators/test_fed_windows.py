@@ -126,10 +126,12 @@ def test_a_snapshot_of_python_windows_goes_on_in_native_ones(tmp_path, windows, 
     for seed in range(SEEDS):
         draw = random.Random(seed)
         steps = story(draw)
-        closings, at = [draw.choice((0, 1, 2)) for _ in steps], draw.randrange(len(steps))
+        closings = [draw.choice((0, 1, 2)) for _ in steps]
+        at = draw.randrange(len(steps))
         moved = Converted(sink, tmp_path / f"{seed}-moved")
         python = PlayedInPython(sink, tmp_path / f"{seed}-python")
-        steps[at:at], closings[at:at] = ["restart"], [0]
+        steps[at:at] = ["restart"]
+        closings[at:at] = [0]
         plays = [play(one, steps, closings, early="early" in how) for one in (moved, python)]
         before = sum(steps[one] == "restart" or bool(steps[one] and closings[one]) for one in range(at))
         tables = {}, {}

@@ -42,12 +42,15 @@ def test_a_slow_function_holds_up_the_readers(tmp_path, monkeypatch):
 @pytest.mark.slow
 def test_several_workers_do_not_read_on_while_a_function_is_slow(tmp_path, small_reads):
     make_inputs(tmp_path, 15_000)
-    rows, state = clicks(tmp_path, follow=True), tmp_path / "state"
+    rows = clicks(tmp_path, follow=True)
+    state = tmp_path / "state"
     how = {"state": state, "epoch": "0s", "snapshot": "1h", "executor": mr.Local(workers=2)}
     rows.submit(mr.ForEachEpoch(lambda epoch, rows: time.sleep(0.05)), **how).drain()
-    read, sizes = {}, []
+    read = {}
+    sizes = []
     for record in StoredStream(bytes(state)).epochs:
-        before, read = sum(read.values()), read | {cut.name: cut.rows for cut in record.partitions}
+        before = sum(read.values())
+        read = read | {cut.name: cut.rows for cut in record.partitions}
         sizes.append(sum(read.values()) - before)
     assert sum(sizes) == 30_000
     assert max(sizes) < 15_000, "they would have read all of it meanwhile"

@@ -29,7 +29,8 @@ WINDOWS = {
 def test_each_row_is_in_a_window_or_late(tmp_path, monkeypatch, name):
     monkeypatch.setattr("mrcore.streaming.worker.followed_rows.WINDOW", 1024)
     make_inputs(tmp_path, 1500)
-    batch, stream = WINDOWS[name](rows_of(tmp_path)), WINDOWS[name](rows_of(tmp_path, follow=True))
+    batch = WINDOWS[name](rows_of(tmp_path))
+    stream = WINDOWS[name](rows_of(tmp_path, follow=True))
     batch.late().write_csv(tmp_path / "batch-late", executor=mr.Inline())
     batch.group_by("user").agg(n=mr.count()).write_csv(tmp_path / "batch", executor=mr.Inline())
     late = lines_of(tmp_path / "batch-late")
@@ -61,7 +62,8 @@ SESSIONS = {
 def test_each_row_is_in_a_session_or_late(tmp_path, monkeypatch, name):
     monkeypatch.setattr("mrcore.streaming.worker.followed_rows.WINDOW", 1024)
     make_inputs(tmp_path, 1500)
-    batch, stream = SESSIONS[name](rows_of(tmp_path)), SESSIONS[name](rows_of(tmp_path, follow=True))
+    batch = SESSIONS[name](rows_of(tmp_path))
+    stream = SESSIONS[name](rows_of(tmp_path, follow=True))
     late = batch.late().collect(mr.Inline())
     taken = [time for row in batch.agg(all=mr.collect("ts")).collect(mr.Inline()) for time in row["all"]]
     read = [row["ts"] for row in rows_of(tmp_path).collect(mr.Inline()) if name != "grace" or row["ts"] > 99]

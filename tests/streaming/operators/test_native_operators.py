@@ -55,7 +55,8 @@ def test_a_session_names_those_that_it_replaces_in_their_order(tmp_path):
 
 @pytest.mark.parametrize("windows", WINDOWS)
 def test_what_does_not_fit_is_on_disk_and_leaves_no_files(tmp_path, monkeypatch, windows):
-    in_memory, kept = RunsWithin.__init__, KeptGroups.__init__
+    in_memory = RunsWithin.__init__
+    kept = KeptGroups.__init__
     monkeypatch.setattr(RunsWithin, "__init__", lambda runs, _, path: in_memory(runs, 0, path))
     monkeypatch.setattr(KeptGroups, "__init__", lambda groups, states, _, path: kept(groups, states, 0, path))
     sink = program(windows, "lists", "9ms").write_jsonl(tmp_path / "out", run=False)

@@ -87,7 +87,8 @@ def run(folder, sink):
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize("name", PAIRS)
 def test_the_last_pairs_are_those_of_a_batch_job(tmp_path, name):
-    last, epochs = {}, []
+    last = {}
+    epochs = []
 
     def take(epoch, pairs):
         epochs.append(list(pairs))
@@ -140,7 +141,8 @@ def test_functions_get_the_rows_of_native_groups(tmp_path, windows, workers):
         groups = rows.window(windows).group_by("user").agg(most=mr.top_k("v", 3), m=mr.mean("v"))
         return groups.flat_map(lambda row: [{**row, "v": v} for v in row["most"]]).filter(lambda row: row["v"] % 3)
 
-    sink, how = longest(follow=True).write_jsonl(tmp_path / "out", run=False), {"state": tmp_path / "state"}
+    sink = longest(follow=True).write_jsonl(tmp_path / "out", run=False)
+    how = {"state": tmp_path / "state"}
     stop_on_the_way(mr.submit([sink], epoch="0s", executor=mr.Local(workers=3 - workers), **how))
     (window,) = StoredStream(bytes(tmp_path / "state")).identity.program.stateful
     assert isinstance(window, Aggregate) and window.inputs[0].origin == "source"

@@ -19,7 +19,8 @@ def make_files(folder):
     expected = 0
     for partition in range(2):
         draw = random.Random(partition)
-        sent, lines = [], []
+        sent = []
+        lines = []
         for number in range(3000):
             sent.append(f"{partition}{number % 2500:05},{number}")
             lines.append(sent[-1])
@@ -65,7 +66,8 @@ def test_what_follows_gets_each_event_once(tmp_path, monkeypatch, kind, place):
             mr.submit([rows(follow=True).write_csv(tmp_path / "out", run=False)], state=tmp_path / "state").drain()
         return
     rows().write_csv(tmp_path / "batch", executor=mr.Inline())
-    sink, how = rows(follow=True).write_csv(tmp_path / "out", run=False), {"epoch": "0s", "snapshot": "10ms"}
+    sink = rows(follow=True).write_csv(tmp_path / "out", run=False)
+    how = {"epoch": "0s", "snapshot": "10ms"}
     stop_on_the_way(mr.submit([sink], state=tmp_path / "state", **how))
     result = mr.submit([sink], state=tmp_path / "state", **how).drain()
     found, wanted = [lines_of(tmp_path / name) for name in ("out", "batch")]

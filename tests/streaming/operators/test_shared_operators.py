@@ -31,8 +31,10 @@ class Shared(Played):
         super().__init__(sink, folder)
 
     def begin(self, runs=(), watermark=TIME_MIN, before=ALONE):
-        self.layout, folder = next(self.layouts), bytes(self.folder)
-        count, self.files = self.layout.workers, open_files(folder, self.layout.workers)
+        self.layout = next(self.layouts)
+        folder = bytes(self.folder)
+        count = self.layout.workers
+        self.files = open_files(folder, self.layout.workers)
         self.workers = []
         for number in range(count):
             settings = Settings(number, folder, (bytes(self.folder / "staged"),), 1 << 25, workers=count)

@@ -49,7 +49,9 @@ def stories():
 def test_values_come_back_from_spills_and_snapshots(tmp_path, monkeypatch, index_bytes):
     monkeypatch.setattr("mrcore.streaming.state.stored_totals.INDEX_BYTES", index_bytes)
     monkeypatch.setattr("mrcore.streaming.state.running_values.BLOCK_SIZE", 10)
-    draw, expected, stored = random.Random(1), {}, RunningValues(0, bytes(tmp_path))
+    draw = random.Random(1)
+    expected = {}
+    stored = RunningValues(0, bytes(tmp_path))
     for epoch in range(30):
         changes = [(key, b"%d," % epoch) for key in sorted({b"%d" % draw.randrange(40) for _ in range(9)})]
         expected |= {key: expected.get(key, b"") + new for key, new in changes}
@@ -77,7 +79,8 @@ def test_the_values_of_several_files_stay_in_their_order(tmp_path, kind):
         ),
     }[kind]().changes()
     for seed, steps, closings, read in stories():
-        expected, events = {}, [(partition, *row[:2]) for partition, row in read]
+        expected = {}
+        events = [(partition, *row[:2]) for partition, row in read]
         for _, time, user in dict.fromkeys(events) if kind == "once" else events:
             expected.setdefault(user, []).append(time)
         found = [row for some in play(Small(changed, tmp_path / str(seed)), steps, closings) for row in some]
@@ -102,7 +105,8 @@ def test_rows_too_late_for_sessions_are_those_of_a_batch_job(tmp_path):
 
 
 def test_sessions_and_waiting_rows_of_an_earlier_snapshot_go_on(tmp_path):
-    old, played = LateForSessions(6000, 2000), Small(late_of(rows()), tmp_path / "state")
+    old = LateForSessions(6000, 2000)
+    played = Small(late_of(rows()), tmp_path / "state")
     old._sessions.take(b"@a", 20_000, 0)
     for position, user in enumerate("ab"):  # only the session of a takes such a row
         old.take(Queued(25_000, f"{0:012}", position, (b"@" + user.encode(), 15_000, {"user": user})))

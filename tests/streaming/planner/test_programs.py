@@ -12,7 +12,8 @@ from mrcore.formats.csv.csv_header import encode_row
 from mrcore.streaming.planner.stream_code import plan_stream
 from mrcore.streaming.state.window_state import WindowState
 
-T, MS = mr.Tumbling("2s"), {"unit": "ms", "disorder": "500ms"}
+T = mr.Tumbling("2s")
+MS = {"unit": "ms", "disorder": "500ms"}
 
 
 def make_files(folder, rows=1500):

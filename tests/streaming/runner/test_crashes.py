@@ -75,7 +75,8 @@ def die_twice(folder, first, second, snapshot):
     """
     folder.mkdir()
     make_inputs(folder, 1500)
-    observer, kills = Observer(folder / "out"), 0
+    observer = Observer(folder / "out")
+    kills = 0
     observer.start()
     for point, count in ((first, 1 if first[0] in RARE else 2), (second, 1)):
         if not (folder / "out" / "_SUCCESS").exists():
@@ -124,7 +125,8 @@ def test_an_observer_sees_rows_that_came_before_their_journal(tmp_path, observer
     make_inputs(tmp_path, 100)
     writer = GrowingInputs(tmp_path)
     writer.start()
-    old, new = "made.append(Publish(self.epoch, record.outputs))", "made.insert(0, Publish(self.epoch, record.outputs))"
+    old = "made.append(Publish(self.epoch, record.outputs))"
+    new = "made.insert(0, Publish(self.epoch, record.outputs))"
     with planted("streaming/epochs/ledger.py", old, new):
         assert ended(start(tmp_path, kill=die_before_rows_are_journaled)) == -signal.SIGKILL
         time.sleep(0.1)
@@ -145,7 +147,8 @@ def test_an_observer_notes_an_epoch_that_vanishes_while_it_looks(tmp_path):
 @pytest.mark.timeout(7200)
 def test_each_pair_of_actions_at_which_a_stream_dies(tmp_path, record_property):
     """``MRCORE_SOAK_S`` ends it earlier."""
-    draw, end = random.Random(1), time.monotonic() + float(os.environ.get("MRCORE_SOAK_S", "inf"))
+    draw = random.Random(1)
+    end = time.monotonic() + float(os.environ.get("MRCORE_SOAK_S", "inf"))
     pairs = list(itertools.product(POINTS, POINTS))
     draw.shuffle(pairs)
     kills = []
@@ -213,7 +216,8 @@ def test_a_stream_that_is_killed_before_its_last_epoch_goes_on(tmp_path, monkeyp
 @pytest.mark.soak
 def test_a_stream_that_is_killed_at_random_while_its_input_grows(tmp_path, observer):
     make_inputs(tmp_path)
-    draw, kills = random.Random(15), 0
+    draw = random.Random(15)
+    kills = 0
     writers = [threading.Thread(target=rows_of, args=(tmp_path / f"in{one}.csv", one, 30_000)) for one in range(2)]
     for thread in writers:
         thread.start()

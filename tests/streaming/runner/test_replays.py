@@ -57,7 +57,8 @@ def wait_for(folder, rows):
 def test_a_power_failure_takes_the_end_of_the_journal_and_damages_files(tmp_path):
     make_inputs(tmp_path, 2000)
     assert end(start(tmp_path, kill=("Publish", "behind", 2))) == -signal.SIGKILL
-    durable, last = tmp_path / "durable", max((tmp_path / "out").glob("epoch-*"))
+    durable = tmp_path / "durable"
+    last = max((tmp_path / "out").glob("epoch-*"))
     shutil.copytree(tmp_path / "state", durable, ignore=shutil.ignore_patterns("socket"))
     assert end(start(tmp_path, kill=("Publish", "behind", 5))) == -signal.SIGKILL
     assert max((tmp_path / "out").glob("epoch-*")) > last
@@ -95,7 +96,8 @@ def test_a_file_that_is_gone_after_a_crash_is_named(tmp_path):
 def test_a_log_that_was_rotated_after_a_crash(tmp_path, monkeypatch, snapshot, is_packed):
     """The epochs of the journal are read again in the old file, or in a compressed copy of it."""
     monkeypatch.setattr("mrcore.streaming.worker.followed_text.WINDOW", 500)
-    log, old = tmp_path / "app.log", tmp_path / "app.log.1"
+    log = tmp_path / "app.log"
+    old = tmp_path / "app.log.1"
     log.write_text("".join([f"w{number % 50}\n" for number in range(1000)]))
     words = mr.read_text(log, follow=True).words().count().changes(every="1ms")
     sink = words.write_tsv(tmp_path / "out", run=False)

@@ -23,7 +23,8 @@ def test_a_running_stream_reports_rows_although_no_window_closes_and_counts_on_a
     tmp_path, capsys, monkeypatch
 ):
     monkeypatch.setattr("mrcore.streaming.worker.worker.COUNT_S", 0.01)
-    log, said = tmp_path / "a.csv", []
+    log = tmp_path / "a.csv"
+    said = []
     rows = [("", "untimed"), ("", "untimed"), (4_070_908_800, "future")]
     append(log, *rows)
     program = counts(mr.read_csv(log, schema=SCHEMA, follow=True).with_time("ts", unit="s"))

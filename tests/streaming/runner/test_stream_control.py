@@ -66,7 +66,8 @@ def test_a_client_that_was_too_slow_asks_again(stream, tmp_path, monkeypatch):
 
 def test_of_many_who_wait_for_the_end_the_first_is_let_go(stream, tmp_path, monkeypatch):
     monkeypatch.setattr(control, "WAITING_MAX", 1)
-    state, began = os.fsencode(tmp_path / STATE), threading.Event()
+    state = os.fsencode(tmp_path / STATE)
+    began = threading.Event()
     monkeypatch.setattr(type(stream._loop), "stop", lambda loop, *, drains: began.set())  # so that it does not end yet
     with connect(state) as first, connect(state) as second:
         for peer in (first, second):

@@ -99,7 +99,8 @@ def test_a_larger_disorder_reopens_no_window(tmp_path):
 def test_a_crash_during_the_upgrade_does_no_harm(tmp_path, monkeypatch, writes):
     first_run(counts(timed(rows(tmp_path))), tmp_path, crash)
     changed = counts(timed(rows(tmp_path).where(mr.col("user") != "bob"), "2s"))
-    replace_file, written = state_folder.replace_file, []
+    replace_file = state_folder.replace_file
+    written = []
 
     def dying(path, data):
         if len(written) == writes - 1 and writes < 3:

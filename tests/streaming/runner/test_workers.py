@@ -139,7 +139,8 @@ def play(folder, observer, draw, rounds, ends):
         ends: of the stream.
     """
     make_inputs(folder)
-    killer, writer = Killer(folder, draw, ends), GrowingInputs(folder)
+    killer = Killer(folder, draw, ends)
+    writer = GrowingInputs(folder)
     writer.start()
     try:
         for workers in rounds:
@@ -331,7 +332,8 @@ def test_more_files_than_may_be_open(tmp_path, workers):
 
 
 def test_a_worker_that_dies_when_all_is_done(tmp_path, monkeypatch):
-    hear, sealed = WorkerProcesses.hear, []
+    hear = WorkerProcesses.hear
+    sealed = []
 
     def hear_of_a_death(workers):
         events = hear(workers)

@@ -30,7 +30,8 @@ def test_ends_of_other_forms(tmp_path):
 
 def all_ends(folder, dies=0):
     """Files, a view, and a function that notes what it gets, and dies in a call: before it has noted, or behind it."""
-    rows, calls = clicks(folder, follow=True), 0
+    rows = clicks(folder, follow=True)
+    calls = 0
 
     def note(epoch, found):
         nonlocal calls
@@ -54,7 +55,8 @@ def ask_on(folder):
     pid = os.fork()
     if pid:
         return pid
-    last, status = 0, 1
+    last = 0
+    status = 1
     try:
         while not (folder / "over").exists():
             time.sleep(0.001)
@@ -98,7 +100,8 @@ KILLS = [
 )
 def test_each_end_goes_on_after_a_kill(tmp_path, how):
     make_inputs(tmp_path, 300)
-    asker, writer = ask_on(tmp_path), GrowingInputs(tmp_path)
+    asker = ask_on(tmp_path)
+    writer = GrowingInputs(tmp_path)
     writer.start()
     assert ended(start(tmp_path, **{"ends": all_ends, **how})) == -signal.SIGKILL
     writer.finish()

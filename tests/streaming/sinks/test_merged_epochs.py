@@ -52,7 +52,9 @@ def read_on(folder):
     pid = os.fork()
     if pid:
         return pid
-    status, before, patterns = 1, {}, ("", "epoch-*/part-*", "*")
+    status = 1
+    before = {}
+    patterns = ("", "epoch-*/part-*", "*")
     try:
         while not (folder / "over").exists():
             if next((folder / "out").glob("epoch-*"), None) is not None:  # a glob of files fails when folders move
@@ -101,7 +103,8 @@ def test_a_process_that_dies_at_a_step(tmp_path, reader, step, where):
 @pytest.mark.soak
 def test_a_stream_that_is_killed_at_random(tmp_path, reader):
     make_inputs(tmp_path, 300)
-    writer, draw = GrowingInputs(tmp_path), random.Random(30)
+    writer = GrowingInputs(tmp_path)
+    draw = random.Random(30)
     writer.start()
     for _ in range(12):
         pid = start(tmp_path, **COMPACT)
@@ -213,7 +216,9 @@ def test_epochs_that_may_come_again_are_left_alone(tmp_path):
 
 def test_how_many_folders_there_are(monkeypatch):
     monkeypatch.setattr(merged_epochs, "FOLDERS_MIN", 32)
-    sizes, copied, most = [], 0, 0
+    sizes = []
+    copied = 0
+    most = 0
     for epoch in range(20_000):
         sizes.append(1 + epoch * 7919 % 100)
         while (found := choose(sizes, 50_000)) is not None:

@@ -42,7 +42,10 @@ def as_csv(number, text):
 @pytest.mark.parametrize("form", ["jsonl", "csv"])
 def test_good_and_bad_messages_in_any_order(logs, got, state, form, metadata):
     draw = random.Random(form)
-    values, rows, bad, tombstones = [], [], [], 0
+    values = []
+    rows = []
+    bad = []
+    tombstones = 0
     for offset in range(3000):
         kind = draw.random() if offset % 1000 > 300 else 1  # whole batches are plain
         text = draw.choice(["a", "a,b", '"', "a\nb", "é"]) if kind < 0.5 else "plain"

@@ -20,7 +20,9 @@ GROUPS = {
 @pytest.mark.parametrize("name", GROUPS)
 def test_state_after_many_windows_is_that_after_a_few(tmp_path, name):
     """Files, their bytes and the journal, when the stream has stopped."""
-    path, out, state = tmp_path / "in.csv", tmp_path / "out", tmp_path / "state"
+    path = tmp_path / "in.csv"
+    out = tmp_path / "out"
+    state = tmp_path / "state"
     path.write_text("ts,user\n")
     found = []
     for first, last in ((0, 10), (10, 100)):

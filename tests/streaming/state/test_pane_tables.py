@@ -56,19 +56,24 @@ def keys_of(kind: str, draw: random.Random, time: int) -> int:
 def test_groups_of_windows(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, kind: str, size: int, memory: int) -> None:
     """While rows come and windows close, snapshots are written in slices and merged, or memory is given back."""
     monkeypatch.setattr(pane_parts, "FAN", 3)
-    draw, lattice = random.Random(f"{kind} {size}"), Lattice(size, 10)
+    draw = random.Random(f"{kind} {size}")
+    lattice = Lattice(size, 10)
     states = States(SUMS if kind == "sums" else STATES)
     clock = Clock(TYPES, 0, disorder=1000)
     places = Places((*TYPES, "int", "int"), (4, 5), range(4), size, 10, 0, lattice.pane_size)
     panes = PaneTables([1], states, lattice, memory, is_counted=True)
-    near, reader = panes.near(clock), GroupReader(["int"] * 3, states, SUM_RESULTS if kind == "sums" else RESULTS)
-    rows, found, closed = list[Row](), list[tuple[object, ...]](), -1
+    near = panes.near(clock)
+    reader = GroupReader(["int"] * 3, states, SUM_RESULTS if kind == "sums" else RESULTS)
+    rows = list[Row]()
+    found = list[tuple[object, ...]]()
+    closed = -1
     slices = iter(())
     for step in range(150):
         batch = []
         for _ in range(draw.randrange(1, 200)):
             time = max(closed + 1, step + draw.randrange(-12, 3))  # so an older pane may begin behind a newer one
-            word, value = "xyz" * draw.randrange(1, 9), 10.0 ** draw.randrange(-99, 99)
+            word = "xyz" * draw.randrange(1, 9)
+            value = 10.0 ** draw.randrange(-99, 99)
             batch.append((time, keys_of(kind, draw, time), word, value))
         rows += batch
         columns, _text = columns_of(batch)
@@ -108,7 +113,8 @@ def test_groups_of_windows(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, kind
 def test_a_snapshot_names_all_that_it_needs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, kind: str) -> None:
     """Whatever older snapshots have written, or was spilled in between."""
     monkeypatch.setattr(pane_parts, "FAN", 3)
-    draw, lattice = random.Random(kind), Lattice(20, 10)
+    draw = random.Random(kind)
+    lattice = Lattice(20, 10)
     states = States(SUMS if kind == "sums" else STATES)
     places = Places((*TYPES, "int", "int"), (4, 5), range(4), 20, 10, 0, lattice.pane_size)
     clock = Clock(TYPES, 0, disorder=1000)
@@ -134,7 +140,8 @@ def test_a_snapshot_names_all_that_it_needs(tmp_path: Path, monkeypatch: pytest.
 
 def test_tables_that_are_being_merged_stay_if_memory_is_short(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(pane_parts, "FAN", 3)
-    states, lattice = States(SUMS), Lattice(10, 10)
+    states = States(SUMS)
+    lattice = Lattice(10, 10)
     panes = PaneTables([1], states, lattice, 1 << 22, is_counted=True)
     columns, _text = columns_of([(0, 4 * key, "x", 0.5) for key in range(1000)])
     panes.add(0, columns)  # its keys say which tables the next ones get

@@ -32,7 +32,10 @@ def restored(folder, runs):
 @pytest.mark.parametrize("memory", [1 << 18, 1 << 24], ids=["disk", "memory"])
 def test_totals_survive_a_restart(tmp_path, memory):
     """Snapshots have only what has changed, and a run that no snapshot names any more can be removed."""
-    totals, held, runs, counts = RunningTotals(memory, os.fsencode(tmp_path)), {}, [], []
+    totals = RunningTotals(memory, os.fsencode(tmp_path))
+    held = {}
+    runs = []
+    counts = []
     for epoch, pairs in enumerate(epochs(60)):
         found = list(totals.add(reference.encode_records(pairs)))
         assert sum(count for count, _ in found) == len(pairs)
@@ -77,7 +80,8 @@ def test_a_snapshot_has_the_totals_of_its_beginning(tmp_path, memory, monkeypatc
     for count in (1, 3, 8, 20, 50):
         folder = tmp_path / str(count)
         folder.mkdir()
-        totals, held = RunningTotals(memory, os.fsencode(folder)), {}
+        totals = RunningTotals(memory, os.fsencode(folder))
+        held = {}
         first, second, *_ = epochs(2)
         list(totals.add(reference.encode_records(first)))
         reference.totals(held, first)

@@ -37,8 +37,11 @@ class BothWays:
     """
 
     def __init__(self, folder=None):
-        self.text, self.table, self.single = row_text(FORM), ViewTable(1 << 30), ViewTable(1 << 30)
-        self.kept, self.store = [], None
+        self.text = row_text(FORM)
+        self.table = ViewTable(1 << 30)
+        self.single = ViewTable(1 << 30)
+        self.kept = []
+        self.store = None
         if folder is not None:
             self.store = BlockStore(bytes(folder), self.text)
 
@@ -82,8 +85,10 @@ class BothWays:
 def test_a_table_answers_as_if_rows_had_come_alone(tmp_path, monkeypatch, seed):
     monkeypatch.setattr(view_on_disk, "STORED_BYTES", 0)
     monkeypatch.setattr(view_on_disk, "FILE_BYTES", 1000)
-    rng, both = random.Random(seed), BothWays(tmp_path if seed % 2 else None)
-    window, in_blocks = 10, 0
+    rng = random.Random(seed)
+    both = BothWays(tmp_path if seed % 2 else None)
+    window = 10
+    in_blocks = 0
     users = [rng.choice(["ann", "b,b", 'q"q', "", "new\nline"]) + str(at) for at in range(30)]
     for n in range(60):
         window += rng.choice([0, 1, 1, 1, 2])
@@ -110,12 +115,16 @@ def test_single_rows_of_windows_go_to_disk(tmp_path, monkeypatch, seed):
     for module in (view_blocks, view_packing):
         monkeypatch.setattr(module, "ROWS_LEAST", 6)
         monkeypatch.setattr(module, "ROWS_ENOUGH", 9)
-    rng, text = random.Random(seed), row_text(FORM)
+    rng = random.Random(seed)
+    text = row_text(FORM)
 
     def make():
         return ViewTable(7000, BlockStore(bytes(tmp_path), text))
 
-    table, single, kept, users = make(), ViewTable(1 << 30), [], [f"{at:02}" for at in range(40)]
+    table = make()
+    single = ViewTable(1 << 30)
+    kept = []
+    users = [f"{at:02}" for at in range(40)]
     for now in range(100, 400, 3):
         rows = []
         for user in rng.sample(users, 8):
@@ -169,7 +178,8 @@ def test_small_windows_are_in_one_block_and_large_ones_in_several():
 
 
 def test_a_block_of_which_a_row_changes():
-    table, text = ViewTable(1 << 20), row_text(FORM)
+    table = ViewTable(1 << 20)
+    text = row_text(FORM)
     table.add(text.blocks(text_of(1, "abc", 1), has_head=False))
     start = encode_key([SECOND, "b", None])[:-1]
     table.apply([Change(start, b"changed", 2 * SECOND), Change(start + b"x", b"new", 2 * SECOND)])
@@ -179,10 +189,12 @@ def test_a_block_of_which_a_row_changes():
 
 def test_files_of_a_snapshot_go_with_their_windows(tmp_path):
     (tmp_path / "runs").mkdir()
-    end, files = ViewEnd("clicks", FORM.key, 3 * SECOND), Files(FORM.columns, "csv", encode_row(NAMES))
+    end = ViewEnd("clicks", FORM.key, 3 * SECOND)
+    files = Files(FORM.columns, "csv", encode_row(NAMES))
     runs = bytes(tmp_path / "runs")
     place = SinkPlace("id", 0, bytes(tmp_path), runs, (), 0, 0, files, 1 << 20, "none", lambda: 0, lambda work: work())
-    sink, names = end.open(place), ()
+    sink = end.open(place)
+    names = ()
     for epoch in range(1, 40):
         name = f"epoch-{epoch:012}/part-00000.csv"
         (tmp_path / "staged-0" / name).parent.mkdir()

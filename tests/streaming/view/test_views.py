@@ -148,7 +148,9 @@ def test_several_views_have_names(tmp_path):
 
 
 def test_a_key_that_was_forgotten_and_came_back_with_an_older_window(tmp_path):
-    table, again, kept = ViewTable(1 << 20), ViewTable(1 << 20), []
+    table = ViewTable(1 << 20)
+    again = ViewTable(1 << 20)
+    kept = []
     table.apply([Change(b"ann", b"90-100", 100)])
     kept.append(table.take_changes())
     table.forget(200)

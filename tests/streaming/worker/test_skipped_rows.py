@@ -99,7 +99,8 @@ KINDS = {
 @pytest.mark.parametrize("kind", KINDS)
 def test_the_rows_before_a_bad_one_come_out_and_skip_bad_goes_on(tmp_path, kind):
     read, bad, reason = KINDS[kind]
-    log, good = tmp_path / "a.log", lines(range(1, 1500))
+    log = tmp_path / "a.log"
+    good = lines(range(1, 1500))
     log.write_bytes(good + bad + lines(range(1500, 1600)) + bad + bad + lines([1600]))
     with pytest.raises(mr.MrcoreError, match=rf"{reason}.*a\.log.*skip_bad=100"):
         submit(read(log), tmp_path).drain()
@@ -198,7 +199,8 @@ def test_only_the_word_that_fails_is_left_out_of_its_line(tmp_path):
     ids=["at the start", "steady", "too many at the start", "all from some time on"],
 )
 def test_a_rate_is_a_share_of_the_last_rows(tmp_path, bad, good_rows):
-    count, bad = max(1000, bad.stop), set(bad)
+    count = max(1000, bad.stop)
+    bad = set(bad)
     (tmp_path / "a.log").write_text("".join(["?\n" if row in bad else '{"id":1}\n' for row in range(count)]))
     total = of_json(tmp_path / "a.log").group_by("id").agg(n=mr.count()).changes(every="1h")
     if good_rows is not None:
@@ -271,7 +273,8 @@ def killed(run, action, count, *, is_behind):
     if not pid:
         try:
             owner, name = (DeadLetters, "append") if action == "letters" else (StreamLoop, "_perform")
-            real, seen = getattr(owner, name), itertools.count(1)
+            real = getattr(owner, name)
+            seen = itertools.count(1)
 
             def dying(self, first, *more):
                 is_due = action in ("letters", type(first).__name__) and next(seen) == count
@@ -295,9 +298,11 @@ def killed(run, action, count, *, is_behind):
 def test_kills_neither_lose_nor_repeat_a_letter(tmp_path, monkeypatch, action, is_behind):
     monkeypatch.setattr("mrcore.streaming.worker.followed_rows.WINDOW", 256)
     bad = {0: b"?\n", 3: TOO_LARGE}
-    log, written = tmp_path / "a.log", [bad.get(row % 7) or lines([row]) for row in range(400)]
+    log = tmp_path / "a.log"
+    written = [bad.get(row % 7) or lines([row]) for row in range(400)]
     log.write_bytes(b"".join(written[:100]))
-    rows, good = of_json(log).map(checked), [row for row in range(400) if row % 7 not in bad]
+    rows = of_json(log).map(checked)
+    good = [row for row in range(400) if row % 7 not in bad]
 
     def run(step=2):
         """Appends a few rows for each epoch, so that the action comes often however fast they are read."""
@@ -327,7 +332,8 @@ def test_a_row_that_was_skipped_stays_skipped_if_its_function_recovers(tmp_path)
 
 
 def test_a_start_removes_only_its_own_unfinished_letters(tmp_path):
-    path, kept = tmp_path / "skipped.jsonl", b'mine\n{"stream":"b","epoch":9,"x":1}\n{"stream":"a","epoch":2,"x":1}\n'
+    path = tmp_path / "skipped.jsonl"
+    kept = b'mine\n{"stream":"b","epoch":9,"x":1}\n{"stream":"a","epoch":2,"x":1}\n'
     for unfinished in (b"", b'{"str', b'{"stream":"a","epoch":3,"x":1}\n' * 70_000 + b'{"stream":"a","epoch":3'):
         path.write_bytes(kept + unfinished)
         DeadLetters(None, bytes(tmp_path), "a", 2, 1)

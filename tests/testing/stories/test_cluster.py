@@ -28,7 +28,12 @@ class Listener(Witness):
     """Remembers what it hears."""
 
     def __init__(self) -> None:
-        self.records, self.done, self.started, self.ended, self.lives, self.stories = [], [], [], [], 0, []
+        self.records = []
+        self.done = []
+        self.started = []
+        self.ended = []
+        self.lives = 0
+        self.stories = []
         self.recovered = []
         self.slots_exceeded = 0
 

@@ -15,7 +15,8 @@ TIMES = st.lists(st.integers(0, 30), max_size=40)
 
 @given(times=TIMES)
 def test_timers_fire_in_order_of_time_and_then_of_asking(times):
-    clock, fired = Clock(), []
+    clock = Clock()
+    fired = []
     for number, time_ns in enumerate(times):
         clock.at(time_ns, lambda entry: fired.append((clock.now_ns, *entry)), (time_ns, number))
     assert clock.run() == len(times)
@@ -24,7 +25,8 @@ def test_timers_fire_in_order_of_time_and_then_of_asking(times):
 
 @given(times=TIMES, cancelled=st.lists(st.booleans(), min_size=40, max_size=40))
 def test_a_cancelled_timer_does_not_fire_and_is_not_counted(times, cancelled):
-    clock, fired = Clock(), []
+    clock = Clock()
+    fired = []
     timers = [clock.at(time_ns, fired.append, number) for number, time_ns in enumerate(times)]
     for timer, gone in zip(timers, cancelled, strict=False):
         if gone:
@@ -39,7 +41,8 @@ def test_a_cancelled_timer_does_not_fire_and_is_not_counted(times, cancelled):
 
 @given(times=TIMES, until_ns=st.integers(0, 31))
 def test_running_until_an_instant_stops_there_and_goes_on_later(times, until_ns):
-    clock, fired = Clock(), []
+    clock = Clock()
+    fired = []
     for time_ns in times:
         clock.at(time_ns, fired.append, time_ns)
     clock.run(until_ns)
@@ -50,7 +53,8 @@ def test_running_until_an_instant_stops_there_and_goes_on_later(times, until_ns)
 
 
 def test_what_a_timer_asks_for_in_the_past_happens_now_behind_what_is_due_now():
-    clock, fired = Clock(start_ns=5), []
+    clock = Clock(start_ns=5)
+    fired = []
     clock.at(10, lambda: clock.at(3, lambda: fired.append(("late", clock.now_ns))))
     clock.at(10, fired.append, "first")
     clock.run()
@@ -58,7 +62,8 @@ def test_what_a_timer_asks_for_in_the_past_happens_now_behind_what_is_due_now():
 
 
 def test_steps_are_single_events():
-    clock, fired = Clock(), []
+    clock = Clock()
+    fired = []
     clock.at(1, fired.append, 1).cancel()
     clock.at(2, fired.append, 2)
     clock.at(2, fired.append, 3)
@@ -78,7 +83,8 @@ def test_a_world_that_turns_in_a_circle_is_stopped():
 
 
 def test_timers_that_were_cancelled_do_not_pile_up():
-    clock, fired = Clock(), []
+    clock = Clock()
+    fired = []
     for number in range(10_000):
         timer = clock.at(1_000_000 + number, fired.append, number)
         if number % 100:
@@ -89,7 +95,8 @@ def test_timers_that_were_cancelled_do_not_pile_up():
 
 
 def test_timers_cancelled_from_inside_a_run_are_dropped_from_it():
-    clock, fired = Clock(), []
+    clock = Clock()
+    fired = []
     timers = [clock.at(5 + number, fired.append, number) for number in range(5000)]
     clock.at(1, lambda: [timer.cancel() for timer in timers[1:]])
     clock.run()
@@ -135,7 +142,8 @@ def test_a_clock_that_stands_still_is_refused():
 
 
 def test_a_clock_with_faults_is_skewed_drifts_and_jumps_until_calm():
-    clock, coverage = Clock(), Coverage()
+    clock = Clock()
+    coverage = Coverage()
     node = NodeClock(clock)
     node.start_faults(ClockFaults(), random.Random(1), coverage)
     clock.run(until_ns=3600 * 10**9)

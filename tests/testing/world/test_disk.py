@@ -54,7 +54,9 @@ def test_what_is_not_there_is_not_found(operation):
 
 def test_a_directory_is_held_by_one_until_it_is_closed_or_power_fails():
     disk, _ = make_disk()
-    first, second, other = disk.directory(b"/a"), disk.directory(b"/a"), disk.directory(b"/b")
+    first = disk.directory(b"/a")
+    second = disk.directory(b"/a")
+    other = disk.directory(b"/b")
     first.lock()
     first.lock()
     other.lock()
@@ -73,7 +75,8 @@ def test_a_directory_is_held_by_one_until_it_is_closed_or_power_fails():
 def test_what_was_open_when_power_failed_or_was_closed_is_dead():
     disk, _ = make_disk()
     directory = disk.directory(b"/a")
-    file, closed = directory.open("x"), directory.open("x")
+    file = directory.open("x")
+    closed = directory.open("x")
     closed.close()
     closed.close()
     with pytest.raises(OSError, match=r"\[Errno 9\]"):

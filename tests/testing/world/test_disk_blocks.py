@@ -16,7 +16,8 @@ SEEDS = st.integers(0, 2**32)
 
 def played(steps):
     """The file after the steps, and each state that it was in since the last sync."""
-    content, states = Content(), [b""]
+    content = Content()
+    states = [b""]
     for kind, *rest in steps:
         if kind == "write":
             offset, piece, times = rest

@@ -46,7 +46,9 @@ def test_after_a_crash_names_are_those_that_some_changes_made(steps, seed):
 def test_a_rename_that_was_not_synced_leaves_the_old_file_or_the_new_one():
     seen = set()
     for seed in range(50):
-        names, old, new = Names(), Content(), Content()
+        names = Names()
+        old = Content()
+        new = Content()
         names.add("a/journal", old)
         names.add("a/new", new)
         names.sync("a")
@@ -61,7 +63,8 @@ def test_a_rename_that_was_not_synced_leaves_the_old_file_or_the_new_one():
 def test_of_two_renames_of_a_file_the_second_may_survive_alone_and_leaves_no_first_name():
     seen = set()
     for seed in range(100):
-        names, content = Names(), Content()
+        names = Names()
+        content = Content()
         names.add("a/x", content)
         names.sync("a")
         names.rename("a/x", "a/y")
@@ -86,7 +89,8 @@ def test_changes_that_were_not_synced_are_lost_in_no_order():
 
 def test_a_move_between_directories_is_synced_by_either_with_what_led_to_it():
     for directory in "ab":
-        names, content = Names(), Content()
+        names = Names()
+        content = Content()
         names.add("a/x", content)
         names.rename("a/x", "b/x")
         names.sync(directory)

@@ -23,7 +23,8 @@ def test_the_faults_of_deliveries_are_rates_of_the_profile():
 
 def test_a_swarm_has_each_kind_in_about_half_of_the_seeds():
     for part in ("clock", "network", "disk"):
-        profile, calm = getattr(Faults(), part), getattr(CALM, part)
+        profile = getattr(Faults(), part)
+        calm = getattr(CALM, part)
         drawn = [getattr(Faults().swarm(random.Random(seed)), part) for seed in range(200)]
         for field in dataclasses.fields(profile):
             values = [getattr(one, field.name) for one in drawn]

@@ -22,7 +22,9 @@ class Story:
     def __init__(self, seed, coverage):
         self.rng = random.Random(seed)
         self.disk = SimulatedDisk(self.rng, coverage, FAULTS, rots=lambda path: False)
-        self.appended, self.durable = [], 0  # all records, and how many of them were said to be durable
+        # all records, and how many of them were said to be durable
+        self.appended = []
+        self.durable = 0
         self.written = 0  # how many must be there because only the process has ended
 
     def live(self):
@@ -33,7 +35,8 @@ class Story:
         found = [*(recovery.snapshot or b"").split(), *recovery.records]
         assert len(found) >= max(self.durable, self.written), "what was kept is there"
         assert found == self.appended[: len(found)], "and nothing else than what was appended behind it"
-        self.appended, self.durable = found, len(found)
+        self.appended = found
+        self.durable = len(found)
         with opened:
             for _ in range(self.rng.randrange(12)):
                 self.go_on(opened)
@@ -48,7 +51,8 @@ class Story:
             self.disk.crash()
 
     def go_on(self, opened):
-        position, before = opened.position, len(self.appended)
+        position = opened.position
+        before = len(self.appended)
         sizes = [self.rng.choice([0, 10, 700, 5000]) for _ in range(self.rng.randrange(4))]
         records = [b"%d:" % (before + number) + b"x" * size for number, size in enumerate(sizes)]
         self.appended += records

@@ -26,7 +26,8 @@ from mrcore.testing.world.world import World
 from mrcore.wire.frames import FrameDecoder, encode_frame
 
 S = 10**9
-CLIENTS, MESSAGES = ("ann", "bob", "cyd"), 40
+CLIENTS = ("ann", "bob", "cyd")
+MESSAGES = 40
 FAULTS = Faults(
     network=NetworkFaults(break_lost=0.01, break_delivered=0.01, half_open=0.01, late=0.01),
     disk=DiskFaults(full=0.002, sync_fails=0.02, flip=0.1),
@@ -38,7 +39,8 @@ class Service:
     """The server and its clients, in a world of their own."""
 
     def __init__(self, seed: int) -> None:
-        self.world = world = World(seed, FAULTS.swarm(random.Random(seed)))
+        world = World(seed, FAULTS.swarm(random.Random(seed)))
+        self.world = world
         self.disk = world.disk("server", rots=lambda path: path == "/kept/rot")
         self.rng = world.rng
         world.network.start_faults()
@@ -98,7 +100,8 @@ class Server:
     """Keeps each message once: a record is its length, its CRC and itself."""
 
     def __init__(self, world: World, directory: disk.SimulatedDirectory) -> None:
-        self.world, self.directory = world, directory
+        self.world = world
+        self.directory = directory
         self.directory.lock()
         data = self.directory.open("messages").read(0, 1 << 20)
         self.kept: dict[str, None] = {}
@@ -132,7 +135,8 @@ class Session:
     """The server's side of a connection."""
 
     def __init__(self, service: Service, server: Server) -> None:
-        self.service, self.server = service, server
+        self.service = service
+        self.server = server
         self.decoder = FrameDecoder()
 
     def on_bytes(self, end, data: bytes) -> None:
@@ -156,11 +160,15 @@ class Client:
     """Sends its messages in windows of four, and on the next connection again what was not acknowledged."""
 
     def __init__(self, service: Service, name: str, clock: NodeClock) -> None:
-        self.service, self.name, self.clock, self.acked = service, name, clock, 0
+        self.service = service
+        self.name = name
+        self.clock = clock
+        self.acked = 0
         self.connect()
 
     def connect(self) -> None:
-        self.decoder, self.sent = FrameDecoder(), self.acked
+        self.decoder = FrameDecoder()
+        self.sent = self.acked
         self.end = self.service.world.network.connect(self.name, "server", self)
         self.clock.after(20 * S, self.watch, self.end, self.acked)
 

@@ -13,7 +13,8 @@ from mrcore.testing.world.coverage import Coverage
 from mrcore.testing.world.faults import CALM_NETWORK, NetworkFaults
 from mrcore.testing.world.network import CONNECT_TIMEOUT_NS, DELIVERY_KINDS, Network
 
-MS, S = 10**6, 10**9
+MS = 10**6
+S = 10**9
 HARSH = dataclasses.replace(NetworkFaults(), **dict.fromkeys(DELIVERY_KINDS, 0.1), refuse=0.1, partition_interval_ns=S)
 
 
@@ -21,8 +22,12 @@ class Side:
     """Remembers what it was told and when, and answers as told by the test."""
 
     def __init__(self, clock):
-        self.clock, self.received, self.times, self.closed = clock, b"", [], []
-        self.end, self.connected = None, False
+        self.clock = clock
+        self.received = b""
+        self.times = []
+        self.closed = []
+        self.end = None
+        self.connected = False
 
     def accept(self, end):
         self.end = end
@@ -46,9 +51,11 @@ class Pair:
     """Nodes a and b, of which a connects to b."""
 
     def __init__(self, faults=CALM_NETWORK, seed=0):
-        self.clock, self.coverage = Clock(), Coverage()
+        self.clock = Clock()
+        self.coverage = Coverage()
         self.network = Network(self.clock, random.Random(seed), self.coverage, faults)
-        self.near, self.far = Side(self.clock), Side(self.clock)
+        self.near = Side(self.clock)
+        self.far = Side(self.clock)
         self.network.listen("b", self.far.accept)
         self.near.end = self.network.connect("a", "b", self.near)
 
@@ -107,7 +114,8 @@ def test_where_nobody_listens_a_connection_is_refused():
     faulty=st.booleans(),
 )
 def test_what_arrives_is_a_prefix_of_what_was_sent(seed, sizes, ending, faulty):
-    pair, rng = Pair(HARSH if faulty else CALM_NETWORK, seed), random.Random(seed)
+    pair = Pair(HARSH if faulty else CALM_NETWORK, seed)
+    rng = random.Random(seed)
     pair.network.start_faults()
     sent = dict.fromkeys((pair.near, pair.far), b"")
     pair.run_ms(2)
@@ -169,7 +177,8 @@ def test_nothing_is_delivered_across_a_partition_and_what_it_held_up_arrives_aft
 def test_partitions_overlap_and_the_last_one_to_heal_lets_bytes_through():
     pair = Pair()
     pair.run_ms(5)
-    one, other = pair.network.partition(["a"], ["b"]), pair.network.partition(["b", "c"], ["a"])
+    one = pair.network.partition(["a"], ["b"])
+    other = pair.network.partition(["b", "c"], ["a"])
     pair.near.end.send(b"x")
     pair.run_ms(5)
     pair.network.heal(one)
@@ -197,7 +206,8 @@ def test_a_late_connection_delivers_after_its_sender_has_gone_on_with_another():
     pair.near.end.send(b"old")
     pair.near.end._out._break("late")
     assert pair.near.closed == ["reset"]
-    near, far = Side(pair.clock), Side(pair.clock)
+    near = Side(pair.clock)
+    far = Side(pair.clock)
     pair.network.listen("b", far.accept)
     pair.network.connect("a", "b", near).send(b"new")
     pair.clock.run()
@@ -275,7 +285,8 @@ def test_a_sender_that_runs_far_ahead_is_cut_off(monkeypatch):
 
 
 def test_networks_with_faults_divide_and_heal_and_calm_ones_are_whole():
-    clock, coverage = Clock(), Coverage()
+    clock = Clock()
+    coverage = Coverage()
     network = Network(clock, random.Random(3), coverage, NetworkFaults())
     for node in "abc":
         network.listen(node, Side(clock).accept)

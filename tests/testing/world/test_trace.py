@@ -27,7 +27,9 @@ def test_a_line_stays_one_line():
 @settings(max_examples=30)
 @given(LINES)
 def test_the_digest_is_that_of_all_lines_whatever_is_kept(lines):
-    everything, nothing, written = Trace(kept_max=None), Trace(kept_max=0), []
+    everything = Trace(kept_max=None)
+    nothing = Trace(kept_max=0)
+    written = []
     writing = Trace(write=written.append)
     for time_ns, node, words in lines:
         for trace in (everything, nothing, writing):
@@ -40,7 +42,8 @@ def test_the_digest_is_that_of_all_lines_whatever_is_kept(lines):
 
 
 def test_asking_for_the_digest_in_between_does_not_change_it():
-    asked, not_asked = Trace(), Trace()
+    asked = Trace()
+    not_asked = Trace()
     for number in range(10_000):
         for trace in (asked, not_asked):
             trace.add(number, "a", "line", number)
