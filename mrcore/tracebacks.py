@@ -27,7 +27,7 @@ def render(error: Exception) -> list[str]:
     failed: str = getattr(error, "user_traceback", "")
     inside = [(one[1], int(one[2]), one[3], one[4] or "") for one in _FRAME.finditer(failed.rpartition(_HEADING)[2])]
     own = [frame for frame in inside if not _is_installed(frame[0])] or inside
-    lines = [*_lines(own), *["in the job that was started by"] * bool(own and calls), *_lines(calls)]
+    lines = [*_lines(own), *(["in the job that was started by"] if own and calls else []), *_lines(calls)]
     notes = [note.removeprefix(": ") for note in getattr(error, "__notes__", ()) if note != failed]
     message = str(error)
     if own:
@@ -40,7 +40,7 @@ def _lines(frames: list[Frame]) -> list[str]:
     """Returns the innermost frames with their source. Workers lack the source of cells, but this process has it."""
     lines = []
     for file, number, function, source in frames[-FRAMES_MAX:]:
-        lines.append(f"{_place_of(file)}, line {number}" + f", in {function}" * (function != "<module>"))
+        lines.append(f"{_place_of(file)}, line {number}" + (f", in {function}" if function != "<module>" else ""))
         if source := source or linecache.getline(file, number).strip():
             lines.append(f"    {source}")
     return lines

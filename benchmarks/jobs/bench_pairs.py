@@ -84,7 +84,7 @@ def main() -> int:
             ]
             differs = len(digests) > 1
             status |= differs
-            print(f"| {job} | {' | '.join(cells)} |{' DIFFERS' * differs}", flush=True)
+            print(f"| {job} | {' | '.join(cells)} |{' DIFFERS' if differs else ''}", flush=True)
             runs = {library: [asdict(usage) for usage in usages[library]] for library in libraries}
             ours = runs.pop("mrcore", [])
             comparisons += [{"case": job, "peer": PEERS[peer], "ours": ours, "theirs": runs[peer]} for peer in runs]

@@ -127,7 +127,8 @@ class Corpus:
                 if not copied or wanted - copied > (0 if is_plain else size / 2):
                     target = place / root.name / Path(name).relative_to(root)
                     copied += _copy(source, target, max(1, wanted - copied) if is_plain else size)
-            paths += [str(place / root.name)] * place.exists()
+            if place.exists():
+                paths.append(str(place / root.name))
         return Corpus(like(self._model, paths), has_lines=self._has_lines)
 
 

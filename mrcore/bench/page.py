@@ -31,7 +31,7 @@ def page_of(report: Report) -> str:
     """Returns the page."""
     corpus = report.corpus
     repeat = report.options.repeat
-    paths = ", ".join(corpus.paths[:_PATHS_SHOWN] + ["..."] * (len(corpus.paths) > _PATHS_SHOWN))
+    paths = ", ".join(corpus.paths[:_PATHS_SHOWN] + (["..."] if len(corpus.paths) > _PATHS_SHOWN else []))
     files = f"{corpus.files:,} {'file' if corpus.files == 1 else 'files'}"
     facts = {
         "Corpus": f"{paths} ({corpus.bytes:,} bytes in {files}, XXH3 {corpus.digest})",

@@ -83,7 +83,7 @@ class Spread(Struct):
         return cls(statistics.median(ordered), ordered[0], ordered[-1])
 
     def __str__(self) -> str:
-        return number(self.median) + f" ({number(self.min)}-{number(self.max)})" * (self.min < self.max)
+        return number(self.median) + (f" ({number(self.min)}-{number(self.max)})" if self.min < self.max else "")
 
 
 class Comparison(Struct, frozen=True):

@@ -49,7 +49,7 @@ def checked_options(
         ("memory", [one for one in budgets if not one], "sizes such as 256MiB"),
         ("fraction", [one for one in fraction if not 0 < one <= 1], "numbers above 0 and up to 1"),
         ("cache", [one for one in cache if one not in ("warm", "cold")], "warm or cold"),
-        ("repeat", [repeat] * (not isinstance(repeat, int) or repeat < 1), "a whole number from 1"),
+        ("repeat", [repeat] if not isinstance(repeat, int) or repeat < 1 else [], "a whole number from 1"),
     ):
         if wrong:
             raise UsageError(f"invalid {name}: {wrong[0]!r}: write {remedy}")

@@ -286,12 +286,13 @@ def _summary(arguments: argparse.Namespace, counters: dict[str, int]) -> str:
         return f"{counters['tokens_out']:,} tokens of {written:,} documents written"
     if arguments.verb in ("tokenize", "extract"):
         said = f"{counters['tokens_out']:,} tokens of " if arguments.writes_tokens else ""
-        said += f"{written:,} documents written" + f", and {removed:,} removed" * bool(removed)
+        said += f"{written:,} documents written" + (f", and {removed:,} removed" if removed else "")
     elif arguments.verb == "mask":
         said = f"{counters.get('addresses_masked', 0):,} addresses replaced, and {written:,} documents written"
     else:
         said = f"{removed:,} of {total:,} documents {'marked for removal' if arguments.mark else 'removed'}"
-        said += f", and lines of {changed:,} more" * bool(changed)
+        if changed:
+            said += f", and lines of {changed:,} more"
     if arguments.mark or not removed + changed:
         return said
     folder = arguments.report or (None if arguments.single else arguments.output)

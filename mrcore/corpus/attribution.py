@@ -182,7 +182,9 @@ class Attributor:
             from mrcore.corpus.masking import masked
 
             shown = [masked(mask, part) for part in shown]
-        name, members, excerpt = [part[:EXAMPLE_CHARACTERS] + "…" * (len(part) > EXAMPLE_CHARACTERS) for part in shown]
+        name, members, excerpt = [
+            part[:EXAMPLE_CHARACTERS] + ("…" if len(part) > EXAMPLE_CHARACTERS else "") for part in shown
+        ]
         examples[:] = sorted({*examples, Example(key, name, members, excerpt)})[:EXAMPLES]
 
     def _sources(self) -> list[str]:

@@ -102,7 +102,7 @@ def _labels_of(model: Model) -> list[str]:
 def _known(model: str, labels: Sequence[str], given: object) -> str:
     label = str(given).strip().removeprefix(_PREFIX)
     if label not in labels:
-        some = shown(", ".join(labels[:12])) + ", ..." * (len(labels) > 12)
+        some = shown(", ".join(labels[:12])) + (", ..." if len(labels) > 12 else "")
         raise UsageError(f"{shown(model)} has no label {label!r}{did_you_mean(label, labels, f'it has {some}')}")
     return label
 

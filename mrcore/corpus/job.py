@@ -145,13 +145,13 @@ class CorpusJob(MultiPass, frozen=True):
         return self.steps[:-1] if type(self.end) is Write else self.steps
 
     def describe(self) -> str:
-        return " ▸ ".join([step.describe() for step in self._shown_steps]) or "extract()" * bool(self.extracts)
+        return " ▸ ".join([step.describe() for step in self._shown_steps]) or ("extract()" if self.extracts else "")
 
     @property
     def phases(self) -> int:
-        count = 1 + bool(self.shuffle) * (1 + bool(self.filters))
+        count = 2 + bool(self.filters) if self.shuffle else 1
         if isinstance(self.end, Tokenize) or self.partition_by:
-            count = 3 + bool(self.filters) * (not self.partition_by)
+            count = 4 if self.filters and not self.partition_by else 3
         if isinstance(self.shuffle, Mix):
             count += 3
         for step in self.filters:
@@ -160,7 +160,7 @@ class CorpusJob(MultiPass, frozen=True):
             elif isinstance(step, Dedup):
                 count += (5 if step.near else 2) + bool(step.against_field)
             elif isinstance(step, Decontaminate):
-                count += 4 + 2 * bool(step.ignore_common)
+                count += 4 + (2 if step.ignore_common else 0)
         return count
 
     def manifest(self, stage: Stage | None = None) -> dict[str, object]:
@@ -200,7 +200,7 @@ class CorpusJob(MultiPass, frozen=True):
         if self.extracted:
             return "gzip" if self.extracted == "warc" else ""
         kind = kind_of(source.packing)
-        return kind if kind in ENDINGS else "zstd" * (kind in READABLE)
+        return kind if kind in ENDINGS else ("zstd" if kind in READABLE else "")
 
     def split(self, found: Splits, form: RowForm, split: int | None, slots: int) -> Splits:
         """Divides inputs among tasks. Pieces have to be joined, so a file is cut only if workers would be idle."""
@@ -251,7 +251,7 @@ class CorpusJob(MultiPass, frozen=True):
         dedups = [step for step in steps if isinstance(step, Dedup)]
         documents, lines = _estimate_counts(found, self.form) if dedups else (0, 0)
         is_divided = self.end in steps and (isinstance(self.end, Tokenize) or bool(self.partition_by))
-        return (self.shuffle in steps or is_divided) * found.text_bytes + sum(
+        return (found.text_bytes if self.shuffle in steps or is_divided else 0) + sum(
             documents * (16 + step.bands * (18 + 2 * step.rows))
             if step.near
             else 32 * (lines if step.of == "lines" else documents)

@@ -240,7 +240,7 @@ class Passes(StageTasks):
     def _paths(self, source: int) -> str:
         files = self._sources[source]
         if not source and self.job.extracted and not self.job.extracts:  # the stage reads intermediate files
-            return shown(files.names[0]) + ", ..." * (len(files.names) > 1)
+            return shown(files.names[0]) + (", ..." if len(files.names) > 1 else "")
         return shown(", ".join(describe_inputs(files.reads)))
 
     def _file_name(self, name: str) -> str:
@@ -502,10 +502,11 @@ class Passes(StageTasks):
         for span, count in zip(self._outputs_of(result.task, source), result.sizes, strict=True):
             before = self._rows.get((source, span.document), 0)
             name = self._sources[source].names[span.document]
-            head = json.dumps(name).encode() + b',"against":true' * (
-                source > 0 and isinstance(self.job.steps[self._step], Dedup)
+            head = json.dumps(name).encode() + (
+                b',"against":true' if source > 0 and isinstance(self.job.steps[self._step], Dedup) else b""
             )
-            spans += [(position, before, head)] * (count > 0)
+            if count > 0:
+                spans.append((position, before, head))
             self._rows[source, span.document] = before + count
             position = position + count
         return spans
@@ -575,7 +576,7 @@ class Passes(StageTasks):
             self.report.add_components(sum(counts), max(largest), is_checked=bool(step.least))
         else:
             verdicts = self.reduce("compare", keys, to_tasks)
-        repeats = [[read_of(f"repeats {self._step}", [result], OWN)] * step.rewrites for result in own]
+        repeats = [([read_of(f"repeats {self._step}", [result], OWN)] if step.rewrites else []) for result in own]
         removals = _partitions_of(name, verdicts, range(self._tasks))
         self._verdicts[self._step] = lambda task: [*removals[task], *repeats[task]]
 

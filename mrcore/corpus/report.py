@@ -119,7 +119,7 @@ class Report:
             lost = {rule: n for (rule, stays), (n, _) in totals.items() if not stays and rule not in _CHOSEN}
             count = sum(lost.values())
             if count > LOSS_MAX * (total := count + totals.get((b"", True), [0])[0]):
-                which = f" with {shown(self._job.end.by)} = {shown(repr(value_of(key)))[:80]}" * bool(key)
+                which = f" with {shown(self._job.end.by)} = {shown(repr(value_of(key)))[:80]}" if key else ""
                 rule = max(sorted(lost), key=lost.__getitem__).decode()
                 losses.append(
                     (-total, f"{count:,} of {total:,} documents{which} are rejected, mostly by the rule {rule}")

@@ -334,8 +334,9 @@ class Scan:
         if self._skipped >= self.source.skips:
             is_misnamed = fault == NO_TEXT and column not in (known := self.reader.keys(index))
             remedy = other_field(column, known, self._option) if is_misnamed else f": {remedy}"
-            place = self.reader.place(index) + f", column {shown(column)}" * bool(column)
-            place += f": {shown(line[:60].rstrip())}{'...' * (len(line) > 61)}" * bool(line)
+            place = self.reader.place(index) + (f", column {shown(column)}" if column else "")
+            if line:
+                place += f": {shown(line[:60].rstrip())}{'...' if len(line) > 61 else ''}"
             raise BadRecordError(f"{what}: {place}{remedy}; {_OR_SKIP}")
         self.batch.reasons[index] = SKIPPED
         self._skipped = self._skipped + 1

@@ -163,7 +163,7 @@ class Dedup(Step, frozen=True):
     @property
     def least(self) -> int:
         """How many hashes of near duplicates are equal at least; 0: that is not checked."""
-        share = (self.near or 0) * (self.clusters == "checked")
+        share = (self.near or 0) if self.clusters == "checked" else 0
         return math.ceil(round(share * self.bands * self.rows, 9))
 
 

@@ -394,7 +394,8 @@ class TableWriter:
         return count
 
     def _hold(self, rows: Any, size: int) -> None:
-        self._held += [rows] * (rows.num_rows > 0)
+        if rows.num_rows > 0:
+            self._held.append(rows)
         self._bytes += size
         if self._bytes >= GROUP_BYTES:
             self._flush()

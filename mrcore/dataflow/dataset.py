@@ -2440,7 +2440,9 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
         found = self.take(whole_number(count, 0, "the count of show()") + 1, executor)
         try:
-            print(show_elements(self._plan, found[:count]), *["..."] * (len(found) > count), sep="\n", flush=True)
+            print(
+                show_elements(self._plan, found[:count]), *(["..."] if len(found) > count else []), sep="\n", flush=True
+            )
         except BrokenPipeError:  # the reader closed the pipe, as `head` does
             discard_output(sys.stdout.fileno())
 
@@ -2752,7 +2754,10 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
             plain = WriteOptions(None, single=False, overwrite=False, resume=False)
             unused = [name for name in how._fields if getattr(how, name) != getattr(plain, name)]
-            unused += ["split"] * (split is not None) + ["executor"] * (executor is not None and not run)
+            if split is not None:
+                unused.append("split")
+            if executor is not None and not run:
+                unused.append("executor")
             note_unused(unused, "this sink")
             return submit_to(path, self._plan, executor, stream, run=run)
         if path is not None and run and not self._plan.is_bounded:

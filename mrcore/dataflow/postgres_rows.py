@@ -39,7 +39,7 @@ def postgres_sink(
     """
     if invalid_text not in ("fail", "replace"):
         raise UsageError(f"invalid_text={invalid_text!r}: use 'fail' or 'replace'")
-    names = (key,) if isinstance(key, str) else tuple(key) if isinstance(key, list | tuple) else (key,) * bool(key)
+    names = (key,) if isinstance(key, str) else tuple(key) if isinstance(key, list | tuple) else ((key,) if key else ())
     if not all(isinstance(name, str) for name in names):
         raise UsageError(f"key= needs the names of columns, got {key!r}")
     columns = columns_of(rows._plan)

@@ -260,7 +260,9 @@ class Explode(Operator, msgspec.Struct, frozen=True, array_like=True, tag="explo
         return tuple([column.name for column in self.columns])
 
     def __str__(self) -> str:
-        options = ", empty_as_null=True" * self.empty_as_null + ", keep_nulls=False" * (not self.keep_nulls)
+        options = ", empty_as_null=True" if self.empty_as_null else ""
+        if not self.keep_nulls:
+            options += ", keep_nulls=False"
         columns = [f"{column.name} {logical_type(column.type)}" for column in self.columns]
         return f"explode({', '.join(columns)}{options})"
 

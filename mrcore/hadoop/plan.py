@@ -67,9 +67,8 @@ class StreamingStage(HadoopStreaming, frozen=True):
         job = self.job
         lines = [f"mapper     {_show(job.mapper)}"]
         lines += [f"combiner   {_show(job.combiner)}"] if job.combiner else []
-        lines += [f"reduce     {job.reducers:,} task{'s' * (job.reducers > 1)}: {self._show_reducer()}"] * (
-            job.reducers > 0
-        )
+        if job.reducers > 0:
+            lines.append(f"reduce     {job.reducers:,} task{'s' if job.reducers > 1 else ''}: {self._show_reducer()}")
         return lines + [f"ships      {shown(path)}" for path, _ in job.files]
 
     def least_memory(self, stage: Stage, splits: Splits, partitions: int) -> int:

@@ -291,7 +291,9 @@ def _show_time(node: _TimeNode) -> str:
             (name,) = columns_in(parsed)
             stated = parsed.arguments[-1] if isinstance(parsed, expressions.Call) else None
             form = stated.value if isinstance(stated, Lit) else ""
-        return f"with_time({name!r}{f', format={form!r}' * bool(form)}{_show_clock(clock)}){_show_deduplication(clock)}"
+        return (
+            f"with_time({name!r}{f', format={form!r}' if form else ''}{_show_clock(clock)}){_show_deduplication(clock)}"
+        )
     if isinstance(node, nodes.InWindows):
         return f"window({node.shown}{_show_lateness(node.step.grace, node.step.early)}{_show_name(node.name)})"
     if isinstance(node, nodes.LateForDays):

@@ -42,7 +42,7 @@ def explode(rows: Node, names: Sequence[str], empty_as_null: bool = False, keep_
             known = ", ".join(schema)
             raise UsageError(f"no column {name!r}{did_you_mean(name, TypesOf(schema))}: the columns are {known}")
         if (kind := schema[name].type) != "json":
-            remedy = f": split it first: with_columns(mr.col({name!r}).str.split(' '))" * (kind == "string")
+            remedy = f": split it first: with_columns(mr.col({name!r}).str.split(' '))" if kind == "string" else ""
             raise UsageError(f"explode() needs lists, but column {name!r} is {kind}{remedy}")
         shape = shape_of(schema.field(name).lineage)
         if isinstance(shape, dict):

@@ -73,7 +73,7 @@ def naming_arguments() -> Iterator[None]:
 def name_arguments(error: MrcoreError) -> None:
     """Applies :func:`as_arguments` to the message of an error."""
     if error.args and isinstance(text := error.args[0], str) and not isinstance(error, UserCodeError):
-        error.args = (as_arguments(text) + _OR_SCHEMA * (" --type " in text), *error.args[1:])
+        error.args = (as_arguments(text) + (_OR_SCHEMA if " --type " in text else ""), *error.args[1:])
 
 
 def note_arguments(error: MrcoreError) -> None:

@@ -63,7 +63,7 @@ def as_number(rows: Node, column: Column) -> Expression:
     """Returns the numbers of a text column, and tells the user of its markers."""
     if column.markers:
         marker = column.markers[0]
-        others = f" (and {', '.join(map(repr, column.markers[1:4]))})" * (len(column.markers) > 1)
+        others = f" (and {', '.join(map(repr, column.markers[1:4]))})" if len(column.markers) > 1 else ""
         note_once(
             rows,
             f"column {column.name!r} is used as numbers, and {marker!r}{others} as a missing value: "
@@ -122,8 +122,10 @@ def why_text(column: Column) -> str:
 
     value = column.markers[0]
     if option := number_option(value):
-        other = ", or --decimal ',' if that is a fraction" * bool(re.fullmatch(r"[-+]?\d+,\d{3}", value.strip()))
-        return f"it has the value {value!r}: write {option} to read such numbers{other * ('thousands' in option)}"
+        other = ", or --decimal ',' if that is a fraction" if re.fullmatch(r"[-+]?\d+,\d{3}", value.strip()) else ""
+        return (
+            f"it has the value {value!r}: write {option} to read such numbers{other if 'thousands' in option else ''}"
+        )
     if is_missing(value.encode()):
         options = f"--null={_shell_word(value)} --type {_shell_word(f'{column.name}=float')}"
         return f"it has only markers such as {value!r} in the sample: write {options} if the others are numbers"
@@ -260,7 +262,7 @@ def fit_numbers(rows: Node, expression: Expression) -> Expression:
                 if call.operation == "choose":  # of coalesce()
                     arguments[0] = arguments[0]._replace(expression=_of_numbers(arguments[0].expression, column, rows))
             elif column is not None and (why := why_text(column)):
-                other = "; to join texts, use mr.concat_str()" * may_join
+                other = "; to join texts, use mr.concat_str()" if may_join else ""
                 raise UsageError(f"column {column.name!r} is text, not numbers, because {why}{other}")
         try:
             return _call(call.operation, arguments)

@@ -329,7 +329,8 @@ class JobScope:
         modules: tuple[str, ...] = EVERY_JOB
         if graph is not None:
             modules = modules_of(graph, packings, has_user_code=places is not None, needs_pyarrow=needs_pyarrow)
-        modules += STORES * bool(self._urls)
+        if self._urls:
+            modules += STORES
         pool.loop.soon(lambda: pool.prepare(processes, places, modules))
 
     def cluster_executor(self, *, streams: bool) -> ClusterExecutor:

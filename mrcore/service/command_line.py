@@ -172,7 +172,7 @@ class CommandLines:
         if not replaces and _has_content(path):
             remedy = "name another one, or replace it with the option overwrite"
             raise Refusal(409, "output_exists", f"output exists: {given}: {remedy}")
-        return path + "/" * given.endswith("/")  # which says that a name such as counts.txt means a folder
+        return path + ("/" if given.endswith("/") else "")  # which says that a name such as counts.txt means a folder
 
     def _places(self, job: Submission, known: Mapping[str, Option], *, is_local: bool) -> list[str]:
         """Returns the words that have no option."""

@@ -72,7 +72,7 @@ class _Limited(HttpToolsProtocol):
         self._since = self._since if self._head else time.monotonic()
         self._head += len(data)
         super().data_received(data)
-        if self._timer is not None and self._head - self._body > HEAD_BYTES_MAX + self._body * self._has_head:
+        if self._timer is not None and self._head - self._body > HEAD_BYTES_MAX + (self._body if self._has_head else 0):
             self._cut(Refusal(431, "too_large", "the request headers exceed 64 KiB: send less"))
         elif self._body > BODY_BYTES_MAX:
             self._cut(None)

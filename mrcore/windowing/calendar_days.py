@@ -183,7 +183,11 @@ class DayTable:
             self._blocks.clear()
         number = self._days.number_of(time)
         size = self._days.block
-        ends = [(number - self.span + 1) // size, (number + self.span - 1) // size, *[*self._blocks] * (self.span > 1)]
+        ends = [
+            (number - self.span + 1) // size,
+            (number + self.span - 1) // size,
+            *([*self._blocks] if self.span > 1 else []),
+        ]
         for block in range(min(ends), max(ends) + 1):
             if block not in self._blocks:
                 self._blocks[block] = self._days.bounds_of(block * size, size)

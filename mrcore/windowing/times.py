@@ -124,9 +124,10 @@ def show_period(period: Period) -> str:
     if period.are_weeks:
         return f"{period.microseconds // WEEK}w"
     years, months = divmod(abs(period.months), 12)
-    text = f"{years}y" * bool(years) + f"{months}mo" * bool(months)
-    text += show_duration(abs(period.microseconds)) * bool(period.microseconds or not text)
-    return "-" * (min(period.months, period.microseconds) < 0) + text
+    text = (f"{years}y" if years else "") + (f"{months}mo" if months else "")
+    if period.microseconds or not text:
+        text += show_duration(abs(period.microseconds))
+    return ("-" if min(period.months, period.microseconds) < 0 else "") + text
 
 
 def show_duration(duration: int) -> str:

@@ -186,7 +186,7 @@ def test_each_other_name_of_an_option_is_replaced(verbs, flags, replacement):
     verb = (verbs or "convert").split()[0]
     for flag in flags.split():
         with pytest.raises(UsageError) as caught:
-            parse([verb, flag, *[value] * ("{}" in replacement), "a.csv"])
+            parse([verb, flag, *([value] if "{}" in replacement else []), "a.csv"])
         assert commands_in(str(caught.value)) == [f"{verb} {replacement.format(value)} a.csv"]
 
 

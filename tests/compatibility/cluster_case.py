@@ -43,7 +43,10 @@ class Cluster:
     def _start(self):
         peers = ",".join(self._addresses)
         if self._log == "pbft":  # the keys name the addresses
-            self.run(f"coordinator keys --peers {peers} --out keys" + " --replace" * (self._folder / "keys").exists())
+            self.run(
+                f"coordinator keys --peers {peers} --out keys"
+                + (" --replace" if (self._folder / "keys").exists() else "")
+            )
         elif not (self._folder / "token").exists():
             self.run("token new")
         for number, address in enumerate(self._addresses, 1):
@@ -53,7 +56,9 @@ class Cluster:
                 "pbft": f"--token-file keys/coordinator-{number}.keys",
             }
             self._spawn(f"coordinator --log {self._log} --state coordinator-{number} {options[self._log]}")
-        self._spawn("worker --dir worker --host one -j 1" + " --token-file keys/worker.keys" * (self._log == "pbft"))
+        self._spawn(
+            "worker --dir worker --host one -j 1" + (" --token-file keys/worker.keys" if self._log == "pbft" else "")
+        )
 
     def _spawn(self, words):
         words = [sys.executable, "-P", "-m", "mrcore", *words.split()]

@@ -33,7 +33,7 @@ def events(part):
     return [
         (
             f"2026-03-02T10:{second // 60:02}:{second % 60:02}",
-            number - 3 * (number % 4 == 0),
+            number - (3 if number % 4 == 0 else 0),
             USERS[number % 5],
             number * 7 % 11,
             number / 4 + 0.125,
@@ -44,7 +44,7 @@ def events(part):
 
 
 def lines(part, delimiter=",", header=True):
-    rows = [COLUMNS] * header + events(part)
+    rows = ([COLUMNS] if header else []) + events(part)
     return "".join(delimiter.join(map(str, row)) + "\n" for row in rows)
 
 
@@ -108,7 +108,7 @@ def append_part(part):
         f"days/{part}.csv": lines(part),
         "in.jsonl": "".join(json.dumps(dict(zip(COLUMNS, row, strict=True))) + "\n" for row in events(part)),
         "semicolons.csv": lines(part, ";", header=not part),
-        "odd.csv": "ts,user,version,ms,at\n" * (not part) + odd,
+        "odd.csv": ("ts,user,version,ms,at\n" if not part else "") + odd,
         "odd.jsonl": "".join(json.dumps({"user": {"name": row[2]}, "tags": [row[3]]}) + "\n" for row in events(part)),
         "numbers.csv": numbers(part),
         "german.csv": german(part),

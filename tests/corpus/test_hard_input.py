@@ -142,7 +142,10 @@ def in_budget(shell, *words):
     command = [sys.executable, "-P", "-m", "mrcore", *words, "--json", "-j", "0", "--memory", "64MiB", "in"]
     with open("job.json", "w+") as out:
         usage = measure(
-            command + ["--overwrite", "-o", "out"] * (words[0] != "stats"), env=shell.env, sampling=0.2, stdout=out
+            command + (["--overwrite", "-o", "out"] if words[0] != "stats" else []),
+            env=shell.env,
+            sampling=0.2,
+            stdout=out,
         )
         assert usage.status == 0 and usage.memory_bytes < 100 << 20, words
         return json.loads(os.pread(out.fileno(), 1 << 20, 0))["counters"]

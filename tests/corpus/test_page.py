@@ -64,7 +64,7 @@ def test_documents_and_tokens_by_step_source_and_language(end):
         "3. dedup": ("duplicate", "1", str(sizes[0])),
         "kept": ("", "3", f"{sum(sizes[:3]):,}"),
     }
-    tokenized = ["0"] * (end == "write_tokens")
+    tokenized = ["0"] if end == "write_tokens" else []
     assert page.rows_of("web") == [
         ["3", "0", "1", "1", *tokenized, "1"],
         [str(sizes[2] + 10 + sizes[0]), "0", "10", str(sizes[0]), *tokenized, str(sizes[2])],

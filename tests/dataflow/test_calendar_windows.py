@@ -77,7 +77,8 @@ def test_rows_are_in_the_windows_of_the_calendar_or_late(tmp_path, windows):
     for at in write(tmp_path, 600):
         found = [(start, end) for start, end in WINDOWS[windows] if start <= at < end and end > greatest - 12 * DAY]
         wanted.update(found)
-        late += [at] * (not found)
+        if not found:
+            late.append(at)
         greatest = max(greatest, at)
     rows, timed = read(tmp_path)
     for one in (rows, rows.map(same)):
@@ -94,7 +95,7 @@ def test_windows_are_those_of_polars(tmp_path, zone):
     times = pl.Series("ts", sorted(write(tmp_path))).dt.replace_time_zone("UTC").dt.convert_time_zone(zone or "UTC")
     rows, timed = read(tmp_path, None)
     cases = [(every, "0s") for every in ("1w", "2w", "1mo", "3mo", "1q", "1y")] + [("1w", "-1d"), ("1y", "3mo")]
-    for every, offset in cases + [("1d", "-6h"), ("1mo", "14d")] * (not zone):
+    for every, offset in cases + ([("1d", "-6h"), ("1mo", "14d")] if not zone else []):
         found = timed(rows).window(mr.Tumbling(every, offset, zone)).agg(n=mr.count()).collect(HERE)
         groups = times.to_frame().group_by_dynamic("ts", every=every, offset=offset, include_boundaries=True)
         bounds = pl.nth(0, 1).dt.convert_time_zone("UTC").dt.replace_time_zone(None)

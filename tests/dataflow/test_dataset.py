@@ -223,7 +223,7 @@ def test_an_index_gives_back_the_paths_whatever_their_bytes(tmp_path, executor):
     paths = [os.path.join(folder, name) for name in NAMES]
     for count, path in enumerate(paths, 1):
         with open(path, "wb") as file:
-            file.write(b"all\n" * count + b"one" * (count == 3))
+            file.write(b"all\n" * count + (b"one" if count == 3 else b""))
     words = mr.read_text([*paths, folder]).words()
     assert words.index().collect(executor) == [(b"all", sorted(paths)), (b"one", [paths[2]])]
     counted = sorted((path, count) for count, path in enumerate(paths, 1))

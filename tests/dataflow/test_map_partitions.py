@@ -94,7 +94,7 @@ def test_the_values_of_groups_stay_iterators_in_chosen_partitions(text, tmp_path
 def test_a_function_sees_the_partitions_that_were_chosen(text, is_shared):
     pairs = text.key_by(lambda line: int(line[:1])).partition_by(3, lambda key, partitions: key)
     keys = pairs.map_partitions(lambda elements: [sorted({key for key, _ in elements})])
-    sinks = [keys.collect(run=False), *[pairs.collect(run=False)] * is_shared]
+    sinks = [keys.collect(run=False), *([pairs.collect(run=False)] if is_shared else [])]
     assert mr.run(sinks, executor=INLINE)[0].elements == [[0, 3, 6], [1, 4], [2, 5]]
 
 

@@ -27,7 +27,7 @@ def read(request, tmp_path):
     def read(values, **options):
         is_json = "json" in request.param
         lines = [json.dumps({"n": n, "day": one}) if is_json else f'{n},"{one}"' for n, one in enumerate(values)]
-        text = ("n,day\n" * (not is_json) + "\n".join(lines) + "\n").encode()
+        text = (("n,day\n" if not is_json else "") + "\n".join(lines) + "\n").encode()
         (tmp_path / request.param).write_bytes(gzip.compress(text) if "gz" in request.param else text)
         return (mr.read_jsonl if is_json else mr.read_csv)(tmp_path / request.param, **options)
 
@@ -567,7 +567,7 @@ def test_times_are_looked_for_after_a_sample_without_values(tmp_path, monkeypatc
     monkeypatch.setattr(text_samples, "FIRST_BYTES", 1000)
     days = [None] * 20_000 + ["25/12/2025", "13/01/2026"]
     lines = [json.dumps({"n": 1, "day": day}) if is_json else f"1,{day or ''}" for day in days]
-    (tmp_path / "a").write_text("n,day\n" * (not is_json) + "\n".join(lines) + "\n")
+    (tmp_path / "a").write_text(("n,day\n" if not is_json else "") + "\n".join(lines) + "\n")
     rows = (mr.read_jsonl if is_json else mr.read_csv)(tmp_path / "a")
     assert column(rows.select(col("day").max())) == [datetime.date(2026, 1, 13)]
     assert column(rows.filter(col("day") >= "2026-01-01")) == ["13/01/2026"]

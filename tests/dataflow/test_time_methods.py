@@ -50,7 +50,7 @@ def expressions(lib):
     made = {f"t.{name}": getattr(t.dt, name)() for name in (*PARTS, *CLOCK)}
     made |= {f"d.{name}": getattr(d.dt, name)() for name in PARTS}
     for name, one in (("t", t), ("d", d)):
-        for every in (*EVERY, timedelta(minutes=90), timedelta(7), *["7m", "36h"] * (one is t)):
+        for every in (*EVERY, timedelta(minutes=90), timedelta(7), *(["7m", "36h"] if one is t else [])):
             made |= {f"{name} down {every}": one.dt.truncate(every), f"{name} near {every}": one.dt.round(every)}
         made |= {f"{name} by {by}": one.dt.offset_by(by) for by in OFFSETS}
         made |= {f"{name} in {unit}": one.dt.epoch(unit) for unit in ("ns", "ms", "s", "d")}

@@ -66,7 +66,7 @@ class SmallCluster:
         server = (
             SegmentServer(listener) if is_plain else SegmentServer(listener, certificate.context, certificate.binding)
         )
-        address = address or f"{PLAIN * is_plain}127.0.0.1:{listener.getsockname()[1]}"
+        address = address or f"{PLAIN if is_plain else ''}127.0.0.1:{listener.getsockname()[1]}"
         options = WorkerOptions(folder, 1, 256 << 20, None, (address,), self.notes.append)
         if self.has_hosts:
             options = options._replace(host=f"host-{number}", has_members=True)

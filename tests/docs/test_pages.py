@@ -191,7 +191,8 @@ def has_libraries(program: str) -> bool:
     """Are the libraries there with which a program looks at results? They are no dependencies of the tests."""
     names = "pandas", "polars", "duckdb"
     needed = [name for name in names if re.search(rf"to_{name}\(|import {name}", program)]
-    needed += ["tokenizers"] * ("openai-community/gpt2" in program)
+    if "openai-community/gpt2" in program:
+        needed.append("tokenizers")
     return all(importlib.util.find_spec(name) for name in needed)
 
 

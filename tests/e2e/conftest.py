@@ -49,7 +49,11 @@ class KeyExtraction(NamedTuple):
     def arguments(self) -> list[str]:
         """The options."""
         found = [] if self.of_lines else ["--tokenizer", self.tokenizer]
-        found += ["--lower"] * self.lower + ["--cross-lines"] * self.cross_lines + ["--of", "lines"] * self.of_lines
+        found += (
+            (["--lower"] if self.lower else [])
+            + (["--cross-lines"] if self.cross_lines else [])
+            + (["--of", "lines"] if self.of_lines else [])
+        )
         return found + (["-n", f"{self.n[0]}-{self.n[1]}"] if self.n else [])
 
     def tokens(self, text: bytes) -> list[bytes]:

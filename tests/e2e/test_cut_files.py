@@ -17,7 +17,7 @@ REASON = "truncated gzip data"
 @pytest.mark.parametrize("form", ["csv", "jsonl"])
 def test_rows_before_the_cut_count_and_what_is_behind_is_listed(tmp_path, form, rest):
     rows = [b'{"n": %d}\n' % one if form == "jsonl" else b"%d,x\n" % one for one in range(1000)]
-    text = b"n,s\n" * (form == "csv") + b"".join(rows)
+    text = (b"n,s\n" if form == "csv" else b"") + b"".join(rows)
     if form == "jsonl":
         rest = rest.partition(b"\n")[0]  # a line end always ends a row there
     (tmp_path / "a.gz").write_bytes(gzip.compress(text + rest)[:-5])
@@ -35,7 +35,9 @@ def test_rows_before_the_cut_count_and_what_is_behind_is_listed(tmp_path, form, 
 @pytest.mark.parametrize("form", ["csv", "jsonl"])
 def test_pieces_of_a_file_and_several_files_say_it_once_each(shell, form):
     row = "%d,%d\n" if form == "csv" else '{"n":%d,"v":%d}\n'
-    text = ("n,v\n" * (form == "csv") + "".join([row % (one % 3, one * one % 99991) for one in range(40_000)])).encode()
+    text = (
+        ("n,v\n" if form == "csv" else "") + "".join([row % (one % 3, one * one % 99991) for one in range(40_000)])
+    ).encode()
     shell.write(f"a.{form}.gz", gzip.compress(text)[:-5])
     for number, way in enumerate([("-j", "0"), ("-j", "2", "--split", "50KB")]):
         done = shell.run(*WHAT, *way, "--skip-bad", "1", "-o", f"out{number}", f"a.{form}.gz")

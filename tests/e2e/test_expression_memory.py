@@ -99,7 +99,7 @@ def test_parts_keep_their_order_in_the_windows_of_a_stream(tmp_path: Path, reser
     ids=["text", "matches", "words"],
 )
 def test_a_row_that_needs_too_much_is_refused(tmp_path: Path, steps: Any) -> None:
-    rows = steps(written(tmp_path, [{"text": "a b " * 100_000 * (at == 1)} for at in range(3)]))
+    rows = steps(written(tmp_path, [{"text": "a b " * 100_000 if at == 1 else ""} for at in range(3)]))
     with pytest.raises(BudgetError, match=r"of one row take [\d,]+ bytes or more: .*: raise the memory"):
         rows.write_jsonl(tmp_path / "out", executor=SMALL)
 

@@ -28,7 +28,7 @@ def test_short_rows_have_nulls_at_their_end(tmp_path, packed, executor):
     for n in range(ROWS):
         fields = [str(n), '"x,\n""y"""' if n % 7 else "x", "1"]
         kept = fields[: 3 - (n % 5 == 0) - (n % 10 == 0)]
-        short.append(",".join(kept) + "\r\n" * (n % 3 == 0) + "\n" * (n % 3 > 0))
+        short.append(",".join(kept) + ("\r\n" if n % 3 == 0 else "") + ("\n" if n % 3 > 0 else ""))
         whole.append(",".join(kept + [""] * (3 - len(kept))) + "\n")
     name = "x.csv.gz" if packed else "x.csv"
     (tmp_path / name).write_bytes(gzip.compress("".join(short).encode()) if packed else "".join(short).encode())

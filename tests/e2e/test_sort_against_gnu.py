@@ -116,7 +116,7 @@ class Case:
         if mode == "-m":
             parts = [sorted(part, key=LineKeys(options.order).full_key) for part in parts]
         texts = [text_of(draw, options.order, part) for part in parts]
-        self.sort(options.arguments + ["-m"] * (mode == "-m"), texts)
+        self.sort(options.arguments + (["-m"] if mode == "-m" else []), texts)
 
     def write(self, name: str, text: bytes, *, compressed: bool = False) -> str:
         (self.ours / name).write_bytes(gzip.compress(text, 1) if compressed else text)
@@ -128,14 +128,16 @@ class Case:
         draw = self.draw
         compressed = [draw.random() < 0.1 for _ in texts]
         names = [  # descending, so that sorting the names would show
-            self.write(f"in{99 - index}{'.gz' * packed}", text, compressed=packed)
+            self.write(f"in{99 - index}{'.gz' if packed else ''}", text, compressed=packed)
             for index, (text, packed) in enumerate(zip(texts, compressed, strict=True))
         ]
         how = draw.choice(["stdin", "stdin", "list", "list on stdin", "repeated", "missing", *["files"] * 10])
         if how == "stdin":
             index = draw.randrange(len(names))
             names[index] = "-"
-            again = ["-"] * (draw.random() < 0.2 and not is_merge)  # two readers of one pipe have no defined merge
+            again = (
+                ["-"] if draw.random() < 0.2 and not is_merge else []
+            )  # two readers of one pipe have no defined merge
             return [] if names == ["-"] and draw.random() < 0.5 else names + again, texts[index]
         listed = "\0".join(names).encode() + draw.choice([b"", b"\0"])
         if how == "list":

@@ -71,7 +71,7 @@ CASES = [
 def generated(count, *, is_finite):
     rng = random.Random(38)
     letters = [*"aabB (.'_1\t", *"éÉßΣσİǆŉ日😀\u0301\u200d\xa0\u3000", "🇩", "\r\n", "\u1112\u1161", "क", "\u094d"]
-    floats = [0.0, -0.0, 1.0, -1.5, 1e3, 1e300, 5e-324] + [math.nan, math.inf, -math.inf] * (not is_finite)
+    floats = [0.0, -0.0, 1.0, -1.5, 1e3, 1e300, 5e-324] + ([math.nan, math.inf, -math.inf] if not is_finite else [])
     makers = {
         "s": lambda: "".join(rng.choices(letters, k=rng.randrange(14))),
         "t": lambda: rng.choice(["", "a", "é", "ab"]),

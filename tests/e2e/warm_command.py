@@ -233,7 +233,7 @@ def _import_all() -> None:
     for module in pkgutil.walk_packages(mrcore.__path__, "mrcore."):
         if not module.name.startswith(left_out):
             needs_extra = module.name.startswith("mrcore.storage.stores.")
-            with contextlib.suppress(*[ImportError] * needs_extra):
+            with contextlib.suppress(*([ImportError] if needs_extra else [])):
                 importlib.import_module(module.name)
     import argparse  # what verbs import late
     import json

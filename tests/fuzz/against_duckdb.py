@@ -64,7 +64,7 @@ class Comparison:
         sides = []
         self.is_rewritten = seed % 2 == 0
         for name in ("t", "u"):
-            form = rng.choice(FORMS + ("parquet",) * 2 * self.is_rewritten)
+            form = rng.choice(FORMS + (("parquet",) * 2 if self.is_rewritten else ()))
             table = make_table(rng, finite=form == "jsonl")
             database.register("arrow", table.to_arrow())
             database.execute(f"CREATE OR REPLACE TABLE {name} AS SELECT * FROM arrow")

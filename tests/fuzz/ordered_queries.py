@@ -474,7 +474,7 @@ def join_asof(rng: random.Random, query: Query, other: Query) -> Query:
         strategy=strategy,
         allow_exact_matches=is_exact,
     )
-    conditions = [f"l.{left_on} {comparison}{'=' * is_exact} r.{right_on}", *[f"l.{a} = r.{b}" for a, b in by]]
+    conditions = [f"l.{left_on} {comparison}{'=' if is_exact else ''} r.{right_on}", *[f"l.{a} = r.{b}" for a, b in by]]
     is_chosen_of_ties = f"row_number() OVER ({partition_by(right_keys)} ORDER BY {order}) = 1"
     partners = f"(SELECT * FROM ({right.sql}) QUALIFY {is_chosen_of_ties}) r ON {' AND '.join(conditions)}"
     added = {name: kind for name, kind in right.kinds.items() if name not in right_keys[1:]}

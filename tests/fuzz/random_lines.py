@@ -133,7 +133,12 @@ class Options:
 
     @property
     def arguments(self) -> list[str]:
-        flags = self.letters + "s" * self.stable + "u" * self.unique + "z" * self.zero_terminated
+        flags = (
+            self.letters
+            + ("s" if self.stable else "")
+            + ("u" if self.unique else "")
+            + ("z" if self.zero_terminated else "")
+        )
         separator = [] if self.separator is None else ["-t", os.fsdecode(self.separator.replace(b"\0", b"\\0"))]
         return [*(f"-{flag}" for flag in flags), *separator, *(f"-k{key}" for key in self.keys)]
 
@@ -157,7 +162,7 @@ def random_options(draw: random.Random) -> Options:
             return position(field, 1) + own
         cut = draw.randint(0, len(own))
         end = position(max(1, field + draw.choice([0, 0, 0, 0, 1, 2, -1])), 0)
-        return f"{position(field, 1)}{own[cut:]},{end}{own[:cut]}{'b' * (draw.random() < chances['b'])}"
+        return f"{position(field, 1)}{own[cut:]},{end}{own[:cut]}{'b' if draw.random() < chances['b'] else ''}"
 
     return Options(
         keys=tuple(key() for _ in range(draw.choice([0, 0, 1, 1, 1, 2, 3]))),

@@ -83,7 +83,7 @@ def compute(rng: random.Random, query: Query, _: Query) -> Query:
     python = {name: one.python for name, one in made.items()}
     rows = query.rows.with_columns(**python) if adds and made else query.rows.select(*kept, **python)
     columns = [f'{made[name].sql if name in made else name} AS "{name}"' for name in fields]
-    sql = f"SELECT {', '.join(columns + ['_n'] * query.numbered)} FROM ({query.sql})"
+    sql = f"SELECT {', '.join(columns + (['_n'] if query.numbered else []))} FROM ({query.sql})"
     key = query.key if all(name in kept and name not in made for name in query.key) else ()
     return query.with_rows(rows, sql)._replace(fields=fields, key=key)
 
@@ -238,7 +238,7 @@ def sort(rng: random.Random, query: Query, _: Query, *, may_limit: bool = True) 
         by = by[: rng.randrange(1, len(by) + 1)]
     down = [rng.random() < 0.5 for _ in by]
     order = [f'"{name}" {"DESC NULLS LAST" if one else "ASC NULLS FIRST"}' for name, one in zip(by, down, strict=True)]
-    sql = f"SELECT * FROM ({query.sql}) ORDER BY {', '.join(order + ['_n'] * query.numbered)}"
+    sql = f"SELECT * FROM ({query.sql}) ORDER BY {', '.join(order + (['_n'] if query.numbered else []))}"
     rows = query.rows.sort_by(*by, descending=down)
     if may_limit and rng.random() < 0.8:
         count = rng.choice([0, 1, 3, 20, 500])

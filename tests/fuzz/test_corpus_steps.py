@@ -67,7 +67,9 @@ def test_lines_and_paragraphs(unit, keep):
     chance = random.Random(2)
     lines = ["", " \t", "\u3000"] * 400 + [f'{number}"\\\1é' for number in range(1000)]
     texts = ["\n".join(chance.choices(lines, k=chance.choice([0, 1, 2, 3, 9] * 4 + [300]))) for _ in range(300)]
-    wanted = without_repeats(texts, unit, sorted(range(300), key=lambda at: -len(texts[at]) * (keep == "longest")))
+    wanted = without_repeats(
+        texts, unit, sorted(range(300), key=lambda at: -len(texts[at]) if keep == "longest" else 0)
+    )
     rows, _ = written(corpus(texts).dedup(of=unit, keep=keep))
     assert rows == [{"id": at, "text": text} for at, text in enumerate(wanted) if text is not None]
     changed = [(at, text is not None) for at, text in enumerate(wanted) if text != texts[at]]
@@ -81,7 +83,7 @@ def test_near_duplicates_follow_the_sequential_rule(keep):
         " ".join([f"t{at}" if at < 90 else f"{page}x{at}" for at in range(106)]) for page in range(400)
     ]
     wanted = near_duplicates(
-        signatures(texts), sorted(range(900), key=lambda at: -len(texts[at]) * (keep == "longest"))
+        signatures(texts), sorted(range(900), key=lambda at: -len(texts[at]) if keep == "longest" else 0)
     )
     rows, other = written(corpus(texts).dedup(near=0.8, keep=keep))
     assert causes("out") == wanted and len(wanted) > 150 and "label" in other.seconds

@@ -20,7 +20,7 @@ _time_ns = time.time_ns
 
 def time_ns() -> int:
     """Takes the place of :func:`time.time_ns`."""
-    return _time_ns() + AHEAD_NS * os.path.exists(SWITCH)
+    return _time_ns() + (AHEAD_NS if os.path.exists(SWITCH) else 0)
 
 
 if __name__ == "__main__":

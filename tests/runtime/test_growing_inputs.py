@@ -73,8 +73,8 @@ def test_lines_that_are_completed_or_added_after_planning_are_left_out(tmp_path,
     path = tmp_path / f"in.{form}"
     path.write_bytes(lines)
     dataset = read(path)
-    append(path, half * has_half)
-    assert collect(dataset, once(when, lambda: append(path, half * (not has_half) + rest))) == expected
+    append(path, half if has_half else b"")
+    assert collect(dataset, once(when, lambda: append(path, rest if has_half else half + rest))) == expected
 
 
 @pytest.mark.parametrize("form", FORMS)

@@ -88,7 +88,8 @@ def without_repeats(texts, unit, order=None):
         kept = []
         for is_filled, group in itertools.groupby(texts[number].split("\n"), lambda line: bool(line.strip())):
             for one in ["\n".join(group)] if unit == "paragraphs" else group:
-                kept += [one] * (not is_filled or one not in seen)
+                if not is_filled or one not in seen:
+                    kept.append(one)
                 seen.add(one)
         made[number] = None if texts[number].strip() and not "".join(kept).strip() else "\n".join(kept)
     return made
@@ -164,7 +165,8 @@ def near_duplicates(signed, order=None):
             removed[number] = max(scores)[2]
             continue
         for key in keys:
-            buckets[key] += [(rank, number)] * (len(buckets[key]) < 64)
+            if len(buckets[key]) < 64:
+                buckets[key].append((rank, number))
     return removed
 
 

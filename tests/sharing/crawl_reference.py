@@ -42,7 +42,7 @@ def write_model(path="languages.bin"):
     entries = [(word, 0) for word, _ in words] + [(f"__label__{language}", 1) for language in VOCABULARIES]
 
     def matrix(columns, weight):
-        values = [weight * (column == other) for column in columns for other in range(size)]
+        values = [(weight if column == other else 0) for column in columns for other in range(size)]
         return struct.pack(f"<Bqq{len(values)}f", 0, len(columns), size, *values)
 
     header = struct.pack("<14id", 793712314, 12, size, 5, 5, 1, 5, 1, 3, 3, 0, 0, 0, 100, 1e-4)

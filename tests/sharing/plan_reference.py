@@ -236,7 +236,9 @@ def _join(node: nodes.Join, inputs: list[Any], _: Texts) -> list[Row]:
     With ``maintain_order``, in that of the inputs instead, in which a missing partner comes last.
     """
     left_names, right_names = [[column.name for column in columns_of(side) or ()] for side in node.inputs]
-    taken = {name + node.suffix * (name in left_names): name for name in right_names if name not in node.right_on}
+    taken = {
+        name + (node.suffix if name in left_names else ""): name for name in right_names if name not in node.right_on
+    }
     inputs = [[dict(row) for row in rows] for rows in inputs]  # a union may have one object twice
     sides: dict[Any, tuple[list[Row], list[Row]]] = defaultdict(lambda: ([], []))
     for side, on in enumerate((node.left_on, node.right_on)):

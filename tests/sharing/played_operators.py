@@ -205,7 +205,8 @@ def story(draw):
         if not left[partition]:
             del left[partition]
             steps.append((partition, None, 0))
-        steps += [draw.choice((None, "restart"))] * (draw.random() < 0.5)
+        if draw.random() < 0.5:
+            steps.append(draw.choice((None, "restart")))
     return steps
 
 

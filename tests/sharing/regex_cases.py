@@ -57,7 +57,7 @@ def random_pattern(rng: random.Random, *, is_python: bool) -> str:
                 part = f"({rng.choice(['', '', '', '?:', '?i:', '?s:', '?m:', '?-i:'])}{inner})"
             else:
                 part = rng.choice(leaves)
-            parts.append(part + rng.choice(_REPEATS) * (rng.random() < 0.5 and part != "(?i)"))
+            parts.append(part + (rng.choice(_REPEATS) if rng.random() < 0.5 and part != "(?i)" else ""))
         return "".join(parts)
 
     flags = rng.choice(["(?i)", "(?m)", "(?s)", "(?a)" if is_python else "(?U)", *[""] * 8])

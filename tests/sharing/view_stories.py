@@ -24,7 +24,7 @@ def append(path: Path, text: str) -> None:
 def sell(path: Path, first: int, count: int) -> None:
     """Appends sales, a second apart but out of order. The sum of their prices depends on its order, unless exact."""
     draw = random.Random(first)
-    lines = ["ts,shop,item,price\n"] * (not path.exists())
+    lines = ["ts,shop,item,price\n"] if not path.exists() else []
     for at in range(first, first + count):
         price = draw.choice(["", "1e16", "-1e16", *[repr(draw.uniform(0, 9))] * 5])
         shop = draw.choice(["", "a", "ab", "b", "é", f"s{at // 40}"])

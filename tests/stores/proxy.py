@@ -385,7 +385,8 @@ class _Connection(threading.Thread):
         if head.headers.get("expect", "").lower() == "100-continue":
             self._client.sock.sendall(b"HTTP/1.1 100 Continue\r\n\r\n")
         for piece in self._client.body(head):
-            request.bytes_up += len(piece.data) * piece.is_content
+            if piece.is_content:
+                request.bytes_up += len(piece.data)
             if server is not None:
                 with contextlib.suppress(ConnectionError):
                     server.sendall(piece.data)

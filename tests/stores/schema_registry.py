@@ -24,7 +24,7 @@ class SchemaRegistry:
     def __init__(self, tls=None):
         self._tls = tls
         self._port = reserved_port()
-        self.url = f"http{'s' * bool(tls)}://127.0.0.1:{self._port}"
+        self.url = f"http{'s' if tls else ''}://127.0.0.1:{self._port}"
         self.login = None
         self.fault = None
         self.requests = []

@@ -126,7 +126,9 @@ def changes(request):
 def test_a_driver_that_is_killed_after_any_change_is_resumed(job, has_old, is_elsewhere, first, stride):
     for skip in itertools.count(first, stride):
         job.begin(has_old=has_old)
-        done = job.signalled(signal.SIGKILL, *["--overwrite"] * has_old, moment="after", when=changes, skip=skip)
+        done = job.signalled(
+            signal.SIGKILL, *(["--overwrite"] if has_old else []), moment="after", when=changes, skip=skip
+        )
         if done.status == 0:
             break
         assert done.status == -signal.SIGKILL, done

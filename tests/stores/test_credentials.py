@@ -59,7 +59,7 @@ class Handler(BaseHTTPRequestHandler):
         self.send_header("ETag", '"1"')
         self.send_header("Last-Modified", "Mon, 01 Jan 2024 00:00:00 GMT")
         self.end_headers()
-        self.wfile.write(body * (self.command == "GET"))
+        self.wfile.write(body if self.command == "GET" else b"")
 
     do_HEAD = do_GET  # noqa: N815
 

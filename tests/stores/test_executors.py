@@ -93,7 +93,8 @@ def files_with(text, *folders):
     found = []
     for path in [path for folder in folders for path in folder.rglob("*")]:
         with contextlib.suppress(OSError):  # a folder, a socket, or gone
-            found += [path] * (text.encode() in path.read_bytes())
+            if text.encode() in path.read_bytes():
+                found.append(path)
     return found
 
 

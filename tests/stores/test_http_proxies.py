@@ -87,7 +87,7 @@ def tls(shell, tmp_path):
 @pytest.mark.parametrize("site_has_tls", [False, True])
 def test_a_file_is_read_through_a_proxy(shell, tls, site_has_tls, proxy_has_tls):
     with serving(tls=tls if site_has_tls else None) as site, serving(ForwardProxy, proxy_has_tls and tls) as proxy:
-        shell.env[f"http{'s' * site_has_tls}_proxy"] = proxy.url.replace("://", f"://{LOGIN}@")
+        shell.env[f"http{'s' if site_has_tls else ''}_proxy"] = proxy.url.replace("://", f"://{LOGIN}@")
         assert output_of(shell, "wordcount", *SPLIT, f"{site.url}/a.txt") == COUNTED
         assert ("CONNECT" if site_has_tls else "GET") in proxy.requests
 

@@ -91,14 +91,17 @@ def test_random_patterns_find_what_they_do_on_the_disk(memory, tmp_path, seeds):
         memory.clear()
         for _ in range(rng.randint(5, 30)):
             folder = "".join([f"{name}/" for name in rng.choices(FOLDERS[: rng.choice([5, 13])], k=rng.randint(0, 3))])
-            key = folder + rng.choice(FILES + ["v1.metadata.json"] * (seed % 5 == 0))
+            key = folder + rng.choice(FILES + (["v1.metadata.json"] if seed % 5 == 0 else []))
             data = b"a\n" * rng.randint(0, 3)
             (local / folder).mkdir(parents=True, exist_ok=True)
             (local / key).write_bytes(data)
             memory |= {f"t/{key}": data} | ({f"t/{folder}": b""} if rng.random() < 0.3 else {})
         for _ in range(25):
-            names = ["/".join(rng.choices(PARTS, k=rng.randint(1, 3))) + "/" * (rng.random() < 0.2) for _ in range(3)]
-            names = [*names[: rng.choice([1, 1, 2])], *[""] * (rng.random() < 0.2)]
+            names = [
+                "/".join(rng.choices(PARTS, k=rng.randint(1, 3))) + ("/" if rng.random() < 0.2 else "")
+                for _ in range(3)
+            ]
+            names = [*names[: rng.choice([1, 1, 2])], *([""] if rng.random() < 0.2 else [])]
             make = rng.choice([text_paths, table_paths])
             all_files = rng.random() < 0.3
             wanted = found(local, names, make, all_files=all_files)

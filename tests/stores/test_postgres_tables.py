@@ -143,7 +143,7 @@ def test_names_are_quoted(database, tmp_path, has_key):
     database.run('create table kept (); create schema "S.%s""; --"')
     rows = parquet(tmp_path, **{name: [number] for number, name in enumerate(names)})
     for _ in range(2):
-        rows.write_postgres(database.dsn, (schema, table), key=names[:2] * has_key, create=True)
+        rows.write_postgres(database.dsn, (schema, table), key=names[:2] if has_key else [], create=True)
     with database.connect() as connection:
         found = connection.execute(f'select * from "S.%s""; --"."{table}"')
         assert [one.name for one in found.description] == names

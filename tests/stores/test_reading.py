@@ -127,7 +127,7 @@ WAYS = ["-j 0 --split 70K", "-j 2 --split 50K --memory 400M", "-j 2"]
 @pytest.mark.parametrize(
     "command",
     [
-        pytest.param(f"{one} {way}", marks=[SOAK] * (place != (at % 5 == 1)))
+        pytest.param(f"{one} {way}", marks=[SOAK] if place != (at % 5 == 1) else [])
         for at, one in enumerate(COMMANDS)
         for place, way in enumerate(WAYS)
     ],
@@ -225,7 +225,7 @@ ODD_COLUMNS = {
 @pytest.mark.parametrize(
     ("write", "case"),
     [
-        pytest.param(write, case, marks=[SOAK] * (write is arrow or case != "another field"))
+        pytest.param(write, case, marks=[SOAK] if write is arrow or case != "another field" else [])
         for write in (parquet, arrow)
         for case in ODD_COLUMNS
     ],

@@ -141,7 +141,7 @@ def test_jobs_that_succeed_and_fail(server, shell, tmp_path, kind):
 )
 def test_a_command_with_a_secret_is_refused_without_a_trace_of_it(shell, tmp_path, words):
     shell.env["XDG_STATE_HOME"] = str(tmp_path / "state")
-    done = shell.run(*words, *["-v"] * (words[0] not in ("doctor", "sort")))
+    done = shell.run(*words, *(["-v"] if words[0] not in ("doctor", "sort") else []))
     assert done.status == 2, done
     assert_nowhere(["hidden"], files_in(tmp_path) | {"said": done.out + done.err})
 

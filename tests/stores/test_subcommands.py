@@ -76,7 +76,7 @@ def run(shell, store):
 def test_a_job_from_store_to_store_gives_the_bytes_of_a_local_one(run, store, line):
     expected = run(line, here=True)
     assert expected.status == 0 and expected.out
-    done = run(f"{line} -o @/result" + " --single" * (line.split()[0] not in ("sort", "top", "distinct")))
+    done = run(f"{line} -o @/result" + (" --single" if line.split()[0] not in ("sort", "top", "distinct") else ""))
     assert (done.status, store.get("result")) == (0, expected.out), done
 
 

@@ -92,7 +92,7 @@ def serving(handler=Site, tls=None):
         server.files = {"/a.txt": TEXT}
         server.headers = {}
         server.requests = []
-        server.url = f"http{'s' * bool(tls)}://127.0.0.1:{server.server_port}"
+        server.url = f"http{'s' if tls else ''}://127.0.0.1:{server.server_port}"
         if tls:
             server.socket = tls.wrap_socket(server.socket, server_side=True)
         thread = threading.Thread(target=server.serve_forever, args=[0.01])
@@ -149,7 +149,7 @@ def test_tasks_count_a_file_until_it_is_replaced(shell, site, validator, has_ran
     site.has_ranges = has_ranges
     assert output_of(shell, "wordcount", *SPLIT, f"{site.url}/a.txt") == COUNTED
     site.requests.clear()
-    other = TEXT.upper() + b" and more" * (validator is None)  # without a validator, only the size tells
+    other = TEXT.upper() + (b" and more" if validator is None else b"")  # without a validator, only the size tells
     site.before = lambda: site.files.update({"/a.txt": other} if len(site.requests) > 1 + has_ranges else {})
     assert shell.run("wordcount", *SPLIT, f"{site.url}/a.txt").failed(3, "input changed", "/a.txt", "replaced")
 

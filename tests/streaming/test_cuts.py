@@ -10,7 +10,7 @@ import mrcore as mr
 def write(path, first, count):
     new = not path.exists()
     with path.open("a") as file:
-        file.write("at,user\n" * new + "".join(f"{at},u{at % 7}\n" for at in range(first, first + count)))
+        file.write(("at,user\n" if new else "") + "".join(f"{at},u{at % 7}\n" for at in range(first, first + count)))
 
 
 def program(folder, **how):

@@ -21,7 +21,9 @@ def append(path: Path, start: int, stop: int) -> None:
     with path.open("a", encoding="utf-8") as file:
         for at in range(start, stop):
             fields = {"user": "aé"[at % 2], "time": f"2026-03-01 00:{at // 10:02}:00", "path": f"/{at % 3}/x"}
-            line = json.dumps(fields) if path.suffix else "{user} [{time}] {path}".format(**fields) * (at % 7 > 0)
+            line = (
+                json.dumps(fields) if path.suffix else ("{user} [{time}] {path}".format(**fields) if at % 7 > 0 else "")
+            )
             file.write(line + "\n")
 
 

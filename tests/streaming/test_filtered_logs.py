@@ -13,7 +13,9 @@ FILTERS = {
     "where": lambda rows: rows.where(mr.col("user") != "dropped"),
     "computed time": lambda rows: rows.where(mr.col("user") != "dropped").with_columns(ts=mr.col("ts") + 0),
     "filter": lambda rows: rows.filter(lambda row: row["user"] != "dropped"),
-    "flat_map": lambda rows: rows.flat_map(lambda row: [(*row.values(),)] * (row["user"] != "dropped")).named(**SCHEMA),
+    "flat_map": lambda rows: rows.flat_map(lambda row: [(*row.values(),)] if row["user"] != "dropped" else []).named(
+        **SCHEMA
+    ),
 }
 
 

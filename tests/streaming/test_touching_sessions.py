@@ -24,7 +24,7 @@ def folder(tmp_path, monkeypatch):
 
 def append(events):
     with open("in.csv", "a") as file:
-        file.write("ts,user\n" * (not file.tell()) + "".join(f"{second},{user}\n" for second, user in events))
+        file.write(("ts,user\n" if not file.tell() else "") + "".join(f"{second},{user}\n" for second, user in events))
 
 
 def visits(disorder_s=0, *, in_python=False, follow=False):

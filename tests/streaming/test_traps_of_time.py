@@ -21,7 +21,7 @@ def write(folder, *rows, name="a.csv"):
     path = folder / "in" / name
     is_new = not path.exists()
     with open(path, "a") as file:
-        file.write("ts,user\n" * is_new + "".join([f"{at},{user}\n" for at, user in rows]))
+        file.write(("ts,user\n" if is_new else "") + "".join([f"{at},{user}\n" for at, user in rows]))
 
 
 def counts(folder, idle=None, disorder="0s", **how):

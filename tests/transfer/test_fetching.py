@@ -122,7 +122,9 @@ class World:
                 for one in request.inputs[request.place :]:
                     where.setdefault(one.key, {})[number] = request.began or request.place > 0
         for begun in where.values():
-            assert len(begun) <= 1 + HEDGES_MAX * (not any(begun.values())), "others are asked for what has begun"
+            assert len(begun) <= 1 + (HEDGES_MAX if not any(begun.values()) else 0), (
+                "others are asked for what has begun"
+            )
 
     def run(self, until=lambda: False, steps_max=20_000):
         """Plays until all files are settled."""
@@ -158,7 +160,7 @@ class World:
             del self.connections[number]
             return self.tell(ConnectionBroke(number))
         if not is_open:
-            self.connections[number][1:] = True, requests, self.now_ns + 4.9 * SECOND * (mood == "late")
+            self.connections[number][1:] = True, requests, self.now_ns + (4.9 * SECOND if mood == "late" else 0)
             return self.tell(Connected(number))
         if mood in ("drips", "late"):
             self.connections[number][3] = self.now_ns + (4 if mood == "drips" else 4.9) * SECOND

@@ -36,7 +36,7 @@ def check_urls(parser: argparse.ArgumentParser, arguments: argparse.Namespace) -
         for path in [one for one in (given if isinstance(given, list) else [given]) if isinstance(one, str)]:
             if names_server(path):  # which check_servers has accepted
                 continue
-            if action.metavar in _LOCAL and action.dest not in (*_ANYWHERE, *["state"] * has_state_url):
+            if action.metavar in _LOCAL and action.dest not in (*_ANYWHERE, *(["state"] if has_state_url else [])):
                 refuse_url(path, name)
             elif is_followed and action.dest in ("paths", "output"):
                 refuse_url(path, f"{name} with --follow")

@@ -133,7 +133,7 @@ def _folders_of(name: str) -> list[str]:
 
 
 def _count(parts: int) -> str:
-    return f"{parts:,} part{'s' * (parts != 1)}"
+    return f"{parts:,} part{'s' if parts != 1 else ''}"
 
 
 def run_ls(arguments: argparse.Namespace, closed: set[int]) -> int:
@@ -233,8 +233,10 @@ def run_check(arguments: argparse.Namespace, closed: set[int]) -> int:
 def _check_lines(dataset: CheckedDataset, wanted_replicas: int) -> list[str]:
     repaired = sum(finding.is_repaired for finding in dataset.findings)
     faulty = len(dataset.findings) - repaired
-    outcome = ", ".join([f"{repaired:,} repaired"] * bool(repaired) + [f"{faulty:,} not intact"] * bool(faulty))
-    verified = f"{dataset.replicas:,} replica{'s' * (dataset.replicas != 1)} verified"
+    outcome = ", ".join(
+        f"{count:,} {state}" for count, state in ((repaired, "repaired"), (faulty, "not intact")) if count
+    )
+    verified = f"{dataset.replicas:,} replica{'s' if dataset.replicas != 1 else ''} verified"
     return [
         *[f"cluster:{dataset.name}/{one.part}: {_told_finding(one, wanted_replicas)}" for one in dataset.findings],
         f"cluster:{dataset.name}: {_count(dataset.parts)}, {verified}: {outcome or 'all intact'}",
@@ -242,8 +244,9 @@ def _check_lines(dataset: CheckedDataset, wanted_replicas: int) -> list[str]:
 
 
 def _told_finding(finding: Finding, wanted_replicas: int) -> str:
-    faults = [f"damaged on {', '.join(finding.damaged_on)}"] * bool(finding.damaged_on)
-    faults += [f"no answer from {', '.join(finding.unreachable_on)}"] * bool(finding.unreachable_on)
+    faults = [f"damaged on {', '.join(finding.damaged_on)}"] if finding.damaged_on else []
+    if finding.unreachable_on:
+        faults.append(f"no answer from {', '.join(finding.unreachable_on)}")
     if finding.is_repaired:
         return f"{', '.join(faults)}: repaired"
     faults.append(f"{finding.intact} of {wanted_replicas} replicas are intact")

@@ -185,7 +185,7 @@ def _values_in(words: Sequence[str]) -> dict[str, str]:
         values["limit"] = limits[0]
     keys = [(before, word) for before, word in pairs if word in names]
     if len(keys) > 1 and all(flag in _SORT_KEYS for flag, _ in keys):
-        terms = [name + ":desc" * (flag in DESCENDING) for flag, word in keys for name in word.split(",")]
+        terms = [name + (":desc" if flag in DESCENDING else "") for flag, word in keys for name in word.split(",")]
         values["order"] = shlex.quote(",".join(terms))
     values |= _aggregation_in(pairs)
     if "--where" in values and "table" in values:

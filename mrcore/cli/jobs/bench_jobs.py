@@ -82,8 +82,9 @@ def _job_of(given: Sequence[str]) -> tuple[str, Job, argparse.Namespace]:
     weights = [weight for _, weight in _operands_of(parsed) if weight]
 
     def command(paths: list[str], output: str, setting: Setting) -> list[str]:
-        own = ["--json", "-j", str(setting.workers), *["-o", output + slash] * has_output]
-        own += ["--memory", str(setting.memory)] * bool(setting.memory)
+        own = ["--json", "-j", str(setting.workers), *(["-o", output + slash] if has_output else [])]
+        if setting.memory:
+            own += ["--memory", str(setting.memory)]
         if weights:
             paths = [path + weight for path, weight in zip(paths, weights, strict=True)]
         return [sys.executable, "-P", "-m", "mrcore", others[0], *own, *others[1:at], *paths, *others[at:]]

@@ -178,7 +178,9 @@ def _of_pairs(pairs: Node, arguments: argparse.Namespace, target: Target) -> tup
     if form in ("", "tsv") or (key is None and form == "jsonl"):
         return pairs, form or "tsv"
     if key is None:
-        remedy = "write --to tsv or --to jsonl" + ", or return rows by calling named()" * (arguments.verb == "run")
+        remedy = "write --to tsv or --to jsonl"
+        if arguments.verb == "run":
+            remedy += ", or return rows by calling named()"
         raise UsageError(f"--to {form} requires rows, but the result is pairs: {remedy}")
     from mrcore.plan.count_rows import CountRow
 

@@ -43,7 +43,10 @@ def _lines(head: Sequence[str], jobs: Sequence[Listed], what_max: int | None) ->
     for job in jobs:
         *cells, what = map(printable, job.cells)
         words = [path if what_max is None else _last_part(path) for path in job.inputs]
-        words += [f"({job.files:,} files)"] * (job.files > len(words)) + ["-o", job.output] * bool(job.output)
+        if job.files > len(words):
+            words.append(f"({job.files:,} files)")
+        if job.output:
+            words += ["-o", job.output]
         rows.append([*cells, cut(what, what_max or 2 * len(what)), printable(" ".join(words))])
     return table([*head, "INPUTS"], rows)
 

@@ -177,7 +177,11 @@ def _check_numbers(rows: Node, results: dict[str, Any]) -> None:
     for aggregate in results.values():
         function, second = identify(aggregate) or ("count", "")
         definition = AGGREGATES[function]
-        names = [aggregate.column, *[second] * definition.takes_two_columns] if definition.takes == "numbers" else []
+        names = (
+            [aggregate.column, *([second] if definition.takes_two_columns else [])]
+            if definition.takes == "numbers"
+            else []
+        )
         for column in [schema[name] for name in names if name in schema]:
             if column.type in _NO_NUMBERS and not (column.numbers or column.unseen):
                 remedy = "choose another column, or an aggregate such as count, distinct, min or max"
@@ -227,6 +231,6 @@ def _no_aggregate(given: str, column: str) -> UsageError:
         column = call[3].strip("*")
     function = OUR_NAMES.get(function, function)
     if function in AGGREGATES:
-        return UsageError(f"no aggregate {given!r}: write {function}{':' * bool(column)}{column}")
+        return UsageError(f"no aggregate {given!r}: write {function}{':' if column else ''}{column}")
     known = f"there are {', '.join(AGGREGATES)}"
     return UsageError(f"no aggregate {given!r}{did_you_mean(function, AGGREGATES, known)}")

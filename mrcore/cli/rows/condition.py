@@ -259,7 +259,7 @@ class _Parser:
         except UsageError as error:
             problem, found, _ = str(error).partition(": convert ")  # with methods of Python
             remedy = ": only text and dates stand in single quotes, and --type COLUMN=TYPE changes the type of a column"
-            raise self._error(token, problem + remedy * bool(found)) from None
+            raise self._error(token, problem + (remedy if found else "")) from None
 
     def _expected(self, what: str) -> UsageError:
         token = self._next
@@ -283,5 +283,5 @@ class _Parser:
 
     def _error(self, token: _Token, problem: str) -> UsageError:
         rest = self._text[token.at :]
-        place = f"character {token.at + 1} ({rest[:QUOTED_MAX]}{'...' * (len(rest) > QUOTED_MAX)})"
+        place = f"character {token.at + 1} ({rest[:QUOTED_MAX]}{'...' if len(rest) > QUOTED_MAX else ''})"
         return UsageError(f"invalid --where at {place if rest else 'its end'}: {problem}")

@@ -65,7 +65,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
         return run_stream(arguments, lambda spool: copy_sink(arguments))
     *inputs, last = arguments.paths
     if inputs and arguments.output is None and _is_new_name(last) and not _is_new_name(inputs[0]):
-        command = shlex.join(["mrcore", "convert", "-o", last, *inputs[:3]]) + " ..." * (len(inputs) > 3)
+        command = shlex.join(["mrcore", "convert", "-o", last, *inputs[:3]]) + (" ..." if len(inputs) > 3 else "")
         raise InputError(f"no such input: {shown(last)}: name the output with -o, as in: {command}")
     table = rows_of(arguments, arguments.where)
     if not (arguments.where or arguments.select or needs_all_rows(arguments)):

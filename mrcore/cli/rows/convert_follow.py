@@ -45,7 +45,7 @@ def copy_sink(arguments: argparse.Namespace) -> Sink:
     rows = read_topics(arguments)
     names = [column.name for column in columns_of(rows.plan) or ()]
     if arguments.schema is None and arguments.format != "text" and not arguments.quiet and not arguments.select:
-        listed = ", ".join(names[:_NAMES_SHOWN]) + ", ..." * (len(names) > _NAMES_SHOWN)
+        listed = ", ".join(names[:_NAMES_SHOWN]) + (", ..." if len(names) > _NAMES_SHOWN else "")
         note(f"only the inferred columns are copied: {listed}: name any that later messages add with --schema")
     rows = filtered(rows, arguments.where)
     rows = selected(rows, arguments.select) if arguments.select else rows.select(*names)

@@ -94,7 +94,7 @@ def _check_place(command: str, action: argparse.Action, url: str, arguments: arg
 def _check_input(arguments: argparse.Namespace) -> None:
     topics = [topic_url(path) for path in arguments.paths if server_kind(path)]
     if not topics:
-        formats = [f"--format {arguments.format}"] * (arguments.format in MESSAGE_FORMATS)
+        formats = [f"--format {arguments.format}"] if arguments.format in MESSAGE_FORMATS else []
         if flags := [*given_flags(arguments, TOPIC_INPUT), *formats]:
             raise UsageError(f"{flags[0]} applies only to a topic, such as {TOPIC_FORM}: remove it")
         return
@@ -129,8 +129,11 @@ def _check_output(arguments: argparse.Namespace) -> None:
         if kind != other and (flags := given_flags(arguments, names)):
             raise UsageError(f"{flags[0]} applies only to -o {_FORMS[other]}: remove it")
     if not kind:
-        if flags := [*given_flags(arguments, SERVER_OUTPUT), *[f"{arguments.format_flag} text"] * (form == "text")]:
-            forms = TOPIC_FORM + f" or {DATABASE_FORM}" * (flags[0] == "--output-key")
+        if flags := [
+            *given_flags(arguments, SERVER_OUTPUT),
+            *([f"{arguments.format_flag} text"] if form == "text" else []),
+        ]:
+            forms = TOPIC_FORM + (f" or {DATABASE_FORM}" if flags[0] == "--output-key" else "")
             raise UsageError(f"{flags[0]} applies only to -o {forms}: remove it")
         return
     if flag := _changed(arguments, _OF_FILE_OUTPUTS):

@@ -42,10 +42,14 @@ def add_parser(verbs: Commands) -> None:
     ):
         usage = f"{name} [options] STATE"
         example = f"mrcore stream {name} clicks.state"
-        parser = add_command(actions, usage + " N" * (name == "replay"), summary, example + " 1" * (name == "replay"))
+        parser = add_command(
+            actions, usage + (" N" if name == "replay" else ""), summary, example + (" 1" if name == "replay" else "")
+        )
         parser.set_defaults(run=run)
         takes_url = name in ("show", "stop", "drain")
-        parser.add_argument("state", metavar="STATE", help="the stream's --state directory" + " or URL" * takes_url)
+        parser.add_argument(
+            "state", metavar="STATE", help="the stream's --state directory" + (" or URL" if takes_url else "")
+        )
         if takes_url:
             add_store(parser)
         add_verbose(parser)

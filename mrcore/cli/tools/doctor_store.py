@@ -96,7 +96,9 @@ class StoreChecks:
                     raise
                 return "denied", ["jobs can read only objects that they name: for patterns, ask for the right to list"]
         self._found += listed
-        count = f"{len(listed)}{' or more' * (len(listed) == LISTED_MAX)} object{'s' * (len(listed) != 1)}"
+        count = (
+            f"{len(listed)}{' or more' if len(listed) == LISTED_MAX else ''} object{'s' if len(listed) != 1 else ''}"
+        )
         return f"{count} under {self._folder}"
 
     def _read(self) -> str:
@@ -133,7 +135,9 @@ class StoreChecks:
         if not self._settings.only_writer:
             how = f"if no other job writes to the same place, add --store {self._prefix},only_writer"
             warnings.append(f"jobs refuse to write parts there, because two could mix them: {how}")
-        return "the store ignores the condition" + ", which only_writer accepts" * self._settings.only_writer, warnings
+        if self._settings.only_writer:
+            return "the store ignores the condition, which only_writer accepts", warnings
+        return "the store ignores the condition", warnings
 
     @contextlib.contextmanager
     def _explained(self) -> Iterator[None]:

@@ -55,7 +55,7 @@ def check_brokers(brokers: Brokers, topic: str = "") -> Iterator[BrokerFinding]:
         if failures := _unreachable(re.findall(r"([^\s/]+:\d+)/\d+: ", str(error))):
             yield from _of_advertised(failures)
             return
-        remedy = "; such settings go into the file of --kafka-config" * isinstance(error, _OF_SETTINGS)
+        remedy = "; such settings go into the file of --kafka-config" if isinstance(error, _OF_SETTINGS) else ""
         yield BrokerFinding("error", "login", f"{error}{remedy}")
         return
     yield BrokerFinding("ok", "login", f"cluster {cluster.cluster_id} has {_counted(len(cluster.brokers), 'broker')}")
@@ -187,7 +187,7 @@ def _too_few_brokers(admin: Client, broker_ids: Sequence[int]) -> str:
 
 
 def _counted(count: int, noun: str) -> str:
-    return f"{count:,} {noun}{'s' * (count != 1)}"
+    return f"{count:,} {noun}{'s' if count != 1 else ''}"
 
 
 def _duration(milliseconds: int) -> str:

@@ -203,7 +203,7 @@ class KafkaReader(SourceReader):
         own = self._partitions[f"{messages[0].topic()}/{messages[0].partition()}"]
         first = messages[0].offset()
         end = messages[-1].offset() + 1
-        size = BATCH_BYTES + METADATA_BYTES * len(values) * self._source.has_metadata
+        size = BATCH_BYTES + (METADATA_BYTES * len(values) if self._source.has_metadata else 0)
         offsets: Sequence[int] = range(first, end)
         if len(offsets) != len(values):
             offsets = [message.offset() for message in messages]

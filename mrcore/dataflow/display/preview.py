@@ -112,7 +112,7 @@ def show_html(plan: Node) -> str:
         try:
             if (taken := take_if_cheap(plan, HTML_ROWS + 1)) is not None:
                 elements = taken
-                more = ["..."] * (len(taken) > HTML_ROWS) if taken else ["no rows"]
+                more = (["..."] if len(taken) > HTML_ROWS else []) if taken else ["no rows"]
         except MrcoreError as error:
             more = [f"{type(error).__name__}: {error}"]
     heads, rows = _parts(plan, (elements or [])[:HTML_ROWS])
@@ -155,7 +155,7 @@ def _remarks(plan: Node, first: Sequence[Any] | None, *, has_more: bool) -> list
         return ["a stream, which has not started: write_csv(PATH, state=DIR) or submit() runs it"]
     if first is None:
         return [f"no job has run: take({ROWS}) gives the first rows"]
-    return ["..."] * has_more if first else [f"no row in the first {BYTES >> 10} KiB"]
+    return (["..."] if has_more else []) if first else [f"no row in the first {BYTES >> 10} KiB"]
 
 
 def _is_estimate(plan: Node) -> bool:

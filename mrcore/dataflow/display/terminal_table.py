@@ -52,7 +52,7 @@ def fit_table(lines: Sequence[Sequence[str]], width: int, *, whole: Collection[i
         for line in cells
     ]
     if hidden := cells[0][count:] if cells else []:
-        made.append(cut(f"and {len(hidden):,} more column{'s' * (len(hidden) > 1)}: {', '.join(hidden)}", width))
+        made.append(cut(f"and {len(hidden):,} more column{'s' if len(hidden) > 1 else ''}: {', '.join(hidden)}", width))
     return made
 
 

@@ -1902,7 +1902,7 @@ def all_of(method: str, conditions: Iterable[Any], constraints: Mapping[str, Any
     """Returns the conjunction of conditions, and of ``column == value`` for each constraint."""
     found = [each for one in conditions for each in (one if isinstance(one, list | tuple) else [one])]
     for text in [one for one in found if isinstance(one, str)]:
-        remedy = ": a value goes to then()" * (method == "when")
+        remedy = ": a value goes to then()" if method == "when" else ""
         raise UsageError(f"{method}() needs an expression, such as mr.col('n') > 1, got {text!r}{remedy}")
     found += [Expr(Col(name)) == value for name, value in constraints.items()]
     return functools.reduce(operator.and_, map(expression_of, [one for one in found if one is not True] or [True]))

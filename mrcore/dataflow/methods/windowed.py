@@ -222,6 +222,6 @@ def _step_of(windows: Tumbling | Sliding, when: tuple[int, int]) -> WindowsStep:
     if size.months:
         month = offset.months % every.months
         return MonthWindows(size.months, every.months, offset.microseconds, grace, zone or "UTC", early, month)
-    start = offset.microseconds + MONDAY * every.are_weeks
+    start = offset.microseconds + (MONDAY if every.are_weeks else 0)
     start = start % every.microseconds if start < 0 or every.are_weeks else start
     return WindowsStep(size.microseconds, every.microseconds, start, grace, zone, early)

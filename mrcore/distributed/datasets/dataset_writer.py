@@ -187,7 +187,7 @@ class DatasetWriter:
             if answer.is_written:
                 self._is_written = True
                 if answer.hosts < self._replicas:
-                    few = f"{answer.hosts} host{'s' * (answer.hosts != 1)}"
+                    few = f"{answer.hosts} host{'s' if answer.hosts != 1 else ''}"
                     self._note(f"dataset {self._name}: workers run on only {few}, so it is under-replicated for now")
                 return []
             if answer.left != left or not answer.reason:

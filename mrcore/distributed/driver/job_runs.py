@@ -166,5 +166,5 @@ def shown_attempt(attempt: AttemptId) -> AttemptId:
     A second half that has begun anew numbers its attempts from 1000, so that no two attempts have the same name.
     """
     step = attempt.job.rpartition("-")[2]
-    number = min(attempt.attempt + 1000 * step.endswith("mm"), NUMBER_MAX)
+    number = min(attempt.attempt + (1000 if step.endswith("mm") else 0), NUMBER_MAX)
     return AttemptId(step.rstrip("m"), int(step.endswith("m")), attempt.task, number)

@@ -39,5 +39,5 @@ class PrintedLogs(JobRecorder):
             data = read_piece(path, max(start, stop - TEXT_MAX), min(TEXT_MAX, stop - start))
         except OSError:  # nothing depends on a log
             return ""
-        cut = f"[mrcore: {stop - start - len(data):,} earlier bytes were omitted]\n" * (len(data) < stop - start)
+        cut = f"[mrcore: {stop - start - len(data):,} earlier bytes were omitted]\n" if len(data) < stop - start else ""
         return clipped(cut + data.decode("utf-8", "backslashreplace"), TEXT_MAX)

@@ -128,7 +128,11 @@ class Quantile(Several):
 
     def __repr__(self) -> str:
         column = "" if self.column is None else f"{self.column!r}, "
-        how = ", interpolate=True" * self.interpolate + ", approx=True" * self.approx + ", nearest=True" * self.nearest
+        how = (
+            (", interpolate=True" if self.interpolate else "")
+            + (", approx=True" if self.approx else "")
+            + (", nearest=True" if self.nearest else "")
+        )
         return f"mr.Quantile({column}{self.quantile}{how})"
 
 
@@ -230,7 +234,7 @@ class Distinct(Several):
 
     def __repr__(self) -> str:
         arguments = [] if self.column is None else [repr(self.column)]
-        return f"mr.Distinct({', '.join(arguments + ['approx=True'] * self.approx)})"
+        return f"mr.Distinct({', '.join(arguments + (['approx=True'] if self.approx else []))})"
 
 
 # ---- the sketch of csrc/aggregates/mr_hyperloglog.h, of which a key keeps only the registers that are not 0 ----

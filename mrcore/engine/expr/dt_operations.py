@@ -62,7 +62,7 @@ def _part(name: str, given: str) -> _Recipe:
 def _truncate(rounds: bool, given: str, every: str) -> _Recipe:
     months, size, are_weeks = parse_period(every, "every")
     half = (months * 28 * DAY + size) // 2  # Polars takes the shortest month, too
-    return _Recipe("floor_to", given, (months, size, MONDAY * are_weeks, half * rounds))
+    return _Recipe("floor_to", given, (months, size, MONDAY if are_weeks else 0, half if rounds else 0))
 
 
 def _offset_by(given: str, by: str) -> _Recipe:
@@ -111,10 +111,10 @@ def _to_utc(given: str, zone: str, twice: str, never: str) -> _Recipe:
 def _converted(takes: str, kind: str) -> str:
     """Returns the type as which an operation takes values of a type; empty if it does not take them."""
     if takes in ("time", "timestamp"):
-        return kind if kind in TIMES and takes == "time" else "timestamp" * (kind in (*TIMES, "string"))
+        return kind if kind in TIMES and takes == "time" else ("timestamp" if kind in (*TIMES, "string") else "")
     if takes == "text":
-        return "string" * (kind in ("string", "int"))  # such as 20260131
-    return kind if kind in ("int", "float") else "float" * (kind in DECIMALS and takes == "number")
+        return "string" if kind in ("string", "int") else ""  # such as 20260131
+    return kind if kind in ("int", "float") else ("float" if kind in DECIMALS and takes == "number" else "")
 
 
 def _operation(name: str, takes: str, options: int, recipe_of: Callable[..., _Recipe]) -> Operation:

@@ -371,7 +371,7 @@ def _remedy(found: str, wanted: str) -> str:
     if found == "binary" and wanted in ("string", "time", "plain"):
         return ": convert it with cast(str)"
     if found in ("string", "bool") and wanted in ("number", "float", "int"):
-        of_times = ", or a time with str.to_datetime()" * (found == "string" and wanted == "number")
+        of_times = ", or a time with str.to_datetime()" if found == "string" and wanted == "number" else ""
         return f": convert it with cast({'int' if wanted == 'int' else 'float'}){of_times}"
     if found != "json" and wanted in ("string", "long"):
         return ": convert it with cast(str)"

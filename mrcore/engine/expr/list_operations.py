@@ -65,7 +65,7 @@ def _typed(expression: Call, made: Sequence[tuple[Expression, str]]) -> tuple[Ex
     for at, (wanted, found) in enumerate(zip(known.takes, given, strict=False)):
         if wanted not in (found, "any"):
             is_text = wanted == "json" and found == "string" and expression.operation not in GIVE_FIELD
-            remedy = ": split text with str.split() first" * is_text
+            remedy = ": split text with str.split() first" if is_text else ""
             what = f"not defined for {found}" if not at else f"got {found} for an argument of type {wanted}"
             raise UsageError(f"{_shown(expression)}: {what}{remedy}")
     assert isinstance(arguments[-1], Lit)
@@ -83,7 +83,7 @@ def _typed(expression: Call, made: Sequence[tuple[Expression, str]]) -> tuple[Ex
         kind, arguments[1] = _searched(expression, kind, *made[1])
     arguments[-1], first = Lit(kind), arguments[0]
     if name in ("get", "len") and isinstance(first, Call) and first.operation == "list.split":  # needs no list
-        arguments = [*first.arguments[:2], *arguments[1:2] * (name == "get")]
+        arguments = [*first.arguments[:2], *(arguments[1:2] if name == "get" else [])]
         name = f"split_{name}"
         arguments += [first.arguments[2], *[one for one, _ in made[2:-1]], Lit(kind)]
         name = "split_any" if name == "split_get" and arguments[-2] == Lit(True) else name
@@ -180,7 +180,8 @@ def _extreme(choose: Callable[..., Any], values: Any, kind: str) -> Any:
 
 
 def _slice(values: Any, offset: int, length: int, kind: str) -> list[Any]:
-    offset += len(checked(values)) * (offset < 0)
+    if offset < 0:
+        offset += len(checked(values))
     return elements(values[max(0, offset) : None if length < 0 else max(0, offset + length)], kind)
 
 

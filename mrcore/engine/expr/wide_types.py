@@ -58,7 +58,9 @@ def typed_wide(call: Call, given: Sequence[Typed], typed_call: Callable[[Call, S
     if "." in name:
         raise UsageError(f"{show(call)}: not defined for {common}: convert it with cast(float) or cast(str)")
     if name in ("equal", "less", "choose"):
-        arguments = [first] * (name == "choose") + [_as(*one, common, is_compared=name != "choose") for one in alike]
+        arguments = [_as(*one, common, is_compared=name != "choose") for one in alike]
+        if name == "choose":
+            arguments.insert(0, first)
         return Call(name, tuple(arguments)), common if name == "choose" else "bool"
     places = [places_of(found) for _, found in alike]
     gives = 0 if name == "floor" else sum(places) if name == "multiply" else max(places)

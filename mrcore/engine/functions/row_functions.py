@@ -277,7 +277,7 @@ class RowOfGroup(Several):
         self._takes_pairs = [len(one.columns) == 2 for one in aggregates]
 
     def __reduce__(self) -> tuple[type[RowOfGroup], tuple[Any, ...]]:
-        return RowOfGroup, (self.by, self.aggregates, self.shown, *[self.wide] * bool(self.wide))
+        return RowOfGroup, (self.by, self.aggregates, self.shown, *([self.wide] if self.wide else []))
 
     def fold(self, rows: Iterable[dict[str, Any]]) -> Iterator[tuple[Any, ...]]:
         """Yields states, each with the values of the key and what each aggregate stores.

@@ -181,7 +181,7 @@ class Named(RowMaker):
 
 def _shown(value: Any) -> str:
     text = repr(value)
-    return f"{type(value).__name__}: {text[:SHOWN_MAX]}{'...' * (len(text) > SHOWN_MAX)}"
+    return f"{type(value).__name__}: {text[:SHOWN_MAX]}{'...' if len(text) > SHOWN_MAX else ''}"
 
 
 def _refuse(value: Any) -> Any:

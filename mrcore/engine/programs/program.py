@@ -218,7 +218,7 @@ class Program:
 
     def _read(self, *, may_wait: bool) -> Iterator[memoryview]:
         """Reads what there is. It waits until there is something, or room for input, but not for long."""
-        events = self._poll.poll(1000 * _LOOK_S * may_wait)
+        events = self._poll.poll(1000 * _LOOK_S if may_wait else 0)
         if may_wait and not events:
             self._silent_s += _LOOK_S  # and not the time by the clock, which goes on while a job is suspended
         for fd, _ in events:
@@ -296,7 +296,7 @@ class Program:
 
     def _place(self) -> str:
         command = shown(shlex.join(map(os.fsdecode, self._command.words)))
-        return f"{command[:_COMMAND_CHARS_MAX]}{'...' * (len(command) > _COMMAND_CHARS_MAX)}, {self._task}"
+        return f"{command[:_COMMAND_CHARS_MAX]}{'...' if len(command) > _COMMAND_CHARS_MAX else ''}, {self._task}"
 
     def _failure(self, what: str, status: str, remedy: str) -> UserCodeError:
         if self._process is not None and self._errors.partial_line:

@@ -83,7 +83,9 @@ def open_input(
     """Returns the input of a reduce task that runs a program. It holds at most ``memory`` bytes."""
     is_of_rows = shuffle is not None
     held_max = memory // HELD_SHARE
-    with open_merge(spec, env, memory - held_max * is_of_rows, "buckets" if is_of_rows else "values") as merging:
+    with open_merge(
+        spec, env, memory - (held_max if is_of_rows else 0), "buckets" if is_of_rows else "values"
+    ) as merging:
         opened = ProgramInput(merging, shuffle, held_max, rereads_groups)
         with opened.spill:
             yield opened

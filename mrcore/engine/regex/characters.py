@@ -74,7 +74,7 @@ def _cases_of(character: str) -> str:
     if character.isascii():
         return character + character.swapcase() + {"k": "\u212a", "s": "\u017f"}.get(character.lower(), "")
     folded = character.casefold()
-    return _by_fold().get(folded, "") + folded * (len(folded) == 1)
+    return _by_fold().get(folded, "") + (folded if len(folded) == 1 else "")
 
 
 @functools.cache

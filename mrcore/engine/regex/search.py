@@ -212,9 +212,9 @@ class Search:
             or any(leaves & before and leaves & after for before, after in self._next)
         )
         if not self.shortest:  # it matches anywhere
-            return BEGINS | RUNS * runs
+            return BEGINS | (RUNS if runs else 0)
         ends = not leaves and not (is_line_end and "$" in self._pattern.anchors)  # which must see if more text follows
-        return BEGINS * bool(leaves & self._edges.first) | ENDS * ends | RUNS * runs
+        return (BEGINS if leaves & self._edges.first else 0) | (ENDS if ends else 0) | (RUNS if runs else 0)
 
     def written(self, *, for_re: bool, is_resumed: bool = False) -> str:
         """Returns the pattern for the symbols so far. A resumed search skips one symbol, which is only context."""
@@ -227,12 +227,12 @@ class Search:
                 return _IN_PYTHON.get(node.kind, node.kind) if for_re else node.kind
             if isinstance(node, Repeat):
                 body = write(node.body) if isinstance(node.body, Leaf | Group) else f"(?:{write(node.body)})"
-                return f"{body}{{{node.least},{'' if node.most is None else node.most}}}{'?' * node.is_lazy}"
+                return f"{body}{{{node.least},{'' if node.most is None else node.most}}}{'?' if node.is_lazy else ''}"
             name = f"P<g{node.number}>" if node.number in self.groups else ":"
             return f"(?{name}{'|'.join([''.join(map(write, branch)) for branch in node.branches])})"
 
         if (for_re, is_resumed) not in self._written:
-            self._written[for_re, is_resumed] = "(?s:.)" * is_resumed + write(self._pattern.tree)
+            self._written[for_re, is_resumed] = ("(?s:.)" if is_resumed else "") + write(self._pattern.tree)
         return self._written[for_re, is_resumed]
 
     # ---- libraries ----------------------------------------------------------------------------------

@@ -256,8 +256,8 @@ class _PythonParser(_Parser):
         self.take(r"\[\^?+\]?+(?:\\.|[^\]\\])*\]|\\(?:x..|u.{4}|U.{8}|N\{[^}]*\}|.)|.")
         source = self.text[start : self.at]
         is_plain = source != "." if len(source) == 1 else len(source) == 2 and not source[1].isalnum()
-        flags = self.ascii | re.IGNORECASE * ("i" in self.flags) | re.DOTALL * ("s" in self.flags)
-        return self.leaf(start, re.compile(source, flags).match, source[-1] * is_plain)
+        flags = self.ascii | (re.IGNORECASE if "i" in self.flags else 0) | (re.DOTALL if "s" in self.flags else 0)
+        return self.leaf(start, re.compile(source, flags).match, source[-1] if is_plain else "")
 
 
 class _PolarsParser(_Parser):
@@ -310,7 +310,7 @@ class _PolarsParser(_Parser):
         if self.take(r"\\[1-9]"):
             raise Unsupported("look-around and backreferences are not supported")
         written = self.text[self.at : self.at + 2]
-        raise Invalid(f"an unknown escape, {written}" + ": write \\z" * (written == r"\Z"))
+        raise Invalid(f"an unknown escape, {written}" + (": write \\z" if written == r"\Z" else ""))
 
     def _class(self) -> Test:
         """Reads a class behind its bracket."""

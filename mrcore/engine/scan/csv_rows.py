@@ -71,7 +71,7 @@ class CsvRows:
         self._readers: dict[Header, CsvReader] = {}
         self.names: tuple[str, ...] = ()
         self._fields = 0  # of the file that was opened last
-        self._or_skip = "or skip the row" + " with --skip-bad" * bool(source.spans)  # streams say how
+        self._or_skip = "or skip the row" + (" with --skip-bad" if source.spans else "")  # streams say how
 
     def open(self, fd: int, path: bytes, *, may_grow: bool = False) -> tuple[CsvReader, int] | None:
         """Returns a kernel that reads the file, and the offset of its first row; None: the file has no header (yet).
@@ -167,7 +167,7 @@ class CsvRows:
             return f"give the encoding, such as --encoding cp1252, write {typed('binary')} to read bytes, {skip}"
         remedy = ""
         if fault == "other type" and (option := number_option(value)) and column.type not in ("date", "timestamp"):
-            remedy = f"{option}{f' {typed(NUMBERS[1])}' * (column.type == 'int')} if it is a number, or "
+            remedy = f"{option}{f' {typed(NUMBERS[1])}' if column.type == 'int' else ''} if it is a number, or "
         elif fault == "other type" and not re.search(r"\d", value):
             remedy = f"--null={shlex.quote(shown(value))} if it stands for a missing value, or "
         elif column.type in TIMES:
@@ -194,7 +194,7 @@ class CsvRows:
             return f"fill missing fields with null using --fill, {skip}"
         if len(header.names) == 1 and re.match(rb"-?\d+,\d+\s", row) and form.delimiter == ",":
             return f"if that is a decimal comma, write --delimiter ';' --decimal ','; {skip}"
-        title = f"if a title is above the header, write --skip-lines {form.skip_lines + 1}; " * is_first
+        title = f"if a title is above the header, write --skip-lines {form.skip_lines + 1}; " if is_first else ""
         return f"{title}name more columns with --skip-lines 1 --header a,b,c --fill, {skip}"
 
 

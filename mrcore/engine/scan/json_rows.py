@@ -132,7 +132,9 @@ class JsonRows:
         fault = reader.fault
         column = self._column_of(reader)
         at = base + reader.fault_at
-        place = f"{self._line(fd, span, base + reader.next)}, byte {at}" + f", column {column.name}" * bool(column.path)
+        place = f"{self._line(fd, span, base + reader.next)}, byte {at}" + (
+            f", column {column.name}" if column.path else ""
+        )
         found = _value_in(self._reader.excerpt(max(reader.next, reader.fault_at - 1), 4 * SHOWN_BYTES))
         if fault in ("other type", "too large", "inexact"):
             remedy = _remedy(column, fault, found) + self._or_skip
@@ -148,7 +150,7 @@ class JsonRows:
                 if is_url(span.path):  # planning looks at the first input, and at a sample of the others
                     remedy = "it has an array or multi-line objects, unlike those that were sampled: "
                     remedy += "name this object first, before the prefix or pattern"
-        cut = "..." * (len(found) > SHOWN_BYTES)
+        cut = "..." if len(found) > SHOWN_BYTES else ""
         return BadRecordError(f"{self.fault_of(reader)[1]}: {place}: {shown(found[:SHOWN_BYTES])}{cut}: {remedy}")
 
     def error_of(self, fd: int, span: Span, at: int, why: str) -> BadRecordError:
@@ -221,11 +223,11 @@ def _remedy(column: Column, fault: str, value: bytes) -> str:
         return f"write {state('float')} to round it, or {keeps}"
     if column.type in NUMBERS and is_number and (column.type == "int" or type(made) is str) and len(text) < 300:
         keeps *= type(made) is str or fault == "too large"
-        return f"write {state('float')} to read all values as floats{', or ' * bool(keeps)}{keeps}"
+        return f"write {state('float')} to read all values as floats{', or ' if keeps else ''}{keeps}"
     if column.type in TIMES and type(made) is str and re.search(r"\d", text):
         return f"write {remedy_for_time(column.name, column.type, text)}, or {as_text}"
     if fault == "too large" or column.type not in (*NUMBERS, "bool", "string"):
-        return "binary values in JSON are base64: " * (column.type == "binary") + as_text
+        return ("binary values in JSON are base64: " if column.type == "binary" else "") + as_text
     if column.type == "string":
         return f"{as_text}, or {keeps}"
     ways = [f"write {keeps}"] if keeps else []

@@ -77,8 +77,8 @@ def letter_of(partition: str, offset: int, value: bytes, column: str = "", reaso
 
 def error_of(letter: SkippedRow) -> BadRecordError:
     """Returns the error for a message that may not be skipped."""
-    place = f"{shown(letter.path)}, offset {letter.at}" + f", column {letter.column}" * bool(letter.column)
-    excerpt = shown(letter.text[:SHOWN_BYTES]) + "..." * (len(letter.text) > SHOWN_BYTES)
+    place = f"{shown(letter.path)}, offset {letter.at}" + (f", column {letter.column}" if letter.column else "")
+    excerpt = shown(letter.text[:SHOWN_BYTES]) + ("..." if len(letter.text) > SHOWN_BYTES else "")
     remedy = "check the reader's format and the types of its columns"
     if letter.column:
         remedy = f"change its type with types={{{letter.column!r}: ...}} or schema=, in a stream with upgrade=True"
@@ -269,7 +269,9 @@ def _json_line(at: int, value: bytes, faults: Faults) -> bytes:
     line = value.removeprefix(BOM).strip(b" \t\r\n").replace(b"\n", b"\t")
     if not line.startswith(b"{"):
         is_framed = value[:1] == b"\0" and len(value) > 5
-        what = "a message that is not a JSON object" + ", but may be Avro or Protobuf of a schema registry" * is_framed
+        what = "a message that is not a JSON object"
+        if is_framed:
+            what += ", but may be Avro or Protobuf of a schema registry"
         faults.setdefault(at, what if line else "an empty message")
         return b"{}"
     return line

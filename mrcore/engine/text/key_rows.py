@@ -20,7 +20,7 @@ def not_utf8(column: str, value: bytes) -> BadRecordError:
     remedy = "give read_text() the encoding of the files, or encoding='utf-8' and errors='replace'"
     if column == "file":
         remedy = "rename it"
-    shown = f"{value[:SHOWN_BYTES]!r}{'...' * (len(value) > SHOWN_BYTES)}"
+    shown = f"{value[:SHOWN_BYTES]!r}{'...' if len(value) > SHOWN_BYTES else ''}"
     return BadRecordError(f"a {column} is not UTF-8, which columns need: {shown}: {remedy}")
 
 

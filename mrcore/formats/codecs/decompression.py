@@ -678,7 +678,7 @@ def without_guess(source: Input) -> Input:
     if not source.is_guess:
         return source
     packing = packing_of(source.path, sample(source.copy, 0, HEAD_BYTES))
-    return source._replace(packing=packing or RECODED * bool(source.packing), is_guess=False)
+    return source._replace(packing=packing or (RECODED if source.packing else ""), is_guess=False)
 
 
 @contextlib.contextmanager

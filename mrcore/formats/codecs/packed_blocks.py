@@ -100,7 +100,7 @@ def _next_frame(fd: int, at: int, size: int) -> Entry | None:
     size_bytes = (0, 2, 4, 8)[flags >> 6]
     size_bytes = size_bytes or is_single
     start = 5 + (not is_single) + (0, 1, 2, 4)[flags & 3]
-    text = int.from_bytes(head[start : start + size_bytes], "little") + 256 * (size_bytes == 2)
+    text = int.from_bytes(head[start : start + size_bytes], "little") + (256 if size_bytes == 2 else 0)
     if not size_bytes:
         return None
     end = at + start + size_bytes

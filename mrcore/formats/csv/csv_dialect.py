@@ -152,7 +152,7 @@ def detect(form: Csv, options: CsvOptions, texts: Sequence[Text], names: Collect
     form = msgspec.structs.replace(form, is_tolerant=True)
     stated = form
     first = next((text for text in texts if b"\n" in text.head.strip()), texts[0])
-    start = behind_lines(first.head, len(BOM) * first.head.startswith(BOM), form.skip_lines)
+    start = behind_lines(first.head, len(BOM) if first.head.startswith(BOM) else 0, form.skip_lines)
     if start < 0:
         return Detection(form, first)
     header_in(first.head, first.path, form, is_whole=True)  # which refuses what is no CSV
@@ -213,7 +213,7 @@ def _lines_of(text: Text, start: int, form: Csv) -> list[str]:
 
 def layout_of(text: Text, form: Csv) -> Layout:
     """Returns what the first lines of a further file say, if it may have a header and titles of its own."""
-    start = behind_lines(text.head, len(BOM) * text.head.startswith(BOM), form.skip_lines)
+    start = behind_lines(text.head, len(BOM) if text.head.startswith(BOM) else 0, form.skip_lines)
     if start < 0:
         return Layout()
     stated = form if not form.keeps_complete_rows else msgspec.structs.replace(form, comment="")

@@ -200,7 +200,7 @@ def _own_or_implied(head: bytes, path: bytes, form: Csv, *, is_whole: bool) -> H
         if first is None:
             return None
         if first.names and not any(name and name in known.names for name in first.names):
-            return known._replace(end=len(BOM) * head.startswith(BOM), title=b"", first_row=first.line)
+            return known._replace(end=len(BOM) if head.startswith(BOM) else 0, title=b"", first_row=first.line)
     return header_in(head, path, plain, is_whole=is_whole)
 
 
@@ -224,7 +224,7 @@ def _header_at(head: bytes, at: int, path: bytes, form: Csv, *, is_whole: bool) 
     is_open = bool(form.quote) and text.tell() == len(head) and names[-1].endswith("\n")
     if not is_whole and (is_open or not line.endswith(b"\n")):
         return None
-    names = [""] * form.row_names + names
+    names = ([""] if form.row_names else []) + names
     named = [index for index, name in enumerate(names) if name.strip()] or [0]
     leading = min(form.leading, named[0])
     end = max(len(names) - form.trailing, named[-1] + 1)

@@ -112,7 +112,7 @@ def _find_dialect(
         separators = find_separators(form, texts, types, has_thousands=options.thousands is None)
     else:
         separators = find_addresses(form, texts, types)
-    place = show_input(detection.text.path) + " and others" * (len(inputs) > 1)
+    place = show_input(detection.text.path) + (" and others" if len(inputs) > 1 else "")
     for remark in (*_decisions(detection, options, separators), *_doubts(detection, options)):
         note(f"{place}: {remark}")
     return with_detected(form, separators=tuple((separators.of_numbers | separators.of_others).items()))
@@ -372,7 +372,7 @@ def _find_columns(
         others = ", ".join(list(found.kept_as_text)[1:6])
         note(
             f"column {name!r} of {show_input(first)} is read as text, because {why}"
-            f"{f' (likewise {others})' * bool(others)}: --type {shlex.quote(f'{name}=float')} reads it as numbers"
+            f"{f' (likewise {others})' if others else ''}: --type {shlex.quote(f'{name}=float')} reads it as numbers"
         )
     return columns
 
@@ -422,5 +422,5 @@ def _other_columns(path: bytes, names: tuple[str, ...], first: bytes, known: tup
     remedy = "read all columns with --union-by-name, read them separately, or give their common columns with --schema"
     if hint(names, form):
         remedy = "read each alone"
-    why = ", which seems to have another delimiter" * bool(hint(names, form))
+    why = ", which seems to have another delimiter" if hint(names, form) else ""
     return InputError(f"files have different columns: {shown(path)} {what}{why}, unlike {shown(first)}: {remedy}")

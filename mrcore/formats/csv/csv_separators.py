@@ -177,4 +177,4 @@ def options_of(pair: str) -> dict[str, str]:
 def show_names(names: Sequence[str]) -> str:
     """Returns the names of some columns, for a note."""
     more = f" and {len(names) - 10:,} more" if len(names) > 10 else ""
-    return f"column{'s' * (len(names) > 1)} {', '.join(map(repr, names[:10]))}{more}"
+    return f"column{'s' if len(names) > 1 else ''} {', '.join(map(repr, names[:10]))}{more}"

@@ -205,7 +205,7 @@ def _add_each(found: _Found, paths: Iterable[bytes]) -> None:
             before = found.skipping.count
             matches = _without_replaced(functools.partial(expand_pattern, path, found.skipping))
             if not matches:
-                but = f" except those skipped as not data: add {INCLUDE}" * (found.skipping.count > before)
+                but = f" except those skipped as not data: add {INCLUDE}" if found.skipping.count > before else ""
                 raise InputError(f"no input: {shown(path)}: no file matches{but}")
             found.add_all(matches)
 

@@ -111,7 +111,7 @@ class ObjectListing:
             raise InputError(f"cannot read: {shown(url)}: not found: {how}")
         if not is_pattern:
             raise InputError(f"cannot read: {shown(url)}: no such object or prefix: check the URL")
-        but = f" except those skipped as not data: add {INCLUDE}" * (skipping.count > before)
+        but = f" except those skipped as not data: add {INCLUDE}" if skipping.count > before else ""
         raise InputError(f"no input: {shown(url)}: no object matches{but}")
 
     def _check_finished(self, objects: Iterable[StoredObject]) -> None:
@@ -169,7 +169,7 @@ class ObjectListing:
             if len(folders) == 1:
                 self._load_stem(folders[0], stem)
             self._load(folders, deep=False, stem=stem)
-            found = list(self._entries(folders, parts[-1], "/" * pattern.endswith("/")))
+            found = list(self._entries(folders, parts[-1], "/" if pattern.endswith("/") else ""))
             skipping.extras.update([url.encode() for url in self._hidden_extras(folders, parts[-1])])
         else:
             self._load(folders, deep=True)
@@ -263,7 +263,8 @@ class ObjectListing:
         for folder, objects in zip(wanted, listings, strict=True):
             self._stems.pop(folder, None)
             self._add(folder, objects)
-            self._whole.update([folder] * deep)
+            if deep:
+                self._whole.add(folder)
 
     def _is_absent(self, folder: str) -> bool:
         """Whether the listing of the folder above shows that a folder does not exist."""

@@ -31,7 +31,7 @@ def is_document(head: bytes) -> bool:
     rows = walk.lines(first)
     if walk.is_open and b"\n" not in rows:  # a line that was cut short has whole rows behind it
         *ended, last = rest.split(b"\n")
-        after = [line.strip() for line in (*ended, last + b"}" * last.startswith(b"{")) if line.strip()][:2]
+        after = [line.strip() for line in (*ended, last + (b"}" if last.startswith(b"{") else b"")) if line.strip()][:2]
         return not all(line.startswith(b"{") and line.endswith(b"}") for line in after)
     return rows.partition(b"\n")[2].lstrip().startswith(b"{") or first.rstrip().endswith(b"},")
 

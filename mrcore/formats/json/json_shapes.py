@@ -149,7 +149,7 @@ def _decoder_of(shapes: dict[str, Shape]) -> msgspec.json.Decoder[Any] | None:
 
 def _struct_of(shapes: dict[str, Shape], *, is_row: bool = False) -> Any:
     names = {f"f{number}": key for number, key in enumerate(shapes)}
-    fields: list[Any] = [(name, _checked_type(shapes[key]), *[None] * is_row) for name, key in names.items()]
+    fields: list[Any] = [(name, _checked_type(shapes[key]), *([None] if is_row else [])) for name, key in names.items()]
     return msgspec.defstruct("Shape", fields, rename=names, forbid_unknown_fields=not is_row)
 
 

@@ -81,7 +81,7 @@ def _of_json(source: Input, paths: list[tuple[str, ...]], most: int) -> Iterator
         rest = b""
         for _ in range(0, most, PIECE_BYTES):
             piece = read_up_to(lines.readinto, PIECE_BYTES)
-            *whole, rest = (rest + piece + b"\n" * (len(piece) < PIECE_BYTES)).split(b"\n")
+            *whole, rest = (rest + piece + (b"\n" if len(piece) < PIECE_BYTES else b"")).split(b"\n")
             rows = [_row_of(line) for line in whole]
             yield [[text for row in rows if isinstance(text := _value_in(row, path), str)] for path in paths]
             if len(piece) < PIECE_BYTES:

@@ -23,7 +23,7 @@ def parquet_names(footer: Footer) -> list[str]:
     That holds for narrow floats and for nested values. Any other type that does not fit is refused when it is read.
     """
     return [
-        ".".join(leaf.path) + f"\t{leaf.physical}" * (len(leaf.path) > 1 or leaf.physical in _NARROW_FLOATS)
+        ".".join(leaf.path) + (f"\t{leaf.physical}" if len(leaf.path) > 1 or leaf.physical in _NARROW_FLOATS else "")
         for leaf in footer.all_leaves
     ]
 
@@ -31,7 +31,9 @@ def parquet_names(footer: Footer) -> list[str]:
 def arrow_names(file: TableFile) -> list[str]:
     """Does what :func:`parquet_names` does, for a file that pyarrow has opened."""
     kinds = {field.name: str(field.type) for field in file.schema}
-    return [name + f"\t{kind}" * ("<" in kind or kind in ("float", "halffloat")) for name, kind in kinds.items()]
+    return [
+        name + (f"\t{kind}" if "<" in kind or kind in ("float", "halffloat") else "") for name, kind in kinds.items()
+    ]
 
 
 def digest_of_names(names: Iterable[str]) -> int:

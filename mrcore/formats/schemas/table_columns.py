@@ -124,7 +124,7 @@ def columns_and_inner(
     made = {} if stated else known
     for column in stated:
         is_inner = len(column.path) > 1 and names.get(column.path[0]) == "json"
-        column = known.get(column.name) or replace(column, path=column.path * is_inner)
+        column = known.get(column.name) or replace(column, path=column.path if is_inner else ())
         if column.path and column.path[0] in known:
             made.setdefault(column.path[0], known[column.path[0]])
         made[column.name] = column
@@ -179,16 +179,18 @@ class _Look:
         is_inner = len(path) > 1
         optional = len(groups) < schemas or is_inner
         if len(groups) == 1 and _is_decided(field := groups[0].fields[path]):  # usual, and asked for each column
-            return Column(name, field.kind, path=path * is_inner, arrow=_name_of(field, field.kind), optional=optional)
+            return Column(
+                name, field.kind, path=path if is_inner else (), arrow=_name_of(field, field.kind), optional=optional
+            )
         groups = [files for files in groups if not files.fields[path].is_null]
         if not groups:
-            return Column(name, "int", path=path * is_inner, arrow="null", optional=optional, is_empty=True)
+            return Column(name, "int", path=path if is_inner else (), arrow="null", optional=optional, is_empty=True)
         if len({files.fields[path].kind for files in groups}) > 1:
             filled = [files for files in groups if not all(file.is_null(path) for file in self._opened(files))]
             groups = filled or groups[:1]
             groups = self._without_markers(path, groups)
         kinds = {files.fields[path].kind: files.inputs[0] for files in reversed(groups)}
-        kind = _common(list(kinds)) or "json" * is_inner
+        kind = _common(list(kinds)) or ("json" if is_inner else "")
         if not kind:
             (now, here), *_, (then, there) = kinds.items()
             what = f"{name!r} is {now} in {shown(here.path)} and {then} in {shown(there.path)}"
@@ -198,7 +200,7 @@ class _Look:
         fields = [files.fields[path] for files in groups]
         arrow = _name_of(_common_field(fields), kind)
         is_unified = kind == "json" and _layouts_differ(fields)
-        return Column(name, kind, path=path * is_inner, arrow=arrow, optional=optional, is_unified=is_unified)
+        return Column(name, kind, path=path if is_inner else (), arrow=arrow, optional=optional, is_unified=is_unified)
 
     def _without_markers(self, path: Path, groups: list[_Files]) -> list[_Files]:
         """Leaves out files with only markers if the others have numbers, as CSV files do that were converted apart."""
@@ -218,7 +220,7 @@ class _Look:
         arrow = _name_of(common, kind) if is_kept else ""
         is_unified = kind == "json" and _layouts_differ(found)
         name = ".".join(path)
-        return Column(name, kind, path=path * is_inner, arrow=arrow, optional=optional, is_unified=is_unified)
+        return Column(name, kind, path=path if is_inner else (), arrow=arrow, optional=optional, is_unified=is_unified)
 
     def _widened(self, kind: str, path: Path, groups: list[_Files]) -> str:
         """Returns the type of a column of ints or decimals: a wide one if 64 bits may not do for it."""

@@ -132,7 +132,7 @@ def remedy_for_time(name: str, kind: str, text: str) -> str:
         return type_option(name, kind if read_time(kind, data, b"") else "timestamp", "")
     if re.fullmatch(r"\d{9,10}", text):
         return f"{type_option(name, kind, '%s')} if it counts seconds since 1970"
-    return f"its strptime format, as in {type_option(name, kind, '%d/%m/%Y' + ' %H:%M' * (kind != 'date'))}"
+    return f"its strptime format, as in {type_option(name, kind, '%d/%m/%Y' + (' %H:%M' if kind != 'date' else ''))}"
 
 
 class TimeSample:

@@ -41,10 +41,10 @@ class SortKey(msgspec.Struct, frozen=True, omit_defaults=True):
 
     def __str__(self) -> str:
         """Returns the argument of ``-k``, such as ``2,2nr``."""
-        start = f"{self.start_field}.{self.start_char}".removesuffix(".1") + "b" * self.skip_start_blanks
-        end = f",{self.end_field}.{self.end_char}".removesuffix(".0") + "b" * self.skip_end_blanks
-        letters = LETTERS.get(self.ignore, "") + "f" * self.ignore_case + LETTERS.get(self.ordering, "")
-        return start + (end if self.end_field else "") + letters + "r" * self.reverse
+        start = f"{self.start_field}.{self.start_char}".removesuffix(".1") + ("b" if self.skip_start_blanks else "")
+        end = f",{self.end_field}.{self.end_char}".removesuffix(".0") + ("b" if self.skip_end_blanks else "")
+        letters = LETTERS.get(self.ignore, "") + ("f" if self.ignore_case else "") + LETTERS.get(self.ordering, "")
+        return start + (end if self.end_field else "") + letters + ("r" if self.reverse else "")
 
 
 class LineOrder(msgspec.Struct, frozen=True, omit_defaults=True):

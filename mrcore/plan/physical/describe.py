@@ -104,11 +104,11 @@ def _of_shuffle(stage: Stage) -> str:
 def _of_emit(stage: Stage, *, is_end: bool) -> list[str]:
     emit = stage.emit
     lines = stage.lines
-    names = ["top" * isinstance(emit, Top), "limit" * (stage.limit is not None)]
+    names = ["top" if isinstance(emit, Top) else "", "limit" if stage.limit is not None else ""]
     if lines is not None and lines.grouped is not None:
         return [*names, "group_by"]
     if isinstance(emit, Number):
         return ["size" if stage.is_fused else "sum"]
     if is_end and lines is not None and lines.format != "rows":
         return [*names, "write_" + {"tabs": "tsv", "arrow": "ipc"}.get(lines.format, lines.format)]
-    return [*names, "collect" * is_end]
+    return [*names, "collect" if is_end else ""]

@@ -54,12 +54,12 @@ def _show_inputs(graph: StageGraph, sizing: Sizing) -> list[str]:
     streams = sum(source.is_stream for source in sizing.inputs)
     files = len(sizing.inputs) - streams - len(ranges)
     if sizing.splits and (files or streams or not ranges):
-        more = f", {streams} stream{'s' * (streams != 1)}" if streams else ""
+        more = f", {streams} stream{'s' if streams != 1 else ''}" if streams else ""
         file_bytes = sizing.input_bytes - message_bytes
-        lines.append(f"input      {files:,} file{'s' * (files != 1)}, {file_bytes:,} bytes{more}")
+        lines.append(f"input      {files:,} file{'s' if files != 1 else ''}, {file_bytes:,} bytes{more}")
     if ranges:
         offsets = sum([one.end - one.start for one in ranges])
-        partitions = f"{len(ranges):,} partition{'s' * (len(ranges) != 1)}"
+        partitions = f"{len(ranges):,} partition{'s' if len(ranges) != 1 else ''}"
         lines.append(f"input      {partitions}, {offsets:,} offsets, about {message_bytes:,} bytes")
     items = [source.read for stage in graph.stages for source in stage.sources if isinstance(source.read, Objects)]
     lines += [f"input      {len(read.items):,} in-memory items" for read in items]
@@ -113,7 +113,7 @@ def _show_fused(graph: StageGraph, index: int, sizing: Sizing) -> list[str]:
     how = "by key range" if stage.exchange.by == "range" else "by key hash"
     has_buckets = _has_group_buckets(graph, stage)
     runs = "buckets" if has_buckets else "sorted runs"
-    shuffle = [f"shuffle    {partitions:,} partition{'s' * (partitions != 1)} {how}: {runs} on disk"]
+    shuffle = [f"shuffle    {partitions:,} partition{'s' if partitions != 1 else ''} {how}: {runs} on disk"]
     if isinstance(stage.emit, Runs):
         return shuffle
     is_shuffled = isinstance(stage.sources[0].read, Shuffled)
@@ -152,7 +152,7 @@ def _show_keys(keys: KeyExtraction) -> str:
 
 
 def _tasks(count: int) -> str:
-    return f"{count:,} task{'s' * (count != 1)}"
+    return f"{count:,} task{'s' if count != 1 else ''}"
 
 
 def _show_reduce(stage: Stage) -> str:
@@ -160,7 +160,7 @@ def _show_reduce(stage: Stage) -> str:
         return "merge, count keys"
     if stage.line_order is not None:
         keys = " ".join([f"-k{key}" for key in stage.line_order.keys]) or "whole lines"
-        return f"sort by {keys}{', drop duplicates' * stage.line_order.unique}"
+        return f"sort by {keys}{', drop duplicates' if stage.line_order.unique else ''}"
     if stage.grouping is not None:
         return "merge, find sessions" if stage.grouping.is_of_pieces else "merge, fold states"
     if isinstance(stage.reducer, Index):

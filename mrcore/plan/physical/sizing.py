@@ -397,7 +397,7 @@ def _divide(graph: StageGraph, options: Options, sizing: Sizing) -> Sizing:
     least = steps + max(_least(graph, index, sizing, all_splits, parts) for index in range(len(graph.stages)))
     if any(source.copy for source in all_splits.inputs):
         least = with_read_ahead(least)
-    least = max(least, UPLOAD_BYTES * options.uploads)
+    least = max(least, UPLOAD_BYTES if options.uploads else 0)
     workers = sizing.workers
     is_native = all(stage.is_fused for stage in graph.stages)
     if not workers and options.task.memory is not None and not is_native:
@@ -530,7 +530,7 @@ def _estimate_tmp(graph: StageGraph, index: int, sizing: Sizing) -> int:
     if isinstance(stage.reducer, Index):
         counts = stage.reducer.counts  # the parts are intermediate too: each word with its files' names
         return estimate + sum(
-            source.bytes * 5 // 4 + (source.bytes // 2 + 1) * (len(source.path) + 2 + 20 * counts)
+            source.bytes * 5 // 4 + (source.bytes // 2 + 1) * (len(source.path) + 2 + (20 if counts else 0))
             for source in splits.inputs
         )
     return estimate + records

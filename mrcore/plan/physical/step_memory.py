@@ -49,7 +49,7 @@ def bytes_of_patterns(stage: Stage) -> tuple[int, int]:
                 left += call.arguments
         if getattr(getattr(source.read, "form", None), "pattern", ""):
             operations.add("extract")
-    return PATTERN_BYTES * ("regex" in operations), PATTERN_BYTES * bool(operations & {"regex", "extract"})
+    return PATTERN_BYTES if "regex" in operations else 0, PATTERN_BYTES if operations & {"regex", "extract"} else 0
 
 
 def _expressions(stage: Stage, source: Source) -> tuple[list[tuple[str, Expression]], list[Expression]]:

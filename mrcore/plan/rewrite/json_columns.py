@@ -77,7 +77,7 @@ def plain_operands(
             made = set_of([None if one.value is None else key_of(one.value) for one in values])
             keys[1] = made, made.kind
         return keys
-    texts = ("string", "long", "time", "plain", *["same"] * ("string" in kinds or operation == "to_text"))
+    texts = ("string", "long", "time", "plain", *(["same"] if "string" in kinds or operation == "to_text" else []))
     return [
         (Call("json_text", (one[0],)), "string") if column in mixed and wanted in texts else one
         for one, column, wanted in zip(arguments, columns, OPERATIONS[operation].takes, strict=True)

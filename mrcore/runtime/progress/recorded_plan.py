@@ -30,7 +30,7 @@ def _stage(graph: StageGraph, index: int) -> dict[str, object]:
     more = len(stage.sources) - SOURCES_MAX
     return {
         "tier": _masked(text.tier),
-        "maps": [*map(_masked, text.maps), *[f"{more:,} more"] * (more > 0)],
+        "maps": [*map(_masked, text.maps), *([f"{more:,} more"] if more > 0 else [])],
         "reduce": text.reduce and _masked(text.reduce),
         "emit": _masked(text.emit),
         "reads": sorted(set(stage.reads)),

@@ -204,7 +204,9 @@ class DirectorySink:
         if os.path.exists(self.path) and not os.path.isdir(self.path):
             words = self.spelling
             more = f" {words.overwrite}" if os.path.isfile(self.path) else ""
-            how = f"add {words.single}{more} to write one file, or " * (not self.may_resume) + "choose a directory"
+            how = "choose a directory"
+            if not self.may_resume:
+                how = f"add {words.single}{more} to write one file, or {how}"
             raise OutputExistsError(f"output is not a directory: {shown(self.path)}: {how}")
 
     def _check_in_the_way(self, present: list[bytes]) -> None:

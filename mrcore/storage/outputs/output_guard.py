@@ -120,7 +120,7 @@ def _nested(what: str, path: bytes, folder: bytes) -> OutputExistsError:
 
 
 def _name(kind: Kind, is_running: bool) -> str:
-    return _NAMES[kind].format("running " * is_running)
+    return _NAMES[kind].format("running " if is_running else "")
 
 
 def _kind_of(folder: bytes) -> Kind | None:

@@ -254,7 +254,7 @@ def list_folder(
     seconds = TELL_S
     try:
         while not request.wait(seconds):
-            note(f"still listing {shown(url)}" + f": {len(found):,} objects so far" * bool(found))
+            note(f"still listing {shown(url)}" + (f": {len(found):,} objects so far" if found else ""))
             seconds *= 2
     except BaseException:
         request.cancel()

@@ -64,7 +64,7 @@ class ObjectReader:
             return self._start, self._data
         if (found := _cached(self.file, offset)) is None:
             is_next = len(self._data) > 0 and offset == self._start + len(self._data)
-            size = max(BLOCK_MIN, min(most, max(wanted, 2 * len(self._data) * is_next)))
+            size = max(BLOCK_MIN, min(most, max(wanted, 2 * len(self._data) if is_next else 0)))
             self._data = memoryview(b"")
             found = offset, read_range(self.file, offset, min(self.file.size, offset + size))
             if not is_next:

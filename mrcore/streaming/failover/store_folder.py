@@ -94,7 +94,7 @@ class StoreFolder(StateFolder):
         whole = Contents(
             read_own_file(os.path.join(self.path, PROGRAM)) or b"",
             tuple(map(encode, self._opened_with)),
-            self._holder.upload([*_files_of(self._opened_with), *[FUNCTIONS.decode()] * has_functions]),
+            self._holder.upload([*_files_of(self._opened_with), *([FUNCTIONS.decode()] if has_functions else [])]),
             self._notes(),
             is_finished=before.is_finished,
             checkpoint_at=before.checkpoint_at,

@@ -107,7 +107,7 @@ def extracting_in_python(node: Node) -> Node:
     def of_call(call: Call, arguments: list[Any]) -> Expression:
         if call.operation == "extract":
             pattern = arguments[1].value
-            arguments[1] = Lit(pattern + "\n" * bool(re.compile(pattern).flags & re.VERBOSE) + "(?#)")
+            arguments[1] = Lit(pattern + ("\n" if re.compile(pattern).flags & re.VERBOSE else "") + "(?#)")
         return Call(call.operation, tuple(arguments))
 
     def changed(expression: Expression) -> Expression:

@@ -224,7 +224,11 @@ def unknown_columns(sampled: Sequence[Column]) -> UsageError:
     known = ", ".join([repr(column.name) for column in sampled[:20]])
     return UsageError(
         "the stream has columns that are unknown or hold objects: choose columns with select()"
-        + f", as in select({known}), or state schema=. Later rows may have keys that were not sampled" * bool(known)
+        + (
+            f", as in select({known}), or state schema=. Later rows may have keys that were not sampled"
+            if known
+            else ""
+        )
     )
 
 

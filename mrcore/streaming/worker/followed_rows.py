@@ -112,7 +112,7 @@ class RowFormat:
         """Returns the error for that fault. The reader's text has so many bytes, and begins at an offset."""
         if file.padding:  # its rows have no numbers
             column, fault = self.fault_of(reader)
-            place = f"{shown(file.path)}, byte {at + reader.fault_at}" + f", column {column}" * bool(column)
+            place = f"{shown(file.path)}, byte {at + reader.fault_at}" + (f", column {column}" if column else "")
             return BadRecordError(f"{fault}: {place}: fix the row")
         form = replace(self.form, implied_header=header) if isinstance(self.form, Csv) else self.form
         with piece_of(file, replace(self._source, form=form), at, at + held) as (fd, span):

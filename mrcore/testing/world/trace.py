@@ -73,7 +73,7 @@ class Trace:
         """The kept lines; a first line says how many were not."""
         self.flush()
         dropped = self._done - len(self._kept)
-        return "".join([f"... {dropped:,} lines before\n"] * (dropped > 0) + list(self._kept))
+        return "".join(([f"... {dropped:,} lines before\n"] if dropped > 0 else []) + list(self._kept))
 
 
 def _line(time_ns: int, node: str, words: tuple[Word, ...]) -> str:

@@ -166,7 +166,7 @@ def test_bytes_that_are_damaged(jobs, capsys, name):
         path.write_bytes(damaged)
         every_command_goes_on(jobs, capsys, damaged)
     for damaged in RAW:
-        path.write_bytes(damaged + b"\n" * (name == "events.jsonl"))
+        path.write_bytes(damaged + (b"\n" if name == "events.jsonl" else b""))
         shown = every_command_goes_on(jobs, capsys, damaged)
         assert f"damaged: {name}: " in shown or not damaged or damaged == b"\0", damaged
 

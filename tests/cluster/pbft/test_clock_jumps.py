@@ -52,7 +52,7 @@ def test_replicas_whose_clocks_were_ahead_when_they_led_can_lead_again():
     world.slow = 0
     world.crash = 0
     for me in range(4):
-        world.set_clocks([3600 * SECOND * (one == me) for one in range(4)])
+        world.set_clocks([(3600 * SECOND if one == me else 0) for one in range(4)])
         while world.replica((me + 1) % 4).views.view <= me:
             world.run(10 * MS)
     world.heal()

@@ -119,7 +119,7 @@ def test_a_finished_file_is_not_read_again_whatever_its_name_and_rights_are(fold
             stream.cut()
             stream.restart()
         (folder / "a").chmod(0o600 + is_stopped)
-        (folder / f"b{'.done' * is_stopped}").rename(folder / f"b.done{'.done' * is_stopped}")
+        (folder / f"b{'.done' if is_stopped else ''}").rename(folder / f"b.done{'.done' if is_stopped else ''}")
         assert stream.run_on() == []
     assert len(stream.lines) == 4
 

@@ -286,7 +286,7 @@ def test_a_remount_with_another_device_number_repeats_nothing(log, monkeypatch, 
     def mount(device):
         def status(file):
             _, inode, born_ns, *others = file_status(file)
-            return [device, inode, born_ns * has_births, *others]
+            return [device, inode, born_ns if has_births else 0, *others]
 
         monkeypatch.setattr(identity, "file_status", status)
         monkeypatch.setattr(open_file, "file_status", status)

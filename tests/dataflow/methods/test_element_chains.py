@@ -78,6 +78,6 @@ def test_a_chain_gives_what_it_gives_on_a_list(seed, monkeypatch, tmp_path):
     ]
     collected, reduced, written = mr.run(ends, executor=mr.Local(2) if seed % 4 == 0 else mr.Inline())
     assert collected.elements == expected, names
-    assert reduced.elements == [sum(expected, ())] * bool(expected), names
+    assert reduced.elements == ([sum(expected, ())] if expected else []), names
     assert list(written.read()) == sorted(expected, key=second), names
     assert pairs.take(7, mr.Inline()) == expected[:7], names

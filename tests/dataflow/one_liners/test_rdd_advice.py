@@ -66,7 +66,7 @@ def follow(message, name, dataset, **more):
     for clause in message.split("; "):
         if code := clause.partition("write ")[2]:
             is_call = not re.search(r"^mr\.|\bdataset\b", code)
-            result = eval("dataset." * is_call + code, names | {"path": f"out{next(COUNTER)}"} | more)
+            result = eval(("dataset." if is_call else "") + code, names | {"path": f"out{next(COUNTER)}"} | more)
             results.append(result.collect() if isinstance(result, mr.Dataset) else result)
     assert results or "leave it out" in message, message
     return results

@@ -57,7 +57,7 @@ def test_a_step_waits_until_a_quorum_has_its_blobs(wire, cut):
     told = []
     wire.copies["1"].spread("j-p0", [BLOB], lambda: told.append(sum(BLOB.name in one for one in wire.stores.values())))
     wire.deliver()
-    assert [count >= 2 for count in told] == [True] * (cut != "23")
+    assert [count >= 2 for count in told] == ([True] if cut != "23" else [])
     if cut == "23":
         wire.cut = {"2"}
         wire.copies["1"].met("3")

@@ -55,5 +55,5 @@ def test_only_what_the_machine_admits_is_ordered(runner, data):
     replica.receive(primary.make(Kind.REQUEST, 0, 0, Request("b", 1, data, b"")), now_ns)
     batch = Batch(now_ns + replica.offset_ns, (Request("c", 1, data, b""),))
     replica.receive(primary.make(Kind.PRE_PREPARE, 0, 1, batch), now_ns)
-    taken = [*replica.execution.requests.waiting, *["c"] * (replica.slots.get(1).digest_in(0) is not None)]
+    taken = [*replica.execution.requests.waiting, *(["c"] if replica.slots.get(1).digest_in(0) is not None else [])]
     assert taken == (["a", "b", "c"] if data == b"new" else [])

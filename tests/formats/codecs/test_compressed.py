@@ -54,7 +54,7 @@ def test_each_format_is_read_by_its_first_bytes_or_its_name(tmp_path, kind):
     for argument in (tmp_path, str(tmp_path / "*")):
         assert words(argument) == [(b"a", 6), (b"b", 3)]
     if kind != "lzma":  # of that, one file has one stream
-        (tmp_path / "several").write_bytes(make(TEXT) + make(b"") + make(b"c\n") + bytes(8 * (kind != "zst")))
+        (tmp_path / "several").write_bytes(make(TEXT) + make(b"") + make(b"c\n") + bytes(8 if kind != "zst" else 0))
         assert words(tmp_path / "several") == [(b"a", 2), (b"b", 1), (b"c", 1)]
     (tmp_path / f"nothing.{kind}").write_bytes(make(b""))
     assert words(tmp_path / f"nothing.{kind}") == []

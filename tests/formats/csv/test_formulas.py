@@ -32,7 +32,7 @@ def test_formulas_get_an_apostrophe_and_all_else_stays(form, delimiter, size):
 @given(st.lists(st.lists(st.text('=-@ a1,"\n\r\t', max_size=5), min_size=1, max_size=3)), st.integers(1, 9))
 def test_another_reader_finds_the_same_cells_and_no_formula(rows, size):
     text = escaped(b"".join(map(encode_row, rows)), "csv", size).decode()
-    wanted = [["'" * bool(re.match(r"(?!-1+\Z)[ \n]*[=\-@\t\r]", cell)) + cell for cell in row] for row in rows]
+    wanted = [[("'" if re.match(r"(?!-1+\Z)[ \n]*[=\-@\t\r]", cell) else "") + cell for cell in row] for row in rows]
     assert list(csv.reader(io.StringIO(text, newline=""))) == wanted
 
 

@@ -49,7 +49,7 @@ def test_what_is_known_of_files_does_not_travel_with_their_paths(tmp_path):
 def test_a_sample_of_parquet_footers_plans_the_scan_of_all_files(tmp_path, monkeypatch):
     monkeypatch.setattr(parquet_scans, "_SAMPLED_FILES", 2)
     for number in range(12):
-        pq.write_table(pa.table({"n": range(1 + 1000 * (number == 5))}), tmp_path / f"{number:02}.parquet")
+        pq.write_table(pa.table({"n": range(1 + (1000 if number == 5 else 0))}), tmp_path / f"{number:02}.parquet")
     footers = count_calls(monkeypatch, parquet_scans, "open_footer")
     assert mr.read_parquet(tmp_path).group_by("n").len().size() == 1001
     assert len({path for _, path, _ in footers}) == 4

@@ -29,7 +29,7 @@ def test_damaged_lines_are_judged_as_by_python(level):
         line = bytearray(json.dumps({"": [1.5, {"": None}], "text": text}, ensure_ascii=chance.random() < 0.5).encode())
         at = chance.randrange(len(line))
         line[at : at + chance.randrange(3)] = chance.choices(
-            b'{}[],:" 1' + b"\\\t\x80\xed\xf4d" * (at > 33), k=chance.randrange(2)
+            b'{}[],:" 1' + (b"\\\t\x80\xed\xf4d" if at > 33 else b""), k=chance.randrange(2)
         )
         try:
             wanted = re.sub("[\ud800-\udfff]", "\ufffd", json.loads(line.decode())["text"])

@@ -124,7 +124,7 @@ class PlainModel:
         self.chance = random.Random(2)
         self.fields = {}
         words = [word for alphabet in words_by_alphabet() for word in alphabet[::9]] + ["a", "a" * 31 + "b"]
-        self.words = [word.encode() for word in dict.fromkeys(words)] + [b"</s>"] * shape.knows_end
+        self.words = [word.encode() for word in dict.fromkeys(words)] + ([b"</s>"] if shape.knows_end else [])
         self.labels = [b"__label__%d" % number for number in range(shape.labels)]
         self.counts = sorted((self.chance.randint(1, 4) for _ in self.labels), reverse=True)  # small, for ties
         buckets = range(shape.buckets)

@@ -61,7 +61,7 @@ def check(expression: Expression, types: dict[str, str], rows: list[dict[str, An
 
 @pytest.mark.parametrize("kind", CALLS)
 def test_methods_of_lists(kind: str) -> None:
-    rows = rows_with_lists(kind, 150, ODD_FLOATS * (kind == "float"))
+    rows = rows_with_lists(kind, 150, ODD_FLOATS if kind == "float" else [])
     types = {"v": "json", "i": "int", "x": kind}
     for call in CALLS[kind]:
         check(of_elements(method(mr, "list", call), kind), types, rows)

@@ -19,7 +19,12 @@ def split(ends: bytearray, text: bytes) -> list[str]:
 
 @pytest.mark.parametrize("kind", VALUES)
 def test_texts_are_those_of_python(kind: str) -> None:
-    values = [None, *VALUES[kind], *ODD_FLOATS * (kind == "float"), *["\x01" * 300] * (kind == "string")] * 400
+    values = [
+        None,
+        *VALUES[kind],
+        *(ODD_FLOATS if kind == "float" else []),
+        *(["\x01" * 300] if kind == "string" else []),
+    ] * 400
     rows = [(one,) for one in values]
     offsets = array.array("q", [5, 5, 6, 9, 9, len(values) + 5])
     lists = [values[start - 5 : stop - 5] for start, stop in itertools.pairwise(offsets)]

@@ -103,7 +103,7 @@ def test_bounds(kind):
 def test_hashes_differ_by_value_and_by_seed(kind):
     found = [one for seed in (0, 1, INT_MAX) for one in both(call("math.hash", a, seed), *table(kind))]
     assert min(found) >= 0
-    assert len(set(found)) == len(found) - 6 * (kind == "float")  # -0.0 is 0, 5e-324 has the bits 1
+    assert len(set(found)) == len(found) - (6 if kind == "float" else 0)  # -0.0 is 0, 5e-324 has the bits 1
 
 
 def test_equal_numbers_have_one_hash():

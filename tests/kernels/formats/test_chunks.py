@@ -38,7 +38,7 @@ def reference(data, rows):
     for number, (kind, start, end) in enumerate(zip(TYPES, (24, *ends), ends, strict=False)):
         check, width, has_nulls, base = struct.unpack_from("<IBBQ", data, start)
         assert check == (xxh3_64_intdigest(data[start + 4 : end]) + number) % 2**32
-        at = start + 14 + has_nulls * ((rows + 7) // 8)
+        at = start + 14 + ((rows + 7) // 8 if has_nulls else 0)
         nulls = int.from_bytes(data[start + 14 : at], "little")
         deltas = [int.from_bytes(data[at + row * width : at + (row + 1) * width], "little") for row in range(rows)]
         values = [(base + delta) % 2**64 for delta in deltas]

@@ -29,7 +29,7 @@ def reference(elements, steps):
     for kind, function in steps:
         results = {
             "map": lambda x, f=function: [f(x)],
-            "filter": lambda x, f=function: [x] * bool(f(x)),
+            "filter": lambda x, f=function: [x] if f(x) else [],
             "flat_map": function,
             "key_by": lambda x, f=function: [(f(x), x)],
             "map_record": lambda x, f=function: f(x, 2),

@@ -23,7 +23,7 @@ SHAPES = {
     "descending": lambda draw, at: b"%09d" % (10**6 - at),
     "rare bytes": lambda draw, at: bytes(draw.choices(b"\0 abcdefgh~\xff", [1, 1, *[999] * 8, 1, 1], k=at % 12)),
     "rare prefixes": lambda draw, at: b"%s%x" % (b"mm" if at % 301 != 7 else draw.choice([b"a", b"mz", b"z"]), at),
-    "one giant": lambda draw, at: b"%d" % draw.getrandbits(30) + b"g" * (40_000 * (at == 1)),
+    "one giant": lambda draw, at: b"%d" % draw.getrandbits(30) + b"g" * (40_000 if at == 1 else 0),
     "staircase": lambda draw, at: b"a" * (at * 7 % 1500),
 }
 

@@ -63,7 +63,7 @@ def java_hash(start, units):
 
 def partition_of(key, job):
     def signed(data):
-        return [byte - 256 * (byte > 127) for byte in data]
+        return [byte - (256 if byte > 127 else 0) for byte in data]
 
     if job.partition_fields is None:
         return java_hash(1, signed(key)) % job.reducers

@@ -36,7 +36,7 @@ def sorted_text(order, lines):
     lines = sorted(lines, key=key)
     if order.unique:
         lines = [next(group) for _, group in itertools.groupby(lines, key)]
-    return b"".join(line + bytes([order.terminator] * (not order.record_size)) for line in lines)
+    return b"".join(line + bytes([order.terminator] if not order.record_size else []) for line in lines)
 
 
 @pytest.mark.parametrize("order", ORDERS.values(), ids=ORDERS)

@@ -115,7 +115,7 @@ def test_a_view_of_a_block_is_overwritten_by_the_next_only() -> None:
 def test_a_group_of_postings_stands_in_one_block_with_counts_of_a_document_added() -> None:
     buffer = SortBuffer(4 << 20, kind="posting")
     for document in (*range(3000), 2999):
-        buffer.take(table_of(b"all all" + b" few" * (document % 1000 == 0)), document)
+        buffer.take(table_of(b"all all" + (b" few" if document % 1000 == 0 else b"")), document)
     assert buffer.begin_run()
     blocks = [bytes(block) for block in buffer.blocks(0, 100)]
     found = {

@@ -71,7 +71,7 @@ def test_events_follow_the_grammar(seed):
             ([types[at] for at in some], [values[at] for at in some]) for some in (key, row, order)
         ]
         tie = bytes([number]) + (ordered(*of_order) if order else word(position) + count.to_bytes(4))
-        kind = side + NULL_KEY * (None in of_key[1])
+        kind = side + (NULL_KEY if None in of_key[1] else 0)
         rest = ordered(*of_key), row_bytes(*of_row)
         if is_taken:
             taken.append(event(time, tie, kind, *rest))
@@ -84,7 +84,8 @@ def test_events_follow_the_grammar(seed):
 @pytest.mark.parametrize("kind", [kind for kind in VALUES if kind != "json"])
 def test_rows_of_equal_time_are_ordered_by_their_values(kind):
     values = [None, *sorted([value for value in VALUES[kind] if value == value])]
-    values += [math.nan] * (kind == "float")
+    if kind == "float":
+        values.append(math.nan)
     rows = [(0, -1, value, rank) for rank, value in enumerate(values)]
     types = (kind, "int")
     events, _ = written(writer_of(types, row=[1], order=[0, 1]), types, rows[::-1])

@@ -146,7 +146,7 @@ def test_a_merge_keeps_the_newest_values_that_are_needed(expired, has_older):
             expected.append((key, value))
         elif has_older:
             expected.append((key, b""))
-    older = [HashedRun(-1, 0, 0, None)] * has_older  # without a filter, it may have any key
+    older = [HashedRun(-1, 0, 0, None)] if has_older else []  # without a filter, it may have any key
     assert records_of(newest_values(block_of(records), expired, older)) == expected
     assert newest_values(b"", expired, older) == b""
 

@@ -48,7 +48,7 @@ def some_rows(rng, count, start=0):
 def event_of(row, side, hash_of=HASHES[0], number=None, check_after=None):
     key = ordered(["binary"], [row[1]])
     order = bytes([side if number is None else number]) + word(row[2])
-    kind = side + NULL_KEY * (row[1] is None)
+    kind = side + (NULL_KEY if row[1] is None else 0)
     if check_after is not None:
         return event(row[0] + check_after, b"\xfe" + order, kind + CHECK, key, row_bytes(TYPES, row), hash_of(key))
     return event(row[0], order, kind, key, row_bytes(TYPES, row), hash_of(key))

@@ -107,13 +107,13 @@ def test_python_writes_rows_as_native_code_does(rows):
 @pytest.mark.parametrize("digits", [1, 7, 8, 9, 18])
 def test_columns_of_numbers_are_written_as_single_ones_are(room, digits):
     rng = random.Random(digits)
-    low = -(10**digits) * (digits > 8)
+    low = -(10**digits) if digits > 8 else 0
     odd = [0.0, -0.0, 1e-4, 9.9e-5, 1e7, 9999999.99999999, 0.1 + 0.2, math.inf, None]
     rows = [
         (
             rng.randrange(low, 10**digits),
             round(rng.uniform(-1, 1) * 10 ** rng.randrange(9), rng.randrange(10)),
-            "x" * rng.randrange(40) + rng.choice(["", "", ",", '"']) * (at > 300),
+            "x" * rng.randrange(40) + (rng.choice(["", "", ",", '"']) if at > 300 else ""),
             b"y",
         )
         for at in range(450)

@@ -40,7 +40,7 @@ def write(path, groups, values_a_record=2, records_a_block=3):
             for block in blocks:
                 run.block(block)
             run.end(2, records)
-        assert run.segments == 2 * bool(blocks)
+        assert run.segments == (2 if blocks else 0)
     return records
 
 

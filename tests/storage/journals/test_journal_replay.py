@@ -35,7 +35,7 @@ def make_journal(path, *, clean):
         journal.append([b"%d of %d" % (index, count) for index in range(count)])
         ends.append(journal.size)
     journal.close() if clean else journal.abandon()
-    return content(path), ends + [len(content(path))] * clean
+    return content(path), ends + ([len(content(path))] if clean else [])
 
 
 RECORDS = [0, 1, 4, 6, 6]  # behind each of the ends

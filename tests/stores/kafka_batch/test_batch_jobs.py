@@ -250,7 +250,8 @@ def files_with_password(paths):
     found = []
     for path in paths:
         with contextlib.suppress(OSError):  # it is gone
-            found += [path] * (path.is_file() and has_password(data := path.read_bytes()) and data != own_module)
+            if path.is_file() and has_password(data := path.read_bytes()) and data != own_module:
+                found.append(path)
     return found
 
 

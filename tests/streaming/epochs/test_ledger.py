@@ -162,4 +162,4 @@ def test_a_full_sort_buffer_ends_an_epoch_that_would_release_rows(cuts_when_full
     ledger.begin(0)
     ledger.handle(Found(("a",)), 0)
     report = Reported(0, (Progress("a", 5, "active"),), due, 0, has_rows=True, is_full=is_full)
-    assert [type(one) for one in ledger.handle(report, 1)] == [Cut] * is_cut
+    assert [type(one) for one in ledger.handle(report, 1)] == ([Cut] if is_cut else [])

@@ -41,7 +41,7 @@ def test_a_file_that_was_complete_before_a_crash_and_grew_again(tmp_path, monkey
 def write(folder, first):
     """Writes a row for each of a hundred seconds."""
     with open(folder / "in" / "a.csv", "a") as file:
-        file.write("ts,user\n" * (first == 0) + "".join([f"{first + row},ann\n" for row in range(100)]))
+        file.write(("ts,user\n" if first == 0 else "") + "".join([f"{first + row},ann\n" for row in range(100)]))
 
 
 def counted(folder):

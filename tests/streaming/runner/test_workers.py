@@ -291,7 +291,9 @@ def test_a_log_is_copied_and_emptied_while_its_reader_has_much_of_another_one(tm
     """The coordinator finds the copy, and must know how far the log was read."""
     sizes = {"a.log": 3000, "b.log": 1, "c.log": 60_000}
     for name, rows in sizes.items():  # c.log has the same reader as a.log, and comes behind it
-        (tmp_path / name).write_text("ts\n" + "".join([f"{10_000 * (name == 'c.log') + row}\n" for row in range(rows)]))
+        (tmp_path / name).write_text(
+            "ts\n" + "".join([f"{(10000 if name == 'c.log' else 0) + row}\n" for row in range(rows)])
+        )
     rows = mr.read_csv(tmp_path / "*.log*", types={"ts": int}, follow=True).with_time("ts", unit="s")
     sink = rows.window(mr.Tumbling("1h")).agg(n=mr.count()).write_jsonl(tmp_path / "out", run=False)
     stream = mr.submit([sink], state=tmp_path / "state", executor=mr.Local(workers=2), **HOW)

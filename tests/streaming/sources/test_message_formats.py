@@ -84,7 +84,9 @@ def test_no_short_message_disturbs_its_neighbours(logs, state, got, arguments, g
     odd = [bytes(message) for size in range(4) for message in itertools.product(letters, repeat=size)]
     logs.batch = 3
     logs.pending_reads = 0
-    logs.append([value for message in odd for value in (b"\xef\xbb\xbf" * (message == b"") + good, message, good)])
+    logs.append(
+        [value for message in odd for value in ((b"\xef\xbb\xbf" if message == b"" else b"") + good, message, good)]
+    )
     loaded = logs.load("0")
     logs.load = lambda partition: loaded
     result = got.start(mr.read_source(logs, follow=True, **arguments), state, skip_bad=len(odd)).drain()

@@ -43,7 +43,8 @@ def put(folder, name, form, first=0, rows=3000, group=700):
     table = arrow.table(
         {
             "at": arrow.array(
-                [(number // 3 - 40 * (number % 50 == 7)) * 1_000_000 for number in numbers], arrow.timestamp("us")
+                [(number // 3 - (40 if number % 50 == 7 else 0)) * 1_000_000 for number in numbers],
+                arrow.timestamp("us"),
             ),
             "user": arrow.array([f"u{number % 7}" for number in numbers]).dictionary_encode(),
             "v": arrow.array([number % 100 for number in numbers], arrow.int32()),
