@@ -11,7 +11,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#define OUTPUT_BYTES (1u << 20) /* written in one call, and ...                           */
+#define OUTPUT_BYTES (1u << 20) /* written in one call, and ... */
 #define LINE_BYTES_MAX 4096u    /* ... one line more always fits in the buffer before that */
 
 /* SplitMix64: Steele, Lea, Flood, "Fast splittable pseudorandom number generators", OOPSLA 2014, figure 17.

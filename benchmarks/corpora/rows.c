@@ -11,7 +11,7 @@
 #define KEYS 100000u
 #define NUMBERS 1000000u
 #define MEAN 100000     /* of v, in thousandths, ... */
-#define DEVIATION 40000 /* ... as this is            */
+#define DEVIATION 40000 /* ... as this is */
 #define TERMS 12u       /* their sum has a standard deviation of 1 where each is below 1, and a mean of 6 */
 
 static const char *const CSV[] = {"", ",", ",", "\n"}, *const JSONL[] = {"{\"k\":", ",\"v\":", ",\"n\":", "}\n"};

@@ -30,9 +30,9 @@ typedef struct {
 
 typedef struct {
     size_t keys, numbers;    /* columns that say which row it is, and those behind them */
-    size_t sorted;           /* the first of them, in whose order the rows are          */
-    double last[NUMBERS_MAX];/* what the row before has there                           */
-    size_t rows, row_bytes;  /* 0 until a row was read                                   */
+    size_t sorted;           /* the first of them, in whose order the rows are */
+    double last[NUMBERS_MAX];/* what the row before has there */
+    size_t rows, row_bytes;  /* 0 until a row was read */
     size_t room;
     char *list;
 } answer;
@@ -120,7 +120,8 @@ static const char *read_row(const char *name, const char *at, const char *end, i
                 fail(name, "a row is too long");
             number += 0.0; /* no -0.0 */
             memcpy(key + key_size, is_number ? (const char *)&number : field, is_number ? sizeof number : size);
-            if (!is_number && size >= 19 && field[4] == '-' && field[10] == ' ' && field[13] == ':') /* a timestamp of SQL */
+            /* a timestamp of SQL */
+            if (!is_number && size >= 19 && field[4] == '-' && field[10] == ' ' && field[13] == ':')
                 key[key_size + 10] = 'T';
             key_size += is_number ? sizeof number : size;
             key[key_size++] = is_number ? 1 : 2;

@@ -4,7 +4,7 @@
 
 #include "base/mr_hash.h"
 
-#define LOAD_PERCENT 66 /* the table grows when this share of its slots is occupied                         */
+#define LOAD_PERCENT 66 /* the table grows when this share of its slots is occupied */
 #define AHEAD 64        /* keys that are hashed, and whose slots are prefetched, before the first is probed */
 
 static size_t first_slot(uint32_t hash, unsigned bits) { return hash >> (32 - bits); }

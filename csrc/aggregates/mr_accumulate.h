@@ -24,15 +24,15 @@ typedef struct {
 typedef struct {
     uint32_t hash;              /* the upper half of the key's XXH3 */
     uint32_t key_size;
-    mr_accumulate_entry *entry; /* NULL: the slot is empty          */
+    mr_accumulate_entry *entry; /* NULL: the slot is empty */
 } mr_accumulate_slot;
 
 typedef struct {
-    mr_accumulate_slot *slots; /* 2^bits of them, which the caller has zeroed                          */
-    unsigned bits;             /* from 1 to 32                                                         */
-    uint64_t used;             /* occupied slots                                                       */
-    uint8_t *arena;            /* unused rest of the newest chunk, aligned to a word                   */
-    size_t arena_room;         /* its size in bytes                                                    */
+    mr_accumulate_slot *slots; /* 2^bits of them, which the caller has zeroed */
+    unsigned bits;             /* from 1 to 32 */
+    uint64_t used;             /* occupied slots */
+    uint8_t *arena;            /* unused rest of the newest chunk, aligned to a word */
+    size_t arena_room;         /* its size in bytes */
     size_t want_bytes;         /* with MR_NEED_ROOM: bytes that the arena must have; 0: grow the slots */
 } mr_accumulate_table;
 

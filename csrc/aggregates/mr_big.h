@@ -12,7 +12,7 @@
 
 typedef struct {
     uint64_t limb[MR_BIG_LIMBS]; /* lowest first; the highest is not 0 */
-    unsigned count;              /* 0: the number is 0                 */
+    unsigned count;              /* 0: the number is 0 */
     int exponent;                /* the lowest bit stands for 2^exponent */
     int negative;
 } mr_big;

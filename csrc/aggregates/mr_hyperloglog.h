@@ -27,16 +27,16 @@
 #include "text/mr_tokenize.h"
 
 #define MR_HYPERLOGLOG_PRECISION_MIN 4
-#define MR_HYPERLOGLOG_PRECISION_MAX 18 /* 256 KiB: registers stay in the L2 cache                      */
+#define MR_HYPERLOGLOG_PRECISION_MAX 18 /* 256 KiB: registers stay in the L2 cache */
 #define MR_HYPERLOGLOG_RANKS 62         /* number of values that a register can have, at most: 0..q + 1 */
 
 typedef struct {
-    uint8_t *registers; /* 2^precision of them, which the caller has zeroed            */
-    unsigned precision; /* MR_HYPERLOGLOG_PRECISION_MIN to _MAX                        */
+    uint8_t *registers; /* 2^precision of them, which the caller has zeroed */
+    unsigned precision; /* MR_HYPERLOGLOG_PRECISION_MIN to _MAX */
     uint8_t *room;      /* where a long token is folded; may be NULL if room_size is 0 */
-    size_t room_size;   /* its size in bytes                                           */
-    size_t want;        /* set with MR_NEED_ROOM: bytes that `room` must have          */
-    uint64_t tokens;    /* number of tokens added; a repeated token counts each time   */
+    size_t room_size;   /* its size in bytes */
+    size_t want;        /* set with MR_NEED_ROOM: bytes that `room` must have */
+    uint64_t tokens;    /* number of tokens added; a repeated token counts each time */
 } mr_hyperloglog;
 
 /* Returns the largest value that a register can have: q + 1. */

@@ -9,11 +9,11 @@
 #define ROWS MR_PARTIALS_ROWS
 #define ADDEND_BITS 48
 #define ADDEND_MASK (((uint64_t)1 << ADDEND_BITS) - 1)
-#define HEADROOM 6       /* bits by which floats may exceed those that decide the anchor                    */
+#define HEADROOM 6       /* bits by which floats may exceed those that decide the anchor */
 #define ANCHOR_MIN 64    /* with anchors between these, the constants that split doubles are normal numbers */
 #define ANCHOR_MAX 1900
-#define PASS_WORDS 6     /* most words of a cell that one loop over the rows adds to                        */
-#define CACHED_WORDS 4096 /* of cells that stay in the L1 cache, and need no prefetching                    */
+#define PASS_WORDS 6     /* most words of a cell that one loop over the rows adds to */
+#define CACHED_WORDS 4096 /* of cells that stay in the L1 cache, and need no prefetching */
 #define INLINE static inline __attribute__((always_inline))
 
 enum { NONE, COUNT, NULLS, INTS, PRODUCTS, FLOATS, FLOAT_PRODUCTS, EXTREME };
@@ -138,7 +138,8 @@ static uint32_t anchor_of(const uint64_t *numbers, size_t count)
 /* Writes doubles as high * 2^48 + low units of 2^(anchor - 1074). Returns whether that is exact for all of them. */
 static int split(const uint64_t *numbers, size_t count, uint32_t anchor, uint64_t *restrict high, uint64_t *restrict low)
 {
-    /* The last place of these is worth a unit of each part, so the fraction of a sum with one of them holds that part. */
+    /* The last place of these is worth a unit of each part, so the fraction of a sum with one of them holds that
+     * part. */
     const uint64_t half = (uint64_t)1 << (MR_SUM_FRACTION_BITS - 1), bias = (uint64_t)1 << ADDEND_BITS;
     const uint64_t low_bits = (uint64_t)(anchor + 1) << MR_SUM_FRACTION_BITS | half;
     const uint64_t high_bits = low_bits + ((uint64_t)ADDEND_BITS << MR_SUM_FRACTION_BITS);
@@ -259,7 +260,7 @@ typedef struct {
     uint64_t *cells;
     const uint32_t *numbers;
     size_t count, words;
-    int is_single; /* there is one group                      */
+    int is_single; /* there is one group */
     int prefetches; /* the next loop is the first to touch cells that may be outside the cache */
 } targets;
 

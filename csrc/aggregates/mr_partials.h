@@ -20,21 +20,21 @@
 
 #include "aggregates/mr_state.h"
 
-#define MR_PARTIALS_ROWS 512 /* most rows of a call                                         */
+#define MR_PARTIALS_ROWS 512 /* most rows of a call */
 #define MR_PARTIALS_AHEAD 16 /* numbers of groups that are read behind the last row's number */
 
 /* What the cells keep of one state. */
 typedef struct {
-    uint32_t kind;   /* private                                                                  */
-    uint32_t at;     /* index of its first word in a cell; of a number of nulls, its lowest bit  */
+    uint32_t kind;   /* private */
+    uint32_t at;     /* index of its first word in a cell; of a number of nulls, its lowest bit */
     uint32_t anchor[2]; /* of the floats in each column, as in mr_sum; 0: no value has decided it yet */
-    int is_left;     /* mr_partials_add() has left its rows to the caller                        */
+    int is_left;     /* mr_partials_add() has left its rows to the caller */
 } mr_partial;
 
 typedef struct {
-    const mr_states *states; /* packed                                     */
-    mr_partial *partial;     /* one for each state                         */
-    uint32_t words;          /* of a cell; a zeroed cell has no rows       */
+    const mr_states *states; /* packed */
+    mr_partial *partial;     /* one for each state */
+    uint32_t words;          /* of a cell; a zeroed cell has no rows */
 } mr_partials;
 
 /* Lays out the cells. The caller has set `states` and `partial`. Call it again when all cells are discarded. */

@@ -6,10 +6,10 @@
 
 typedef unsigned __int128 uint128;
 
-#define UNIT 2148        /* the lowest bit of a wide sum is 2^-2148                       */
+#define UNIT 2148        /* the lowest bit of a wide sum is 2^-2148 */
 #define WINDOW_BITS 254  /* of the size of a window, so that one more addition always fits */
-#define HEADROOM 64      /* free bits above the values in a new window                     */
-#define SPREAD 63        /* free bits below them, if there is room                         */
+#define HEADROOM 64      /* free bits above the values in a new window */
+#define SPREAD 63        /* free bits below them, if there is room */
 
 static unsigned length_of(uint128 size) /* in bits */
 {

@@ -25,7 +25,7 @@
 /* MR_PRODUCTS_WORDS words. If all are zero, it is the empty sum. */
 typedef struct {
     uint64_t window[4]; /* in two's complement, lowest first; in a wide sum, the first is the address of its limbs */
-    uint64_t anchor;    /* the window counts in units of 2^(anchor - 2148)                                         */
+    uint64_t anchor;    /* the window counts in units of 2^(anchor - 2148) */
 } mr_products;
 
 #define MR_PRODUCTS_ONE 2148 /* the anchor of a window that counts in units of 1 */

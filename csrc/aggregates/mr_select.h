@@ -14,12 +14,12 @@
 
 typedef struct {
     uint64_t *words;
-    size_t used, room;    /* the room is even, and at least 2                                        */
-    uint64_t values;      /* how many there will be                                                  */
-    uint64_t seen;        /* how many there are so far                                               */
-    uint64_t least, most; /* of pairs                                                                */
-    uint64_t *counts;     /* 2^MR_SELECT_BITS words                                                  */
-    uint64_t spilled;     /* words in the file                                                       */
+    size_t used, room;    /* the room is even, and at least 2 */
+    uint64_t values;      /* how many there will be */
+    uint64_t seen;        /* how many there are so far */
+    uint64_t least, most; /* of pairs */
+    uint64_t *counts;     /* 2^MR_SELECT_BITS words */
+    uint64_t spilled;     /* words in the file */
     void *file;
     /* Write and read `count` words at the front of `words`, at an offset in words. They return 0 if that fails. */
     int (*write)(void *file, uint64_t offset, size_t count);

@@ -22,21 +22,21 @@
 #include "base/mr_column.h"
 
 typedef enum {
-    MR_SERIES_SORTED = 0, /* values in their order, equal ones once                  */
-    MR_SERIES_INPUT = 1,  /* values in the order of the input                        */
+    MR_SERIES_SORTED = 0, /* values in their order, equal ones once */
+    MR_SERIES_INPUT = 1,  /* values in the order of the input */
     MR_SERIES_SKETCH = 2  /* what a HyperLogLog keeps of the values (mr_hyperloglog.h) */
 } mr_series_kind;
 
 typedef struct {
     mr_series_kind kind;
-    uint32_t column; /* its index in a batch                                   */
-    uint32_t number; /* among the series of a group                            */
+    uint32_t column; /* its index in a batch */
+    uint32_t number; /* among the series of a group */
     uint64_t task;   /* for MR_SERIES_INPUT: tasks, and rows inside each, ascend as the input does */
-    uint64_t row;    /* number of the first row of the batch                   */
+    uint64_t row;    /* number of the first row of the batch */
     uint32_t numbers; /* if rows come in another order: 1 + the index of a column with the number of each row; else 0 */
 } mr_series;
 
-#define MR_SERIES_PRECISION 14 /* of a sketch, see mr_hyperloglog.h                         */
+#define MR_SERIES_PRECISION 14 /* of a sketch, see mr_hyperloglog.h */
 #define MR_SERIES_KEY_MAX 40   /* most bytes behind the group's key, besides those of a string */
 
 /* Writes what follows the key of the group, for a row whose value is not null. Returns the byte after it. */

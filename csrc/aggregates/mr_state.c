@@ -198,7 +198,8 @@ int mr_state_add_all(const mr_state *state, const mr_column *columns, uint64_t *
 {
     if (state->kind != MR_STATE_SUM || state->type == MR_TYPE_FLOAT || state->other != state->column)
         return 0;
-    /* A null is 0. With its sign bit flipped, an int is unsigned and too large by 2^63; a batch of halves cannot overflow. */
+    /* A null is 0. With its sign bit flipped, an int is unsigned and too large by 2^63; a batch of halves cannot
+     * overflow. */
     const uint64_t *numbers = columns[state->column].numbers;
     uint64_t lower = 0, upper = 0;
     for (size_t i = from; i < to; i++) {

@@ -58,20 +58,20 @@ typedef enum {
 
 typedef struct {
     mr_state_kind kind;
-    mr_type type;    /* of the column                        */
-    uint32_t column; /* its index in a batch                 */
+    mr_type type;    /* of the column */
+    uint32_t column; /* its index in a batch */
     uint32_t other;  /* of a pair of columns: the second one; else the same */
-    uint32_t limit;  /* of MR_STATE_TOP: how many values     */
-    uint32_t at;     /* index of the state's first word      */
-    uint32_t shift;  /* of nulls that share a word: 0 or 32  */
+    uint32_t limit;  /* of MR_STATE_TOP: how many values */
+    uint32_t at;     /* index of the state's first word */
+    uint32_t shift;  /* of nulls that share a word: 0 or 32 */
 } mr_state;
 
 typedef struct {
     mr_state *state;
     uint32_t count;
-    uint32_t words; /* of a row of states                                                   */
+    uint32_t words; /* of a row of states */
     uint32_t limbs; /* words that exact sums may need somewhere, if all of them become wide */
-    int packed;     /* numbers of nulls take half a word                                    */
+    int packed;     /* numbers of nulls take half a word */
 } mr_states;
 
 static inline int mr_state_is_float_sum(const mr_state *state)
@@ -131,8 +131,8 @@ void mr_states_join(const mr_states *states, const uint64_t *from, uint64_t *int
 /* Folds encoded states of one or several groups. */
 typedef struct {
     const mr_states *states;
-    uint64_t *row;   /* room for a row of states                 */
-    uint64_t *limbs; /* room for the limbs of all exact sums     */
+    uint64_t *row;   /* room for a row of states */
+    uint64_t *limbs; /* room for the limbs of all exact sums */
 } mr_state_folder;
 
 #define MR_STATE_FOLD_SLACK 560 /* bytes per state that the result may have more than what was folded */

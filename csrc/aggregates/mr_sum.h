@@ -35,8 +35,8 @@ enum { MR_SUM_HAS_PLUS_INFINITY = 1, MR_SUM_HAS_MINUS_INFINITY = 2, MR_SUM_HAS_N
 /* 24 bytes. If all are zero, it is the empty sum. */
 typedef struct {
     uint64_t low, high; /* the window, in two's complement; in a wide sum, `low` is the address of its limbs */
-    uint32_t anchor;    /* the window counts in units of 2^(anchor - 1074)                                   */
-    uint32_t flags;     /* MR_SUM_HAS_...                                                                    */
+    uint32_t anchor;    /* the window counts in units of 2^(anchor - 1074) */
+    uint32_t flags;     /* MR_SUM_HAS_... */
 } mr_sum;
 
 /* The highest anchor, at which the top bit of the window is that of the largest double. */

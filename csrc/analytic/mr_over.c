@@ -47,8 +47,8 @@ INLINE int is_better(const mr_array *array, value_kind kind, int wants_max, uint
 /* ---- exact sums ------------------------------------------------------------------------ */
 
 typedef struct {
-    uint128 low;  /* of integers, in two's complement  */
-    int64_t high; /* the further bits of wide numbers  */
+    uint128 low;  /* of integers, in two's complement */
+    int64_t high; /* the further bits of wide numbers */
     mr_sum finite;
     int64_t nans, plus_infinities, minus_infinities;
 } exact_sum;
@@ -325,7 +325,8 @@ INLINE void rolling_rounded_sum(const mr_over *over, frame partition)
     }
 }
 
-/* Keeps a queue of the rows that no later one beats. Each row enters it once, so the width of frames does not matter. */
+/* Keeps a queue of the rows that no later one beats. Each row enters it once, so the width of frames does not
+ * matter. */
 INLINE void rolling_extreme(const mr_over *over, frame partition, value_kind kind, int wants_max)
 {
     const mr_array *argument = &over->argument;

@@ -41,10 +41,10 @@ typedef enum {
 typedef struct {
     mr_over_kind kind;
     int is_reversed;    /* a shift, a fill, the first row or a cumulative function begins at a partition's end */
-    uint64_t size;      /* the rows of a shift or a frame, or the length of a frame of time                    */
-    uint64_t min_count; /* of values in a frame, for a result that is not null                                 */
-    mr_array argument;  /* a count needs only its nulls                                                        */
-    int is_wide;        /* the argument's strings are wide numbers; other strings have no sums                 */
+    uint64_t size;      /* the rows of a shift or a frame, or the length of a frame of time */
+    uint64_t min_count; /* of values in a frame, for a result that is not null */
+    mr_array argument;  /* a count needs only its nulls */
+    int is_wide;        /* the argument's strings are wide numbers; other strings have no sums */
 
     /* A frame of time ends at the row's time, and has rows before and after it. The rows are sorted by `times`, with
      * nulls first, whose results are null. Without times, the frame is that of the last `size` rows. */

@@ -18,7 +18,7 @@ typedef struct {
     size_t rows;
     uint64_t *order;
     uint8_t *starts;                       /* for each entry of `order`, whether a run begins there */
-    uint64_t *spare_words, *spare_entries; /* each as long as the longest run                       */
+    uint64_t *spare_words, *spare_entries; /* each as long as the longest run */
 } mr_over_sorter;
 
 /* Marks the starts of partitions, given `count` + 1 offsets. */
@@ -27,7 +27,8 @@ void mr_over_sort_begin(const mr_over_sorter *sorter, const uint64_t *offsets, s
 /* Sorts by whether rows are null. `flags` are in the present order, and `words` has room for all rows. */
 void mr_over_sort_nulls(const mr_over_sorter *sorter, const uint8_t *flags, int nulls_last, uint64_t *words);
 
-/* Sorts by the values of a key. `words` are these in the present order, and are overwritten. NaN is the largest float. */
+/* Sorts by the values of a key. `words` are these in the present order, and are overwritten. NaN is the largest
+ * float. */
 void mr_over_sort_values(const mr_over_sorter *sorter, const mr_array *key, int descends, uint64_t *words);
 
 #endif

@@ -21,8 +21,8 @@ typedef struct {
     size_t rows;
     uint64_t words[MR_BATCH];
     mr_string encoded[MR_BATCH];
-    const mr_string *strings; /* NULL: the words are the keys            */
-    const uint8_t *nulls;     /* NULL: no key is null                    */
+    const mr_string *strings; /* NULL: the words are the keys */
+    const uint8_t *nulls;     /* NULL: no key is null */
     size_t text_size;         /* that they add to a table's text at most */
 } mr_partition_keys;
 
@@ -34,7 +34,7 @@ typedef struct {
 typedef struct {
     mr_partition_slot *slots;
     unsigned slot_bits; /* there are 2^slot_bits slots, at least 2 */
-    uint64_t count;     /* of partitions; 1 at first               */
+    uint64_t count;     /* of partitions; 1 at first */
     uint8_t *text;
     size_t text_size; /* MR_PARTITION_TEXT_START at first */
 } mr_partition_table;

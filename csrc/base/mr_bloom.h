@@ -15,7 +15,7 @@
 
 typedef struct {
     uint32_t *words; /* of all blocks; the caller has zeroed them */
-    uint64_t blocks; /* 1 to 2^32                                 */
+    uint64_t blocks; /* 1 to 2^32 */
 } mr_bloom;
 
 static inline uint32_t *mr_bloom_block(const mr_bloom *set, uint64_t hash)

@@ -11,12 +11,12 @@ typedef enum {
     MR_TYPE_INT = 0,
     MR_TYPE_FLOAT = 1,
     MR_TYPE_STRING = 2,
-    MR_TYPE_BOOL = 3,      /* 0 or 1                                                              */
-    MR_TYPE_JSON = 4,      /* a string that is an object or an array, as written                  */
-    MR_TYPE_DATE = 5,      /* days, see mr_time.h                                                 */
-    MR_TYPE_TIMESTAMP = 6, /* microseconds                                                        */
-    MR_TYPE_DECIMAL = 7,   /* of scale 0; behind it are those of scale 1 to 18, see mr_decimal.h  */
-    MR_TYPE_BINARY = 26,   /* a string of any bytes                                               */
+    MR_TYPE_BOOL = 3,      /* 0 or 1 */
+    MR_TYPE_JSON = 4,      /* a string that is an object or an array, as written */
+    MR_TYPE_DATE = 5,      /* days, see mr_time.h */
+    MR_TYPE_TIMESTAMP = 6, /* microseconds */
+    MR_TYPE_DECIMAL = 7,   /* of scale 0; behind it are those of scale 1 to 18, see mr_decimal.h */
+    MR_TYPE_BINARY = 26,   /* a string of any bytes */
     MR_TYPES = 27
 } mr_type;
 

@@ -10,9 +10,9 @@
 #include <stdint.h>
 
 typedef enum {
-    MR_CPU_SCALAR = 0, /* plain C, for any machine                                     */
-    MR_CPU_NEON = 1,   /* arm64: always available                                      */
-    MR_CPU_AVX2 = 2,   /* x86-64-v3: AVX2, BMI1, BMI2, POPCNT                          */
+    MR_CPU_SCALAR = 0, /* plain C, for any machine */
+    MR_CPU_NEON = 1,   /* arm64: always available */
+    MR_CPU_AVX2 = 2,   /* x86-64-v3: AVX2, BMI1, BMI2, POPCNT */
     MR_CPU_AVX512 = 3, /* x86-64-v4 with VBMI2 (Ice Lake, Zen 4): byte masks, compress */
     MR_CPU_LEVELS = 4
 } mr_cpu_level;

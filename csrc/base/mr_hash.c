@@ -21,10 +21,10 @@
 enum {
     SECRET_SIZE = 192,
     WORD = 8,
-    CHUNK = 16,                                            /* bytes that one product folds             */
+    CHUNK = 16,                                            /* bytes that one product folds */
     STRIPE = 64,                                           /* bytes that the accumulators take at once */
-    LANES = STRIPE / WORD,                                 /* accumulators                             */
-    BLOCK_STRIPES = (SECRET_SIZE - STRIPE) / WORD,         /* the secret moves on by a word for each   */
+    LANES = STRIPE / WORD,                                 /* accumulators */
+    BLOCK_STRIPES = (SECRET_SIZE - STRIPE) / WORD,         /* the secret moves on by a word for each */
     BLOCK = BLOCK_STRIPES * STRIPE
 };
 
@@ -39,6 +39,7 @@ static const uint64_t PRIME64_5 = 0x27D4EB2F165667C5u;
 static const uint64_t PRIME_MX1 = 0x165667919E3779F9u;
 static const uint64_t PRIME_MX2 = 0x9FB21C651E98DF25u;
 
+/* clang-format off */
 static const uint8_t SECRET[SECRET_SIZE] = {
     0xb8, 0xfe, 0x6c, 0x39, 0x23, 0xa4, 0x4b, 0xbe, 0x7c, 0x01, 0x81, 0x2c, 0xf7, 0x21, 0xad, 0x1c,
     0xde, 0xd4, 0x6d, 0xe9, 0x83, 0x90, 0x97, 0xdb, 0x72, 0x40, 0xa4, 0xa4, 0xb7, 0xb3, 0x67, 0x1f,
@@ -53,6 +54,7 @@ static const uint8_t SECRET[SECRET_SIZE] = {
     0x2b, 0x16, 0xbe, 0x58, 0x7d, 0x47, 0xa1, 0xfc, 0x8f, 0xf8, 0xb8, 0xd1, 0x7a, 0xd0, 0x31, 0xce,
     0x45, 0xcb, 0x3a, 0x8f, 0x95, 0x16, 0x04, 0x28, 0xaf, 0xd7, 0xfb, 0xca, 0xbb, 0x4b, 0x40, 0x7e,
 };
+/* clang-format on */
 
 /* ---- words ------------------------------------------------------------------------- */
 

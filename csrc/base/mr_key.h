@@ -21,7 +21,7 @@
 #include <stdint.h>
 #include <string.h>
 
-#define MR_WORD_BYTES 7  /* key bytes that a prefix word holds                  */
+#define MR_WORD_BYTES 7  /* key bytes that a prefix word holds */
 #define MR_WORD_MORE 9   /* lowest byte of the word of a key of 8 bytes or more */
 #define MR_REF_LONG 0xFFFFu
 

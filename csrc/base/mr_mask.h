@@ -9,8 +9,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define MR_MASK_LANE 64 /* bytes of a lane          */
-#define MR_MASK_BYTES 3 /* number of wanted bytes   */
+#define MR_MASK_LANE 64 /* bytes of a lane */
+#define MR_MASK_BYTES 3 /* number of wanted bytes */
 
 /* Sets bit i of masks[MR_MASK_BYTES * lane + b] if byte i of the lane is wanted[b]. Reads lanes * MR_MASK_LANE
  * bytes. */

@@ -94,7 +94,8 @@ INLINE int is_utf8(const uint8_t *text, size_t size)
     if (size < STEP)
         return mr_utf8_valid(text, size) == size;
     uint8_t wrong = misfits(0, 0, 0, text[0]) | misfits(0, 0, text[0], text[1]) | misfits(0, text[0], text[1], text[2]);
-    const uint8_t *volatile before[] = {text, text + 1, text + 2}; /* or the compiler reuses loads, and cannot vectorize */
+    /* or the compiler reuses loads, and cannot vectorize */
+    const uint8_t *volatile before[] = {text, text + 1, text + 2};
     const uint8_t *third = before[0], *second = before[1], *last = before[2];
     for (size_t i = 0; i < size - 3; i++)
         wrong |= misfits(third[i], second[i], last[i], text[i + 3]);

@@ -25,11 +25,11 @@ typedef enum {
 typedef struct {
     mr_string names[MR_DOCUMENT_FIELDS]; /* a point may stand between the keys of nested objects */
     uint32_t count;
-    int text;          /* the field to decode, or -1               */
-    int keeps_last;    /* its key may occur twice                  */
+    int text;          /* the field to decode, or -1 */
+    int keeps_last;    /* its key may occur twice */
     mr_string *values; /* as they are written; of size 0 if absent */
-    uint8_t *out;      /* for the text, with room for the line     */
-    size_t size;       /* of the text                              */
+    uint8_t *out;      /* for the text, with room for the line */
+    size_t size;       /* of the text */
     mr_document_fault fault;
 } mr_document;
 

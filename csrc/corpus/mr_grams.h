@@ -32,8 +32,8 @@ typedef struct {
 
 /* The totals of a document's piece, behind those of as many earlier words as an n-gram can have. */
 typedef struct {
-    uint64_t dropped; /* words before total 0    */
-    size_t count;     /* the last total          */
+    uint64_t dropped; /* words before total 0 */
+    size_t count;     /* the last total */
     mr_gram_total totals[1 + MR_GRAM_MAX + MR_SHINGLES_WORDS];
 } mr_gram_window;
 

@@ -24,11 +24,11 @@
 
 enum {
     MR_WEIGHT_WORD = 60,     /* of a script with spaces; all other weights are less */
-    MR_WEIGHT_HAN = 38,      /* 1.6 for a word                                      */
-    MR_WEIGHT_SYLLABLE = 35, /* 1.7                                                 */
-    MR_WEIGHT_KANA = 18,     /* 3.3                                                 */
-    MR_WEIGHT_LETTER = 12,   /* 5; vowel signs and tone marks count as letters      */
-    MR_WEIGHT_MYANMAR = 10,  /* 6                                                   */
+    MR_WEIGHT_HAN = 38,      /* 1.6 for a word */
+    MR_WEIGHT_SYLLABLE = 35, /* 1.7 */
+    MR_WEIGHT_KANA = 18,     /* 3.3 */
+    MR_WEIGHT_LETTER = 12,   /* 5; vowel signs and tone marks count as letters */
+    MR_WEIGHT_MYANMAR = 10,  /* 6 */
     MR_WEIGHT_MIN = MR_WEIGHT_MYANMAR
 };
 
@@ -38,29 +38,29 @@ static inline unsigned mr_scripts_weight_alone(uint32_t point)
     static const struct {
         uint32_t first, last, weight;
     } ranges[] = {
-        {0x0E00, 0x0EFF, MR_WEIGHT_LETTER},     /* Thai, Lao                                    */
-        {0x1000, 0x109F, MR_WEIGHT_MYANMAR},    /* Myanmar                                      */
-        {0x1780, 0x17FF, MR_WEIGHT_LETTER},     /* Khmer                                        */
-        {0x1950, 0x1AAF, MR_WEIGHT_LETTER},     /* Tai Le, New Tai Lue, Buginese, Tai Tham      */
-        {0x1B00, 0x1B7F, MR_WEIGHT_LETTER},     /* Balinese                                     */
-        {0x1BC0, 0x1BFF, MR_WEIGHT_LETTER},     /* Batak                                        */
-        {0x3005, 0x3007, MR_WEIGHT_HAN},        /* iteration mark, closing mark, zero           */
-        {0x3040, 0x312F, MR_WEIGHT_KANA},       /* Hiragana, Katakana, Bopomofo                 */
-        {0x31A0, 0x31FF, MR_WEIGHT_KANA},       /* extensions of Bopomofo and Katakana          */
-        {0x3400, 0x9FFF, MR_WEIGHT_HAN},        /* Han                                          */
-        {0xA000, 0xA48F, MR_WEIGHT_SYLLABLE},   /* Yi                                           */
-        {0xA980, 0xA9DF, MR_WEIGHT_LETTER},     /* Javanese                                     */
-        {0xA9E0, 0xA9FF, MR_WEIGHT_MYANMAR},    /* Myanmar Extended-B                           */
-        {0xAA60, 0xAA7F, MR_WEIGHT_MYANMAR},    /* Myanmar Extended-A                           */
-        {0xAA80, 0xAADF, MR_WEIGHT_LETTER},     /* Tai Viet                                     */
-        {0xF900, 0xFAFF, MR_WEIGHT_HAN},        /* compatibility ideographs                     */
-        {0xFF66, 0xFF9F, MR_WEIGHT_KANA},       /* halfwidth Katakana                           */
-        {0x116D0, 0x116FF, MR_WEIGHT_MYANMAR},  /* Myanmar Extended-C                           */
-        {0x11700, 0x1174F, MR_WEIGHT_LETTER},   /* Ahom                                         */
-        {0x11F00, 0x11F5F, MR_WEIGHT_LETTER},   /* Kawi                                         */
-        {0x17000, 0x18D7F, MR_WEIGHT_HAN},      /* Tangut, Khitan                               */
-        {0x1AFF0, 0x1B16F, MR_WEIGHT_KANA},     /* historic and small Kana                      */
-        {0x1B170, 0x1B2FF, MR_WEIGHT_SYLLABLE}, /* Nushu                                        */
+        {0x0E00, 0x0EFF, MR_WEIGHT_LETTER},     /* Thai, Lao */
+        {0x1000, 0x109F, MR_WEIGHT_MYANMAR},    /* Myanmar */
+        {0x1780, 0x17FF, MR_WEIGHT_LETTER},     /* Khmer */
+        {0x1950, 0x1AAF, MR_WEIGHT_LETTER},     /* Tai Le, New Tai Lue, Buginese, Tai Tham */
+        {0x1B00, 0x1B7F, MR_WEIGHT_LETTER},     /* Balinese */
+        {0x1BC0, 0x1BFF, MR_WEIGHT_LETTER},     /* Batak */
+        {0x3005, 0x3007, MR_WEIGHT_HAN},        /* iteration mark, closing mark, zero */
+        {0x3040, 0x312F, MR_WEIGHT_KANA},       /* Hiragana, Katakana, Bopomofo */
+        {0x31A0, 0x31FF, MR_WEIGHT_KANA},       /* extensions of Bopomofo and Katakana */
+        {0x3400, 0x9FFF, MR_WEIGHT_HAN},        /* Han */
+        {0xA000, 0xA48F, MR_WEIGHT_SYLLABLE},   /* Yi */
+        {0xA980, 0xA9DF, MR_WEIGHT_LETTER},     /* Javanese */
+        {0xA9E0, 0xA9FF, MR_WEIGHT_MYANMAR},    /* Myanmar Extended-B */
+        {0xAA60, 0xAA7F, MR_WEIGHT_MYANMAR},    /* Myanmar Extended-A */
+        {0xAA80, 0xAADF, MR_WEIGHT_LETTER},     /* Tai Viet */
+        {0xF900, 0xFAFF, MR_WEIGHT_HAN},        /* compatibility ideographs */
+        {0xFF66, 0xFF9F, MR_WEIGHT_KANA},       /* halfwidth Katakana */
+        {0x116D0, 0x116FF, MR_WEIGHT_MYANMAR},  /* Myanmar Extended-C */
+        {0x11700, 0x1174F, MR_WEIGHT_LETTER},   /* Ahom */
+        {0x11F00, 0x11F5F, MR_WEIGHT_LETTER},   /* Kawi */
+        {0x17000, 0x18D7F, MR_WEIGHT_HAN},      /* Tangut, Khitan */
+        {0x1AFF0, 0x1B16F, MR_WEIGHT_KANA},     /* historic and small Kana */
+        {0x1B170, 0x1B2FF, MR_WEIGHT_SYLLABLE}, /* Nushu */
         {0x20000, 0x3FFFF, MR_WEIGHT_HAN},      /* the supplementary and tertiary planes of Han */
     };
     for (size_t i = 0; i < sizeof ranges / sizeof *ranges && point >= ranges[i].first; i++)

@@ -143,7 +143,8 @@ uint64_t mr_words_shingle(const mr_words *words, unsigned n, size_t end)
     return shingle(words, n, power_of(n), end);
 }
 
-/* Writes the hashes of the n-grams that end in the piece, which are those of its last words, and returns their number. */
+/* Writes the hashes of the n-grams that end in the piece, which are those of its last words, and returns their
+ * number. */
 INLINE size_t all_shingles(const mr_words *words, unsigned n, uint64_t *restrict out)
 {
     size_t first = words->before < n ? n - 1 - words->before : 0, count = words->count > first ? words->count - first : 0;
@@ -261,7 +262,8 @@ MR_TARGET_AVX2 static inline size_t fold_avx2(const uint8_t *from, uint8_t *to)
     __m256i bytes = LOAD(from), lower = _mm256_or_si256(bytes, _mm256_set1_epi8(0x20));
     __m256i in_word = _mm256_or_si256(in_range(lower, 'a', 26), in_range(bytes, '0', 10));
     _mm256_storeu_si256((__m256i *)to, _mm256_and_si256(lower, in_word));
-    if (__builtin_expect(_mm256_testz_si256(bytes, _mm256_set1_epi8(-128)), 1)) /* so that the next load need not wait */
+    /* so that the next load need not wait */
+    if (__builtin_expect(_mm256_testz_si256(bytes, _mm256_set1_epi8(-128)), 1))
         return STEP;
     return _tzcnt_u32((unsigned)_mm256_movemask_epi8(bytes));
 }

@@ -10,18 +10,18 @@
 
 #include "base/mr_hash.h"
 
-#define MR_SHINGLE_MAX 64      /* words of an n-gram                                      */
-#define MR_SHINGLES_PIECE 4096 /* about so many bytes are folded at a time                */
+#define MR_SHINGLE_MAX 64      /* words of an n-gram */
+#define MR_SHINGLES_PIECE 4096 /* about so many bytes are folded at a time */
 #define MR_SHINGLES_WORDS (MR_SHINGLES_PIECE / 2 + 64)
-#define MR_SHINGLES_BASE 0x9FB21C651E98DF25u /* of the polynomial hash                    */
+#define MR_SHINGLES_BASE 0x9FB21C651E98DF25u /* of the polynomial hash */
 #define MR_MINHASH_GROUP 56    /* hash functions that are computed together, in registers */
 #define MR_MINHASH_MAX (20 * MR_MINHASH_GROUP)
 
 typedef struct {
     const uint8_t *at, *end;
-    uint64_t before;   /* words before this piece                                          */
-    uint32_t count;    /* words in it; word i is folded[edges[2 * i], edges[2 * i + 1])    */
-    uint32_t has_open; /* another word follows them, which may go on in the next piece     */
+    uint64_t before;   /* words before this piece */
+    uint32_t count;    /* words in it; word i is folded[edges[2 * i], edges[2 * i + 1]) */
+    uint32_t has_open; /* another word follows them, which may go on in the next piece */
     uint64_t hashed;   /* hash of the bytes that were dropped from that, if it is very long */
     uint64_t prefix[MR_SHINGLE_MAX + MR_SHINGLES_WORDS]; /* word i is at MR_SHINGLE_MAX + i */
     uint16_t edges[2 * MR_SHINGLES_WORDS];
@@ -29,7 +29,8 @@ typedef struct {
 } mr_words;
 
 /* Function i is multiply[i] * x + add[i], where x is the low half of a shingle's hash for even i and else the high half.
- * So even texts of one shingle are told apart by 64 bits. The product is that of each 16 bits alone, which is faster. */
+ * So even texts of one shingle are told apart by 64 bits. The product is that of each 16 bits alone, which is
+ * faster. */
 typedef struct {
     uint32_t hashes, n;
     uint32_t multiply[MR_MINHASH_MAX], add[MR_MINHASH_MAX], least[MR_MINHASH_MAX];
@@ -38,7 +39,8 @@ typedef struct {
 typedef struct mr_shingles_path {
     int (*next)(mr_words *words); /* reads the next piece; returns 0 if there is none */
     void (*minimize)(mr_minhash *minhash, const uint64_t *shingles, size_t count);
-    /* Writes the numbers of the piece's words that end an n-gram in a Bloom filter of mask + 1 words; returns how many. */
+    /* Writes the numbers of the piece's words that end an n-gram in a Bloom filter of mask + 1 words; returns how
+     * many. */
     size_t (*probe)(const mr_words *words, unsigned n, const uint64_t *filter, size_t mask, uint16_t *found);
     mr_hash128 (*hash)(const uint8_t *text, size_t size); /* XXH3-128 */
 } mr_shingles_path;

@@ -7,8 +7,8 @@
 /* What to try when the instructions behind a choice fail. */
 typedef struct {
     enum { RESUME, RESTORE, GIVE_BACK, TAKE_MORE } kind;
-    uint32_t next;  /* the instruction; of RESTORE the slot                                          */
-    uint32_t at;    /* the offset; of RESTORE the slot's value                                       */
+    uint32_t next;  /* the instruction; of RESTORE the slot */
+    uint32_t at;    /* the offset; of RESTORE the slot's value */
     uint32_t limit; /* of GIVE_BACK the offset where the run began; of TAKE_MORE the characters left */
 } choice;
 
@@ -180,7 +180,8 @@ static size_t match_at(search *s, size_t at, uint32_t *slots)
 
 /* Returns where to try after a match has failed at an offset inside the text.
  *
- * If the pattern begins with `x+`, a later start in the same run of x could only try the same ends of that run again. */
+ * If the pattern begins with `x+`, a later start in the same run of x could only try the same ends of that run
+ * again. */
 static size_t next_start(search *s, size_t at)
 {
     const mr_regex_instruction *first = s->backtracker->program;

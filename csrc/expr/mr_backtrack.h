@@ -11,16 +11,16 @@
 #include "expr/mr_shapes.h"
 
 #define MR_BACKTRACK_WORD 63     /* the number of the set of word characters, for \b; those of a pattern are lower */
-#define MR_BACKTRACK_CHOICES 512 /* most choices that a search remembers                                         */
+#define MR_BACKTRACK_CHOICES 512 /* most choices that a search remembers */
 #define MR_BACKTRACK_NONE UINT32_MAX
 
 typedef enum {
-    MR_REGEX_CHARACTER = 0,  /* one of the set `a`                                                 */
-    MR_REGEX_GREEDY = 1,     /* up to `b` characters of the set `a`, as many as possible           */
-    MR_REGEX_LAZY = 2,       /* the same, as few as possible                                       */
-    MR_REGEX_SPLIT = 3,      /* goes on at instruction `a`, and if that fails, at `b`              */
-    MR_REGEX_JUMP = 4,       /* to `a`                                                             */
-    MR_REGEX_SAVE = 5,       /* the offset, in slot `a`                                            */
+    MR_REGEX_CHARACTER = 0,  /* one of the set `a` */
+    MR_REGEX_GREEDY = 1,     /* up to `b` characters of the set `a`, as many as possible */
+    MR_REGEX_LAZY = 2,       /* the same, as few as possible */
+    MR_REGEX_SPLIT = 3,      /* goes on at instruction `a`, and if that fails, at `b` */
+    MR_REGEX_JUMP = 4,       /* to `a` */
+    MR_REGEX_SAVE = 5,       /* the offset, in slot `a` */
     MR_REGEX_TEXT_START = 6, /* this one and the following fail unless they are at such a position */
     MR_REGEX_TEXT_END = 7,
     MR_REGEX_LINE_START = 8,
@@ -40,7 +40,7 @@ typedef struct {
     const mr_regex_instruction *program;
     uint32_t slot_count;
     uint64_t byte_sets[256];     /* for each ASCII character, a bit for each set that has it; 0 for other bytes */
-    const uint64_t *symbol_sets; /* the same by symbol, for all symbols that `classify` has returned           */
+    const uint64_t *symbol_sets; /* the same by symbol, for all symbols that `classify` has returned */
 } mr_backtracker;
 
 /* Returns the budget for all searches in a text. */

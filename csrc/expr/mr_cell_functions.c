@@ -106,7 +106,7 @@ static mr_status of_members(const mr_layout *layout, mr_string cell, mr_string *
 /* What stays the same for all rows. */
 typedef struct {
     mr_wide unit_a, unit_b; /* by which the operands get the places with which they are computed */
-    mr_wide limit;          /* the least number with too many digits                             */
+    mr_wide limit;          /* the least number with too many digits */
 } factors;
 
 static factors factors_of(const mr_cell_call *call)

@@ -19,8 +19,8 @@ typedef enum {
     MR_ADD_INT = 0,
     MR_SUBTRACT_INT = 1,
     MR_MULTIPLY_INT = 2,
-    MR_FLOOR_INT = 3,     /* division, rounded down                                        */
-    MR_REMAINDER_INT = 4, /* has the sign of the divisor                                   */
+    MR_FLOOR_INT = 3,     /* division, rounded down */
+    MR_REMAINDER_INT = 4, /* has the sign of the divisor */
     MR_ABSOLUTE_INT = 5,
     MR_ADD_FLOAT = 6,
     MR_SUBTRACT_FLOAT = 7,
@@ -29,43 +29,44 @@ typedef enum {
     MR_FLOOR_FLOAT = 10,
     MR_REMAINDER_FLOAT = 11,
     MR_ABSOLUTE_FLOAT = 12,
-    MR_TO_FLOAT = 13, /* the nearest one                                               */
-    MR_EQUAL_INT = 14, /* also of truth values                                          */
+    MR_TO_FLOAT = 13, /* the nearest one */
+    MR_EQUAL_INT = 14, /* also of truth values */
     MR_LESS_INT = 15,
     MR_EQUAL_FLOAT = 16,
     MR_LESS_FLOAT = 17,
     MR_EQUAL_TEXT = 18,
-    MR_LESS_TEXT = 19, /* by bytes, which is by code points                             */
-    MR_AND = 20,       /* of three values, as SQL has them: false AND null is false     */
+    MR_LESS_TEXT = 19, /* by bytes, which is by code points */
+    MR_AND = 20,       /* of three values, as SQL has them: false AND null is false */
     MR_OR = 21,
     MR_NOT = 22,
     MR_IS_NULL = 23,
-    MR_CHOOSE = 24, /* b where a is true, else c                                     */
-    MR_LENGTH = 25, /* in code points, or of a binary column in bytes                */
+    MR_CHOOSE = 24, /* b where a is true, else c */
+    MR_LENGTH = 25, /* in code points, or of a binary column in bytes */
     MR_CONTAINS = 26,
     MR_STARTS = 27,
     MR_ENDS = 28,
-    MR_LIKE = 29, /* % stands for any text, and _ for one character                */
-    MR_PART = 30, /* of a text: from character b on, counted from 1, c characters  */
-    MR_YEAR = 31, /* of a date or timestamp, and so on                             */
+    MR_LIKE = 29, /* % stands for any text, and _ for one character */
+    MR_PART = 30, /* of a text: from character b on, counted from 1, c characters */
+    MR_YEAR = 31, /* of a date or timestamp, and so on */
     MR_MONTH = 32,
     MR_DAY = 33,
     MR_HOUR = 34,
     MR_MINUTE = 35,
     MR_SECOND = 36,
     MR_TO_TIME = 37, /* a date or timestamp of the other, or of text; null of other text */
-    MR_SECONDS = 38, /* between two timestamps, as a float                         */
+    MR_SECONDS = 38, /* between two timestamps, as a float */
     MR_KEEP = 39, /* only the rows where a is true; TAKE must follow for each column that is used later */
-    MR_TAKE = 40, /* the kept rows of a column, in its own room                    */
-    MR_NUMBER = 41, /* the number of each row in the batch, from 0                   */
-    MR_IS_IN = 42,  /* whether a is in the set b                                     */
+    MR_TAKE = 40, /* the kept rows of a column, in its own room */
+    MR_NUMBER = 41, /* the number of each row in the batch, from 0 */
+    MR_IS_IN = 42,  /* whether a is in the set b */
     MR_REPEAT = 43, /* in all rows, the constant that is the only value of the set a */
     MR_PARSE = 44,  /* the int or float in a text or in JSON; null of mr_is_missing() */
-    MR_CALL = 45,   /* what the step's function makes                                */
-    MR_PARSE_STRICT = 46 /* as PARSE, but a text with leading zeros is no number     */
+    MR_CALL = 45,   /* what the step's function makes */
+    MR_PARSE_STRICT = 46 /* as PARSE, but a text with leading zeros is no number */
 } mr_operation;
 
-/* An operation that is defined elsewhere, with its options in `state`. The other arguments are those of mr_convert(). */
+/* An operation that is defined elsewhere, with its options in `state`. The other arguments are those of
+ * mr_convert(). */
 typedef struct {
     mr_status (*call)(void *state, mr_column *out, const mr_column *a, const mr_column *b, const mr_column *c,
                       size_t rows, mr_arena *text);
@@ -99,13 +100,13 @@ typedef struct {
 /* The results of a step for each entry of a dictionary. Rows then look theirs up by code, and have codes in turn.
  * The step must read one column besides constants, and give null for a null. */
 typedef struct {
-    uint32_t source;    /* that column                                                      */
-    mr_room room;       /* for MR_CACHE_ENTRIES + 1 values, without codes                   */
-    mr_arena text;      /* for the text that the step makes of the entries                  */
-    mr_dictionary made; /* the results; the caller sets the first serial, which counts up   */
-    uint64_t serial;    /* of the source's last dictionary; 0 at first                      */
-    size_t rows;        /* with that dictionary so far                                      */
-    uint32_t nulls;     /* entries whose result is null                                     */
+    uint32_t source;    /* that column */
+    mr_room room;       /* for MR_CACHE_ENTRIES + 1 values, without codes */
+    mr_arena text;      /* for the text that the step makes of the entries */
+    mr_dictionary made; /* the results; the caller sets the first serial, which counts up */
+    uint64_t serial;    /* of the source's last dictionary; 0 at first */
+    size_t rows;        /* with that dictionary so far */
+    uint32_t nulls;     /* entries whose result is null */
     enum { MR_CACHE_EMPTY, MR_CACHE_FILLED, MR_CACHE_FAILED } state;
 } mr_step_cache;
 

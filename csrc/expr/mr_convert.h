@@ -10,16 +10,16 @@
 
 /* Numbers behind those of mr_operation. */
 typedef enum {
-    MR_CONVERT = 64,    /* from here on                                                                 */
-    MR_SPLIT_PART = 64, /* part c of text a between texts b, counted from 1, or from the end by -1      */
-    MR_STRIP = 65,      /* without blanks, tabs and line ends at both ends                              */
+    MR_CONVERT = 64,    /* from here on */
+    MR_SPLIT_PART = 64, /* part c of text a between texts b, counted from 1, or from the end by -1 */
+    MR_STRIP = 65,      /* without blanks, tabs and line ends at both ends */
     MR_LOWER = 66,
     MR_UPPER = 67,
-    MR_REPLACE = 68,    /* text a with c in place of each b                                             */
-    MR_TO_TEXT = 69,    /* as CSV has the value; null of bytes that are no text. Of text, its bytes      */
-    MR_TO_INT = 70,     /* without its fraction; null of NaN, and of text that is no int                */
-    MR_READ_FLOAT = 71, /* the float in a text; null of other text                                      */
-    MR_ROUND = 72,      /* a to b places; mr_round.h says how                                           */
+    MR_REPLACE = 68,    /* text a with c in place of each b */
+    MR_TO_TEXT = 69,    /* as CSV has the value; null of bytes that are no text. Of text, its bytes */
+    MR_TO_INT = 70,     /* without its fraction; null of NaN, and of text that is no int */
+    MR_READ_FLOAT = 71, /* the float in a text; null of other text */
+    MR_ROUND = 72,      /* a to b places; mr_round.h says how */
     MR_CONVERT_END
 } mr_conversion;
 

@@ -120,7 +120,8 @@ int mr_member_convert(const mr_layout *layout, mr_string member, mr_type type, u
         return !(*number >> 63);
     }
     *number = (uint64_t)mr_cell_int(low);
-    for (size_t i = low.size; i < member.size; i += sizeof *number) /* a decimal may have more bits than its value needs */
+    /* a decimal may have more bits than its value needs */
+    for (size_t i = low.size; i < member.size; i += sizeof *number)
         if (mr_bytes_load(member.at + i, sizeof *number) != 0 - (*number >> 63))
             return 0;
     return 1;

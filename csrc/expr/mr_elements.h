@@ -15,9 +15,9 @@
 /* Why a kernel on lists has returned MR_CORRUPT. */
 typedef enum {
     MR_NO_LIST = 0,
-    MR_OTHER_ELEMENT = 1, /* one does not fit the type       */
-    MR_NO_ELEMENT = 2,    /* an index is out of bounds       */
-    MR_OTHER_LENGTH = 3   /* of lists that explode together  */
+    MR_OTHER_ELEMENT = 1, /* one does not fit the type */
+    MR_NO_ELEMENT = 2,    /* an index is out of bounds */
+    MR_OTHER_LENGTH = 3   /* of lists that explode together */
 } mr_list_fault_kind;
 
 typedef struct {

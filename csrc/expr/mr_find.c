@@ -66,7 +66,8 @@ static size_t find_in_adjacent(const mr_vector *vector, const mr_string *strings
         const mr_string text = strings[next];
         if (from + found < text.at) /* it begins between two strings */
             continue;
-        if (from + found + part.size <= text.at + text.size) /* else it is cut, and so is any later one in this string */
+        /* else it is cut, and so is any later one in this string */
+        if (from + found + part.size <= text.at + text.size)
             offsets[next] = (size_t)(from + found - text.at);
         next++;
     }

@@ -14,7 +14,7 @@
 typedef struct {
     mr_list_call *call;
     mr_string list;
-    mr_elements left;   /* of JSON   */
+    mr_elements left;   /* of JSON */
     mr_members members; /* of a cell */
     size_t count;       /* of the elements that were put into a new list */
     mr_arena *arena;

@@ -17,15 +17,15 @@ typedef enum {
     MR_MATH_IS_NAN,
     MR_MATH_IS_FINITE,
     MR_MATH_IS_INFINITE,
-    MR_MATH_FLOAT32,    /* the nearest float of 32 bits                                */
-    MR_MATH_SIGN,       /* of any number; those above take floats                      */
-    MR_MATH_CLIP,       /* a, but at least b and at most c, unless these are null      */
+    MR_MATH_FLOAT32,    /* the nearest float of 32 bits */
+    MR_MATH_SIGN,       /* of any number; those above take floats */
+    MR_MATH_CLIP,       /* a, but at least b and at most c, unless these are null */
     MR_MATH_LEAST,      /* of a and b, of any type; it is null or NaN only if both are */
     MR_MATH_GREATEST,
-    MR_MATH_HASH,       /* of a with the seed b; also of a null                        */
-    MR_MATH_REQUIRED,   /* a, which is null where b is, and must not be elsewhere      */
-    MR_MATH_NARROW,     /* the int a if it is in the range from b to c, and else null  */
-    MR_MATH_CHECK_RANGE /* the int a, which must be in that range                      */
+    MR_MATH_HASH,       /* of a with the seed b; also of a null */
+    MR_MATH_REQUIRED,   /* a, which is null where b is, and must not be elsewhere */
+    MR_MATH_NARROW,     /* the int a if it is in the range from b to c, and else null */
+    MR_MATH_CHECK_RANGE /* the int a, which must be in that range */
 } mr_math_operation;
 
 /* Makes the values of `out`, as mr_convert() does. MR_OVERFLOW: an int left its range. MR_CORRUPT: in row *failed, an

@@ -12,10 +12,10 @@
 
 /* A class is a symbol in the lower 16 bits, and these flags. */
 enum {
-    MR_SHAPE_BEGINS = 1 << 16, /* a match may begin with it                 */
-    MR_SHAPE_ENDS = 1 << 17,   /* no match has it                           */
+    MR_SHAPE_BEGINS = 1 << 16, /* a match may begin with it */
+    MR_SHAPE_ENDS = 1 << 17,   /* no match has it */
     MR_SHAPE_RUNS = 1 << 18,   /* one symbol stands for a run of any length */
-    MR_SHAPE_WIDE = 1 << 19    /* of a byte that is not ASCII               */
+    MR_SHAPE_WIDE = 1 << 19    /* of a byte that is not ASCII */
 };
 #define MR_SHAPE_POINTS 65536
 

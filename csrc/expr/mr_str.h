@@ -30,8 +30,8 @@ typedef enum {
 typedef struct {
     mr_str_operation operation;
     mr_string text;        /* the characters to strip, the one to pad with, or the separator */
-    size_t number;         /* the length to pad to, or the base, from 2 to 36                */
-    uint8_t has_byte[256]; /* whether `text` has it                                          */
+    size_t number;         /* the length to pad to, or the base, from 2 to 36 */
+    uint8_t has_byte[256]; /* whether `text` has it */
 
     /* The automaton of CONTAINS_ANY (Aho and Corasick, CACM 18(6), 1975): from the state `number` on, the next state
      * is moves[state + byte_class[byte]]. State 0 has found a text. */

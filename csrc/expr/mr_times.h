@@ -66,7 +66,7 @@ typedef struct {
     int to_utc; /* from what clocks show; else the other way */
     mr_zone_choice twice, never;
     size_t row;     /* where to go on; 0 for a new batch */
-    int32_t wanted; /* the day that the table lacks       */
+    int32_t wanted; /* the day that the table lacks */
 } mr_zone;
 
 /* Converts timestamps. MR_NEED_ROOM: add the wanted day, and call again. MR_CORRUPT: `row` is shown twice, or never. */

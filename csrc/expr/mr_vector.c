@@ -225,7 +225,8 @@ MR_TARGET_AVX2 static size_t find_avx2(mr_string text, mr_string part)
     for (size_t next = 0, final = offsets - 16; next < offsets; next += 64) {
         size_t base = next < final ? next : final;
         uint64_t candidates = 0;
-        for (size_t block = 0; block < 64; block += 16) { /* the last blocks overlap, so that no branch depends on the size */
+        for (size_t block = 0; block < 64; block += 16) {
+            /* the last blocks overlap, so that no branch depends on the size */
             size_t at = base + block < final ? base + block : final;
             __m128i both = _mm_and_si128(_mm_cmpeq_epi8(_mm_loadu_si128((const __m128i *)(text.at + at)), first),
                                          _mm_cmpeq_epi8(_mm_loadu_si128((const __m128i *)(ends + at)), last));

@@ -117,7 +117,7 @@ typedef struct {
 
 /* Results of the functions below that are no offsets. */
 #define UNDECIDED SIZE_MAX        /* more text is needed */
-#define NOT_QUOTED (SIZE_MAX - 1) /* the quote is text   */
+#define NOT_QUOTED (SIZE_MAX - 1) /* the quote is text */
 #define FAULTY (SIZE_MAX - 2)
 
 /* Counts the delimiters from an offset to the end of its line, and returns the offset of that end. */

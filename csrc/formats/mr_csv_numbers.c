@@ -144,7 +144,8 @@ INLINE size_t convert_long(const mr_csv_numbers *column, size_t row, size_t rows
             lanes back_moves = minus_one(left_by(back_point, 8)) & (back_point != 0);
             back = (back & ~back_moves) | ((left_by(back, 8) | right_by(front, 56)) & back_moves);
             front = (front & ~front_moves) | (left_by(front, 8) & front_moves);
-            fails |= ((before == 120) & has_point) | ((before == 0) & ~has_point); /* no digit, or 2^52 may be too small */
+            /* no digit, or 2^52 may be too small */
+            fails |= ((before == 120) & has_point) | ((before == 0) & ~has_point);
             __m256d divisor = _mm256_max_pd(to_double(join_long(front_point, back_point)), _mm256_set1_pd(1));
             value = (lanes)(to_double(join_long(front, back)) / divisor) ^ (negative & INT64_MIN);
         } else

@@ -11,13 +11,13 @@
 #include <stdint.h>
 
 typedef struct {
-    const uint8_t *text;   /* the 16 bytes before each field must be readable                         */
+    const uint8_t *text;   /* the 16 bytes before each field must be readable */
     const uint32_t *ends;  /* a row's field ends at ends[first[row]], and begins behind the end before */
     const uint32_t *first;
     int is_float;
-    int is_last;           /* a CR may follow the value                                               */
-    int checks_zeros;      /* stop at zeros in front, as in 007                                       */
-    int checks_padding;    /* stop at a 0 at the end, unless it follows the point                     */
+    int is_last;           /* a CR may follow the value */
+    int checks_zeros;      /* stop at zeros in front, as in 007 */
+    int checks_padding;    /* stop at a 0 at the end, unless it follows the point */
 } mr_csv_numbers;
 
 /* Writes the bits of numbers from a row on, and returns the first row that it has not converted, at most `rows`. It may

@@ -11,12 +11,12 @@
 
 /* Where a pass is in its text; all zero at the beginning. */
 typedef struct {
-    uint64_t depth;      /* open objects and arrays; the array of rows does not count                  */
-    uint64_t left_depth; /* of an outline: the depth of the value whose content is left out; 0: none   */
-    uint64_t string;     /* of an outline: bytes of the present string so far                          */
+    uint64_t depth;      /* open objects and arrays; the array of rows does not count */
+    uint64_t left_depth; /* of an outline: the depth of the value whose content is left out; 0: none */
+    uint64_t string;     /* of an outline: bytes of the present string so far */
     uint8_t in_string, is_escaped;
-    uint8_t in_array;    /* inside an array of rows                                                    */
-    uint8_t has_row;     /* the present line has something that is not blank                           */
+    uint8_t in_array;    /* inside an array of rows */
+    uint8_t has_row;     /* the present line has something that is not blank */
 } mr_json_place;
 
 /* Writes the values of a text as lines: those that follow each other, and the elements of arrays at the top level. So

@@ -10,7 +10,7 @@
 #include "formats/mr_json_values.h"
 
 #define LOOK 16 /* bytes that are loaded at a time; the text must have them */
-#define MANY 64 /* lines in a row that make it likely that most are so      */
+#define MANY 64 /* lines in a row that make it likely that most are so */
 #define GAP sizeof(((mr_json_gap *)0)->text)
 
 #if defined(__SSE2__)

@@ -24,9 +24,9 @@ typedef struct {
     uint8_t *spare;
     unsigned depth;
     size_t others;  /* keys of the line that are no columns, if whole lines are wanted */
-    size_t deep_at; /* the last value of the line that is too deep to be read, or 0    */
+    size_t deep_at; /* the last value of the line that is too deep to be read, or 0 */
     uint32_t within; /* the column of JSON whose value the walk is in, or MR_JSON_NONE */
-    size_t end;     /* of the line; the text may end there                             */
+    size_t end;     /* of the line; the text may end there */
 } line_walk;
 
 /* Returns the byte at the next mark. */

@@ -55,7 +55,8 @@ static inline uint64_t double_of_float(const uint8_t *at)
     return bits;
 }
 
-/* Sets each of `count` numbers to an expression of `at`, the address of its value. Without indices the loop vectorizes. */
+/* Sets each of `count` numbers to an expression of `at`, the address of its value. Without indices the loop
+ * vectorizes. */
 #define CONVERT_EACH(width, expression)                                  \
     do {                                                                 \
         for (size_t i = 0; indices && i < count; i++) {                  \

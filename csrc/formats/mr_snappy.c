@@ -64,7 +64,8 @@ static inline int decode_element(snappy *s)
     return 1;
 }
 
-/* What a tag says of its element. An offset is `offset` plus the next two bytes under `mask`; that of a literal is 0. */
+/* What a tag says of its element. An offset is `offset` plus the next two bytes under `mask`; that of a literal is
+ * 0. */
 typedef struct {
     uint16_t length; /* UINT16_MAX: the element has a long length or offset */
     uint16_t offset, mask;
@@ -119,7 +120,8 @@ static inline void decode_short_elements(snappy *s, size_t most)
 
 /* Decodes pairs of a literal and a copy that have 8 bytes together, and returns how many bytes they had. An
  * array of 64-bit numbers consists almost only of them: the lower bytes of a number are new, and its upper bytes those of
- * an earlier one. One load has both tags, and one store writes the number, from which the next pair's load is forwarded. */
+ * an earlier one. One load has both tags, and one store writes the number, from which the next pair's load is
+ * forwarded. */
 static inline size_t decode_pairs(snappy *s)
 {
     static const uint64_t literal_bytes[4] = {0xFF, 0xFFFF, 0xFFFFFF, 0xFFFFFFFF};

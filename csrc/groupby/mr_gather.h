@@ -18,29 +18,29 @@
 
 /* What is known of a result of the open row. */
 typedef struct {
-    uint64_t values; /* how many there are                                                               */
+    uint64_t values; /* how many there are */
     uint64_t first;  /* the first one that is wanted, counted from 0; of a sketch the last register seen */
-    uint64_t part;   /* of a number between two: how far behind the first one, of `whole`                */
-    uint64_t number; /* the first of these two; of a sketch the rank of that register                    */
-    size_t start;    /* where its text begins                                                            */
-    int complete;    /* its series is at its end                                                         */
-    uint32_t ranks[MR_HYPERLOGLOG_RANKS]; /* how many registers of a sketch have each rank               */
+    uint64_t part;   /* of a number between two: how far behind the first one, of `whole` */
+    uint64_t number; /* the first of these two; of a sketch the rank of that register */
+    size_t start;    /* where its text begins */
+    int complete;    /* its series is at its end */
+    uint32_t ranks[MR_HYPERLOGLOG_RANKS]; /* how many registers of a sketch have each rank */
 } mr_gathered;
 
 typedef struct {
     mr_result_table *table;
-    mr_text *text;         /* one for each result                                                       */
-    mr_gathered *gathered; /* the same                                                                  */
+    mr_text *text;         /* one for each result */
+    mr_gathered *gathered; /* the same */
     mr_list_style style;
-    size_t rows;           /* complete rows of this batch                                               */
-    int open;              /* a row is open, whose group's key has `key_size` bytes                     */
+    size_t rows;           /* complete rows of this batch */
+    int open;              /* a row is open, whose group's key has `key_size` bytes */
     size_t key_size;
-    int in_series;         /* records of series `series` come, and there were `seen` values so far      */
+    int in_series;         /* records of series `series` come, and there were `seen` values so far */
     uint64_t series, seen;
-    uint32_t next;         /* the result that gets the current record next                              */
-    uint32_t needy;        /* with MR_NEED_ROOM: the result whose text wants room                       */
+    uint32_t next;         /* the result that gets the current record next */
+    uint32_t needy;        /* with MR_NEED_ROOM: the result whose text wants room */
     mr_selection *selection;   /* NULL: there are no packs. If its file fails, the status is MR_CORRUPT */
-    const mr_result *quantile; /* one of the open series, if the selection has its values               */
+    const mr_result *quantile; /* one of the open series, if the selection has its values */
 } mr_gather;
 
 /* Reads records of a block from *at on, and advances *at. *rows is 0 until a batch is complete, which must be taken

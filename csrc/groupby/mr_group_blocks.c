@@ -1,9 +1,9 @@
 #include "groupby/mr_group_blocks.h"
 
-#define FOLD_BYTES 2048 /* shorter states are not folded                      */
-#define COPY 16         /* bytes that are copied at once                      */
-#define OVERHEAD 64     /* for two lengths, a longer one later, and for COPY  */
-#define AHEAD 12        /* entries ahead whose records are prefetched         */
+#define FOLD_BYTES 2048 /* shorter states are not folded */
+#define COPY 16         /* bytes that are copied at once */
+#define OVERHEAD 64     /* for two lengths, a longer one later, and for COPY */
+#define AHEAD 12        /* entries ahead whose records are prefetched */
 
 static inline uint8_t *copy(uint8_t *out, const uint8_t *from, size_t size)
 {

@@ -4,10 +4,10 @@
 #include "expr/mr_nulls.h"
 #include "aggregates/mr_top.h"
 
-#define SLACK 32       /* bytes behind a record that may be written or read          */
-#define STATE_BYTES 48 /* most that the state of one row takes, besides a string     */
+#define SLACK 32       /* bytes behind a record that may be written or read */
+#define STATE_BYTES 48 /* most that the state of one row takes, besides a string */
 #define AHEAD 8        /* rows ahead whose strings are prefetched: a dictionary may be large */
-#define COUNT_BYTES 11 /* most bytes of the value of a record in a series            */
+#define COUNT_BYTES 11 /* most bytes of the value of a record in a series */
 
 static uint8_t *begin(mr_group_records *records)
 {
@@ -130,7 +130,8 @@ static uint8_t *put_other_state(const mr_state *state, const mr_column *column, 
     return mr_double_put(out, state->kind >= MR_STATE_FIRST ? number : mr_float_of_ordered(mr_ordered_of_float(number)));
 }
 
-/* Rows whose records are written column by column, each into a place of its own, so that a loop has one kind of value. */
+/* Rows whose records are written column by column, each into a place of its own, so that a loop has one kind of
+ * value. */
 typedef struct {
     size_t count;
     uint32_t row[MR_GROUP_RECORDS];
@@ -160,7 +161,8 @@ static void put_state_of_rows(const mr_state *state, const mr_column *columns, o
     } else {
         const int is_float = state->type == MR_TYPE_FLOAT;
         for (size_t i = 0; i < count; i++) {
-            const uint64_t number = mr_is_null(&other, open->row[i]) ? 0 : column.numbers[open->row[i]]; /* a null is 0 */
+            /* a null is 0 */
+            const uint64_t number = mr_is_null(&other, open->row[i]) ? 0 : column.numbers[open->row[i]];
             uint8_t *out = open->at[i];
             if (is_float) {
                 out = put_float_sum(number, out);

@@ -22,8 +22,8 @@ typedef struct {
     uint8_t *text;
     size_t room, want;
     size_t count, next;                       /* of the batch, and the first record that is not distributed */
-    const uint8_t *key[MR_GROUP_RECORDS];     /* its value follows it                                       */
-    size_t group_size[MR_GROUP_RECORDS];      /* the bytes of the key that decide the partition             */
+    const uint8_t *key[MR_GROUP_RECORDS];     /* its value follows it */
+    size_t group_size[MR_GROUP_RECORDS];      /* the bytes of the key that decide the partition */
     size_t key_size[MR_GROUP_RECORDS], value_size[MR_GROUP_RECORDS];
     uint32_t partition[MR_GROUP_RECORDS];
 } mr_group_records;
@@ -31,7 +31,7 @@ typedef struct {
 /* Where the lists of a value log continue. Zeroed, it is the beginning. */
 typedef struct {
     size_t group, at; /* `at` is an index of the group's list, or of its tallies */
-    size_t tallied;   /* number of its tallies; 0: it is written as packs        */
+    size_t tallied;   /* number of its tallies; 0: it is written as packs */
 } mr_list_cursor;
 
 /* Makes records of the groups of a table from number *next on, or of the values of a table for series. */

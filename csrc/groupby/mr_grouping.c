@@ -7,19 +7,19 @@
 #include "base/mr_hash.h"
 
 #define STEP MR_GROUPING_STEP
-#define SERIES_STEP 128       /* rows whose keys of a series are written at a time                */
-#define AHEAD 32              /* rows by which prefetching is ahead                               */
-#define LINE_WORDS 8          /* of a cache line                                                  */
-#define PROBE_WORDS 4096      /* for the keys of a step; wide keys make it shorter                */
-#define INDEX_SHARE 12        /* the index may take this fraction of the memory                   */
-#define INDEX_MAX (1 << 25)   /* positions                                                        */
-#define SLOTS_PER_GROUP 4     /* so that nine of ten keys are in their first slot                 */
+#define SERIES_STEP 128       /* rows whose keys of a series are written at a time */
+#define AHEAD 32              /* rows by which prefetching is ahead */
+#define LINE_WORDS 8          /* of a cache line */
+#define PROBE_WORDS 4096      /* for the keys of a step; wide keys make it shorter */
+#define INDEX_SHARE 12        /* the index may take this fraction of the memory */
+#define INDEX_MAX (1 << 25)   /* positions */
+#define SLOTS_PER_GROUP 4     /* so that nine of ten keys are in their first slot */
 #define CAPACITY_FIRST 2048
-#define CAPACITY_SMALL 65536  /* arrays below this grow fourfold, others twofold                  */
+#define CAPACITY_SMALL 65536  /* arrays below this grow fourfold, others twofold */
 #define CAPACITY_MAX (1 << 29)
-#define CACHED_GROUPS 4096    /* beyond so many, slots, keys and rows of states are prefetched    */
-#define CACHED_POSITIONS 32768 /* the same for the index                                          */
-#define RUN_PAUSE 32          /* steps without a search for runs, after one that found few        */
+#define CACHED_GROUPS 4096    /* beyond so many, slots, keys and rows of states are prefetched */
+#define CACHED_POSITIONS 32768 /* the same for the index */
+#define RUN_PAUSE 32          /* steps without a search for runs, after one that found few */
 #define INLINE static inline __attribute__((always_inline))
 
 /* Returns the row for which to prefetch. Prefetches are spread over the loop that needs them, because a processor drops

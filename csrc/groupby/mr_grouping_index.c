@@ -4,11 +4,11 @@
 
 #include "groupby/mr_grouping_keys.h"
 
-#define FREE_SIZE (1 << 15) /* positions that any table may have                       */
-#define SPARSITY 32         /* more positions for each group                           */
-#define ROW_CREDIT 16       /* positions that each row pays for: a cache line          */
+#define FREE_SIZE (1 << 15) /* positions that any table may have */
+#define SPARSITY 32         /* more positions for each group */
+#define ROW_CREDIT 16       /* positions that each row pays for: a cache line */
 #define GROUP_COST 8        /* of entering a group into a complete index, in positions */
-#define RETRY_ROWS 4096     /* rows between a plan that failed and the next one        */
+#define RETRY_ROWS 4096     /* rows between a plan that failed and the next one */
 #define TOO_LARGE ((uint64_t)1 << 31)
 
 void mr_group_index_clear(mr_group_index *index)

@@ -33,7 +33,8 @@ static void compare(const mr_top_bound *bound, const mr_column *column, const ui
             orders[i] = bound->is_null ? 0 : -1;
 }
 
-/* Whether the first column alone puts all rows behind the bound, as it does for nearly every batch after the first few. */
+/* Whether the first column alone puts all rows behind the bound, as it does for nearly every batch after the first
+ * few. */
 static int are_all_behind(const mr_top_bound *bound, const mr_column *column, size_t rows)
 {
     if (bound->is_null || column->nulls || column->type == MR_TYPE_FLOAT || mr_type_is_text(column->type))

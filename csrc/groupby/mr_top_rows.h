@@ -19,8 +19,8 @@
 #define MR_TOP_ROWS_RANK_BYTES 16
 
 typedef struct {
-    void *heaps;          /* `limit` ranks for each group             */
-    size_t limit, groups; /* groups with higher numbers have no heap  */
+    void *heaps;          /* `limit` ranks for each group */
+    size_t limit, groups; /* groups with higher numbers have no heap */
 } mr_top_bounds;
 
 /* Removes the rows that cannot be among the first from a batch of sort keys. Row i is in group numbers[i]. */
@@ -36,9 +36,10 @@ void mr_top_rows_prune(const mr_top_bounds *bounds, const mr_flat_layout *layout
 
 typedef struct {
     size_t limit;
-    uint32_t heads[128];      /* for each tag less MR_FLAT_TAG, the bytes of sizes in its first section; 0: no layout has it */
-    uint8_t *keys;            /* room for the bytes of all records, 4 more for each, and MR_BUCKET_SLACK                     */
-    mr_bucket_entry *scratch; /* room for two entries for each record                                                       */
+    /* for each tag less MR_FLAT_TAG, the bytes of sizes in its first section; 0: no layout has it */
+    uint32_t heads[128];
+    uint8_t *keys;            /* room for the bytes of all records, 4 more for each, and MR_BUCKET_SLACK */
+    mr_bucket_entry *scratch; /* room for two entries for each record */
 } mr_top_selector;
 
 /* Reduces *count sorted records to the first ones of each key, in their order. MR_CORRUPT: one has no sort key. */

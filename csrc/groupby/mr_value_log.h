@@ -13,7 +13,7 @@
 #include "values/mr_ordered.h"
 
 #define MR_PACK_HEAD 9
-#define MR_PACK_VALUES 512    /* most values of a pack                        */
+#define MR_PACK_VALUES 512    /* most values of a pack */
 #define MR_TALLY_SLOTS 16384  /* most slots in which a list's values are counted */
 
 typedef struct {
@@ -21,10 +21,10 @@ typedef struct {
 } mr_tally;
 
 typedef struct {
-    uint32_t *groups;          /* room for each value, as in the next two                                 */
+    uint32_t *groups;          /* room for each value, as in the next two */
     uint64_t *values, *sorted;
-    size_t count;              /* less than 2^32                                                          */
-    uint32_t *ends;            /* for each group, where its list ends in `sorted`                         */
+    size_t count;              /* less than 2^32 */
+    uint32_t *ends;            /* for each group, where its list ends in `sorted` */
 } mr_value_log;
 
 static inline uint64_t mr_value_word(mr_type type, uint64_t number)
@@ -46,7 +46,8 @@ void mr_value_log_sort(mr_value_log *log, size_t groups);
 /* Writes a pack of 1 to MR_PACK_VALUES values, and up to 8 bytes behind it. Returns the byte after it. */
 uint8_t *mr_pack_put(const uint64_t *values, size_t count, uint8_t *out);
 
-/* Counts the values of a list if few of them differ, into the front of `tallies`. Returns how many differ; 0: too many. */
+/* Counts the values of a list if few of them differ, into the front of `tallies`. Returns how many differ; 0: too
+ * many. */
 size_t mr_value_tally(const uint64_t *values, size_t count, mr_tally tallies[MR_TALLY_SLOTS]);
 
 #endif

@@ -66,7 +66,8 @@ typedef struct {
 } mr_lookup_table;
 
 /* Returns the bytes of a table with table->shape, or 0 if no table has that shape. Unless `base` is NULL, it also sets
- * the pointers; `base` is aligned to 8 bytes. The index keeps its place when `keys`, `key_bytes` or later fields change. */
+ * the pointers; `base` is aligned to 8 bytes. The index keeps its place when `keys`, `key_bytes` or later fields
+ * change. */
 size_t mr_lookup_layout(mr_lookup_table *table, uint8_t *base);
 
 /* ---- keys ------------------------------------------------------------------------------ */
@@ -101,7 +102,8 @@ size_t mr_lookup_text_bytes(const mr_column *column, size_t rows);
 /* Adds to `rows` and `key_bytes`, and widens the range. */
 void mr_lookup_measure(mr_lookup_shape *shape, const mr_column *keys, size_t rows);
 
-/* Adds keys to the index of a zeroed table, and counts the different ones in *count. MR_CORRUPT: they were not measured. */
+/* Adds keys to the index of a zeroed table, and counts the different ones in *count. MR_CORRUPT: they were not
+ * measured. */
 mr_status mr_lookup_insert(const mr_lookup_table *table, const mr_column *keys, size_t rows, uint64_t *count);
 
 /* Completes the index of a table that is MR_LOOKUP_RANKED. */
@@ -151,7 +153,8 @@ void mr_lookup_entries(const mr_lookup_table *table, mr_string *strings);
 /* Reads a column of these rows of the table. If the column has codes, `into` must have their dictionary. */
 void mr_lookup_get(const mr_lookup_table *table, uint32_t column, const uint32_t *held, size_t rows, mr_column *into);
 
-/* Copies these rows of a column into another one, which has room for them; their codes too, if it has room for codes. */
+/* Copies these rows of a column into another one, which has room for them; their codes too, if it has room for
+ * codes. */
 void mr_lookup_take(const mr_column *from, const uint32_t *rows, size_t count, mr_column *into);
 
 #endif

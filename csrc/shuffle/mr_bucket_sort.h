@@ -17,7 +17,7 @@
 
 typedef struct {
     uint64_t word;    /* after the sort, 0 if the key equals the one before */
-    uint32_t at, len; /* the key in `data`; its value follows               */
+    uint32_t at, len; /* the key in `data`; its value follows */
 } mr_bucket_entry;
 
 typedef struct {
@@ -25,9 +25,9 @@ typedef struct {
     size_t used, room;
     mr_bucket_entry *entries, *scratch; /* `capacity` of each */
     size_t count, capacity;
-    size_t next;                  /* the first entry that is not written yet                   */
-    const mr_line_format *format; /* of lines; NULL: the values are counts, which are added    */
-    int unique;                   /* only the first of the lines with equal keys is written    */
+    size_t next;                  /* the first entry that is not written yet */
+    const mr_line_format *format; /* of lines; NULL: the values are counts, which are added */
+    int unique;                   /* only the first of the lines with equal keys is written */
     uint64_t records_out;
 } mr_bucket_sorter;
 

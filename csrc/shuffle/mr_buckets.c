@@ -1,8 +1,8 @@
 #include "shuffle/mr_buckets.h"
 
 #define OVERSAMPLING 4
-#define AHEAD 40    /* records ahead that are prefetched                          */
-#define HEAD_MAX 32 /* bytes of a chunk besides its bound and its records         */
+#define AHEAD 40    /* records ahead that are prefetched */
+#define HEAD_MAX 32 /* bytes of a chunk besides its bound and its records */
 #define COPY 64     /* bytes of a record that are copied at once, if it is no longer */
 
 typedef mr_bucket_entry entry;
@@ -264,7 +264,7 @@ size_t mr_buckets_block(mr_buckets_buffer *buffer, uint32_t partition, uint8_t *
 typedef struct {
     uint32_t next; /* the records of the run's next chunk; 0: there is none */
     uint32_t size;
-    uint32_t is_early; /* its bound is before the start                     */
+    uint32_t is_early; /* its bound is before the start */
 } link;
 
 static inline int compare(const uint8_t *key, size_t len, mr_buckets_bound bound)

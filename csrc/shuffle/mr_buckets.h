@@ -28,7 +28,7 @@
 #define MR_BUCKETS_WEIGHT 6144 /* of an average bucket */
 #define MR_BUCKETS_WEIGHT_MAX (4 * MR_BUCKETS_WEIGHT)
 #define MR_BUCKETS_RECORD_ROOM 48 /* bytes of a buffer for each record, besides the record */
-#define MR_BUCKETS_SLACK 128      /* bytes of a buffer that hold no record                 */
+#define MR_BUCKETS_SLACK 128      /* bytes of a buffer that hold no record */
 
 typedef struct {
     const uint8_t *key; /* NULL: there is no such bound */
@@ -51,16 +51,16 @@ typedef struct {
 } mr_buckets_total;
 
 typedef struct {
-    uint8_t *data; /* records from the front; the start of each from the back  */
-    size_t room;   /* a multiple of 8, less than 4 GiB                         */
+    uint8_t *data; /* records from the front; the start of each from the back */
+    size_t room;   /* a multiple of 8, less than 4 GiB */
     size_t used, count;
     uint32_t partitions;
-    mr_splitter *keys;        /* room for mr_buckets_ranges() splitters, as in the arrays of `splitters`      */
+    mr_splitter *keys;        /* room for mr_buckets_ranges() splitters, as in the arrays of `splitters` */
     mr_splitters splitters;
-    mr_buckets_total *totals; /* one for each range of each partition                                         */
-    mr_buckets_place *places; /* the records, bucket by bucket                                                */
-    mr_bucket_sorter large;   /* the bucket that is being written, if it is too large for a chunk             */
-    uint32_t bucket;          /* the next one to write                                                        */
+    mr_buckets_total *totals; /* one for each range of each partition */
+    mr_buckets_place *places; /* the records, bucket by bucket */
+    mr_bucket_sorter large;   /* the bucket that is being written, if it is too large for a chunk */
+    uint32_t bucket;          /* the next one to write */
 } mr_buckets_buffer;
 
 /* Returns into how many key ranges each partition of records of this weight is divided. */
@@ -107,27 +107,27 @@ size_t mr_buckets_block(mr_buckets_buffer *buffer, uint32_t partition, uint8_t *
 /* ---- reading --------------------------------------------------------------------------- */
 
 typedef struct {
-    const uint8_t *at, *end; /* the rest of its block, behind the next chunk          */
-    mr_buckets_bound bound;  /* of the next chunk                                     */
-    uint64_t word;           /* of the bound                                          */
+    const uint8_t *at, *end; /* the rest of its block, behind the next chunk */
+    mr_buckets_bound bound;  /* of the next chunk */
+    uint64_t word;           /* of the bound */
     const uint8_t *records;
     size_t count;
     uint32_t first, last; /* its loaded chunks, which are linked; 0: there are none */
-    uint32_t carried;     /* bytes that it has in `carry`                           */
+    uint32_t carried;     /* bytes that it has in `carry` */
 } mr_buckets_run;
 
 typedef struct {
     mr_bucket_sorter sorter; /* `room` and `capacity` are enough for the weight of a load, the carry and a chunk */
-    size_t load_weight;      /* of the new chunks of a load, at least                                            */
+    size_t load_weight;      /* of the new chunks of a load, at least */
     uint8_t *carry;
-    size_t carry_room; /* MR_BUCKETS_WEIGHT_MAX for each run                  */
+    size_t carry_room; /* MR_BUCKETS_WEIGHT_MAX for each run */
     mr_buckets_run *runs;
     uint32_t *heap; /* the runs that have a next chunk, the least bound first */
     uint32_t run_count, heap_count;
-    uint32_t run;                 /* that needs input, or is malformed       */
-    mr_buckets_bound start, stop; /* only keys in [start, stop) are wanted   */
-    size_t weight;                /* loaded since mr_buckets_begin()         */
-    size_t carried;               /* bytes in `carry`                        */
+    uint32_t run;                 /* that needs input, or is malformed */
+    mr_buckets_bound start, stop; /* only keys in [start, stop) are wanted */
+    size_t weight;                /* loaded since mr_buckets_begin() */
+    size_t carried;               /* bytes in `carry` */
 } mr_buckets_reader;
 
 /* Gives a run its first block, or its next one after MR_NEED_INPUT. The block must stay until the run needs input. */

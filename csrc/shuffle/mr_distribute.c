@@ -4,7 +4,7 @@
 #include "base/mr_lower.h"
 
 #define COPY 16     /* bytes of a token that are copied at once; each chunk has so many spare bytes */
-#define COUNT_ONE 2 /* the zigzag form of 1                                                         */
+#define COUNT_ONE 2 /* the zigzag form of 1 */
 
 /* Stands before the records of a chunk. */
 typedef struct {

@@ -30,21 +30,21 @@ typedef struct {
 
 typedef struct {
     uint32_t first, last; /* the records of the first and the newest chunk; 0: there is none */
-    uint64_t records;     /* in the chunks before the newest                                  */
-    uint64_t text_bytes;  /* of lines, with their terminators                                 */
+    uint64_t records;     /* in the chunks before the newest */
+    uint64_t text_bytes;  /* of lines, with their terminators */
 } mr_chain;
 
 typedef struct {
     uint8_t *pool;
-    size_t used, room;    /* less than 4 GiB                                                                  */
-    size_t wanted;        /* if the pool is full: the size of the chunk that did not fit                      */
-    uint32_t chunk_bytes; /* at most MR_CHUNK_MAX                                                             */
-    uint32_t hashed;      /* number of hash partitions                                                        */
+    size_t used, room;    /* less than 4 GiB */
+    size_t wanted;        /* if the pool is full: the size of the chunk that did not fit */
+    uint32_t chunk_bytes; /* at most MR_CHUNK_MAX */
+    uint32_t hashed;      /* number of hash partitions */
     mr_splitters splitters;
-    mr_chain *chains;     /* hashed * (splitters.count + 1) buckets                                           */
-    mr_chain_tail *tails; /* as many                                                                          */
-    uint64_t tokens;      /* tokens or lines that were fed                                                    */
-    size_t long_size;     /* after MR_NEED_ROOM: what the next token or line needs, or 0 if the pool is full  */
+    mr_chain *chains;     /* hashed * (splitters.count + 1) buckets */
+    mr_chain_tail *tails; /* as many */
+    uint64_t tokens;      /* tokens or lines that were fed */
+    size_t long_size;     /* after MR_NEED_ROOM: what the next token or line needs, or 0 if the pool is full */
 } mr_distributor;
 
 /* Empties all buckets. */
@@ -60,7 +60,7 @@ mr_status mr_distribute_table(mr_distributor *to, const mr_table *table, mr_tabl
 
 typedef struct {
     mr_line_format format;
-    uint8_t *scratch; /* for the records of a batch                    */
+    uint8_t *scratch; /* for the records of a batch */
     size_t room;
     uint64_t document, offset; /* position of the text that is fed next */
 } mr_line_feed;

@@ -4,7 +4,7 @@
 #include "values/mr_ordered.h"
 
 #define ROWS MR_FLAT_ROWS
-#define FIELD_MAX 12 /* bytes of a part or a field with its size, besides the text  */
+#define FIELD_MAX 12 /* bytes of a part or a field with its size, besides the text */
 #define SLACK 32     /* for the tag, and for stores that are wider than their value */
 
 enum { SIZE_LONG = 14, SIZE_NULL = 15 };

@@ -27,22 +27,22 @@
 #define MR_FLAT_TAG 0x80
 #define MR_FLAT_LOSSY 1
 #define MR_FLAT_ROWS 128         /* that are packed or unpacked at a time, inside the L1 cache */
-#define MR_FLAT_SKIP 0xFFFFFFFFu /* in `into`: no column takes the value                       */
+#define MR_FLAT_SKIP 0xFFFFFFFFu /* in `into`: no column takes the value */
 
 typedef struct {
     uint32_t column;
-    uint8_t as_float;   /* the column has ints, which are compared as floats                         */
+    uint8_t as_float;   /* the column has ints, which are compared as floats */
     uint8_t descends;
     uint8_t terminated; /* 01 follows, so that an inverted string sorts behind those that extend it */
-    uint8_t is_open;    /* the last part, in which a string has no end mark and no escapes           */
+    uint8_t is_open;    /* the last part, in which a string has no end mark and no escapes */
 } mr_flat_part;
 
 typedef struct {
     const mr_flat_part *parts;
-    const uint32_t *types;   /* the mr_type of each column                    */
+    const uint32_t *types;   /* the mr_type of each column */
     const uint32_t *columns; /* those of the first section, then of the second */
     uint32_t part_count, first_count, count;
-    uint8_t tag;      /* even                              */
+    uint8_t tag;      /* even */
     uint8_t null_key; /* of a join, '0' or '1'; otherwise 0 */
 } mr_flat_layout;
 

@@ -3,9 +3,9 @@
 #include "base/mr_bytes.h"
 
 #define ENDED (~(uint64_t)0)  /* above every word, so that a run at its end loses to all others */
-#define LINE_OVERHEAD 24      /* TAB, 19 digits and a sign, LF                                  */
-#define SLACK 16              /* bytes that are copied at once, whatever the length of the key  */
-#define GROUP_LENGTH 10       /* room for the length of combined postings                       */
+#define LINE_OVERHEAD 24      /* TAB, 19 digits and a sign, LF */
+#define SLACK 16              /* bytes that are copied at once, whatever the length of the key */
+#define GROUP_LENGTH 10       /* room for the length of combined postings */
 #define FOLD_BYTES 2048       /* combined states of fewer bytes are folded only when all are there */
 #define LIKELY(condition) __builtin_expect(!!(condition), 1)
 
@@ -158,7 +158,8 @@ static uint8_t *finish_group(mr_merge *merge)
 /* Whether nobody wants the pending record, because its group has not changed. */
 static int is_unchanged(mr_merge *merge)
 {
-    int is_group = merge->out[merge->group_at] != 0; /* else it is a value of a series, behind its group (mr_series.h) */
+    /* else it is a value of a series, behind its group (mr_series.h) */
+    int is_group = merge->out[merge->group_at] != 0;
     merge->is_group_changed = is_group ? merge->is_changed : merge->is_group_changed;
     return !merge->is_group_changed;
 }

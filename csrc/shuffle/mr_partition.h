@@ -11,7 +11,7 @@
 #include "base/mr_key.h"
 
 typedef struct {
-    uint32_t count;            /* number of partitions, at least 1              */
+    uint32_t count;            /* number of partitions, at least 1 */
     const mr_entry *splitters; /* count - 1 splitters, ascending; NULL: by hash */
 } mr_partitioner;
 

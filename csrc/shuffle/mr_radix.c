@@ -2,13 +2,13 @@
 #include "base/mr_bytes.h"
 #define ALWAYS_INLINE static inline __attribute__((always_inline))
 #define HEADER sizeof(chunk_header)
-#define KEY_COPY 16     /* bytes that are copied at once                                    */
-#define COUNT_ONE 2     /* the zigzag form of 1                                             */
+#define KEY_COPY 16     /* bytes that are copied at once */
+#define COUNT_ONE 2     /* the zigzag form of 1 */
 #define WALK_MAX 8      /* so many ranges with the same first bytes are searched one by one */
-#define OVERHEAD 40     /* most bytes of a record besides its key: two lengths, value       */
+#define OVERHEAD 40     /* most bytes of a record besides its key: two lengths, value */
 
 typedef struct {
-    uint32_t next; /* next chunk of the same bucket, or MR_RADIX_NONE    */
+    uint32_t next; /* next chunk of the same bucket, or MR_RADIX_NONE */
     uint32_t span; /* number of adjacent chunks that this one stands for */
     uint64_t size; /* bytes of records; set when the next chunk is begun */
 } chunk_header;

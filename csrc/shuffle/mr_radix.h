@@ -30,31 +30,31 @@
 #include "shuffle/mr_table.h"
 #include "text/mr_tokenize.h"
 
-#define MR_RADIX_CHUNK 4096    /* bytes of a chunk, with its header                           */
-#define MR_RADIX_SLACK 64      /* bytes after the pool that may be read and written           */
+#define MR_RADIX_CHUNK 4096    /* bytes of a chunk, with its header */
+#define MR_RADIX_SLACK 64      /* bytes after the pool that may be read and written */
 #define MR_RADIX_KEY_MAX 2048  /* longer tokens are left to the table, which takes any length */
 #define MR_RADIX_NONE 0xFFFFFFFFu
 
 typedef struct {
-    uint8_t *at, *end;    /* room in the newest chunk                                 */
+    uint8_t *at, *end;    /* room in the newest chunk */
     uint32_t first, last; /* first and last chunk; MR_RADIX_NONE: the bucket is empty */
-    uint64_t bytes;       /* size of the chunks before the newest                     */
+    uint64_t bytes;       /* size of the chunks before the newest */
 } mr_bucket;
 
 typedef struct {
-    uint8_t *pool;               /* chunks of MR_RADIX_CHUNK bytes, and MR_RADIX_SLACK bytes more         */
-    uint32_t chunks;             /* number of chunks that may be used now; the pool may hold more         */
-    uint32_t used;               /* chunks that were taken from the front of the pool                     */
-    uint32_t spare;              /* first of the chunks that were given back, as a chain                  */
-    uint32_t spares;             /* number of chunks in that chain                                        */
-    mr_bucket *buckets;          /* hashed * ranges buckets                                               */
-    uint32_t hashed;             /* number of partitions by hash; 1: not by hash                          */
-    uint32_t ranges;             /* number of key ranges in each partition                                */
-    const uint64_t *splitters;   /* ranges - 1 words, ascending                                           */
-    uint16_t *first_range;       /* for each two bytes, the first range of words that begin with them     */
+    uint8_t *pool;               /* chunks of MR_RADIX_CHUNK bytes, and MR_RADIX_SLACK bytes more */
+    uint32_t chunks;             /* number of chunks that may be used now; the pool may hold more */
+    uint32_t used;               /* chunks that were taken from the front of the pool */
+    uint32_t spare;              /* first of the chunks that were given back, as a chain */
+    uint32_t spares;             /* number of chunks in that chain */
+    mr_bucket *buckets;          /* hashed * ranges buckets */
+    uint32_t hashed;             /* number of partitions by hash; 1: not by hash */
+    uint32_t ranges;             /* number of key ranges in each partition */
+    const uint64_t *splitters;   /* ranges - 1 words, ascending */
+    uint16_t *first_range;       /* for each two bytes, the first range of words that begin with them */
     mr_value_kind kind;
-    uint8_t tag;                 /* MR_VALUE_BYTES: the byte before a table's count                       */
-    uint64_t tokens;             /* tokens fed since mr_radix_clear()                                     */
+    uint8_t tag;                 /* MR_VALUE_BYTES: the byte before a table's count */
+    uint64_t tokens;             /* tokens fed since mr_radix_clear() */
     size_t long_size;            /* after MR_NEED_ROOM of a feed: length of the token for the table, or 0 */
 } mr_radix;
 

@@ -1,7 +1,7 @@
 #include "shuffle/mr_sort.h"
 
-#define SMALL 24      /* up to this size, insertion sort is faster than another counting pass      */
-#define AHEAD 8       /* number of entries ahead whose keys are prefetched                         */
+#define SMALL 24      /* up to this size, insertion sort is faster than another counting pass */
+#define AHEAD 8       /* number of entries ahead whose keys are prefetched */
 #define DIGIT_BITS 12 /* most bits of a digit, so that the counters of a pass stay in the L1 cache */
 
 static int entry_compare(const mr_entry *a, const mr_entry *b, size_t depth)

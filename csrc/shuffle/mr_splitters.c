@@ -135,7 +135,8 @@ static inline __attribute__((always_inline)) size_t search_top(const mr_splitter
         tied[wide] = (uint16_t)i;
         wide += widths[i] >= MR_SPLITTER_PAD;
     }
-    for (size_t listed; (listed = wide);) { /* the table tells few numbers apart; a step for all keys lets them overlap */
+    for (size_t listed; (listed = wide);) {
+        /* the table tells few numbers apart; a step for all keys lets them overlap */
         wide = 0;
         for (size_t t = 0; t < listed; t++) {
             const uint32_t i = tied[t], left = widths[i];

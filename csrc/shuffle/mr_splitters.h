@@ -26,18 +26,18 @@ typedef struct {
 
 /* A splitter at one level, where it belongs to a group of splitters with the same words at all levels above. */
 typedef struct {
-    uint64_t word;  /* at `depth`                                    */
-    uint32_t depth; /* length of the common prefix of the group      */
+    uint64_t word;  /* at `depth` */
+    uint32_t depth; /* length of the common prefix of the group */
     uint32_t end;   /* the next splitter of the group with another word, or the end of the group */
 } mr_splitter_word;
 
 typedef struct {
     const mr_splitter *keys; /* ascending by key and position; each shorter than 4 GiB */
-    uint32_t count;          /* less than 65536                                        */
-    mr_splitter_word *words; /* room for MR_SPLITTER_LEVELS * count                    */
+    uint32_t count;          /* less than 65536 */
+    mr_splitter_word *words; /* room for MR_SPLITTER_LEVELS * count */
     uint64_t *top;           /* the words of the first level, and MR_SPLITTER_PAD more */
-    uint16_t *below;         /* MR_SPLITTER_TABLE: how many of them begin with less    */
-    uint32_t widest;         /* most of them that begin with the same two bytes        */
+    uint16_t *below;         /* MR_SPLITTER_TABLE: how many of them begin with less */
+    uint32_t widest;         /* most of them that begin with the same two bytes */
 } mr_splitters;
 
 /* Keys of one input. Eight bytes must be readable at the start of each. */

@@ -2,10 +2,10 @@
 #include "base/mr_lower.h"
 #include "shuffle/mr_table_probe.h"
 
-#define BLOCK_TOKENS_MAX MR_TOKEN_BLOCK           /* empty lines: one token per byte                      */
+#define BLOCK_TOKENS_MAX MR_TOKEN_BLOCK           /* empty lines: one token per byte */
 #define BLOCK_LONGER_MAX (MR_TOKEN_BLOCK / 9 + 1) /* tokens of eight bytes or more, each with a separator */
 
-#define AHEAD 32       /* tokens between the prefetch of a slot and its probe                 */
+#define AHEAD 32       /* tokens between the prefetch of a slot and its probe */
 #define READ_BEYOND 16 /* bytes that are loaded at the start of a token, whatever its length */
 
 typedef struct {

@@ -41,19 +41,19 @@ typedef enum { MR_PART_SHORT = 0, MR_PART_MIDDLE = 1, MR_PART_LONG = 2, MR_PART_
 
 typedef struct {
     void *slots;    /* zeroed by the caller before the first use; aligned to a cache line */
-    unsigned bits;  /* 2^bits slots                                                       */
-    uint64_t used;  /* number of occupied slots                                           */
+    unsigned bits;  /* 2^bits slots */
+    uint64_t used;  /* number of occupied slots */
 } mr_slots;
 
 typedef struct {
-    mr_slots part[3];   /* indexed by mr_table_part                                      */
-    uint8_t *arena;     /* unused rest of the arena's newest chunk                       */
-    size_t arena_room;  /* its size in bytes                                             */
-    mr_table_part want; /* with MR_NEED_ROOM: the part that must grow                    */
+    mr_slots part[3];   /* indexed by mr_table_part */
+    uint8_t *arena;     /* unused rest of the arena's newest chunk */
+    size_t arena_room;  /* its size in bytes */
+    mr_table_part want; /* with MR_NEED_ROOM: the part that must grow */
     size_t want_bytes;  /* if that is the arena: most bytes that the next block may need */
-    uint64_t tokens;    /* tokens counted since the table was cleared                    */
-    uint64_t long_tokens; /* those of 16 bytes or more among them                        */
-    mr_token_words_fn token_words; /* the variant that a feed uses; NULL: the plain one  */
+    uint64_t tokens;    /* tokens counted since the table was cleared */
+    uint64_t long_tokens; /* those of 16 bytes or more among them */
+    mr_token_words_fn token_words; /* the variant that a feed uses; NULL: the plain one */
 } mr_table;
 
 #define MR_TABLE_BITS_MIN 13 /* a part of this size holds at least the tokens of one block under its load limit */
@@ -79,7 +79,7 @@ mr_status mr_table_feed(mr_table *table, mr_tokenize_fn tokenize, const uint8_t 
                         int lower, size_t *consumed);
 
 #define MR_TABLE_ADD_SLACK 16 /* bytes that must be readable after the keys that are added */
-#define MR_TABLE_ADD_MAX 1024 /* most keys per call                                        */
+#define MR_TABLE_ADD_MAX 1024 /* most keys per call */
 
 /* Adds values[i] to the key text[offset[i], offset[i + 1]) for i in [*next, n), and advances *next. MR_NEED_ROOM: as
  * for mr_table_feed(). MR_OVERFLOW: the sum of the key at *next would leave int64, and the value was not added. */

@@ -11,7 +11,7 @@
 #include "shuffle/mr_table.h"
 
 #define MR_TABLE_BATCH 192        /* keys in a list; with their slots they take half of an L1 cache */
-#define MR_TABLE_BATCH_KEY_MAX 15 /* most bytes of a key                                           */
+#define MR_TABLE_BATCH_KEY_MAX 15 /* most bytes of a key */
 
 typedef struct {
     uint64_t first, second; /* the key's bytes, zero-padded, and its length as the 16th */

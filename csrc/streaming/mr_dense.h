@@ -15,10 +15,10 @@
 #include "groupby/mr_result.h"
 
 typedef struct {
-    uint32_t by;              /* the column whose numbers are the keys                */
-    int64_t first;            /* the least key                                        */
-    uint64_t range;           /* how many keys there may be, below 2^32               */
-    const mr_states *states;  /* packed                                               */
+    uint32_t by;              /* the column whose numbers are the keys */
+    int64_t first;            /* the least key */
+    uint64_t range;           /* how many keys there may be, below 2^32 */
+    const mr_states *states;  /* packed */
     uint64_t *groups;         /* a row of states for each key, which the caller has zeroed */
     mr_state_arena arena;
 } mr_dense;

@@ -6,8 +6,8 @@
 
 /* Windows are made of the entries of an mr_days, which have no gaps then. */
 typedef struct {
-    size_t span;   /* entries of a window                                   */
-    size_t stride; /* a window begins at each multiple of it                */
+    size_t span;   /* entries of a window */
+    size_t stride; /* a window begins at each multiple of it */
     int only_last; /* write only the last window of a row that is not late */
 } mr_overlaps;
 

@@ -25,7 +25,8 @@ static uint8_t *put_last_string(uint8_t *out, const uint8_t *at, const uint8_t *
     return out + (end - 1 - at);
 }
 
-/* Returns the byte after a group's key in that of a piece, and sets *last to the last of its columns; NULL: it is none. */
+/* Returns the byte after a group's key in that of a piece, and sets *last to the last of its columns; NULL: it is
+ * none. */
 static const uint8_t *skip_group(const mr_session_writer *writer, const uint8_t *key, const uint8_t *end,
                                  const uint8_t **last)
 {

@@ -38,34 +38,34 @@ void mr_pieces_find(int64_t gap, int64_t grace, const uint64_t *times, const uin
 /* Makes sessions of merged pieces. The caller zeroes this, sets the first group of fields, and owns all memory. */
 typedef struct {
     mr_sessions sessions;
-    const mr_states *shown; /* the states that are written: some of the folder's, at the same places                */
-    mr_radix *kept;         /* of a stream: takes the pieces of sessions that stay                                  */
-    int64_t due;            /* the least watermark at which one of them gives a row                                 */
-    int panes;              /* rows say of which kind they are, and whose place they take                           */
-    uint32_t by_count;      /* columns of a group's key                                                             */
-    int apart;              /* each of them ends by itself in the key of a session, too (mr_series.h)               */
-    uint8_t *key;           /* the key of the group at work, in the form that pieces have, and in that of sessions  */
-    uint8_t *out;           /* the record of a session                                                              */
-    uint8_t *text;          /* the windows in whose place it is                                                     */
+    const mr_states *shown; /* the states that are written: some of the folder's, at the same places */
+    mr_radix *kept;         /* of a stream: takes the pieces of sessions that stay */
+    int64_t due;            /* the least watermark at which one of them gives a row */
+    int panes;              /* rows say of which kind they are, and whose place they take */
+    uint32_t by_count;      /* columns of a group's key */
+    int apart;              /* each of them ends by itself in the key of a session, too (mr_series.h) */
+    uint8_t *key;           /* the key of the group at work, in the form that pieces have, and in that of sessions */
+    uint8_t *out;           /* the record of a session */
+    uint8_t *text;          /* the windows in whose place it is */
     size_t key_room, out_room, text_room;
-    size_t want_key, want_out, want_text; /* with MR_NEED_ROOM: the room that a buffer must have, or 0              */
-    uint32_t want_chunks;      /* with MR_NEED_ROOM: a sort buffer is full, and a record needs so many chunks       */
-    int kept_is_full;          /* it is `kept`                                                                      */
-    uint64_t *sample;       /* prefix words of the first records                                                    */
+    size_t want_key, want_out, want_text; /* with MR_NEED_ROOM: the room that a buffer must have, or 0 */
+    uint32_t want_chunks;      /* with MR_NEED_ROOM: a sort buffer is full, and a record needs so many chunks */
+    int kept_is_full;          /* it is `kept` */
+    uint64_t *sample;       /* prefix words of the first records */
     size_t sample_room, sampled;
 
-    int begun;                   /* there is a group at work                                                        */
-    size_t key_size, shown_size; /* of both forms of its key                                                        */
-    int taking;                  /* sessions are taken, and no pieces                                               */
-    int found;                   /* `session` is to become a record                                                 */
+    int begun;                   /* there is a group at work */
+    size_t key_size, shown_size; /* of both forms of its key */
+    int taking;                  /* sessions are taken, and no pieces */
+    int found;                   /* `session` is to become a record */
     mr_session session;
-    size_t out_key, out_size;    /* of a record that waits for room in the sort buffer, and of its key; or 0        */
-    uint64_t hash;               /* of the session's key, which decides the partition                               */
-    const uint8_t *value, *value_end; /* values of the session that come next                                       */
-    int has_values;              /* there may be more                                                               */
-    size_t next_shown;           /* the next window of a kept session, as in mr_shown.next                          */
-    size_t piece_size;           /* of the key of the last piece, behind which its values come                      */
-    uint64_t records;            /* number of sessions so far                                                       */
+    size_t out_key, out_size;    /* of a record that waits for room in the sort buffer, and of its key; or 0 */
+    uint64_t hash;               /* of the session's key, which decides the partition */
+    const uint8_t *value, *value_end; /* values of the session that come next */
+    int has_values;              /* there may be more */
+    size_t next_shown;           /* the next window of a kept session, as in mr_shown.next */
+    size_t piece_size;           /* of the key of the last piece, behind which its values come */
+    uint64_t records;            /* number of sessions so far */
 } mr_session_writer;
 
 /* Reads pieces from *at on, and adds the records of sessions to a sort buffer of byte strings. MR_OK: the block is at its

@@ -17,7 +17,8 @@ void mr_places_run(const mr_windows *windows, int64_t pane, const uint64_t *time
     for (size_t i = 1; i < rows; i++)
         greatest = (int64_t)times[i] > greatest ? (int64_t)times[i] : greatest;
     found->last = greatest - remainder_of(greatest - windows->offset, pane);
-    for (size_t p = 0; p <= MR_PLACES; p++) { /* a row is on time if its watermark is before the end of its first window */
+    for (size_t p = 0; p <= MR_PLACES; p++) {
+        /* a row is on time if its watermark is before the end of its first window */
         int64_t start = found->last - (int64_t)p * pane;
         limit[p] = start + windows->every - remainder_of(start - windows->offset - windows->size, windows->every) - 1;
         found->rows[p] = 0;

@@ -12,7 +12,7 @@
 #define MR_PLACES 8 /* most panes of a batch that are told apart */
 
 typedef struct {
-    int64_t last;                /* start of the last pane that has rows                                */
+    int64_t last;                /* start of the last pane that has rows */
     size_t rows[MR_PLACES + 1];  /* in the last pane, in the one before it, and so on; behind them those that are in
                                     older panes or late for a window */
 } mr_places;
@@ -24,7 +24,7 @@ void mr_places_run(const mr_windows *windows, int64_t pane, const uint64_t *time
 
 /* Two neighbouring panes. Most batches have no rows in others, and none that are late. */
 typedef struct {
-    int64_t begin, border, end; /* the older pane begins, the newer one begins, and ends                        */
+    int64_t begin, border, end; /* the older pane begins, the newer one begins, and ends */
     int64_t late[2];            /* the watermark from which on rows of the older pane, or of the newer one, are late for
                                    one of their windows */
 } mr_near;

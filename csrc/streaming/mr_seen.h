@@ -26,10 +26,10 @@ typedef struct {
 
 typedef struct {
     mr_seen_id *slots; /* 2^bits of them, which the caller has zeroed; the fourth part or more is empty */
-    unsigned bits;     /* 1 to 40                                                                       */
+    unsigned bits;     /* 1 to 40 */
     uint64_t used;
-    uint64_t swept;    /* the slot at which mr_seen_forget() goes on                                    */
-    int64_t within;    /* microseconds for which an id is known                                         */
+    uint64_t swept;    /* the slot at which mr_seen_forget() goes on */
+    int64_t within;    /* microseconds for which an id is known */
 } mr_seen;
 
 /* Writes the hashes of rows' ids. A row has none if one of its columns is null. */

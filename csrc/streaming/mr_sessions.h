@@ -31,19 +31,19 @@
 
 /* Rows of a key of which each is at most a gap behind the one before. */
 typedef struct {
-    int64_t start, last;  /* times of the first and the last row  */
-    int doubtful;         /* it is a single row, and not sure     */
-    int changed;          /* no row of the output has all of it   */
-    int64_t cutoff, turn; /* of a doubtful row                    */
-    const uint8_t *states; /* as mr_state.h encodes them          */
+    int64_t start, last;  /* times of the first and the last row */
+    int doubtful;         /* it is a single row, and not sure */
+    int changed;          /* no row of the output has all of it */
+    int64_t cutoff, turn; /* of a doubtful row */
+    const uint8_t *states; /* as mr_state.h encodes them */
     size_t size;
 } mr_piece;
 
 typedef enum {
-    MR_SESSION_ON_TIME = 0, /* it closes                                              */
-    MR_SESSION_LATE = 1,    /* it was closed, and has changed                         */
-    MR_SESSION_EARLY = 2,   /* it has changed, and may still grow                     */
-    MR_SESSION_KEPT = 3     /* the next look needs it: a session, or a doubtful row   */
+    MR_SESSION_ON_TIME = 0, /* it closes */
+    MR_SESSION_LATE = 1,    /* it was closed, and has changed */
+    MR_SESSION_EARLY = 2,   /* it has changed, and may still grow */
+    MR_SESSION_KEPT = 3     /* the next look needs it: a session, or a doubtful row */
 } mr_session_kind;
 
 /* A session, or a doubtful row, until no later piece can meet it. */
@@ -53,7 +53,7 @@ typedef struct {
     int changed;        /* it has rows that no row of the output has */
     int64_t cutoff, turn;
     size_t first, last; /* its states and values: the first and the last link of a chain in `bytes` */
-    size_t shown;       /* the first of the windows in whose place it is, as in mr_shown.next       */
+    size_t shown;       /* the first of the windows in whose place it is, as in mr_shown.next */
     mr_session_kind kind;
 } mr_session;
 
@@ -63,42 +63,43 @@ typedef struct {
     size_t next; /* 1 + the index of another one of the same session; 0: none */
 } mr_shown;
 
-/* The sessions of one key after the other. The caller zeroes this, sets the first group of fields, and owns all memory. */
+/* The sessions of one key after the other. The caller zeroes this, sets the first group of fields, and owns all
+ * memory. */
 typedef struct {
     int64_t gap;
     const mr_state_folder *folder;
-    int64_t border;       /* sessions that end here or before are closed; INT64_MAX: all rows have come    */
-    int64_t before;       /* the border of the last look; INT64_MIN: there was none                        */
-    int64_t grace;        /* for so long behind its end, a session is kept; 0 if cutoffs have it           */
-    int early;            /* open sessions that have changed give rows                                     */
-    int prompt;           /* doubtful rows whose cutoff is the border are taken, too                       */
-    int replaces;         /* sessions need the windows of earlier rows                                     */
+    int64_t border;       /* sessions that end here or before are closed; INT64_MAX: all rows have come */
+    int64_t before;       /* the border of the last look; INT64_MIN: there was none */
+    int64_t grace;        /* for so long behind its end, a session is kept; 0 if cutoffs have it */
+    int early;            /* open sessions that have changed give rows */
+    int prompt;           /* doubtful rows whose cutoff is the border are taken, too */
+    int replaces;         /* sessions need the windows of earlier rows */
     mr_session *held;
-    uint8_t *bytes;       /* states and values of those that are held                                      */
-    uint8_t *open;        /* states of the newest session, to which sure pieces are added                  */
-    uint8_t *values;      /* its values                                                                    */
-    mr_shown *shown;      /* windows of earlier rows                                                       */
+    uint8_t *bytes;       /* states and values of those that are held */
+    uint8_t *open;        /* states of the newest session, to which sure pieces are added */
+    uint8_t *values;      /* its values */
+    mr_shown *shown;      /* windows of earlier rows */
     size_t held_room, bytes_room, open_room, values_room, shown_room;
     /* With MR_NEED_ROOM: the room that a buffer must have, or 0. */
     size_t want_held, want_bytes, want_open, want_values, want_shown;
 
-    size_t count, used, values_used; /* of `held`, `bytes` and `values`                                    */
-    size_t open_used;     /* 0: there is no newest session                                                 */
-    size_t open_folded;   /* the same, when they were folded last                                          */
-    int64_t start, end;   /* of the newest session                                                         */
-    int open_changed;     /* it has changed                                                                */
-    size_t open_shown;    /* the first window in whose place it is                                         */
+    size_t count, used, values_used; /* of `held`, `bytes` and `values` */
+    size_t open_used;     /* 0: there is no newest session */
+    size_t open_folded;   /* the same, when they were folded last */
+    int64_t start, end;   /* of the newest session */
+    int open_changed;     /* it has changed */
+    size_t open_shown;    /* the first window in whose place it is */
     size_t shown_used;
-    int64_t reach;        /* a piece that begins behind this time meets nothing that came before           */
-    size_t doubtful;      /* number of doubtful rows; they are the first of `held` when these are taken    */
-    size_t next;          /* then, the first session that is left                                          */
-    size_t at;            /* the next one to look at                                                       */
-    int64_t passed;       /* those that end here or before were closed                                     */
-    int leaving;          /* all rows whose turn has come were taken                                       */
-    size_t given;         /* 1 + index of the session whose row was returned last; 0: it was none          */
-    int taking;           /* mr_sessions_next() goes through `held`                                        */
-    int is_held;          /* the piece that was taken last is a doubtful row                               */
-    uint64_t late;        /* number of rows that no session took                                           */
+    int64_t reach;        /* a piece that begins behind this time meets nothing that came before */
+    size_t doubtful;      /* number of doubtful rows; they are the first of `held` when these are taken */
+    size_t next;          /* then, the first session that is left */
+    size_t at;            /* the next one to look at */
+    int64_t passed;       /* those that end here or before were closed */
+    int leaving;          /* all rows whose turn has come were taken */
+    size_t given;         /* 1 + index of the session whose row was returned last; 0: it was none */
+    int taking;           /* mr_sessions_next() goes through `held` */
+    int is_held;          /* the piece that was taken last is a doubtful row */
+    uint64_t late;        /* number of rows that no session took */
 } mr_sessions;
 
 /* Takes a piece. `from` is a time before which neither this piece nor a later one of the key begins. MR_NEED_FLUSH: first

@@ -21,35 +21,35 @@
 
 typedef struct {
     uint32_t hash;
-    uint32_t room; /* bytes that the value may take, and MR_TOTAL_... flags            */
-    uint64_t len;  /* of the key; mr_key.h wants it before a long key                  */
+    uint32_t room; /* bytes that the value may take, and MR_TOTAL_... flags */
+    uint64_t len;  /* of the key; mr_key.h wants it before a long key */
 } mr_total;
 
-#define MR_TOTAL_CHANGED 0x80000000u /* since mr_totals_changed() has returned it      */
-#define MR_TOTAL_DEAD 0x40000000u    /* the key's total has moved                      */
+#define MR_TOTAL_CHANGED 0x80000000u /* since mr_totals_changed() has returned it */
+#define MR_TOTAL_DEAD 0x40000000u    /* the key's total has moved */
 #define MR_TOTAL_ROOM_MAX 0x3FFFFFFFu
 
 typedef struct {
-    mr_value_kind kind;            /* MR_VALUE_SUM or MR_VALUE_STATES                  */
-    const mr_state_folder *folder; /* of states                                        */
+    mr_value_kind kind;            /* MR_VALUE_SUM or MR_VALUE_STATES */
+    const mr_state_folder *folder; /* of states */
     uint64_t *slots;               /* zeroed by the caller; a power of two, at least 2 */
     unsigned bits;
-    uint64_t used;                 /* number of keys                                   */
-    uint64_t changed;              /* number of those that have changed                */
+    uint64_t used;                 /* number of keys */
+    uint64_t changed;              /* number of those that have changed */
     uint8_t *arena;
-    size_t filled, room;           /* bytes of it                                      */
-    size_t dead;                   /* bytes of totals that have moved                  */
+    size_t filled, room;           /* bytes of it */
+    size_t dead;                   /* bytes of totals that have moved */
 } mr_totals;
 
 /* What mr_totals_add() writes, and how far it has come. */
 typedef struct {
     mr_emit emit;
-    int64_t least;   /* smaller sums are not written                     */
-    size_t at;       /* of the block that is added: what was added       */
+    int64_t least;   /* smaller sums are not written */
+    size_t at;       /* of the block that is added: what was added */
     uint8_t *out;
     size_t room, done;
-    size_t want;     /* with MR_NEED_FLUSH: bytes that `out` must have   */
-    size_t records;  /* that were written                                */
+    size_t want;     /* with MR_NEED_FLUSH: bytes that `out` must have */
+    size_t records;  /* that were written */
 } mr_totals_output;
 
 /* Combines the records of a sorted block with the totals, and writes the new ones. MR_NEED_FLUSH: take out[0, done) away,

@@ -15,18 +15,18 @@
 
 /* The clock of a partition, which takes its rows in order. */
 typedef struct {
-    int64_t multiply, divide; /* microseconds are value * multiply / divide                                     */
-    int64_t disorder;         /* by which a row may be behind the greatest time before it; -1: by any time      */
+    int64_t multiply, divide; /* microseconds are value * multiply / divide */
+    int64_t disorder;         /* by which a row may be behind the greatest time before it; -1: by any time */
     int64_t future;           /* a row that is further ahead moves time if the next one is not as far behind it;
-                                 -1: each row moves time                                                        */
-    int64_t greatest;         /* time so far, or MR_TIME_NONE                                                   */
-    int64_t ahead;            /* time of the last row, if the next one decides about it, or MR_TIME_NONE        */
-    int64_t floor;            /* no watermark is less: that of all partitions when this one appeared            */
-    int64_t horizon;          /* a row with a later time is future-dated: it does not move time                 */
-    const int64_t *horizons;  /* NULL, or pairs: after so many future-dated rows, this is the horizon; 0 ends   */
-    int64_t rows;             /* that it has met, with a time or without                                        */
-    int64_t future_rows;      /* of these, the future-dated ones                                                */
-    int64_t future_least;     /* their least time                                                               */
+                                 -1: each row moves time */
+    int64_t greatest;         /* time so far, or MR_TIME_NONE */
+    int64_t ahead;            /* time of the last row, if the next one decides about it, or MR_TIME_NONE */
+    int64_t floor;            /* no watermark is less: that of all partitions when this one appeared */
+    int64_t horizon;          /* a row with a later time is future-dated: it does not move time */
+    const int64_t *horizons;  /* NULL, or pairs: after so many future-dated rows, this is the horizon; 0 ends */
+    int64_t rows;             /* that it has met, with a time or without */
+    int64_t future_rows;      /* of these, the future-dated ones */
+    int64_t future_least;     /* their least time */
 } mr_clock;
 
 /* Returns the time up to which no row is expected any more. */
@@ -46,7 +46,7 @@ size_t mr_clock_run(mr_clock *clock, const mr_column *time, size_t rows, uint32_
 /* Windows of one size, which begin every so often. */
 typedef struct {
     int64_t size, every;
-    int64_t offset; /* of a window's start  */
+    int64_t offset; /* of a window's start */
     int64_t grace;  /* behind a window's end, for which it takes late rows */
     int together;   /* write one pair for all windows of a row: the ends of the first and the last one */
 } mr_windows;
@@ -58,9 +58,9 @@ static inline int64_t mr_windows_end(int64_t time) { return time > MR_TIME_LAST 
 /* Where to go on with a batch. */
 typedef struct {
     size_t row;
-    int64_t end, last; /* of the next window of that row, and of its last one                 */
-    int inside;        /* whether these are set                                               */
-    size_t late;       /* number of rows so far that were late for all of their windows       */
+    int64_t end, last; /* of the next window of that row, and of its last one */
+    int inside;        /* whether these are set */
+    size_t late;       /* number of rows so far that were late for all of their windows */
 } mr_windows_at;
 
 /* Writes up to MR_BATCH pairs of a row and a window: the row's index, and the window's start and end. Returns how many,

@@ -1,10 +1,12 @@
-/* Finds strings that follow each other in one buffer, as those of a Parquet page do. Kernels can read them as one text. */
+/* Finds strings that follow each other in one buffer, as those of a Parquet page do. Kernels can read them as one
+ * text. */
 #ifndef MR_ADJACENT_H
 #define MR_ADJACENT_H
 
 #include "base/mr_column.h"
 
-#define MR_ADJACENT_GAP 4 /* most bytes between two of them: a length. So few share a page of memory with one of the two. */
+/* most bytes between two of them: a length. So few share a page of memory with one of the two. */
+#define MR_ADJACENT_GAP 4
 
 /* Returns the end of the adjacent strings from `first` on, which is not empty, as far as they span at most `most` bytes
  * beyond the first one's start. That one counts whatever its size. */

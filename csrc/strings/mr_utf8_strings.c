@@ -10,7 +10,7 @@
 #endif
 
 #define JOINED_BYTES (12 << 10) /* of the strings that are checked together */
-#define PADDING 64              /* zeros before and behind them             */
+#define PADDING 64              /* zeros before and behind them */
 
 static int is_ascii(const uint8_t *at, size_t size)
 {
@@ -25,7 +25,8 @@ static int is_ascii(const uint8_t *at, size_t size)
 }
 
 /* UTF-8 (Unicode 16.0, table 3-7) as a shift-based automaton: a state is the position of 6 bits in a byte's row, which
- * have the next state. That takes one shift for a byte, where mr_utf8_valid() mispredicts a branch for most characters. */
+ * have the next state. That takes one shift for a byte, where mr_utf8_valid() mispredicts a branch for most
+ * characters. */
 enum { INVALID = 0, WHOLE = 6, NEEDS_1 = 12, NEEDS_2 = 18, NEEDS_3 = 24, E0 = 30, ED = 36, F0 = 42, F4 = 48 };
 
 #define MOVE(from, to) ((uint64_t)(to) << (from))
@@ -64,13 +65,13 @@ static inline int is_utf8(const uint8_t *at, size_t size)
  * each rule some faults out, and what all three leave is there (Keiser and Lemire, "Validating UTF-8 in less than one
  * instruction per byte", 2021). */
 enum {
-    CUT = 1,          /* a lead byte without a continuation                              */
-    STRAY = 2,        /* a continuation behind ASCII                                     */
-    OVERLONG_2 = 4,   /* C0 or C1                                                        */
-    OVERLONG_3 = 8,   /* E0 80 to E0 9F                                                  */
-    SURROGATE = 16,   /* ED A0 to ED BF                                                  */
-    BEYOND_90 = 32,   /* F4 and above, before 90 to BF                                   */
-    BEYOND_80 = 64,   /* F0, or F5 and above, before 80 to 8F                            */
+    CUT = 1,          /* a lead byte without a continuation */
+    STRAY = 2,        /* a continuation behind ASCII */
+    OVERLONG_2 = 4,   /* C0 or C1 */
+    OVERLONG_3 = 8,   /* E0 80 to E0 9F */
+    SURROGATE = 16,   /* ED A0 to ED BF */
+    BEYOND_90 = 32,   /* F4 and above, before 90 to BF */
+    BEYOND_80 = 64,   /* F0, or F5 and above, before 80 to 8F */
     CONTINUED = 128,  /* two continuations, which is right only in a character of 3 or 4 bytes */
     ANY_LOWER = CUT | STRAY | CONTINUED,
     HIGH_LEAD = ANY_LOWER | BEYOND_90 | BEYOND_80,

@@ -16,7 +16,7 @@
 
 typedef struct {
     uint64_t line;        /* the number of the first line, if lines are numbered */
-    uint64_t size : 63;   /* of the bytes behind the header                      */
+    uint64_t size : 63;   /* of the bytes behind the header */
     uint64_t is_selected : 1;
 } mr_grep_header;
 
@@ -49,9 +49,9 @@ void mr_grep_narrow(mr_grep_lines *found, const mr_finder *finder);
 /* ---- for RE2 ---- */
 
 typedef enum {
-    MR_GREP_PLAIN,      /* the bytes of each line                                                */
-    MR_GREP_TERMINATED, /* with the LF                                                           */
-    MR_GREP_WRAPPED     /* each byte that is no letter, digit or underscore between two LFs      */
+    MR_GREP_PLAIN,      /* the bytes of each line */
+    MR_GREP_TERMINATED, /* with the LF */
+    MR_GREP_WRAPPED     /* each byte that is no letter, digit or underscore between two LFs */
 } mr_grep_form;
 
 /* Copies the lines, and writes count + 1 offsets. `out` has room for the text and an LF; wrapped, for three times
@@ -64,10 +64,10 @@ void mr_grep_keep(mr_grep_lines *found, const uint8_t *bits, size_t group);
 /* ---- records ---- */
 
 typedef struct {
-    int is_inverted;        /* the lines that are not listed are selected                  */
+    int is_inverted;        /* the lines that are not listed are selected */
     int is_numbered;
-    int is_bare;            /* there are no headers, so the records are the output itself  */
-    uint64_t before, after; /* lines of context; they need numbers                         */
+    int is_bare;            /* there are no headers, so the records are the output itself */
+    uint64_t before, after; /* lines of context; they need numbers */
 } mr_grep_layout;
 
 /* Bytes of headers that the records of so many listed lines have at most. */

@@ -7,7 +7,7 @@
 #define ALWAYS_INLINE static inline __attribute__((always_inline))
 
 #define STEP 16 /* bytes that are copied at once; enough for most tokens */
-#define LONG 64 /* tokens from this length on are copied by memcpy()     */
+#define LONG 64 /* tokens from this length on are copied by memcpy() */
 
 /* Room for the MR_NGRAMS_MAX - 1 tokens that wait, the tokens that end in a block, and the token that ends with the
  * text. Tokens are not empty, so at most every other byte of a block ends one. */
@@ -20,7 +20,7 @@ typedef struct {
 
 typedef struct {
     const mr_ngrams_rule *rule;
-    const uint8_t *limit; /* end of the text                                 */
+    const uint8_t *limit; /* end of the text */
     const uint8_t *after; /* byte after the last token, if the queue has any */
     uint8_t *out;
     size_t room, written, want;

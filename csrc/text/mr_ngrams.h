@@ -35,7 +35,7 @@
 #define MR_NGRAMS_MAX 64 /* tokens of one n-gram */
 
 typedef struct {
-    uint32_t n_min, n_max;   /* 1 <= n_min <= n_max <= MR_NGRAMS_MAX                    */
+    uint32_t n_min, n_max;   /* 1 <= n_min <= n_max <= MR_NGRAMS_MAX */
     uint32_t newlines_break; /* LF bytes in a gap that end the line; 0: lines never end */
 } mr_ngrams_rule;
 

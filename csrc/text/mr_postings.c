@@ -1,7 +1,7 @@
 #include "text/mr_postings.h"
 
 #define SHORT_MAX (2 * MR_POSTINGS_SPARE) /* longest piece that two stores of half this size cover */
-#define TAIL_MAX 21                       /* colon, 19 digits, and a comma, TAB or LF              */
+#define TAIL_MAX 21                       /* colon, 19 digits, and a comma, TAB or LF */
 
 mr_status mr_postings_pack(const uint8_t *value, size_t len, uint8_t *out, size_t *out_len)
 {

@@ -31,26 +31,26 @@
 #include "shuffle/mr_record.h"
 #include "base/mr_status.h"
 
-#define MR_POSTINGS_ONE_MAX 15  /* most bytes of a group of one posting            */
-#define MR_POSTINGS_HEAD 5      /* bytes of the largest number of documents, 2^32  */
+#define MR_POSTINGS_ONE_MAX 15  /* most bytes of a group of one posting */
+#define MR_POSTINGS_HEAD 5      /* bytes of the largest number of documents, 2^32 */
 #define MR_POSTINGS_SPARE 32    /* bytes that must be readable after the last path */
 #define MR_POSTINGS_A_CALL (1u << 20) /* postings that one call formats at most: about 10 ms */
 
 /* What is wrong with a value, in more detail than MR_CORRUPT. */
 typedef enum {
     MR_POSTINGS_SOUND = 0,
-    MR_POSTINGS_RECORD = 1,   /* the lengths of a record go past its block        */
-    MR_POSTINGS_NUMBER = 2,   /* a number is cut off or too large                 */
+    MR_POSTINGS_RECORD = 1,   /* the lengths of a record go past its block */
+    MR_POSTINGS_NUMBER = 2,   /* a number is cut off or too large */
     MR_POSTINGS_EMPTY = 3,    /* a value has no group, or a group has no postings */
-    MR_POSTINGS_ORDER = 4,    /* ids do not ascend                                */
-    MR_POSTINGS_DOCUMENT = 5, /* no document has this id                          */
-    MR_POSTINGS_COUNT = 6     /* a count is 0 or past int64                       */
+    MR_POSTINGS_ORDER = 4,    /* ids do not ascend */
+    MR_POSTINGS_DOCUMENT = 5, /* no document has this id */
+    MR_POSTINGS_COUNT = 6     /* a count is 0 or past int64 */
 } mr_postings_fault;
 
 /* Walks over the postings of a value. The caller zeroes it at the beginning of each value. */
 typedef struct {
     uint64_t left;     /* postings of the group that are still to be read */
-    uint64_t document; /* document of the posting that was read last      */
+    uint64_t document; /* document of the posting that was read last */
     int64_t count;
     mr_postings_fault fault;
 } mr_postings_cursor;
@@ -125,19 +125,19 @@ mr_status mr_postings_pack(const uint8_t *value, size_t len, uint8_t *out, size_
  * first block, and to start anew after the last block or an error. */
 typedef struct {
     const uint8_t *paths;   /* all paths one after the other, then MR_POSTINGS_SPARE bytes */
-    const uint64_t *offset; /* path d is paths[offset[d], offset[d + 1])                   */
-    uint64_t documents;     /* number of paths; ids must be below it                       */
+    const uint64_t *offset; /* path d is paths[offset[d], offset[d + 1]) */
+    uint64_t documents;     /* number of paths; ids must be below it */
     int with_counts;
 
-    size_t at;              /* offset in the block from which on it is still to be read    */
-    size_t value_end;       /* end of the current record's value; 0: between records       */
-    size_t key_at, key_len; /* key of the current record, in the block                     */
+    size_t at;              /* offset in the block from which on it is still to be read */
+    size_t value_end;       /* end of the current record's value; 0: between records */
+    size_t key_at, key_len; /* key of the current record, in the block */
     mr_postings_cursor cursor;
-    uint64_t held;          /* the document that was read and is not written yet           */
-    int64_t held_count;     /* its count; 0: none is held                                  */
+    uint64_t held;          /* the document that was read and is not written yet */
+    int64_t held_count;     /* its count; 0: none is held */
     const uint8_t *piece;   /* output that did not fit: a piece of the block or of `paths` */
     size_t piece_left;
-    uint8_t tail[24];       /* the tail that follows it, tail[tail_at, tail_end)           */
+    uint8_t tail[24];       /* the tail that follows it, tail[tail_at, tail_end) */
     size_t tail_at, tail_end;
 } mr_postings_text;
 

@@ -20,7 +20,7 @@
 #include <stdint.h>
 
 #define MR_TOKEN_BLOCK 4096 /* bytes; the index arrays of one block stay in the L1 cache */
-#define MR_TOKEN_SLACK 64   /* a kernel may write so many entries past the last one      */
+#define MR_TOKEN_SLACK 64   /* a kernel may write so many entries past the last one */
 
 typedef enum {
     MR_TOKENIZER_WHITESPACE = 0,
@@ -30,11 +30,11 @@ typedef enum {
 } mr_tokenizer;
 
 typedef struct {
-    uint32_t inside; /* in and out: 1 if the byte before the block is a token byte         */
-    uint32_t starts; /* out: number of tokens that begin in this block                     */
+    uint32_t inside; /* in and out: 1 if the byte before the block is a token byte */
+    uint32_t starts; /* out: number of tokens that begin in this block */
     uint32_t ends;   /* out: number of tokens that end in this block, before its last byte */
     /* Empty lines can begin and end at every byte. The other tokenizers use at most half of these arrays. */
-    uint16_t start[MR_TOKEN_BLOCK + MR_TOKEN_SLACK]; /* index of the first byte of each token   */
+    uint16_t start[MR_TOKEN_BLOCK + MR_TOKEN_SLACK]; /* index of the first byte of each token */
     uint16_t end[MR_TOKEN_BLOCK + MR_TOKEN_SLACK];   /* index after the last byte of each token */
 } mr_token_block;
 

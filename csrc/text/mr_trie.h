@@ -12,9 +12,9 @@
 typedef struct {
     uint32_t parent;
     uint32_t depth;
-    uint32_t fallback; /* the node of the longest proper suffix                                   */
-    uint32_t literal;  /* the node of the longest suffix that is a literal; UINT32_MAX: none is   */
-    uint8_t byte;      /* of the edge from the parent                                             */
+    uint32_t fallback; /* the node of the longest proper suffix */
+    uint32_t literal;  /* the node of the longest suffix that is a literal; UINT32_MAX: none is */
+    uint8_t byte;      /* of the edge from the parent */
 } mr_trie_node;
 
 /* The caller sets all fields above `node_count`, and zeroes the memory of `slots` and `starts`. */

@@ -16,8 +16,8 @@
 typedef struct {
     const uint8_t *text;
     size_t len;
-    size_t at;    /* offset of the next byte to read        */
-    size_t start; /* start of the open token, if `inside`   */
+    size_t at;    /* offset of the next byte to read */
+    size_t start; /* start of the open token, if `inside` */
     uint8_t *out; /* while `inside`, out has room for an LF */
     size_t room;
     size_t written;
@@ -30,9 +30,9 @@ typedef struct {
 /* A code point of the text, and how it is written. */
 typedef struct {
     unsigned len;   /* bytes in the text; 0: the end of the text cuts the sequence off */
-    unsigned token; /* whether it is in a token                                        */
-    unsigned size;  /* if so, number of bytes to write                                 */
-    uint32_t point; /* and the code point to write, folded or not                      */
+    unsigned token; /* whether it is in a token */
+    unsigned size;  /* if so, number of bytes to write */
+    uint32_t point; /* and the code point to write, folded or not */
 } glyph;
 
 INLINE int is_token(uint32_t point)

@@ -47,13 +47,13 @@ typedef enum {
 /* A node of a type. The nodes of a tree are consecutive, each before its children. */
 typedef struct {
     mr_layout_kind kind;
-    uint32_t width;    /* of a leaf's cells; 0: they differ in size                 */
-    uint32_t children; /* a list has one                                            */
+    uint32_t width;    /* of a leaf's cells; 0: they differ in size */
+    uint32_t children; /* a list has one */
     uint32_t nodes;    /* of its tree, so that its next sibling is so many behind it */
-    int32_t scale;     /* places of a decimal                                       */
-    int is_zoned;      /* of a timestamp                                            */
-    int64_t ticks;     /* of a date in a day, or of a timestamp in a second         */
-    mr_string key;     /* of a field: its name in JSON, with quotes and a colon     */
+    int32_t scale;     /* places of a decimal */
+    int is_zoned;      /* of a timestamp */
+    int64_t ticks;     /* of a date in a day, or of a timestamp in a second */
+    mr_string key;     /* of a field: its name in JSON, with quotes and a colon */
 } mr_layout;
 
 static inline int mr_layout_is_leaf(const mr_layout *layout) { return layout->kind < MR_LAYOUT_LIST; }
@@ -66,7 +66,7 @@ int mr_layout_type(const mr_layout *layout, mr_type *type);
 /* What is left of a list or a struct. */
 typedef struct {
     const uint8_t *at, *end;
-    uint32_t count; /* of members                          */
+    uint32_t count; /* of members */
     uint32_t width; /* of each in a packed list; otherwise 0 */
 } mr_members;
 
@@ -148,7 +148,8 @@ static inline uint64_t mr_cell_uint(mr_string leaf)
 /* Returns the number in a leaf of 2, 4 or 8 bytes. */
 double mr_cell_float(mr_string leaf);
 
-/* Finds the days of a date, or the microseconds of a timestamp, rounded down. Returns 0 outside of the years 1 to 9999. */
+/* Finds the days of a date, or the microseconds of a timestamp, rounded down. Returns 0 outside of the years 1 to
+ * 9999. */
 int mr_cell_time(const mr_layout *layout, mr_string leaf, int64_t *count);
 
 /* ---- writing. These return 0 if there is too little room; the caller makes more, and begins the cell again. */

@@ -6,10 +6,10 @@
 
 /* An array that is read. Its buffers must be large enough for its length; the offsets in them are checked. */
 typedef struct {
-    const uint8_t *valid;  /* a bit for each value; NULL: none is null                     */
-    const uint8_t *values; /* of a leaf with a fixed width, or offsets                     */
+    const uint8_t *valid;  /* a bit for each value; NULL: none is null */
+    const uint8_t *values; /* of a leaf with a fixed width, or offsets */
     const uint8_t *text;
-    uint64_t offset, length; /* of its values                                              */
+    uint64_t offset, length; /* of its values */
     uint64_t text_size;
     uint32_t offset_width; /* 4 or 8; 0 of a list whose values all have `list_size` elements */
     uint32_t list_size;
@@ -25,11 +25,11 @@ mr_status mr_cells_from_arrow(const mr_layout *layout, const mr_arrow_source *so
 
 /* An array that is written. */
 typedef struct {
-    uint8_t *valid;  /* zeroed; NULL if there are no nulls               */
+    uint8_t *valid;  /* zeroed; NULL if there are no nulls */
     uint8_t *values; /* zeroed; or offsets, of which the first is written */
     uint8_t *text;
-    uint64_t length, nulls, text_size; /* so far                          */
-    uint32_t offset_width, list_size;  /* as of a source                  */
+    uint64_t length, nulls, text_size; /* so far */
+    uint32_t offset_width, list_size;  /* as of a source */
 } mr_arrow_target;
 
 /* Appends a cell, or a null if it has no address. A first pass over all cells only counts, so that the caller can make

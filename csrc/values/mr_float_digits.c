@@ -8,7 +8,8 @@ __extension__ typedef unsigned __int128 uint128;
 
 #define DIGITS_MAX 38  /* that a uint128 holds */
 #define PLACES_MAX 27  /* 5^27 is the largest power of five in a uint64 */
-#define PLACES_LEAST 6 /* of a printed double; with fewer, a long number is an amount, even if a double is close to it */
+/* of a printed double; with fewer, a long number is an amount, even if a double is close to it */
+#define PLACES_LEAST 6
 
 static const uint64_t powers_of_five[PLACES_MAX + 1] = {
     1, 5, 25, 125, 625, 3125, 15625, 78125, 390625, 1953125, 9765625, 48828125, 244140625, 1220703125, 6103515625,

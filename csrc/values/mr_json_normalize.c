@@ -7,8 +7,8 @@
 #include "values/mr_number.h"
 
 #define DEPTH_MAX 200
-#define KEYS_MAX 2048    /* of all objects that are open                                 */
-#define INT_DIGITS_MAX 600 /* Python may be set to refuse ints of more than 640 digits   */
+#define KEYS_MAX 2048    /* of all objects that are open */
+#define INT_DIGITS_MAX 600 /* Python may be set to refuse ints of more than 640 digits */
 #define EXACT_DIGITS 15  /* a number with at most so many is the shortest for its double */
 
 typedef struct {

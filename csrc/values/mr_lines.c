@@ -9,7 +9,7 @@
 
 #define EACH(byte) (0x0101010101010101ull * (byte)) /* the same byte in all eight */
 #define VALUE_MAX (MR_FLOAT64_CHARS > MR_VALUE_CHARS ? MR_FLOAT64_CHARS : MR_VALUE_CHARS)
-#define CELLS 512   /* that are filled at a time, inside the L1 cache       */
+#define CELLS 512   /* that are filled at a time, inside the L1 cache */
 #define NO_CELL 255 /* as the size of a cell: the field is written directly */
 
 /* Returns the most bytes that a row takes without the texts that fit no cell. */

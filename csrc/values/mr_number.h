@@ -111,7 +111,7 @@ static inline int mr_float64_read_word(const uint8_t *at, size_t len, double *va
 
 #if defined(__SSE2__)
 
-extern const uint8_t mr_number_masks[32]; /* from byte n on, a mask of the last n of 16 bytes                       */
+extern const uint8_t mr_number_masks[32]; /* from byte n on, a mask of the last n of 16 bytes */
 extern const uint16_t mr_number_pairs[8]; /* 1 + 10 * 256; the compiler would make five operations of a constant */
 
 static inline __m128i mr_number_mask(size_t n)

@@ -60,7 +60,7 @@ mr_status mr_timestamp_parse(const uint8_t *at, size_t len, int64_t *us);
 typedef enum {
     MR_TIME_TIMESTAMP = 0,
     MR_TIME_DATE = 1, /* in a common spelling, it has no time of day */
-    MR_TIME_DAY = 2   /* the date of a timestamp                     */
+    MR_TIME_DAY = 2   /* the date of a timestamp */
 } mr_time_kind;
 
 /* Reads a time by a format: one of strptime, as Python has it in the C locale, but without directives that stand for

@@ -19,8 +19,8 @@ typedef struct {
 typedef struct {
     int year, month, day;
     int64_t days;    /* since 1970, once the date is complete */
-    int64_t clock;   /* microseconds since midnight          */
-    int zone;        /* seconds ahead of UTC                 */
+    int64_t clock;   /* microseconds since midnight */
+    int zone;        /* seconds ahead of UTC */
 } parts;
 
 /* ---- characters, numbers and names ----------------------------------------------------------- */

@@ -1,4 +1,5 @@
-/* Join tables of each kind, in a block of exactly their size: built in passes, probed, and probed again when damaged. */
+/* Join tables of each kind, in a block of exactly their size: built in passes, probed, and probed again when
+ * damaged. */
 #include "driver.h"
 #include "join/mr_lookup.h"
 

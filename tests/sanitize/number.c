@@ -1,4 +1,5 @@
-/* Numbers in text: every way to read one agrees, reads nothing outside of what it may, and reads back what was written. */
+/* Numbers in text: every way to read one agrees, reads nothing outside of what it may, and reads back what was
+ * written. */
 #include "driver.h"
 #include "values/mr_number.h"
 #include "values/mr_value.h"

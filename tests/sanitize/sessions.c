@@ -78,7 +78,8 @@ static void take_all(mr_sessions *sessions, window *rows, size_t count)
 
 static int64_t cell_of(int64_t time, int64_t gap) { return time / gap - (time % gap < 0); }
 
-/* Whether a row's piece comes before another one's: by cell, and there first the doubtful rows, as they were numbered. */
+/* Whether a row's piece comes before another one's: by cell, and there first the doubtful rows, as they were
+ * numbered. */
 static int comes_before(const window *a, const window *b, int64_t gap)
 {
     int64_t cells = cell_of(a->start, gap) - cell_of(b->start, gap);

@@ -1,4 +1,5 @@
-/* Kernels that read several strings as one text, the backtracker, and the bound of a top-N: none reads beside its input. */
+/* Kernels that read several strings as one text, the backtracker, and the bound of a top-N: none reads beside its
+ * input. */
 #include "driver.h"
 
 #include "expr/mr_backtrack.h"
