@@ -1,13 +1,13 @@
 /* db_benchmark groups|x|small|medium|big ROWS SEED > FILE: the tables of db-benchmark as CSV, of any size.
  *
- * `groups` is its table G1 with ROWS rows, and 100 as K. A key of K or ROWS / K values is a text (id1 to id3) or a number
- * (id4 to id6); v1 is a whole number up to 5, v2 one up to 15, and v3 a fraction below 100 of six decimals. All are
- * uniform.
+ * `groups` is its table G1 with ROWS rows, and 100 as K. A key of K or ROWS / K values is a text (id1 to id3) or a
+ * number (id4 to id6); v1 is a whole number up to 5, v2 one up to 15, and v3 a fraction below 100 of six decimals. All
+ * are uniform.
  *
  * `x` is the left table of the joins, with ROWS rows. It is joined with `small`, `medium` and `big`, which have ROWS
  * divided by a million, by a thousand, and by one: 10 or more. For each of these sizes there is a key, id1 to id3. Of
- * its values 9 in 11 are in both tables, 1 in 11 only in x and 1 in 11 only in the others. A value is once in a table of
- * its size. id4 to id6 are the same keys as text.
+ * its values 9 in 11 are in both tables, 1 in 11 only in x and 1 in 11 only in the others. A value is once in a table
+ * of its size. id4 to id6 are the same keys as text.
  */
 #include "random_words.h"
 
@@ -21,7 +21,10 @@
 static const char *const NAMES[TABLES] = {"x", "small", "medium", "big"};
 static const uint32_t HAS_KEYS[TABLES] = {3, 1, 2, 3};
 
-static uint32_t at_least_ten(uint32_t number) { return number < 10 ? 10 : number; }
+static uint32_t at_least_ten(uint32_t number)
+{
+    return number < 10 ? 10 : number;
+}
 
 static void shuffle(rng *r, uint32_t *values, uint32_t count)
 {

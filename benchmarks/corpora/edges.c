@@ -1,7 +1,7 @@
 /* edges NODES EDGES SEED > FILE: the edges of a directed graph as CSV, `source,target`.
  *
- * Nodes are the numbers from 0 on. Each is the source of one edge, and the other edges begin anywhere. Few nodes are the
- * targets of many edges: the share of edges that lead to the first x of all nodes is the square root of x.
+ * Nodes are the numbers from 0 on. Each is the source of one edge, and the other edges begin anywhere. Few nodes are
+ * the targets of many edges: the share of edges that lead to the first x of all nodes is the square root of x.
  */
 #include "random_words.h"
 

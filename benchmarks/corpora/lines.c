@@ -1,4 +1,5 @@
-/* lines BYTES SEED > FILE: lines of 100 bytes, the record size of the Sort Benchmark: 99 random characters and a newline.
+/* lines BYTES SEED > FILE: lines of 100 bytes, the record size of the Sort Benchmark: 99 random characters and a
+ * newline.
  *
  * The 64 characters include no blank, quote or separator, so every peer reads a line as one field.
  */

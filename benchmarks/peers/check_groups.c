@@ -1,8 +1,9 @@
 /* check_groups ROWS ANSWER: whether groups of rows are right, by value.
  *
- * ROWS is a corpus that rows.c made, lines of `k,v,n` or of JSON. ANSWER has a line `k,count,sum of n,sum of v,mean of v` for every
- * k, in any order, and may have a line of names before them. Whole numbers must be equal, fractions may be off by
- * ERROR_MAX of their value. Prints how many groups and rows there are, and by how much a fraction was off at most.
+ * ROWS is a corpus that rows.c made, lines of `k,v,n` or of JSON. ANSWER has a line `k,count,sum of n,sum of v,mean of
+ * v` for every k, in any order, and may have a line of names before them. Whole numbers must be equal, fractions may be
+ * off by ERROR_MAX of their value. Prints how many groups and rows there are, and by how much a fraction was off at
+ * most.
  *
  * The sums to compare with are those of Python's math.fsum: of the doubles that are nearest to the decimals, added
  * without an error and rounded once. A double of three decimals is a multiple of 1 / SCALE, so 128 bits hold the sum.

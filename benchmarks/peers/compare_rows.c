@@ -1,10 +1,11 @@
-/* compare_rows KEYS SORTED LEAST REFERENCE ANSWER...: whether two answers have the same rows, by value and in any order.
+/* compare_rows KEYS SORTED LEAST REFERENCE ANSWER...: whether two answers have the same rows, by value and in any
+ * order.
  *
  * REFERENCE is a file, and ANSWER one or several: of CSV, with names in the first line of each, or of lines of JSON
- * without objects inside. Columns count by their place. The first KEYS of them say which row it is, or `all` do. Numbers
- * are compared by value, whatever their form; other fields by their bytes, without quotes around them. A number behind
- * the keys may be off by ERROR_MAX of its value, or of LEAST if that is larger; but whole numbers below 10^12 must be
- * equal. The rows of ANSWER must be in the order of their first SORTED columns, which are numbers then.
+ * without objects inside. Columns count by their place. The first KEYS of them say which row it is, or `all` do.
+ * Numbers are compared by value, whatever their form; other fields by their bytes, without quotes around them. A number
+ * behind the keys may be off by ERROR_MAX of its value, or of LEAST if that is larger; but whole numbers below 10^12
+ * must be equal. The rows of ANSWER must be in the order of their first SORTED columns, which are numbers then.
  *
  * Prints the number of rows, and by how much a number was off at most.
  */
@@ -29,10 +30,10 @@ typedef struct {
 } row;
 
 typedef struct {
-    size_t keys, numbers;    /* columns that say which row it is, and those behind them */
-    size_t sorted;           /* the first of them, in whose order the rows are */
-    double last[NUMBERS_MAX];/* what the row before has there */
-    size_t rows, row_bytes;  /* 0 until a row was read */
+    size_t keys, numbers;     /* columns that say which row it is, and those behind them */
+    size_t sorted;            /* the first of them, in whose order the rows are */
+    double last[NUMBERS_MAX]; /* what the row before has there */
+    size_t rows, row_bytes;   /* 0 until a row was read */
     size_t room;
     char *list;
 } answer;
@@ -82,7 +83,8 @@ static const char *next_field(const char *at, const char *end, int is_json, cons
         at = memchr(at, ':', (size_t)(end - at)) + 1;
     int is_quoted = at < end && *at == '"';
     *field = at += is_quoted;
-    while (at < end && (is_quoted ? *at != '"' || at[1] == '"' : *at != ',' && *at != '\n' && *at != '\r' && *at != '}'))
+    while (at < end &&
+           (is_quoted ? *at != '"' || at[1] == '"' : *at != ',' && *at != '\n' && *at != '\r' && *at != '}'))
         at += 1 + (is_quoted && *at == '"');
     *size = (size_t)(at - *field);
     at += is_quoted;

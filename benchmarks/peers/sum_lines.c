@@ -134,7 +134,8 @@ int main(int argc, char **argv)
     int is_index = argc > 2 && !strcmp(argv[1], "index"), first = is_index ? 3 : 2;
     int are_groups = argc > 1 && !strcmp(argv[1], "groups");
     if (argc < 2 || (!is_index && !are_groups && strcmp(argv[1], "counts"))) {
-        fprintf(stderr, "usage: sum_lines counts FILE... | sum_lines groups FILE... | sum_lines index FOLDER FILE...\n");
+        fprintf(stderr,
+                "usage: sum_lines counts FILE... | sum_lines groups FILE... | sum_lines index FOLDER FILE...\n");
         return 2;
     }
     sums s = {.are_groups = are_groups};

@@ -7,7 +7,10 @@
 #define LOAD_PERCENT 66 /* the table grows when this share of its slots is occupied */
 #define AHEAD 64        /* keys that are hashed, and whose slots are prefetched, before the first is probed */
 
-static size_t first_slot(uint32_t hash, unsigned bits) { return hash >> (32 - bits); }
+static size_t first_slot(uint32_t hash, unsigned bits)
+{
+    return hash >> (32 - bits);
+}
 
 /* Returns the slot of a key, or the empty slot that the key would take. */
 static mr_accumulate_slot *find_slot(const mr_accumulate_table *table, const uint8_t *key, uint32_t key_size,

@@ -22,7 +22,7 @@ typedef struct {
 } mr_accumulate_entry;
 
 typedef struct {
-    uint32_t hash;              /* the upper half of the key's XXH3 */
+    uint32_t hash; /* the upper half of the key's XXH3 */
     uint32_t key_size;
     mr_accumulate_entry *entry; /* NULL: the slot is empty */
 } mr_accumulate_slot;

@@ -151,7 +151,8 @@ static int against_middle(const mr_big *p, const mr_big *q, int root, uint64_t b
     mr_big middle, once, twice;
     int exponent = (int)(bits >> FRACTION_BITS);
     uint64_t fraction = bits & (HIDDEN - 1);
-    mr_big_set_word(&middle, 2 * (exponent ? fraction | HIDDEN : fraction) + 1, (exponent ? exponent - 1 : 0) + LEAST - 1);
+    mr_big_set_word(&middle, 2 * (exponent ? fraction | HIDDEN : fraction) + 1,
+                    (exponent ? exponent - 1 : 0) + LEAST - 1);
     mr_big_multiply(&once, q, &middle);
     if (root)
         mr_big_multiply(&twice, &once, &middle);

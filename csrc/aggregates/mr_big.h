@@ -1,7 +1,7 @@
 /* Whole numbers of any size, times a power of two. Exact results are rounded from them, once.
  *
- * A number has its lowest bit set, so equal numbers have equal fields. All functions take time in proportion to the bits
- * between the lowest and the highest one, which are few unless the numbers are of very different sizes.
+ * A number has its lowest bit set, so equal numbers have equal fields. All functions take time in proportion to the
+ * bits between the lowest and the highest one, which are few unless the numbers are of very different sizes.
  */
 #ifndef MR_BIG_H
 #define MR_BIG_H

@@ -40,7 +40,10 @@ typedef struct {
 } mr_hyperloglog;
 
 /* Returns the largest value that a register can have: q + 1. */
-static inline unsigned mr_hyperloglog_rank_max(unsigned precision) { return 64 - precision + 1; }
+static inline unsigned mr_hyperloglog_rank_max(unsigned precision)
+{
+    return 64 - precision + 1;
+}
 
 static inline uint8_t mr_hyperloglog_rank(uint64_t hash, unsigned precision)
 {

@@ -13,8 +13,8 @@
 #include "aggregates/mr_products.h"
 #include "aggregates/mr_sum.h"
 
-/* Writes the bits of the variance of n >= 2 values with this sum and sum of squares, or of the deviation. The values are
- * counted in `unit`ths. */
+/* Writes the bits of the variance of n >= 2 values with this sum and sum of squares, or of the deviation. The values
+ * are counted in `unit`ths. */
 void mr_moments_variance(uint64_t n, const mr_sum *x, const mr_products *xx, uint64_t unit, int deviation,
                          uint64_t *bits);
 

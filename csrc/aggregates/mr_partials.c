@@ -9,10 +9,10 @@
 #define ROWS MR_PARTIALS_ROWS
 #define ADDEND_BITS 48
 #define ADDEND_MASK (((uint64_t)1 << ADDEND_BITS) - 1)
-#define HEADROOM 6       /* bits by which floats may exceed those that decide the anchor */
-#define ANCHOR_MIN 64    /* with anchors between these, the constants that split doubles are normal numbers */
+#define HEADROOM 6    /* bits by which floats may exceed those that decide the anchor */
+#define ANCHOR_MIN 64 /* with anchors between these, the constants that split doubles are normal numbers */
 #define ANCHOR_MAX 1900
-#define PASS_WORDS 6     /* most words of a cell that one loop over the rows adds to */
+#define PASS_WORDS 6      /* most words of a cell that one loop over the rows adds to */
 #define CACHED_WORDS 4096 /* of cells that stay in the L1 cache, and need no prefetching */
 #define INLINE static inline __attribute__((always_inline))
 
@@ -25,14 +25,20 @@ static uint32_t kind_of(const mr_state *state)
 {
     int has_floats = state->type == MR_TYPE_FLOAT;
     switch (state->kind) {
-    case MR_STATE_ROWS: return COUNT;
-    case MR_STATE_NULLS: return NULLS;
-    case MR_STATE_SUM: return has_floats ? FLOATS : INTS;
+    case MR_STATE_ROWS:
+        return COUNT;
+    case MR_STATE_NULLS:
+        return NULLS;
+    case MR_STATE_SUM:
+        return has_floats ? FLOATS : INTS;
     case MR_STATE_MIN:
-    case MR_STATE_MAX: return mr_type_is_text(state->type) ? NONE : EXTREME;
+    case MR_STATE_MAX:
+        return mr_type_is_text(state->type) ? NONE : EXTREME;
     case MR_STATE_SQUARES:
-    case MR_STATE_PRODUCTS: return has_floats ? FLOAT_PRODUCTS : PRODUCTS;
-    default: return NONE;
+    case MR_STATE_PRODUCTS:
+        return has_floats ? FLOAT_PRODUCTS : PRODUCTS;
+    default:
+        return NONE;
     }
 }
 
@@ -91,7 +97,8 @@ static const uint64_t *counts_of(const mr_partials *partials, const row_range *r
     const uint64_t *counts = ones;
     uint8_t either[ROWS];
     for (uint32_t s = 0; s < partials->states->count; s++) {
-        const uint8_t *nulls = partials->partial[s].kind == NULLS ? nulls_of(rows, &partials->states->state[s], either) : 0;
+        const uint8_t *nulls =
+            partials->partial[s].kind == NULLS ? nulls_of(rows, &partials->states->state[s], either) : 0;
         if (!nulls)
             continue;
         if (counts == ones)
@@ -136,7 +143,8 @@ static uint32_t anchor_of(const uint64_t *numbers, size_t count)
 }
 
 /* Writes doubles as high * 2^48 + low units of 2^(anchor - 1074). Returns whether that is exact for all of them. */
-static int split(const uint64_t *numbers, size_t count, uint32_t anchor, uint64_t *restrict high, uint64_t *restrict low)
+static int split(const uint64_t *numbers, size_t count, uint32_t anchor, uint64_t *restrict high,
+                 uint64_t *restrict low)
 {
     /* The last place of these is worth a unit of each part, so the fraction of a sum with one of them holds that
      * part. */
@@ -157,7 +165,8 @@ static int split(const uint64_t *numbers, size_t count, uint32_t anchor, uint64_
 }
 
 /* Does the same for numbers of any type, and sets an anchor that is 0. */
-static int split_numbers(mr_type type, const uint64_t *numbers, size_t count, uint32_t *anchor, uint64_t (*parts)[ROWS])
+static int split_numbers(mr_type type, const uint64_t *numbers, size_t count, uint32_t *anchor,
+                         uint64_t (*parts)[ROWS])
 {
     if (type == MR_TYPE_FLOAT) {
         *anchor = *anchor ? *anchor : anchor_of(numbers, count);
@@ -170,10 +179,12 @@ static int split_numbers(mr_type type, const uint64_t *numbers, size_t count, ui
 }
 
 /* Multiplies numbers that are split. Writes four digits of 48 bits, from the lowest to the one with the sign. */
-INLINE void multiply_parts(uint64_t (*a)[ROWS], uint64_t (*b)[ROWS], size_t count, uint64_t (*restrict digits)[ROWS])
+INLINE void multiply_parts(uint64_t (*a)[ROWS], uint64_t (*b)[ROWS], size_t count,
+                           uint64_t (*restrict digits)[ROWS])
 {
     for (size_t i = 0; i < count; i++) {
-        int64_t a_high = (int64_t)a[0][i], a_low = (int64_t)a[1][i], b_high = (int64_t)b[0][i], b_low = (int64_t)b[1][i];
+        int64_t a_high = (int64_t)a[0][i], a_low = (int64_t)a[1][i], b_high = (int64_t)b[0][i],
+                b_low = (int64_t)b[1][i];
         __int128 sum = (__int128)a_low * b_low;
         digits[0][i] = (uint64_t)sum & ADDEND_MASK;
         sum >>= ADDEND_BITS;
@@ -260,7 +271,7 @@ typedef struct {
     uint64_t *cells;
     const uint32_t *numbers;
     size_t count, words;
-    int is_single; /* there is one group */
+    int is_single;  /* there is one group */
     int prefetches; /* the next loop is the first to touch cells that may be outside the cache */
 } targets;
 
@@ -300,12 +311,23 @@ static uint64_t add_words(targets *to, size_t at, const uint64_t *const *addends
         return cells[to->words];
     }
     switch (width) {
-    case 1: firsts = scatter(to, cells, addends, 1); break;
-    case 2: firsts = scatter(to, cells, addends, 2); break;
-    case 3: firsts = scatter(to, cells, addends, 3); break;
-    case 4: firsts = scatter(to, cells, addends, 4); break;
-    case 5: firsts = scatter(to, cells, addends, 5); break;
-    default: firsts = scatter(to, cells, addends, PASS_WORDS);
+    case 1:
+        firsts = scatter(to, cells, addends, 1);
+        break;
+    case 2:
+        firsts = scatter(to, cells, addends, 2);
+        break;
+    case 3:
+        firsts = scatter(to, cells, addends, 3);
+        break;
+    case 4:
+        firsts = scatter(to, cells, addends, 4);
+        break;
+    case 5:
+        firsts = scatter(to, cells, addends, 5);
+        break;
+    default:
+        firsts = scatter(to, cells, addends, PASS_WORDS);
     }
     to->prefetches = 0;
     return firsts;
@@ -440,7 +462,8 @@ static void copy_limbs(uint64_t *address, size_t words, mr_state_arena *arena)
 
 static void merge_floats(const uint64_t *parts, uint32_t anchor, mr_sum *sum, mr_state_arena *arena, int is_copy)
 {
-    unsigned __int128 window = ((unsigned __int128)(int64_t)parts[0] << ADDEND_BITS) + (unsigned __int128)(int64_t)parts[1];
+    unsigned __int128 window =
+        ((unsigned __int128)(int64_t)parts[0] << ADDEND_BITS) + (unsigned __int128)(int64_t)parts[1];
     const mr_sum more = {(uint64_t)window, (uint64_t)(window >> 64), anchor, 0};
     if (!(sum->low | sum->high)) { /* a wide sum has an address there */
         sum->low = more.low, sum->high = more.high, sum->anchor = anchor;
@@ -454,7 +477,8 @@ static void merge_floats(const uint64_t *parts, uint32_t anchor, mr_sum *sum, mr
     }
 }
 
-static void merge_products(const uint64_t *digits, uint32_t anchor, mr_products *sum, mr_state_arena *arena, int is_copy)
+static void merge_products(const uint64_t *digits, uint32_t anchor, mr_products *sum, mr_state_arena *arena,
+                           int is_copy)
 {
     if (!(sum->window[0] | sum->window[1] | sum->window[2] | sum->window[3])) {
         __int128 rest = (int64_t)digits[0];

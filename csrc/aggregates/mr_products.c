@@ -6,10 +6,10 @@
 
 typedef unsigned __int128 uint128;
 
-#define UNIT 2148        /* the lowest bit of a wide sum is 2^-2148 */
-#define WINDOW_BITS 254  /* of the size of a window, so that one more addition always fits */
-#define HEADROOM 64      /* free bits above the values in a new window */
-#define SPREAD 63        /* free bits below them, if there is room */
+#define UNIT 2148       /* the lowest bit of a wide sum is 2^-2148 */
+#define WINDOW_BITS 254 /* of the size of a window, so that one more addition always fits */
+#define HEADROOM 64     /* free bits above the values in a new window */
+#define SPREAD 63       /* free bits below them, if there is room */
 
 static unsigned length_of(uint128 size) /* in bits */
 {
@@ -119,7 +119,8 @@ const uint8_t *mr_products_merge(mr_products *sum, const uint8_t *at, const uint
         return at;
     at = mr_varint_get(at, end, &first);
     uint64_t bytes = head >> 1;
-    if (!at || bytes > (uint64_t)(end - at) || first > 64 * MR_PRODUCTS_LIMBS || 8 * bytes > 64 * MR_PRODUCTS_LIMBS - first)
+    if (!at || bytes > (uint64_t)(end - at) || first > 64 * MR_PRODUCTS_LIMBS ||
+        8 * bytes > 64 * MR_PRODUCTS_LIMBS - first)
         return 0;
     for (uint64_t i = 0; sum && i < bytes; i += 8) {
         uint64_t word = 0;

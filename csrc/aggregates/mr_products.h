@@ -1,8 +1,8 @@
 /* Exact sums of products of two numbers, from which variances and correlations are computed (mr_moments.h).
  *
  * This is mr_sum.h for products. The product of two doubles is a whole number of units of 2^-2148 and has 106 bits, so
- * the window has 256 bits, and a wide sum 68 words. The product of two ints has 126 bits, and their sums always fit into
- * the window.
+ * the window has 256 bits, and a wide sum 68 words. The product of two ints has 126 bits, and their sums always fit
+ * into the window.
  *
  * Infinities and NaN are left out, because the sum of the numbers themselves knows of them.
  *
@@ -28,7 +28,7 @@ typedef struct {
     uint64_t anchor;    /* the window counts in units of 2^(anchor - 2148) */
 } mr_products;
 
-#define MR_PRODUCTS_ONE 2148 /* the anchor of a window that counts in units of 1 */
+#define MR_PRODUCTS_ONE 2148                 /* the anchor of a window that counts in units of 1 */
 #define MR_PRODUCTS_WIDE ((uint64_t)1 << 32) /* takes the place of the anchor */
 
 /* A number to multiply: size * 2^(at - 1074). */
@@ -108,8 +108,8 @@ void mr_products_get(const mr_products *sum, mr_big *big);
 /* Writes the sum in its stored form. Returns the byte after it. */
 uint8_t *mr_products_put(const mr_products *sum, uint8_t *out);
 
-/* Adds a stored sum; without `sum` it only skips it. Returns the byte after it, or NULL if the bytes are corrupt. If the
- * sum has to become wide, it takes MR_PRODUCTS_LIMBS words from *limbs and advances that. */
+/* Adds a stored sum; without `sum` it only skips it. Returns the byte after it, or NULL if the bytes are corrupt. If
+ * the sum has to become wide, it takes MR_PRODUCTS_LIMBS words from *limbs and advances that. */
 const uint8_t *mr_products_merge(mr_products *sum, const uint8_t *at, const uint8_t *end, uint64_t **limbs);
 
 #endif

@@ -5,7 +5,10 @@
 
 #define BINS ((size_t)1 << MR_SELECT_BITS)
 
-static int has_pairs(const mr_selection *selection) { return selection->values > selection->room; }
+static int has_pairs(const mr_selection *selection)
+{
+    return selection->values > selection->room;
+}
 
 void mr_selection_begin(mr_selection *selection, uint64_t values)
 {

@@ -35,8 +35,8 @@ int mr_selection_add(mr_selection *selection, uint64_t value, uint64_t times);
 /* Adds the values of a pack (mr_value_log.h). Returns 0 as above, or if it does not parse. */
 int mr_selection_add_pack(mr_selection *selection, const uint8_t *at, const uint8_t *end);
 
-/* Sets found[0] to the value of a rank, counted from 0, and found[1] to the next one if `wants_next`. All values must be
- * there, and the ranks must exist. Returns 0 if the file fails. */
+/* Sets found[0] to the value of a rank, counted from 0, and found[1] to the next one if `wants_next`. All values must
+ * be there, and the ranks must exist. Returns 0 if the file fails. */
 int mr_selection_find(mr_selection *selection, uint64_t rank, int wants_next, uint64_t found[2]);
 
 #endif

@@ -31,8 +31,11 @@ uint8_t *mr_series_put(const mr_series *series, const mr_column *column, size_t 
 {
     out = mr_ordered_put_int(out, series->number);
     switch (series->kind) {
-    case MR_SERIES_INPUT: return put_in_input_order(series, column, row, out);
-    case MR_SERIES_SKETCH: return put_in_sketch(column, row, out);
-    default: return mr_ordered_put(column, row, 1, out);
+    case MR_SERIES_INPUT:
+        return put_in_input_order(series, column, row, out);
+    case MR_SERIES_SKETCH:
+        return put_in_sketch(column, row, out);
+    default:
+        return mr_ordered_put(column, row, 1, out);
     }
 }

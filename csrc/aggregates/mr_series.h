@@ -29,10 +29,10 @@ typedef enum {
 
 typedef struct {
     mr_series_kind kind;
-    uint32_t column; /* its index in a batch */
-    uint32_t number; /* among the series of a group */
-    uint64_t task;   /* for MR_SERIES_INPUT: tasks, and rows inside each, ascend as the input does */
-    uint64_t row;    /* number of the first row of the batch */
+    uint32_t column;  /* its index in a batch */
+    uint32_t number;  /* among the series of a group */
+    uint64_t task;    /* for MR_SERIES_INPUT: tasks, and rows inside each, ascend as the input does */
+    uint64_t row;     /* number of the first row of the batch */
     uint32_t numbers; /* if rows come in another order: 1 + the index of a column with the number of each row; else 0 */
 } mr_series;
 

@@ -12,8 +12,8 @@
  *   top           the largest values, see mr_top.h
  *
  * A state may belong to a pair of columns, of which `other` is the second. It then takes only rows in which neither is
- * null, and so does the number of nulls that belongs to it. The first of such a pair is the value in the row in which the
- * other column is least, and the last that in which it is greatest, in whatever order rows and states come.
+ * null, and so does the number of nulls that belongs to it. The first of such a pair is the value in the row in which
+ * the other column is least, and the last that in which it is greatest, in whatever order rows and states come.
  *
  * In a group table, whose speed is that of the cache, two numbers of nulls share a word; so a table must be emptied
  * before it has taken 2^32 rows. Nulls count as rows and nothing else. The least and the largest of floats are those of
@@ -28,9 +28,9 @@
  *           | LEB128 of (42 << 3 | flags), u64{34}     the same as its limbs, if the expansion has over 41 terms
  *           | 00 | 01 LEB128 (zigzag int) | 01 double  min, max, first, last
  *           | LEB128 of (size + 1) | 00, string        the same of strings
- *           | 00 | LEB128 of (number + 1), state       first and last as another column counts, which has no negative ones
- *           | products (mr_products.h) | top (mr_top.h)
- *           | 00 LEB128                                instead of all states: how often a value occurs (mr_series.h)
+ *           | 00 | LEB128 of (number + 1), state       first and last as another column counts, which has no negative
+ * ones | products (mr_products.h) | top (mr_top.h) | 00 LEB128                                instead of all states:
+ * how often a value occurs (mr_series.h)
  *
  * Equal states have equal bytes, and the bytes of several groups, one after the other, can be folded into one.
  */
@@ -79,7 +79,10 @@ static inline int mr_state_is_float_sum(const mr_state *state)
     return state->kind == MR_STATE_SUM && state->type == MR_TYPE_FLOAT;
 }
 
-static inline int mr_state_is_products(const mr_state *state) { return state->kind >= MR_STATE_SQUARES; }
+static inline int mr_state_is_products(const mr_state *state)
+{
+    return state->kind >= MR_STATE_SQUARES;
+}
 
 /* Whether it is the first or the last value as another column counts. */
 static inline int mr_state_is_placed(const mr_state *state)
@@ -88,7 +91,10 @@ static inline int mr_state_is_placed(const mr_state *state)
 }
 
 /* Returns the words that a string takes in an arena. */
-static inline size_t mr_state_words(size_t bytes) { return (bytes + 7) / 8; }
+static inline size_t mr_state_words(size_t bytes)
+{
+    return (bytes + 7) / 8;
+}
 
 /* Sets the places of the states, and the numbers that follow from them. The caller has set `packed`. */
 void mr_states_place(mr_states *states);
@@ -115,9 +121,9 @@ size_t mr_states_size(const mr_states *states, const uint64_t *row);
 /* Encodes the states of a group. Returns the byte after them. */
 uint8_t *mr_states_encode(const mr_states *states, const uint64_t *row, uint8_t *out);
 
-/* Adds encoded states to a row of states that is not packed, whose strings then point into these bytes. Without a row it
- * only skips them. Returns the byte after them, or NULL if they are corrupt. The arena must have room for the limbs of
- * all exact sums, unless they are wide already. */
+/* Adds encoded states to a row of states that is not packed, whose strings then point into these bytes. Without a row
+ * it only skips them. Returns the byte after them, or NULL if they are corrupt. The arena must have room for the limbs
+ * of all exact sums, unless they are wide already. */
 const uint8_t *mr_states_merge(const mr_states *states, const uint8_t *at, const uint8_t *end, uint64_t *row,
                                mr_state_arena *arena);
 
@@ -146,8 +152,8 @@ int mr_states_load(const mr_state_folder *folder, const uint8_t *value, size_t l
 
 #define MR_STATES_LOADED 128 /* most groups of mr_states_load_all() */
 
-/* Sets `count` rows of states, one behind the other, to the states in at[i] up to end[i]. It takes one state of all groups
- * at a time. Returns 0 if it meets corrupt bytes or wide sums: load these groups one by one then. */
+/* Sets `count` rows of states, one behind the other, to the states in at[i] up to end[i]. It takes one state of all
+ * groups at a time. Returns 0 if it meets corrupt bytes or wide sums: load these groups one by one then. */
 int mr_states_load_all(const mr_state_folder *folder, const uint8_t *const *at, const uint8_t *const *end, size_t count,
                        uint64_t *rows);
 

@@ -35,7 +35,10 @@ static void set_window(mr_sum *sum, uint128 size, int negative)
 
 /* ---- limbs: a number in two's complement, lowest word first ------------------------------ */
 
-static uint64_t *limbs_of(const mr_sum *sum) { return (uint64_t *)(uintptr_t)sum->low; }
+static uint64_t *limbs_of(const mr_sum *sum)
+{
+    return (uint64_t *)(uintptr_t)sum->low;
+}
 
 /* Adds or subtracts size * 2^at. */
 static void add_to_limbs(uint64_t *limbs, uint128 size, unsigned at, int negative)
@@ -47,7 +50,8 @@ static void add_to_limbs(uint64_t *limbs, uint128 size, unsigned at, int negativ
     for (unsigned i = at / 64, n = 0; i < MR_SUM_LIMBS && (n < 3 || carry); i++, n++) {
         uint64_t word = n < 3 ? words[n] : 0, before = limbs[i];
         limbs[i] = negative ? before - word - carry : before + word + carry;
-        carry = negative ? before < word || (carry && before == word) : limbs[i] < before || (carry && limbs[i] == before);
+        carry =
+            negative ? before < word || (carry && before == word) : limbs[i] < before || (carry && limbs[i] == before);
     }
 }
 

@@ -16,7 +16,10 @@ void mr_top_add_number(uint64_t *words, uint32_t limit, uint64_t ordered)
     value[at] = ordered;
 }
 
-static const uint8_t *address_of(uint64_t word) { return (const uint8_t *)(uintptr_t)word; }
+static const uint8_t *address_of(uint64_t word)
+{
+    return (const uint8_t *)(uintptr_t)word;
+}
 
 static int is_less(const uint64_t *string, mr_string text)
 {

@@ -19,8 +19,8 @@
 /* Adds a number, of which the larger one is the larger integer. */
 void mr_top_add_number(uint64_t *words, uint32_t limit, uint64_t ordered);
 
-/* Makes a place for a string, unless it is too small. Returns the two words of its address and size, which hold a string
- * that is no longer wanted, or zeros; NULL: it is too small. */
+/* Makes a place for a string, unless it is too small. Returns the two words of its address and size, which hold a
+ * string that is no longer wanted, or zeros; NULL: it is too small. */
 uint64_t *mr_top_place(uint64_t *words, uint32_t limit, mr_string text);
 
 /* Returns the most bytes that the state takes, when encoded. */
@@ -28,8 +28,8 @@ size_t mr_top_size(const uint64_t *words, int is_text);
 
 uint8_t *mr_top_put(const uint64_t *words, int is_text, uint8_t *out);
 
-/* Adds an encoded state; without words it only skips it. Strings then point into these bytes. Returns the byte after it,
- * or NULL if the bytes are corrupt. */
+/* Adds an encoded state; without words it only skips it. Strings then point into these bytes. Returns the byte after
+ * it, or NULL if the bytes are corrupt. */
 const uint8_t *mr_top_merge(uint64_t *words, uint32_t limit, int is_text, const uint8_t *at, const uint8_t *end);
 
 #endif

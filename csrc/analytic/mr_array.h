@@ -25,7 +25,10 @@ typedef struct {
     size_t text_size;
 } mr_array;
 
-static inline int mr_array_is_null(const mr_array *array, size_t row) { return array->nulls && array->nulls[row]; }
+static inline int mr_array_is_null(const mr_array *array, size_t row)
+{
+    return array->nulls && array->nulls[row];
+}
 
 /* Returns the string for which a word of the array stands. */
 static inline mr_string mr_array_string(const mr_array *array, uint64_t word)

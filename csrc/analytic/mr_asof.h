@@ -15,11 +15,11 @@
 typedef enum { MR_ASOF_BACKWARD, MR_ASOF_FORWARD, MR_ASOF_NEAREST } mr_asof_strategy;
 
 typedef struct {
-    const uint64_t *offsets; /* of the partitions, and of their end */
-    size_t count;            /* of partitions */
-    const uint64_t *order;   /* the position of each sorted row */
-    mr_array times;          /* without values: the first row of a partition is the match */
-    uint64_t *hints;         /* for each partition, an index within it; zero at first */
+    const uint64_t *offsets;   /* of the partitions, and of their end */
+    size_t count;              /* of partitions */
+    const uint64_t *order;     /* the position of each sorted row */
+    mr_array times;            /* without values: the first row of a partition is the match */
+    uint64_t *hints;           /* for each partition, an index within it; zero at first */
     mr_asof_strategy strategy; /* of strings, not the nearest */
     int allows_equal;
     int has_tolerance;  /* not for strings */

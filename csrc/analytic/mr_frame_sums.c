@@ -3,22 +3,22 @@
 #include <string.h>
 
 /* The additions of one frame depend on each other, so neighbouring frames fill the lanes of eight registers. */
-#define DEFINE_FRAME_SUMS(level, target, lanes)                                                                       \
-    target void mr_frame_sums_##level(uint64_t *sums, const uint64_t *addends, size_t width, size_t frames)           \
-    {                                                                                                                 \
-        typedef double vector __attribute__((vector_size(8 * (lanes)), aligned(8), may_alias));                       \
-        size_t first = 0;                                                                                             \
-        for (; first + 8 * (lanes) <= frames; first += 8 * (lanes)) {                                                 \
-            vector totals[8];                                                                                         \
-            for (size_t index = 0; index < 8; index++)                                                                \
-                totals[index] = ((const vector *)(addends + first))[index];                                           \
-            for (size_t offset = 1; offset < width; offset++)                                                         \
-                for (size_t index = 0; index < 8; index++)                                                            \
-                    totals[index] += ((const vector *)(addends + first + offset))[index];                             \
-            for (size_t index = 0; index < 8; index++)                                                                \
-                ((vector *)(sums + first))[index] = totals[index];                                                    \
-        }                                                                                                             \
-        add_few_frames(sums + first, addends + first, width, frames - first);                                         \
+#define DEFINE_FRAME_SUMS(level, target, lanes)                                                             \
+    target void mr_frame_sums_##level(uint64_t *sums, const uint64_t *addends, size_t width, size_t frames) \
+    {                                                                                                       \
+        typedef double vector __attribute__((vector_size(8 * (lanes)), aligned(8), may_alias));             \
+        size_t first = 0;                                                                                   \
+        for (; first + 8 * (lanes) <= frames; first += 8 * (lanes)) {                                       \
+            vector totals[8];                                                                               \
+            for (size_t index = 0; index < 8; index++)                                                      \
+                totals[index] = ((const vector *)(addends + first))[index];                                 \
+            for (size_t offset = 1; offset < width; offset++)                                               \
+                for (size_t index = 0; index < 8; index++)                                                  \
+                    totals[index] += ((const vector *)(addends + first + offset))[index];                   \
+            for (size_t index = 0; index < 8; index++)                                                      \
+                ((vector *)(sums + first))[index] = totals[index];                                          \
+        }                                                                                                   \
+        add_few_frames(sums + first, addends + first, width, frames - first);                               \
     }
 
 enum { FEW_FRAMES_MAX = 64 };

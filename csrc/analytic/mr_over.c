@@ -17,7 +17,10 @@ typedef struct {
     size_t step; /* 1, or -1 modulo 2^64 */
 } row_walk;
 
-INLINE int is_nan(value_kind kind, uint64_t word) { return kind == FLOATS && (word & ~MR_SUM_SIGN) > MR_SUM_INFINITY; }
+INLINE int is_nan(value_kind kind, uint64_t word)
+{
+    return kind == FLOATS && (word & ~MR_SUM_SIGN) > MR_SUM_INFINITY;
+}
 
 INLINE __int128 wide_of(const mr_array *array, uint64_t word)
 {
@@ -54,7 +57,8 @@ typedef struct {
 } exact_sum;
 
 /* Adds a value, or subtracts it if `sign` is -1. `limbs` is the room for a sum of floats that has to become wide. */
-INLINE void add_exactly(exact_sum *sum, const mr_array *array, value_kind kind, uint64_t word, int sign, uint64_t *limbs)
+INLINE void add_exactly(exact_sum *sum, const mr_array *array, value_kind kind, uint64_t word, int sign,
+                        uint64_t *limbs)
 {
     if (kind == INTEGERS) {
         sum->low += (uint128)((__int128)(int64_t)word * sign);
@@ -72,7 +76,9 @@ INLINE void add_exactly(exact_sum *sum, const mr_array *array, value_kind kind, 
             mr_sum_add(&sum->finite, signed_word);
         }
     } else {
-        *(is_nan(kind, word) ? &sum->nans : word & MR_SUM_SIGN ? &sum->minus_infinities : &sum->plus_infinities) += sign;
+        *(is_nan(kind, word)   ? &sum->nans
+          : word & MR_SUM_SIGN ? &sum->minus_infinities
+                               : &sum->plus_infinities) += sign;
     }
 }
 
@@ -391,22 +397,38 @@ INLINE int run_partition(mr_over *over, size_t start, size_t stop, value_kind ki
 {
     const row_walk walk = {over->is_reversed ? stop - 1 : start, stop - start, over->is_reversed ? SIZE_MAX : 1};
     switch (over->kind) {
-    case MR_OVER_SHIFT: shift(over, walk); break;
-    case MR_OVER_FILL: fill(over, walk); break;
+    case MR_OVER_SHIFT:
+        shift(over, walk);
+        break;
+    case MR_OVER_FILL:
+        fill(over, walk);
+        break;
     case MR_OVER_FIRST:
         repeat(over, start, stop, over->argument.values[walk.first], mr_array_is_null(&over->argument, walk.first));
         break;
-    case MR_OVER_LEN: repeat(over, start, stop, walk.count, 0); break;
-    case MR_OVER_CUM_COUNT: cumulative_count(over, walk); break;
-    case MR_OVER_CUM_SUM: return cumulative_sum(over, walk, kind);
-    case MR_OVER_CUM_MIN: cumulative_extreme(over, walk, kind, 0); break;
-    case MR_OVER_CUM_MAX: cumulative_extreme(over, walk, kind, 1); break;
+    case MR_OVER_LEN:
+        repeat(over, start, stop, walk.count, 0);
+        break;
+    case MR_OVER_CUM_COUNT:
+        cumulative_count(over, walk);
+        break;
+    case MR_OVER_CUM_SUM:
+        return cumulative_sum(over, walk, kind);
+    case MR_OVER_CUM_MIN:
+        cumulative_extreme(over, walk, kind, 0);
+        break;
+    case MR_OVER_CUM_MAX:
+        cumulative_extreme(over, walk, kind, 1);
+        break;
     case MR_OVER_RANK_AVERAGE:
     case MR_OVER_RANK_MIN:
     case MR_OVER_RANK_MAX:
     case MR_OVER_RANK_DENSE:
-    case MR_OVER_RANK_ORDINAL: rank(over, start, stop, kind); break;
-    default: return rolling(over, (frame){start, stop}, kind);
+    case MR_OVER_RANK_ORDINAL:
+        rank(over, start, stop, kind);
+        break;
+    default:
+        return rolling(over, (frame){start, stop}, kind);
     }
     return 1;
 }

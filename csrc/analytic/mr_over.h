@@ -52,7 +52,7 @@ typedef struct {
     const uint64_t *frame_starts; /* the time at which each frame begins; NULL: `size` before its end */
     int includes_start, includes_end;
 
-    mr_array result;   /* with flags. Strings refer to the argument's text, except for sums, which need room for theirs */
+    mr_array result; /* with flags. Strings refer to the argument's text, except for sums, which need room for theirs */
     uint64_t *scratch; /* a word for each row of the largest partition, for rolling functions */
     mr_frame_sums_fn frame_sums;
 } mr_over;

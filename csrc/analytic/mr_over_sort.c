@@ -12,9 +12,15 @@ typedef struct {
     uint64_t *words, *entries;
 } pairs;
 
-static inline pairs pairs_from(pairs all, size_t first) { return (pairs){all.words + first, all.entries + first}; }
+static inline pairs pairs_from(pairs all, size_t first)
+{
+    return (pairs){all.words + first, all.entries + first};
+}
 
-static inline unsigned bit_length(uint64_t word) { return word ? 64 - (unsigned)__builtin_clzll(word) : 0; }
+static inline unsigned bit_length(uint64_t word)
+{
+    return word ? 64 - (unsigned)__builtin_clzll(word) : 0;
+}
 
 /* Writes the pairs of `from` in order to `to`, which may be the same. */
 static void insertion_sort(pairs from, pairs to, size_t count)
@@ -108,8 +114,8 @@ static void sort_runs(const mr_over_sorter *sorter, uint64_t *words)
 }
 
 /* Sorts a run of strings that agree in their first `depth` bytes. */
-static void sort_strings(const mr_over_sorter *sorter, const mr_array *key, uint64_t flip, uint64_t *words, size_t start,
-                         size_t stop, size_t depth)
+static void sort_strings(const mr_over_sorter *sorter, const mr_array *key, uint64_t flip, uint64_t *words,
+                         size_t start, size_t stop, size_t depth)
 {
     for (; stop - start > 1; depth += MR_WORD_BYTES) {
         for (size_t index = start; index < stop; index++) {

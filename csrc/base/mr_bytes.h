@@ -71,7 +71,10 @@ static inline int mr_bytes_same(const uint8_t *a, const uint8_t *b, size_t size)
 }
 
 /* Has the processor fetch bytes that will be changed soon. */
-static inline void mr_bytes_prefetch(const void *at) { __builtin_prefetch(at, 1); }
+static inline void mr_bytes_prefetch(const void *at)
+{
+    __builtin_prefetch(at, 1);
+}
 
 /* Whether a string is short, and its bytes are from 01 to 7F. Otherwise it has to be looked at. */
 static inline int mr_bytes_are_plain(const uint8_t *at, size_t size)

@@ -26,10 +26,16 @@ static inline int mr_type_is_text(mr_type type)
     return type == MR_TYPE_STRING || type == MR_TYPE_JSON || type == MR_TYPE_BINARY;
 }
 
-static inline int mr_type_is_decimal(mr_type type) { return type >= MR_TYPE_DECIMAL && type < MR_TYPE_BINARY; }
+static inline int mr_type_is_decimal(mr_type type)
+{
+    return type >= MR_TYPE_DECIMAL && type < MR_TYPE_BINARY;
+}
 
 /* Returns the places of a decimal type. */
-static inline unsigned mr_type_scale(mr_type type) { return (unsigned)(type - MR_TYPE_DECIMAL); }
+static inline unsigned mr_type_scale(mr_type type)
+{
+    return (unsigned)(type - MR_TYPE_DECIMAL);
+}
 
 typedef struct {
     const uint8_t *at;
@@ -48,12 +54,12 @@ typedef struct {
  * The value of a null is 0, or the empty string. Strings point into the text that was read, or into memory of the
  * reader, so they are valid until the next batch is read.
  *
- * A column with a dictionary has its values too, so a kernel may ignore the codes. A kernel that moves or changes values
- * must do the same with the codes, or clear `dictionary`. */
+ * A column with a dictionary has its values too, so a kernel may ignore the codes. A kernel that moves or changes
+ * values must do the same with the codes, or clear `dictionary`. */
 typedef struct {
     mr_type type;
-    uint32_t nulls;  /* number of nulls */
-    uint8_t *null;   /* for each row, whether it is null; valid only if there are nulls */
+    uint32_t nulls; /* number of nulls */
+    uint8_t *null;  /* for each row, whether it is null; valid only if there are nulls */
     uint64_t *numbers;
     mr_string *strings;
     const char *format; /* in which a reader finds dates or timestamps, see mr_time_parse(); 0: the common spellings */

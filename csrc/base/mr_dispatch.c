@@ -67,12 +67,16 @@ const mr_dispatch *mr_dispatch_at(mr_cpu_level level)
         return 0;
     switch (level) {
 #if defined(__aarch64__)
-    case MR_CPU_NEON: return &neon;
+    case MR_CPU_NEON:
+        return &neon;
 #elif defined(__x86_64__)
-    case MR_CPU_AVX2: return &avx2;
-    case MR_CPU_AVX512: return &avx512;
+    case MR_CPU_AVX2:
+        return &avx2;
+    case MR_CPU_AVX512:
+        return &avx512;
 #endif
-    default: return &scalar;
+    default:
+        return &scalar;
     }
 }
 

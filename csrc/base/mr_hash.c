@@ -21,10 +21,10 @@
 enum {
     SECRET_SIZE = 192,
     WORD = 8,
-    CHUNK = 16,                                            /* bytes that one product folds */
-    STRIPE = 64,                                           /* bytes that the accumulators take at once */
-    LANES = STRIPE / WORD,                                 /* accumulators */
-    BLOCK_STRIPES = (SECRET_SIZE - STRIPE) / WORD,         /* the secret moves on by a word for each */
+    CHUNK = 16,                                    /* bytes that one product folds */
+    STRIPE = 64,                                   /* bytes that the accumulators take at once */
+    LANES = STRIPE / WORD,                         /* accumulators */
+    BLOCK_STRIPES = (SECRET_SIZE - STRIPE) / WORD, /* the secret moves on by a word for each */
     BLOCK = BLOCK_STRIPES * STRIPE
 };
 
@@ -97,7 +97,10 @@ static inline void store64(uint8_t *at, uint64_t word)
     memcpy(at, &word, sizeof word);
 }
 
-static inline uint64_t rotate64(uint64_t word, int bits) { return word << bits | word >> (64 - bits); }
+static inline uint64_t rotate64(uint64_t word, int bits)
+{
+    return word << bits | word >> (64 - bits);
+}
 
 static inline mr_hash128 multiply(uint64_t a, uint64_t b)
 {
@@ -144,8 +147,8 @@ static inline uint64_t hash_0(uint64_t seed)
 
 static inline uint64_t hash_1_to_3(const uint8_t *data, size_t len, uint64_t seed)
 {
-    uint32_t bytes = (uint32_t)data[len - 1] | (uint32_t)len << 8 | (uint32_t)data[0] << 16 |
-                     (uint32_t)data[len >> 1] << 24;
+    uint32_t bytes =
+        (uint32_t)data[len - 1] | (uint32_t)len << 8 | (uint32_t)data[0] << 16 | (uint32_t)data[len >> 1] << 24;
     return avalanche_xxh64(((load32(SECRET) ^ load32(SECRET + 4)) + seed) ^ bytes);
 }
 
@@ -176,8 +179,7 @@ static inline uint64_t hash_9_to_16(const uint8_t *data, size_t len, uint64_t se
 
 static inline uint64_t mix_chunk(const uint8_t *chunk, const uint8_t *secret, uint64_t seed)
 {
-    return fold(load64(chunk) ^ (load64(secret) + seed),
-                load64(chunk + WORD) ^ (load64(secret + WORD) - seed));
+    return fold(load64(chunk) ^ (load64(secret) + seed), load64(chunk + WORD) ^ (load64(secret + WORD) - seed));
 }
 
 /* Takes chunks from both ends inward until they meet or overlap. The specification goes from the inside out; the
@@ -348,8 +350,8 @@ void mr_hash_xxh3_all(const uint8_t *const *keys, const size_t *lens, size_t n, 
 
 static inline mr_hash128 wide_1_to_3(const uint8_t *data, size_t len)
 {
-    uint32_t bytes = (uint32_t)data[len - 1] | (uint32_t)len << 8 | (uint32_t)data[0] << 16 |
-                     (uint32_t)data[len >> 1] << 24;
+    uint32_t bytes =
+        (uint32_t)data[len - 1] | (uint32_t)len << 8 | (uint32_t)data[0] << 16 | (uint32_t)data[len >> 1] << 24;
     uint32_t turned = swap32(bytes);
 
     turned = turned << 13 | turned >> 19;
@@ -447,13 +449,15 @@ mr_hash128 mr_hash_xxh3_128(const uint8_t *data, size_t len)
 }
 
 #if defined(__x86_64__)
-MR_TARGET_AVX2 static void eat_stripes_avx2(uint64_t lane[LANES], const uint8_t *data, size_t stripes, const uint8_t *secret)
+MR_TARGET_AVX2 static void eat_stripes_avx2(uint64_t lane[LANES], const uint8_t *data, size_t stripes,
+                                            const uint8_t *secret)
 {
     for (int first = 0; first < LANES; first += 4) {
         __m256i sums = _mm256_loadu_si256((const __m256i *)(lane + first)), words = _mm256_setzero_si256();
         for (size_t n = 0; n < stripes; n++) {
             __m256i word = _mm256_loadu_si256((const __m256i *)(data + n * STRIPE + first * WORD));
-            __m256i key = _mm256_xor_si256(word, _mm256_loadu_si256((const __m256i *)(secret + n * WORD + first * WORD)));
+            __m256i key =
+                _mm256_xor_si256(word, _mm256_loadu_si256((const __m256i *)(secret + n * WORD + first * WORD)));
             sums = _mm256_add_epi64(sums, _mm256_mul_epu32(key, _mm256_srli_epi64(key, 32)));
             words = _mm256_add_epi64(words, word);
         }

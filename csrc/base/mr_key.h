@@ -21,8 +21,8 @@
 #include <stdint.h>
 #include <string.h>
 
-#define MR_WORD_BYTES 7  /* key bytes that a prefix word holds */
-#define MR_WORD_MORE 9   /* lowest byte of the word of a key of 8 bytes or more */
+#define MR_WORD_BYTES 7 /* key bytes that a prefix word holds */
+#define MR_WORD_MORE 9  /* lowest byte of the word of a key of 8 bytes or more */
 #define MR_REF_LONG 0xFFFFu
 
 typedef uint64_t mr_ref;
@@ -73,8 +73,15 @@ static inline uint64_t mr_word_at(const uint8_t *key, size_t len, size_t depth)
 
 /* The bytes of a word that belong to a key of 0 to 8 bytes. A lookup takes fewer instructions than a variable shift. */
 static const uint64_t mr_word_masks[9] = {
-    0, ~(UINT64_MAX >> 8), ~(UINT64_MAX >> 16), ~(UINT64_MAX >> 24), ~(UINT64_MAX >> 32),
-    ~(UINT64_MAX >> 40), ~(UINT64_MAX >> 48), ~(UINT64_MAX >> 56), ~(UINT64_MAX >> 56),
+    0,
+    ~(UINT64_MAX >> 8),
+    ~(UINT64_MAX >> 16),
+    ~(UINT64_MAX >> 24),
+    ~(UINT64_MAX >> 32),
+    ~(UINT64_MAX >> 40),
+    ~(UINT64_MAX >> 48),
+    ~(UINT64_MAX >> 56),
+    ~(UINT64_MAX >> 56),
 };
 
 /* Returns the word of a key at whose start eight bytes are readable, without a branch. */
@@ -84,9 +91,15 @@ static inline uint64_t mr_word_padded(const uint8_t *key, size_t len)
     return (mr_load64_be(key) & mr_word_masks[most]) + most + 1;
 }
 
-static inline int mr_word_is_whole(uint64_t word) { return (word & 0xFF) < MR_WORD_MORE; }
+static inline int mr_word_is_whole(uint64_t word)
+{
+    return (word & 0xFF) < MR_WORD_MORE;
+}
 
-static inline size_t mr_word_length(uint64_t word) { return (word & 0xFF) - 1; }
+static inline size_t mr_word_length(uint64_t word)
+{
+    return (word & 0xFF) - 1;
+}
 
 /* Writes the bytes of a word that holds its whole key. Stores eight bytes; the first mr_word_length() count. */
 static inline void mr_word_store(uint64_t word, uint8_t out[8])

@@ -8,7 +8,10 @@
 #define TOPS 0x8080808080808080ull
 
 /* Gathers the top bit of each byte into eight bits, the first byte's lowest. */
-static uint64_t gather(uint64_t tops) { return (tops >> 7) * 0x0102040810204080ull >> 56; }
+static uint64_t gather(uint64_t tops)
+{
+    return (tops >> 7) * 0x0102040810204080ull >> 56;
+}
 
 void mr_mask_scalar(const uint8_t *text, size_t lanes, const uint8_t *wanted, uint64_t *masks)
 {
@@ -33,8 +36,8 @@ void mr_mask_scalar(const uint8_t *text, size_t lanes, const uint8_t *wanted, ui
 
 void mr_mask_json_scalar(const uint8_t *text, size_t lanes, uint64_t *masks)
 {
-    static const uint8_t kind[128] = {['"'] = 1, ['\\'] = 2, ['{'] = 3, ['}'] = 3, ['['] = 3, [']'] = 3,
-                                      [':'] = 3, [','] = 3,  ['\n'] = 4};
+    static const uint8_t kind[128] = {['"'] = 1, ['\\'] = 2, ['{'] = 3, ['}'] = 3, ['['] = 3,
+                                      [']'] = 3, [':'] = 3,  [','] = 3, ['\n'] = 4};
     for (; lanes; lanes--, text += MR_MASK_LANE, masks += 4) {
         uint64_t found[5] = {0};
         for (unsigned i = 0; i < MR_MASK_LANE; i++)

@@ -40,11 +40,16 @@ static inline int mr_utf8_second_fits(uint8_t lead, uint8_t second)
     if ((second & 0xC0) != 0x80)
         return 0;
     switch (lead) {
-    case 0xE0: return second >= 0xA0; /* otherwise a shorter sequence exists */
-    case 0xED: return second < 0xA0;  /* otherwise it is a surrogate */
-    case 0xF0: return second >= 0x90;
-    case 0xF4: return second < 0x90; /* up to U+10FFFF */
-    default: return 1;
+    case 0xE0:
+        return second >= 0xA0; /* otherwise a shorter sequence exists */
+    case 0xED:
+        return second < 0xA0; /* otherwise it is a surrogate */
+    case 0xF0:
+        return second >= 0x90;
+    case 0xF4:
+        return second < 0x90; /* up to U+10FFFF */
+    default:
+        return 1;
     }
 }
 

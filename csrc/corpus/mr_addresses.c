@@ -76,8 +76,9 @@ static int is_alphanumeric(uint8_t byte)
 static int is_asset_extension(const uint8_t *label, size_t size)
 {
     static const char *const extensions[] = {
-        "apng", "avif", "bmp", "css", "eot", "eps", "gif", "heic", "ico",  "jpeg", "jpg",  "js",   "json", "jxl", "mjs",
-        "mp3",  "mp4",  "otf", "pdf", "png", "psd", "svg", "tif",  "tiff", "ttf",  "webm", "webp", "woff", "woff2",
+        "apng", "avif", "bmp",  "css",  "eot", "eps",  "gif",  "heic", "ico",   "jpeg",
+        "jpg",  "js",   "json", "jxl",  "mjs", "mp3",  "mp4",  "otf",  "pdf",   "png",
+        "psd",  "svg",  "tif",  "tiff", "ttf", "webm", "webp", "woff", "woff2",
     };
     char lower_case[sizeof "woff2" + 1] = {0}; /* with room for one byte more than any extension has */
     for (size_t i = 0; i < size && i + 1 < sizeof lower_case && is_alphanumeric(label[i]); i++)

@@ -36,8 +36,8 @@ static const uint8_t LETTER[256] = {['"'] = '"', ['\\'] = '\\', [8] = 'b', 't', 
 /* Returns the code unit of an escape \uXXXX, or a negative number if it is none. */
 INLINE int32_t code_unit(const uint8_t *at)
 {
-    static const int8_t next[256] = {['0'] = 1,  2,  3,  4,  5,  6,  7,          8,  9,  10,
-                                     ['A'] = 11, 12, 13, 14, 15, 16, ['a'] = 11, 12, 13, 14, 15, 16};
+    static const int8_t next[256] = {['0'] = 1, 2,  3,  4,  5,  6,          7,  8,  9,  10, ['A'] = 11,
+                                     12,        13, 14, 15, 16, ['a'] = 11, 12, 13, 14, 15, 16};
     if (at[0] != '\\' || at[1] != 'u')
         return -1;
     return (next[at[2]] - 1) * 4096 | (next[at[3]] - 1) * 256 | (next[at[4]] - 1) * 16 | (next[at[5]] - 1);
@@ -229,20 +229,23 @@ static mr_document_fault parse(mr_document *document, const uint8_t *at, decode_
     return walk.high && !path->is_utf8(document->out, document->size) ? MR_DOCUMENT_NOT_UTF8 : MR_DOCUMENT_SOUND;
 }
 
-#define PATH(level, target)                                                                                     \
-    target static const uint8_t *decode_##level(const uint8_t *at, uint8_t **out, int strict, unsigned *high)   \
-    {                                                                                                           \
-        return decode(at, out, strict, high, copy_##level);                                                     \
-    }                                                                                                           \
-    static mr_document_fault parse_##level(mr_document *document, const uint8_t *line)                          \
-    {                                                                                                           \
-        return parse(document, line, decode_##level, &mr_document_##level);                                     \
-    }                                                                                                           \
-    target static int is_utf8_##level(const uint8_t *text, size_t size) { return is_utf8(text, size); }         \
-    target static size_t escape_##level(const uint8_t *text, size_t size, uint8_t *out)                         \
-    {                                                                                                           \
-        return escape(text, size, out, copy_##level);                                                           \
-    }                                                                                                           \
+#define PATH(level, target)                                                                                   \
+    target static const uint8_t *decode_##level(const uint8_t *at, uint8_t **out, int strict, unsigned *high) \
+    {                                                                                                         \
+        return decode(at, out, strict, high, copy_##level);                                                   \
+    }                                                                                                         \
+    static mr_document_fault parse_##level(mr_document *document, const uint8_t *line)                        \
+    {                                                                                                         \
+        return parse(document, line, decode_##level, &mr_document_##level);                                   \
+    }                                                                                                         \
+    target static int is_utf8_##level(const uint8_t *text, size_t size)                                       \
+    {                                                                                                         \
+        return is_utf8(text, size);                                                                           \
+    }                                                                                                         \
+    target static size_t escape_##level(const uint8_t *text, size_t size, uint8_t *out)                       \
+    {                                                                                                         \
+        return escape(text, size, out, copy_##level);                                                         \
+    }                                                                                                         \
     const mr_document_path mr_document_##level = {parse_##level, is_utf8_##level, escape_##level}
 
 PATH(scalar, );
@@ -255,7 +258,8 @@ MR_TARGET_AVX2 static inline size_t copy_avx2(const uint8_t *from, uint8_t *to, 
         __m256i bytes = _mm256_loadu_si256((const __m256i *)(from + half));
         _mm256_storeu_si256((__m256i *)(to + half), bytes);
         /* Flipping bit 1 puts the quote next to the control characters, and bit 7 makes the comparison unsigned. */
-        __m256i low = _mm256_cmpgt_epi8(_mm256_set1_epi8(0x21 - 128), _mm256_xor_si256(bytes, _mm256_set1_epi8(2 - 128)));
+        __m256i low =
+            _mm256_cmpgt_epi8(_mm256_set1_epi8(0x21 - 128), _mm256_xor_si256(bytes, _mm256_set1_epi8(2 - 128)));
         __m256i found = _mm256_or_si256(low, _mm256_cmpeq_epi8(bytes, _mm256_set1_epi8('\\')));
         stops |= (uint64_t)(uint32_t)_mm256_movemask_epi8(found) << half;
         *high |= (unsigned)_mm256_movemask_epi8(bytes);
@@ -273,8 +277,8 @@ static int is_blank(const uint8_t *at, const uint8_t *end)
         return 0;
     while (at < end) {
         uint32_t point = mr_utf8_next(&at);
-        if (point != ' ' && point - '\t' > 4 && point != 0x85 && point != 0xA0 && point != 0x1680 && point - 0x2000 > 10 &&
-            point - 0x2028 > 1 && point != 0x202F && point != 0x205F && point != 0x3000)
+        if (point != ' ' && point - '\t' > 4 && point != 0x85 && point != 0xA0 && point != 0x1680 &&
+            point - 0x2000 > 10 && point - 0x2028 > 1 && point != 0x202F && point != 0x205F && point != 0x3000)
             return 0;
     }
     return 1;

@@ -150,8 +150,8 @@ static inline const word_sum *look_up(const mr_fasttext *model, const uint8_t *w
         memcpy(mask, (const uint8_t *)masks + sizeof key - size, sizeof mask);
         for (int i = 0; i < KEY_WORDS; i++)
             key[i] &= mask[i];
-        const uint64_t hash = (key[0] + (key[2] >> 7)) * 0x9E3779B97F4A7C15u
-                              + (key[1] + (key[3] >> 7)) * 0xC2B2AE3D27D4EB4Fu;
+        const uint64_t hash =
+            (key[0] + (key[2] >> 7)) * 0x9E3779B97F4A7C15u + (key[1] + (key[3] >> 7)) * 0xC2B2AE3D27D4EB4Fu;
         cached = (word_sum *)(model->cache + ((hash >> 32) * model->cache_entries >> 32) * model->entry_bytes);
         uint64_t difference = 0;
         for (int i = 0; i < KEY_WORDS; i++)

@@ -57,9 +57,9 @@ static mr_fasttext_fault read_arguments(mr_fasttext *model, cursor *in)
     model->min_n = int32_at(arguments + 9 * 4);
     model->max_n = version == 11 ? 0 : int32_at(arguments + 10 * 4); /* classifiers of version 11 ignored it */
     const int hashes = model->max_n > 0 || model->word_ngrams > 1;
-    const int is_sound = model->dim >= 1 && model->dim <= DIM_MAX && model->word_ngrams <= WORD_NGRAM_MAX
-                         && model->loss >= LOSS_HIERARCHICAL && model->loss <= LOSS_ONE_VS_ALL
-                         && model->buckets >= hashes && model->max_n <= CHARACTER_NGRAM_MAX;
+    const int is_sound = model->dim >= 1 && model->dim <= DIM_MAX && model->word_ngrams <= WORD_NGRAM_MAX &&
+                         model->loss >= LOSS_HIERARCHICAL && model->loss <= LOSS_ONE_VS_ALL &&
+                         model->buckets >= hashes && model->max_n <= CHARACTER_NGRAM_MAX;
     return fault_of(in, is_sound, MR_FASTTEXT_ARGUMENTS);
 }
 
@@ -70,8 +70,8 @@ static mr_fasttext_fault read_dictionary(mr_fasttext *model, cursor *in)
     model->labels = (int32_t)take_number(in, 4);
     take(in, 8);
     model->pruned = take_number(in, 8);
-    if (model->words < 0 || model->labels < 1 || entries != (int64_t)model->words + model->labels
-        || entries > ENTRIES_MAX || model->pruned < -1 || model->pruned > model->buckets)
+    if (model->words < 0 || model->labels < 1 || entries != (int64_t)model->words + model->labels ||
+        entries > ENTRIES_MAX || model->pruned < -1 || model->pruned > model->buckets)
         return fault_of(in, 0, MR_FASTTEXT_DICTIONARY);
     model->dictionary = in->at;
     for (int64_t entry = 0; entry < entries; entry++) {
@@ -99,8 +99,8 @@ static const uint8_t *read_quantizer(cursor *in, int64_t dim, int32_t *parts, in
     *parts = (int32_t)take_number(in, 4);
     *part_dim = (int32_t)take_number(in, 4);
     const int64_t last_dim = take_number(in, 4);
-    if (own_dim != dim || *parts < 1 || *part_dim < 1 || last_dim < 1 || last_dim > *part_dim
-        || (*parts - 1) * (int64_t)*part_dim + last_dim != dim)
+    if (own_dim != dim || *parts < 1 || *part_dim < 1 || last_dim < 1 || last_dim > *part_dim ||
+        (*parts - 1) * (int64_t)*part_dim + last_dim != dim)
         return NULL;
     return take(in, (uint64_t)dim * CENTROIDS * 4);
 }

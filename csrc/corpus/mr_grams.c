@@ -45,7 +45,10 @@ static inline size_t extend_back(const mr_gram_total *totals, size_t start, size
     return start;
 }
 
-static inline unsigned tail_words(const mr_grams *grams, unsigned most) { return grams->n < most ? grams->n : most; }
+static inline unsigned tail_words(const mr_grams *grams, unsigned most)
+{
+    return grams->n < most ? grams->n : most;
+}
 
 /* Returns the start of a tail, given the start that it has if one of its words is of a script without spaces. */
 static inline size_t settle_tail(const mr_grams *grams, const mr_gram_total *totals, size_t start, size_t end)
@@ -71,7 +74,8 @@ static void move_window(mr_gram_window *window, const mr_words *words)
         window->count = 0;
         window->totals[0] = (mr_gram_total){0, 0};
     } else if (window->count > MR_GRAM_MAX) {
-        memmove(window->totals, window->totals + window->count - MR_GRAM_MAX, (1 + MR_GRAM_MAX) * sizeof *window->totals);
+        memmove(window->totals, window->totals + window->count - MR_GRAM_MAX,
+                (1 + MR_GRAM_MAX) * sizeof *window->totals);
         window->count = MR_GRAM_MAX;
     }
     window->dropped = words->before - window->count;

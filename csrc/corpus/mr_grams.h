@@ -5,8 +5,8 @@
  * share a run of this weight share an n-gram. In a script with spaces it has exactly n words, and the hash of
  * mr_words_shingle(), so that such text needs nothing from this file.
  *
- * A text is an array of running totals. Total 0 precedes the first word, and the run from `start` to `end` has the words
- * that were added after total `start`, up to total `end`.
+ * A text is an array of running totals. Total 0 precedes the first word, and the run from `start` to `end` has the
+ * words that were added after total `start`, up to total `end`.
  */
 #ifndef MR_GRAMS_H
 #define MR_GRAMS_H

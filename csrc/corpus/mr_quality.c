@@ -75,14 +75,22 @@ static double measure(mr_quality *quality, const mr_quality_path *path, document
 {
     mr_quality_text *text = &doc->text;
     switch (rule->statistic) {
-    case MR_QUALITY_CHARACTERS: return text->characters;
-    case MR_QUALITY_WORDS: return text->alphanumeric_words;
-    case MR_QUALITY_WORD_LENGTH: return mr_quality_ratio(text->alphanumeric_word_chars, text->alphanumeric_words);
-    case MR_QUALITY_HASHES: return mr_quality_ratio(text->hashes, text->words);
-    case MR_QUALITY_ELLIPSES: return mr_quality_ratio(text->ellipses, text->words);
-    case MR_QUALITY_BULLET_LINES: return mr_quality_ratio(text->bullet_lines, text->lines);
-    case MR_QUALITY_ELLIPSIS_LINES: return mr_quality_ratio(text->ellipsis_lines, text->lines);
-    case MR_QUALITY_ALPHABETIC_WORDS: return mr_quality_ratio(text->alphabetic_words, text->words);
+    case MR_QUALITY_CHARACTERS:
+        return text->characters;
+    case MR_QUALITY_WORDS:
+        return text->alphanumeric_words;
+    case MR_QUALITY_WORD_LENGTH:
+        return mr_quality_ratio(text->alphanumeric_word_chars, text->alphanumeric_words);
+    case MR_QUALITY_HASHES:
+        return mr_quality_ratio(text->hashes, text->words);
+    case MR_QUALITY_ELLIPSES:
+        return mr_quality_ratio(text->ellipses, text->words);
+    case MR_QUALITY_BULLET_LINES:
+        return mr_quality_ratio(text->bullet_lines, text->lines);
+    case MR_QUALITY_ELLIPSIS_LINES:
+        return mr_quality_ratio(text->ellipsis_lines, text->lines);
+    case MR_QUALITY_ALPHABETIC_WORDS:
+        return mr_quality_ratio(text->alphabetic_words, text->words);
     case MR_QUALITY_REPEATED_PARAGRAPHS ... MR_QUALITY_REPEATED_LINE_CHARS:
         if (!doc->has_runs++) {
             path->find_runs(text);

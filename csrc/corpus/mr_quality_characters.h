@@ -5,7 +5,10 @@
 #include "strings/mr_letter_tables.h"
 #include "strings/mr_unicode_tables.h"
 
-static inline unsigned mr_quality_width(uint8_t lead) { return 1u + (lead >= 0xC0) + (lead >= 0xE0) + (lead >= 0xF0); }
+static inline unsigned mr_quality_width(uint8_t lead)
+{
+    return 1u + (lead >= 0xC0) + (lead >= 0xE0) + (lead >= 0xF0);
+}
 
 static inline uint32_t mr_quality_decode(const uint8_t *at)
 {

@@ -66,7 +66,10 @@ static uint32_t without_citations(const uint8_t *line, uint32_t size)
     return size;
 }
 
-static inline int is_quote(uint32_t point) { return point == '"' || point == '\''; }
+static inline int is_quote(uint32_t point)
+{
+    return point == '"' || point == '\'';
+}
 
 /* Returns the last character of [from, *to), or 0, and takes it off. */
 static inline uint32_t pop(const mr_quality_text *text, uint32_t from, uint32_t *to)

@@ -64,7 +64,10 @@ typedef struct {
 } table;
 
 /* Returns the part of the work area that follows the list of repeats. */
-static void *spare(const mr_quality_text *text) { return (repeat *)text->work + text->words; }
+static void *spare(const mr_quality_text *text)
+{
+    return (repeat *)text->work + text->words;
+}
 
 static inline table empty_table(const mr_quality_text *text, uint32_t n, size_t keys)
 {

@@ -20,8 +20,14 @@ typedef struct {
     uint64_t space, in_word, alphanumeric, joined, dot, dash, no_letter, symbols, indent, trailing;
 } carries;
 
-ALWAYS_INLINE uint32_t ones(uint64_t mask) { return (uint32_t)__builtin_popcountll(mask); }
-ALWAYS_INLINE uint32_t lowest(uint64_t mask) { return (uint32_t)__builtin_ctzll(mask); }
+ALWAYS_INLINE uint32_t ones(uint64_t mask)
+{
+    return (uint32_t)__builtin_popcountll(mask);
+}
+ALWAYS_INLINE uint32_t lowest(uint64_t mask)
+{
+    return (uint32_t)__builtin_ctzll(mask);
+}
 
 /* Returns the bytes that directly follow those of the mask. */
 ALWAYS_INLINE uint64_t shifted(uint64_t mask, uint64_t *carry)
@@ -189,10 +195,19 @@ ALWAYS_INLINE void hash_words(mr_quality_text *text)
     }
 }
 
-#define DEFINE_PATH(name, TARGET)                                                                                    \
-    TARGET static void scan_##name(mr_quality_text *text, int punctuation) { scan(text, punctuation, range_##name); } \
-    TARGET static void find_runs_##name(mr_quality_text *text) { find_runs(text); }                                  \
-    TARGET static void hash_words_##name(mr_quality_text *text) { hash_words(text); }                                \
+#define DEFINE_PATH(name, TARGET)                                          \
+    TARGET static void scan_##name(mr_quality_text *text, int punctuation) \
+    {                                                                      \
+        scan(text, punctuation, range_##name);                             \
+    }                                                                      \
+    TARGET static void find_runs_##name(mr_quality_text *text)             \
+    {                                                                      \
+        find_runs(text);                                                   \
+    }                                                                      \
+    TARGET static void hash_words_##name(mr_quality_text *text)            \
+    {                                                                      \
+        hash_words(text);                                                  \
+    }                                                                      \
     const mr_quality_path mr_quality_##name = {scan_##name, find_runs_##name, hash_words_##name};
 
 static inline uint64_t range_scalar(const uint8_t *at, uint8_t fold, uint8_t low, uint8_t high)

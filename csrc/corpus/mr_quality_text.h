@@ -128,8 +128,14 @@ static inline size_t mr_quality_slots(size_t keys)
     return 2 * keys + 6 * (keys < 8192 ? keys : 8192) + MR_QUALITY_SLACK;
 }
 
-static inline size_t mr_quality_slot(uint64_t hash, size_t slots) { return (hash >> 32) * slots >> 32; }
+static inline size_t mr_quality_slot(uint64_t hash, size_t slots)
+{
+    return (hash >> 32) * slots >> 32;
+}
 
-static inline double mr_quality_ratio(uint64_t part, uint32_t whole) { return whole ? (double)part / whole : 0; }
+static inline double mr_quality_ratio(uint64_t part, uint32_t whole)
+{
+    return whole ? (double)part / whole : 0;
+}
 
 #endif

@@ -21,7 +21,10 @@ typedef size_t fold_fn(const uint8_t *from, uint8_t *to);
 typedef uint64_t filled_fn(const uint8_t *folded);
 
 /* A call, so that the ranges do not lengthen the loop over ASCII. */
-static __attribute__((noinline)) int is_word_alone(uint32_t point) { return mr_scripts_weight_alone(point) != 0; }
+static __attribute__((noinline)) int is_word_alone(uint32_t point)
+{
+    return mr_scripts_weight_alone(point) != 0;
+}
 
 INLINE uint8_t *fold_character(const uint8_t **at, uint8_t *out)
 {
@@ -147,7 +150,8 @@ uint64_t mr_words_shingle(const mr_words *words, unsigned n, size_t end)
  * number. */
 INLINE size_t all_shingles(const mr_words *words, unsigned n, uint64_t *restrict out)
 {
-    size_t first = words->before < n ? n - 1 - words->before : 0, count = words->count > first ? words->count - first : 0;
+    size_t first = words->before < n ? n - 1 - words->before : 0,
+           count = words->count > first ? words->count - first : 0;
     const uint64_t power = power_of(n);
 #pragma GCC unroll 4
     for (size_t i = 0; i < count; i++) {
@@ -189,8 +193,8 @@ void mr_minhash_seed(mr_minhash *minhash, unsigned hashes, unsigned n, uint64_t 
     }
 }
 
-void mr_minhash_sign(const mr_shingles_path *path, mr_minhash *minhash, mr_words *words, const uint8_t *text, size_t size,
-                     uint16_t *signature)
+void mr_minhash_sign(const mr_shingles_path *path, mr_minhash *minhash, mr_words *words, const uint8_t *text,
+                     size_t size, uint16_t *signature)
 {
     uint64_t shingles[MR_SHINGLES_WORDS];
     memset(minhash->least, 0xFF, minhash->hashes * sizeof *minhash->least);
@@ -224,9 +228,15 @@ static inline uint64_t filled_scalar(const uint8_t *folded)
     return mask;
 }
 
-static inline unsigned lowest_scalar(uint64_t bits) { return (unsigned)__builtin_ctzll(bits | UINT64_C(1) << 63); }
+static inline unsigned lowest_scalar(uint64_t bits)
+{
+    return (unsigned)__builtin_ctzll(bits | UINT64_C(1) << 63);
+}
 
-static int next_scalar(mr_words *words) { return next_piece(words, fold_scalar, filled_scalar, lowest_scalar); }
+static int next_scalar(mr_words *words)
+{
+    return next_piece(words, fold_scalar, filled_scalar, lowest_scalar);
+}
 
 static void minimize_scalar(mr_minhash *minhash, const uint64_t *shingles, size_t count)
 {
@@ -275,9 +285,15 @@ MR_TARGET_AVX2 static inline uint64_t filled_avx2(const uint8_t *folded)
     return ~(high << 32 | low);
 }
 
-MR_TARGET_AVX2 static inline unsigned lowest_avx2(uint64_t bits) { return (unsigned)_tzcnt_u64(bits); }
+MR_TARGET_AVX2 static inline unsigned lowest_avx2(uint64_t bits)
+{
+    return (unsigned)_tzcnt_u64(bits);
+}
 
-MR_TARGET_AVX2 static int next_avx2(mr_words *words) { return next_piece(words, fold_avx2, filled_avx2, lowest_avx2); }
+MR_TARGET_AVX2 static int next_avx2(mr_words *words)
+{
+    return next_piece(words, fold_avx2, filled_avx2, lowest_avx2);
+}
 
 MR_TARGET_AVX2 static void minimize_avx2(mr_minhash *minhash, const uint64_t *shingles, size_t count)
 {

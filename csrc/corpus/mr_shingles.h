@@ -14,7 +14,7 @@
 #define MR_SHINGLES_PIECE 4096 /* about so many bytes are folded at a time */
 #define MR_SHINGLES_WORDS (MR_SHINGLES_PIECE / 2 + 64)
 #define MR_SHINGLES_BASE 0x9FB21C651E98DF25u /* of the polynomial hash */
-#define MR_MINHASH_GROUP 56    /* hash functions that are computed together, in registers */
+#define MR_MINHASH_GROUP 56                  /* hash functions that are computed together, in registers */
 #define MR_MINHASH_MAX (20 * MR_MINHASH_GROUP)
 
 typedef struct {
@@ -28,8 +28,8 @@ typedef struct {
     uint8_t folded[MR_SHINGLES_PIECE + 192];
 } mr_words;
 
-/* Function i is multiply[i] * x + add[i], where x is the low half of a shingle's hash for even i and else the high half.
- * So even texts of one shingle are told apart by 64 bits. The product is that of each 16 bits alone, which is
+/* Function i is multiply[i] * x + add[i], where x is the low half of a shingle's hash for even i and else the high
+ * half. So even texts of one shingle are told apart by 64 bits. The product is that of each 16 bits alone, which is
  * faster. */
 typedef struct {
     uint32_t hashes, n;
@@ -70,7 +70,7 @@ mr_hash128 mr_words_hash(const mr_shingles_path *path, mr_words *words, const ui
 void mr_minhash_seed(mr_minhash *minhash, unsigned hashes, unsigned n, uint64_t seed);
 
 /* Writes 16 bits of each minimum. Fewer than n words are one shingle, and so are the bytes of a text without words. */
-void mr_minhash_sign(const mr_shingles_path *path, mr_minhash *minhash, mr_words *words, const uint8_t *text, size_t size,
-                     uint16_t *signature);
+void mr_minhash_sign(const mr_shingles_path *path, mr_minhash *minhash, mr_words *words, const uint8_t *text,
+                     size_t size, uint16_t *signature);
 
 #endif

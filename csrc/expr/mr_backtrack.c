@@ -76,17 +76,23 @@ INLINE int is_at(search *s, mr_regex_operation position, size_t at)
 {
     const mr_string text = s->text;
     switch (position) {
-    case MR_REGEX_TEXT_START: return !at;
-    case MR_REGEX_TEXT_END: return at == text.size;
-    case MR_REGEX_LINE_START: return !at || text.at[at - 1] == '\n';
-    case MR_REGEX_LINE_END: return at == text.size || text.at[at] == '\n';
-    case MR_REGEX_LAST_LINE_END: return at == text.size || (at + 1 == text.size && text.at[at] == '\n');
-    default: return is_boundary(s, at) == (position == MR_REGEX_BOUNDARY);
+    case MR_REGEX_TEXT_START:
+        return !at;
+    case MR_REGEX_TEXT_END:
+        return at == text.size;
+    case MR_REGEX_LINE_START:
+        return !at || text.at[at - 1] == '\n';
+    case MR_REGEX_LINE_END:
+        return at == text.size || text.at[at] == '\n';
+    case MR_REGEX_LAST_LINE_END:
+        return at == text.size || (at + 1 == text.size && text.at[at] == '\n');
+    default:
+        return is_boundary(s, at) == (position == MR_REGEX_BOUNDARY);
     }
 }
 
-/* Gives back a character of a run, and all further ASCII at which the next instruction would fail at once. The budget has
- * paid for these when the run took them. Returns the new end of the run. */
+/* Gives back a character of a run, and all further ASCII at which the next instruction would fail at once. The budget
+ * has paid for these when the run took them. Returns the new end of the run. */
 INLINE size_t shorter_run(const search *s, const choice *run)
 {
     const mr_regex_instruction *next = &s->backtracker->program[run->next];
@@ -159,18 +165,24 @@ static size_t match_at(search *s, size_t at, uint32_t *slots)
             at += size;
             s->budget -= (int64_t)size;
             break;
-        case MR_REGEX_LAZY: choices[count++] = (choice){TAKE_MORE, next, (uint32_t)at, now.b}; break;
+        case MR_REGEX_LAZY:
+            choices[count++] = (choice){TAKE_MORE, next, (uint32_t)at, now.b};
+            break;
         case MR_REGEX_SPLIT:
             choices[count++] = (choice){RESUME, now.b, (uint32_t)at, 0};
             next = now.a;
             break;
-        case MR_REGEX_JUMP: next = now.a; break;
+        case MR_REGEX_JUMP:
+            next = now.a;
+            break;
         case MR_REGEX_SAVE:
             choices[count++] = (choice){RESTORE, now.a, slots[now.a], 0};
             slots[now.a] = (uint32_t)at;
             break;
-        case MR_REGEX_MATCH: return at;
-        default: fits = is_at(s, (mr_regex_operation)now.operation, at);
+        case MR_REGEX_MATCH:
+            return at;
+        default:
+            fits = is_at(s, (mr_regex_operation)now.operation, at);
         }
         if (!fits && !backtrack(s, choices, &count, slots, &next, &at))
             break;

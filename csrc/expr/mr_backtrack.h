@@ -44,12 +44,16 @@ typedef struct {
 } mr_backtracker;
 
 /* Returns the budget for all searches in a text. */
-static inline int64_t mr_backtrack_budget(size_t size) { return 16 * (int64_t)size + 512; }
+static inline int64_t mr_backtrack_budget(size_t size)
+{
+    return 16 * (int64_t)size + 512;
+}
 
 /* Searches a text of less than 4 GiB from the character at `from` on, and takes its steps from the budget.
  *
- * MR_OK: `bounds` has the start and end of the match, and each slot an offset or MR_BACKTRACK_NONE. MR_NEED_INPUT: there
- * is no match. MR_OVERFLOW: it has given up, also because of bytes that are no UTF-8. MR_CORRUPT: `classify` failed. */
+ * MR_OK: `bounds` has the start and end of the match, and each slot an offset or MR_BACKTRACK_NONE. MR_NEED_INPUT:
+ * there is no match. MR_OVERFLOW: it has given up, also because of bytes that are no UTF-8. MR_CORRUPT: `classify`
+ * failed. */
 mr_status mr_backtrack_search(const mr_backtracker *backtracker, mr_string text, size_t from, int64_t *budget,
                               uint32_t *bounds, uint32_t *slots);
 

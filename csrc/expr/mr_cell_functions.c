@@ -69,7 +69,8 @@ static inline mr_status text_of(const mr_cell_call *call, mr_string cell, mr_str
 
 /* ---- lists with nulls, which an aggregation collects as bytes */
 
-static inline mr_status member_of(const mr_column *values, int is_null, size_t row, mr_string *result, mr_room_left *room)
+static inline mr_status member_of(const mr_column *values, int is_null, size_t row, mr_string *result,
+                                  mr_room_left *room)
 {
     uint8_t *start = room->at;
     int fits;
@@ -193,21 +194,29 @@ static inline mr_status compute_wide(const mr_cell_call *call, const factors *al
         room->at += out->strings[row].size;
         return MR_OK;
     case MR_WIDE_KEY:
-    case MR_WIDE_OF_KEY: return put_wide(out, row, (mr_wide)((mr_wide_magnitude)x ^ KEY_SIGN), room);
+    case MR_WIDE_OF_KEY:
+        return put_wide(out, row, (mr_wide)((mr_wide_magnitude)x ^ KEY_SIGN), room);
     case MR_WIDE_OF_LIMBS:
         y = (int64_t)b->numbers[row] * LIMB_UNIT + (int64_t)c->numbers[row];
         if (!rescale(&x, LIMB_UNIT * LIMB_UNIT) || __builtin_add_overflow(x, y, &x))
             return MR_CORRUPT;
         return put_wide(out, row, x, room);
-    case MR_WIDE_FLOAT: return put_real(out, row, mr_wide_quotient(x, call->scale_a, 1));
+    case MR_WIDE_FLOAT:
+        return put_real(out, row, mr_wide_quotient(x, call->scale_a, 1));
     case MR_WIDE_MEAN:
         if (b->numbers[row] - 1 >= COUNT_MAX)
             return MR_CORRUPT;
         return put_real(out, row, mr_wide_quotient(x, call->scale_a, b->numbers[row]));
-    case MR_WIDE_INT: return put_wide(out, row, x / all->unit_a, room);
-    case MR_WIDE_EQUAL: out->numbers[row] = compare(x, y, all) == 0; return MR_OK;
-    case MR_WIDE_LESS: out->numbers[row] = compare(x, y, all) < 0; return MR_OK;
-    default: return calculate(operation, &x, y, all) ? put_wide(out, row, x, room) : MR_CORRUPT;
+    case MR_WIDE_INT:
+        return put_wide(out, row, x / all->unit_a, room);
+    case MR_WIDE_EQUAL:
+        out->numbers[row] = compare(x, y, all) == 0;
+        return MR_OK;
+    case MR_WIDE_LESS:
+        out->numbers[row] = compare(x, y, all) < 0;
+        return MR_OK;
+    default:
+        return calculate(operation, &x, y, all) ? put_wide(out, row, x, room) : MR_CORRUPT;
     }
 }
 
@@ -265,12 +274,18 @@ mr_status mr_cell_compute(const mr_cell_call *call, mr_column *out, const mr_col
         return *row < rows ? MR_CORRUPT : MR_OK;
     case MR_WIDE_LIMB:
         switch (call->number) {
-        case 0: return take_limbs(0, out, a, row, rows);
-        case 1: return take_limbs(1, out, a, row, rows);
-        case 2: return take_limbs(2, out, a, row, rows);
-        case 3: return take_limbs(3, out, a, row, rows);
-        default: return take_limbs(TOP_LIMB, out, a, row, rows);
+        case 0:
+            return take_limbs(0, out, a, row, rows);
+        case 1:
+            return take_limbs(1, out, a, row, rows);
+        case 2:
+            return take_limbs(2, out, a, row, rows);
+        case 3:
+            return take_limbs(3, out, a, row, rows);
+        default:
+            return take_limbs(TOP_LIMB, out, a, row, rows);
         }
-    default: return compute_rows(call, out, a, b, c, row, rows, room);
+    default:
+        return compute_rows(call, out, a, b, c, row, rows, room);
     }
 }

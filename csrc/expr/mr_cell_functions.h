@@ -11,21 +11,21 @@
 #define MR_LIMB_BITS 26 /* five limbs hold a wide number, and an int64 holds the sum of 2^37 of each */
 
 typedef enum {
-    MR_CELL_PYTHON,       /* no row is computed here */
-    MR_CELL_SAME,         /* the bytes of a, as another type */
-    MR_CELL_JSON,         /* the cell a as JSON, in which NaN and infinities are null */
-    MR_CELL_FINITE_JSON,  /* the same of canonical JSON */
-    MR_CELL_JSON_FIELD,   /* canonical JSON as CSV has it: the same, but a string has no quotes */
-    MR_UUID_TEXT,         /* number: whether it has quotes */
-    MR_CELL_MEMBER,       /* the plain value a as a member of a list; a null if b is not 0 */
-    MR_CELL_OF_MEMBERS,   /* the list whose members are the elements of the list a */
+    MR_CELL_PYTHON,      /* no row is computed here */
+    MR_CELL_SAME,        /* the bytes of a, as another type */
+    MR_CELL_JSON,        /* the cell a as JSON, in which NaN and infinities are null */
+    MR_CELL_FINITE_JSON, /* the same of canonical JSON */
+    MR_CELL_JSON_FIELD,  /* canonical JSON as CSV has it: the same, but a string has no quotes */
+    MR_UUID_TEXT,        /* number: whether it has quotes */
+    MR_CELL_MEMBER,      /* the plain value a as a member of a list; a null if b is not 0 */
+    MR_CELL_OF_MEMBERS,  /* the list whose members are the elements of the list a */
     MR_WIDE_TEXT,
-    MR_WIDE_KEY,          /* 16 bytes that sort as the numbers do */
+    MR_WIDE_KEY, /* 16 bytes that sort as the numbers do */
     MR_WIDE_OF_KEY,
-    MR_WIDE_LIMB,         /* the limb `number`, from the lowest on; only the fifth has a sign */
-    MR_WIDE_OF_LIMBS,     /* a, b and c are the sums of consecutive limbs, from the highest on */
+    MR_WIDE_LIMB,     /* the limb `number`, from the lowest on; only the fifth has a sign */
+    MR_WIDE_OF_LIMBS, /* a, b and c are the sums of consecutive limbs, from the highest on */
     MR_WIDE_FLOAT,
-    MR_WIDE_MEAN,         /* a divided by the count b, as a float */
+    MR_WIDE_MEAN, /* a divided by the count b, as a float */
     MR_WIDE_INT,
     MR_WIDE_RESCALE,
     MR_WIDE_EQUAL,

@@ -16,7 +16,10 @@
 
 /* ---- ints ---------------------------------------------------------------------------------- */
 
-static inline int64_t whole(const mr_column *column, size_t row) { return (int64_t)column->numbers[row]; }
+static inline int64_t whole(const mr_column *column, size_t row)
+{
+    return (int64_t)column->numbers[row];
+}
 
 /* Divides so that the quotient is rounded down. Returns whether it fits. */
 static int divide_down(int64_t a, int64_t b, int64_t *quotient, int64_t *rest)
@@ -205,9 +208,9 @@ static int is_equal_text(mr_string a, mr_string b)
 }
 
 /* A loop of its own for each operation, so that the compiler can make one without branches of it. */
-#define EACH(made)                      \
-    for (size_t i = 0; i < rows; i++)   \
-        to[i] = (uint64_t)(made)
+#define EACH(made)                    \
+    for (size_t i = 0; i < rows; i++) \
+    to[i] = (uint64_t)(made)
 
 static void compare(const mr_vector *vector, mr_operation operation, mr_column *out, const mr_column *a,
                     const mr_column *b, size_t rows)
@@ -320,8 +323,8 @@ static void combine(const mr_vector *vector, mr_operation operation, mr_column *
     uint8_t *restrict null = out->null;
     uint32_t nulls = 0;
     for (size_t i = 0; i < rows; i++) {
-        uint8_t undecided = operation == MR_OR ? (uint8_t)(x[i] | y[i]) ^ 1
-                                               : ((uint8_t)x[i] | null_x[i]) & ((uint8_t)y[i] | null_y[i]);
+        uint8_t undecided =
+            operation == MR_OR ? (uint8_t)(x[i] | y[i]) ^ 1 : ((uint8_t)x[i] | null_x[i]) & ((uint8_t)y[i] | null_y[i]);
         nulls += null[i] = undecided & (null_x[i] | null_y[i]);
     }
     out->nulls = nulls;
@@ -396,8 +399,8 @@ static void take(const mr_computer *computer, mr_column *column, const mr_room *
         for (size_t i = 0; i < computer->rows; i++)
             nulls += room->null[i];
     }
-    *column = (mr_column){column->type, nulls, room->null, room->numbers, room->strings, NULL, column->dictionary,
-                          room->codes};
+    *column = (mr_column){column->type,  nulls, room->null,         room->numbers,
+                          room->strings, NULL,  column->dictionary, room->codes};
 }
 
 /* ---- steps ----------------------------------------------------------------------------------- */
@@ -455,8 +458,10 @@ static int fill_cache(const mr_computer *computer, const mr_step *step, mr_step_
     int is_text = mr_type_is_text(out.type);
     mr_status status = MR_OK;
     cache->text.used = cache->nulls = 0;
-    cache->made = (mr_dictionary){.serial = cache->made.serial + 1, .count = (uint32_t)entries,
-                                  .numbers = room->numbers, .strings = room->strings};
+    cache->made = (mr_dictionary){.serial = cache->made.serial + 1,
+                                  .count = (uint32_t)entries,
+                                  .numbers = room->numbers,
+                                  .strings = room->strings};
     for (size_t first = 0; first < entries && !status; first += MR_BATCH) {
         size_t rows = entries - first < MR_BATCH ? entries - first : MR_BATCH;
         column[cache->source] = mr_dictionary_column(source.dictionary, source.type, first);

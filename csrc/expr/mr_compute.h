@@ -29,7 +29,7 @@ typedef enum {
     MR_FLOOR_FLOAT = 10,
     MR_REMAINDER_FLOAT = 11,
     MR_ABSOLUTE_FLOAT = 12,
-    MR_TO_FLOAT = 13, /* the nearest one */
+    MR_TO_FLOAT = 13,  /* the nearest one */
     MR_EQUAL_INT = 14, /* also of truth values */
     MR_LESS_INT = 15,
     MR_EQUAL_FLOAT = 16,
@@ -53,15 +53,15 @@ typedef enum {
     MR_HOUR = 34,
     MR_MINUTE = 35,
     MR_SECOND = 36,
-    MR_TO_TIME = 37, /* a date or timestamp of the other, or of text; null of other text */
-    MR_SECONDS = 38, /* between two timestamps, as a float */
-    MR_KEEP = 39, /* only the rows where a is true; TAKE must follow for each column that is used later */
-    MR_TAKE = 40, /* the kept rows of a column, in its own room */
-    MR_NUMBER = 41, /* the number of each row in the batch, from 0 */
-    MR_IS_IN = 42,  /* whether a is in the set b */
-    MR_REPEAT = 43, /* in all rows, the constant that is the only value of the set a */
-    MR_PARSE = 44,  /* the int or float in a text or in JSON; null of mr_is_missing() */
-    MR_CALL = 45,   /* what the step's function makes */
+    MR_TO_TIME = 37,     /* a date or timestamp of the other, or of text; null of other text */
+    MR_SECONDS = 38,     /* between two timestamps, as a float */
+    MR_KEEP = 39,        /* only the rows where a is true; TAKE must follow for each column that is used later */
+    MR_TAKE = 40,        /* the kept rows of a column, in its own room */
+    MR_NUMBER = 41,      /* the number of each row in the batch, from 0 */
+    MR_IS_IN = 42,       /* whether a is in the set b */
+    MR_REPEAT = 43,      /* in all rows, the constant that is the only value of the set a */
+    MR_PARSE = 44,       /* the int or float in a text or in JSON; null of mr_is_missing() */
+    MR_CALL = 45,        /* what the step's function makes */
     MR_PARSE_STRICT = 46 /* as PARSE, but a text with leading zeros is no number */
 } mr_operation;
 
@@ -133,9 +133,9 @@ static inline mr_column mr_dictionary_column(const mr_dictionary *dictionary, mr
 void mr_compute_text(const struct mr_vector *vector, const mr_step *step, mr_column *column, size_t rows);
 void mr_compute_time(mr_operation operation, mr_column *out, const mr_column *a, const mr_column *b, size_t rows);
 
-/* Takes `count` steps. MR_OVERFLOW: an int left its range in step *failed. MR_NEED_ROOM: `text` is too small; enlarge it,
- * and take all steps on the same batch again. MR_CORRUPT: PARSE found no number in step *failed; `rows` is the number
- * of that row. */
+/* Takes `count` steps. MR_OVERFLOW: an int left its range in step *failed. MR_NEED_ROOM: `text` is too small; enlarge
+ * it, and take all steps on the same batch again. MR_CORRUPT: PARSE found no number in step *failed; `rows` is the
+ * number of that row. */
 mr_status mr_compute(mr_computer *computer, const mr_step *steps, size_t count, size_t *failed);
 
 #endif

@@ -140,7 +140,7 @@ static mr_string part_of(mr_string text, int64_t first, int64_t count)
 
 #define EACH(made)                    \
     for (size_t i = 0; i < rows; i++) \
-        to[i] = (uint64_t)(made)
+    to[i] = (uint64_t)(made)
 
 /* Nulls are computed like the empty strings and zeros that they hold, and then cleared. */
 void mr_compute_text(const mr_vector *vector, const mr_step *step, mr_column *column, size_t rows)
@@ -151,11 +151,21 @@ void mr_compute_text(const mr_vector *vector, const mr_step *step, mr_column *co
     uint64_t *to = out->numbers;
     mr_nulls_join(out, a, b, rows);
     switch (step->operation) {
-    case MR_LENGTH: EACH(a->type == MR_TYPE_BINARY ? x[i].size : mr_characters_count(x[i])); break;
-    case MR_CONTAINS: contains(vector, to, x, y, rows); break;
-    case MR_STARTS: EACH(x[i].size >= y[i].size && has_at(x[i], 0, y[i])); break;
-    case MR_ENDS: EACH(x[i].size >= y[i].size && has_at(x[i], x[i].size - y[i].size, y[i])); break;
-    case MR_LIKE: like(vector, to, x, y, rows); break;
+    case MR_LENGTH:
+        EACH(a->type == MR_TYPE_BINARY ? x[i].size : mr_characters_count(x[i]));
+        break;
+    case MR_CONTAINS:
+        contains(vector, to, x, y, rows);
+        break;
+    case MR_STARTS:
+        EACH(x[i].size >= y[i].size && has_at(x[i], 0, y[i]));
+        break;
+    case MR_ENDS:
+        EACH(x[i].size >= y[i].size && has_at(x[i], x[i].size - y[i].size, y[i]));
+        break;
+    case MR_LIKE:
+        like(vector, to, x, y, rows);
+        break;
     default:
         for (size_t i = 0; i < rows; i++) {
             if (mr_is_null(c, i))

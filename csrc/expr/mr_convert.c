@@ -140,16 +140,23 @@ static mr_status convert_text(mr_conversion operation, mr_column *out, const mr_
         if (mr_is_null(out, i))
             continue;
         switch (operation) {
-        case MR_SPLIT_PART: *made = split_part(a->strings[i], b->strings[i], (int64_t)c->numbers[i]); break;
-        case MR_STRIP: *made = strip(a->strings[i]); break;
-        case MR_REPLACE: status = replace(made, a->strings[i], b->strings[i], c->strings[i], arena); break;
+        case MR_SPLIT_PART:
+            *made = split_part(a->strings[i], b->strings[i], (int64_t)c->numbers[i]);
+            break;
+        case MR_STRIP:
+            *made = strip(a->strings[i]);
+            break;
+        case MR_REPLACE:
+            status = replace(made, a->strings[i], b->strings[i], c->strings[i], arena);
+            break;
         case MR_TO_TEXT:
             if (mr_type_is_text(a->type))
                 *made = same_bytes(out, a->strings[i], i, rows);
             else
                 status = to_text(made, a, i, arena);
             break;
-        default: status = change_case(made, a->strings[i], operation == MR_UPPER, arena);
+        default:
+            status = change_case(made, a->strings[i], operation == MR_UPPER, arena);
         }
     }
     return status;

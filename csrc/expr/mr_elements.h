@@ -1,4 +1,5 @@
-/* Reads the elements of a list as values of a column's type. The list is the text of a JSON array, or a cell (mr_cell.h).
+/* Reads the elements of a list as values of a column's type. The list is the text of a JSON array, or a cell
+ * (mr_cell.h).
  *
  * Its bytes may be anything: none outside of it is read. mrcore/engine/expr/list_values.py has the rules in Python.
  */
@@ -48,7 +49,10 @@ typedef struct {
     uint32_t place : 30, is_null : 1, is_plain : 1;
 } mr_item;
 
-static inline int mr_elements_is_blank(uint8_t byte) { return byte <= ' '; }
+static inline int mr_elements_is_blank(uint8_t byte)
+{
+    return byte <= ' ';
+}
 
 static inline const uint8_t *mr_elements_skip_blanks(const uint8_t *at, const uint8_t *end)
 {

@@ -120,7 +120,8 @@ mr_status mr_explode_next(mr_explode *state, const mr_column *in, size_t rows, m
                 return fail(state, MR_NO_LIST, text, i);
             if (take(state, i, text, &out[places[i]], &taken, most, &spare))
                 return MR_CORRUPT;
-            const int has_more = state->left[i].members.count || state->left[i].elements.at != state->left[i].elements.end;
+            const int has_more =
+                state->left[i].members.count || state->left[i].elements.at != state->left[i].elements.end;
             if (i && (taken != end || has_more != more))
                 return fail(state, MR_OTHER_LENGTH, text, i);
             end = taken;

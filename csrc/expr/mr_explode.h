@@ -20,10 +20,10 @@ typedef struct {
     const uint32_t *places; /* of the columns with lists, of which there is one at least */
     mr_exploded *left;      /* for each of these */
     int empty_as_null, keep_nulls;
-    size_t row;             /* the one at work; 0 for a new batch */
-    int is_open;            /* `left` has the rest of its lists; 0 for a new batch */
-    uint8_t *spare;         /* as large as all JSON lists of the batch */
-    mr_list_fault fault;    /* with MR_CORRUPT; its number is an index of `places` */
+    size_t row;          /* the one at work; 0 for a new batch */
+    int is_open;         /* `left` has the rest of its lists; 0 for a new batch */
+    uint8_t *spare;      /* as large as all JSON lists of the batch */
+    mr_list_fault fault; /* with MR_CORRUPT; its number is an index of `places` */
 } mr_explode;
 
 /* Makes the next rows of a batch; *made is 0 behind the last ones. `out` has the columns of `in`, with room for their

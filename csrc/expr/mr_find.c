@@ -8,9 +8,9 @@
 #include <immintrin.h>
 #endif
 
-#define PART_MAX 32   /* comparing each candidate for a longer part could take quadratic time */
-#define HITS_SHARE 4  /* if more than one in so many strings has the part, each is searched alone */
-#define HITS_FREE 8   /* hits before that is asked */
+#define PART_MAX 32  /* comparing each candidate for a longer part could take quadratic time */
+#define HITS_SHARE 4 /* if more than one in so many strings has the part, each is searched alone */
+#define HITS_FREE 8  /* hits before that is asked */
 
 #if defined(__x86_64__)
 

@@ -8,7 +8,7 @@
 #include "values/mr_value.h"
 
 #define NUMBER_ROOM (MR_FLOAT64_CHARS + MR_VALUE_CHARS) /* more than a number or a time takes with its separator */
-#define FEW_ITEMS 24 /* that are compared one with each */
+#define FEW_ITEMS 24                                    /* that are compared one with each */
 
 /* The work on one list. What is made grows at the beginning of the arena, and its end is lent as scratch memory. */
 typedef struct {
@@ -454,18 +454,29 @@ static mr_item rearranged(walk *w)
 static mr_item compute(walk *w, const mr_column *b, const mr_column *c, size_t row)
 {
     switch (w->call->operation) {
-    case MR_FIELD: return w->call->layout ? field_of_cell(w) : field(w, b->strings[row]);
-    case MR_LEN: return (mr_item){.number = (uint64_t)length_of(w)};
-    case MR_GET: return get(w, (int64_t)b->numbers[row]);
-    case MR_HAS: return has(w, b, row);
-    case MR_JOIN: return join(w, b->strings[row]);
+    case MR_FIELD:
+        return w->call->layout ? field_of_cell(w) : field(w, b->strings[row]);
+    case MR_LEN:
+        return (mr_item){.number = (uint64_t)length_of(w)};
+    case MR_GET:
+        return get(w, (int64_t)b->numbers[row]);
+    case MR_HAS:
+        return has(w, b, row);
+    case MR_JOIN:
+        return join(w, b->strings[row]);
     case MR_SUM:
-    case MR_MEAN: return add_up(w);
-    case MR_MIN: return extreme(w, -1);
-    case MR_MAX: return extreme(w, 1);
-    case MR_SLICE: return slice(w, (int64_t)b->numbers[row], (int64_t)c->numbers[row]);
-    case MR_CAST: return slice(w, 0, -1);
-    default: return rearranged(w);
+    case MR_MEAN:
+        return add_up(w);
+    case MR_MIN:
+        return extreme(w, -1);
+    case MR_MAX:
+        return extreme(w, 1);
+    case MR_SLICE:
+        return slice(w, (int64_t)b->numbers[row], (int64_t)c->numbers[row]);
+    case MR_CAST:
+        return slice(w, 0, -1);
+    default:
+        return rearranged(w);
     }
 }
 
@@ -522,19 +533,22 @@ static size_t take_members(const mr_list_call *call, mr_column *out, const mr_st
     return row;
 }
 
-static inline size_t compute_common_rows(const mr_list_call *call, mr_column *out, const mr_column *a, const mr_column *b,
-                                         size_t row, size_t rows)
+static inline size_t compute_common_rows(const mr_list_call *call, mr_column *out, const mr_column *a,
+                                         const mr_column *b, size_t row, size_t rows)
 {
     const mr_layout *element = call->layout + 1;
     switch (call->operation) {
-    case MR_LEN: return count_elements(call->layout, out, a->strings, row, rows);
+    case MR_LEN:
+        return count_elements(call->layout, out, a->strings, row, rows);
     case MR_FIELD:
-    case MR_GET: return take_members(call, out, a->strings, b, row, rows);
+    case MR_GET:
+        return take_members(call, out, a->strings, b, row, rows);
     case MR_SUM:
         if (call->type != MR_TYPE_INT || element->kind != MR_LAYOUT_INT || element->width != sizeof(int64_t))
             return row;
         return add_packed_ints(call->layout, out, a->strings, row, rows);
-    default: return row;
+    default:
+        return row;
     }
 }
 

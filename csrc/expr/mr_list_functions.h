@@ -11,22 +11,22 @@
 #include "expr/mr_elements.h"
 
 typedef enum {
-    MR_SPLIT,      /* text a at each b; first: parts end with b */
-    MR_SPLIT_LEN,  /* the same, and then MR_LEN */
-    MR_SPLIT_GET,  /* the same, and then MR_GET of index c */
-    MR_FIELD,      /* the value of key b in object a */
+    MR_SPLIT,     /* text a at each b; first: parts end with b */
+    MR_SPLIT_LEN, /* the same, and then MR_LEN */
+    MR_SPLIT_GET, /* the same, and then MR_GET of index c */
+    MR_FIELD,     /* the value of key b in object a */
     MR_LEN,
-    MR_GET,        /* second: null if index b is out of bounds */
-    MR_HAS,        /* first: null equals null; second: elements may have other types */
-    MR_JOIN,       /* first: nulls are left out */
+    MR_GET,  /* second: null if index b is out of bounds */
+    MR_HAS,  /* first: null equals null; second: elements may have other types */
+    MR_JOIN, /* first: nulls are left out */
     MR_SUM,
     MR_MEAN,
     MR_MIN,
     MR_MAX,
-    MR_SLICE,      /* from b on, c elements, or all if c is negative */
+    MR_SLICE, /* from b on, c elements, or all if c is negative */
     MR_CAST,
     MR_REVERSE,
-    MR_SORT,       /* first: descending; second: nulls come last */
+    MR_SORT, /* first: descending; second: nulls come last */
     MR_UNIQUE,
     MR_COUNT_UNIQUE
 } mr_list_operation;

@@ -43,7 +43,10 @@ static inline mr_string next_part(parts *left)
     return (mr_string){text.at, left->is_inclusive ? taken : size};
 }
 
-static inline int is_simple(const parts *left) { return left->by.size == 1 && !left->is_inclusive; }
+static inline int is_simple(const parts *left)
+{
+    return left->by.size == 1 && !left->is_inclusive;
+}
 
 static inline size_t count_parts(parts left)
 {

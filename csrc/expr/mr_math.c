@@ -22,17 +22,24 @@
 static int is_constant(const uint64_t *numbers, size_t rows)
 {
     uint64_t differences = 0;
-    ROWS differences |= numbers[i] ^ numbers[0];
+    ROWS
+        differences |= numbers[i] ^ numbers[0];
     return rows && !differences;
 }
 
 /* ---- functions of floats --------------------------------------------------------------------- */
 
 /* The compiler vectorizes no loop that compares floats, so these work on their bits. */
-INLINE uint64_t is_nan(uint64_t bits) { return (INFINITY_BITS - (bits & INT64_MAX)) >> 63; }
+INLINE uint64_t is_nan(uint64_t bits)
+{
+    return (INFINITY_BITS - (bits & INT64_MAX)) >> 63;
+}
 
 /* Returns x if `is_x` is 1, and y if it is 0. */
-INLINE uint64_t either(uint64_t is_x, uint64_t x, uint64_t y) { return y ^ ((x ^ y) & (0 - is_x)); }
+INLINE uint64_t either(uint64_t is_x, uint64_t x, uint64_t y)
+{
+    return y ^ ((x ^ y) & (0 - is_x));
+}
 
 /* Adding 2^52 rounds to a whole number. The baseline of x86-64 has no instruction for floor(). */
 INLINE uint64_t down(uint64_t bits)
@@ -61,9 +68,11 @@ INLINE void powers(uint64_t *restrict to, const uint64_t *x, double y, size_t ro
         roots(to, x, rows);
     } else if (y >= 2 && y < 10 && y == (int)y) {
         for (int done = 1; done < (int)y; done++)
-            ROWS to[i] = mr_bits_of(mr_double_of(done == 1 ? x[i] : to[i]) * mr_double_of(x[i]));
+            ROWS
+                to[i] = mr_bits_of(mr_double_of(done == 1 ? x[i] : to[i]) * mr_double_of(x[i]));
     } else {
-        ROWS to[i] = mr_bits_of(pow(mr_double_of(x[i]), y));
+        ROWS
+            to[i] = mr_bits_of(pow(mr_double_of(x[i]), y));
     }
 }
 
@@ -71,36 +80,71 @@ static void of_floats(mr_math_operation operation, uint64_t *restrict to, const 
                       size_t rows)
 {
     switch (operation) {
-    case MR_MATH_SQRT: roots(to, x, rows); break;
-    case MR_MATH_EXP: ROWS to[i] = mr_bits_of(exp(mr_double_of(x[i]))); break;
-    case MR_MATH_LOG10: ROWS to[i] = mr_bits_of(log10(mr_double_of(x[i]))); break;
-    case MR_MATH_LOG1P: ROWS to[i] = mr_bits_of(log1p(mr_double_of(x[i]))); break;
+    case MR_MATH_SQRT:
+        roots(to, x, rows);
+        break;
+    case MR_MATH_EXP:
+        ROWS
+            to[i] = mr_bits_of(exp(mr_double_of(x[i])));
+        break;
+    case MR_MATH_LOG10:
+        ROWS
+            to[i] = mr_bits_of(log10(mr_double_of(x[i])));
+        break;
+    case MR_MATH_LOG1P:
+        ROWS
+            to[i] = mr_bits_of(log1p(mr_double_of(x[i])));
+        break;
     case MR_MATH_LOG:
-        ROWS to[i] = mr_bits_of(log(mr_double_of(x[i])));
+        ROWS
+            to[i] = mr_bits_of(log(mr_double_of(x[i])));
         if (is_constant(y, rows)) {
             double divisor = log(mr_double_of(y[0]));
-            ROWS to[i] = mr_bits_of(mr_double_of(to[i]) / divisor);
+            ROWS
+                to[i] = mr_bits_of(mr_double_of(to[i]) / divisor);
         } else {
-            ROWS to[i] = mr_bits_of(mr_double_of(to[i]) / log(mr_double_of(y[i])));
+            ROWS
+                to[i] = mr_bits_of(mr_double_of(to[i]) / log(mr_double_of(y[i])));
         }
         break;
     case MR_MATH_POW:
         if (is_constant(y, rows))
             powers(to, x, mr_double_of(y[0]), rows);
         else
-            ROWS powers(to + i, x + i, mr_double_of(y[i]), 1);
+            ROWS
+                powers(to + i, x + i, mr_double_of(y[i]), 1);
         break;
-    case MR_MATH_FLOOR: ROWS to[i] = down(x[i]); return;
-    case MR_MATH_CEIL: ROWS to[i] = down(x[i] ^ SIGN_BIT) ^ SIGN_BIT; return;
-    case MR_MATH_FLOAT32: ROWS to[i] = mr_bits_of((float)mr_double_of(x[i])); break;
-    case MR_MATH_IS_NAN: ROWS to[i] = is_nan(x[i]); return;
-    case MR_MATH_IS_FINITE: ROWS to[i] = ((x[i] & INT64_MAX) - INFINITY_BITS) >> 63; return;
-    case MR_MATH_IS_INFINITE: ROWS to[i] = (((x[i] & INT64_MAX) ^ INFINITY_BITS) - 1) >> 63; return;
+    case MR_MATH_FLOOR:
+        ROWS
+            to[i] = down(x[i]);
+        return;
+    case MR_MATH_CEIL:
+        ROWS
+            to[i] = down(x[i] ^ SIGN_BIT) ^ SIGN_BIT;
+        return;
+    case MR_MATH_FLOAT32:
+        ROWS
+            to[i] = mr_bits_of((float)mr_double_of(x[i]));
+        break;
+    case MR_MATH_IS_NAN:
+        ROWS
+            to[i] = is_nan(x[i]);
+        return;
+    case MR_MATH_IS_FINITE:
+        ROWS
+            to[i] = ((x[i] & INT64_MAX) - INFINITY_BITS) >> 63;
+        return;
+    case MR_MATH_IS_INFINITE:
+        ROWS
+            to[i] = (((x[i] & INT64_MAX) ^ INFINITY_BITS) - 1) >> 63;
+        return;
     default:
-        ROWS to[i] = either(is_nan(x[i]) | ((x[i] & INT64_MAX) - 1) >> 63, x[i], (x[i] & SIGN_BIT) | mr_bits_of(1));
+        ROWS
+            to[i] = either(is_nan(x[i]) | ((x[i] & INT64_MAX) - 1) >> 63, x[i], (x[i] & SIGN_BIT) | mr_bits_of(1));
         return;
     }
-    ROWS to[i] = either(is_nan(to[i]), NAN_BITS, to[i]); /* processors differ in the sign of the NaN that they make */
+    ROWS
+        to[i] = either(is_nan(to[i]), NAN_BITS, to[i]); /* processors differ in the sign of the NaN that they make */
 }
 
 /* ---- ints ------------------------------------------------------------------------------------ */
@@ -174,7 +218,8 @@ INLINE void bound(mr_type type, mr_math_operation operation, mr_column *out, mr_
     uint8_t *restrict null = out->null;
     uint32_t nulls = 0;
     if (a.nulls && b.nulls)
-        ROWS nulls += null[i] = no_a[i] & no_b[i];
+        ROWS
+            nulls += null[i] = no_a[i] & no_b[i];
     out->nulls = nulls;
 }
 
@@ -200,9 +245,11 @@ static void hash(uint64_t *restrict to, const mr_column *a, uint64_t seed, size_
     const uint64_t *x = a->numbers, offset = mixed(seed + UINT64_C(0x9E3779B97F4A7C15));
     int64_t unit = unit_of(a->type);
     if (mr_type_is_text(a->type)) {
-        ROWS to[i] = mr_hash_xxh3(a->strings[i].at, a->strings[i].size, seed) >> 1;
+        ROWS
+            to[i] = mr_hash_xxh3(a->strings[i].at, a->strings[i].size, seed) >> 1;
     } else if (a->type == MR_TYPE_FLOAT) {
-        ROWS to[i] = mixed(word_of(mr_double_of(x[i])) + offset) >> 1;
+        ROWS
+            to[i] = mixed(word_of(mr_double_of(x[i])) + offset) >> 1;
     } else if (unit > 1) {
         ROWS {
             int64_t units = (int64_t)x[i];
@@ -210,11 +257,13 @@ static void hash(uint64_t *restrict to, const mr_column *a, uint64_t seed, size_
             to[i] = mixed((units % unit ? word_of(near) : (uint64_t)(units / unit)) + offset) >> 1;
         }
     } else {
-        ROWS to[i] = mixed(x[i] + offset) >> 1;
+        ROWS
+            to[i] = mixed(x[i] + offset) >> 1;
     }
     uint64_t of_null = mixed(NAN_BITS + 1 + offset) >> 1;
     if (a->nulls)
-        ROWS to[i] = either(a->null[i], of_null, to[i]);
+        ROWS
+            to[i] = either(a->null[i], of_null, to[i]);
 }
 
 /* ---- all ------------------------------------------------------------------------------------- */
@@ -226,9 +275,11 @@ static mr_status require(mr_column *out, const mr_column *a, const mr_column *b,
             return MR_CORRUPT;
     mr_nulls_join(out, a, a, rows);
     if (mr_type_is_text(a->type))
-        ROWS out->strings[i] = a->strings[i];
+        ROWS
+            out->strings[i] = a->strings[i];
     else
-        ROWS out->numbers[i] = a->numbers[i];
+        ROWS
+            out->numbers[i] = a->numbers[i];
     return MR_OK;
 }
 
@@ -278,7 +329,8 @@ mr_status mr_math(mr_math_operation operation, mr_column *out, const mr_column *
         else if (operation == MR_MATH_POW)
             status = int_powers(out, a->numbers, b->numbers, rows, failed);
         else
-            ROWS to[i] = (uint64_t)(((x[i] > 0) - (x[i] < 0)) * unit);
+            ROWS
+                to[i] = (uint64_t)(((x[i] > 0) - (x[i] < 0)) * unit);
     }
     mr_nulls_clear(out, rows);
     return status;

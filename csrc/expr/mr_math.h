@@ -17,10 +17,10 @@ typedef enum {
     MR_MATH_IS_NAN,
     MR_MATH_IS_FINITE,
     MR_MATH_IS_INFINITE,
-    MR_MATH_FLOAT32,    /* the nearest float of 32 bits */
-    MR_MATH_SIGN,       /* of any number; those above take floats */
-    MR_MATH_CLIP,       /* a, but at least b and at most c, unless these are null */
-    MR_MATH_LEAST,      /* of a and b, of any type; it is null or NaN only if both are */
+    MR_MATH_FLOAT32, /* the nearest float of 32 bits */
+    MR_MATH_SIGN,    /* of any number; those above take floats */
+    MR_MATH_CLIP,    /* a, but at least b and at most c, unless these are null */
+    MR_MATH_LEAST,   /* of a and b, of any type; it is null or NaN only if both are */
     MR_MATH_GREATEST,
     MR_MATH_HASH,       /* of a with the seed b; also of a null */
     MR_MATH_REQUIRED,   /* a, which is null where b is, and must not be elsewhere */

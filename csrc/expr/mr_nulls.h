@@ -6,7 +6,10 @@
 
 #include "base/mr_column.h"
 
-static inline int mr_is_null(const mr_column *column, size_t row) { return column->nulls && column->null[row]; }
+static inline int mr_is_null(const mr_column *column, size_t row)
+{
+    return column->nulls && column->null[row];
+}
 
 /* Makes those rows null that are null in a or b. */
 static inline void mr_nulls_join(mr_column *out, const mr_column *a, const mr_column *b, size_t rows)

@@ -41,8 +41,8 @@ typedef struct {
 /* Completes the tables when `bytes` and `vector` are set. */
 void mr_shapes_prepare(mr_shapes *shapes);
 
-/* Returns the class of the character at an offset, or -1 if `classify` failed, and sets its size. A byte that begins none
- * has the size 1, and counts as U+FFFD. */
+/* Returns the class of the character at an offset, or -1 if `classify` failed, and sets its size. A byte that begins
+ * none has the size 1, and counts as U+FFFD. */
 int32_t mr_shapes_class(const mr_shapes *shapes, mr_string text, size_t at, size_t *size);
 
 /* All zero at the start of a text. */
@@ -52,7 +52,10 @@ typedef struct {
 } mr_shape_cursor;
 
 /* The room that the shapes of a text need, in bytes and in places. */
-static inline size_t mr_shapes_room(size_t size) { return size + size / 2 + 64; }
+static inline size_t mr_shapes_room(size_t size)
+{
+    return size + size / 2 + 64;
+}
 
 /* Writes the shape of the next piece of a text of less than 4 GiB. `places` gets the offset in the text for each byte
  * of the shape, and for its end. MR_NEED_INPUT: there is no further piece. MR_CORRUPT: `classify` failed. */

@@ -94,12 +94,29 @@ static void take_parts(const mr_str_options *options, mr_string *restrict to, co
     const int64_t *first = (const int64_t *)b->numbers, *second = (const int64_t *)c->numbers;
     const mr_string *y = b->strings;
     switch (options->operation) {
-    case MR_STR_STRIP_PREFIX: ROWS to[i] = part(x[i], affix_size(x[i], y[i], 0), x[i].size); break;
-    case MR_STR_STRIP_SUFFIX: ROWS to[i] = part(x[i], 0, x[i].size - affix_size(x[i], y[i], 1)); break;
-    case MR_STR_SLICE: ROWS to[i] = slice(x[i], first[i], second[i]); break;
-    case MR_STR_HEAD: ROWS to[i] = head(x[i], first[i]); break;
-    case MR_STR_TAIL: ROWS to[i] = tail(x[i], first[i]); break;
-    default: ROWS to[i] = strip(options, x[i]);
+    case MR_STR_STRIP_PREFIX:
+        ROWS
+            to[i] = part(x[i], affix_size(x[i], y[i], 0), x[i].size);
+        break;
+    case MR_STR_STRIP_SUFFIX:
+        ROWS
+            to[i] = part(x[i], 0, x[i].size - affix_size(x[i], y[i], 1));
+        break;
+    case MR_STR_SLICE:
+        ROWS
+            to[i] = slice(x[i], first[i], second[i]);
+        break;
+    case MR_STR_HEAD:
+        ROWS
+            to[i] = head(x[i], first[i]);
+        break;
+    case MR_STR_TAIL:
+        ROWS
+            to[i] = tail(x[i], first[i]);
+        break;
+    default:
+        ROWS
+            to[i] = strip(options, x[i]);
     }
 }
 
@@ -131,12 +148,14 @@ INLINE uint8_t *pad(const mr_str_options *options, uint8_t *to, mr_string text)
 static size_t room_for(const mr_str_options *options, const mr_column *a, const mr_column *b, size_t rows)
 {
     size_t size = 0;
-    ROWS size += a->strings[i].size;
+    ROWS
+        size += a->strings[i].size;
     if (options->operation <= MR_STR_TITLE)
         return MR_LETTERS_ROOM(size);
     if (options->operation < MR_STR_JOIN)
         return size + rows * options->number * options->text.size;
-    ROWS size += b->strings[i].size;
+    ROWS
+        size += b->strings[i].size;
     return size + rows * options->text.size;
 }
 
@@ -220,7 +239,8 @@ mr_status mr_str(const mr_str_options *options, mr_column *out, const mr_column 
     if (options->operation == MR_STR_JOIN_PRESENT) {
         out->nulls = 0;
         if (a->nulls && b->nulls)
-            ROWS out->nulls += out->null[i] = a->null[i] & b->null[i];
+            ROWS
+                out->nulls += out->null[i] = a->null[i] & b->null[i];
     }
     if (options->operation < MR_STR_STRIP) {
         if (write_texts(options, out, a, b, rows, arena))
@@ -228,9 +248,11 @@ mr_status mr_str(const mr_str_options *options, mr_column *out, const mr_column 
     } else if (options->operation < MR_STR_LEN_BYTES) {
         take_parts(options, out->strings, a->strings, b, c, rows);
     } else if (options->operation == MR_STR_LEN_BYTES) {
-        ROWS out->numbers[i] = a->strings[i].size;
+        ROWS
+            out->numbers[i] = a->strings[i].size;
     } else if (options->operation == MR_STR_CONTAINS_ANY) {
-        ROWS out->numbers[i] = (uint64_t)contains_any(options, a->strings[i]);
+        ROWS
+            out->numbers[i] = (uint64_t)contains_any(options, a->strings[i]);
     } else {
         ROWS {
             if (!to_integer(a->strings[i], options->number, &out->numbers[i]))

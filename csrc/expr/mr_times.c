@@ -27,7 +27,11 @@
     }
 #else
 #define DISPATCHED(name, parameters, ...) \
-    mr_status mr_times_##name parameters { (void)level; return name(__VA_ARGS__); }
+    mr_status mr_times_##name parameters  \
+    {                                     \
+        (void)level;                      \
+        return name(__VA_ARGS__);         \
+    }
 #endif
 #define BATCH mr_cpu_level level, mr_column *out, const mr_column *a, size_t rows
 
@@ -50,7 +54,10 @@ INLINE mr_status finish(mr_column *out, size_t rows)
     return is_in_years(out, rows) ? MR_OK : MR_OVERFLOW;
 }
 
-INLINE int64_t floor_of(int64_t value, int64_t divisor) { return value / divisor - (value % divisor < 0); }
+INLINE int64_t floor_of(int64_t value, int64_t divisor)
+{
+    return value / divisor - (value % divisor < 0);
+}
 
 #define DIVISOR_MIN 4096
 
@@ -94,16 +101,36 @@ INLINE mr_status part(mr_column *out, const mr_column *a, size_t rows, mr_time_p
     for (size_t i = 0; !is_usual && wanted < MR_MILLISECOND && i < rows; i++)
         found[i] = (uint32_t)mr_time_day(from[i]);
     switch (wanted) {
-    case MR_WEEKDAY: EACH(mr_weekday(found[i])); break;
-    case MR_WEEK: EACH((mr_thursday_of(found[i]).of_year + 6) / 7); break;
-    case MR_ISO_YEAR: EACH(mr_thursday_of(found[i]).year); break;
-    case MR_QUARTER: EACH((mr_civil_of(found[i]).month + 2) / 3); break;
-    case MR_ORDINAL_DAY: EACH(mr_civil_of(found[i]).of_year); break;
-    case MR_DAYS_IN_MONTH: EACH(mr_month_days(mr_civil_of(found[i]))); break;
-    case MR_IS_LEAP_YEAR: EACH(mr_civil_of(found[i]).is_leap); break;
-    case MR_MILLISECOND: EACH(found[i] / 1000); break;
-    case MR_MICROSECOND: EACH(found[i]); break;
-    case MR_NANOSECOND: EACH(found[i] * 1000); break;
+    case MR_WEEKDAY:
+        EACH(mr_weekday(found[i]));
+        break;
+    case MR_WEEK:
+        EACH((mr_thursday_of(found[i]).of_year + 6) / 7);
+        break;
+    case MR_ISO_YEAR:
+        EACH(mr_thursday_of(found[i]).year);
+        break;
+    case MR_QUARTER:
+        EACH((mr_civil_of(found[i]).month + 2) / 3);
+        break;
+    case MR_ORDINAL_DAY:
+        EACH(mr_civil_of(found[i]).of_year);
+        break;
+    case MR_DAYS_IN_MONTH:
+        EACH(mr_month_days(mr_civil_of(found[i])));
+        break;
+    case MR_IS_LEAP_YEAR:
+        EACH(mr_civil_of(found[i]).is_leap);
+        break;
+    case MR_MILLISECOND:
+        EACH(found[i] / 1000);
+        break;
+    case MR_MICROSECOND:
+        EACH(found[i]);
+        break;
+    case MR_NANOSECOND:
+        EACH(found[i] * 1000);
+        break;
     }
     mr_nulls_join(out, a, a, rows);
     mr_nulls_clear(out, rows);
@@ -202,13 +229,25 @@ INLINE void divide_all(uint64_t *to, size_t rows, int64_t divisor, int is_floor)
 {
 #define DIVIDE(by) EACH(is_floor ? floor_of((int64_t)to[i], by) : (int64_t)to[i] / (by))
     switch (divisor) {
-    case 1: break;
-    case 1000: DIVIDE(1000); break;
-    case SECOND_US: DIVIDE(SECOND_US); break;
-    case 60 * SECOND_US: DIVIDE(60 * SECOND_US); break;
-    case MR_DAY_US / 24: DIVIDE(MR_DAY_US / 24); break;
-    case MR_DAY_US: DIVIDE(MR_DAY_US); break;
-    default: DIVIDE(divisor);
+    case 1:
+        break;
+    case 1000:
+        DIVIDE(1000);
+        break;
+    case SECOND_US:
+        DIVIDE(SECOND_US);
+        break;
+    case 60 * SECOND_US:
+        DIVIDE(60 * SECOND_US);
+        break;
+    case MR_DAY_US / 24:
+        DIVIDE(MR_DAY_US / 24);
+        break;
+    case MR_DAY_US:
+        DIVIDE(MR_DAY_US);
+        break;
+    default:
+        DIVIDE(divisor);
     }
 }
 
@@ -333,36 +372,82 @@ INLINE uint8_t *put_time(uint8_t *to, int32_t days, uint64_t clock, mr_string pa
             continue;
         }
         switch (letter) {
-        case 'Y': to = put_number(to, (uint32_t)date.year, 4, pad); break;
-        case 'C': to = put_number(to, (uint32_t)date.year / 100, 2, pad); break;
-        case 'y': to = put_number(to, (uint32_t)date.year % 100, 2, pad); break;
-        case 'q': *to++ = (uint8_t)('0' + (date.month + 2) / 3); break;
-        case 'm': to = put_number(to, date.month, 2, pad); break;
+        case 'Y':
+            to = put_number(to, (uint32_t)date.year, 4, pad);
+            break;
+        case 'C':
+            to = put_number(to, (uint32_t)date.year / 100, 2, pad);
+            break;
+        case 'y':
+            to = put_number(to, (uint32_t)date.year % 100, 2, pad);
+            break;
+        case 'q':
+            *to++ = (uint8_t)('0' + (date.month + 2) / 3);
+            break;
+        case 'm':
+            to = put_number(to, date.month, 2, pad);
+            break;
         case 'b':
-        case 'B': to = put_name(to, months[date.month - 1], letter == 'b'); break;
-        case 'd': to = put_number(to, date.day, 2, pad); break;
-        case 'j': to = put_number(to, date.of_year, 3, pad); break;
+        case 'B':
+            to = put_name(to, months[date.month - 1], letter == 'b');
+            break;
+        case 'd':
+            to = put_number(to, date.day, 2, pad);
+            break;
+        case 'j':
+            to = put_number(to, date.of_year, 3, pad);
+            break;
         case 'a':
-        case 'A': to = put_name(to, weekdays[weekday - 1], letter == 'a'); break;
-        case 'u': *to++ = (uint8_t)('0' + weekday); break;
-        case 'w': *to++ = (uint8_t)('0' + weekday % 7); break;
-        case 'U': to = put_number(to, (date.of_year + 6 - weekday % 7) / 7, 2, pad); break;
-        case 'W': to = put_number(to, (date.of_year + 7 - weekday) / 7, 2, pad); break;
-        case 'G': to = put_number(to, (uint32_t)mr_thursday_of((uint32_t)days).year, 4, pad); break;
-        case 'g': to = put_number(to, (uint32_t)mr_thursday_of((uint32_t)days).year % 100, 2, pad); break;
-        case 'V': to = put_number(to, (mr_thursday_of((uint32_t)days).of_year + 6) / 7, 2, pad); break;
-        case 'H': to = put_number(to, hour, 2, pad); break;
-        case 'I': to = put_number(to, (hour + 11) % 12 + 1, 2, pad); break;
+        case 'A':
+            to = put_name(to, weekdays[weekday - 1], letter == 'a');
+            break;
+        case 'u':
+            *to++ = (uint8_t)('0' + weekday);
+            break;
+        case 'w':
+            *to++ = (uint8_t)('0' + weekday % 7);
+            break;
+        case 'U':
+            to = put_number(to, (date.of_year + 6 - weekday % 7) / 7, 2, pad);
+            break;
+        case 'W':
+            to = put_number(to, (date.of_year + 7 - weekday) / 7, 2, pad);
+            break;
+        case 'G':
+            to = put_number(to, (uint32_t)mr_thursday_of((uint32_t)days).year, 4, pad);
+            break;
+        case 'g':
+            to = put_number(to, (uint32_t)mr_thursday_of((uint32_t)days).year % 100, 2, pad);
+            break;
+        case 'V':
+            to = put_number(to, (mr_thursday_of((uint32_t)days).of_year + 6) / 7, 2, pad);
+            break;
+        case 'H':
+            to = put_number(to, hour, 2, pad);
+            break;
+        case 'I':
+            to = put_number(to, (hour + 11) % 12 + 1, 2, pad);
+            break;
         case 'p':
         case 'P':
             *to++ = (hour < 12 ? 'A' : 'P') | (letter == 'P') << 5;
             *to++ = 'M' | (letter == 'P') << 5;
             break;
-        case 'M': to = put_number(to, second / 60 % 60, 2, pad); break;
-        case 'S': to = put_number(to, second % 60, 2, pad); break;
-        case '3': to = put_number(to, us / 1000, 3, pad); break;
-        case '6': to = put_number(to, us, 6, pad); break;
-        case '9': to = put_number(to, us * 1000, 9, pad); break;
+        case 'M':
+            to = put_number(to, second / 60 % 60, 2, pad);
+            break;
+        case 'S':
+            to = put_number(to, second % 60, 2, pad);
+            break;
+        case '3':
+            to = put_number(to, us / 1000, 3, pad);
+            break;
+        case '6':
+            to = put_number(to, us, 6, pad);
+            break;
+        case '9':
+            to = put_number(to, us * 1000, 9, pad);
+            break;
         case '.': /* a point and three or six digits, or nothing */
             *to = '.';
             to = us % 1000 ? put_number(to + 1, us, 6, '0') : us ? put_number(to + 1, us / 1000, 3, '0') : to;

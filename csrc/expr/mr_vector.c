@@ -19,7 +19,10 @@
 #define PART_MAX 32 /* memmem() finds longer parts, because its time is linear for any text */
 
 /* Returns x, or -x - 1 if x is negative. */
-INLINE uint64_t magnitude(uint64_t x) { return x ^ (0 - (x >> 63)); }
+INLINE uint64_t magnitude(uint64_t x)
+{
+    return x ^ (0 - (x >> 63));
+}
 
 /* No vector instruction reports overflow. If the largest factors have 62 bits together, no product needs a check. */
 INLINE int multiply(uint64_t *restrict to, const uint64_t *x, const uint64_t *y, size_t rows)
@@ -34,7 +37,8 @@ INLINE int multiply(uint64_t *restrict to, const uint64_t *x, const uint64_t *y,
         return 0;
     int overflows = 0;
     int64_t product;
-    ROWS overflows |= __builtin_mul_overflow((int64_t)x[i], (int64_t)y[i], &product);
+    ROWS
+        overflows |= __builtin_mul_overflow((int64_t)x[i], (int64_t)y[i], &product);
     return overflows;
 }
 
@@ -62,14 +66,36 @@ INLINE int apply(mr_operation operation, uint64_t *restrict to, const uint64_t *
             to[i] = mr_bits_of(mr_double_of(x[i]) / mr_double_of(y[i]));
         }
         break;
-    case MR_MULTIPLY_INT: return multiply(to, x, y, rows);
-    case MR_ADD_FLOAT: ROWS to[i] = mr_bits_of(mr_double_of(x[i]) + mr_double_of(y[i])); break;
-    case MR_SUBTRACT_FLOAT: ROWS to[i] = mr_bits_of(mr_double_of(x[i]) - mr_double_of(y[i])); break;
-    case MR_MULTIPLY_FLOAT: ROWS to[i] = mr_bits_of(mr_double_of(x[i]) * mr_double_of(y[i])); break;
-    case MR_ABSOLUTE_FLOAT: ROWS to[i] = x[i] & INT64_MAX; break;
-    case MR_TO_FLOAT: ROWS to[i] = mr_bits_of((double)(int64_t)x[i]); break;
-    case MR_EQUAL_INT: ROWS to[i] = x[i] == y[i]; break;
-    case MR_LESS_INT: ROWS to[i] = (int64_t)x[i] < (int64_t)y[i]; break;
+    case MR_MULTIPLY_INT:
+        return multiply(to, x, y, rows);
+    case MR_ADD_FLOAT:
+        ROWS
+            to[i] = mr_bits_of(mr_double_of(x[i]) + mr_double_of(y[i]));
+        break;
+    case MR_SUBTRACT_FLOAT:
+        ROWS
+            to[i] = mr_bits_of(mr_double_of(x[i]) - mr_double_of(y[i]));
+        break;
+    case MR_MULTIPLY_FLOAT:
+        ROWS
+            to[i] = mr_bits_of(mr_double_of(x[i]) * mr_double_of(y[i]));
+        break;
+    case MR_ABSOLUTE_FLOAT:
+        ROWS
+            to[i] = x[i] & INT64_MAX;
+        break;
+    case MR_TO_FLOAT:
+        ROWS
+            to[i] = mr_bits_of((double)(int64_t)x[i]);
+        break;
+    case MR_EQUAL_INT:
+        ROWS
+            to[i] = x[i] == y[i];
+        break;
+    case MR_LESS_INT:
+        ROWS
+            to[i] = (int64_t)x[i] < (int64_t)y[i];
+        break;
     case MR_EQUAL_FLOAT:
         ROWS {
             double a = mr_double_of(x[i]), b = mr_double_of(y[i]);
@@ -82,16 +108,25 @@ INLINE int apply(mr_operation operation, uint64_t *restrict to, const uint64_t *
             to[i] = (uint64_t)((a < b) | ((a == a) & (b != b)));
         }
         break;
-    case MR_AND: ROWS to[i] = x[i] & y[i]; break;
-    case MR_OR: ROWS to[i] = x[i] | y[i]; break;
-    default: ROWS to[i] = x[i] ^ 1;
+    case MR_AND:
+        ROWS
+            to[i] = x[i] & y[i];
+        break;
+    case MR_OR:
+        ROWS
+            to[i] = x[i] | y[i];
+        break;
+    default:
+        ROWS
+            to[i] = x[i] ^ 1;
     }
     return (int)(faults >> 63);
 }
 
 INLINE void choose(uint64_t *restrict to, const uint64_t *wanted, const uint64_t *x, const uint64_t *y, size_t rows)
 {
-    ROWS to[i] = y[i] ^ ((x[i] ^ y[i]) & (0 - wanted[i]));
+    ROWS
+        to[i] = y[i] ^ ((x[i] ^ y[i]) & (0 - wanted[i]));
 }
 
 INLINE int unscale(uint64_t *restrict to, const uint64_t *x, double unit, size_t rows)
@@ -132,23 +167,23 @@ __attribute__((noinline)) static size_t find_scalar(mr_string text, mr_string pa
     return found ? (size_t)(found - text.at) : SIZE_MAX;
 }
 
-#define DEFINE_VECTOR(level, target)                                                                                  \
-    target static int apply_##level(mr_operation operation, uint64_t *to, const uint64_t *x, const uint64_t *y,       \
-                                    size_t rows)                                                                      \
-    {                                                                                                                 \
-        return apply(operation, to, x, y, rows);                                                                      \
-    }                                                                                                                 \
-    target static void choose_##level(uint64_t *to, const uint64_t *wanted, const uint64_t *x, const uint64_t *y,     \
-                                      size_t rows)                                                                    \
-    {                                                                                                                 \
-        choose(to, wanted, x, y, rows);                                                                               \
-    }                                                                                                                 \
-    target static int unscale_##level(uint64_t *to, const uint64_t *x, double unit, size_t rows)                      \
-    {                                                                                                                 \
-        return unscale(to, x, unit, rows);                                                                            \
-    }                                                                                                                 \
-    const mr_vector mr_vector_##level = {apply_##level, choose_##level, unscale_##level, select_##level,              \
-                                         take_codes_##level, find_##level}
+#define DEFINE_VECTOR(level, target)                                                                              \
+    target static int apply_##level(mr_operation operation, uint64_t *to, const uint64_t *x, const uint64_t *y,   \
+                                    size_t rows)                                                                  \
+    {                                                                                                             \
+        return apply(operation, to, x, y, rows);                                                                  \
+    }                                                                                                             \
+    target static void choose_##level(uint64_t *to, const uint64_t *wanted, const uint64_t *x, const uint64_t *y, \
+                                      size_t rows)                                                                \
+    {                                                                                                             \
+        choose(to, wanted, x, y, rows);                                                                           \
+    }                                                                                                             \
+    target static int unscale_##level(uint64_t *to, const uint64_t *x, double unit, size_t rows)                  \
+    {                                                                                                             \
+        return unscale(to, x, unit, rows);                                                                        \
+    }                                                                                                             \
+    const mr_vector mr_vector_##level = {apply_##level,  choose_##level,     unscale_##level,                     \
+                                         select_##level, take_codes_##level, find_##level}
 
 DEFINE_VECTOR(scalar, );
 
@@ -168,8 +203,9 @@ INLINE size_t first_match(mr_string text, mr_string part, size_t base, uint64_t 
 MR_TARGET_AVX2 static size_t select_avx2(const uint64_t *wanted, size_t rows, uint16_t *selection)
 {
     /* For each set of four bits, the indices of its ones, in 16 bits each. */
-    static const uint64_t indices[16] = {0, 0, 1, 0x10000, 2, 0x20000, 0x20001, 0x200010000, 3, 0x30000, 0x30001,
-                                         0x300010000, 0x30002, 0x300020000, 0x300020001, 0x3000200010000};
+    static const uint64_t indices[16] = {0,       0,           1,           0x10000,        2,       0x20000,
+                                         0x20001, 0x200010000, 3,           0x30000,        0x30001, 0x300010000,
+                                         0x30002, 0x300020000, 0x300020001, 0x3000200010000};
     size_t count = 0, i = 0;
     for (; i + 4 <= rows; i += 4) {
         __m256i zeros = _mm256_cmpeq_epi64(_mm256_loadu_si256((const __m256i *)(wanted + i)), _mm256_setzero_si256());

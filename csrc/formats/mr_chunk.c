@@ -7,7 +7,10 @@
 
 enum { CHECK_SIZE = 4, WIDTH_AT = 4, HAS_NULLS_AT = 5, BASE_AT = 6, HEADER_SIZE = 14 };
 
-static int is_null(const mr_column *column, size_t row) { return column->nulls && column->null[row]; }
+static int is_null(const mr_column *column, size_t row)
+{
+    return column->nulls && column->null[row];
+}
 
 size_t mr_chunk_text_size(const mr_column *column, const uint16_t *rows, size_t count)
 {
@@ -71,19 +74,23 @@ static uint32_t check_of(const uint8_t *chunk, size_t size, uint64_t seed)
     return (uint32_t)(mr_hash_xxh3(chunk + CHECK_SIZE, size - CHECK_SIZE, 0) + seed);
 }
 
-#define NARROW(type)                                                                                                   \
-    for (size_t row = 0; row < rows; row++) {                                                                          \
-        type delta = (type)(values[row] - base);                                                                       \
-        memcpy(out + row * sizeof(type), &delta, sizeof(type));                                                        \
+#define NARROW(type)                                            \
+    for (size_t row = 0; row < rows; row++) {                   \
+        type delta = (type)(values[row] - base);                \
+        memcpy(out + row * sizeof(type), &delta, sizeof(type)); \
     }
 
 static void narrow(const uint64_t *restrict values, size_t rows, uint64_t base, size_t width, uint8_t *restrict out)
 {
     switch (width) {
-    case 1: NARROW(uint8_t) break;
-    case 2: NARROW(uint16_t) break;
-    case 4: NARROW(uint32_t) break;
-    case 8: NARROW(uint64_t) break;
+    case 1:
+        NARROW(uint8_t) break;
+    case 2:
+        NARROW(uint16_t) break;
+    case 4:
+        NARROW(uint32_t) break;
+    case 8:
+        NARROW(uint64_t) break;
     }
 }
 
@@ -118,27 +125,32 @@ size_t mr_chunk_encode(mr_chunk *chunk, size_t rows, uint64_t seed, uint8_t *out
     return size;
 }
 
-#define WIDEN(type)                                                                                                    \
-    for (size_t row = 0; row < rows; row++) {                                                                          \
-        type delta;                                                                                                    \
-        memcpy(&delta, data + row * sizeof(type), sizeof(type));                                                       \
-        values[row] = base + delta;                                                                                    \
+#define WIDEN(type)                                              \
+    for (size_t row = 0; row < rows; row++) {                    \
+        type delta;                                              \
+        memcpy(&delta, data + row * sizeof(type), sizeof(type)); \
+        values[row] = base + delta;                              \
     }
 
 static void widen(const uint8_t *restrict data, size_t rows, uint64_t base, size_t width, uint64_t *restrict values)
 {
     switch (width) {
-    case 1: WIDEN(uint8_t) break;
-    case 2: WIDEN(uint16_t) break;
-    case 4: WIDEN(uint32_t) break;
-    case 8: WIDEN(uint64_t) break;
+    case 1:
+        WIDEN(uint8_t) break;
+    case 2:
+        WIDEN(uint16_t) break;
+    case 4:
+        WIDEN(uint32_t) break;
+    case 8:
+        WIDEN(uint64_t) break;
     default:
         for (size_t row = 0; row < rows; row++)
             values[row] = base;
     }
 }
 
-mr_status mr_chunk_decode(const uint8_t *data, size_t size, size_t rows, uint64_t seed, mr_column *column, uint8_t *text)
+mr_status mr_chunk_decode(const uint8_t *data, size_t size, size_t rows, uint64_t seed, mr_column *column,
+                          uint8_t *text)
 {
     if (size < HEADER_SIZE || rows > MR_BATCH || mr_bytes_load(data, CHECK_SIZE) != check_of(data, size, seed))
         return MR_CORRUPT;

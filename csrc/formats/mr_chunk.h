@@ -26,8 +26,9 @@ size_t mr_chunk_text_size(const mr_column *column, const uint16_t *rows, size_t 
 /* Appends some rows of a column to a chunk that has `held` rows. The chunk must have room for them and their text. */
 void mr_chunk_append(mr_chunk *chunk, size_t held, const mr_column *column, const uint16_t *rows, size_t count);
 
-/* Mixes the values of a column into the hash of each row, whose low bits are its partition. Ints of one aligned range of
- * 4,096 have one hash, and neighbouring ranges have consecutive ones, so that dense keys stay dense in a partition. */
+/* Mixes the values of a column into the hash of each row, whose low bits are its partition. Ints of one aligned range
+ * of 4,096 have one hash, and neighbouring ranges have consecutive ones, so that dense keys stay dense in a partition.
+ */
 void mr_chunk_hash(const mr_column *column, size_t rows, uint64_t *hashes);
 
 /* Returns the most bytes that mr_chunk_encode() writes. */
@@ -38,6 +39,7 @@ size_t mr_chunk_encode(mr_chunk *chunk, size_t rows, uint64_t seed, uint8_t *out
 
 /* Fills a column with at most MR_BATCH rows. Its strings are copied to `text`, which has room for `size` bytes.
  * Returns MR_CORRUPT if the checksum fails or the lengths disagree. */
-mr_status mr_chunk_decode(const uint8_t *data, size_t size, size_t rows, uint64_t seed, mr_column *column, uint8_t *text);
+mr_status mr_chunk_decode(const uint8_t *data, size_t size, size_t rows, uint64_t seed, mr_column *column,
+                          uint8_t *text);
 
 #endif

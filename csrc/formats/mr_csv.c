@@ -323,9 +323,15 @@ static void add_finding(mr_csv *csv, mr_csv_finding_kind kind, const uint8_t *te
 }
 
 /* Whether a text would lose something as a number. */
-static inline int would_lose(mr_string text) { return (text.size && *text.at == '+') || mr_has_leading_zeros(text); }
+static inline int would_lose(mr_string text)
+{
+    return (text.size && *text.at == '+') || mr_has_leading_zeros(text);
+}
 
-static int is_digit(uint8_t byte) { return byte >= '0' && byte <= '9'; }
+static int is_digit(uint8_t byte)
+{
+    return byte >= '0' && byte <= '9';
+}
 
 /* Returns the size of the thousands separator at an offset of a text, or 0 if there is none. */
 static size_t thousands_at(uint8_t separator, mr_string text, size_t at)
@@ -392,8 +398,8 @@ unsigned mr_csv_classify(mr_csv_separators separators, mr_string text)
     if (real - real != 0)
         return MR_CSV_IS_NOT_FINITE;
     /* An exponent without a sign behind an int is more often a code, such as 12E3 or a hash, than a number. */
-    if (!has_point && digits + 1 < number.size && is_digit(number.at[digits + 1]) &&
-        is_digit(*number.at) && (number.at[digits] == 'E' || digits > 2))
+    if (!has_point && digits + 1 < number.size && is_digit(number.at[digits + 1]) && is_digit(*number.at) &&
+        (number.at[digits] == 'E' || digits > 2))
         return MR_CSV_IS_FLOAT | MR_CSV_IS_CODE;
     size_t end = digits + 1;
     while (end < number.size && is_digit(number.at[end]))
@@ -428,11 +434,11 @@ static inline mr_status parse(mr_string text, int is_int, int behind, uint64_t *
     double real = 0;
     mr_status status;
     if (is_int)
-        status = behind ? mr_int64_parse_before(text.at, text.size, &whole)
-                        : mr_int64_parse(text.at, text.size, &whole);
+        status =
+            behind ? mr_int64_parse_before(text.at, text.size, &whole) : mr_int64_parse(text.at, text.size, &whole);
     else
-        status = behind ? mr_float64_parse_before(text.at, text.size, &real)
-                        : mr_float64_parse(text.at, text.size, &real);
+        status =
+            behind ? mr_float64_parse_before(text.at, text.size, &real) : mr_float64_parse(text.at, text.size, &real);
     if (is_int)
         memcpy(bits, &whole, sizeof *bits);
     else
@@ -502,8 +508,7 @@ static inline __attribute__((always_inline)) size_t read_plain(const mr_csv *csv
         mr_string field = {text + start, stop - start - (last && stop > start && text[stop - 1] == '\r')};
         int64_t whole = 0;
         double real = 0;
-        if (kind == INTS ? !MR_INT64_READ(field.at, field.size, &whole)
-                         : !MR_FLOAT64_READ(field.at, field.size, &real))
+        if (kind == INTS ? !MR_INT64_READ(field.at, field.size, &whole) : !MR_FLOAT64_READ(field.at, field.size, &real))
             break;
         if (guessed && field.at[*field.at == '-'] == '0' && mr_has_leading_zeros(field))
             break;
@@ -559,9 +564,12 @@ static size_t read_numbers(mr_csv *csv, const row_list *rows, uint32_t column)
 {
     int last = csv->field[column] + 1 == csv->fields;
     switch (kind_of(csv->column[column].type)) {
-    case INTS: return last ? read_typed(csv, rows, column, INTS, 1) : read_typed(csv, rows, column, INTS, 0);
-    case FLOATS: return last ? read_typed(csv, rows, column, FLOATS, 1) : read_typed(csv, rows, column, FLOATS, 0);
-    default: return read_typed(csv, rows, column, OTHERS, last);
+    case INTS:
+        return last ? read_typed(csv, rows, column, INTS, 1) : read_typed(csv, rows, column, INTS, 0);
+    case FLOATS:
+        return last ? read_typed(csv, rows, column, FLOATS, 1) : read_typed(csv, rows, column, FLOATS, 0);
+    default:
+        return read_typed(csv, rows, column, OTHERS, last);
     }
 }
 
@@ -617,9 +625,9 @@ static inline int has_byte(const uint8_t *at, size_t size, uint8_t byte)
     return ((((first - ones) & ~first) | ((last - ones) & ~last)) & ones << 7) != 0;
 }
 
-/* Reads strings that are ASCII, not null, and either unquoted or short and without inner quotes, from a row on. Returns the
- * first row that may need more. The row must begin behind the first BEFORE bytes, because a field is checked in pieces of
- * that size, of which the first may begin before it. */
+/* Reads strings that are ASCII, not null, and either unquoted or short and without inner quotes, from a row on. Returns
+ * the first row that may need more. The row must begin behind the first BEFORE bytes, because a field is checked in
+ * pieces of that size, of which the first may begin before it. */
 static size_t read_plain_strings(const mr_csv *csv, const row_list *rows, uint32_t column, size_t row)
 {
     const uint32_t *ends = csv->ends + csv->field[column], *first = rows->first;
@@ -694,7 +702,10 @@ static int is_empty(const mr_csv *csv, const uint8_t *text, size_t at, size_t st
     return 1;
 }
 
-static int is_blank(mr_string line) { return !mr_trimmed(line).size; }
+static int is_blank(mr_string line)
+{
+    return !mr_trimmed(line).size;
+}
 
 static int is_header(const mr_csv *csv, mr_string line)
 {
@@ -716,8 +727,8 @@ static line_kind examine(mr_csv *csv, const uint8_t *text, int is_first)
     mr_string line = {text + start, stop - start - (stop > start && text[stop - 1] == '\r')};
     int has_all_fields = found >= csv->fields && found <= csv->fields + dialect->trailing &&
                          is_empty(csv, text, ends[csv->fields], stop);
-    int is_comment = dialect->comment && line.size && *line.at == dialect->comment &&
-                     !(dialect->keeps_rows && has_all_fields);
+    int is_comment =
+        dialect->comment && line.size && *line.at == dialect->comment && !(dialect->keeps_rows && has_all_fields);
     if (is_comment || is_header(csv, line)) {
         if (is_first)
             add_finding(csv, is_comment ? MR_CSV_COMMENTS : MR_CSV_HEADERS, text, line, MR_CSV_ROW);

@@ -11,8 +11,9 @@
  *   A CR before the LF belongs to the line end. Empty lines are left out if rows have more than one field.
  *   So are lines of blanks. Around a value that is no text there may be blanks, and "" is null there.
  *
- * A dialect (mr_csv_dialect) relaxes these rules. With escapes, comments, lazy quotes or spaces before quotes, the number
- * of quotes before a byte does not say whether it is inside quotes; text with quotes is then scanned byte by byte.
+ * A dialect (mr_csv_dialect) relaxes these rules. With escapes, comments, lazy quotes or spaces before quotes, the
+ * number of quotes before a byte does not say whether it is inside quotes; text with quotes is then scanned byte by
+ * byte.
  *
  * The caller gives a text that begins at the begin of a row, and calls mr_csv_read() until it returns no rows.
  */
@@ -25,21 +26,23 @@
 #include "base/mr_mask.h"
 #include "base/mr_status.h"
 
-#define MR_CSV_SCAN 32768 /* bytes whose separators are found at a time: a multiple of a lane, and fits the L1 cache */
+#define MR_CSV_SCAN                                                                                  \
+    32768 /* bytes whose separators are found at a time: a multiple of a lane, and fits the L1 cache \
+           */
 
 /* What is wrong with a row. */
 typedef enum {
     MR_CSV_SOUND = 0,
     MR_CSV_FEW_FIELDS = 1,
     MR_CSV_MANY_FIELDS = 2,
-    MR_CSV_BARE_QUOTE = 3,    /* in an unquoted field */
-    MR_CSV_AFTER_QUOTE = 4,   /* something between a closing quote and the separator */
-    MR_CSV_OPEN_QUOTE = 5,    /* the text ends inside quotes */
-    MR_CSV_NOT_A_NUMBER = 6,  /* or another value that is not of its type */
-    MR_CSV_TOO_LARGE = 7,     /* a number that int64 or a double cannot hold */
-    MR_CSV_ZEROS_FIRST = 8,   /* a number such as 007 or +1 in a column whose type was guessed */
-    MR_CSV_NOT_UTF8 = 9,      /* in a column of strings */
-    MR_CSV_UNNAMED = 10       /* a value in one of the leading fields that must be empty */
+    MR_CSV_BARE_QUOTE = 3,   /* in an unquoted field */
+    MR_CSV_AFTER_QUOTE = 4,  /* something between a closing quote and the separator */
+    MR_CSV_OPEN_QUOTE = 5,   /* the text ends inside quotes */
+    MR_CSV_NOT_A_NUMBER = 6, /* or another value that is not of its type */
+    MR_CSV_TOO_LARGE = 7,    /* a number that int64 or a double cannot hold */
+    MR_CSV_ZEROS_FIRST = 8,  /* a number such as 007 or +1 in a column whose type was guessed */
+    MR_CSV_NOT_UTF8 = 9,     /* in a column of strings */
+    MR_CSV_UNNAMED = 10      /* a value in one of the leading fields that must be empty */
 } mr_csv_fault;
 
 /* How a text differs from RFC 4180. All zeros: it does not. */
@@ -92,35 +95,35 @@ typedef struct {
     mr_csv_numbers_fn numbers; /* may be NULL */
     mr_csv_dialect dialect;
     uint8_t delimiter, quote;
-    int quotes;              /* whether the quote has a meaning */
-    uint32_t fields;         /* of each row, at least 1 */
-    uint32_t columns;        /* number of wanted columns */
-    const uint32_t *field;   /* for each wanted column, its field; `fields`: none, so it is null */
-    const uint8_t *guessed;  /* for each wanted column, bits such as MR_CSV_GUESSED */
+    int quotes;                          /* whether the quote has a meaning */
+    uint32_t fields;                     /* of each row, at least 1 */
+    uint32_t columns;                    /* number of wanted columns */
+    const uint32_t *field;               /* for each wanted column, its field; `fields`: none, so it is null */
+    const uint8_t *guessed;              /* for each wanted column, bits such as MR_CSV_GUESSED */
     const mr_csv_separators *separators; /* for each wanted column */
-    mr_column *column;       /* the wanted columns, with room for MR_BATCH rows; types are set */
-    const mr_string *nulls;  /* unquoted texts that stand for null, besides the empty one */
+    mr_column *column;                   /* the wanted columns, with room for MR_BATCH rows; types are set */
+    const mr_string *nulls;              /* unquoted texts that stand for null, besides the empty one */
     uint32_t null_texts;
-    uint32_t *ends;          /* room for MR_CSV_ENDS(fields) positions, trailing fields included */
-    uint32_t *lines;         /* room for MR_CSV_SCAN + 1 indices, in `ends`, of line ends */
-    uint64_t *masks;         /* room for MR_CSV_SCAN / MR_MASK_LANE * MR_MASK_BYTES masks */
-    uint8_t *spare;          /* room for quoted strings with quotes in them, as large as the text */
+    uint32_t *ends;  /* room for MR_CSV_ENDS(fields) positions, trailing fields included */
+    uint32_t *lines; /* room for MR_CSV_SCAN + 1 indices, in `ends`, of line ends */
+    uint64_t *masks; /* room for MR_CSV_SCAN / MR_MASK_LANE * MR_MASK_BYTES masks */
+    uint8_t *spare;  /* room for quoted strings with quotes in them, as large as the text */
 
     mr_csv_fault fault;
-    size_t fault_at;         /* offset of the faulty byte */
-    uint32_t fault_column;   /* the wanted column with a faulty value; MR_CSV_ROW: the row itself */
-    uint32_t fault_fields;   /* of a row with too few fields, how many it has */
+    size_t fault_at;                         /* offset of the faulty byte */
+    uint32_t fault_column;                   /* the wanted column with a faulty value; MR_CSV_ROW: the row itself */
+    uint32_t fault_fields;                   /* of a row with too few fields, how many it has */
     mr_csv_finding finding[MR_CSV_FINDINGS]; /* grow with each call; the caller clears them */
-    size_t next;             /* offset of the first row that was not read; behind a last row without LF, len + 1 */
-    uint32_t first[MR_BATCH];/* for each row that was read, the index of its first separator */
+    size_t next;              /* offset of the first row that was not read; behind a last row without LF, len + 1 */
+    uint32_t first[MR_BATCH]; /* for each row that was read, the index of its first separator */
 
     /* Private. `ends` has the separators that were found up to `scanned`, and before them the byte before the next
      * row. `lines` has the line ends among them. */
     uint32_t found, before, line, line_count;
     size_t scanned;
-    int has_empty;           /* the rows that were found last may include some of delimiters alone */
-    uint8_t is_suspect[256]; /* by its first byte, whether a line may be something else than a row: 1 if its size
-                              * suggests that too, 2 in any case */
+    int has_empty;                 /* the rows that were found last may include some of delimiters alone */
+    uint8_t is_suspect[256];       /* by its first byte, whether a line may be something else than a row: 1 if its size
+                                    * suggests that too, 2 in any case */
     uint64_t inside, closed, edge; /* the last byte is inside quotes; is a closing quote; is a separator */
 } mr_csv;
 

@@ -45,8 +45,9 @@ MR_TARGET_AVX2 void mr_csv_ends_avx2(const uint64_t *masks, size_t lanes, uint32
 /* Writes `base` plus the index of each set bit, and returns how many there are. */
 MR_TARGET_AVX512 INLINE uint32_t put_indices(uint64_t bits, uint32_t base, uint32_t *out)
 {
-    const __m512i all = _mm512_set_epi64(0x3F3E3D3C3B3A3938, 0x3736353433323130, 0x2F2E2D2C2B2A2928, 0x2726252423222120,
-                                         0x1F1E1D1C1B1A1918, 0x1716151413121110, 0x0F0E0D0C0B0A0908, 0x0706050403020100);
+    const __m512i all =
+        _mm512_set_epi64(0x3F3E3D3C3B3A3938, 0x3736353433323130, 0x2F2E2D2C2B2A2928, 0x2726252423222120,
+                         0x1F1E1D1C1B1A1918, 0x1716151413121110, 0x0F0E0D0C0B0A0908, 0x0706050403020100);
     __m512i indices = _mm512_mask_compress_epi8(all, bits, all), bases = _mm512_set1_epi32((int)base);
     uint32_t count = (uint32_t)__builtin_popcountll(bits), done = 0;
     do {

@@ -1,8 +1,8 @@
 /* Turns masks of separators (mr_mask.h) into their offsets, for mr_csv.c.
  *
- * A loop that ends with a mask's last bit is mispredicted for most lanes. So offsets are written in groups, of which the
- * last may be partly garbage that the next lane overwrites (Langdale and Lemire, "Parsing gigabytes of JSON per second",
- * VLDB Journal 28, 2019, section 3.1).
+ * A loop that ends with a mask's last bit is mispredicted for most lanes. So offsets are written in groups, of which
+ * the last may be partly garbage that the next lane overwrites (Langdale and Lemire, "Parsing gigabytes of JSON per
+ * second", VLDB Journal 28, 2019, section 3.1).
  */
 #ifndef MR_CSV_ENDS_H
 #define MR_CSV_ENDS_H

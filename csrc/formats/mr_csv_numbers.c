@@ -22,9 +22,18 @@ INLINE int64_t load(const void *at)
 }
 
 /* Logical shifts. Unlike those of C, they give 0 for 64 bits or more. */
-INLINE lanes left(lanes value, lanes bits) { return (lanes)_mm256_sllv_epi64((__m256i)value, (__m256i)bits); }
-INLINE lanes right(lanes value, lanes bits) { return (lanes)_mm256_srlv_epi64((__m256i)value, (__m256i)bits); }
-INLINE lanes right_by(lanes value, int bits) { return (lanes)_mm256_srli_epi64((__m256i)value, bits); }
+INLINE lanes left(lanes value, lanes bits)
+{
+    return (lanes)_mm256_sllv_epi64((__m256i)value, (__m256i)bits);
+}
+INLINE lanes right(lanes value, lanes bits)
+{
+    return (lanes)_mm256_srlv_epi64((__m256i)value, (__m256i)bits);
+}
+INLINE lanes right_by(lanes value, int bits)
+{
+    return (lanes)_mm256_srli_epi64((__m256i)value, bits);
+}
 
 /* Returns the numbers that eight digits make. */
 INLINE lanes join(lanes digits)
@@ -100,8 +109,14 @@ INLINE lanes first_point(lanes digits)
     return (lanes)points & (lanes)_mm256_sub_epi64(_mm256_setzero_si256(), points);
 }
 
-INLINE lanes minus_one(lanes value) { return (lanes)_mm256_sub_epi64((__m256i)value, _mm256_set1_epi64x(1)); }
-INLINE lanes left_by(lanes value, int bits) { return (lanes)_mm256_slli_epi64((__m256i)value, bits); }
+INLINE lanes minus_one(lanes value)
+{
+    return (lanes)_mm256_sub_epi64((__m256i)value, _mm256_set1_epi64x(1));
+}
+INLINE lanes left_by(lanes value, int bits)
+{
+    return (lanes)_mm256_slli_epi64((__m256i)value, bits);
+}
 
 /* Does the same for numbers of up to 16 bytes, in two words. */
 INLINE size_t convert_long(const mr_csv_numbers *column, size_t row, size_t rows, uint64_t *numbers, int is_float)

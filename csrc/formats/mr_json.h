@@ -2,9 +2,9 @@
  *
  * A recursive descent goes from mark to mark (mr_json_marks.h), so it skips most bytes.
  *
- * Wanted columns are paths of keys, such as user.name. They form a tree of objects, and each of these remembers the keys
- * of the line before. As long as a line has the same keys in the same order, one comparison a key finds its column. Other
- * keys are looked up in a hash table.
+ * Wanted columns are paths of keys, such as user.name. They form a tree of objects, and each of these remembers the
+ * keys of the line before. As long as a line has the same keys in the same order, one comparison a key finds its
+ * column. Other keys are looked up in a hash table.
  *
  *   A missing key and the value null are null. An empty line is left out.
  *   NaN, Infinity and -Infinity are floats, as Python writes them.
@@ -17,16 +17,16 @@
 #include "formats/mr_json_documents.h"
 #include "formats/mr_json_marks.h"
 
-#define MR_JSON_DEPTH 200 /* most objects and arrays inside each other */
-#define MR_JSON_KEYS 128  /* most keys that an object remembers */
+#define MR_JSON_DEPTH 200   /* most objects and arrays inside each other */
+#define MR_JSON_KEYS 128    /* most keys that an object remembers */
 #define MR_JSON_OTHERS 1024 /* most keys of a line, beside its columns, of which none may be there twice */
 #define MR_JSON_NONE 0xFFFFFFFFu
 
 /* What is wrong with a line. */
 typedef enum {
     MR_JSON_SOUND = 0,
-    MR_JSON_STRUCTURE = 1,  /* something is missing, or too much */
-    MR_JSON_DUPLICATE = 2,  /* an object has a key twice */
+    MR_JSON_STRUCTURE = 1, /* something is missing, or too much */
+    MR_JSON_DUPLICATE = 2, /* an object has a key twice */
     MR_JSON_TOO_DEEP = 3,
     MR_JSON_OTHER_TYPE = 4, /* a value of another type than its column */
     MR_JSON_TOO_LARGE = 5,  /* a number that int64 or a double cannot hold */
@@ -47,11 +47,11 @@ typedef struct {
 typedef struct {
     const mr_json_key *wanted;
     uint32_t wanted_count, known_count;
-    uint32_t *slots;                  /* hash table: 1 + an index of `wanted`, or 0 */
-    uint32_t slot_count;              /* a power of two, more than `wanted_count` */
-    uint64_t line;                    /* the last one that has this object */
-    uint8_t *room, *room_end;         /* for the bytes of known keys */
-    mr_json_key known[MR_JSON_KEYS];  /* of the last line; wanted ones are all different */
+    uint32_t *slots;                 /* hash table: 1 + an index of `wanted`, or 0 */
+    uint32_t slot_count;             /* a power of two, more than `wanted_count` */
+    uint64_t line;                   /* the last one that has this object */
+    uint8_t *room, *room_end;        /* for the bytes of known keys */
+    mr_json_key known[MR_JSON_KEYS]; /* of the last line; wanted ones are all different */
 } mr_json_object;
 
 /* What stands before a value in the last line, from the end of the value before it: such as `, "name": `. */
@@ -98,10 +98,10 @@ typedef struct {
     uint8_t *spare;         /* room for strings with escapes in them, as large as the text */
     const mr_json_null *null;
     uint32_t nulls;
-    mr_json_other *other;   /* a hash table of 2 * MR_JSON_OTHERS, all zero at first, if there is a `rest` */
-    uint64_t line;          /* counts the lines that were walked through */
+    mr_json_other *other; /* a hash table of 2 * MR_JSON_OTHERS, all zero at first, if there is a `rest` */
+    uint64_t line;        /* counts the lines that were walked through */
     mr_json_marks marks;
-    uint32_t gaps;          /* number of them, or 0 if one is longer than it can be */
+    uint32_t gaps; /* number of them, or 0 if one is longer than it can be */
     mr_json_gap gap[MR_JSON_GAPS];
 
     mr_json_fault fault;

@@ -5,9 +5,18 @@
 #include "formats/mr_json_text.h"
 #include "values/mr_missing.h"
 
-static inline int is_blank(uint8_t byte) { return byte == ' ' || byte == '\t' || byte == '\r' || byte == '\n'; }
-static inline int opens(uint8_t byte) { return byte == '{' || byte == '['; }
-static inline int closes(uint8_t byte) { return byte == '}' || byte == ']'; }
+static inline int is_blank(uint8_t byte)
+{
+    return byte == ' ' || byte == '\t' || byte == '\r' || byte == '\n';
+}
+static inline int opens(uint8_t byte)
+{
+    return byte == '{' || byte == '[';
+}
+static inline int closes(uint8_t byte)
+{
+    return byte == '}' || byte == ']';
+}
 
 static inline void pass_in_string(mr_json_place *place, uint8_t byte)
 {

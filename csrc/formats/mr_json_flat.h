@@ -1,8 +1,8 @@
 /* Reads lines of JSON that are written as the one before was; a part of mr_json.c.
  *
- * Most files have lines of the same keys in the same order, with numbers, words and strings as values. Such a line needs
- * no marks: where the next key must be, a comparison finds it. A line that is any different is left to the walk through
- * the marks, which decides alone what is a fault. So whatever is accepted here must mean the same there.
+ * Most files have lines of the same keys in the same order, with numbers, words and strings as values. Such a line
+ * needs no marks: where the next key must be, a comparison finds it. A line that is any different is left to the walk
+ * through the marks, which decides alone what is a fault. So whatever is accepted here must mean the same there.
  */
 #ifndef MR_JSON_FLAT_H
 #define MR_JSON_FLAT_H
@@ -39,7 +39,10 @@ static inline size_t string_size(const uint8_t *at, int *others)
     return (size_t)__builtin_ctz((unsigned)_mm_movemask_epi8(ends) | 1u << LOOK);
 }
 #else
-static inline int has_gap(const uint8_t *at, const mr_json_gap *gap) { return !memcmp(at, gap->text, gap->size); }
+static inline int has_gap(const uint8_t *at, const mr_json_gap *gap)
+{
+    return !memcmp(at, gap->text, gap->size);
+}
 
 static inline size_t value_size(const uint8_t *at)
 {

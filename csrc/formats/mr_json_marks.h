@@ -13,20 +13,20 @@
 
 #define MR_JSON_SCAN 32768 /* most bytes whose marks are found at a time */
 #define MR_JSON_SCAN_LEAST 1024
-#define MR_JSON_MASKS 4    /* quotes, backslashes, structure, line ends */
+#define MR_JSON_MASKS 4 /* quotes, backslashes, structure, line ends */
 
 typedef struct {
     mr_json_mask_fn mask;
-    uint32_t *at;     /* offsets of the marks; the first one is a line end, or the byte before the text */
-    uint32_t room;    /* number of them, at least 2 * MR_JSON_SCAN */
-    uint32_t *lines;  /* room for MR_JSON_SCAN + 2 indices, in `at`, of line ends */
-    uint64_t *masks;  /* room for MR_JSON_SCAN / MR_MASK_LANE * MR_JSON_MASKS masks */
-    uint32_t found;   /* number of marks */
-    uint32_t before;  /* index of the line end before the next line */
+    uint32_t *at;              /* offsets of the marks; the first one is a line end, or the byte before the text */
+    uint32_t room;             /* number of them, at least 2 * MR_JSON_SCAN */
+    uint32_t *lines;           /* room for MR_JSON_SCAN + 2 indices, in `at`, of line ends */
+    uint64_t *masks;           /* room for MR_JSON_SCAN / MR_MASK_LANE * MR_JSON_MASKS masks */
+    uint32_t found;            /* number of marks */
+    uint32_t before;           /* index of the line end before the next line */
     uint32_t line, line_count; /* of `lines`: the end of the next line, and how many there are */
-    size_t scanned;   /* offset behind the last byte that was looked at */
-    size_t len;       /* of the text */
-    size_t wanted;    /* bytes whose marks are found next; it doubles each time */
+    size_t scanned;            /* offset behind the last byte that was looked at */
+    size_t len;                /* of the text */
+    size_t wanted;             /* bytes whose marks are found next; it doubles each time */
     uint64_t inside, escaped;  /* how the next byte begins */
 } mr_json_marks;
 

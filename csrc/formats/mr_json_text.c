@@ -43,7 +43,7 @@ int mr_json_has_control(mr_string text)
 
 static int hex_digit(uint8_t byte)
 {
-    return byte >= '0' && byte <= '9' ? byte - '0'
+    return byte >= '0' && byte <= '9'                     ? byte - '0'
            : (byte | 0x20) >= 'a' && (byte | 0x20) <= 'f' ? (byte | 0x20) - 'a' + 10
                                                           : -1;
 }

@@ -23,10 +23,10 @@ typedef struct {
     size_t row;
     uint8_t *spare;
     unsigned depth;
-    size_t others;  /* keys of the line that are no columns, if whole lines are wanted */
-    size_t deep_at; /* the last value of the line that is too deep to be read, or 0 */
+    size_t others;   /* keys of the line that are no columns, if whole lines are wanted */
+    size_t deep_at;  /* the last value of the line that is too deep to be read, or 0 */
     uint32_t within; /* the column of JSON whose value the walk is in, or MR_JSON_NONE */
-    size_t end;     /* of the line; the text may end there */
+    size_t end;      /* of the line; the text may end there */
 } line_walk;
 
 /* Returns the byte at the next mark. */
@@ -43,7 +43,10 @@ static int fail(line_walk *walk, mr_json_fault fault, size_t at, uint32_t column
     return 0;
 }
 
-static int is_blank(uint8_t byte) { return byte == ' ' || byte == '\t' || byte == '\r'; }
+static int is_blank(uint8_t byte)
+{
+    return byte == ' ' || byte == '\t' || byte == '\r';
+}
 
 /* Compares 4 bytes or more. */
 static inline int are_equal(const uint8_t *a, const uint8_t *b, size_t size)
@@ -200,8 +203,8 @@ static int put_number(line_walk *walk, uint32_t c, mr_string text)
     if (mr_json_is_number(text) && column->type == MR_TYPE_INT)
         status = fast ? mr_int64_parse_before(text.at, text.size, &whole) : mr_int64_parse(text.at, text.size, &whole);
     else if (column->type == MR_TYPE_FLOAT && (mr_json_is_number(text) || is_not_finite(text)))
-        status = fast ? mr_float64_parse_before(text.at, text.size, &real)
-                      : mr_float64_parse(text.at, text.size, &real);
+        status =
+            fast ? mr_float64_parse_before(text.at, text.size, &real) : mr_float64_parse(text.at, text.size, &real);
     if (column->type == MR_TYPE_INT)
         memcpy(&column->numbers[walk->row], &whole, sizeof whole);
     else
@@ -212,7 +215,8 @@ static int put_number(line_walk *walk, uint32_t c, mr_string text)
         count_rounded(walk, c, text);
     if (status == MR_OK)
         return 1;
-    return fail(walk, status == MR_OVERFLOW ? MR_JSON_TOO_LARGE : MR_JSON_OTHER_TYPE, (size_t)(text.at - walk->text), c);
+    return fail(walk, status == MR_OVERFLOW ? MR_JSON_TOO_LARGE : MR_JSON_OTHER_TYPE, (size_t)(text.at - walk->text),
+                c);
 }
 
 static int put_text(line_walk *walk, uint32_t c, mr_string text)
@@ -233,7 +237,8 @@ static int put_value(line_walk *walk, uint32_t c, mr_string text)
     column->numbers[walk->row] = (uint64_t)value;
     if (status == MR_OK)
         return 1;
-    return fail(walk, status == MR_OVERFLOW ? MR_JSON_TOO_LARGE : MR_JSON_OTHER_TYPE, (size_t)(text.at - walk->text), c);
+    return fail(walk, status == MR_OVERFLOW ? MR_JSON_TOO_LARGE : MR_JSON_OTHER_TYPE, (size_t)(text.at - walk->text),
+                c);
 }
 
 /* Puts the bytes that a text of base64 stands for into a column. Some programs write an escape for each slash in it. */
@@ -287,7 +292,8 @@ static int put_parsed(line_walk *walk, uint32_t c, mr_string text)
         return 1;
     }
     int is_int = column->type == MR_TYPE_INT;
-    mr_status status = is_int ? mr_int64_parse(text.at, text.size, &whole) : mr_float64_parse(text.at, text.size, &real);
+    mr_status status =
+        is_int ? mr_int64_parse(text.at, text.size, &whole) : mr_float64_parse(text.at, text.size, &real);
     memcpy(&column->numbers[walk->row], is_int ? (void *)&whole : (void *)&real, sizeof whole);
     return status == MR_OK;
 }

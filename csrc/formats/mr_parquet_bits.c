@@ -8,8 +8,14 @@
 
 #define DELTA_STEP 256 /* deltas that are unpacked at once */
 
-static inline uint64_t least_of(uint64_t a, uint64_t b) { return a < b ? a : b; }
-static inline uint32_t larger_of(uint32_t a, uint32_t b) { return a > b ? a : b; }
+static inline uint64_t least_of(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+static inline uint32_t larger_of(uint32_t a, uint32_t b)
+{
+    return a > b ? a : b;
+}
 
 uint32_t mr_unpack_scalar(const uint8_t *packed, unsigned width, size_t groups, uint32_t *out)
 {
@@ -101,7 +107,8 @@ mr_hybrid mr_hybrid_of(const uint8_t *at, size_t size, unsigned width, mr_unpack
 
 mr_hybrid mr_hybrid_of_bits(const uint8_t *at, size_t size, mr_unpack_fn unpack)
 {
-    return (mr_hybrid){.at = at + size, .end = at + size, .unpack = unpack, .width = 1, .packed = at, .count = 8 * size};
+    return (mr_hybrid){
+        .at = at + size, .end = at + size, .unpack = unpack, .width = 1, .packed = at, .count = 8 * size};
 }
 
 /* Moves to the next run, which may be empty. Returns 0 if there is none. */

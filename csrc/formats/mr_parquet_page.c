@@ -51,8 +51,13 @@ mr_status mr_parquet_header_read(mr_parquet_header *header, const uint8_t *at, s
 {
     static const int details_of[] = {5, 6, 7, 8}; /* by the type of a page, the id of its field */
     mr_thrift in = {at, at + size, MR_OK};
-    *header = (mr_parquet_header){.type = MISSING, .stored_size = MISSING, .size = MISSING, .count = MISSING,
-                                  .encoding = MISSING, .level_encoding = MR_PARQUET_RLE, .is_compressed = 1};
+    *header = (mr_parquet_header){.type = MISSING,
+                                  .stored_size = MISSING,
+                                  .size = MISSING,
+                                  .count = MISSING,
+                                  .encoding = MISSING,
+                                  .level_encoding = MR_PARQUET_RLE,
+                                  .is_compressed = 1};
     for (mr_thrift_field field = {0, 0}; mr_thrift_next(&in, &field);) {
         int has_details = header->type <= MR_PARQUET_DATA_PAGE_V2 && header->type != MR_PARQUET_INDEX_PAGE;
         if (field.id == 1 && header->type == MISSING) {
@@ -88,7 +93,10 @@ static mr_status fail(mr_parquet_page *page, const char *fault)
     return MR_CORRUPT;
 }
 
-static inline size_t bytes_left(const mr_parquet_page *page) { return (size_t)(page->end - page->at); }
+static inline size_t bytes_left(const mr_parquet_page *page)
+{
+    return (size_t)(page->end - page->at);
+}
 
 /* Takes runs that have their size before them. Returns 0 if the page is too short for them. */
 static int take_runs(mr_parquet_page *page, unsigned width, mr_hybrid *runs)
@@ -378,10 +386,14 @@ static mr_status read_values(mr_parquet_page *page, size_t count, int is_wanted)
         if (is_wanted)
             return read_codes(page, count);
         return mr_hybrid_skip(&page->runs, count) == MR_OK ? MR_OK : fail(page, SHORT_PAGE);
-    case MR_PARQUET_DELTA_BINARY_PACKED: return read_deltas(page, count);
-    case MR_PARQUET_DELTA_LENGTH_BYTE_ARRAY: return read_sized(page, count);
-    case MR_PARQUET_DELTA_BYTE_ARRAY: return read_prefixed(page, count, is_wanted);
-    default: return page->leaf.physical == MR_PARQUET_BOOLEAN ? read_booleans(page, count) : read_plain(page, count);
+    case MR_PARQUET_DELTA_BINARY_PACKED:
+        return read_deltas(page, count);
+    case MR_PARQUET_DELTA_LENGTH_BYTE_ARRAY:
+        return read_sized(page, count);
+    case MR_PARQUET_DELTA_BYTE_ARRAY:
+        return read_prefixed(page, count, is_wanted);
+    default:
+        return page->leaf.physical == MR_PARQUET_BOOLEAN ? read_booleans(page, count) : read_plain(page, count);
     }
 }
 
@@ -404,7 +416,8 @@ mr_status mr_parquet_page_decode(mr_parquet_page *page, size_t first_row, size_t
 /* Fetching rows of a window */
 
 /* Writes the null flags of the selected rows. Returns how many of them are null. */
-static size_t fetch_nulls(const mr_parquet_page *page, const uint16_t *selection, size_t count, mr_column *into, size_t at)
+static size_t fetch_nulls(const mr_parquet_page *page, const uint16_t *selection, size_t count, mr_column *into,
+                          size_t at)
 {
     uint8_t *restrict null = into->null + at;
     uint32_t nulls = 0;
@@ -428,7 +441,8 @@ static size_t fetch_nulls(const mr_parquet_page *page, const uint16_t *selection
     return nulls;
 }
 
-static void look_up(const mr_dictionary *dictionary, const uint32_t *restrict codes, size_t count, mr_column *into, size_t at)
+static void look_up(const mr_dictionary *dictionary, const uint32_t *restrict codes, size_t count, mr_column *into,
+                    size_t at)
 {
     if (dictionary->strings) {
         const mr_string *restrict entries = dictionary->strings;
@@ -482,8 +496,8 @@ static void spread(const uint8_t *null, size_t count, size_t values, uint64_t *n
     }
 }
 
-mr_status mr_parquet_page_fetch(mr_parquet_page *page, const uint16_t *selection, size_t count, mr_column *into, size_t at,
-                                uint32_t *codes, size_t *bad_row)
+mr_status mr_parquet_page_fetch(mr_parquet_page *page, const uint16_t *selection, size_t count, mr_column *into,
+                                size_t at, uint32_t *codes, size_t *bad_row)
 {
     uint32_t indices[MR_BATCH];
     if (count == page->window_rows)
@@ -507,8 +521,8 @@ mr_status mr_parquet_page_fetch(mr_parquet_page *page, const uint16_t *selection
     mr_string *strings = is_text ? into->strings + at : NULL;
     if (is_listed)
         list_values(page, selection, count, indices);
-    size_t sound = mr_parquet_convert(&page->leaf, page->values, is_listed ? indices : NULL, count - nulls, numbers, strings,
-                                      &page->is_cut);
+    size_t sound = mr_parquet_convert(&page->leaf, page->values, is_listed ? indices : NULL, count - nulls, numbers,
+                                      strings, &page->is_cut);
     if (sound == count - nulls) {
         spread(into->null + at, count, sound, numbers, strings);
         return MR_OK;

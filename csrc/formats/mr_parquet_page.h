@@ -90,8 +90,8 @@ mr_status mr_parquet_page_begin(mr_parquet_page *page, const mr_parquet_header *
 /* Gives a page the room in which it puts its values together. */
 void mr_parquet_page_expand(mr_parquet_page *page, uint8_t *room);
 
-/* Returns how many rows the next window of a DELTA_BYTE_ARRAY page may have, so that their strings fit the room. That is
- * at least 1 unless the strings of earlier windows must be kept. */
+/* Returns how many rows the next window of a DELTA_BYTE_ARRAY page may have, so that their strings fit the room. That
+ * is at least 1 unless the strings of earlier windows must be kept. */
 size_t mr_parquet_page_capacity(mr_parquet_page *page, int keeps_strings);
 
 /* Makes `rows` rows from `first_row` on the window. They lie in the page, behind the last window. */
@@ -104,9 +104,10 @@ static inline int mr_parquet_page_has_codes(const mr_parquet_page *page)
 }
 
 /* Writes `count` rows of the window to a column from its row `at` on: those of `selection`, which ascend, or the first
- * ones if it is NULL. The column keeps a dictionary as long as all its rows have codes, which go to `codes`, MR_BATCH of
- * them; NULL: none are wanted. MR_OVERFLOW: the column's type cannot hold the value in the window's row `bad_row`. */
-mr_status mr_parquet_page_fetch(mr_parquet_page *page, const uint16_t *selection, size_t count, mr_column *into, size_t at,
-                                uint32_t *codes, size_t *bad_row);
+ * ones if it is NULL. The column keeps a dictionary as long as all its rows have codes, which go to `codes`, MR_BATCH
+ * of them; NULL: none are wanted. MR_OVERFLOW: the column's type cannot hold the value in the window's row `bad_row`.
+ */
+mr_status mr_parquet_page_fetch(mr_parquet_page *page, const uint16_t *selection, size_t count, mr_column *into,
+                                size_t at, uint32_t *codes, size_t *bad_row);
 
 #endif

@@ -6,7 +6,7 @@
 #include "strings/mr_utf8_strings.h"
 #include "values/mr_time.h"
 
-#define JULIAN_EPOCH 2440588 /* the Julian day of 1970-01-01, from which INT96 counts */
+#define JULIAN_EPOCH 2440588                   /* the Julian day of 1970-01-01, from which INT96 counts */
 #define GREGORIAN_START_DAY ((int64_t)-141427) /* 1582-10-15 */
 #define YEAR_1900_DAY ((int64_t)-25567)
 
@@ -20,14 +20,21 @@ int mr_parquet_leaf_is_valid(const mr_parquet_leaf *leaf)
     if (leaf->is_nanoseconds && leaf->type != MR_TYPE_TIMESTAMP)
         return 0;
     switch (leaf->physical) {
-    case MR_PARQUET_BOOLEAN: return leaf->type == MR_TYPE_BOOL;
-    case MR_PARQUET_INT32: return is_integer && (leaf->bits == 8 || leaf->bits == 16 || leaf->bits == 32);
-    case MR_PARQUET_INT64: return is_integer;
-    case MR_PARQUET_INT96: return leaf->type == MR_TYPE_TIMESTAMP;
+    case MR_PARQUET_BOOLEAN:
+        return leaf->type == MR_TYPE_BOOL;
+    case MR_PARQUET_INT32:
+        return is_integer && (leaf->bits == 8 || leaf->bits == 16 || leaf->bits == 32);
+    case MR_PARQUET_INT64:
+        return is_integer;
+    case MR_PARQUET_INT96:
+        return leaf->type == MR_TYPE_TIMESTAMP;
     case MR_PARQUET_FLOAT:
-    case MR_PARQUET_DOUBLE: return leaf->type == MR_TYPE_FLOAT;
-    case MR_PARQUET_BYTE_ARRAY: return is_bytes || is_decimal;
-    case MR_PARQUET_FIXED_LEN_BYTE_ARRAY: return (is_bytes || is_decimal) && leaf->length && leaf->length <= INT32_MAX;
+    case MR_PARQUET_DOUBLE:
+        return leaf->type == MR_TYPE_FLOAT;
+    case MR_PARQUET_BYTE_ARRAY:
+        return is_bytes || is_decimal;
+    case MR_PARQUET_FIXED_LEN_BYTE_ARRAY:
+        return (is_bytes || is_decimal) && leaf->length && leaf->length <= INT32_MAX;
     }
     return 0;
 }
@@ -57,16 +64,16 @@ static inline uint64_t double_of_float(const uint8_t *at)
 
 /* Sets each of `count` numbers to an expression of `at`, the address of its value. Without indices the loop
  * vectorizes. */
-#define CONVERT_EACH(width, expression)                                  \
-    do {                                                                 \
-        for (size_t i = 0; indices && i < count; i++) {                  \
-            const uint8_t *at = fixed + (size_t)indices[i] * (width);    \
-            numbers[i] = (expression);                                   \
-        }                                                                \
-        for (size_t i = 0; !indices && i < count; i++) {                 \
-            const uint8_t *at = fixed + i * (width);                     \
-            numbers[i] = (expression);                                   \
-        }                                                                \
+#define CONVERT_EACH(width, expression)                               \
+    do {                                                              \
+        for (size_t i = 0; indices && i < count; i++) {               \
+            const uint8_t *at = fixed + (size_t)indices[i] * (width); \
+            numbers[i] = (expression);                                \
+        }                                                             \
+        for (size_t i = 0; !indices && i < count; i++) {              \
+            const uint8_t *at = fixed + i * (width);                  \
+            numbers[i] = (expression);                                \
+        }                                                             \
     } while (0)
 
 /* Widens booleans, integers and floats to 64 bits. */

@@ -13,7 +13,10 @@ typedef struct {
     uint8_t *start, *out, *out_end;
 } snappy;
 
-static inline int has_slack(const snappy *s) { return s->in_end - s->in > SLACK && s->out_end - s->out > SLACK; }
+static inline int has_slack(const snappy *s)
+{
+    return s->in_end - s->in > SLACK && s->out_end - s->out > SLACK;
+}
 
 static inline void move16(uint8_t *to, const uint8_t *from)
 {
@@ -45,7 +48,8 @@ static inline int decode_element(snappy *s)
     size_t extra = kind ? (size_t)1 << (kind - 1) : length > 60 ? length - 60 : 0;
     if (extra > left)
         return 0;
-    size_t number = left >= 4 ? mr_bytes_load(s->in, 4) & (((uint64_t)1 << 8 * extra) - 1) : mr_bytes_load(s->in, extra);
+    size_t number =
+        left >= 4 ? mr_bytes_load(s->in, 4) & (((uint64_t)1 << 8 * extra) - 1) : mr_bytes_load(s->in, extra);
     s->in += extra;
     if (!kind) {
         length = extra ? number + 1 : length;
@@ -74,9 +78,12 @@ typedef struct {
 
 #define LENGTH(t) ((t) % 4 == 1 ? (t) / 4 % 8 + 4 : (t) / 4 + 1)
 #define IS_LONG(t) ((t) % 4 == 3 || ((t) % 4 == 0 && (t) / 4 >= 60))
-#define TAG(t)                                                                  \
-    {IS_LONG(t) ? UINT16_MAX : LENGTH(t), (t) % 4 == 1 ? (t) / 32 * 256 : 0,    \
-     (t) % 4 == 1 ? 0xFF : (t) % 4 == 2 ? 0xFFFF : 0, (t) % 4 ? LENGTH(t) : 0}
+#define TAG(t)                                                               \
+    {IS_LONG(t) ? UINT16_MAX : LENGTH(t), (t) % 4 == 1 ? (t) / 32 * 256 : 0, \
+     (t) % 4 == 1   ? 0xFF                                                   \
+     : (t) % 4 == 2 ? 0xFFFF                                                 \
+                    : 0,                                                     \
+     (t) % 4 ? LENGTH(t) : 0}
 #define TAGS_4(t) TAG(t), TAG(t + 1), TAG(t + 2), TAG(t + 3)
 #define TAGS_16(t) TAGS_4(t), TAGS_4(t + 4), TAGS_4(t + 8), TAGS_4(t + 12)
 #define TAGS_64(t) TAGS_16(t), TAGS_16(t + 16), TAGS_16(t + 32), TAGS_16(t + 48)
@@ -101,8 +108,9 @@ static inline void decode_short_elements(snappy *s, size_t most)
         const uint8_t *literal = in + 1, *after_literal = in + (tag >> 2) + 2;
         size_t tag_after_copy = in[kind + 1], tag_after_literal = in[(tag >> 2) + 2];
         /* Without this the compiler moves the loads into branches. */
-        __asm__("" : "+r"(earlier), "+r"(after_copy), "+r"(tag_after_copy), "+r"(literal), "+r"(after_literal),
-                "+r"(tag_after_literal));
+        __asm__(""
+                : "+r"(earlier), "+r"(after_copy), "+r"(tag_after_copy), "+r"(literal), "+r"(after_literal),
+                  "+r"(tag_after_literal));
         const uint8_t *from = kind ? earlier : literal;
         in = kind ? after_copy : after_literal;
         tag = kind ? tag_after_copy : tag_after_literal;
@@ -119,15 +127,16 @@ static inline void decode_short_elements(snappy *s, size_t most)
 }
 
 /* Decodes pairs of a literal and a copy that have 8 bytes together, and returns how many bytes they had. An
- * array of 64-bit numbers consists almost only of them: the lower bytes of a number are new, and its upper bytes those of
- * an earlier one. One load has both tags, and one store writes the number, from which the next pair's load is
+ * array of 64-bit numbers consists almost only of them: the lower bytes of a number are new, and its upper bytes those
+ * of an earlier one. One load has both tags, and one store writes the number, from which the next pair's load is
  * forwarded. */
 static inline size_t decode_pairs(snappy *s)
 {
     static const uint64_t literal_bytes[4] = {0xFF, 0xFFFF, 0xFFFFFF, 0xFFFFFFFF};
     const uint8_t *in = s->in;
     uint8_t *start = s->start;
-    const size_t first = (size_t)(s->out - start), left = (size_t)(s->in_end - in), room = (size_t)(s->out_end - s->out);
+    const size_t first = (size_t)(s->out - start), left = (size_t)(s->in_end - in),
+                 room = (size_t)(s->out_end - s->out);
     const size_t last = first + (left < room ? left : room) - 8; /* a pair has at most 8 bytes in the input, too */
     size_t at = first;
     for (; at <= last; at += 8) {

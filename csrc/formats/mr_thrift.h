@@ -5,8 +5,8 @@
  *   list   := (count << 4 | type) value* | (F0 | type) varint(count) value*
  *   binary := varint(size) bytes
  *
- * Errors are sticky: after the first one, every function returns 0 and every loop ends, so a caller checks `status` once,
- * at the end. A value of another type than the caller expects is an error.
+ * Errors are sticky: after the first one, every function returns 0 and every loop ends, so a caller checks `status`
+ * once, at the end. A value of another type than the caller expects is an error.
  *
  *   for (mr_thrift_field field = {0}; mr_thrift_next(&in, &field);)
  *       if (field.id == 1) rows = mr_thrift_int(&in, field.type); else mr_thrift_skip(&in, field.type);
@@ -153,14 +153,23 @@ static inline void mr_thrift_skip_nested(mr_thrift *in, int type, unsigned depth
     int item_type;
     switch (depth < MR_THRIFT_DEPTH_MAX ? type : 0) {
     case MR_THRIFT_TRUE:
-    case MR_THRIFT_FALSE: break;
+    case MR_THRIFT_FALSE:
+        break;
     case MR_THRIFT_I8:
     case MR_THRIFT_I16:
     case MR_THRIFT_I32:
-    case MR_THRIFT_I64: mr_thrift_int(in, type); break;
-    case MR_THRIFT_DOUBLE: mr_thrift_bytes(in, 8); break;
-    case MR_THRIFT_UUID: mr_thrift_bytes(in, 16); break;
-    case MR_THRIFT_BINARY: mr_thrift_binary(in, type); break;
+    case MR_THRIFT_I64:
+        mr_thrift_int(in, type);
+        break;
+    case MR_THRIFT_DOUBLE:
+        mr_thrift_bytes(in, 8);
+        break;
+    case MR_THRIFT_UUID:
+        mr_thrift_bytes(in, 16);
+        break;
+    case MR_THRIFT_BINARY:
+        mr_thrift_binary(in, type);
+        break;
     case MR_THRIFT_LIST:
     case MR_THRIFT_SET:
         for (size_t left = mr_thrift_list(in, type, &item_type); left && in->status == MR_OK; left--)
@@ -178,10 +187,14 @@ static inline void mr_thrift_skip_nested(mr_thrift *in, int type, unsigned depth
         for (mr_thrift_field field = {0, 0}; mr_thrift_next(in, &field);)
             mr_thrift_skip_nested(in, field.type, depth + 1);
         break;
-    default: mr_thrift_fail(in, MR_CORRUPT);
+    default:
+        mr_thrift_fail(in, MR_CORRUPT);
     }
 }
 
-static inline void mr_thrift_skip(mr_thrift *in, int type) { mr_thrift_skip_nested(in, type, 0); }
+static inline void mr_thrift_skip(mr_thrift *in, int type)
+{
+    mr_thrift_skip_nested(in, type, 0);
+}
 
 #endif

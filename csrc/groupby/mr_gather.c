@@ -14,9 +14,15 @@
 #define TEXT_MAX ((size_t)1 << 20) /* a batch with more text is complete */
 #define REGISTERS ((uint64_t)1 << MR_SERIES_PRECISION)
 
-static int is_of_series(const mr_result *result) { return result->kind >= MR_RESULT_LARGEST; }
+static int is_of_series(const mr_result *result)
+{
+    return result->kind >= MR_RESULT_LARGEST;
+}
 
-static int is_list(const mr_result *result) { return result->kind >= MR_RESULT_TOP && result->kind <= MR_RESULT_ALL; }
+static int is_list(const mr_result *result)
+{
+    return result->kind >= MR_RESULT_TOP && result->kind <= MR_RESULT_ALL;
+}
 
 /* ---- a group --------------------------------------------------------------------------- */
 
@@ -31,7 +37,10 @@ static mr_status keep_string(mr_gather *gather, uint32_t r, mr_string string)
 }
 
 /* Whether the lists of a result are cells (mr_cell.h), and not JSON. */
-static int has_cells(const mr_gather *gather, uint32_t r) { return gather->table->column[r].type == MR_TYPE_BINARY; }
+static int has_cells(const mr_gather *gather, uint32_t r)
+{
+    return gather->table->column[r].type == MR_TYPE_BINARY;
+}
 
 static mr_status begin_list(mr_gather *gather, uint32_t r)
 {
@@ -112,7 +121,7 @@ static void choose(const mr_result *result, mr_gathered *gathered)
     gathered->first = (uint64_t)(place / result->whole);
     gathered->part = (uint64_t)(place % result->whole);
     if (result->kind == MR_RESULT_AT && !gathered->part && gathered->first)
-        gathered->first--; /* so many values are at this place or before it */
+        gathered->first--;                                      /* so many values are at this place or before it */
     if (result->kind == MR_RESULT_BETWEEN && result->more[0]) { /* the nearer neighbour; of equals, the later one */
         gathered->first += gathered->part >= result->whole - gathered->part;
         gathered->part = 0;
@@ -140,7 +149,8 @@ static mr_status begin_result(mr_gather *gather, uint32_t r)
     return status == MR_OK && result->kind == MR_RESULT_TOP ? list_top(gather, r) : status;
 }
 
-static mr_status open_row(mr_gather *gather, const uint8_t *key, size_t key_size, const uint8_t *value, size_t value_size)
+static mr_status open_row(mr_gather *gather, const uint8_t *key, size_t key_size, const uint8_t *value,
+                          size_t value_size)
 {
     mr_result_table *table = gather->table;
     uint8_t *spare = table->spare;
@@ -204,8 +214,8 @@ static void set_big(mr_big *big, mr_type type, uint64_t number)
         mr_big_set(big, &number, 1, 0);
 }
 
-/* Returns the bits of the double nearest to a + (b - a) part / whole. If one of them is no finite number, it is their sum,
- * in which an infinity outweighs any number. */
+/* Returns the bits of the double nearest to a + (b - a) part / whole. If one of them is no finite number, it is their
+ * sum, in which an infinity outweighs any number. */
 static uint64_t between(mr_type type, uint64_t a, uint64_t b, uint64_t part, uint64_t whole)
 {
     mr_big one, other, weight, before, behind;
@@ -219,7 +229,8 @@ static uint64_t between(mr_type type, uint64_t a, uint64_t b, uint64_t part, uin
     }
     if (type == MR_TYPE_FLOAT && !part)
         return a;
-    if (type == MR_TYPE_FLOAT && part == whole - part && fabs(left + right) > 0x1p-1000 && fabs(left + right) < INFINITY) {
+    if (type == MR_TYPE_FLOAT && part == whole - part && fabs(left + right) > 0x1p-1000 &&
+        fabs(left + right) < INFINITY) {
         left = (left + right) / 2; /* rounded once, because halving is exact here */
         memcpy(&a, &left, sizeof a);
         return a;
@@ -426,9 +437,9 @@ mr_status mr_gather_read(mr_gather *gather, const uint8_t *block, size_t size, s
         const uint8_t *next = mr_record_decode_bytes(block + *at, end, &key, &key_size, &value, &value_size);
         mr_status status = next && value_size ? MR_OK : MR_CORRUPT;
         if (status == MR_OK && !*value) {
-            status = key_size > gather->key_size ? read_series(gather, key + gather->key_size, key + key_size, value,
-                                                               value + value_size)
-                                                 : MR_CORRUPT;
+            status = key_size > gather->key_size
+                         ? read_series(gather, key + gather->key_size, key + key_size, value, value + value_size)
+                         : MR_CORRUPT;
         } else if (status == MR_OK) {
             status = close_row(gather);
             if (status == MR_OK && is_full(gather)) {

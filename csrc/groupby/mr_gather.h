@@ -3,7 +3,8 @@
  * A row is open from the record of its group to that of the next group. Meanwhile the records of its series come, in
  * their order. How many values a series has is known from the states, so a quantile is the value at a known place, and
  * nothing is kept but what the row will hold. At the end of a series, there must have been as many values as promised.
- * If a series begins with packs, its values have no order. They are collected, and its quantiles are selected at its end.
+ * If a series begins with packs, its values have no order. They are collected, and its quantiles are selected at its
+ * end.
  *
  * Records may come in any number of blocks. So strings and lists are copied into texts that belong to the caller, and
  * until a batch is complete, `at` of a string is its offset in them.
@@ -32,13 +33,13 @@ typedef struct {
     mr_text *text;         /* one for each result */
     mr_gathered *gathered; /* the same */
     mr_list_style style;
-    size_t rows;           /* complete rows of this batch */
-    int open;              /* a row is open, whose group's key has `key_size` bytes */
+    size_t rows; /* complete rows of this batch */
+    int open;    /* a row is open, whose group's key has `key_size` bytes */
     size_t key_size;
-    int in_series;         /* records of series `series` come, and there were `seen` values so far */
+    int in_series; /* records of series `series` come, and there were `seen` values so far */
     uint64_t series, seen;
-    uint32_t next;         /* the result that gets the current record next */
-    uint32_t needy;        /* with MR_NEED_ROOM: the result whose text wants room */
+    uint32_t next;             /* the result that gets the current record next */
+    uint32_t needy;            /* with MR_NEED_ROOM: the result whose text wants room */
     mr_selection *selection;   /* NULL: there are no packs. If its file fails, the status is MR_CORRUPT */
     const mr_result *quantile; /* one of the open series, if the selection has its values */
 } mr_gather;

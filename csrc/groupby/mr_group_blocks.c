@@ -13,7 +13,10 @@ static inline uint8_t *copy(uint8_t *out, const uint8_t *from, size_t size)
     return out + size;
 }
 
-static size_t fold_slack(const mr_group_blocks *blocks) { return blocks->folder->states->count * MR_STATE_FOLD_SLACK; }
+static size_t fold_slack(const mr_group_blocks *blocks)
+{
+    return blocks->folder->states->count * MR_STATE_FOLD_SLACK;
+}
 
 static inline uint8_t *value_of(const mr_group_blocks *blocks)
 {
@@ -90,4 +93,7 @@ mr_status mr_group_blocks_add(mr_group_blocks *blocks, mr_bucket_sorter *sorter)
     return status;
 }
 
-mr_status mr_group_blocks_finish(mr_group_blocks *blocks) { return finish(blocks); }
+mr_status mr_group_blocks_finish(mr_group_blocks *blocks)
+{
+    return finish(blocks);
+}

@@ -14,11 +14,11 @@
 typedef struct {
     const mr_state_folder *folder;
     uint8_t *out;
-    size_t room, done;       /* out[0, done) has finished records */
-    size_t open;             /* bytes of the open record behind them; 0: there is none */
-    size_t first, size;      /* of its value: the size that its length states, and the present one */
-    size_t folded;           /* the size after it was last folded */
-    size_t want;             /* with MR_NEED_FLUSH: the room that is needed if `done` is 0 */
+    size_t room, done;  /* out[0, done) has finished records */
+    size_t open;        /* bytes of the open record behind them; 0: there is none */
+    size_t first, size; /* of its value: the size that its length states, and the present one */
+    size_t folded;      /* the size after it was last folded */
+    size_t want;        /* with MR_NEED_FLUSH: the room that is needed if `done` is 0 */
 } mr_group_blocks;
 
 /* Adds the records from sorter->next on. MR_NEED_FLUSH: take out[0, done), move the open record to the front, and call

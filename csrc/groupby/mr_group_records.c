@@ -48,8 +48,8 @@ void mr_group_records_of_table(mr_group_records *records, const mr_grouping_tabl
     const int can_encode_cells = table->has_partials && mr_partials_can_encode(&table->partials);
     for (uint8_t *out = begin(records); *next < table->used; ++*next) {
         const int is_in_cell = can_encode_cells && *next >= table->zeroed;
-        const uint64_t *states = is_in_cell ? table->cells + (*next + 1) * table->partials.words
-                                            : mr_grouping_states(table, *next);
+        const uint64_t *states =
+            is_in_cell ? table->cells + (*next + 1) * table->partials.words : mr_grouping_states(table, *next);
         const size_t value_room = is_in_cell      ? table->states->count * MR_PARTIALS_STATE_BYTES
                                   : table->series ? COUNT_BYTES
                                                   : mr_states_size(table->states, states);
@@ -63,7 +63,8 @@ void mr_group_records_of_table(mr_group_records *records, const mr_grouping_tabl
     }
 }
 
-void mr_group_records_of_values(mr_group_records *records, const mr_grouping_table *table, uint32_t series, size_t *next)
+void mr_group_records_of_values(mr_group_records *records, const mr_grouping_table *table, uint32_t series,
+                                size_t *next)
 {
     const uint32_t last = table->by_count - 1;
     for (uint8_t *out = begin(records); *next < table->used; ++*next) {
@@ -73,8 +74,9 @@ void mr_group_records_of_values(mr_group_records *records, const mr_grouping_tab
         uint8_t *value = mr_grouping_put_key(table, *next, last, last + 1, place);
         if (*place == MR_ORDERED_NULL)
             continue;
-        const uint64_t times = *next < table->zeroed ? *mr_grouping_states(table, *next)
-                                                     : mr_partials_rows(table->cells + (*next + 1) * table->partials.words);
+        const uint64_t times = *next < table->zeroed
+                                   ? *mr_grouping_states(table, *next)
+                                   : mr_partials_rows(table->cells + (*next + 1) * table->partials.words);
         out = add(records, out, (size_t)(number - out), value, put_count(value, times));
     }
 }
@@ -107,13 +109,15 @@ static uint8_t *put_other_state(const mr_state *state, const mr_column *column, 
     const int is_text = mr_type_is_text(state->type);
     if (mr_state_is_products(state)) {
         mr_products sum = {{0}, 0}; /* the first product always fits */
-        mr_products_add(&sum, factor_of(column, row), factor_of(state->kind == MR_STATE_PRODUCTS ? other : column, row));
+        mr_products_add(&sum, factor_of(column, row),
+                        factor_of(state->kind == MR_STATE_PRODUCTS ? other : column, row));
         return mr_products_put(&sum, out);
     }
     if (state->kind == MR_STATE_TOP) {
-        const uint64_t words[3] = {
-            1, is_text ? (uint64_t)(uintptr_t)column->strings[row].at : mr_value_word(state->type, column->numbers[row]),
-            is_text ? column->strings[row].size : 0};
+        const uint64_t words[3] = {1,
+                                   is_text ? (uint64_t)(uintptr_t)column->strings[row].at
+                                           : mr_value_word(state->type, column->numbers[row]),
+                                   is_text ? column->strings[row].size : 0};
         return mr_top_put(words, is_text, out);
     }
     if (mr_state_is_placed(state))
@@ -127,7 +131,8 @@ static uint8_t *put_other_state(const mr_state *state, const mr_column *column, 
     *out++ = 1;
     if (state->type != MR_TYPE_FLOAT)
         return mr_varint_put(out, mr_zigzag((int64_t)number));
-    return mr_double_put(out, state->kind >= MR_STATE_FIRST ? number : mr_float_of_ordered(mr_ordered_of_float(number)));
+    return mr_double_put(out,
+                         state->kind >= MR_STATE_FIRST ? number : mr_float_of_ordered(mr_ordered_of_float(number)));
 }
 
 /* Rows whose records are written column by column, each into a place of its own, so that a loop has one kind of
@@ -255,7 +260,8 @@ void mr_group_records_of_log(mr_group_records *records, const mr_grouping_table 
                              uint32_t series, mr_type type, mr_tally *tallies, mr_list_cursor *cursor)
 {
     for (uint8_t *out = begin(records); cursor->group < table->used; cursor->group++, cursor->at = 0) {
-        const size_t first = cursor->group ? log->ends[cursor->group - 1] : 0, values = log->ends[cursor->group] - first;
+        const size_t first = cursor->group ? log->ends[cursor->group - 1] : 0,
+                     values = log->ends[cursor->group] - first;
         if (!values)
             continue;
         if (!cursor->at)

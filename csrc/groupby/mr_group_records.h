@@ -21,9 +21,9 @@
 typedef struct {
     uint8_t *text;
     size_t room, want;
-    size_t count, next;                       /* of the batch, and the first record that is not distributed */
-    const uint8_t *key[MR_GROUP_RECORDS];     /* its value follows it */
-    size_t group_size[MR_GROUP_RECORDS];      /* the bytes of the key that decide the partition */
+    size_t count, next;                   /* of the batch, and the first record that is not distributed */
+    const uint8_t *key[MR_GROUP_RECORDS]; /* its value follows it */
+    size_t group_size[MR_GROUP_RECORDS];  /* the bytes of the key that decide the partition */
     size_t key_size[MR_GROUP_RECORDS], value_size[MR_GROUP_RECORDS];
     uint32_t partition[MR_GROUP_RECORDS];
 } mr_group_records;
@@ -37,9 +37,10 @@ typedef struct {
 /* Makes records of the groups of a table from number *next on, or of the values of a table for series. */
 void mr_group_records_of_table(mr_group_records *records, const mr_grouping_table *table, size_t *next);
 
-/* Makes the records of a sorted series from a table with cells, whose key is that of the groups and then the column of the
- * series. Such a table is faster than one for series, which encodes the key of each row. */
-void mr_group_records_of_values(mr_group_records *records, const mr_grouping_table *table, uint32_t series, size_t *next);
+/* Makes the records of a sorted series from a table with cells, whose key is that of the groups and then the column of
+ * the series. Such a table is faster than one for series, which encodes the key of each row. */
+void mr_group_records_of_values(mr_group_records *records, const mr_grouping_table *table, uint32_t series,
+                                size_t *next);
 
 /* Makes the records that a table would have if each of the rows [*next, rows) were the only one in it. */
 void mr_group_records_of_rows(mr_group_records *records, const mr_grouping_table *table, const mr_column *columns,

@@ -7,40 +7,54 @@
 #include "base/mr_hash.h"
 
 #define STEP MR_GROUPING_STEP
-#define SERIES_STEP 128       /* rows whose keys of a series are written at a time */
-#define AHEAD 32              /* rows by which prefetching is ahead */
-#define LINE_WORDS 8          /* of a cache line */
-#define PROBE_WORDS 4096      /* for the keys of a step; wide keys make it shorter */
-#define INDEX_SHARE 12        /* the index may take this fraction of the memory */
-#define INDEX_MAX (1 << 25)   /* positions */
-#define SLOTS_PER_GROUP 4     /* so that nine of ten keys are in their first slot */
+#define SERIES_STEP 128     /* rows whose keys of a series are written at a time */
+#define AHEAD 32            /* rows by which prefetching is ahead */
+#define LINE_WORDS 8        /* of a cache line */
+#define PROBE_WORDS 4096    /* for the keys of a step; wide keys make it shorter */
+#define INDEX_SHARE 12      /* the index may take this fraction of the memory */
+#define INDEX_MAX (1 << 25) /* positions */
+#define SLOTS_PER_GROUP 4   /* so that nine of ten keys are in their first slot */
 #define CAPACITY_FIRST 2048
-#define CAPACITY_SMALL 65536  /* arrays below this grow fourfold, others twofold */
+#define CAPACITY_SMALL 65536 /* arrays below this grow fourfold, others twofold */
 #define CAPACITY_MAX (1 << 29)
-#define CACHED_GROUPS 4096    /* beyond so many, slots, keys and rows of states are prefetched */
+#define CACHED_GROUPS 4096     /* beyond so many, slots, keys and rows of states are prefetched */
 #define CACHED_POSITIONS 32768 /* the same for the index */
-#define RUN_PAUSE 32          /* steps without a search for runs, after one that found few */
+#define RUN_PAUSE 32           /* steps without a search for runs, after one that found few */
 #define INLINE static inline __attribute__((always_inline))
 
 /* Returns the row for which to prefetch. Prefetches are spread over the loop that needs them, because a processor drops
  * them when too many are outstanding. */
-INLINE size_t ahead_of(size_t i, size_t count) { return i + AHEAD < count ? i + AHEAD : i; }
+INLINE size_t ahead_of(size_t i, size_t count)
+{
+    return i + AHEAD < count ? i + AHEAD : i;
+}
 
 /* ---- memory ---------------------------------------------------------------------------- */
 
-static size_t whole_lines(size_t words) { return (words + LINE_WORDS - 1) / LINE_WORDS * LINE_WORDS; }
+static size_t whole_lines(size_t words)
+{
+    return (words + LINE_WORDS - 1) / LINE_WORDS * LINE_WORDS;
+}
 
-static void *carve(uint64_t **end, size_t bytes) { return *end -= mr_state_words(bytes); }
+static void *carve(uint64_t **end, size_t bytes)
+{
+    return *end -= mr_state_words(bytes);
+}
 
 int mr_grouping_open(mr_grouping_table *table, uint64_t *memory, size_t words)
 {
     const mr_states *states = table->states;
     size_t columns = table->key_count = table->series ? 1 : table->by_count;
     size_t index_words = words / INDEX_SHARE < INDEX_MAX / 2 ? words / INDEX_SHARE : INDEX_MAX / 2;
-    size_t sizes[] = {
-        columns * sizeof(mr_group_column), 2 * columns * sizeof(mr_group_digit), (states->count + 1) * sizeof(mr_partial),
-        (states->words + states->limbs) * sizeof(uint64_t), (PROBE_WORDS + 3 * columns) * sizeof(uint64_t),
-    }, fixed = index_words + LINE_WORDS;
+    size_t sizes[] =
+        {
+            columns * sizeof(mr_group_column),
+            2 * columns * sizeof(mr_group_digit),
+            (states->count + 1) * sizeof(mr_partial),
+            (states->words + states->limbs) * sizeof(uint64_t),
+            (PROBE_WORDS + 3 * columns) * sizeof(uint64_t),
+        },
+           fixed = index_words + LINE_WORDS;
     for (size_t i = 0; i < sizeof sizes / sizeof *sizes; i++)
         fixed += mr_state_words(sizes[i]);
     if (fixed > words)
@@ -156,14 +170,20 @@ static uint64_t *row_of(mr_grouping_table *table, uint64_t number)
 /* The rows of a step whose groups are looked up by their keys. */
 typedef struct {
     size_t count;
-    const uint16_t *row;  /* of each key in `probes`, counted from the first row of the step; NULL: all rows */
-    size_t long_words;    /* that their long strings would take in the arena */
-    size_t longest;       /* most bytes of the long strings of one key */
+    const uint16_t *row; /* of each key in `probes`, counted from the first row of the step; NULL: all rows */
+    size_t long_words;   /* that their long strings would take in the arena */
+    size_t longest;      /* most bytes of the long strings of one key */
 } probe_rows;
 
-INLINE size_t row_at(const uint16_t *row, size_t i) { return row ? row[i] : i; }
+INLINE size_t row_at(const uint16_t *row, size_t i)
+{
+    return row ? row[i] : i;
+}
 
-INLINE uint64_t load_little(const uint8_t *at, size_t size) { return key_little(mr_bytes_load(at, size)); }
+INLINE uint64_t load_little(const uint8_t *at, size_t size)
+{
+    return key_little(mr_bytes_load(at, size));
+}
 
 INLINE void put_strings(const mr_string *strings, const uint16_t *row, probe_rows *rows, uint64_t *out, size_t width)
 {
@@ -304,7 +324,10 @@ static uint32_t new_group(mr_grouping_table *table, const uint64_t *probe, int h
 
 /* ---- slots ----------------------------------------------------------------------------- */
 
-INLINE size_t home_of(uint64_t hash, uint64_t slot_count) { return (size_t)((hash >> 32) * slot_count >> 32); }
+INLINE size_t home_of(uint64_t hash, uint64_t slot_count)
+{
+    return (size_t)((hash >> 32) * slot_count >> 32);
+}
 
 /* Enters the groups that the slots do not have. */
 static void fill_slots(mr_grouping_table *table)
@@ -369,11 +392,20 @@ static void find_at_home(const mr_grouping_table *table, const probe_rows *rows,
         found[i] = number & (uint32_t)(((uint64_t)(number & ~number_mask) - 1) >> 32); /* 0 if the hashes differ */
     }
     switch (rows->long_words ? 0 : width) {
-    case 0: drop_other_long_keys(table, count, found); break;
-    case 2: drop_other_keys(table, count, found, 2); break;
-    case 3: drop_other_keys(table, count, found, 3); break;
-    case 4: drop_other_keys(table, count, found, 4); break;
-    default: drop_other_keys(table, count, found, width);
+    case 0:
+        drop_other_long_keys(table, count, found);
+        break;
+    case 2:
+        drop_other_keys(table, count, found, 2);
+        break;
+    case 3:
+        drop_other_keys(table, count, found, 3);
+        break;
+    case 4:
+        drop_other_keys(table, count, found, 4);
+        break;
+    default:
+        drop_other_keys(table, count, found, width);
     }
 }
 
@@ -418,8 +450,8 @@ static int has_key_room(mr_grouping_table *table, const probe_rows *rows)
     return !table->want_keys;
 }
 
-/* Writes the groups of the keys in `probes`. Returns 0, and makes no group, if there is no room for them and for `words`
- * more in the arena. */
+/* Writes the groups of the keys in `probes`. Returns 0, and makes no group, if there is no room for them and for
+ * `words` more in the arena. */
 static int find_by_hash(mr_grouping_table *table, const probe_rows *rows, size_t words, uint32_t *found)
 {
     uint64_t hashes[STEP];
@@ -436,8 +468,8 @@ static int find_by_hash(mr_grouping_table *table, const probe_rows *rows, size_t
         return 0;
     fill_slots(table);
     for (size_t m = 0; m < count; m++)
-        found[missing[m]] = probe(table, table->probes + missing[m] * table->width, hashes[missing[m]],
-                                  rows->long_words != 0);
+        found[missing[m]] =
+            probe(table, table->probes + missing[m] * table->width, hashes[missing[m]], rows->long_words != 0);
     return 1;
 }
 
@@ -656,7 +688,8 @@ static size_t text_size(const mr_column *column, size_t from, size_t to)
 }
 
 /* Writes the keys of a series to `keys`. Returns 0 if that has to grow. */
-static int make_series_keys(mr_grouping_table *table, const mr_column *columns, size_t from, size_t to, series_keys *made)
+static int make_series_keys(mr_grouping_table *table, const mr_column *columns, size_t from, size_t to,
+                            series_keys *made)
 {
     const mr_column *column = &columns[table->series->column];
     size_t size = (to - from) * (table->by_count * (MR_ORDERED_NUMBER_MAX + 1) + MR_SERIES_KEY_MAX) + MR_GROUPING_SLACK;

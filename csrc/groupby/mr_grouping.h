@@ -12,13 +12,14 @@
  *   - Otherwise the key is hashed. A slot has a number and, in its other bits, a part of the hash. One loop without
  *     branches tries the first slot of all rows, so their cache misses overlap; only the remaining rows are probed.
  *
- * Where equal keys follow each other, as the clicks of a visit or the lines of an order do, only the first row of each run
- * is hashed.
+ * Where equal keys follow each other, as the clicks of a visit or the lines of an order do, only the first row of each
+ * run is hashed.
  *
- * Index and slots are filled from the keys when they are needed, so a table that the index serves never touches its slots.
+ * Index and slots are filled from the keys when they are needed, so a table that the index serves never touches its
+ * slots.
  *
- * The key of a series (mr_series.h) is one string, and its states are two words: how often it occurs, and the size of its
- * group's key.
+ * The key of a series (mr_series.h) is one string, and its states are two words: how often it occurs, and the size of
+ * its group's key.
  *
  * The caller owns all memory, which the table divides as follows. The arrays move down when they grow.
  *
@@ -53,7 +54,7 @@ typedef struct {
 typedef struct {
     uint32_t *numbers;     /* the group of each position, or 0 */
     uint64_t size, room;   /* positions in use, 0 if there is no index; and the most there may be */
-    mr_group_digit *digit;   /* for each column of the key, and as many again for plans */
+    mr_group_digit *digit; /* for each column of the key, and as many again for plans */
     int is_complete;       /* no digit is a code, so a key has one position, and 0 means it is new */
     uint64_t covered;      /* groups that a complete index has seen */
     int64_t credit;        /* positions that may be zeroed for the rows so far */
@@ -61,40 +62,41 @@ typedef struct {
 } mr_group_index;
 
 typedef struct mr_grouping_table {
-    const uint32_t *by;  /* columns whose values make the key */
+    const uint32_t *by; /* columns whose values make the key */
     uint32_t by_count;
-    int apart;           /* each column of a key ends by itself, because series may follow */
-    uint32_t inner;      /* number of its last columns that do not decide the partition of a group */
+    int apart;               /* each column of a key ends by itself, because series may follow */
+    uint32_t inner;          /* number of its last columns that do not decide the partition of a group */
     const mr_series *series; /* to which the next rows are added; NULL: the table is one of groups */
     const mr_states *states; /* of a table for series: no state, and MR_GROUPING_SERIES_WORDS words */
-    int has_partials;    /* groups have cells */
-    uint8_t *keys;       /* room for keys in the code of mr_ordered.h */
+    int has_partials;        /* groups have cells */
+    uint8_t *keys;           /* room for keys in the code of mr_ordered.h */
     size_t keys_room;
-    int64_t window, every; /* size of windows, and how often one begins, if keys begin with the ends of the first and the
-                            last window of a group: mr_grouping_take() makes a record for each window; 0: they do not */
-    uint32_t *numbers;   /* if not NULL, gets the group of each row that is added, counted from 0 */
-    uint64_t used;       /* number of groups */
-    size_t want_keys;    /* with MR_NEED_ROOM: bytes that `keys` must have; 0: the table is full */
+    int64_t window,
+        every;         /* size of windows, and how often one begins, if keys begin with the ends of the first and the
+                        last window of a group: mr_grouping_take() makes a record for each window; 0: they do not */
+    uint32_t *numbers; /* if not NULL, gets the group of each row that is added, counted from 0 */
+    uint64_t used;     /* number of groups */
+    size_t want_keys;  /* with MR_NEED_ROOM: bytes that `keys` must have; 0: the table is full */
 
     /* Private. */
-    int64_t end;         /* of the window that mr_grouping_take() makes next, if it has begun with a group */
+    int64_t end; /* of the window that mr_grouping_take() makes next, if it has begun with a group */
     int begun;
     uint64_t *bottom, *top; /* of the arena and the arrays */
     mr_state_arena arena;   /* for long keys, and for what states need */
     uint64_t capacity;      /* groups for which the arrays have room */
     uint64_t *key_words, *cells, *rows;
-    uint64_t zeroed;        /* groups whose rows of states are valid */
+    uint64_t zeroed; /* groups whose rows of states are valid */
     uint32_t *slots;
     uint64_t slot_count, hashed; /* the slots have the first `hashed` groups; 0: they are not even zeroed */
-    uint32_t number_mask;   /* the bits of a slot that hold the number */
-    uint32_t step;          /* rows that are added at a time */
-    uint32_t run_pause;     /* steps until it looks for runs of equal keys again */
-    uint32_t width, null_at; /* words of a key, and the first of those that tell null ints from others */
-    uint32_t key_count;     /* columns of a key as it is kept */
-    size_t long_bytes;      /* of all strings in keys that are in the arena */
+    uint32_t number_mask;        /* the bits of a slot that hold the number */
+    uint32_t step;               /* rows that are added at a time */
+    uint32_t run_pause;          /* steps until it looks for runs of equal keys again */
+    uint32_t width, null_at;     /* words of a key, and the first of those that tell null ints from others */
+    uint32_t key_count;          /* columns of a key as it is kept */
+    size_t long_bytes;           /* of all strings in keys that are in the arena */
     mr_group_column *key_column;
-    uint64_t *probes;       /* the keys of rows that are being added */
-    uint64_t *merged;       /* a row of states, and limbs for it */
+    uint64_t *probes; /* the keys of rows that are being added */
+    uint64_t *merged; /* a row of states, and limbs for it */
     mr_partials partials;
     mr_group_index index;
 } mr_grouping_table;
@@ -129,7 +131,8 @@ const uint8_t *mr_grouping_key(const mr_grouping_table *table, uint64_t group, s
 size_t mr_grouping_key_room(const mr_grouping_table *table, uint64_t group);
 
 /* Writes the columns [first, stop) of a group's key, and 8 zeros behind them. Returns the byte after the columns. */
-uint8_t *mr_grouping_put_key(const mr_grouping_table *table, uint64_t group, uint32_t first, uint32_t stop, uint8_t *out);
+uint8_t *mr_grouping_put_key(const mr_grouping_table *table, uint64_t group, uint32_t first, uint32_t stop,
+                             uint8_t *out);
 
 /* Returns the packed row of states of a group, which is valid until the next call. */
 const uint64_t *mr_grouping_states(const mr_grouping_table *table, uint64_t group);

@@ -18,9 +18,15 @@ void mr_group_index_clear(mr_group_index *index)
     index->retry_credit = 0;
 }
 
-void mr_group_index_credit(mr_group_index *index, size_t rows) { index->credit += ROW_CREDIT * (int64_t)rows; }
+void mr_group_index_credit(mr_group_index *index, size_t rows)
+{
+    index->credit += ROW_CREDIT * (int64_t)rows;
+}
 
-static int has_ints(const mr_column *column) { return column->type != MR_TYPE_FLOAT && !mr_type_is_text(column->type); }
+static int has_ints(const mr_column *column)
+{
+    return column->type != MR_TYPE_FLOAT && !mr_type_is_text(column->type);
+}
 
 /* Appends a digit to the positions, which the first one sets. Returns 0 if a row has no such digit. */
 static inline __attribute__((always_inline)) int add_digit(const mr_group_digit *digit, const mr_column *column,
@@ -91,7 +97,7 @@ static void cover_groups(mr_grouping_table *table)
 /* Returns a range for the ints of some rows and of an earlier range, if there is one. Where that has to grow, it gets a
  * margin of its width divided by 2^shift. */
 static mr_group_digit range_of(const mr_column *column, size_t from, size_t count, const mr_group_digit *before,
-                             unsigned shift)
+                               unsigned shift)
 {
     int64_t least = INT64_MAX, most = INT64_MIN;
     for (size_t i = from; i < from + count; i++) {
@@ -107,7 +113,7 @@ static mr_group_digit range_of(const mr_column *column, size_t from, size_t coun
     int grows_down = 1, grows_up = 1;
     if (before && before->size) {
         __int128 old_first = (int64_t)before->first, old_last = old_first + before->size - 1;
-        grows_down = first < old_first, grows_up = last > old_last;
+        grows_down = first<old_first, grows_up = last> old_last;
         first = grows_down ? first : old_first, last = grows_up ? last : old_last;
     }
     __int128 margin = (last - first) >> shift;
@@ -164,7 +170,7 @@ static int replace(mr_grouping_table *table, const mr_column *columns, size_t fr
 }
 
 int mr_group_index_locate(mr_grouping_table *table, const mr_column *columns, size_t from, size_t count,
-                        uint32_t *positions)
+                          uint32_t *positions)
 {
     mr_group_index *index = &table->index;
     if (!index->size || !find_positions(table, columns, from, count, positions))

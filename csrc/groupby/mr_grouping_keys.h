@@ -30,7 +30,10 @@ static inline uint64_t key_little(uint64_t word)
 }
 
 /* `words` are those of a string. */
-static inline int key_is_long(const uint64_t *words) { return key_little(words[1]) >> 56 == KEY_LONG >> 56; }
+static inline int key_is_long(const uint64_t *words)
+{
+    return key_little(words[1]) >> 56 == KEY_LONG >> 56;
+}
 
 static inline const mr_string *key_long_string(const uint64_t *words)
 {

@@ -5,7 +5,8 @@
 #include "shuffle/mr_record.h"
 #include "streaming/mr_windows.h"
 
-uint8_t *mr_grouping_put_key(const mr_grouping_table *table, uint64_t group, uint32_t first, uint32_t stop, uint8_t *out)
+uint8_t *mr_grouping_put_key(const mr_grouping_table *table, uint64_t group, uint32_t first, uint32_t stop,
+                             uint8_t *out)
 {
     const uint64_t *key = key_of(table, group + 1);
     for (uint32_t k = first; k < stop; k++) {
@@ -110,8 +111,8 @@ void mr_grouping_entries(const mr_grouping_table *table, mr_entry *entries, uint
     }
 }
 
-/* Adds a group to each of its windows, whose start and end take the place of the first two columns of its key. Continues
- * where it has stopped for want of room. */
+/* Adds a group to each of its windows, whose start and end take the place of the first two columns of its key.
+ * Continues where it has stopped for want of room. */
 static mr_status add_to_windows(mr_grouping_table *table, mr_radix *radix, uint64_t group, const uint8_t *value,
                                 size_t value_size, uint32_t *want)
 {
@@ -167,7 +168,8 @@ mr_status mr_grouping_take(mr_grouping_table *table, mr_radix *radix, uint64_t *
                 return MR_NEED_ROOM;
             continue;
         }
-        uint64_t hash = radix->hashed > 1 ? mr_key_partition_hash(table, key, table->series ? (size_t)row[1] : size) : 0;
+        uint64_t hash =
+            radix->hashed > 1 ? mr_key_partition_hash(table, key, table->series ? (size_t)row[1] : size) : 0;
         if (mr_radix_add(radix, key, size, &hash, out, value_size, want))
             return MR_NEED_ROOM;
     }

@@ -13,18 +13,24 @@
 mr_type mr_result_type(const mr_result *result, const mr_type *key, const mr_states *states)
 {
     switch (result->kind) {
-    case MR_RESULT_KEY: return key[result->index];
-    case MR_RESULT_STATE: return states->state[result->index].type;
-    case MR_RESULT_AT: return result->type;
+    case MR_RESULT_KEY:
+        return key[result->index];
+    case MR_RESULT_STATE:
+        return states->state[result->index].type;
+    case MR_RESULT_AT:
+        return result->type;
     case MR_RESULT_MEAN:
     case MR_RESULT_VARIANCE:
     case MR_RESULT_DEVIATION:
     case MR_RESULT_CORRELATION:
-    case MR_RESULT_BETWEEN: return MR_TYPE_FLOAT;
+    case MR_RESULT_BETWEEN:
+        return MR_TYPE_FLOAT;
     case MR_RESULT_TOP:
     case MR_RESULT_LARGEST:
-    case MR_RESULT_ALL: return MR_TYPE_JSON;
-    default: return MR_TYPE_INT;
+    case MR_RESULT_ALL:
+        return MR_TYPE_JSON;
+    default:
+        return MR_TYPE_INT;
     }
 }
 
@@ -74,7 +80,8 @@ static inline const uint8_t *get_string(const uint8_t *at, mr_type type, mr_stri
 {
     const uint64_t ones = 0x0101010101010101u, low = mr_double_get(at), high = mr_double_get(at + 8);
     const uint64_t first = (low - ones) & ~low & ones << 7, second = (high - ones) & ~high & ones << 7;
-    const size_t zero = first ? (size_t)__builtin_ctzll(first) / 8 : 8 + (size_t)__builtin_ctzll(second | 1ull << 63) / 8;
+    const size_t zero =
+        first ? (size_t)__builtin_ctzll(first) / 8 : 8 + (size_t)__builtin_ctzll(second | 1ull << 63) / 8;
     if (*at != mr_ordered_first(type) || zero == 15 || at[zero + 1] == 0xFF)
         return 0;
     *text = (mr_string){at + 1, zero - 1};
@@ -82,8 +89,8 @@ static inline const uint8_t *get_string(const uint8_t *at, mr_type type, mr_stri
 }
 
 /* Reads column k of the keys into a column, if there is one. With `advances`, the keys move on behind it. */
-static int read_key_column(const mr_result_table *table, uint32_t k, mr_column *column, const key_rows keys, int advances,
-                           uint8_t **spare)
+static int read_key_column(const mr_result_table *table, uint32_t k, mr_column *column, const key_rows keys,
+                           int advances, uint8_t **spare)
 {
     const mr_type type = table->key[k];
     const int last = k + 1 == table->key_count && !table->apart, is_text = mr_type_is_text(type);
@@ -142,7 +149,8 @@ static int read_key(mr_result_table *table, uint32_t first, const uint8_t *at, c
 static uint64_t divided(const mr_sum *sum, uint64_t count, uint64_t unit)
 {
     uint64_t bits;
-    if (sum->flags & MR_SUM_HAS_NAN || (sum->flags & MR_SUM_HAS_PLUS_INFINITY && sum->flags & MR_SUM_HAS_MINUS_INFINITY))
+    if (sum->flags & MR_SUM_HAS_NAN ||
+        (sum->flags & MR_SUM_HAS_PLUS_INFINITY && sum->flags & MR_SUM_HAS_MINUS_INFINITY))
         return MR_SUM_NAN;
     if (sum->flags)
         return MR_SUM_INFINITY | (sum->flags & MR_SUM_HAS_MINUS_INFINITY ? MR_SUM_SIGN : 0);
@@ -254,7 +262,8 @@ static inline mr_status read_states(mr_result_table *table, const uint8_t *value
 mr_status mr_result_read_group(mr_result_table *table, const uint8_t *key, size_t key_size, const uint8_t *value,
                                size_t value_size, size_t row, uint8_t **spare)
 {
-    return read_key(table, 0, key, key + key_size, row, spare) ? read_states(table, value, value_size, row) : MR_CORRUPT;
+    return read_key(table, 0, key, key + key_size, row, spare) ? read_states(table, value, value_size, row)
+                                                               : MR_CORRUPT;
 }
 
 void mr_result_begin(mr_result_table *table)

@@ -1,12 +1,12 @@
 /* The first rows of each group in some order, through the distribution shuffle.
  *
- * A record is a flat row (mr_flat.h) under the key of its group. Its first field is its sort key. Python functions write
- * the pair of both instead (mr_rows.h).
+ * A record is a flat row (mr_flat.h) under the key of its group. Its first field is its sort key. Python functions
+ * write the pair of both instead (mr_rows.h).
  *
- * A map task keeps a heap for each group, with the ranks of its best rows so far. A rank is the first 16 bytes of a sort
- * key, inverted, so that the worst rank is the least and zeros are an empty heap. A row that is worse than the root is
- * dropped at once; of n rows in random order, about limit * (1 + ln(n / limit)) pass. Records that better rows have
- * displaced since are removed from the buffer from time to time, so little is shuffled in any order.
+ * A map task keeps a heap for each group, with the ranks of its best rows so far. A rank is the first 16 bytes of a
+ * sort key, inverted, so that the worst rank is the least and zeros are an empty heap. A row that is worse than the
+ * root is dropped at once; of n rows in random order, about limit * (1 + ln(n / limit)) pass. Records that better rows
+ * have displaced since are removed from the buffer from time to time, so little is shuffled in any order.
  *
  * A reduce task sorts the records of each group by their sort keys, and keeps the first ones.
  */

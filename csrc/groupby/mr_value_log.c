@@ -2,8 +2,8 @@
 
 #include "shuffle/mr_record.h"
 
-#define AHEAD 24     /* values ahead whose places are prefetched */
-#define REPEATS 32   /* mean occurrences from which a record for each value costs less than packs */
+#define AHEAD 24      /* values ahead whose places are prefetched */
+#define REPEATS 32    /* mean occurrences from which a record for each value costs less than packs */
 #define TALLY_MIN 256 /* values of the shortest list that is counted */
 
 void mr_value_log_add(mr_value_log *log, const mr_column *column, const uint32_t *numbers, size_t from, size_t to)

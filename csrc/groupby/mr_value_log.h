@@ -1,8 +1,8 @@
 /* Collects the values of a column for quantiles, and brings those of each group together without comparing them.
  *
  * A row costs an append of its value and the number of its group (mr_grouping.h). A counting sort by these numbers then
- * gives each group its list. Values are words that compare as the numbers do (mr_ordered.h). A list travels in packs, as
- * records of its series (mr_series.h), and mr_select.h finds the quantiles among them:
+ * gives each group its list. Values are words that compare as the numbers do (mr_ordered.h). A list travels in packs,
+ * as records of its series (mr_series.h), and mr_select.h finds the quantiles among them:
  *
  *   pack := width:u8 base:u64 offset*      little-endian; each value is base + offset, of 1 to 8 bytes
  */
@@ -13,18 +13,18 @@
 #include "values/mr_ordered.h"
 
 #define MR_PACK_HEAD 9
-#define MR_PACK_VALUES 512    /* most values of a pack */
-#define MR_TALLY_SLOTS 16384  /* most slots in which a list's values are counted */
+#define MR_PACK_VALUES 512   /* most values of a pack */
+#define MR_TALLY_SLOTS 16384 /* most slots in which a list's values are counted */
 
 typedef struct {
     uint64_t value, times;
 } mr_tally;
 
 typedef struct {
-    uint32_t *groups;          /* room for each value, as in the next two */
+    uint32_t *groups; /* room for each value, as in the next two */
     uint64_t *values, *sorted;
-    size_t count;              /* less than 2^32 */
-    uint32_t *ends;            /* for each group, where its list ends in `sorted` */
+    size_t count;   /* less than 2^32 */
+    uint32_t *ends; /* for each group, where its list ends in `sorted` */
 } mr_value_log;
 
 static inline uint64_t mr_value_word(mr_type type, uint64_t number)

@@ -10,9 +10,15 @@
 #define CACHED_KEYS 16384 /* a hash table with so many stays in the L2 cache */
 #define WIDTH_MAX ((uint64_t)1 << 24)
 
-static inline uint64_t smaller(uint64_t a, uint64_t b) { return a < b ? a : b; }
+static inline uint64_t smaller(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
 
-static inline int is_null(const mr_column *column, size_t row) { return column->nulls && column->null[row]; }
+static inline int is_null(const mr_column *column, size_t row)
+{
+    return column->nulls && column->null[row];
+}
 
 /* The baseline instruction set has no POPCNT, and the compiler's replacement is a call. */
 static inline uint32_t ones_in(uint64_t word)
@@ -39,7 +45,10 @@ static void hash_keys(const mr_column *keys, size_t first, size_t rows, uint64_t
             hashes[i] = hash_of_number(keys->numbers[first + i]);
 }
 
-static inline size_t place_among(uint64_t hash, uint64_t count) { return (size_t)((hash >> 32) * count >> 32); }
+static inline size_t place_among(uint64_t hash, uint64_t count)
+{
+    return (size_t)((hash >> 32) * count >> 32);
+}
 
 /* The four bits of a key in the Bloom filter. They are in one word, so a test is one load. */
 static inline uint64_t bloom_bits(uint64_t hash)
@@ -53,7 +62,10 @@ static inline mr_string text_of(const uint8_t *text, uint64_t text_bytes, uint64
     return (mr_string){text + offset, (size_t)smaller((uint32_t)word, text_bytes - offset)};
 }
 
-static inline int are_same(mr_string a, mr_string b) { return a.size == b.size && mr_bytes_same(a.at, b.at, a.size); }
+static inline int are_same(mr_string a, mr_string b)
+{
+    return a.size == b.size && mr_bytes_same(a.at, b.at, a.size);
+}
 
 /* ---- the layout ------------------------------------------------------------------------ */
 

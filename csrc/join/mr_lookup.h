@@ -2,10 +2,10 @@
  *
  * An index gives each different key a number below `keys`:
  *
- *   MR_LOOKUP_DIRECT   ints in a dense range. A bitmap has the keys, and the number of a key is its offset in the range.
- *   MR_LOOKUP_RANKED   ints in a sparse range. The number is the key's rank in the bitmap, from a count for each word.
- *   MR_LOOKUP_HASHED   any keys, in a hash table with linear probing.
- *   MR_LOOKUP_BLOOM    no numbers, only a Bloom filter, which lets about 1 of 200 other keys pass.
+ *   MR_LOOKUP_DIRECT   ints in a dense range. A bitmap has the keys, and the number of a key is its offset in the
+ * range. MR_LOOKUP_RANKED   ints in a sparse range. The number is the key's rank in the bitmap, from a count for each
+ * word. MR_LOOKUP_HASHED   any keys, in a hash table with linear probing. MR_LOOKUP_BLOOM    no numbers, only a Bloom
+ * filter, which lets about 1 of 200 other keys pass.
  *
  * If keys are unique, the row of a key has the key's number. Otherwise the rows of key k are those from starts[k] to
  * starts[k + 1], in the order in which they were added. A row is `width` words: a word for each value, then a bit for
@@ -33,7 +33,7 @@ typedef enum { MR_LOOKUP_INNER = 0, MR_LOOKUP_LEFT = 1, MR_LOOKUP_SEMI = 2, MR_L
 /* The start of a table. It decides the place of everything else. */
 typedef struct {
     uint64_t kind, has_text_keys;
-    int64_t least, most;  /* of keys that are numbers; least > most: there is none */
+    int64_t least, most; /* of keys that are numbers; least > most: there is none */
     uint64_t rows, keys;
     uint64_t slots;       /* of the hash table */
     uint64_t bloom_words; /* 0: no Bloom filter */

@@ -3,14 +3,14 @@
 #include "shuffle/mr_word_code.h"
 #include "values/mr_number.h"
 
-#define SMALL 40     /* up to this size, insertion is faster than counting */
-#define CODED 1024   /* from this size on, making a code for the words pays */
-#define SAMPLE 512   /* words from which a code is made */
-#define TINY 4       /* up to this size, equal words are followed by whole comparisons */
-#define TIES 0.125   /* expected ties for each entry at which no further byte gets a pass */
-#define COPY 16      /* bytes of a key that are copied at once */
-#define AHEAD 12     /* entries ahead whose records are prefetched */
-#define OVERHEAD 48  /* most bytes written for a record besides its key and value */
+#define SMALL 40    /* up to this size, insertion is faster than counting */
+#define CODED 1024  /* from this size on, making a code for the words pays */
+#define SAMPLE 512  /* words from which a code is made */
+#define TINY 4      /* up to this size, equal words are followed by whole comparisons */
+#define TIES 0.125  /* expected ties for each entry at which no further byte gets a pass */
+#define COPY 16     /* bytes of a key that are copied at once */
+#define AHEAD 12    /* entries ahead whose records are prefetched */
+#define OVERHEAD 48 /* most bytes written for a record besides its key and value */
 
 typedef mr_bucket_entry entry;
 

@@ -1,11 +1,11 @@
 /* The reduce side of the distribution shuffle: sorts the records of one bucket, inside the cache, and writes them.
  *
- * The caller loads the bucket's chunks (mr_distribute.h) in the order of the input, and the sort is stable. It is a radix
- * sort of 16-byte entries by prefix words (mr_key.h): least significant byte first, but only over as many leading bytes
- * as are likely to tell the keys apart. Few different words are counted in a hash table instead. A large bucket is
- * sorted in two passes by shorter codes of its words (mr_word_code.h). Entries that still tie are sorted again, seven
- * bytes deeper if their words are equal.
- * Only groups of at most half the entries recurse, which bounds the stack for any input.
+ * The caller loads the bucket's chunks (mr_distribute.h) in the order of the input, and the sort is stable. It is a
+ * radix sort of 16-byte entries by prefix words (mr_key.h): least significant byte first, but only over as many leading
+ * bytes as are likely to tell the keys apart. Few different words are counted in a hash table instead. A large bucket
+ * is sorted in two passes by shorter codes of its words (mr_word_code.h). Entries that still tie are sorted again,
+ * seven bytes deeper if their words are equal. Only groups of at most half the entries recurse, which bounds the stack
+ * for any input.
  */
 #ifndef MR_BUCKET_SORT_H
 #define MR_BUCKET_SORT_H

@@ -13,8 +13,8 @@
  *
  * A reduce task loads the chunks of all runs in the order of their bounds, until it has enough to fill the cache. The
  * bound of the next chunk is the cut: all records before it are loaded, and are sorted (mr_bucket_sort.h). The others,
- * which are in the last chunk of each run, are carried over to the next load. Equal keys are ordered by run, so the sort
- * is stable, and a frequent key simply spans several loads.
+ * which are in the last chunk of each run, are carried over to the next load. Equal keys are ordered by run, so the
+ * sort is stable, and a frequent key simply spans several loads.
  *
  * The weight of a record is the memory that it takes to sort it: its bytes and MR_BUCKETS_ENTRY.
  */
@@ -55,7 +55,7 @@ typedef struct {
     size_t room;   /* a multiple of 8, less than 4 GiB */
     size_t used, count;
     uint32_t partitions;
-    mr_splitter *keys;        /* room for mr_buckets_ranges() splitters, as in the arrays of `splitters` */
+    mr_splitter *keys; /* room for mr_buckets_ranges() splitters, as in the arrays of `splitters` */
     mr_splitters splitters;
     mr_buckets_total *totals; /* one for each range of each partition */
     mr_buckets_place *places; /* the records, bucket by bucket */
@@ -149,7 +149,8 @@ size_t mr_buckets_put_records(mr_bucket_sorter *sorter, uint8_t *out, size_t roo
 static inline const uint8_t *mr_buckets_value(const uint8_t *key_end, size_t *size)
 {
     uint64_t found = *key_end;
-    const uint8_t *value = __builtin_expect(found < 0x80, 1) ? key_end + 1 : mr_varint_get(key_end, key_end + 10, &found);
+    const uint8_t *value =
+        __builtin_expect(found < 0x80, 1) ? key_end + 1 : mr_varint_get(key_end, key_end + 10, &found);
     *size = (size_t)found;
     return value;
 }

@@ -12,10 +12,16 @@ typedef struct {
     uint32_t size;
 } link;
 
-static link *link_of(const mr_distributor *to, uint32_t records) { return (link *)(void *)(to->pool + records) - 1; }
+static link *link_of(const mr_distributor *to, uint32_t records)
+{
+    return (link *)(void *)(to->pool + records) - 1;
+}
 
 /* For a bucket's next record. It comes after those of many other buckets, which would evict it from the L1 cache. */
-static inline void prefetch_to_l2(const uint8_t *at) { __builtin_prefetch(at, 0, 2); }
+static inline void prefetch_to_l2(const uint8_t *at)
+{
+    __builtin_prefetch(at, 0, 2);
+}
 
 void mr_distribute_clear(mr_distributor *to)
 {

@@ -70,8 +70,9 @@ typedef struct {
 mr_status mr_distribute_lines(mr_distributor *to, const mr_line_feed *feed, const uint8_t *text, size_t len, int final,
                               size_t *consumed);
 
-/* Moves the chunks of buckets [*bucket, stop) into a block, and returns its size. If *bucket < stop afterwards, the next
- * chunk did not fit, and needs *want bytes. */
-size_t mr_distribute_block(mr_distributor *to, uint32_t *bucket, uint32_t stop, uint8_t *out, size_t room, size_t *want);
+/* Moves the chunks of buckets [*bucket, stop) into a block, and returns its size. If *bucket < stop afterwards, the
+ * next chunk did not fit, and needs *want bytes. */
+size_t mr_distribute_block(mr_distributor *to, uint32_t *bucket, uint32_t stop, uint8_t *out, size_t room,
+                           size_t *want);
 
 #endif

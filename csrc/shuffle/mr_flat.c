@@ -17,7 +17,10 @@ static inline uint64_t little_endian(uint64_t word)
     return word;
 }
 
-static inline int is_null(const mr_column *column, size_t row) { return column->nulls && column->null[row]; }
+static inline int is_null(const mr_column *column, size_t row)
+{
+    return column->nulls && column->null[row];
+}
 
 /* Inverts some bytes, and up to seven behind them. */
 static inline void invert(uint8_t *at, const uint8_t *end)
@@ -154,7 +157,8 @@ void mr_flat_keep_below(mr_flat_batch *batch, const uint8_t *bound, size_t size)
     size_t kept = 0;
     for (size_t i = 0; i < batch->count; i++) {
         const uint64_t word = mr_word_padded(batch->key[i], batch->key_size[i]);
-        if (word != bound_word ? word < bound_word : mr_bytes_compare(batch->key[i], batch->key_size[i], bound, size) < 0)
+        if (word != bound_word ? word < bound_word
+                               : mr_bytes_compare(batch->key[i], batch->key_size[i], bound, size) < 0)
             mr_flat_move(batch, kept++, i);
     }
     batch->count = kept;
@@ -192,8 +196,8 @@ static void put_fields(const mr_column column, const uint32_t *restrict rows, si
     }
 }
 
-static void put_section(const mr_column *columns, const uint32_t *chosen, uint32_t count, const uint32_t *rows, size_t n,
-                        uint8_t **restrict at)
+static void put_section(const mr_column *columns, const uint32_t *chosen, uint32_t count, const uint32_t *rows,
+                        size_t n, uint8_t **restrict at)
 {
     uint8_t *heads[ROWS], low[ROWS], high[ROWS];
     for (size_t i = 0; i < n; i++) {
@@ -242,12 +246,14 @@ size_t mr_flat_add(const mr_flat_batch *batch, size_t first, mr_buckets_buffer *
     const uint32_t partitions = held.partitions;
     uint64_t hashes[ROWS];
     if (partitions > 1)
-        mr_hash_xxh3_all((const uint8_t *const *)batch->key + first, batch->key_size + first, n - first, hashes + first);
+        mr_hash_xxh3_all((const uint8_t *const *)batch->key + first, batch->key_size + first, n - first,
+                         hashes + first);
     else
         memset(hashes, 0, sizeof hashes);
     for (; first < n; first++) {
         const uint64_t hash = hashes[first];
-        const uint32_t partition = (uint32_t)(partitions & (partitions - 1) ? hash % partitions : hash & (partitions - 1));
+        const uint32_t partition =
+            (uint32_t)(partitions & (partitions - 1) ? hash % partitions : hash & (partitions - 1));
         const uint8_t *key = batch->key[first], *value = key + batch->key_size[first];
         if (!mr_buckets_add(&held, partition, key, batch->key_size[first], value, (size_t)(batch->end[first] - value)))
             break;
@@ -275,8 +281,8 @@ static inline void append(cursors *to, uint8_t *at, uint8_t *end, uint32_t row)
 
 static int get_numbers(cursors *restrict from, const uint8_t *restrict sizes, const mr_column column)
 {
-    static const uint64_t masks[16] = {0, 0xFF, 0xFFFF, 0xFFFFFF, 0xFFFFFFFF, 0xFFFFFFFFFF, 0xFFFFFFFFFFFF,
-                                       0xFFFFFFFFFFFFFF, UINT64_MAX};
+    static const uint64_t masks[16] = {
+        0, 0xFF, 0xFFFF, 0xFFFFFF, 0xFFFFFFFF, 0xFFFFFFFFFF, 0xFFFFFFFFFFFF, 0xFFFFFFFFFFFFFF, UINT64_MAX};
     for (size_t i = 0, n = from->count; i < n; i++) {
         uint8_t *at = from->at[i];
         const unsigned code = sizes[i], size = code == SIZE_NULL ? 0 : code;

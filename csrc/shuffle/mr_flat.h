@@ -5,11 +5,9 @@
  *            | '0' | '1'                  of a join, if a key column is null: the side, 0 for the right one
  *   part    := value of mr_ordered.h, 01? with all bytes inverted if it descends
  *   value   := tag section section?
- *   section := size{columns} field{columns}       a size has four bits, and the first one is in the lower half of a byte
- *   size    := 0 to 8                     bytes of a number: its 64 bits in zigzag form, little-endian
- *            | 0 to 13                    bytes of a string
- *            | 14                         the field is a string behind its LEB128 size
- *            | 15                         null
+ *   section := size{columns} field{columns}       a size has four bits, and the first one is in the lower half of a
+ * byte size    := 0 to 8                     bytes of a number: its 64 bits in zigzag form, little-endian | 0 to 13
+ * bytes of a string | 14                         the field is a string behind its LEB128 size | 15 null
  *
  * The first section has the columns that are not in the key. The others are decoded from the key, unless the tag has
  * MR_FLAT_LOSSY: then the second section has them. That is the case for -0.0 and NaN, which the key normalizes, for
@@ -31,7 +29,7 @@
 
 typedef struct {
     uint32_t column;
-    uint8_t as_float;   /* the column has ints, which are compared as floats */
+    uint8_t as_float; /* the column has ints, which are compared as floats */
     uint8_t descends;
     uint8_t terminated; /* 01 follows, so that an inverted string sorts behind those that extend it */
     uint8_t is_open;    /* the last part, in which a string has no end mark and no escapes */

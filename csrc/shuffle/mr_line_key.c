@@ -13,11 +13,26 @@ typedef struct {
     const uint8_t *at, *end;
 } span;
 
-static inline int is_digit(uint8_t c) { return (uint8_t)(c - '0') < 10; }
-static inline int is_letter(uint8_t c) { return (uint8_t)((c | 0x20) - 'a') < 26; }
-static inline int is_blank(uint8_t c) { return c == ' ' || c == '\t' || c == '\n'; } /* LF occurs only with -z */
-static inline uint8_t upper(uint8_t c) { return (uint8_t)(c - 'a') < 26 ? c - 32 : c; }
-static inline size_t size_of(span text) { return (size_t)(text.end - text.at); }
+static inline int is_digit(uint8_t c)
+{
+    return (uint8_t)(c - '0') < 10;
+}
+static inline int is_letter(uint8_t c)
+{
+    return (uint8_t)((c | 0x20) - 'a') < 26;
+}
+static inline int is_blank(uint8_t c)
+{
+    return c == ' ' || c == '\t' || c == '\n';
+} /* LF occurs only with -z */
+static inline uint8_t upper(uint8_t c)
+{
+    return (uint8_t)(c - 'a') < 26 ? c - 32 : c;
+}
+static inline size_t size_of(span text)
+{
+    return (size_t)(text.end - text.at);
+}
 
 static inline void invert(uint8_t *at, const uint8_t *end)
 {
@@ -171,7 +186,10 @@ static inline decimal read_decimal(span text)
     return number;
 }
 
-static inline int is_zero(const decimal *number) { return !number->digits && !size_of(number->fraction); }
+static inline int is_zero(const decimal *number)
+{
+    return !number->digits && !size_of(number->fraction);
+}
 
 /* Zero is 80. A positive number is 81 plus the count of its whole digits (FF and 8 bytes for 126 or more), then all its
  * digits in pairs: twice the pair's value, plus one if another pair follows. A negative number is the inverse. */

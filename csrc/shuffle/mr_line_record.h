@@ -1,8 +1,8 @@
 /* A line of a sort as a bytes record (mr_record.h) whose key, compared by memcmp, gives the order of the lines.
  *
- *   with a last-resort comparison   key: the sort key (mr_line_key.h), then the line   value: LEB128 size of the sort key
- *   the same without key fields     key: the line                                      value: empty
- *   without a last resort           key: the sort key                                  value: the line
+ *   with a last-resort comparison   key: the sort key (mr_line_key.h), then the line   value: LEB128 size of the sort
+ * key the same without key fields     key: the line                                      value: empty without a last
+ * resort           key: the sort key                                  value: the line
  *
  * So a line is stored once. For a reversed last resort its bytes are mapped to 254..0, which is possible because none
  * is the terminator, and followed by 255. Records of a fixed size are complemented.

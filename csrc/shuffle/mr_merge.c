@@ -2,11 +2,11 @@
 
 #include "base/mr_bytes.h"
 
-#define ENDED (~(uint64_t)0)  /* above every word, so that a run at its end loses to all others */
-#define LINE_OVERHEAD 24      /* TAB, 19 digits and a sign, LF */
-#define SLACK 16              /* bytes that are copied at once, whatever the length of the key */
-#define GROUP_LENGTH 10       /* room for the length of combined postings */
-#define FOLD_BYTES 2048       /* combined states of fewer bytes are folded only when all are there */
+#define ENDED (~(uint64_t)0) /* above every word, so that a run at its end loses to all others */
+#define LINE_OVERHEAD 24     /* TAB, 19 digits and a sign, LF */
+#define SLACK 16             /* bytes that are copied at once, whatever the length of the key */
+#define GROUP_LENGTH 10      /* room for the length of combined postings */
+#define FOLD_BYTES 2048      /* combined states of fewer bytes are folded only when all are there */
 #define LIKELY(condition) __builtin_expect(!!(condition), 1)
 
 /* Whether run a comes before run b, when both have the same word. */
@@ -14,8 +14,8 @@ static int tie_before(const mr_merge *merge, uint32_t a, uint32_t b)
 {
     const mr_run *left = &merge->runs[a], *right = &merge->runs[b];
     if (left->word != ENDED) {
-        int order = mr_bytes_compare(left->key + MR_WORD_BYTES, left->len - MR_WORD_BYTES,
-                                     right->key + MR_WORD_BYTES, right->len - MR_WORD_BYTES);
+        int order = mr_bytes_compare(left->key + MR_WORD_BYTES, left->len - MR_WORD_BYTES, right->key + MR_WORD_BYTES,
+                                     right->len - MR_WORD_BYTES);
         if (order)
             return order < 0;
     }
@@ -39,10 +39,10 @@ static mr_status run_step(mr_run *run, mr_value_kind kind)
         run->word = ENDED;
         return MR_OK;
     }
-    const uint8_t *after = kind == MR_VALUE_SUM
-                               ? mr_record_decode(run->next, run->end, &run->key, &run->len, &run->value)
-                               : mr_record_decode_bytes(run->next, run->end, &run->key, &run->len, &run->group,
-                                                        &run->group_len);
+    const uint8_t *after =
+        kind == MR_VALUE_SUM
+            ? mr_record_decode(run->next, run->end, &run->key, &run->len, &run->value)
+            : mr_record_decode_bytes(run->next, run->end, &run->key, &run->len, &run->group, &run->group_len);
     if (!after)
         return MR_CORRUPT;
     /* For most keys, eight bytes can be loaded even past the key, because the block goes on. */

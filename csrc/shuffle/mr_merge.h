@@ -33,10 +33,10 @@ typedef struct {
     const uint8_t *key;        /* the current record, in the block */
     size_t len;
     int64_t value;
-    const uint8_t *group;      /* bytes of the value, if it is not a sum */
+    const uint8_t *group; /* bytes of the value, if it is not a sum */
     size_t group_len;
-    uint64_t word;             /* word of the key; ~0: the run is at its end */
-    int finished;              /* the caller has given the empty block */
+    uint64_t word; /* word of the key; ~0: the run is at its end */
+    int finished;  /* the caller has given the empty block */
 } mr_run;
 
 typedef struct {
@@ -45,25 +45,25 @@ typedef struct {
 } mr_loser;
 
 typedef struct {
-    mr_run *runs;       /* k runs */
-    mr_loser *loser;    /* k nodes; loser[0] is the winner */
+    mr_run *runs;    /* k runs */
+    mr_loser *loser; /* k nodes; loser[0] is the winner */
     uint32_t k;
-    uint32_t dry;       /* with MR_NEED_INPUT or MR_CORRUPT: the run in question */
-    uint32_t primed;    /* number of runs that have a current record, until the tree is built */
-    int playing;        /* the tree is built */
-    int replay;         /* the winner's record was taken; the run must move on and be replayed */
+    uint32_t dry;    /* with MR_NEED_INPUT or MR_CORRUPT: the run in question */
+    uint32_t primed; /* number of runs that have a current record, until the tree is built */
+    int playing;     /* the tree is built */
+    int replay;      /* the winner's record was taken; the run must move on and be replayed */
     mr_emit emit;
     mr_value_kind kind;
-    int keeps_first;    /* of records with the same key, only that of the first run counts */
-    int64_t value_min;  /* keys with a smaller combined sum are dropped */
+    int keeps_first;               /* of records with the same key, only that of the first run counts */
+    int64_t value_min;             /* keys with a smaller combined sum are dropped */
     const mr_state_folder *folder; /* for states */
     uint32_t changed_from; /* of states: only groups that are in this run, or in one behind it, are written; 0: all */
     int is_changed;        /* the pending record is in one of them */
     int is_group_changed;  /* so is the group to which the pending value of a series belongs */
     uint8_t *out;
-    size_t room, done;  /* out[0, done) is finished output */
-    size_t want;        /* with MR_NEED_FLUSH: bytes that the buffer must have */
-    int pending;        /* a key in out[done, ...) is still being combined */
+    size_t room, done; /* out[0, done) is finished output */
+    size_t want;       /* with MR_NEED_FLUSH: bytes that the buffer must have */
+    int pending;       /* a key in out[done, ...) is still being combined */
     size_t key_at, key_len;
     size_t group_at, group_end; /* the bytes of the value so far, in out, if it is not a sum */
     size_t folded;              /* the size of states when they were folded last */

@@ -2,10 +2,10 @@
 #include "base/mr_bytes.h"
 #define ALWAYS_INLINE static inline __attribute__((always_inline))
 #define HEADER sizeof(chunk_header)
-#define KEY_COPY 16     /* bytes that are copied at once */
-#define COUNT_ONE 2     /* the zigzag form of 1 */
-#define WALK_MAX 8      /* so many ranges with the same first bytes are searched one by one */
-#define OVERHEAD 40     /* most bytes of a record besides its key: two lengths, value */
+#define KEY_COPY 16 /* bytes that are copied at once */
+#define COUNT_ONE 2 /* the zigzag form of 1 */
+#define WALK_MAX 8  /* so many ranges with the same first bytes are searched one by one */
+#define OVERHEAD 40 /* most bytes of a record besides its key: two lengths, value */
 
 typedef struct {
     uint32_t next; /* next chunk of the same bucket, or MR_RADIX_NONE */
@@ -77,7 +77,10 @@ void mr_radix_clear_bucket(mr_radix *radix, uint32_t bucket)
     radix->buckets[bucket] = (mr_bucket){0, 0, MR_RADIX_NONE, MR_RADIX_NONE, 0};
 }
 
-static uint32_t chunks_for(size_t size) { return (uint32_t)((size + HEADER + MR_RADIX_CHUNK - 1) / MR_RADIX_CHUNK); }
+static uint32_t chunks_for(size_t size)
+{
+    return (uint32_t)((size + HEADER + MR_RADIX_CHUNK - 1) / MR_RADIX_CHUNK);
+}
 
 /* Gives the bucket a new chunk with room for `size` bytes. Returns 0 if no chunk is left. */
 static int open_chunk(mr_radix *radix, mr_bucket *bucket, size_t size)
@@ -203,8 +206,8 @@ static int add_open(mr_radix *radix, const uint8_t *token, size_t len, int lower
     return 1;
 }
 
-mr_status mr_radix_feed(mr_radix *radix, mr_tokenize_fn tokenize, const uint8_t *text, size_t len, int final,
-                        int lower, size_t *consumed)
+mr_status mr_radix_feed(mr_radix *radix, mr_tokenize_fn tokenize, const uint8_t *text, size_t len, int final, int lower,
+                        size_t *consumed)
 {
     mr_token_block block;
     const uint8_t *open = 0; /* first byte of the token that the last block left open */

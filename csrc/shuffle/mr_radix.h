@@ -30,9 +30,9 @@
 #include "shuffle/mr_table.h"
 #include "text/mr_tokenize.h"
 
-#define MR_RADIX_CHUNK 4096    /* bytes of a chunk, with its header */
-#define MR_RADIX_SLACK 64      /* bytes after the pool that may be read and written */
-#define MR_RADIX_KEY_MAX 2048  /* longer tokens are left to the table, which takes any length */
+#define MR_RADIX_CHUNK 4096   /* bytes of a chunk, with its header */
+#define MR_RADIX_SLACK 64     /* bytes after the pool that may be read and written */
+#define MR_RADIX_KEY_MAX 2048 /* longer tokens are left to the table, which takes any length */
 #define MR_RADIX_NONE 0xFFFFFFFFu
 
 typedef struct {
@@ -42,20 +42,20 @@ typedef struct {
 } mr_bucket;
 
 typedef struct {
-    uint8_t *pool;               /* chunks of MR_RADIX_CHUNK bytes, and MR_RADIX_SLACK bytes more */
-    uint32_t chunks;             /* number of chunks that may be used now; the pool may hold more */
-    uint32_t used;               /* chunks that were taken from the front of the pool */
-    uint32_t spare;              /* first of the chunks that were given back, as a chain */
-    uint32_t spares;             /* number of chunks in that chain */
-    mr_bucket *buckets;          /* hashed * ranges buckets */
-    uint32_t hashed;             /* number of partitions by hash; 1: not by hash */
-    uint32_t ranges;             /* number of key ranges in each partition */
-    const uint64_t *splitters;   /* ranges - 1 words, ascending */
-    uint16_t *first_range;       /* for each two bytes, the first range of words that begin with them */
+    uint8_t *pool;             /* chunks of MR_RADIX_CHUNK bytes, and MR_RADIX_SLACK bytes more */
+    uint32_t chunks;           /* number of chunks that may be used now; the pool may hold more */
+    uint32_t used;             /* chunks that were taken from the front of the pool */
+    uint32_t spare;            /* first of the chunks that were given back, as a chain */
+    uint32_t spares;           /* number of chunks in that chain */
+    mr_bucket *buckets;        /* hashed * ranges buckets */
+    uint32_t hashed;           /* number of partitions by hash; 1: not by hash */
+    uint32_t ranges;           /* number of key ranges in each partition */
+    const uint64_t *splitters; /* ranges - 1 words, ascending */
+    uint16_t *first_range;     /* for each two bytes, the first range of words that begin with them */
     mr_value_kind kind;
-    uint8_t tag;                 /* MR_VALUE_BYTES: the byte before a table's count */
-    uint64_t tokens;             /* tokens fed since mr_radix_clear() */
-    size_t long_size;            /* after MR_NEED_ROOM of a feed: length of the token for the table, or 0 */
+    uint8_t tag;      /* MR_VALUE_BYTES: the byte before a table's count */
+    uint64_t tokens;  /* tokens fed since mr_radix_clear() */
+    size_t long_size; /* after MR_NEED_ROOM of a feed: length of the token for the table, or 0 */
 } mr_radix;
 
 /* The position of a walk through a bucket. Zeroed, it is the beginning. */
@@ -78,8 +78,8 @@ void mr_radix_clear_bucket(mr_radix *radix, uint32_t bucket);
 
 /* Adds each token of text[0, len) with the value 1, as mr_table_feed() does. MR_NEED_ROOM: *consumed is at the next
  * token, and either no chunk is left, or the token has long_size bytes and has to go to the table. */
-mr_status mr_radix_feed(mr_radix *radix, mr_tokenize_fn tokenize, const uint8_t *text, size_t len, int final,
-                        int lower, size_t *consumed);
+mr_status mr_radix_feed(mr_radix *radix, mr_tokenize_fn tokenize, const uint8_t *text, size_t len, int final, int lower,
+                        size_t *consumed);
 
 /* Adds the keys of a table from *cursor on, with their counts. For postings it also adds `document`; for bytes, a
  * value is `tag` and the LEB128 of the zigzag count. MR_NEED_ROOM: no chunk is left. Then the cursor is at the next
@@ -89,8 +89,8 @@ mr_status mr_radix_take(mr_radix *radix, const mr_table *table, uint32_t documen
 
 #define MR_RADIX_ADD_SLACK 16 /* bytes that must be readable from the start of a key, however short it is */
 
-/* Adds a record of bytes. If `hash` is not NULL, it decides the partition, and not the hash of the key. MR_NEED_ROOM: no
- * chunk is left, and *want is the number of chunks that it needs. */
+/* Adds a record of bytes. If `hash` is not NULL, it decides the partition, and not the hash of the key. MR_NEED_ROOM:
+ * no chunk is left, and *want is the number of chunks that it needs. */
 mr_status mr_radix_add(mr_radix *radix, const uint8_t *key, size_t len, const uint64_t *hash, const uint8_t *value,
                        size_t value_len, uint32_t *want);
 

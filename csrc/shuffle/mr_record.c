@@ -4,8 +4,8 @@
 
 #define AHEAD 12 /* number of entries ahead whose keys are prefetched */
 
-mr_status mr_record_encode(const mr_entry *entries, size_t n, size_t *next, uint8_t *out, size_t room,
-                           size_t *written, size_t *want)
+mr_status mr_record_encode(const mr_entry *entries, size_t n, size_t *next, uint8_t *out, size_t room, size_t *written,
+                           size_t *want)
 {
     uint8_t *at = out, *end = out + room;
     size_t i = *next;

@@ -64,9 +64,15 @@ static inline const uint8_t *mr_varint_get(const uint8_t *in, const uint8_t *end
     return 0;
 }
 
-static inline uint64_t mr_zigzag(int64_t value) { return ((uint64_t)value << 1) ^ (value < 0 ? ~(uint64_t)0 : 0); }
+static inline uint64_t mr_zigzag(int64_t value)
+{
+    return ((uint64_t)value << 1) ^ (value < 0 ? ~(uint64_t)0 : 0);
+}
 
-static inline int64_t mr_unzigzag(uint64_t coded) { return (int64_t)(coded >> 1) ^ -(int64_t)(coded & 1); }
+static inline int64_t mr_unzigzag(uint64_t coded)
+{
+    return (int64_t)(coded >> 1) ^ -(int64_t)(coded & 1);
+}
 
 /* The bits of a double, lowest byte first. */
 static inline uint8_t *mr_double_put(uint8_t *out, uint64_t bits)
@@ -96,8 +102,8 @@ static inline int mr_int64_add(int64_t a, int64_t b, int64_t *sum)
 
 /* Encodes entries[*next, n) until `out` is full. MR_NEED_FLUSH: take out[0, *written) away and call again. If
  * *written is 0, the next record alone needs *want bytes. */
-mr_status mr_record_encode(const mr_entry *entries, size_t n, size_t *next, uint8_t *out, size_t room,
-                           size_t *written, size_t *want);
+mr_status mr_record_encode(const mr_entry *entries, size_t n, size_t *next, uint8_t *out, size_t room, size_t *written,
+                           size_t *want);
 
 /* The same for postings, where the value of an entry is document << 32 | count. The entries of one key become one
  * record with one group, and the counts of the same document are added. The entries of a key must be ascending by

@@ -210,4 +210,7 @@ static void sort_radix(mr_entry *entries, size_t n, mr_entry *other, size_t dept
     }
 }
 
-void mr_sort_entries(mr_entry *entries, size_t n, mr_entry *scratch) { sort_radix(entries, n, scratch, 0, 1); }
+void mr_sort_entries(mr_entry *entries, size_t n, mr_entry *scratch)
+{
+    sort_radix(entries, n, scratch, 0, 1);
+}

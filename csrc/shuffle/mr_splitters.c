@@ -65,7 +65,8 @@ uint32_t mr_splitters_find(const mr_splitters *splitters, const mr_splitter *key
 /* Does what mr_word_at() does for a key of a batch, without a branch. */
 static inline uint64_t word_at(const uint8_t *key, size_t len, size_t depth)
 {
-    const size_t last = len > 8 ? len - 8 : 0, at = depth < last ? depth : last, most = len - depth < 8 ? len - depth : 8;
+    const size_t last = len > 8 ? len - 8 : 0, at = depth < last ? depth : last,
+                 most = len - depth < 8 ? len - depth : 8;
     const uint64_t bytes = mr_load64_be(key + at) << 4 * (depth - at) << 4 * (depth - at);
     return (bytes & ~(UINT64_MAX >> 8 * (most - most / 8))) | (most + 1);
 }
@@ -175,8 +176,8 @@ static size_t search_level(const mr_splitters *splitters, uint32_t level, mr_key
             batch->range[i] = find_in(splitters, low, group.end, &key);
             continue;
         }
-        const uint64_t word =
-            word_behind(batch->key[i], batch->len[i], &splitters->keys[low], group.depth + MR_WORD_BYTES, words[low].depth);
+        const uint64_t word = word_behind(batch->key[i], batch->len[i], &splitters->keys[low],
+                                          group.depth + MR_WORD_BYTES, words[low].depth);
         for (uint32_t left = group.end - low, steps = widest; steps; steps /= 2, left -= left / 2)
             low += left / 2 & -(uint32_t)(words[low + left / 2].word < word);
         const uint32_t last = low;

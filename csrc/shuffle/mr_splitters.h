@@ -3,10 +3,10 @@
  * Equal keys are ordered by their position in the input. So a frequent key can be spread over several ranges, and the
  * ranges, one after the other, are still a stable sort.
  *
- * The search compares prefix words (mr_key.h) and skips the bytes that all remaining splitters share. Splitters with the
- * key's word are searched again at the next level, behind their own common prefix, so long common prefixes cost little.
- * At the first level, a table indexed by the first two bytes of the word leaves few splitters, which are searched
- * without branches.
+ * The search compares prefix words (mr_key.h) and skips the bytes that all remaining splitters share. Splitters with
+ * the key's word are searched again at the next level, behind their own common prefix, so long common prefixes cost
+ * little. At the first level, a table indexed by the first two bytes of the word leaves few splitters, which are
+ * searched without branches.
  */
 #ifndef MR_SPLITTERS_H
 #define MR_SPLITTERS_H

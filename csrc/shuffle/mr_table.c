@@ -218,8 +218,8 @@ static void feed_one(mr_table *table, queues *q, const uint8_t *token, size_t le
     feed_block(table, q, token, token + len, &start, &end, 1, len, lower);
 }
 
-mr_status mr_table_feed(mr_table *table, mr_tokenize_fn tokenize, const uint8_t *text, size_t len, int final,
-                        int lower, size_t *consumed)
+mr_status mr_table_feed(mr_table *table, mr_tokenize_fn tokenize, const uint8_t *text, size_t len, int final, int lower,
+                        size_t *consumed)
 {
     /* The scratch takes 70 KiB, more than a small stack has room for. Nothing in it is used by the next call. */
     static _Thread_local struct scratch {

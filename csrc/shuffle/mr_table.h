@@ -40,19 +40,19 @@ typedef struct {
 typedef enum { MR_PART_SHORT = 0, MR_PART_MIDDLE = 1, MR_PART_LONG = 2, MR_PART_ARENA = 3, MR_PARTS = 4 } mr_table_part;
 
 typedef struct {
-    void *slots;    /* zeroed by the caller before the first use; aligned to a cache line */
-    unsigned bits;  /* 2^bits slots */
-    uint64_t used;  /* number of occupied slots */
+    void *slots;   /* zeroed by the caller before the first use; aligned to a cache line */
+    unsigned bits; /* 2^bits slots */
+    uint64_t used; /* number of occupied slots */
 } mr_slots;
 
 typedef struct {
-    mr_slots part[3];   /* indexed by mr_table_part */
-    uint8_t *arena;     /* unused rest of the arena's newest chunk */
-    size_t arena_room;  /* its size in bytes */
-    mr_table_part want; /* with MR_NEED_ROOM: the part that must grow */
-    size_t want_bytes;  /* if that is the arena: most bytes that the next block may need */
-    uint64_t tokens;    /* tokens counted since the table was cleared */
-    uint64_t long_tokens; /* those of 16 bytes or more among them */
+    mr_slots part[3];              /* indexed by mr_table_part */
+    uint8_t *arena;                /* unused rest of the arena's newest chunk */
+    size_t arena_room;             /* its size in bytes */
+    mr_table_part want;            /* with MR_NEED_ROOM: the part that must grow */
+    size_t want_bytes;             /* if that is the arena: most bytes that the next block may need */
+    uint64_t tokens;               /* tokens counted since the table was cleared */
+    uint64_t long_tokens;          /* those of 16 bytes or more among them */
     mr_token_words_fn token_words; /* the variant that a feed uses; NULL: the plain one */
 } mr_table;
 
@@ -75,8 +75,8 @@ static inline uint64_t mr_table_used(const mr_table *table)
  * becomes the offset of the first byte that the caller must feed again: the end, or the first byte of an unfinished
  * token. `lower` folds A-Z. Reads nothing past len. MR_NEED_ROOM: grow the part named by table->want, then feed from
  * *consumed on. */
-mr_status mr_table_feed(mr_table *table, mr_tokenize_fn tokenize, const uint8_t *text, size_t len, int final,
-                        int lower, size_t *consumed);
+mr_status mr_table_feed(mr_table *table, mr_tokenize_fn tokenize, const uint8_t *text, size_t len, int final, int lower,
+                        size_t *consumed);
 
 #define MR_TABLE_ADD_SLACK 16 /* bytes that must be readable after the keys that are added */
 #define MR_TABLE_ADD_MAX 1024 /* most keys per call */

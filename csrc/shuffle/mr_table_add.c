@@ -25,8 +25,7 @@ static probe prepare(const mr_table *table, const uint8_t *key, size_t len)
                  home(p.hash, table->part[MR_PART_MIDDLE].bits));
     } else {
         p.hash = mr_hash_xxh3(key, len, 0);
-        PREFETCH((const mr_slot_long *)table->part[MR_PART_LONG].slots +
-                 home(p.hash, table->part[MR_PART_LONG].bits));
+        PREFETCH((const mr_slot_long *)table->part[MR_PART_LONG].slots + home(p.hash, table->part[MR_PART_LONG].bits));
     }
     return p;
 }

@@ -24,7 +24,10 @@ typedef struct {
     size_t count[2];
 } mr_table_batch;
 
-static inline size_t mr_table_pair_len(const mr_table_pair *pair) { return (size_t)(pair->second >> 56); }
+static inline size_t mr_table_pair_len(const mr_table_pair *pair)
+{
+    return (size_t)(pair->second >> 56);
+}
 
 static inline int mr_table_batch_put_words(mr_table_batch *batch, uint64_t first, uint64_t second, size_t len,
                                            int64_t value)

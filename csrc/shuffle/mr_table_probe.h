@@ -26,7 +26,10 @@ ALWAYS_INLINE uint64_t fold(uint64_t a, uint64_t b)
 #endif
 }
 
-ALWAYS_INLINE uint64_t hash_short(uint64_t word) { return fold(word ^ 0x9E3779B97F4A7C15ull, 0xD6E8FEB86659FD93ull); }
+ALWAYS_INLINE uint64_t hash_short(uint64_t word)
+{
+    return fold(word ^ 0x9E3779B97F4A7C15ull, 0xD6E8FEB86659FD93ull);
+}
 
 ALWAYS_INLINE uint64_t hash_middle(uint64_t first, uint64_t second)
 {
@@ -48,7 +51,10 @@ static inline uint64_t load_limit(const mr_table *table, mr_table_part part)
     return slots * LOAD_PERCENT / 100;
 }
 
-static inline uint64_t home(uint64_t hash, unsigned bits) { return hash >> (64 - bits); }
+static inline uint64_t home(uint64_t hash, unsigned bits)
+{
+    return hash >> (64 - bits);
+}
 
 /* Whether there is room for `tokens` more keys of every kind and for `bytes` more bytes of long keys. If not, sets
  * `want`. */

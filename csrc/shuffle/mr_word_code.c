@@ -1,6 +1,9 @@
 #include "shuffle/mr_word_code.h"
 
-static inline uint8_t byte_at(uint64_t word, int position) { return (uint8_t)(word >> (56 - 8 * position)); }
+static inline uint8_t byte_at(uint64_t word, int position)
+{
+    return (uint8_t)(word >> (56 - 8 * position));
+}
 
 void mr_word_code_make(mr_word_code *code, const uint64_t *sample, size_t n)
 {

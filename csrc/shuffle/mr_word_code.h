@@ -1,8 +1,9 @@
 /* Compresses prefix words (mr_key.h) into short codes that keep their order, so that a radix sort needs two passes.
  *
- * Keys use few of the 256 values of a byte: digits, letters, or just two or three where a range of keys begins. A sample
- * shows which values occur at each position. A word's code is the mixed-radix number of the ranks of its bytes among
- * these, as far as MR_WORD_CODE_BITS hold it. A byte that the sample lacks gets the lowest code of the next greater one.
+ * Keys use few of the 256 values of a byte: digits, letters, or just two or three where a range of keys begins. A
+ * sample shows which values occur at each position. A word's code is the mixed-radix number of the ranks of its bytes
+ * among these, as far as MR_WORD_CODE_BITS hold it. A byte that the sample lacks gets the lowest code of the next
+ * greater one.
  *
  * Invariant, for any words and any sample: a < b implies code(a) <= code(b). So only ties have to be sorted again.
  */

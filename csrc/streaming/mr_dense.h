@@ -1,7 +1,7 @@
 /* The dense table: groups whose key is one whole number, if these lie close together, as most ids do.
  *
- * Each number of a range has a row of states (mr_state.h), whether it occurs or not. So the key says where its group is:
- * nothing is hashed or compared, and the groups are in the order of their keys. A group without rows is none.
+ * Each number of a range has a row of states (mr_state.h), whether it occurs or not. So the key says where its group
+ * is: nothing is hashed or compared, and the groups are in the order of their keys. A group without rows is none.
  *
  * A stream has a table for each pane of its windows, and most batches have rows of two neighbouring panes. These are
  * added in one pass. What the states of the older table need besides their rows is then in the arena of the newer one,
@@ -15,11 +15,11 @@
 #include "groupby/mr_result.h"
 
 typedef struct {
-    uint32_t by;              /* the column whose numbers are the keys */
-    int64_t first;            /* the least key */
-    uint64_t range;           /* how many keys there may be, below 2^32 */
-    const mr_states *states;  /* packed */
-    uint64_t *groups;         /* a row of states for each key, which the caller has zeroed */
+    uint32_t by;             /* the column whose numbers are the keys */
+    int64_t first;           /* the least key */
+    uint64_t range;          /* how many keys there may be, below 2^32 */
+    const mr_states *states; /* packed */
+    uint64_t *groups;        /* a row of states for each key, which the caller has zeroed */
     mr_state_arena arena;
 } mr_dense;
 

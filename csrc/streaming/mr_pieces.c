@@ -38,8 +38,8 @@ static const uint8_t *skip_group(const mr_session_writer *writer, const uint8_t 
     return key;
 }
 
-/* Whether a piece is of the group at work. A key with its bytes at the beginning is another one only if a 00 in a string
- * goes on there. */
+/* Whether a piece is of the group at work. A key with its bytes at the beginning is another one only if a 00 in a
+ * string goes on there. */
 static int is_of_group(const mr_session_writer *writer, const uint8_t *key, size_t size)
 {
     size_t len = writer->key_size;
@@ -225,8 +225,8 @@ static mr_status put_record(mr_session_writer *writer, mr_radix *radix, size_t k
                             size_t value_size)
 {
     writer->kept_is_full = writer->session.kind == MR_SESSION_KEPT;
-    if (mr_radix_add(writer->kept_is_full ? writer->kept : radix, writer->out, key_size, &writer->hash, value, value_size,
-                     &writer->want_chunks))
+    if (mr_radix_add(writer->kept_is_full ? writer->kept : radix, writer->out, key_size, &writer->hash, value,
+                     value_size, &writer->want_chunks))
         return MR_NEED_ROOM;
     return MR_OK;
 }
@@ -252,7 +252,8 @@ static mr_status add_value(mr_session_writer *writer, mr_radix *radix)
 {
     const uint8_t *place, *value;
     size_t place_size, value_size;
-    const uint8_t *next = mr_record_decode_bytes(writer->value, writer->value_end, &place, &place_size, &value, &value_size);
+    const uint8_t *next =
+        mr_record_decode_bytes(writer->value, writer->value_end, &place, &place_size, &value, &value_size);
     if (!next)
         return MR_CORRUPT;
     size_t size = writer->out_key + place_size;

@@ -9,8 +9,8 @@ static int64_t remainder_of(int64_t a, int64_t b)
     return found < 0 ? found + b : found;
 }
 
-void mr_places_run(const mr_windows *windows, int64_t pane, const uint64_t *times, const uint64_t *watermarks, size_t rows,
-                   uint32_t *taken, mr_places *found)
+void mr_places_run(const mr_windows *windows, int64_t pane, const uint64_t *times, const uint64_t *watermarks,
+                   size_t rows, uint32_t *taken, mr_places *found)
 {
     int64_t greatest = (int64_t)times[0], limit[MR_PLACES + 1];
     uint8_t place[MR_BATCH];

@@ -31,7 +31,10 @@ void mr_seen_hash(const mr_column *columns, const uint32_t *by, size_t count, mr
     }
 }
 
-static uint64_t home(const mr_seen *seen, mr_hash128 hash) { return hash.low >> (64 - seen->bits); }
+static uint64_t home(const mr_seen *seen, mr_hash128 hash)
+{
+    return hash.low >> (64 - seen->bits);
+}
 
 /* Returns the slot of an id, or the empty one that it may take. */
 static mr_seen_id *find(const mr_seen *seen, mr_hash128 hash)
@@ -63,8 +66,8 @@ static int is_known(const mr_seen *seen, int64_t time, int64_t watermark)
     return time != MR_TIME_NONE && time + seen->within > watermark;
 }
 
-size_t mr_seen_take(mr_seen *seen, mr_seen_id *ids, size_t rows, uint32_t *taken, uint64_t *times,
-                    uint64_t *watermarks, size_t *changed, uint64_t *late)
+size_t mr_seen_take(mr_seen *seen, mr_seen_id *ids, size_t rows, uint32_t *taken, uint64_t *times, uint64_t *watermarks,
+                    size_t *changed, uint64_t *late)
 {
     size_t found = 0;
     *changed = 0;

@@ -1,14 +1,14 @@
 /* Events that come again: which ids came not long ago, and with which time.
  *
- * mrcore/windowing/seen_ids.py says which event is new, and computes the same, one event at a time. An id is the values of
- * some columns in a row of a partition. The table holds its XXH3-128 instead, so an id takes 24 bytes however long it is,
- * and ids of all types and partitions are in one table. An event would be left out wrongly if its hash were that of another
- * id: with a billion ids in the table, this happens to one event of 10^29. Nobody gains by searching for ids of one hash,
- * because whoever can send an event can also send the id of another one.
+ * mrcore/windowing/seen_ids.py says which event is new, and computes the same, one event at a time. An id is the values
+ * of some columns in a row of a partition. The table holds its XXH3-128 instead, so an id takes 24 bytes however long
+ * it is, and ids of all types and partitions are in one table. An event would be left out wrongly if its hash were that
+ * of another id: with a billion ids in the table, this happens to one event of 10^29. Nobody gains by searching for ids
+ * of one hash, because whoever can send an event can also send the id of another one.
  *
- * Slots are found by the upper bits of the hash and then one after the other. So the table is nearly sorted: a larger one
- * is filled from its beginning to its end. Old ids are taken out a few slots at a time, with each batch. A table that has
- * no room left is written into a file as it is. It is looked into from there, for ids that a Bloom filter has.
+ * Slots are found by the upper bits of the hash and then one after the other. So the table is nearly sorted: a larger
+ * one is filled from its beginning to its end. Old ids are taken out a few slots at a time, with each batch. A table
+ * that has no room left is written into a file as it is. It is looked into from there, for ids that a Bloom filter has.
  *
  * The caller owns all memory.
  */
@@ -28,8 +28,8 @@ typedef struct {
     mr_seen_id *slots; /* 2^bits of them, which the caller has zeroed; the fourth part or more is empty */
     unsigned bits;     /* 1 to 40 */
     uint64_t used;
-    uint64_t swept;    /* the slot at which mr_seen_forget() goes on */
-    int64_t within;    /* microseconds for which an id is known */
+    uint64_t swept; /* the slot at which mr_seen_forget() goes on */
+    int64_t within; /* microseconds for which an id is known */
 } mr_seen;
 
 /* Writes the hashes of rows' ids. A row has none if one of its columns is null. */
@@ -41,8 +41,8 @@ void mr_seen_hash(const mr_column *columns, const uint32_t *by, size_t count, mr
  * ids: of the rows; those that are new or have a later time than before are moved to the front, and *changed is set to
  *      their number.
  * late: is raised by the number of rows that are too old to know. */
-size_t mr_seen_take(mr_seen *seen, mr_seen_id *ids, size_t rows, uint32_t *taken, uint64_t *times,
-                    uint64_t *watermarks, size_t *changed, uint64_t *late);
+size_t mr_seen_take(mr_seen *seen, mr_seen_id *ids, size_t rows, uint32_t *taken, uint64_t *times, uint64_t *watermarks,
+                    size_t *changed, uint64_t *late);
 
 /* Adds ids, or gives them a later time. */
 void mr_seen_put(mr_seen *seen, const mr_seen_id *ids, size_t count);

@@ -45,7 +45,10 @@ static mr_status check_values(mr_sessions *sessions, size_t size)
 
 /* ---- what is held ---------------------------------------------------------------------- */
 
-static size_t size_of(mr_link one) { return sizeof one + one.states + one.values; }
+static size_t size_of(mr_link one)
+{
+    return sizeof one + one.states + one.values;
+}
 
 /* Whether there is room for one more session with so many bytes of states and values. */
 static mr_status check_room(mr_sessions *sessions, size_t size)
@@ -74,7 +77,9 @@ mr_status mr_sessions_hold_newest(mr_sessions *sessions)
 {
     mr_status status = check_room(sessions, sessions->open_used + sessions->values_used);
     if (status == MR_OK) {
-        mr_session newest = {.start = sessions->start, .end = sessions->end, .changed = sessions->open_changed,
+        mr_session newest = {.start = sessions->start,
+                             .end = sessions->end,
+                             .changed = sessions->open_changed,
                              .shown = sessions->open_shown};
         hold(sessions, newest, sessions->open, sessions->open_used, sessions->values_used);
         sessions->open_used = 0;
@@ -126,8 +131,12 @@ static mr_status absorb(mr_sessions *sessions)
 
 static mr_status add_doubtful(mr_sessions *sessions, const mr_piece *piece)
 {
-    mr_session row = {.start = piece->start, .end = piece->start + sessions->gap, .doubtful = 1, .changed = 1,
-                      .cutoff = piece->cutoff, .turn = piece->turn};
+    mr_session row = {.start = piece->start,
+                      .end = piece->start + sessions->gap,
+                      .doubtful = 1,
+                      .changed = 1,
+                      .cutoff = piece->cutoff,
+                      .turn = piece->turn};
     if (check_room(sessions, piece->size) != MR_OK) {
         sessions->want_held = sessions->want_bytes = 0;
         mr_status status = absorb(sessions);

@@ -1,7 +1,7 @@
 #include "streaming/mr_sessions_held.h"
 
-/* Whether a stands before b when the sessions are taken: first the doubtful rows, the last turn first; then the sessions,
- * the first one first. So the next row and the top of the stack are neighbours. */
+/* Whether a stands before b when the sessions are taken: first the doubtful rows, the last turn first; then the
+ * sessions, the first one first. So the next row and the top of the stack are neighbours. */
 static int stands_before(const mr_session *a, const mr_session *b)
 {
     if (a->doubtful != b->doubtful)
@@ -94,11 +94,15 @@ static uint64_t take_doubtful(mr_sessions *sessions)
 static int take_newest(mr_sessions *sessions, mr_session *session)
 {
     int is_open = sessions->end > sessions->border;
-    if (sessions->count || (is_open ? sessions->early && sessions->open_changed
-                                    : sessions->end <= sessions->before || sessions->end > sessions->border - sessions->grace))
+    if (sessions->count ||
+        (is_open ? sessions->early && sessions->open_changed
+                 : sessions->end <= sessions->before || sessions->end > sessions->border - sessions->grace))
         return 0;
-    *session = (mr_session){.start = sessions->start, .end = sessions->end, .changed = sessions->open_changed,
-                            .first = MR_LINK_NEWEST, .shown = sessions->open_shown,
+    *session = (mr_session){.start = sessions->start,
+                            .end = sessions->end,
+                            .changed = sessions->open_changed,
+                            .first = MR_LINK_NEWEST,
+                            .shown = sessions->open_shown,
                             .kind = is_open ? MR_SESSION_KEPT : MR_SESSION_ON_TIME};
     return 1;
 }

@@ -3,10 +3,10 @@
 #include "base/mr_hash.h"
 #include "values/mr_number.h"
 
-#define BATCH 128        /* records whose slots are prefetched before the first is probed */
+#define BATCH 128 /* records whose slots are prefetched before the first is probed */
 #define LOAD_PERCENT 75
 #define LINE_OVERHEAD (MR_INT64_CHARS + 2)
-#define SPARE 8          /* bytes by which states may grow before they have to move */
+#define SPARE 8 /* bytes by which states may grow before they have to move */
 
 typedef struct {
     const uint8_t *key, *value, *next; /* `next` is behind the record */
@@ -62,20 +62,35 @@ static inline int is_same(const uint8_t *a, const uint8_t *b, size_t len)
 
 /* ---- places ------------------------------------------------------------------------ */
 
-static inline uint64_t tag_of(uint64_t hash) { return hash << 48; }
+static inline uint64_t tag_of(uint64_t hash)
+{
+    return hash << 48;
+}
 
-static inline uint64_t home(uint64_t hash, unsigned bits) { return (hash & 0xFFFFFFFF) >> (32 - bits); }
+static inline uint64_t home(uint64_t hash, unsigned bits)
+{
+    return (hash & 0xFFFFFFFF) >> (32 - bits);
+}
 
 static inline mr_total *total_at(const mr_totals *totals, uint64_t slot)
 {
     return (mr_total *)(void *)(totals->arena + ((slot & 0xFFFFFFFFFFFFull) - 1) * 8);
 }
 
-static inline uint8_t *key_of(mr_total *total) { return (uint8_t *)(total + 1); }
+static inline uint8_t *key_of(mr_total *total)
+{
+    return (uint8_t *)(total + 1);
+}
 
-static inline uint8_t *value_of(mr_total *total) { return key_of(total) + total->len; }
+static inline uint8_t *value_of(mr_total *total)
+{
+    return key_of(total) + total->len;
+}
 
-static inline size_t size_of(size_t len, size_t room) { return (sizeof(mr_total) + len + room + 7) / 8 * 8; }
+static inline size_t size_of(size_t len, size_t room)
+{
+    return (sizeof(mr_total) + len + room + 7) / 8 * 8;
+}
 
 /* Returns the slot of a key, or the empty one where it belongs. */
 static uint64_t *find(const mr_totals *totals, const record *wanted)
@@ -353,8 +368,8 @@ void mr_totals_rehash(mr_totals *totals, uint64_t *slots, unsigned bits)
 
 /* ---- sorted blocks ------------------------------------------------------------------ */
 
-mr_status mr_totals_match(mr_value_kind kind, const uint8_t *block, size_t size, const uint8_t *other, size_t other_size,
-                          uint8_t *out, size_t *done)
+mr_status mr_totals_match(mr_value_kind kind, const uint8_t *block, size_t size, const uint8_t *other,
+                          size_t other_size, uint8_t *out, size_t *done)
 {
     record here, there;
     const uint8_t *at = block, *end = block + size, *next = other, *other_end = other + other_size;

@@ -116,8 +116,8 @@ static int64_t passed_time(const mr_windows *windows, int64_t time, int64_t wate
     return watermark >= time + windows->grace ? watermark + 1 - windows->grace : time;
 }
 
-/* Does what mr_windows_run() does if a row has at most one result, so that a batch is done in one call. Most rows are in
- * the windows of the row before, and need no division. */
+/* Does what mr_windows_run() does if a row has at most one result, so that a batch is done in one call. Most rows are
+ * in the windows of the row before, and need no division. */
 static inline size_t run_one_per_row(const mr_windows windows, int together, const uint64_t *times,
                                      const uint64_t *watermarks, size_t rows, mr_windows_at *at, uint32_t *taken,
                                      uint64_t *starts, uint64_t *ends)
@@ -179,8 +179,8 @@ static int has_time(const mr_days *days, size_t day, int64_t time)
     return day < days->count && days->bounds[2 * day] <= time && time < days->bounds[2 * day + 1];
 }
 
-/* Returns the index of the window that has a time, or `count`. `near` is any window, at best that of the row before: most
- * rows are in the same one, and of the others, most are as many windows further as the size of this one says. */
+/* Returns the index of the window that has a time, or `count`. `near` is any window, at best that of the row before:
+ * most rows are in the same one, and of the others, most are as many windows further as the size of this one says. */
 static size_t find_day(const mr_days *days, int64_t time, size_t near)
 {
     const int64_t *bounds = days->bounds;

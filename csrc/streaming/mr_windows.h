@@ -52,8 +52,14 @@ typedef struct {
 } mr_windows;
 
 /* The bounds of windows that rows show are in the years 1 to 9999. */
-static inline int64_t mr_windows_start(int64_t time) { return time < MR_TIME_FIRST ? MR_TIME_FIRST : time; }
-static inline int64_t mr_windows_end(int64_t time) { return time > MR_TIME_LAST ? MR_TIME_LAST : time; }
+static inline int64_t mr_windows_start(int64_t time)
+{
+    return time < MR_TIME_FIRST ? MR_TIME_FIRST : time;
+}
+static inline int64_t mr_windows_end(int64_t time)
+{
+    return time > MR_TIME_LAST ? MR_TIME_LAST : time;
+}
 
 /* Where to go on with a batch. */
 typedef struct {
@@ -75,8 +81,8 @@ typedef struct {
     int64_t grace;
 } mr_days;
 
-/* Does the same as mr_windows_run(). It stops at a row whose window is not among the known ones, which is `at->row`: make
- * that known, then call again. At the end of the batch, `at->row` is `rows`. */
+/* Does the same as mr_windows_run(). It stops at a row whose window is not among the known ones, which is `at->row`:
+ * make that known, then call again. At the end of the batch, `at->row` is `rows`. */
 size_t mr_days_run(const mr_days *days, const uint64_t *times, const uint64_t *watermarks, size_t rows,
                    mr_windows_at *at, uint32_t *taken, uint64_t *starts, uint64_t *ends);
 

@@ -7,7 +7,10 @@
 
 #define MR_EACH_BYTE UINT64_C(0x0101010101010101)
 
-static inline int mr_continues(uint8_t byte) { return (byte & 0xC0) == 0x80; }
+static inline int mr_continues(uint8_t byte)
+{
+    return (byte & 0xC0) == 0x80;
+}
 
 /* Returns a word with 1 in each of eight bytes that begins a character. The first of them is the lowest. */
 static inline uint64_t mr_characters_begun(const uint8_t *at)

@@ -107,7 +107,10 @@ size_t mr_normalize_check(mr_normal_form form, const uint8_t *text, size_t size)
 
 /* ---- one segment ----------------------------------------------------------------------------- */
 
-static inline uint32_t with_class(uint32_t point) { return point | (property_of(point) & 0xFF) << CLASS_SHIFT; }
+static inline uint32_t with_class(uint32_t point)
+{
+    return point | (property_of(point) & 0xFF) << CLASS_SHIFT;
+}
 
 /* Writes the full decomposition of a code point, and returns its length. */
 static size_t decompose(uint32_t point, int is_compatibility, classed_point *out)

@@ -1,8 +1,8 @@
 /* The normalization forms of Unicode 16.0 (UAX #15), on UTF-8. Bytes that are not UTF-8 stay as they are.
  *
- * A character is *stable* in a form if it has the combining class 0 and passes the form's quick check: nothing before it
- * interacts with it or with what follows. Text is copied, except for the segments between stable characters that fail
- * the quick check. These are decomposed, put into canonical order and perhaps composed.
+ * A character is *stable* in a form if it has the combining class 0 and passes the form's quick check: nothing before
+ * it interacts with it or with what follows. Text is copied, except for the segments between stable characters that
+ * fail the quick check. These are decomposed, put into canonical order and perhaps composed.
  */
 #ifndef MR_NORMALIZE_H
 #define MR_NORMALIZE_H

@@ -30,12 +30,20 @@ static int is_ascii(const uint8_t *at, size_t size)
 enum { INVALID = 0, WHOLE = 6, NEEDS_1 = 12, NEEDS_2 = 18, NEEDS_3 = 24, E0 = 30, ED = 36, F0 = 42, F4 = 48 };
 
 #define MOVE(from, to) ((uint64_t)(to) << (from))
-#define AFTER_LEAD(b)                                                                                 \
-    ((b) < 0x80 ? WHOLE : (b) < 0xC2 ? INVALID : (b) < 0xE0 ? NEEDS_1 : (b) == 0xE0 ? E0 : (b) == 0xED ? ED \
-     : (b) < 0xF0 ? NEEDS_2 : (b) == 0xF0 ? F0 : (b) < 0xF4 ? NEEDS_3 : (b) == 0xF4 ? F4 : INVALID)
-#define CONTINUATION(b)                                                        \
-    (MOVE(NEEDS_1, WHOLE) | MOVE(NEEDS_2, NEEDS_1) | MOVE(NEEDS_3, NEEDS_2) | \
-     MOVE((b) < 0xA0 ? ED : E0, NEEDS_1) | MOVE((b) < 0x90 ? F4 : F0, NEEDS_2))
+#define AFTER_LEAD(b)        \
+    ((b) < 0x80    ? WHOLE   \
+     : (b) < 0xC2  ? INVALID \
+     : (b) < 0xE0  ? NEEDS_1 \
+     : (b) == 0xE0 ? E0      \
+     : (b) == 0xED ? ED      \
+     : (b) < 0xF0  ? NEEDS_2 \
+     : (b) == 0xF0 ? F0      \
+     : (b) < 0xF4  ? NEEDS_3 \
+     : (b) == 0xF4 ? F4      \
+                   : INVALID)
+#define CONTINUATION(b)                                                                                             \
+    (MOVE(NEEDS_1, WHOLE) | MOVE(NEEDS_2, NEEDS_1) | MOVE(NEEDS_3, NEEDS_2) | MOVE((b) < 0xA0 ? ED : E0, NEEDS_1) | \
+     MOVE((b) < 0x90 ? F4 : F0, NEEDS_2))
 #define ROW(b) ((b) / 64 == 2 ? CONTINUATION(b) : MOVE(WHOLE, AFTER_LEAD(b)))
 #define ROWS_4(b) ROW(b), ROW(b + 1), ROW(b + 2), ROW(b + 3)
 #define ROWS_16(b) ROWS_4(b), ROWS_4(b + 4), ROWS_4(b + 8), ROWS_4(b + 12)
@@ -65,31 +73,71 @@ static inline int is_utf8(const uint8_t *at, size_t size)
  * each rule some faults out, and what all three leave is there (Keiser and Lemire, "Validating UTF-8 in less than one
  * instruction per byte", 2021). */
 enum {
-    CUT = 1,          /* a lead byte without a continuation */
-    STRAY = 2,        /* a continuation behind ASCII */
-    OVERLONG_2 = 4,   /* C0 or C1 */
-    OVERLONG_3 = 8,   /* E0 80 to E0 9F */
-    SURROGATE = 16,   /* ED A0 to ED BF */
-    BEYOND_90 = 32,   /* F4 and above, before 90 to BF */
-    BEYOND_80 = 64,   /* F0, or F5 and above, before 80 to 8F */
-    CONTINUED = 128,  /* two continuations, which is right only in a character of 3 or 4 bytes */
+    CUT = 1,         /* a lead byte without a continuation */
+    STRAY = 2,       /* a continuation behind ASCII */
+    OVERLONG_2 = 4,  /* C0 or C1 */
+    OVERLONG_3 = 8,  /* E0 80 to E0 9F */
+    SURROGATE = 16,  /* ED A0 to ED BF */
+    BEYOND_90 = 32,  /* F4 and above, before 90 to BF */
+    BEYOND_80 = 64,  /* F0, or F5 and above, before 80 to 8F */
+    CONTINUED = 128, /* two continuations, which is right only in a character of 3 or 4 bytes */
     ANY_LOWER = CUT | STRAY | CONTINUED,
     HIGH_LEAD = ANY_LOWER | BEYOND_90 | BEYOND_80,
     ANY_CONTINUATION = STRAY | OVERLONG_2 | CONTINUED
 };
-static const uint8_t by_first_upper[16] = {
-    STRAY, STRAY, STRAY, STRAY, STRAY, STRAY, STRAY, STRAY, CONTINUED, CONTINUED, CONTINUED, CONTINUED,
-    CUT | OVERLONG_2, CUT, CUT | OVERLONG_3 | SURROGATE, CUT | BEYOND_90 | BEYOND_80};
-static const uint8_t by_first_lower[16] = {
-    ANY_LOWER | OVERLONG_2 | OVERLONG_3 | BEYOND_80, ANY_LOWER | OVERLONG_2, ANY_LOWER, ANY_LOWER, ANY_LOWER | BEYOND_90,
-    HIGH_LEAD, HIGH_LEAD, HIGH_LEAD, HIGH_LEAD, HIGH_LEAD, HIGH_LEAD, HIGH_LEAD, HIGH_LEAD, HIGH_LEAD | SURROGATE,
-    HIGH_LEAD, HIGH_LEAD};
-static const uint8_t by_second_upper[16] = {
-    CUT, CUT, CUT, CUT, CUT, CUT, CUT, CUT, ANY_CONTINUATION | OVERLONG_3 | BEYOND_80,
-    ANY_CONTINUATION | OVERLONG_3 | BEYOND_90, ANY_CONTINUATION | SURROGATE | BEYOND_90,
-    ANY_CONTINUATION | SURROGATE | BEYOND_90, CUT, CUT, CUT, CUT};
+static const uint8_t by_first_upper[16] = {STRAY,
+                                           STRAY,
+                                           STRAY,
+                                           STRAY,
+                                           STRAY,
+                                           STRAY,
+                                           STRAY,
+                                           STRAY,
+                                           CONTINUED,
+                                           CONTINUED,
+                                           CONTINUED,
+                                           CONTINUED,
+                                           CUT | OVERLONG_2,
+                                           CUT,
+                                           CUT | OVERLONG_3 | SURROGATE,
+                                           CUT | BEYOND_90 | BEYOND_80};
+static const uint8_t by_first_lower[16] = {ANY_LOWER | OVERLONG_2 | OVERLONG_3 | BEYOND_80,
+                                           ANY_LOWER | OVERLONG_2,
+                                           ANY_LOWER,
+                                           ANY_LOWER,
+                                           ANY_LOWER | BEYOND_90,
+                                           HIGH_LEAD,
+                                           HIGH_LEAD,
+                                           HIGH_LEAD,
+                                           HIGH_LEAD,
+                                           HIGH_LEAD,
+                                           HIGH_LEAD,
+                                           HIGH_LEAD,
+                                           HIGH_LEAD,
+                                           HIGH_LEAD | SURROGATE,
+                                           HIGH_LEAD,
+                                           HIGH_LEAD};
+static const uint8_t by_second_upper[16] = {CUT,
+                                            CUT,
+                                            CUT,
+                                            CUT,
+                                            CUT,
+                                            CUT,
+                                            CUT,
+                                            CUT,
+                                            ANY_CONTINUATION | OVERLONG_3 | BEYOND_80,
+                                            ANY_CONTINUATION | OVERLONG_3 | BEYOND_90,
+                                            ANY_CONTINUATION | SURROGATE | BEYOND_90,
+                                            ANY_CONTINUATION | SURROGATE | BEYOND_90,
+                                            CUT,
+                                            CUT,
+                                            CUT,
+                                            CUT};
 
-MR_TARGET_AVX2 static inline __m256i load(const uint8_t *at) { return _mm256_loadu_si256((const __m256i *)at); }
+MR_TARGET_AVX2 static inline __m256i load(const uint8_t *at)
+{
+    return _mm256_loadu_si256((const __m256i *)at);
+}
 
 MR_TARGET_AVX2 static inline __m256i look_up(const uint8_t *table, __m256i halves)
 {
@@ -113,7 +161,8 @@ MR_TARGET_AVX2 static int is_utf8_avx2(const uint8_t *text, size_t size)
         /* The upper bit of these says that a byte is the third or the fourth of a character. */
         const __m256i is_third = _mm256_subs_epu8(load(at - 2), _mm256_set1_epi8(0xE0 - 0x80));
         const __m256i is_fourth = _mm256_subs_epu8(load(at - 3), _mm256_set1_epi8(0xF0 - 0x80));
-        const __m256i expected = _mm256_and_si256(_mm256_or_si256(is_third, is_fourth), _mm256_set1_epi8((char)CONTINUED));
+        const __m256i expected =
+            _mm256_and_si256(_mm256_or_si256(is_third, is_fourth), _mm256_set1_epi8((char)CONTINUED));
         faults = _mm256_or_si256(faults, _mm256_xor_si256(pairs, expected));
     }
     return _mm256_testz_si256(faults, faults);

@@ -39,7 +39,7 @@ int mr_clone(void)
     if (!thread)
         return -ENOSYS;
     /* Machines differ in which of the last two arguments is the address; the other is not read without CLONE_SETTLS. */
-    long made = syscall(SYS_clone, CLONE_PARENT | CLONE_CHILD_SETTID | CLONE_CHILD_CLEARTID | SIGCHLD, 0, 0, thread,
-                        thread);
+    long made =
+        syscall(SYS_clone, CLONE_PARENT | CLONE_CHILD_SETTID | CLONE_CHILD_CLEARTID | SIGCHLD, 0, 0, thread, thread);
     return made < 0 ? -errno : (int)made;
 }

@@ -7,8 +7,8 @@
 
 /* Returns the new process's id, in that process 0, or -errno.
  *
- * The functions registered with pthread_atfork(3) do not run. The process must have one thread: then nobody holds a lock
- * that those functions would release. */
+ * The functions registered with pthread_atfork(3) do not run. The process must have one thread: then nobody holds a
+ * lock that those functions would release. */
 int mr_clone(void);
 
 /* Overwrites an entry "NAME=VALUE" of the environment with which this process was started, where /proc/PID/environ has

@@ -20,9 +20,13 @@ static int get_without_birth(int fd, const char *path, mr_file_status *status)
     if (path ? stat(path, &found) : fstat(fd, &found))
         return errno;
     *status = (mr_file_status){
-        .device = found.st_dev, .inode = found.st_ino, .size = found.st_size,
-        .written_ns = NANOSECONDS(found.st_mtim), .changed_ns = NANOSECONDS(found.st_ctim),
-        .mode = found.st_mode, .links = (uint32_t)found.st_nlink,
+        .device = found.st_dev,
+        .inode = found.st_ino,
+        .size = found.st_size,
+        .written_ns = NANOSECONDS(found.st_mtim),
+        .changed_ns = NANOSECONDS(found.st_ctim),
+        .mode = found.st_mode,
+        .links = (uint32_t)found.st_nlink,
     };
     return 0;
 }
@@ -35,10 +39,14 @@ int mr_file_status_get(int fd, const char *path, mr_file_status *status)
                 STATX_BASIC_STATS | STATX_BTIME, &found))
         return errno == ENOSYS || errno == EPERM ? get_without_birth(fd, path, status) : errno;
     *status = (mr_file_status){
-        .device = makedev(found.stx_dev_major, found.stx_dev_minor), .inode = found.stx_ino,
-        .born_ns = found.stx_mask & STATX_BTIME ? NANOSECONDS(found.stx_btime) : 0, .size = (int64_t)found.stx_size,
-        .written_ns = NANOSECONDS(found.stx_mtime), .changed_ns = NANOSECONDS(found.stx_ctime),
-        .mode = found.stx_mode, .links = found.stx_nlink,
+        .device = makedev(found.stx_dev_major, found.stx_dev_minor),
+        .inode = found.stx_ino,
+        .born_ns = found.stx_mask & STATX_BTIME ? NANOSECONDS(found.stx_btime) : 0,
+        .size = (int64_t)found.stx_size,
+        .written_ns = NANOSECONDS(found.stx_mtime),
+        .changed_ns = NANOSECONDS(found.stx_ctime),
+        .mode = found.stx_mode,
+        .links = found.stx_nlink,
     };
     return 0;
 }

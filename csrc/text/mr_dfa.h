@@ -8,7 +8,7 @@
 
 #include "text/mr_finder.h"
 
-#define MR_DFA_DEAD 0u           /* the state from which no match can be reached */
+#define MR_DFA_DEAD 0u /* the state from which no match can be reached */
 #define MR_DFA_ACCEPTS (1u << 31)
 
 /* A state is the index of its row in `transitions`. */

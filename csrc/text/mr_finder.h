@@ -27,6 +27,9 @@ static inline uint8_t mr_finder_byte(mr_string text, size_t offset)
     return offset < text.size ? text.at[offset] : '\n';
 }
 
-static inline int mr_byte_set_has(const uint8_t *set, unsigned byte) { return set[byte / 8] >> byte % 8 & 1; }
+static inline int mr_byte_set_has(const uint8_t *set, unsigned byte)
+{
+    return set[byte / 8] >> byte % 8 & 1;
+}
 
 #endif

@@ -32,7 +32,10 @@ static size_t count_line_feeds(const uint8_t *at, size_t size)
     return total;
 }
 
-size_t mr_grep_count_lines(mr_string text) { return text.size ? count_line_feeds(text.at, text.size - 1) + 1 : 0; }
+size_t mr_grep_count_lines(mr_string text)
+{
+    return text.size ? count_line_feeds(text.at, text.size - 1) + 1 : 0;
+}
 
 static inline mr_string without_last_line_feed(mr_string text)
 {
@@ -134,8 +137,8 @@ typedef struct {
     mr_string text; /* without the last LF, so the range of some lines may end one byte behind it */
     const mr_grep_layout *layout;
     uint8_t *to;
-    uint8_t *header;       /* of the record that is being written */
-    size_t counted;        /* the offset of the line with the number `line` */
+    uint8_t *header; /* of the record that is being written */
+    size_t counted;  /* the offset of the line with the number `line` */
     uint64_t line;
 } writer;
 

@@ -15,8 +15,8 @@
 #include "text/mr_finder.h"
 
 typedef struct {
-    uint64_t line;        /* the number of the first line, if lines are numbered */
-    uint64_t size : 63;   /* of the bytes behind the header */
+    uint64_t line;      /* the number of the first line, if lines are numbered */
+    uint64_t size : 63; /* of the bytes behind the header */
     uint64_t is_selected : 1;
 } mr_grep_header;
 
@@ -64,14 +64,17 @@ void mr_grep_keep(mr_grep_lines *found, const uint8_t *bits, size_t group);
 /* ---- records ---- */
 
 typedef struct {
-    int is_inverted;        /* the lines that are not listed are selected */
+    int is_inverted; /* the lines that are not listed are selected */
     int is_numbered;
     int is_bare;            /* there are no headers, so the records are the output itself */
     uint64_t before, after; /* lines of context; they need numbers */
 } mr_grep_layout;
 
 /* Bytes of headers that the records of so many listed lines have at most. */
-static inline size_t mr_grep_header_bytes(size_t count) { return 3 * (count + 1) * sizeof(mr_grep_header); }
+static inline size_t mr_grep_header_bytes(size_t count)
+{
+    return 3 * (count + 1) * sizeof(mr_grep_header);
+}
 
 /* Writes the selected lines, and those that are context for them or for a line next to the text. Returns the size.
  * `out` has room for the text, an LF and the headers. */

@@ -32,7 +32,7 @@ typedef struct {
     uint64_t first_line;    /* of the text that they are from */
     uint64_t next_selected; /* the first selected line behind them, or MR_GREP_NO_LINE */
 
-    size_t at;         /* the next byte */
+    size_t at; /* the next byte */
     size_t record_end;
     uint64_t line;
     int is_selected;

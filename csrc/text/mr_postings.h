@@ -31,9 +31,9 @@
 #include "shuffle/mr_record.h"
 #include "base/mr_status.h"
 
-#define MR_POSTINGS_ONE_MAX 15  /* most bytes of a group of one posting */
-#define MR_POSTINGS_HEAD 5      /* bytes of the largest number of documents, 2^32 */
-#define MR_POSTINGS_SPARE 32    /* bytes that must be readable after the last path */
+#define MR_POSTINGS_ONE_MAX 15        /* most bytes of a group of one posting */
+#define MR_POSTINGS_HEAD 5            /* bytes of the largest number of documents, 2^32 */
+#define MR_POSTINGS_SPARE 32          /* bytes that must be readable after the last path */
 #define MR_POSTINGS_A_CALL (1u << 20) /* postings that one call formats at most: about 10 ms */
 
 /* What is wrong with a value, in more detail than MR_CORRUPT. */
@@ -133,11 +133,11 @@ typedef struct {
     size_t value_end;       /* end of the current record's value; 0: between records */
     size_t key_at, key_len; /* key of the current record, in the block */
     mr_postings_cursor cursor;
-    uint64_t held;          /* the document that was read and is not written yet */
-    int64_t held_count;     /* its count; 0: none is held */
-    const uint8_t *piece;   /* output that did not fit: a piece of the block or of `paths` */
+    uint64_t held;        /* the document that was read and is not written yet */
+    int64_t held_count;   /* its count; 0: none is held */
+    const uint8_t *piece; /* output that did not fit: a piece of the block or of `paths` */
     size_t piece_left;
-    uint8_t tail[24];       /* the tail that follows it, tail[tail_at, tail_end) */
+    uint8_t tail[24]; /* the tail that follows it, tail[tail_at, tail_end) */
     size_t tail_at, tail_end;
 } mr_postings_text;
 

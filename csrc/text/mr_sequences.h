@@ -38,9 +38,9 @@ struct mr_sequences {
     size_t count;
     size_t shared_positions; /* of the shortest sequence; only these can be probed */
     size_t filter_count;
-    mr_probe probes[MR_SEQUENCE_PROBES];      /* the groups that accept the low half of a byte, and the high half */
-    mr_probe filters[MR_SEQUENCE_POSITIONS];  /* by the low half, a bit for each high half: 0 to 7, and 8 to 15 */
-    uint64_t ending[MR_SEQUENCE_POSITIONS];   /* the sequences whose last position this is */
+    mr_probe probes[MR_SEQUENCE_PROBES];     /* the groups that accept the low half of a byte, and the high half */
+    mr_probe filters[MR_SEQUENCE_POSITIONS]; /* by the low half, a bit for each high half: 0 to 7, and 8 to 15 */
+    uint64_t ending[MR_SEQUENCE_POSITIONS];  /* the sequences whose last position this is */
     uint64_t accepting[MR_SEQUENCE_POSITIONS][256];
 };
 

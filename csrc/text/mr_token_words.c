@@ -3,8 +3,8 @@
 #include "base/mr_key.h"
 
 /* Continues at token `first`, before which `shorts` tokens were short. Returns the number of all short ones. */
-static inline size_t divide_from(const uint8_t *text, const uint16_t *start, const uint16_t *end, size_t first, size_t n,
-                                 size_t shorts, uint64_t *words, uint16_t *longer)
+static inline size_t divide_from(const uint8_t *text, const uint16_t *start, const uint16_t *end, size_t first,
+                                 size_t n, size_t shorts, uint64_t *words, uint16_t *longer)
 {
     for (size_t i = first; i < n; i++) { /* each token is written to both arrays, and stays in one */
         const size_t len = (size_t)end[i] - start[i];
@@ -27,14 +27,28 @@ size_t mr_token_words_scalar(const uint8_t *text, const uint16_t *start, const u
 /* Both tables are indexed by a mask of the longer tokens among four. This one has the 32-bit halves of the other
  * tokens' lanes, for a permutation that moves them to the front. */
 static const _Alignas(32) uint32_t short_halves[16][8] = {
-    {0, 1, 2, 3, 4, 5, 6, 7}, {2, 3, 4, 5, 6, 7}, {0, 1, 4, 5, 6, 7}, {4, 5, 6, 7}, {0, 1, 2, 3, 6, 7}, {2, 3, 6, 7},
-    {0, 1, 6, 7}, {6, 7}, {0, 1, 2, 3, 4, 5}, {2, 3, 4, 5}, {0, 1, 4, 5}, {4, 5}, {0, 1, 2, 3}, {2, 3}, {0, 1}, {0},
+    {0, 1, 2, 3, 4, 5, 6, 7},
+    {2, 3, 4, 5, 6, 7},
+    {0, 1, 4, 5, 6, 7},
+    {4, 5, 6, 7},
+    {0, 1, 2, 3, 6, 7},
+    {2, 3, 6, 7},
+    {0, 1, 6, 7},
+    {6, 7},
+    {0, 1, 2, 3, 4, 5},
+    {2, 3, 4, 5},
+    {0, 1, 4, 5},
+    {4, 5},
+    {0, 1, 2, 3},
+    {2, 3},
+    {0, 1},
+    {0},
 };
 
 /* The numbers of the set bits, 16 bits for each. */
 static const uint64_t longer_lanes[16] = {
-    0x0, 0x0, 0x1, 0x10000, 0x2, 0x20000, 0x20001, 0x200010000, 0x3, 0x30000, 0x30001, 0x300010000, 0x30002,
-    0x300020000, 0x300020001, 0x3000200010000,
+    0x0, 0x0,     0x1,     0x10000,     0x2,     0x20000,     0x20001,     0x200010000,
+    0x3, 0x30000, 0x30001, 0x300010000, 0x30002, 0x300020000, 0x300020001, 0x3000200010000,
 };
 
 /* Loads eight bytes at each of four offsets. A gather instruction is several times slower on some processors. */
@@ -51,8 +65,8 @@ MR_TARGET_AVX2 size_t mr_token_words_avx2(const uint8_t *text, const uint16_t *s
                                           uint64_t *words, uint16_t *longer)
 {
     const __m256i minus_one = _mm256_set1_epi64x(-1);
-    const __m256i byte_swap = _mm256_setr_epi8(7, 6, 5, 4, 3, 2, 1, 0, 15, 14, 13, 12, 11, 10, 9, 8,
-                                               7, 6, 5, 4, 3, 2, 1, 0, 15, 14, 13, 12, 11, 10, 9, 8);
+    const __m256i byte_swap = _mm256_setr_epi8(7, 6, 5, 4, 3, 2, 1, 0, 15, 14, 13, 12, 11, 10, 9, 8, 7, 6, 5, 4, 3, 2,
+                                               1, 0, 15, 14, 13, 12, 11, 10, 9, 8);
     size_t i = 0;
     size_t longers = 0;
     for (; i + 4 <= n; i += 4) {

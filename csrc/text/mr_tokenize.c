@@ -6,7 +6,10 @@
 #define TOP EACH(0x80)
 
 /* The top bit of each byte says whether the byte of `low`, which must be below 0x80, is >= bound. */
-MR_INLINE uint64_t at_least(uint64_t low, uint64_t bound) { return low + EACH(0x80 - bound); }
+MR_INLINE uint64_t at_least(uint64_t low, uint64_t bound)
+{
+    return low + EACH(0x80 - bound);
+}
 MR_INLINE uint64_t between(uint64_t low, uint64_t first, uint64_t last)
 {
     return at_least(low, first) & ~at_least(low, last + 1);
@@ -27,7 +30,10 @@ MR_INLINE uint64_t word_ascii(uint64_t word)
     return (letter | between(low, '0', '9') | underscore) & ~word;
 }
 
-MR_INLINE uint64_t word_lines(uint64_t word) { return at_least((word & ~TOP) ^ EACH('\n'), 1) | word; }
+MR_INLINE uint64_t word_lines(uint64_t word)
+{
+    return at_least((word & ~TOP) ^ EACH('\n'), 1) | word;
+}
 
 MR_INLINE uint64_t load_word(const uint8_t *from)
 {
@@ -41,7 +47,10 @@ MR_INLINE uint64_t load_word(const uint8_t *from)
 
 /* Moves the top bit of byte k to bit k. The product moves it to bit 56 + k, and no two partial products overlap, so
  * nothing carries. */
-MR_INLINE uint64_t gather_top(uint64_t word) { return ((word & TOP) >> 7) * 0x0102040810204080ull >> 56; }
+MR_INLINE uint64_t gather_top(uint64_t word)
+{
+    return ((word & TOP) >> 7) * 0x0102040810204080ull >> 56;
+}
 
 MR_INLINE uint64_t mask_whitespace(const uint8_t *lane)
 {

@@ -9,18 +9,15 @@
 /* These two functions classify bytes as in mr_tokenize_avx2.c, but 64 at a time. */
 MR_INLINE uint64_t mask_whitespace(const uint8_t *lane)
 {
-    const __m512i table =
-        _mm512_broadcast_i32x4(_mm_setr_epi8(' ', 0, 0, 0, 0, 0, 0, 0, 0, 9, 10, 11, 12, 13, 0, 0));
+    const __m512i table = _mm512_broadcast_i32x4(_mm_setr_epi8(' ', 0, 0, 0, 0, 0, 0, 0, 0, 9, 10, 11, 12, 13, 0, 0));
     __m512i bytes = _mm512_loadu_si512(lane);
     return _mm512_cmpneq_epi8_mask(_mm512_shuffle_epi8(table, bytes), bytes);
 }
 
 MR_INLINE uint64_t mask_ascii(const uint8_t *lane)
 {
-    const __m512i by_low =
-        _mm512_broadcast_i32x4(_mm_setr_epi8(5, 7, 7, 7, 7, 7, 7, 7, 7, 7, 6, 2, 2, 2, 2, 10));
-    const __m512i by_high =
-        _mm512_broadcast_i32x4(_mm_setr_epi8(0, 0, 0, 1, 2, 12, 2, 4, 0, 0, 0, 0, 0, 0, 0, 0));
+    const __m512i by_low = _mm512_broadcast_i32x4(_mm_setr_epi8(5, 7, 7, 7, 7, 7, 7, 7, 7, 7, 6, 2, 2, 2, 2, 10));
+    const __m512i by_high = _mm512_broadcast_i32x4(_mm_setr_epi8(0, 0, 0, 1, 2, 12, 2, 4, 0, 0, 0, 0, 0, 0, 0, 0));
     __m512i bytes = _mm512_loadu_si512(lane);
     __m512i high = _mm512_and_si512(_mm512_srli_epi16(bytes, 4), _mm512_set1_epi8(15));
     return _mm512_test_epi8_mask(_mm512_shuffle_epi8(by_low, bytes), _mm512_shuffle_epi8(by_high, high));

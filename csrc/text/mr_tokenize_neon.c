@@ -27,8 +27,8 @@ MR_INLINE uint8x16_t separators(uint8x16_t bytes)
 
 MR_INLINE uint64_t mask_whitespace(const uint8_t *lane)
 {
-    return ~lane_join(separators(vld1q_u8(lane)), separators(vld1q_u8(lane + 16)),
-                      separators(vld1q_u8(lane + 32)), separators(vld1q_u8(lane + 48)));
+    return ~lane_join(separators(vld1q_u8(lane)), separators(vld1q_u8(lane + 16)), separators(vld1q_u8(lane + 32)),
+                      separators(vld1q_u8(lane + 48)));
 }
 
 MR_INLINE uint8x16_t tokens_ascii(uint8x16_t bytes)
@@ -41,8 +41,8 @@ MR_INLINE uint8x16_t tokens_ascii(uint8x16_t bytes)
 
 MR_INLINE uint64_t mask_ascii(const uint8_t *lane)
 {
-    return lane_join(tokens_ascii(vld1q_u8(lane)), tokens_ascii(vld1q_u8(lane + 16)),
-                     tokens_ascii(vld1q_u8(lane + 32)), tokens_ascii(vld1q_u8(lane + 48)));
+    return lane_join(tokens_ascii(vld1q_u8(lane)), tokens_ascii(vld1q_u8(lane + 16)), tokens_ascii(vld1q_u8(lane + 32)),
+                     tokens_ascii(vld1q_u8(lane + 48)));
 }
 
 MR_INLINE uint64_t mask_lines(const uint8_t *lane)

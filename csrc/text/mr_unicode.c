@@ -51,9 +51,15 @@ INLINE uint32_t fold_point(uint32_t point)
     return point + (uint32_t)mr_unicode_fold_step[kind];
 }
 
-int mr_unicode_is_token(uint32_t point) { return is_token(point); }
+int mr_unicode_is_token(uint32_t point)
+{
+    return is_token(point);
+}
 
-uint32_t mr_unicode_fold(uint32_t point) { return fold_point(point); }
+uint32_t mr_unicode_fold(uint32_t point)
+{
+    return fold_point(point);
+}
 
 /* Decodes the code point at text[0, len), len > 0, which is not ASCII. A byte that begins no sequence has len 1. */
 INLINE glyph decode(const uint8_t *text, size_t len, int final)

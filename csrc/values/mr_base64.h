@@ -6,7 +6,10 @@
 #include "base/mr_status.h"
 
 /* Returns the length of the text of so many bytes. */
-static inline size_t mr_base64_size(size_t size) { return (size + 2) / 3 * 4; }
+static inline size_t mr_base64_size(size_t size)
+{
+    return (size + 2) / 3 * 4;
+}
 
 /* Writes bytes as text. Returns the byte after it. */
 uint8_t *mr_base64_put(uint8_t *out, mr_string bytes);

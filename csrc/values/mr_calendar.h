@@ -34,7 +34,10 @@ static inline mr_civil mr_civil_of(uint32_t days)
 }
 
 /* Months count from January 1970. */
-static inline int32_t mr_month_of(mr_civil date) { return (date.year - 1970) * 12 + (int32_t)date.month - 1; }
+static inline int32_t mr_month_of(mr_civil date)
+{
+    return (date.year - 1970) * 12 + (int32_t)date.month - 1;
+}
 
 /* Returns the first day of a month. */
 static inline int32_t mr_month_start(int32_t month)
@@ -49,9 +52,15 @@ static inline uint32_t mr_month_days(mr_civil date)
 }
 
 /* Monday is 1, and Sunday 7. */
-static inline uint32_t mr_weekday(uint32_t days) { return (days + MR_CYCLES_DAYS + 2) % 7 + 1; }
+static inline uint32_t mr_weekday(uint32_t days)
+{
+    return (days + MR_CYCLES_DAYS + 2) % 7 + 1;
+}
 
 /* Returns the Thursday of a day's week, whose year is that of the week in ISO 8601. */
-static inline mr_civil mr_thursday_of(uint32_t days) { return mr_civil_of(days + 4 - mr_weekday(days)); }
+static inline mr_civil mr_thursday_of(uint32_t days)
+{
+    return mr_civil_of(days + 4 - mr_weekday(days));
+}
 
 #endif

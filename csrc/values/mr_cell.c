@@ -18,18 +18,33 @@ static size_t size_of_length(uint64_t length)
 int mr_layout_type(const mr_layout *layout, mr_type *type)
 {
     switch (layout->kind) {
-    case MR_LAYOUT_BOOL: *type = MR_TYPE_BOOL; return 1;
+    case MR_LAYOUT_BOOL:
+        *type = MR_TYPE_BOOL;
+        return 1;
     case MR_LAYOUT_INT:
-    case MR_LAYOUT_UINT: *type = MR_TYPE_INT; return 1;
-    case MR_LAYOUT_FLOAT: *type = MR_TYPE_FLOAT; return 1;
-    case MR_LAYOUT_STRING: *type = MR_TYPE_STRING; return 1;
-    case MR_LAYOUT_BINARY: *type = MR_TYPE_BINARY; return 1;
-    case MR_LAYOUT_DATE: *type = MR_TYPE_DATE; return 1;
-    case MR_LAYOUT_TIMESTAMP: *type = MR_TYPE_TIMESTAMP; return 1;
+    case MR_LAYOUT_UINT:
+        *type = MR_TYPE_INT;
+        return 1;
+    case MR_LAYOUT_FLOAT:
+        *type = MR_TYPE_FLOAT;
+        return 1;
+    case MR_LAYOUT_STRING:
+        *type = MR_TYPE_STRING;
+        return 1;
+    case MR_LAYOUT_BINARY:
+        *type = MR_TYPE_BINARY;
+        return 1;
+    case MR_LAYOUT_DATE:
+        *type = MR_TYPE_DATE;
+        return 1;
+    case MR_LAYOUT_TIMESTAMP:
+        *type = MR_TYPE_TIMESTAMP;
+        return 1;
     case MR_LAYOUT_DECIMAL:
         *type = (mr_type)(MR_TYPE_DECIMAL + layout->scale);
         return layout->scale >= 0 && layout->scale <= MR_SCALE_MAX;
-    default: return 0;
+    default:
+        return 0;
     }
 }
 

@@ -11,7 +11,8 @@
  * A cell does not say its type: a layout does. A member is a cell by itself, so an element or a field is taken without
  * a copy. Equal bits have equal cells, so the size of rows does not depend on which code has made them.
  *
- * Cells come back from disk and from the network. Every reader checks each length, and reads no byte outside of the cell.
+ * Cells come back from disk and from the network. Every reader checks each length, and reads no byte outside of the
+ * cell.
  */
 #ifndef MR_CELL_H
 #define MR_CELL_H
@@ -56,7 +57,10 @@ typedef struct {
     mr_string key;     /* of a field: its name in JSON, with quotes and a colon */
 } mr_layout;
 
-static inline int mr_layout_is_leaf(const mr_layout *layout) { return layout->kind < MR_LAYOUT_LIST; }
+static inline int mr_layout_is_leaf(const mr_layout *layout)
+{
+    return layout->kind < MR_LAYOUT_LIST;
+}
 
 /* Finds the type of a column that has such leaves, as far as they fit 64 bits. Returns 0 if there is none. */
 int mr_layout_type(const mr_layout *layout, mr_type *type);
@@ -133,10 +137,17 @@ static inline int64_t mr_cell_int(mr_string leaf)
     int32_t middle;
     int16_t narrow;
     switch (leaf.size) {
-    case 8: memcpy(&wide, leaf.at, 8); return wide;
-    case 4: memcpy(&middle, leaf.at, 4); return middle;
-    case 2: memcpy(&narrow, leaf.at, 2); return narrow;
-    default: return (int8_t)*leaf.at;
+    case 8:
+        memcpy(&wide, leaf.at, 8);
+        return wide;
+    case 4:
+        memcpy(&middle, leaf.at, 4);
+        return middle;
+    case 2:
+        memcpy(&narrow, leaf.at, 2);
+        return narrow;
+    default:
+        return (int8_t)*leaf.at;
     }
 }
 
@@ -158,7 +169,10 @@ typedef struct {
     uint8_t *at, *end;
 } mr_room_left;
 
-static inline int mr_room_has(const mr_room_left *room, size_t size) { return size <= (size_t)(room->end - room->at); }
+static inline int mr_room_has(const mr_room_left *room, size_t size)
+{
+    return size <= (size_t)(room->end - room->at);
+}
 
 static inline int mr_room_put(mr_room_left *room, const void *bytes, size_t size)
 {
@@ -219,7 +233,10 @@ static inline int mr_member_put_number(mr_room_left *room, mr_type type, uint64_
     return 1;
 }
 
-static inline int mr_list_cell_begin(mr_room_left *room) { return mr_room_put(room, "\0\0\0", MR_CELL_HEADER); }
+static inline int mr_list_cell_begin(mr_room_left *room)
+{
+    return mr_room_put(room, "\0\0\0", MR_CELL_HEADER);
+}
 
 /* Ends the list that begins at `start`, and packs it if it can. `width` is that of its elements. */
 void mr_list_cell_end(mr_room_left *room, uint8_t *start, size_t count, uint32_t width);

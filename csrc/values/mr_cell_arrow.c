@@ -5,7 +5,10 @@
 #define SHORT_TEXT 16
 #define INLINE static inline __attribute__((always_inline)) /* so that only nested values cost a call */
 
-static inline int bit_at(const uint8_t *bits, uint64_t index) { return bits[index >> 3] >> (index & 7) & 1; }
+static inline int bit_at(const uint8_t *bits, uint64_t index)
+{
+    return bits[index >> 3] >> (index & 7) & 1;
+}
 
 /* ---- from Arrow */
 
@@ -132,7 +135,8 @@ INLINE mr_status put_list(const mr_layout *layout, const mr_arrow_source *source
     }
     mr_status status = MR_OK;
     for (uint64_t i = first; !status && i < stop; i++)
-        status = is_packed ? put_leaf(element, elements, checks, i, room) : put_member(element, elements, checks, i, room);
+        status =
+            is_packed ? put_leaf(element, elements, checks, i, room) : put_member(element, elements, checks, i, room);
     return status;
 }
 
@@ -175,7 +179,10 @@ mr_status mr_cells_from_arrow(const mr_layout *layout, const mr_arrow_source *so
 
 /* ---- to Arrow */
 
-static inline void set_bit(uint8_t *bits, uint64_t index) { bits[index >> 3] |= (uint8_t)(1 << (index & 7)); }
+static inline void set_bit(uint8_t *bits, uint64_t index)
+{
+    bits[index >> 3] |= (uint8_t)(1 << (index & 7));
+}
 
 /* Counts a value of an array, whose elements or bytes end at an offset. */
 INLINE void end_value(const mr_layout *layout, mr_arrow_target *target, int is_valid, int fills)
@@ -237,7 +244,8 @@ INLINE mr_status add_cell(const mr_layout *layout, mr_arrow_target *target, mr_s
 INLINE void add_packed(const mr_members *members, mr_arrow_target *elements, int fills)
 {
     if (fills && members->count)
-        mr_bytes_copy(elements->values + elements->length * members->width, members->at, members->count * members->width);
+        mr_bytes_copy(elements->values + elements->length * members->width, members->at,
+                      members->count * members->width);
     for (uint32_t i = 0; fills && elements->valid && i < members->count; i++)
         set_bit(elements->valid, elements->length + i);
     elements->length += members->count;
@@ -256,7 +264,8 @@ INLINE mr_status add_nested(const mr_layout *layout, mr_arrow_target *target, mr
     } else {
         for (uint32_t node = 1; members.count; node += is_list ? 0 : layout[node].nodes) {
             mr_string member;
-            if (!mr_members_take(&members, layout + node, &member) || add_cell(layout + node, target + node, member, fills))
+            if (!mr_members_take(&members, layout + node, &member) ||
+                add_cell(layout + node, target + node, member, fills))
                 return MR_CORRUPT;
         }
     }

@@ -35,10 +35,14 @@ static uint8_t *put_fixed(uint8_t *at, const mr_layout *layout, mr_string leaf, 
     int64_t count;
     mr_wide units;
     switch (layout->kind) {
-    case MR_LAYOUT_BOOL: return put_word(at, *leaf.at ? "true" : "false");
-    case MR_LAYOUT_INT: return at + mr_int64_format(mr_cell_int(leaf), at);
-    case MR_LAYOUT_UINT: return at + mr_wide_format(mr_cell_uint(leaf), 0, at);
-    case MR_LAYOUT_FLOAT: return put_float(at, mr_cell_float(leaf), style);
+    case MR_LAYOUT_BOOL:
+        return put_word(at, *leaf.at ? "true" : "false");
+    case MR_LAYOUT_INT:
+        return at + mr_int64_format(mr_cell_int(leaf), at);
+    case MR_LAYOUT_UINT:
+        return at + mr_wide_format(mr_cell_uint(leaf), 0, at);
+    case MR_LAYOUT_FLOAT:
+        return put_float(at, mr_cell_float(leaf), style);
     case MR_LAYOUT_DECIMAL:
         if (leaf.size > MR_WIDE_BYTES || layout->scale < 0 || layout->scale > MR_WIDE_DIGITS)
             return NULL;
@@ -57,7 +61,8 @@ static uint8_t *put_fixed(uint8_t *at, const mr_layout *layout, mr_string leaf, 
         *at++ = '"';
         at += layout->kind == MR_LAYOUT_DATE ? mr_date_format(count, at) : mr_timestamp_format(count, at);
         return put_word(at, layout->is_zoned ? "+00:00\"" : "\"");
-    default: return NULL;
+    default:
+        return NULL;
     }
 }
 
@@ -222,9 +227,12 @@ static mr_status leaf_from_json(const mr_layout *layout, mr_element value, mr_ro
 static mr_status value_from_json(const mr_layout *layout, mr_element value, mr_room_left *room)
 {
     switch (layout->kind) {
-    case MR_LAYOUT_LIST: return list_from_json(layout, value.text, room);
-    case MR_LAYOUT_STRUCT: return struct_from_json(layout, value.text, room);
-    default: return leaf_from_json(layout, value, room);
+    case MR_LAYOUT_LIST:
+        return list_from_json(layout, value.text, room);
+    case MR_LAYOUT_STRUCT:
+        return struct_from_json(layout, value.text, room);
+    default:
+        return leaf_from_json(layout, value, room);
     }
 }
 
@@ -233,7 +241,8 @@ mr_status mr_cell_from_json(const mr_layout *layout, mr_string text, mr_room_lef
     mr_element value = {text, 0};
     if (!text.size || text.size > MR_CELL_BYTES_MAX)
         return MR_CORRUPT;
-    if (mr_layout_is_leaf(layout) && mr_element_end(text.at, text.at + text.size, &value.is_plain) != text.at + text.size)
+    if (mr_layout_is_leaf(layout) &&
+        mr_element_end(text.at, text.at + text.size, &value.is_plain) != text.at + text.size)
         return MR_CORRUPT;
     return value_from_json(layout, value, room);
 }

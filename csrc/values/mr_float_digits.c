@@ -6,16 +6,39 @@
 
 __extension__ typedef unsigned __int128 uint128;
 
-#define DIGITS_MAX 38  /* that a uint128 holds */
-#define PLACES_MAX 27  /* 5^27 is the largest power of five in a uint64 */
+#define DIGITS_MAX 38 /* that a uint128 holds */
+#define PLACES_MAX 27 /* 5^27 is the largest power of five in a uint64 */
 /* of a printed double; with fewer, a long number is an amount, even if a double is close to it */
 #define PLACES_LEAST 6
 
-static const uint64_t powers_of_five[PLACES_MAX + 1] = {
-    1, 5, 25, 125, 625, 3125, 15625, 78125, 390625, 1953125, 9765625, 48828125, 244140625, 1220703125, 6103515625,
-    30517578125, 152587890625, 762939453125, 3814697265625, 19073486328125, 95367431640625, 476837158203125,
-    2384185791015625, 11920928955078125, 59604644775390625, 298023223876953125, 1490116119384765625,
-    7450580596923828125};
+static const uint64_t powers_of_five[PLACES_MAX + 1] = {1,
+                                                        5,
+                                                        25,
+                                                        125,
+                                                        625,
+                                                        3125,
+                                                        15625,
+                                                        78125,
+                                                        390625,
+                                                        1953125,
+                                                        9765625,
+                                                        48828125,
+                                                        244140625,
+                                                        1220703125,
+                                                        6103515625,
+                                                        30517578125,
+                                                        152587890625,
+                                                        762939453125,
+                                                        3814697265625,
+                                                        19073486328125,
+                                                        95367431640625,
+                                                        476837158203125,
+                                                        2384185791015625,
+                                                        11920928955078125,
+                                                        59604644775390625,
+                                                        298023223876953125,
+                                                        1490116119384765625,
+                                                        7450580596923828125};
 
 /* A number without its sign: digits / 10^places. */
 typedef struct {

@@ -1,8 +1,8 @@
 /* Whether a float keeps the digits of the text from which it was parsed.
  *
  * A double keeps any 15 significant digits. A longer text may still stand for a double: programs print doubles with the
- * fewest digits that identify them, or with a fixed 17 or 19, as in 0.10000000000000001. Only a text that is neither has
- * digits of its own, as amounts from a database do, and loses some as a float.
+ * fewest digits that identify them, or with a fixed 17 or 19, as in 0.10000000000000001. Only a text that is neither
+ * has digits of its own, as amounts from a database do, and loses some as a float.
  */
 #ifndef MR_FLOAT_DIGITS_H
 #define MR_FLOAT_DIGITS_H

@@ -7,9 +7,9 @@
 #include "values/mr_number.h"
 
 #define DEPTH_MAX 200
-#define KEYS_MAX 2048    /* of all objects that are open */
+#define KEYS_MAX 2048      /* of all objects that are open */
 #define INT_DIGITS_MAX 600 /* Python may be set to refuse ints of more than 640 digits */
-#define EXACT_DIGITS 15  /* a number with at most so many is the shortest for its double */
+#define EXACT_DIGITS 15    /* a number with at most so many is the shortest for its double */
 
 typedef struct {
     const uint8_t *at, *end;
@@ -34,7 +34,10 @@ static inline mr_status copy(parser *p, size_t size)
     return mr_room_put(&p->room, p->at - size, size) ? MR_OK : MR_NEED_ROOM;
 }
 
-static inline mr_status copy_byte(parser *p) { return mr_room_put_byte(&p->room, *p->at++) ? MR_OK : MR_NEED_ROOM; }
+static inline mr_status copy_byte(parser *p)
+{
+    return mr_room_put_byte(&p->room, *p->at++) ? MR_OK : MR_NEED_ROOM;
+}
 
 static mr_status copy_word(parser *p, const char *word, int is_finite)
 {
@@ -163,16 +166,26 @@ static mr_status copy_members(parser *p, uint8_t closing, unsigned depth)
 static mr_status copy_value(parser *p, unsigned depth)
 {
     switch (peek(p)) {
-    case 0: return MR_CORRUPT;
-    case '"': return copy_string(p);
-    case '[': return copy_members(p, ']', depth);
-    case '{': return copy_members(p, '}', depth);
-    case 't': return copy_word(p, "true", 1);
-    case 'f': return copy_word(p, "false", 1);
-    case 'n': return copy_word(p, "null", 1);
-    case 'N': return copy_word(p, "NaN", 0);
-    case 'I': return copy_word(p, "Infinity", 0);
-    default: return copy_number(p);
+    case 0:
+        return MR_CORRUPT;
+    case '"':
+        return copy_string(p);
+    case '[':
+        return copy_members(p, ']', depth);
+    case '{':
+        return copy_members(p, '}', depth);
+    case 't':
+        return copy_word(p, "true", 1);
+    case 'f':
+        return copy_word(p, "false", 1);
+    case 'n':
+        return copy_word(p, "null", 1);
+    case 'N':
+        return copy_word(p, "NaN", 0);
+    case 'I':
+        return copy_word(p, "Infinity", 0);
+    default:
+        return copy_number(p);
     }
 }
 

@@ -193,7 +193,8 @@ static void fill_csv_strings(const mr_string *strings, size_t n, const mr_lines_
             mr_bytes_copy(cells + i * MR_CELL, text.at, text.size);
     }
     for (size_t at = 0; at < n * MR_CELL; at++)
-        found |= (uint8_t)-((cells[at] == delimiter) | (cells[at] == quote) | (cells[at] == '\n') | (cells[at] == '\r'));
+        found |=
+            (uint8_t)-((cells[at] == delimiter) | (cells[at] == quote) | (cells[at] == '\n') | (cells[at] == '\r'));
     for (size_t i = 0; found && i < n; i++)
         if (sizes[i] != NO_CELL && copy_plain(cells + i * MR_CELL, strings[i], style))
             sizes[i] = NO_CELL;

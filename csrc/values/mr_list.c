@@ -7,7 +7,7 @@
 #include "values/mr_value.h"
 
 #define NUMBER_ROOM (MR_VALUE_CHARS + 3) /* with quotes and a separator; a float needs less */
-#define SEPARATOR 0 /* until the end of the list, because it is in no text of JSON */
+#define SEPARATOR 0                      /* until the end of the list, because it is in no text of JSON */
 
 mr_status mr_text_add(mr_text *text, mr_string string)
 {

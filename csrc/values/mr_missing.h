@@ -20,8 +20,9 @@ static inline mr_string mr_trimmed(mr_string text)
 static inline int mr_is_missing(mr_string text)
 {
     static const char markers[][8] = {
-        "", "na", "n/a", "n.a.", "<na>", "null", "none", "nil", "missing", "\\n", "-", "--", "---", "?", ".", "..",
-        "\xE2\x80\x93", "\xE2\x80\x94", "#n/a", "#div/0!", "#value!", "#ref!", "#num!", "#name?", "#null!"};
+        "",     "na",      "n/a",     "n.a.",  "<na>",  "null",   "none",  "nil",          "missing",
+        "\\n",  "-",       "--",      "---",   "?",     ".",      "..",    "\xE2\x80\x93", "\xE2\x80\x94",
+        "#n/a", "#div/0!", "#value!", "#ref!", "#num!", "#name?", "#null!"};
     char lower[sizeof *markers] = {0};
     text = mr_trimmed(text);
     if (text.size >= sizeof lower || (text.size && memchr(text.at, 0, text.size)))

@@ -194,8 +194,8 @@ static size_t put_with_point(uint8_t *out, uint64_t whole, uint64_t places)
     return (size_t)(point - out) + 9 - (unsigned)__builtin_clzll(places | 1) / 8;
 }
 
-/* Writes a number from 10^-4 to 10^7 that has at most eight places, as prices and percentages do. Returns its length, or
- * 0 if it has more. No two decimals of up to 15 digits are read as the same double, so this one is the shortest. */
+/* Writes a number from 10^-4 to 10^7 that has at most eight places, as prices and percentages do. Returns its length,
+ * or 0 if it has more. No two decimals of up to 15 digits are read as the same double, so this one is the shortest. */
 static size_t put_few_places(uint8_t *out, double size)
 {
     uint64_t units = (uint64_t)(size * TEN8 + 0.5);
@@ -244,7 +244,10 @@ static size_t format_float(double value, uint8_t *out, int may_be_short)
     return (size_t)(put_decimal(out + negative, digits, exponent + 16) - out);
 }
 
-size_t mr_float64_format(double value, uint8_t *out) { return format_float(value, out, 1); }
+size_t mr_float64_format(double value, uint8_t *out)
+{
+    return format_float(value, out, 1);
+}
 
 /* ---- columns ----------------------------------------------------------------------------- */
 

@@ -119,7 +119,7 @@ size_t mr_date_format(int64_t days, uint8_t *out)
 {
     mr_date date = mr_date_of(days);
     uint8_t *at = date.year >= 0 && date.year <= 9999 ? put_digits(out, (unsigned)date.year, 4)
-                                                       : out + mr_int64_format(date.year, out);
+                                                      : out + mr_int64_format(date.year, out);
     *at++ = '-';
     at = put_digits(at, date.month, 2);
     *at++ = '-';

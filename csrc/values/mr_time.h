@@ -4,11 +4,11 @@
  *   timestamp := date | date ('T' | ' ') HH:MM [:SS [.digits]] [zone]
  *   zone      := 'Z' | ('+' | '-') HH [:] MM | ('+' | '-') HH
  *
- * mr_time_text.c reads the other spellings that mean the same everywhere; docs/reference/types.md lists them. They are the other
- * forms of ISO 8601, and those with the year first or with the name of the month, as logs and mail have.
+ * mr_time_text.c reads the other spellings that mean the same everywhere; docs/reference/types.md lists them. They are
+ * the other forms of ISO 8601, and those with the year first or with the name of the month, as logs and mail have.
  *
- * A date counts days, and a timestamp microseconds; digits behind the sixth are cut off. A time with a zone becomes that
- * of UTC. The calendar is the Gregorian one for all years, which are 0001 to 9999 in text.
+ * A date counts days, and a timestamp microseconds; digits behind the sixth are cut off. A time with a zone becomes
+ * that of UTC. The calendar is the Gregorian one for all years, which are 0001 to 9999 in text.
  */
 #ifndef MR_TIME_H
 #define MR_TIME_H
@@ -49,7 +49,10 @@ static inline int mr_date_checked(int year, int month, int day, int64_t *days)
 }
 
 /* Returns the day of a timestamp. */
-static inline int64_t mr_time_day(int64_t us) { return us / MR_DAY_US - (us % MR_DAY_US < 0); }
+static inline int64_t mr_time_day(int64_t us)
+{
+    return us / MR_DAY_US - (us % MR_DAY_US < 0);
+}
 
 /* MR_CORRUPT: the text is none. */
 mr_status mr_date_parse(const uint8_t *at, size_t len, int64_t *days);

@@ -18,19 +18,31 @@ typedef struct {
 
 typedef struct {
     int year, month, day;
-    int64_t days;    /* since 1970, once the date is complete */
-    int64_t clock;   /* microseconds since midnight */
-    int zone;        /* seconds ahead of UTC */
+    int64_t days;  /* since 1970, once the date is complete */
+    int64_t clock; /* microseconds since midnight */
+    int zone;      /* seconds ahead of UTC */
 } parts;
 
 /* ---- characters, numbers and names ----------------------------------------------------------- */
 
 /* Returns the byte so far ahead, or 0 behind the end. */
-INLINE unsigned peek(const cursor *in, ptrdiff_t ahead) { return in->end - in->at > ahead ? in->at[ahead] : 0; }
+INLINE unsigned peek(const cursor *in, ptrdiff_t ahead)
+{
+    return in->end - in->at > ahead ? in->at[ahead] : 0;
+}
 
-INLINE int is_digit(unsigned byte) { return byte - '0' <= 9; }
-INLINE int is_letter(unsigned byte) { return (byte | 0x20) - 'a' < 26; }
-INLINE int is_blank(unsigned byte) { return byte == ' ' || byte - '\t' <= '\r' - '\t'; }
+INLINE int is_digit(unsigned byte)
+{
+    return byte - '0' <= 9;
+}
+INLINE int is_letter(unsigned byte)
+{
+    return (byte | 0x20) - 'a' < 26;
+}
+INLINE int is_blank(unsigned byte)
+{
+    return byte == ' ' || byte - '\t' <= '\r' - '\t';
+}
 
 INLINE int take(cursor *in, unsigned byte)
 {
@@ -112,10 +124,10 @@ typedef struct {
 #define WEEKDAY_PLACES 15
 
 static const name months[MONTH_PLACES] = {
-    MONTH('j', 'a', 'n', 1, "uary"),   MONTH('f', 'e', 'b', 2, "ruary"),  MONTH('m', 'a', 'r', 3, "ch"),
-    MONTH('a', 'p', 'r', 4, "il"),     MONTH('m', 'a', 'y', 5, ""),       MONTH('j', 'u', 'n', 6, "e"),
-    MONTH('j', 'u', 'l', 7, "y"),      MONTH('a', 'u', 'g', 8, "ust"),    MONTH('s', 'e', 'p', 9, "tember"),
-    MONTH('o', 'c', 't', 10, "ober"),  MONTH('n', 'o', 'v', 11, "ember"), MONTH('d', 'e', 'c', 12, "ember"),
+    MONTH('j', 'a', 'n', 1, "uary"),  MONTH('f', 'e', 'b', 2, "ruary"),  MONTH('m', 'a', 'r', 3, "ch"),
+    MONTH('a', 'p', 'r', 4, "il"),    MONTH('m', 'a', 'y', 5, ""),       MONTH('j', 'u', 'n', 6, "e"),
+    MONTH('j', 'u', 'l', 7, "y"),     MONTH('a', 'u', 'g', 8, "ust"),    MONTH('s', 'e', 'p', 9, "tember"),
+    MONTH('o', 'c', 't', 10, "ober"), MONTH('n', 'o', 'v', 11, "ember"), MONTH('d', 'e', 'c', 12, "ember"),
 };
 static const name weekdays[WEEKDAY_PLACES] = {
     WEEKDAY('m', 'o', 'n', 1, "day"),   WEEKDAY('t', 'u', 'e', 2, "sday"), WEEKDAY('w', 'e', 'd', 3, "nesday"),
@@ -141,12 +153,21 @@ INLINE int take_name(cursor *in, const name *names, uint32_t places, int *number
     return 1;
 }
 
-INLINE int take_month(cursor *in, int *month) { return take_name(in, months, MONTH_PLACES, month); }
-INLINE int take_weekday(cursor *in, int *day) { return take_name(in, weekdays, WEEKDAY_PLACES, day); }
+INLINE int take_month(cursor *in, int *month)
+{
+    return take_name(in, months, MONTH_PLACES, month);
+}
+INLINE int take_weekday(cursor *in, int *day)
+{
+    return take_name(in, weekdays, WEEKDAY_PLACES, day);
+}
 
 /* ---- dates ----------------------------------------------------------------------------------- */
 
-INLINE int end_date(parts *time) { return mr_date_checked(time->year, time->month, time->day, &time->days); }
+INLINE int end_date(parts *time)
+{
+    return mr_date_checked(time->year, time->month, time->day, &time->days);
+}
 
 INLINE int64_t new_year(int year)
 {
@@ -155,10 +176,16 @@ INLINE int64_t new_year(int year)
 }
 
 /* Returns how many days a day is behind a Monday. */
-INLINE int weekday_of(int64_t days) { return (int)((uint32_t)(days + 7 * 200000 + 3) % 7); }
+INLINE int weekday_of(int64_t days)
+{
+    return (int)((uint32_t)(days + 7 * 200000 + 3) % 7);
+}
 
 /* The first week of ISO 8601 has the 4th of January. */
-INLINE int64_t first_monday(int year) { return new_year(year) + 3 - weekday_of(new_year(year) + 3); }
+INLINE int64_t first_monday(int year)
+{
+    return new_year(year) + 3 - weekday_of(new_year(year) + 3);
+}
 
 INLINE int end_week_date(parts *time, int week, int weekday)
 {
@@ -183,7 +210,10 @@ INLINE int take_year(cursor *in, int first, int *year)
     return 1;
 }
 
-INLINE int is_date_mark(unsigned byte) { return byte == '-' || byte == '/' || byte == '.'; }
+INLINE int is_date_mark(unsigned byte)
+{
+    return byte == '-' || byte == '/' || byte == '.';
+}
 
 /* Takes what follows a year of four digits. */
 INLINE int take_behind_year(cursor *in, parts *time)
@@ -387,8 +417,8 @@ INLINE int take_day_first(cursor *in, parts *time)
         return 0;
     if (take_digits(in, 4, &time->year))
         return end_date(time);
-    int has_zone = in->end - in->at > 8 &&
-                   (in->end[-1] == 'T' || in->end[-1] == ')' || in->end[-5] == '+' || in->end[-5] == '-');
+    int has_zone =
+        in->end - in->at > 8 && (in->end[-1] == 'T' || in->end[-1] == ')' || in->end[-5] == '+' || in->end[-5] == '-');
     return has_zone && take_year(in, 1950, &time->year) && end_date(time);
 }
 
@@ -473,54 +503,88 @@ INLINE int take_own_directive(cursor *in, char letter, parts *time)
 {
     int ignored;
     switch (letter) {
-    case '_': take_blanks(in); return 1;
-    case '.': return !take(in, '.') || take_places(in, 0, time);
+    case '_':
+        take_blanks(in);
+        return 1;
+    case '.':
+        return !take(in, '.') || take_places(in, 0, time);
     case 'J':
     case 'K':
-    case 'L': return !take(in, '.') || take_places(in, 3 * (letter - 'I'), time);
+    case 'L':
+        return !take(in, '.') || take_places(in, 3 * (letter - 'I'), time);
     case '3':
     case '6':
-    case '9': return take_places(in, letter - '0', time);
-    case 'o': return take_digits(in, 2, &time->year) && (time->year += time->year < 70 ? 2000 : 1900);
-    case 'O': return take(in, 'Z') || take_offset(in, &ignored);
-    case '1': return time->year = 1;
+    case '9':
+        return take_places(in, letter - '0', time);
+    case 'o':
+        return take_digits(in, 2, &time->year) && (time->year += time->year < 70 ? 2000 : 1900);
+    case 'O':
+        return take(in, 'Z') || take_offset(in, &ignored);
+    case '1':
+        return time->year = 1;
     case 'N':
         while (in->at != in->end && !is_blank(*in->at))
             in->at++;
         return 1;
-    default: return 0;
+    default:
+        return 0;
     }
 }
 
 INLINE int take_directive(cursor *in, char letter, parts *time, fields *more)
 {
     switch (letter) {
-    case 'Y': return take_digits(in, 4, &time->year);
-    case 'm': return take_number(in, 12, &time->month);
-    case 'd': take(in, ' '); return take_number(in, 31, &time->day);
-    case 'H': return take_number(in, 23, &more->hour);
-    case 'M': return take_number(in, 59, &more->minute);
-    case 'S': return take_number(in, 61, &more->second) && more->second <= 60;
-    case 'f': return take_places(in, 0, time);
-    case 'z': return take(in, 'Z') || take_offset(in, &time->zone);
-    case 'Z': return take_utc(in);
+    case 'Y':
+        return take_digits(in, 4, &time->year);
+    case 'm':
+        return take_number(in, 12, &time->month);
+    case 'd':
+        take(in, ' ');
+        return take_number(in, 31, &time->day);
+    case 'H':
+        return take_number(in, 23, &more->hour);
+    case 'M':
+        return take_number(in, 59, &more->minute);
+    case 'S':
+        return take_number(in, 61, &more->second) && more->second <= 60;
+    case 'f':
+        return take_places(in, 0, time);
+    case 'z':
+        return take(in, 'Z') || take_offset(in, &time->zone);
+    case 'Z':
+        return take_utc(in);
     case 'b':
-    case 'B': return take_month(in, &time->month);
+    case 'B':
+        return take_month(in, &time->month);
     case 'a':
-    case 'A': return take_weekday(in, &more->weekday);
-    case 'y': return take_digits(in, 2, &time->year) && (time->year += time->year < 69 ? 2000 : 1900);
-    case 'I': return (more->is_half = take_number(in, 12, &more->hour)) && more->hour;
-    case 'p': return take_half(in, &more->is_pm);
-    case 'j': return take_digits(in, 3, &more->of_year) || take_number(in, 99, &more->of_year);
-    case 'G': return take_digits(in, 4, &more->iso_year);
-    case 'V': return take_number(in, 53, &more->iso_week);
-    case 'u': return take_digits(in, 1, &more->weekday) && more->weekday >= 1 && more->weekday <= 7;
-    case 'w': return take_digits(in, 1, &more->weekday) && more->weekday < 7 && (more->weekday += 7 * !more->weekday);
+    case 'A':
+        return take_weekday(in, &more->weekday);
+    case 'y':
+        return take_digits(in, 2, &time->year) && (time->year += time->year < 69 ? 2000 : 1900);
+    case 'I':
+        return (more->is_half = take_number(in, 12, &more->hour)) && more->hour;
+    case 'p':
+        return take_half(in, &more->is_pm);
+    case 'j':
+        return take_digits(in, 3, &more->of_year) || take_number(in, 99, &more->of_year);
+    case 'G':
+        return take_digits(in, 4, &more->iso_year);
+    case 'V':
+        return take_number(in, 53, &more->iso_week);
+    case 'u':
+        return take_digits(in, 1, &more->weekday) && more->weekday >= 1 && more->weekday <= 7;
+    case 'w':
+        return take_digits(in, 1, &more->weekday) && more->weekday < 7 && (more->weekday += 7 * !more->weekday);
     case 'U':
-    case 'W': more->week_start = letter == 'U' ? 7 : 1; return take_number(in, 53, &more->week);
-    case 's': return take_seconds_since_1970(in, time);
-    case '%': return take(in, '%');
-    default: return take_own_directive(in, letter, time);
+    case 'W':
+        more->week_start = letter == 'U' ? 7 : 1;
+        return take_number(in, 53, &more->week);
+    case 's':
+        return take_seconds_since_1970(in, time);
+    case '%':
+        return take(in, '%');
+    default:
+        return take_own_directive(in, letter, time);
     }
 }
 

@@ -20,19 +20,28 @@ static mr_status parse_bool(mr_string text, int64_t *value)
 mr_status mr_value_parse(mr_type type, mr_string text, int64_t *value)
 {
     switch (type) {
-    case MR_TYPE_BOOL: return parse_bool(text, value);
-    case MR_TYPE_DATE: return mr_date_parse(text.at, text.size, value);
-    case MR_TYPE_TIMESTAMP: return mr_timestamp_parse(text.at, text.size, value);
-    default: return mr_decimal_parse(text.at, text.size, mr_type_scale(type), value);
+    case MR_TYPE_BOOL:
+        return parse_bool(text, value);
+    case MR_TYPE_DATE:
+        return mr_date_parse(text.at, text.size, value);
+    case MR_TYPE_TIMESTAMP:
+        return mr_timestamp_parse(text.at, text.size, value);
+    default:
+        return mr_decimal_parse(text.at, text.size, mr_type_scale(type), value);
     }
 }
 
 size_t mr_value_format(mr_type type, int64_t value, uint8_t *out)
 {
     switch (type) {
-    case MR_TYPE_BOOL: memcpy(out, value ? "true" : "false", value ? 4 : 5); return value ? 4 : 5;
-    case MR_TYPE_DATE: return mr_date_format(value, out);
-    case MR_TYPE_TIMESTAMP: return mr_timestamp_format(value, out);
-    default: return mr_decimal_format(value, mr_type_scale(type), out);
+    case MR_TYPE_BOOL:
+        memcpy(out, value ? "true" : "false", value ? 4 : 5);
+        return value ? 4 : 5;
+    case MR_TYPE_DATE:
+        return mr_date_format(value, out);
+    case MR_TYPE_TIMESTAMP:
+        return mr_timestamp_format(value, out);
+    default:
+        return mr_decimal_format(value, mr_type_scale(type), out);
     }
 }

@@ -12,7 +12,10 @@ mr_wide mr_wide_power(unsigned exponent)
     return power * mr_decimal_units[exponent];
 }
 
-static magnitude magnitude_of(mr_wide value) { return value < 0 ? 0 - (magnitude)value : (magnitude)value; }
+static magnitude magnitude_of(mr_wide value)
+{
+    return value < 0 ? 0 - (magnitude)value : (magnitude)value;
+}
 
 size_t mr_wide_format(mr_wide units, unsigned scale, uint8_t *out)
 {

@@ -13,7 +13,8 @@ typedef struct {
 static accumulators *open_table(void)
 {
     accumulators *all = fresh(sizeof *all);
-    *all = (accumulators){.table = {.bits = FIRST_BITS, .slots = fresh_slots(sizeof(mr_accumulate_slot) << FIRST_BITS)}};
+    *all =
+        (accumulators){.table = {.bits = FIRST_BITS, .slots = fresh_slots(sizeof(mr_accumulate_slot) << FIRST_BITS)}};
     return all;
 }
 
@@ -25,7 +26,8 @@ static void close_table(accumulators *all)
     free(all);
 }
 
-static void add_all(accumulators *all, const uint8_t *const *keys, const uint32_t *sizes, const double *values, size_t n)
+static void add_all(accumulators *all, const uint8_t *const *keys, const uint32_t *sizes, const double *values,
+                    size_t n)
 {
     mr_accumulate_table *table = &all->table;
     size_t next = 0;
@@ -52,7 +54,8 @@ static void check_rows(dice *dice, size_t n, size_t key_count)
     double *values = fresh(n * sizeof *values);
     for (size_t i = 0; i < n; i++) {
         char number[400];
-        sizes[i] = (uint32_t)snprintf(number, sizeof number, "%0*zu", 1 + (int)(i % key_count % 30) * 10, i % key_count);
+        sizes[i] =
+            (uint32_t)snprintf(number, sizeof number, "%0*zu", 1 + (int)(i % key_count % 30) * 10, i % key_count);
         keys[i] = exact(number, sizes[i]);
         values[i] = (double)roll(dice, 2001) - 1000; /* whole numbers, which doubles add exactly */
     }

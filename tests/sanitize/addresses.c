@@ -8,8 +8,9 @@ typedef mr_string (*finder)(const uint8_t *text, size_t size, size_t from);
 
 static uint8_t *make_pieces(dice *dice, size_t size)
 {
-    static const char *const pieces[] = {"@", ".", "a", "org", "a@b.", "xn--", "-", " ", "1", "8.", "8.8.", "8.8.8.8",
-                                         "255", "0", "\u00E9", "\u044F", "\u4E2D", "\xC3", "\xD4", "\x80"};
+    static const char *const pieces[] = {"@",      ".",      "a",      "org",  "a@b.",    "xn--", "-",
+                                         " ",      "1",      "8.",     "8.8.", "8.8.8.8", "255",  "0",
+                                         "\u00E9", "\u044F", "\u4E2D", "\xC3", "\xD4",    "\x80"};
     uint8_t *text = fresh(size);
     for (size_t at = 0; at < size;)
         for (const char *piece = pieces[roll(dice, sizeof pieces / sizeof *pieces)]; *piece && at < size;)

@@ -58,7 +58,8 @@ static int compare_rows(const mr_array *array, size_t a, size_t b)
     if (array->nulls[a] || array->nulls[b])
         return array->nulls[b] - array->nulls[a];
     if (mr_type_is_text(array->type))
-        return mr_array_compare_strings(mr_array_string(array, array->values[a]), mr_array_string(array, array->values[b]));
+        return mr_array_compare_strings(mr_array_string(array, array->values[a]),
+                                        mr_array_string(array, array->values[b]));
     const int is_float = array->type == MR_TYPE_FLOAT;
     const uint64_t first = is_float ? mr_ordered_of_float(array->values[a]) : array->values[a] ^ MR_ORDERED_SIGN;
     const uint64_t second = is_float ? mr_ordered_of_float(array->values[b]) : array->values[b] ^ MR_ORDERED_SIGN;
@@ -82,7 +83,8 @@ static size_t number_partitions(drawn_column key, uint32_t count, uint64_t *numb
     uint64_t *again = fresh(key.rows * 8);
     mr_partition_find(&table, keys, again);
     for (size_t row = 1; row < key.rows; row++)
-        CHECK(again[row] == numbers[row] && (numbers[row] == numbers[row - 1]) == !compare_rows(&key.array, row, row - 1));
+        CHECK(again[row] == numbers[row] &&
+              (numbers[row] == numbers[row - 1]) == !compare_rows(&key.array, row, row - 1));
     free(again);
     free(table.slots);
     free(table.text);
@@ -118,7 +120,8 @@ static void sort_rows(drawn_column key, const uint64_t *offsets, size_t count, s
     free(sorter.spare_entries);
 }
 
-static void run_functions(dice *dice, mr_array sorted, size_t rows, const uint64_t *offsets, size_t count, size_t largest)
+static void run_functions(dice *dice, mr_array sorted, size_t rows, const uint64_t *offsets, size_t count,
+                          size_t largest)
 {
     const mr_dispatch *path = NULL;
     while (!path)
@@ -128,11 +131,17 @@ static void run_functions(dice *dice, mr_array sorted, size_t rows, const uint64
         const int is_sum = kind == MR_OVER_CUM_SUM || kind == MR_OVER_ROLLING_SUM;
         if (is_text && kind == MR_OVER_ROLLING_MEAN)
             continue;
-        mr_over over = {
-            .kind = kind, .is_reversed = (int)roll(dice, 2), .size = 1 + roll(dice, 70), .min_count = roll(dice, 3),
-            .argument = sorted, .is_wide = is_text && is_sum, .includes_start = (int)roll(dice, 2),
-            .includes_end = (int)roll(dice, 2), .result = empty_array(sorted.type, rows), .scratch = fresh(largest * 8),
-            .frame_sums = mr_dispatch_frame_sums(path)};
+        mr_over over = {.kind = kind,
+                        .is_reversed = (int)roll(dice, 2),
+                        .size = 1 + roll(dice, 70),
+                        .min_count = roll(dice, 3),
+                        .argument = sorted,
+                        .is_wide = is_text && is_sum,
+                        .includes_start = (int)roll(dice, 2),
+                        .includes_end = (int)roll(dice, 2),
+                        .result = empty_array(sorted.type, rows),
+                        .scratch = fresh(largest * 8),
+                        .frame_sums = mr_dispatch_frame_sums(path)};
         over.result.text = fresh(rows * (MR_ARRAY_SIZE_BYTES + MR_WIDE_BYTES));
         if (sorted.type == MR_TYPE_INT && roll(dice, 2))
             over.times = sorted;
@@ -153,8 +162,9 @@ static void search_rows(dice *dice, drawn_column times, mr_array sorted, mr_asof
 {
     for (size_t row = 0; row < times.rows; row++)
         if (sorted.nulls[row]) /* the right rows of a join have no nulls, so these get the least value */
-            sorted.values[row] = sorted.type == MR_TYPE_INT ? MR_ORDERED_SIGN
-                                 : sorted.type == MR_TYPE_FLOAT ? (uint64_t)0xFFF << 52 : 0;
+            sorted.values[row] = sorted.type == MR_TYPE_INT     ? MR_ORDERED_SIGN
+                                 : sorted.type == MR_TYPE_FLOAT ? (uint64_t)0xFFF << 52
+                                                                : 0;
     asof.times = sorted;
     asof.hints = calloc(asof.count, 8);
     asof.strategy = (mr_asof_strategy)roll(dice, mr_type_is_text(sorted.type) ? 2 : 3);
@@ -162,7 +172,8 @@ static void search_rows(dice *dice, drawn_column times, mr_array sorted, mr_asof
     mr_asof_match(&asof, &times.column, times.rows, numbers);
     for (size_t row = 0; row < times.rows; row++) {
         CHECK((numbers[row] == MR_ARRAY_NO_ROW) == times.column.null[row]);
-        CHECK(times.column.null[row] || times.column.null[numbers[row]] || !compare_rows(&times.array, row, numbers[row]));
+        CHECK(times.column.null[row] || times.column.null[numbers[row]] ||
+              !compare_rows(&times.array, row, numbers[row]));
     }
     mr_array_get(&times.array, 0, numbers, times.rows, &times.column);
     free(asof.hints);

@@ -49,9 +49,12 @@ static run spill(mr_buckets_buffer *buffer, dice *dice)
     const size_t ranges = mr_buckets_ranges(buffer->room, 1);
     buffer->keys = fresh(ranges * sizeof(mr_splitter));
     buffer->totals = fresh(ranges * sizeof(mr_buckets_total));
-    buffer->splitters = (mr_splitters){0, 0, fresh(MR_SPLITTER_LEVELS * ranges * sizeof(mr_splitter_word)),
+    buffer->splitters = (mr_splitters){0,
+                                       0,
+                                       fresh(MR_SPLITTER_LEVELS * ranges * sizeof(mr_splitter_word)),
                                        fresh((ranges + MR_SPLITTER_PAD) * sizeof(uint64_t)),
-                                       fresh(MR_SPLITTER_TABLE * sizeof(uint16_t)), 0};
+                                       fresh(MR_SPLITTER_TABLE * sizeof(uint16_t)),
+                                       0};
     mr_buckets_distribute(buffer);
     run made = {0};
     for (size_t want = 1; want;) {
@@ -71,8 +74,8 @@ static run spill(mr_buckets_buffer *buffer, dice *dice)
 }
 
 /* Returns the number of runs. With a limit, each has only so many rows. */
-static uint32_t write_runs(const mr_flat_layout *layout, const mr_column *columns, size_t rows, size_t limit, dice *dice,
-                           run *runs)
+static uint32_t write_runs(const mr_flat_layout *layout, const mr_column *columns, size_t rows, size_t limit,
+                           dice *dice, run *runs)
 {
     mr_buckets_buffer buffer = {.room = 8 * (16000 + roll(dice, 30000)), .partitions = 1};
     mr_flat_batch batch;
@@ -193,8 +196,8 @@ void check_buckets(void)
         const uint8_t is_sort = round % 2, text_last = round / 2 % 2;
         mr_flat_part parts[3];
         for (uint32_t p = 0; p < 3; p++)
-            parts[p] = (mr_flat_part){(p + 2u * text_last) % 3, 0, is_sort && roll(&dice, 2), is_sort,
-                                      !is_sort && p == 2};
+            parts[p] =
+                (mr_flat_part){(p + 2u * text_last) % 3, 0, is_sort && roll(&dice, 2), is_sort, !is_sort && p == 2};
         const mr_flat_layout layout = {parts, types, sections, 3, 1, COLUMNS, MR_FLAT_TAG, is_sort ? 0 : '0'};
         const size_t rows = round < 4 ? (size_t)round : roll(&dice, 8000);
         const size_t limit = round % 6 == 5 ? 1 + roll(&dice, 200) : 0;

@@ -25,9 +25,15 @@ static const mr_layout *const INTS = &LAYOUT[3];
 static const char TEXT[] = "[{\"s\":\"a\\nb\",\"n\":[1,-2],\"b\":true,\"f\":0.5},null,"
                            "{\"s\":\"fifteen letters\",\"n\":[null,3],\"b\":null,\"f\":1e+300}]";
 
-static mr_string copy_of(const void *bytes, size_t size) { return (mr_string){exact(bytes, size), size}; }
+static mr_string copy_of(const void *bytes, size_t size)
+{
+    return (mr_string){exact(bytes, size), size};
+}
 
-static void release(mr_string string) { free((void *)(uintptr_t)string.at); }
+static void release(mr_string string)
+{
+    free((void *)(uintptr_t)string.at);
+}
 
 /* Returns a copy that may be shorter, and may have other bytes. */
 static mr_string damaged(dice *dice, mr_string whole)
@@ -47,7 +53,10 @@ static mr_string cell_of(const mr_layout *layout, const char *text)
     return copy_of(bytes, (size_t)(room.at - bytes));
 }
 
-static void *zeros(size_t size) { return memset(fresh(size), 0, size); }
+static void *zeros(size_t size)
+{
+    return memset(fresh(size), 0, size);
+}
 
 /* Makes arrays of a cell in buffers of exactly the counted sizes, and a cell of these. Returns 0 if it is refused. */
 static int through_arrow(mr_string cell, mr_room_left *room)
@@ -63,8 +72,8 @@ static int through_arrow(mr_string cell, mr_room_left *room)
         target->valid = target->nulls ? zeros(bitmap_size) : NULL;
         target->values = zeros(LAYOUT[node].kind == MR_LAYOUT_BOOL ? bitmap_size : size);
         target->text = fresh(target->text_size);
-        sources[node] = (mr_arrow_source){
-            target->valid, target->values, target->text, 0, target->length, target->text_size, target->offset_width, 0};
+        sources[node] = (mr_arrow_source){target->valid,  target->values,    target->text,         0,
+                                          target->length, target->text_size, target->offset_width, 0};
         target->length = target->nulls = target->text_size = 0;
     }
     CHECK(mr_cell_to_arrow(LAYOUT, targets, cell, 1) == MR_OK);
@@ -99,7 +108,8 @@ static void compute(dice *dice, mr_string cell, mr_room_left room)
 {
     const mr_cell_operation operation = (mr_cell_operation)roll(dice, MR_WIDE_MULTIPLY + 1);
     const unsigned scale = (unsigned)roll(dice, MR_WIDE_DIGITS + 1);
-    const mr_cell_call call = {operation, INTS, (unsigned)roll(dice, 5), scale, (unsigned)roll(dice, 19), MR_WIDE_DIGITS};
+    const mr_cell_call call = {operation,     INTS, (unsigned)roll(dice, 5), scale, (unsigned)roll(dice, 19),
+                               MR_WIDE_DIGITS};
     uint64_t count = roll(dice, UINT64_MAX) >> roll(dice, 64);
     uint64_t number;
     uint8_t null;

@@ -58,7 +58,8 @@ static void damage(dice *dice, const uint8_t *chunk, size_t size, mr_type type, 
     memcpy(data, &check, 4);
     if (mr_chunk_decode(data, size, rows, SEED, &column, text) == MR_OK && mr_type_is_text(type))
         for (size_t i = 0; i < rows; i++)
-            CHECK(column.strings[i].at >= text && column.strings[i].size <= (size_t)(text + size - column.strings[i].at));
+            CHECK(column.strings[i].at >= text &&
+                  column.strings[i].size <= (size_t)(text + size - column.strings[i].at));
     free_column(&column);
     free(data);
     free(text);

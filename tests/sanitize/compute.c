@@ -12,7 +12,9 @@ static const char *const numbers[] = {"", "7", " +7\t", "NA", "\"", "\"\"", "\"7
 
 static mr_column column_of(mr_type type, size_t rows)
 {
-    return (mr_column){.type = type, .null = fresh(rows), .numbers = fresh((rows + 1) * sizeof(uint64_t)),
+    return (mr_column){.type = type,
+                       .null = fresh(rows),
+                       .numbers = fresh((rows + 1) * sizeof(uint64_t)),
                        .strings = rows ? fresh(rows * sizeof(mr_string)) : NULL};
 }
 
@@ -124,7 +126,8 @@ static void check_codes(const mr_vector *vector, dice *dice, size_t rows, uint32
                            column_of(MR_TYPE_STRING, entries), column_of(MR_TYPE_INT, entries + 1)};
     uint8_t *letters = exact("aaaaaaaa", 8);
     uint32_t *codes = fresh(rows * sizeof *codes), *original = fresh(rows * sizeof *codes);
-    mr_room room[3] = {{columns[0].numbers, columns[0].strings, columns[0].null, codes}, {0},
+    mr_room room[3] = {{columns[0].numbers, columns[0].strings, columns[0].null, codes},
+                       {0},
                        {columns[2].numbers, columns[2].strings, columns[2].null, fresh(rows * sizeof *codes)}};
     mr_dictionary dictionary = {1, entries, NULL, columns[3].strings};
     mr_step_cache cache = {.room = {.numbers = columns[4].numbers, .null = columns[4].null}};
@@ -138,8 +141,10 @@ static void check_codes(const mr_vector *vector, dice *dice, size_t rows, uint32
         columns[0].strings[i] = codes[i] == entries ? (mr_string){0, 0} : dictionary.strings[codes[i]];
         columns[1].numbers[i] = roll(dice, 64) < share && (share == 64 || i / 20 != 9); /* with one long gap */
     }
-    const mr_step steps[] = {{MR_LENGTH, 2, 0, 0, 0, 1, NULL}, {MR_KEEP, 1, 1, 1, 1, 0, NULL},
-                             {MR_TAKE, 0, 0, 0, 0, 0, NULL}, {MR_TAKE, 2, 2, 2, 2, 0, NULL}};
+    const mr_step steps[] = {{MR_LENGTH, 2, 0, 0, 0, 1, NULL},
+                             {MR_KEEP, 1, 1, 1, 1, 0, NULL},
+                             {MR_TAKE, 0, 0, 0, 0, 0, NULL},
+                             {MR_TAKE, 2, 2, 2, 2, 0, NULL}};
     mr_computer computer = {.column = columns, .room = room, .cache = &cache, .vector = vector, .rows = rows};
     size_t failed, kept = 0;
     CHECK(mr_compute(&computer, steps, 4, &failed) == MR_OK);

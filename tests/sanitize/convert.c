@@ -9,9 +9,22 @@
 #define ROWS 40
 
 static const char *const pieces[] = {
-    "a", "Z", " ", "\t", "12", "-", ".5", "e9", "abcdefgh",
-    "\xC3\xA9", "\xC9\x90", "\xC4\xB0", "\xE1\xBA\x9E", "\xF0\x90\x90\x80", /* letters whose case has another size */
-    "\xFF", "\xE4\xB8",                                                     /* no UTF-8 */
+    "a",
+    "Z",
+    " ",
+    "\t",
+    "12",
+    "-",
+    ".5",
+    "e9",
+    "abcdefgh",
+    "\xC3\xA9",
+    "\xC9\x90",
+    "\xC4\xB0",
+    "\xE1\xBA\x9E",
+    "\xF0\x90\x90\x80", /* letters whose case has another size */
+    "\xFF",
+    "\xE4\xB8", /* no UTF-8 */
 };
 
 static mr_string text_of(dice *dice)
@@ -29,7 +42,7 @@ static mr_string text_of(dice *dice)
 static mr_column column_of(mr_type type, dice *dice)
 {
     mr_column made = {type, 0, fresh(ROWS), fresh(ROWS * sizeof(uint64_t)), fresh(ROWS * sizeof(mr_string)), 0,
-                      0, 0};
+                      0,    0};
     for (size_t i = 0; i < ROWS; i++) {
         uint64_t bits = roll(dice, 3) ? roll(dice, UINT64_MAX) : (uint64_t)(int64_t)((double)roll(dice, 2000) - 1000);
         double real = (double)(int64_t)bits / 1024;

@@ -14,9 +14,12 @@ static void start(mr_distributor *to, dice *dice, const words *all)
         keys[i] = (mr_splitter){exact(key->text, key->len), key->len, 0, 0};
     }
     *to = (mr_distributor){.room = 16384 + roll(dice, 30000), .chunk_bytes = 64u << roll(dice, 7), .hashed = 1};
-    to->splitters = (mr_splitters){keys, count, fresh(MR_SPLITTER_LEVELS * count * sizeof(mr_splitter_word)),
+    to->splitters = (mr_splitters){keys,
+                                   count,
+                                   fresh(MR_SPLITTER_LEVELS * count * sizeof(mr_splitter_word)),
                                    fresh((count + MR_SPLITTER_PAD) * sizeof(uint64_t)),
-                                   fresh(MR_SPLITTER_TABLE * sizeof(uint16_t)), 0};
+                                   fresh(MR_SPLITTER_TABLE * sizeof(uint16_t)),
+                                   0};
     to->pool = fresh(to->room + MR_DISTRIBUTE_SLACK);
     to->chains = fresh((count + 1) * sizeof *to->chains);
     to->tails = fresh((count + 1) * sizeof *to->tails);
@@ -28,8 +31,13 @@ static void end(mr_distributor *to)
 {
     for (uint32_t i = 0; i < to->splitters.count; i++)
         free((void *)to->splitters.keys[i].key);
-    void *blocks[] = {(void *)to->splitters.keys, to->splitters.words, to->splitters.top, to->splitters.below,
-                      to->pool, to->chains, to->tails};
+    void *blocks[] = {(void *)to->splitters.keys,
+                      to->splitters.words,
+                      to->splitters.top,
+                      to->splitters.below,
+                      to->pool,
+                      to->chains,
+                      to->tails};
     for (size_t i = 0; i < sizeof blocks / sizeof *blocks; i++)
         free(blocks[i]);
 }
@@ -130,8 +138,9 @@ static void round_trip(dice *dice, int source)
         size_t piece = 1 + roll(dice, size - at);
         uint8_t *copy = exact(text + at, piece);
         int final = at + piece == size;
-        if (source == LINES ? mr_distribute_lines(&to, &feed, copy, piece, final, &consumed)
-                            : mr_distribute_tokens(&to, mr_tokenize_whitespace_scalar, copy, piece, final, 0, &consumed)) {
+        if (source == LINES
+                ? mr_distribute_lines(&to, &feed, copy, piece, final, &consumed)
+                : mr_distribute_tokens(&to, mr_tokenize_whitespace_scalar, copy, piece, final, 0, &consumed)) {
             CHECK(!to.long_size);
             spill(&to, dice, runs);
         }
@@ -164,7 +173,8 @@ static void code_round(dice *dice)
         const size_t values = (size_t)1 << roll(dice, 9);
         const size_t least = roll(dice, 257 - values);
         for (size_t i = 0; i < WORDS; i++)
-            words[i] |= (uint64_t)(roll(dice, 20) ? least + roll(dice, values) : roll(dice, 256)) << (56 - 8 * position);
+            words[i] |= (uint64_t)(roll(dice, 20) ? least + roll(dice, values) : roll(dice, 256))
+                        << (56 - 8 * position);
     }
     mr_word_code code;
     uint32_t codes[WORDS];

@@ -34,7 +34,8 @@ static void check_normalization(const uint8_t *text, size_t size, dice *dice)
         written = mr_normalize(form, tight, size, 0, out, room);
         if (written != MR_NORMALIZE_NO_ROOM) {
             uint8_t *again = fresh(8 * written + 256);
-            CHECK(mr_normalize(form, out, written, 0, again, 8 * written + 256) == written && !memcmp(out, again, written));
+            CHECK(mr_normalize(form, out, written, 0, again, 8 * written + 256) == written &&
+                  !memcmp(out, again, written));
             free(again);
         }
         free(out);
@@ -58,7 +59,8 @@ static void check_text(const mr_dispatch *cpu, const uint8_t *text, size_t size,
     mr_words *words = fresh(sizeof *words);
     mr_minhash *minhash = fresh(sizeof *minhash);
     uint16_t signatures[2][MR_MINHASH_MAX];
-    mr_minhash_seed(minhash, 1 + (unsigned)roll(dice, size < 200 ? MR_MINHASH_MAX : 60), 1 + (unsigned)roll(dice, 64), size);
+    mr_minhash_seed(minhash, 1 + (unsigned)roll(dice, size < 200 ? MR_MINHASH_MAX : 60), 1 + (unsigned)roll(dice, 64),
+                    size);
     mr_minhash_sign(cpu->shingles, minhash, words, text, size, signatures[0]);
     mr_minhash_sign(&mr_shingles_scalar, minhash, words, text, size, signatures[1]);
     CHECK(!memcmp(signatures[0], signatures[1], 2 * minhash->hashes));
@@ -71,12 +73,14 @@ static void check_text(const mr_dispatch *cpu, const uint8_t *text, size_t size,
 
 void check_corpus_documents(void)
 {
-    static const char *const pieces[] = {"a ",     "B",      "\n",     "\"",     "\\",     "\1",     "\u023A", "\u4E2D", "\U00020000",
-                                         "\u2014", "\u1000", "\u0301", "\u0323", "\uFDFA", "\uAC01", "\u11A8"};
+    static const char *const pieces[] = {"a ",     "B",      "\n",         "\"",     "\\",     "\1",
+                                         "\u023A", "\u4E2D", "\U00020000", "\u2014", "\u1000", "\u0301",
+                                         "\u0323", "\uFDFA", "\uAC01",     "\u11A8"};
     enum { KINDS = sizeof pieces / sizeof *pieces };
     dice dice = {1997};
     for (unsigned round = 0; round < 300; round++) {
-        size_t size = 0, least = roll(&dice, round % 2 ? 140 : 10000), first = roll(&dice, KINDS), used = 1 + round % 3 * 4;
+        size_t size = 0, least = roll(&dice, round % 2 ? 140 : 10000), first = roll(&dice, KINDS),
+               used = 1 + round % 3 * 4;
         uint8_t *text = fresh(least + 4 + MR_DOCUMENT_SLACK);
         while (size < least)
             for (const char *piece = pieces[(first + roll(&dice, used)) % KINDS]; *piece;)

@@ -22,12 +22,12 @@
 #include "shuffle/mr_sort.h"
 #include "shuffle/mr_table.h"
 
-#define CHECK(condition)                                                           \
-    do {                                                                           \
-        if (!(condition)) {                                                        \
+#define CHECK(condition)                                                            \
+    do {                                                                            \
+        if (!(condition)) {                                                         \
             fprintf(stderr, "%s:%d: not so: %s\n", __FILE__, __LINE__, #condition); \
-            exit(1);                                                               \
-        }                                                                          \
+            exit(1);                                                                \
+        }                                                                           \
     } while (0)
 
 typedef struct {

@@ -124,8 +124,22 @@ static void make_model(model_file *file, dice *dice)
 
 static void damage(const model_file *file, dice *dice, uint8_t *bytes, size_t size)
 {
-    static const int64_t borders[] = {0, 1, 2, -1, -2, 16, 17, 64, 65, 1 << 16, INT32_MAX, INT32_MIN, INT64_MAX,
-                                      INT64_MIN, (int64_t)1 << 32, (int64_t)1 << 62};
+    static const int64_t borders[] = {0,
+                                      1,
+                                      2,
+                                      -1,
+                                      -2,
+                                      16,
+                                      17,
+                                      64,
+                                      65,
+                                      1 << 16,
+                                      INT32_MAX,
+                                      INT32_MIN,
+                                      INT64_MAX,
+                                      INT64_MIN,
+                                      (int64_t)1 << 32,
+                                      (int64_t)1 << 62};
     static const uint32_t floats[] = {0x7FC00000, 0x7F800000, 0xFF800000, 0x7F7FFFFF, 0x49742000};
     const size_t field = roll(dice, file->fields);
     const size_t offset = file->field_offsets[field];
@@ -147,8 +161,8 @@ static void damage(const model_file *file, dice *dice, uint8_t *bytes, size_t si
 
 static uint8_t *make_pieces(dice *dice, size_t size)
 {
-    static const char *const pieces[] = {"a", "b", "\u044F", "\U0001F600", "\x80", "\xFF", "\1", " ", "\n", " a ",
-                                         " __label__0", "</s>"};
+    static const char *const pieces[] = {"a",  "b", "\u044F", "\U0001F600", "\x80",        "\xFF",
+                                         "\1", " ", "\n",     " a ",        " __label__0", "</s>"};
     const uint64_t kinds = 1 + roll(dice, sizeof pieces / sizeof *pieces); /* the first ones make long words */
     uint8_t *text = fresh(size + MR_FASTTEXT_SLACK);
     for (size_t at = 0; at < size + MR_FASTTEXT_SLACK;)

@@ -58,7 +58,8 @@ static void check_list(dice *dice, uint64_t *values, size_t count, mr_selection 
 static void check_quantiles(dice *dice)
 {
     const size_t rows = 1 + roll(dice, 4000), groups = 1 + roll(dice, 3), room = 2 + 2 * roll(dice, rows);
-    const uint64_t different = (uint64_t)1 << roll(dice, 1 + roll(dice, 64)), factor = roll(dice, 2) ? 1 : UINT64_MAX / 3;
+    const uint64_t different = (uint64_t)1 << roll(dice, 1 + roll(dice, 64)),
+                   factor = roll(dice, 2) ? 1 : UINT64_MAX / 3;
     mr_column column = {.type = MR_TYPE_INT, .null = fresh(rows), .numbers = fresh(8 * rows)};
     uint32_t *numbers = fresh(4 * rows);
     for (size_t row = 0; row < rows; row++) {
@@ -95,7 +96,8 @@ static mr_bucket_sorter sorted_records(const mr_buckets_buffer *buffer)
         const uint8_t *key = mr_buckets_value(at, &len);
         at = mr_buckets_value(key + len, &size);
         at += size;
-        sorter.entries[sorter.count++] = (mr_bucket_entry){mr_word_padded(key, len), (uint32_t)(key - sorter.data), (uint32_t)len};
+        sorter.entries[sorter.count++] =
+            (mr_bucket_entry){mr_word_padded(key, len), (uint32_t)(key - sorter.data), (uint32_t)len};
     }
     mr_bucket_sort(&sorter);
     return sorter;
@@ -118,9 +120,12 @@ static void check_groups(dice *dice, const mr_column *columns, size_t rows, mr_b
 {
     const uint32_t by[] = {0, 1};
     const mr_type types[] = {MR_TYPE_BINARY, MR_TYPE_INT};
-    mr_state state[] = {{.kind = MR_STATE_ROWS}, {MR_STATE_NULLS, MR_TYPE_INT, 2, 2, 0, 0, 0},
-                        {MR_STATE_SUM, MR_TYPE_INT, 2, 2, 0, 0, 0}, {MR_STATE_SQUARES, MR_TYPE_INT, 1, 1, 0, 0, 0},
-                        {MR_STATE_MAX, MR_TYPE_BINARY, 3, 3, 0, 0, 0}, {MR_STATE_TOP, MR_TYPE_BINARY, 3, 3, 2, 0, 0}};
+    mr_state state[] = {{.kind = MR_STATE_ROWS},
+                        {MR_STATE_NULLS, MR_TYPE_INT, 2, 2, 0, 0, 0},
+                        {MR_STATE_SUM, MR_TYPE_INT, 2, 2, 0, 0, 0},
+                        {MR_STATE_SQUARES, MR_TYPE_INT, 1, 1, 0, 0, 0},
+                        {MR_STATE_MAX, MR_TYPE_BINARY, 3, 3, 0, 0, 0},
+                        {MR_STATE_TOP, MR_TYPE_BINARY, 3, 3, 2, 0, 0}};
     mr_states states = {.state = state, .count = 6};
     mr_states_place(&states);
     const mr_grouping_table table = {.by = by, .by_count = 2, .states = &states};
@@ -133,22 +138,27 @@ static void check_groups(dice *dice, const mr_column *columns, size_t rows, mr_b
             free(records.text), records.text = fresh(records.room = records.want + roll(dice, 2) * roll(dice, 3000));
     }
     const mr_state_folder folder = {&states, fresh(8 * states.words), fresh(8 * states.limbs)};
-    const mr_result result[] = {{.kind = MR_RESULT_KEY}, {.kind = MR_RESULT_KEY, .index = 1}, {.kind = MR_RESULT_ROWS},
+    const mr_result result[] = {{.kind = MR_RESULT_KEY},
+                                {.kind = MR_RESULT_KEY, .index = 1},
+                                {.kind = MR_RESULT_ROWS},
                                 {.kind = MR_RESULT_STATE, .index = 2, .nulls = 1}};
     static uint8_t null[4][MR_BATCH];
     static uint64_t numbers[4][MR_BATCH];
     static mr_string strings[MR_BATCH];
     mr_column made[4];
     for (int r = 0; r < 4; r++)
-        made[r] = (mr_column){.type = r ? MR_TYPE_INT : types[0], .null = null[r], .numbers = numbers[r], .strings = strings};
-    mr_result_table results = {.key = types, .key_count = 2, .folder = &folder, .result = result, .column = made, .results = 4};
+        made[r] =
+            (mr_column){.type = r ? MR_TYPE_INT : types[0], .null = null[r], .numbers = numbers[r], .strings = strings};
+    mr_result_table results = {
+        .key = types, .key_count = 2, .folder = &folder, .result = result, .column = made, .results = 4};
     mr_bucket_sorter sorter = sorted_records(buffer);
     mr_group_blocks blocks = {.folder = &folder, .out = fresh(1), .room = 1};
     uint64_t totals[2] = {0};
     for (mr_status status; (status = mr_group_blocks_add(&blocks, &sorter)) != MR_OK;) {
         CHECK(status == MR_NEED_FLUSH);
         add_results(&results, blocks.out, blocks.done, totals);
-        uint8_t *out = memcpy(fresh(blocks.room = blocks.want + roll(dice, 2) * 9000), blocks.out + blocks.done, blocks.open);
+        uint8_t *out =
+            memcpy(fresh(blocks.room = blocks.want + roll(dice, 2) * 9000), blocks.out + blocks.done, blocks.open);
         free(blocks.out);
         blocks.out = out, blocks.done = 0;
     }
@@ -183,7 +193,8 @@ static void check_top(dice *dice, const mr_column *columns, size_t rows, mr_buck
     size_t known = roll(dice, buffer->count + 1);
     mr_top_rows_prune(&bounds, &layout, zeros, &known, buffer);
     mr_bucket_sorter sorter = sorted_records(buffer);
-    const mr_top_selector selector = {limit, {1, 1}, fresh(buffer->used + 4 * sorter.count + MR_BUCKET_SLACK), sorter.scratch};
+    const mr_top_selector selector = {
+        limit, {1, 1}, fresh(buffer->used + 4 * sorter.count + MR_BUCKET_SLACK), sorter.scratch};
     CHECK(mr_top_rows_select(&selector, sorter.data, sorter.entries, &sorter.count) == MR_OK);
     CHECK(sorter.count == (rows < limit ? rows : limit));
     const uint32_t into[] = {MR_FLAT_SKIP, MR_FLAT_SKIP, 0, MR_FLAT_SKIP};
@@ -207,15 +218,20 @@ static mr_string some_text(dice *dice, size_t size, const char *letters)
 
 static void check_rows(dice *dice)
 {
-    const size_t rows = 1 + roll(dice, MR_BATCH), longest = 1 + roll(dice, 1 + roll(dice, 40)), size = 1 + roll(dice, 24);
+    const size_t rows = 1 + roll(dice, MR_BATCH), longest = 1 + roll(dice, 1 + roll(dice, 40)),
+                 size = 1 + roll(dice, 24);
     const uint64_t different = (uint64_t)1 << roll(dice, 1 + roll(dice, 64));
     mr_column columns[4];
     for (int c = 0; c < 4; c++)
-        columns[c] = (mr_column){.type = c % 3 ? MR_TYPE_INT : MR_TYPE_BINARY, .null = fresh(rows),
-                                 .numbers = fresh(8 * rows), .strings = fresh(rows * sizeof(mr_string))};
+        columns[c] = (mr_column){.type = c % 3 ? MR_TYPE_INT : MR_TYPE_BINARY,
+                                 .null = fresh(rows),
+                                 .numbers = fresh(8 * rows),
+                                 .strings = fresh(rows * sizeof(mr_string))};
     for (size_t row = 0; row < rows; row++) {
         columns[0].nulls += columns[0].null[row] = !roll(dice, 9);
-        columns[0].strings[row] = some_text(dice, roll(dice, longest), "\0\xff" "aaaaaa");
+        columns[0].strings[row] = some_text(dice, roll(dice, longest),
+                                            "\0\xff"
+                                            "aaaaaa");
         columns[1].numbers[row] = roll(dice, different) - different / 2;
         columns[2].numbers[row] = row;
         columns[3].strings[row] = some_text(dice, size, "abbbbbbb"); /* of one size, so that none begins with another */

@@ -1,5 +1,5 @@
-/* The group table: whichever way rows find their groups, and whichever of them go through cells, keys and states have the
- * bytes that mr_ordered.h and mr_state_add() give. */
+/* The group table: whichever way rows find their groups, and whichever of them go through cells, keys and states have
+ * the bytes that mr_ordered.h and mr_state_add() give. */
 #include <math.h>
 
 #include "driver.h"
@@ -42,7 +42,8 @@ static void open_source(key_source *source, dice *dice, mr_type type, uint32_t i
         memset(source->text[id], 0, TEXT);
         source->text[id][at] = (uint8_t)id, source->text[id][at + 1] = (uint8_t)(id >> 8);
         source->strings[id] = (mr_string){source->text[id], size};
-        source->numbers[id] = type == MR_TYPE_FLOAT ? bits_of(id == 1 ? NAN : id * 0.5) : source->first + id * source->stride;
+        source->numbers[id] =
+            type == MR_TYPE_FLOAT ? bits_of(id == 1 ? NAN : id * 0.5) : source->first + id * source->stride;
     }
 }
 
@@ -72,9 +73,10 @@ static void make_keys(key_source *source, dice *dice, mr_column *column, size_t 
 /* Fills a column with values that fit cells, or with some at and beyond their limits. */
 static void make_values(dice *dice, mr_column *column, size_t rows, int has_outliers)
 {
-    const int64_t ints[] = {INT64_MIN, INT64_MAX, 1ll << 48, (1ll << 48) - 1, -(1ll << 48),
-                            1 << 24, (1 << 24) - 1, -(1 << 24)};
-    const double floats[] = {INFINITY, -INFINITY, NAN, -0.0, 5e-324, 1e-300, 1.7e308, -1e-9, 0x1p16, 0x1.fffffffffffffp15};
+    const int64_t ints[] = {INT64_MIN,    INT64_MAX, 1ll << 48,     (1ll << 48) - 1,
+                            -(1ll << 48), 1 << 24,   (1 << 24) - 1, -(1 << 24)};
+    const double floats[] = {INFINITY, -INFINITY, NAN,   -0.0,   5e-324,
+                             1e-300,   1.7e308,   -1e-9, 0x1p16, 0x1.fffffffffffffp15};
     uint64_t null_odds = roll(dice, 3) ? 0 : 1 + roll(dice, 9);
     uint64_t odds = has_outliers && !roll(dice, 4) ? 1 + roll(dice, 900) : 0;
     uint64_t outlier = column->type == MR_TYPE_FLOAT ? bits_of(floats[roll(dice, 10)]) : (uint64_t)ints[roll(dice, 8)];
@@ -89,8 +91,8 @@ static void make_values(dice *dice, mr_column *column, size_t rows, int has_outl
 
 static uint32_t choose_states(dice *dice, const mr_column *columns, mr_state *state)
 {
-    const mr_state_kind kinds[] = {MR_STATE_NULLS, MR_STATE_SUM, MR_STATE_SUM, MR_STATE_MIN, MR_STATE_MAX,
-                                   MR_STATE_SQUARES, MR_STATE_PRODUCTS, MR_STATE_LAST};
+    const mr_state_kind kinds[] = {MR_STATE_NULLS, MR_STATE_SUM,     MR_STATE_SUM,      MR_STATE_MIN,
+                                   MR_STATE_MAX,   MR_STATE_SQUARES, MR_STATE_PRODUCTS, MR_STATE_LAST};
     uint32_t count = 1 + (uint32_t)roll(dice, 15);
     state[0] = (mr_state){.kind = MR_STATE_ROWS, .column = KEYS, .other = KEYS};
     for (uint32_t s = 1; s < count; s++) {
@@ -154,10 +156,12 @@ static void check_case(dice *dice, mr_column *columns)
     static key_source sources[KEYS];
     static reference wanted;
     const mr_type types[] = {MR_TYPE_INT, MR_TYPE_DATE, MR_TYPE_STRING, MR_TYPE_FLOAT};
-    const uint32_t by[KEYS] = {0, 1, 2}, most_ids[] = {1, IDS - 1, 76, 17}, by_count = (uint32_t)roll(dice, 12) * 3 / 10;
+    const uint32_t by[KEYS] = {0, 1, 2}, most_ids[] = {1, IDS - 1, 76, 17},
+                   by_count = (uint32_t)roll(dice, 12) * 3 / 10;
     for (uint32_t k = 0; k < by_count; k++) {
         columns[k].type = types[roll(dice, 4)];
-        open_source(&sources[k], dice, columns[k].type, roll(dice, 3) ? most_ids[by_count] : 1 + (uint32_t)roll(dice, 2));
+        open_source(&sources[k], dice, columns[k].type,
+                    roll(dice, 3) ? most_ids[by_count] : 1 + (uint32_t)roll(dice, 2));
     }
     mr_state state[16];
     mr_states states = {state, choose_states(dice, columns, state), 0, 0, 1};
@@ -200,8 +204,10 @@ void check_grouping(void)
     dice dice = {1951};
     mr_column columns[KEYS + VALUES];
     for (int c = 0; c < KEYS + VALUES; c++)
-        columns[c] = (mr_column){.type = c < KEYS + 2 ? MR_TYPE_INT : MR_TYPE_FLOAT, .null = fresh(MR_BATCH),
-                                 .numbers = fresh(MR_BATCH * 8), .strings = fresh(MR_BATCH * sizeof(mr_string)),
+        columns[c] = (mr_column){.type = c < KEYS + 2 ? MR_TYPE_INT : MR_TYPE_FLOAT,
+                                 .null = fresh(MR_BATCH),
+                                 .numbers = fresh(MR_BATCH * 8),
+                                 .strings = fresh(MR_BATCH * sizeof(mr_string)),
                                  .codes = fresh(MR_BATCH * 4)};
     for (int round = 0; round < 150; round++)
         check_case(&dice, columns);

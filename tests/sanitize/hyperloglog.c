@@ -2,7 +2,10 @@
 #include "driver.h"
 #include "aggregates/mr_hyperloglog.h"
 
-static uint8_t *zeroed(size_t size) { return memset(fresh(size), 0, size); }
+static uint8_t *zeroed(size_t size)
+{
+    return memset(fresh(size), 0, size);
+}
 
 /* Token by token and bit by bit. */
 static uint8_t *expected_registers(const words *all, unsigned precision)
@@ -21,7 +24,8 @@ static uint8_t *expected_registers(const words *all, unsigned precision)
 }
 
 /* Feeds text in pieces, each in a block of its own that is gone before the next. */
-static void feed(mr_hyperloglog *sketch, dice *dice, mr_tokenize_fn tokenize, const uint8_t *text, size_t len, int lower)
+static void feed(mr_hyperloglog *sketch, dice *dice, mr_tokenize_fn tokenize, const uint8_t *text, size_t len,
+                 int lower)
 {
     size_t longest = roll(dice, 2) ? len : 1 + roll(dice, 9000), size = longest;
     for (size_t at = 0; at < len;) {

@@ -25,8 +25,8 @@ static mr_key_field random_field(dice *dice, int is_record)
 /* Draws from a few pieces only, so that the longest encodings occur, such as that of "1a1a1a" as a version. */
 static uint8_t *random_line(dice *dice, size_t size)
 {
-    static const char *const PIECES[] = {"1", "0", "97", "1a", ".a1", ".",   "-",   "+",    "e",  "p-", "0x",
-                                         "f", " ", "\t", ",",  "~",   "inf", "nan", "nan(", ")",  "K",  "dec", "\x80"};
+    static const char *const PIECES[] = {"1", "0",  "97", "1a", ".a1", ".",   "-",    "+", "e", "p-",  "0x",  "f",
+                                         " ", "\t", ",",  "~",  "inf", "nan", "nan(", ")", "K", "dec", "\x80"};
     const char *chosen[6];
     size_t count = 1 + roll(dice, 6);
     for (size_t i = 0; i < count; i++)

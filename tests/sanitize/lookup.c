@@ -42,8 +42,13 @@ static uint8_t *build(mr_lookup_table *table, mr_lookup_kind kind, const mr_colu
                       size_t rows, size_t *size)
 {
     mr_lookup_shape *shape = &table->shape;
-    *shape = (mr_lookup_shape){.kind = kind, .has_text_keys = keys->type != MR_TYPE_INT, .least = INT64_MAX,
-                               .most = INT64_MIN, .has_starts = 1, .columns = 1, .width = 2};
+    *shape = (mr_lookup_shape){.kind = kind,
+                               .has_text_keys = keys->type != MR_TYPE_INT,
+                               .least = INT64_MAX,
+                               .most = INT64_MIN,
+                               .has_starts = 1,
+                               .columns = 1,
+                               .width = 2};
     mr_lookup_measure(shape, keys, rows);
     shape->text_bytes = mr_lookup_text_bytes(values, rows);
     shape->keys = kind == MR_LOOKUP_DIRECT && shape->rows ? (uint64_t)(shape->most - shape->least) + 1 : shape->rows;

@@ -254,7 +254,7 @@ typedef struct {
     output joined[KEYS]; /* the values of each key */
     output apart[KEYS];  /* its records, in the order of the runs */
     int present[KEYS];
-    uint8_t *key[KEYS];  /* ascending; many share a word */
+    uint8_t *key[KEYS]; /* ascending; many share a word */
     size_t len[KEYS];
 } lists;
 

@@ -62,8 +62,8 @@ static size_t expand_piece(mr_tokenize_fn tokenize, const uint8_t *text, size_t 
     size_t done = 0, consumed, written, want;
     for (mr_status status = MR_NEED_FLUSH; status == MR_NEED_FLUSH;) {
         uint8_t *piece = exact(text + done, len - done), *out = fresh(room);
-        status = mr_ngrams_expand(tokenize, piece, len - done, final, lower, rule, out, room, &consumed, &written,
-                                  &want);
+        status =
+            mr_ngrams_expand(tokenize, piece, len - done, final, lower, rule, out, room, &consumed, &written, &want);
         CHECK(consumed <= len - done && written <= room);
         CHECK(status == MR_OK ? !want : status == MR_NEED_FLUSH && want > room - written);
         append(into, out, written);
@@ -98,8 +98,8 @@ static void ngrams_round(dice *dice, const mr_dispatch *dispatch, size_t len)
     size_t room = roll(dice, 3) ? 70000 : roll(dice, 900);
     for (size_t at = 0; at < len;) {
         size_t stop = len - at < size ? len : at + size;
-        size_t done = expand_piece(dispatch->tokenize[tokenizer], text + at, stop - at, stop == len, lower, &rule, room,
-                                   &found);
+        size_t done =
+            expand_piece(dispatch->tokenize[tokenizer], text + at, stop - at, stop == len, lower, &rule, room, &found);
         size = done ? longest : 2 * size;
         at += done;
     }

@@ -73,12 +73,20 @@ static void check_value(dice *dice, mr_type type, uint64_t bits)
 static void check_time_texts(dice *dice)
 {
     static const char *const texts[][2] = {
-        {"[01/Mar/2026:03:00:01 -0700]", "DMY"}, {"Sun, 01 Mar 26 11:00:01 +0100 (CET)", "MDY"},
-        {"Sunday, 01-Mar-26 05:00:01 EST", "YMD"}, {"Sun Mar  1 10:00:01.0 UTC 2026", "DMY"},
-        {"2026-W09-7T11:00:01,0+01:00[Europe/Berlin]", "DMY"}, {"2026060T090001\xE2\x88\x92" "01", "DMY"},
-        {"3/1/26, 10:00:01 AM", "MDY"}, {"26.03.01 10:00:01Z", "YMD"}, {"1772359201", "%s"},
+        {"[01/Mar/2026:03:00:01 -0700]", "DMY"},
+        {"Sun, 01 Mar 26 11:00:01 +0100 (CET)", "MDY"},
+        {"Sunday, 01-Mar-26 05:00:01 EST", "YMD"},
+        {"Sun Mar  1 10:00:01.0 UTC 2026", "DMY"},
+        {"2026-W09-7T11:00:01,0+01:00[Europe/Berlin]", "DMY"},
+        {"2026060T090001\xE2\x88\x92"
+         "01",
+         "DMY"},
+        {"3/1/26, 10:00:01 AM", "MDY"},
+        {"26.03.01 10:00:01Z", "YMD"},
+        {"1772359201", "%s"},
         {"Sun March 01 26 10:00:01.0am +00:00", "%a %B %d %y %I:%M:%S.%f%p %z"},
-        {"2026 09 7 10:00:01 GMT%", "%G %V %u %H:%M:%S %Z%%"}, {"2026 09 0 100001", "%Y %U %w %H%M%S"},
+        {"2026 09 7 10:00:01 GMT%", "%G %V %u %H:%M:%S %Z%%"},
+        {"2026 09 0 100001", "%Y %U %w %H%M%S"},
         {"2026 60 100001", "%Y %j %H%M%S"},
     };
     enum { COUNT = sizeof texts / sizeof *texts };

@@ -8,8 +8,9 @@ enum { TEXTS = 3, ROUNDS = 800, RULES = MR_QUALITY_STATISTICS };
 
 static uint8_t *make_pieces(dice *dice, size_t size)
 {
-    static const char *const pieces[] = {"a", " ", "\n", "#", ".", "b ", "\r\n", "[1]", "]", "\u2026", "\u2028", "-",
-                                         "\u044F", "\u2019", "\U0001F600", "use cookies", "\xFF", "\x80"};
+    static const char *const pieces[] = {"a",      " ",      "\n",         "#",           ".",      "b ",
+                                         "\r\n",   "[1]",    "]",          "\u2026",      "\u2028", "-",
+                                         "\u044F", "\u2019", "\U0001F600", "use cookies", "\xFF",   "\x80"};
     size_t kinds = sizeof pieces / sizeof *pieces, first = roll(dice, kinds), used = 1 + roll(dice, kinds);
     uint8_t *text = fresh(size);
     for (size_t at = 0; at < size;)

@@ -12,9 +12,9 @@ typedef struct {
     mr_radix radix;
     uint64_t *splitters;
     const words *expected;
-    int64_t *found; /* for each of the expected words */
-    uint32_t document;       /* the newest */
-    int64_t repeats;         /* how often each table was taken */
+    int64_t *found;    /* for each of the expected words */
+    uint32_t document; /* the newest */
+    int64_t repeats;   /* how often each table was taken */
     dice *dice;
 } sorter;
 

@@ -16,8 +16,14 @@ static void batch_start(batch *batch)
 {
     for (unsigned c = 0; c < FIELDS; c++) {
         int is_text = mr_type_is_text(types[c]);
-        batch->column[c] = (mr_column){types[c], 0, fresh(MR_BATCH), is_text ? 0 : fresh(MR_BATCH * sizeof(uint64_t)),
-                                       is_text ? fresh(MR_BATCH * sizeof(mr_string)) : 0, 0, 0, 0};
+        batch->column[c] = (mr_column){types[c],
+                                       0,
+                                       fresh(MR_BATCH),
+                                       is_text ? 0 : fresh(MR_BATCH * sizeof(uint64_t)),
+                                       is_text ? fresh(MR_BATCH * sizeof(mr_string)) : 0,
+                                       0,
+                                       0,
+                                       0};
     }
 }
 
@@ -58,20 +64,34 @@ static uint64_t read_csv(const mr_dispatch *dispatch, const uint8_t *text, size_
     static const uint8_t guessed[FIELDS] = {1, MR_CSV_GUESSED | MR_CSV_GAPS | MR_CSV_SHORTEST | MR_CSV_EXACT, 1, 0};
     static const mr_csv_separators separators[4][FIELDS] = {
         {{0}}, {{0}}, {{0, ' '}, {0, ' '}}, {{'1', '.'}, {'1', '.'}}};
-    const mr_csv_dialect dialects[4] = {
-        {0},
-        {.lazy_quotes = 1, .skip_spaces = 1, .trailing = 2, .comment = '1', .keeps_rows = 1,
-         .header = {(const uint8_t *)"1,2.5,x,y,z", 11}},
-        {.escape = '2', .comment = '-', .drop_empty = 1},
-        {.leading = 1}};
+    const mr_csv_dialect dialects[4] = {{0},
+                                        {.lazy_quotes = 1,
+                                         .skip_spaces = 1,
+                                         .trailing = 2,
+                                         .comment = '1',
+                                         .keeps_rows = 1,
+                                         .header = {(const uint8_t *)"1,2.5,x,y,z", 11}},
+                                        {.escape = '2', .comment = '-', .drop_empty = 1},
+                                        {.leading = 1}};
     batch batch;
     batch_start(&batch);
-    mr_csv csv = {.dialect = dialects[kind % 4], .mask = dispatch->mask, .numbers = dispatch->csv_numbers,
-                  .find_ends = dispatch->csv_ends, .delimiter = ',', .quote = '"', .quotes = 1, .fields = FIELDS,
-                  .columns = FIELDS, .field = field, .guessed = guessed, .separators = separators[kind % 4],
+    mr_csv csv = {.dialect = dialects[kind % 4],
+                  .mask = dispatch->mask,
+                  .numbers = dispatch->csv_numbers,
+                  .find_ends = dispatch->csv_ends,
+                  .delimiter = ',',
+                  .quote = '"',
+                  .quotes = 1,
+                  .fields = FIELDS,
+                  .columns = FIELDS,
+                  .field = field,
+                  .guessed = guessed,
+                  .separators = separators[kind % 4],
                   .column = batch.column,
-                  .ends = fresh(MR_CSV_ENDS(FIELDS + 2) * sizeof(uint32_t)), .lines = fresh((MR_CSV_SCAN + 1) * 4),
-                  .masks = fresh(MR_CSV_SCAN / MR_MASK_LANE * MR_MASK_BYTES * sizeof(uint64_t)), .spare = fresh(len)};
+                  .ends = fresh(MR_CSV_ENDS(FIELDS + 2) * sizeof(uint32_t)),
+                  .lines = fresh((MR_CSV_SCAN + 1) * 4),
+                  .masks = fresh(MR_CSV_SCAN / MR_MASK_LANE * MR_MASK_BYTES * sizeof(uint64_t)),
+                  .spare = fresh(len)};
     uint64_t sum = 0;
     for (size_t at = 0; at < len;) {
         size_t rows;
@@ -101,7 +121,9 @@ static uint64_t read_csv(const mr_dispatch *dispatch, const uint8_t *text, size_
 static uint64_t read_json(const mr_dispatch *dispatch, const uint8_t *text, size_t len)
 {
     const uint8_t *names = (const uint8_t *)"abcde";
-    const mr_json_key root[4] = {{names, 1, 0, MR_JSON_NONE}, {names + 1, 1, 1, MR_JSON_NONE}, {names + 3, 1, 3, 1},
+    const mr_json_key root[4] = {{names, 1, 0, MR_JSON_NONE},
+                                 {names + 1, 1, 1, MR_JSON_NONE},
+                                 {names + 3, 1, 3, 1},
                                  {names + 4, 1, 4, MR_JSON_NONE}};
     const mr_json_key inner[1] = {{names + 2, 1, 2, MR_JSON_NONE}};
     const uint8_t guessed[FIELDS] = {1 + len % 5 % 2, len % 7 % 3, 1, 0};
@@ -122,8 +144,13 @@ static uint64_t read_json(const mr_dispatch *dispatch, const uint8_t *text, size
     }
     batch batch;
     batch_start(&batch);
-    mr_json json = {.object = tree, .columns = FIELDS, .rest = MR_JSON_NONE, .guessed = guessed,
-                    .column = batch.column, .seen = fresh(FIELDS * sizeof(uint32_t)), .spare = fresh(len)};
+    mr_json json = {.object = tree,
+                    .columns = FIELDS,
+                    .rest = MR_JSON_NONE,
+                    .guessed = guessed,
+                    .column = batch.column,
+                    .seen = fresh(FIELDS * sizeof(uint32_t)),
+                    .spare = fresh(len)};
     json.nulls = len % 3 ? 0 : 2;
     json.null = nulls;
     if (len % 2) { /* the column of JSON has whole lines, too */
@@ -216,13 +243,41 @@ static void check_base64(dice *dice)
 
 void check_readers(void)
 {
-    static const char *const csv[] = {"1,2.5,x,y,z\n", "1,2.5,x,y,\xFF\n", "-77,1e9,\"a \"\"b\"\",,\n", ",,,,\n", "\"",
-                                      "\n", "\r\n", ",", "123456789012", "0.25", "\xC3\xA9", "\"two\nlines\",", " 7"};
-    static const char *const json[] = {"{\"a\":1,\"b\":2.5,\"d\":{\"c\":\"x\"}}\n", "{\"a\":1,\"b\":-0.25e3}\n", "{", "}",
-                                       "\"", "\\", "\n", ":", ",", "[", "]", "\"a\"", "{\"d\":{\"c\":\"\\u00e9\\n\"}}\n",
-                                       "{\"x\":[1,{}],\"b\":null}\n", "{\"e\":\"/+Bc\",\"a\":1}\n",
-                                       "{\"e\":\"\\/w==\"}\n", " ", "17", "{\"b\":NaN,\"\\q\":-Infinity}\n",
-                                       "{\"b\":9007199254740993}\n", "{\"b\":\"2.5\",\"a\":\"a\"}\n", "\\ud83d\\ude00"};
+    static const char *const csv[] = {"1,2.5,x,y,z\n",
+                                      "1,2.5,x,y,\xFF\n",
+                                      "-77,1e9,\"a \"\"b\"\",,\n",
+                                      ",,,,\n",
+                                      "\"",
+                                      "\n",
+                                      "\r\n",
+                                      ",",
+                                      "123456789012",
+                                      "0.25",
+                                      "\xC3\xA9",
+                                      "\"two\nlines\",",
+                                      " 7"};
+    static const char *const json[] = {"{\"a\":1,\"b\":2.5,\"d\":{\"c\":\"x\"}}\n",
+                                       "{\"a\":1,\"b\":-0.25e3}\n",
+                                       "{",
+                                       "}",
+                                       "\"",
+                                       "\\",
+                                       "\n",
+                                       ":",
+                                       ",",
+                                       "[",
+                                       "]",
+                                       "\"a\"",
+                                       "{\"d\":{\"c\":\"\\u00e9\\n\"}}\n",
+                                       "{\"x\":[1,{}],\"b\":null}\n",
+                                       "{\"e\":\"/+Bc\",\"a\":1}\n",
+                                       "{\"e\":\"\\/w==\"}\n",
+                                       " ",
+                                       "17",
+                                       "{\"b\":NaN,\"\\q\":-Infinity}\n",
+                                       "{\"b\":9007199254740993}\n",
+                                       "{\"b\":\"2.5\",\"a\":\"a\"}\n",
+                                       "\\ud83d\\ude00"};
     dice dice = {23};
     for (size_t round = 0; round < 20000; round++)
         check_base64(&dice);

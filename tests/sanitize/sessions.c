@@ -76,7 +76,10 @@ static void take_all(mr_sessions *sessions, window *rows, size_t count)
     }
 }
 
-static int64_t cell_of(int64_t time, int64_t gap) { return time / gap - (time % gap < 0); }
+static int64_t cell_of(int64_t time, int64_t gap)
+{
+    return time / gap - (time % gap < 0);
+}
 
 /* Whether a row's piece comes before another one's: by cell, and there first the doubtful rows, as they were
  * numbered. */
@@ -100,8 +103,13 @@ static void check_story(dice *dice, mr_state_folder *folder)
     memcpy(naive, rows, count * sizeof *rows);
     memset(taken, 0, count);
     uint64_t late = take_in_order(naive, count, gap);
-    mr_sessions sessions = {.gap = gap, .folder = folder, .border = INT64_MAX, .before = INT64_MIN,
-                            .held = fresh(0), .bytes = fresh(0), .open = fresh(0)};
+    mr_sessions sessions = {.gap = gap,
+                            .folder = folder,
+                            .border = INT64_MAX,
+                            .before = INT64_MIN,
+                            .held = fresh(0),
+                            .bytes = fresh(0),
+                            .open = fresh(0)};
     for (size_t left = count; left; left--) {
         size_t next = count;
         for (size_t i = 0; i < count; i++)
@@ -110,8 +118,14 @@ static void check_story(dice *dice, mr_state_folder *folder)
         int64_t time = rows[next].start, from = cell_of(time, gap) * gap;
         int doubtful = time <= rows[next].cutoff;
         uint8_t *states = exact("\1", 1);
-        mr_piece piece = {.start = time, .last = time, .doubtful = doubtful, .changed = 1, .cutoff = rows[next].cutoff,
-                          .turn = (int64_t)next, .states = states, .size = 1};
+        mr_piece piece = {.start = time,
+                          .last = time,
+                          .doubtful = doubtful,
+                          .changed = 1,
+                          .cutoff = rows[next].cutoff,
+                          .turn = (int64_t)next,
+                          .states = states,
+                          .size = 1};
         for (mr_status status; (status = mr_sessions_add(&sessions, &piece, doubtful ? from : time)) != MR_OK;) {
             CHECK(status == MR_NEED_FLUSH || status == MR_NEED_ROOM);
             if (status == MR_NEED_FLUSH)

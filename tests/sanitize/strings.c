@@ -58,15 +58,23 @@ static void check_adjacent(dice *dice, const mr_vector *vector, size_t count)
     free(block);
 }
 
-static int32_t classify(void *state, uint32_t point) { return (void)state, (void)point, 1 | MR_SHAPE_BEGINS; }
+static int32_t classify(void *state, uint32_t point)
+{
+    return (void)state, (void)point, 1 | MR_SHAPE_BEGINS;
+}
 
 /* Searches for \b(.*)\b.+?$ in bytes of any kind. Set 0 has every character. */
 static void check_backtrack(dice *dice)
 {
-    static const mr_regex_instruction program[] = {
-        {MR_REGEX_BOUNDARY, 0, 0}, {MR_REGEX_SAVE, 0, 0}, {MR_REGEX_GREEDY, 0, MR_BACKTRACK_NONE}, {MR_REGEX_SAVE, 1, 0},
-        {MR_REGEX_BOUNDARY, 0, 0}, {MR_REGEX_CHARACTER, 0, 0}, {MR_REGEX_LAZY, 0, MR_BACKTRACK_NONE},
-        {MR_REGEX_TEXT_END, 0, 0}, {MR_REGEX_MATCH, 0, 0}};
+    static const mr_regex_instruction program[] = {{MR_REGEX_BOUNDARY, 0, 0},
+                                                   {MR_REGEX_SAVE, 0, 0},
+                                                   {MR_REGEX_GREEDY, 0, MR_BACKTRACK_NONE},
+                                                   {MR_REGEX_SAVE, 1, 0},
+                                                   {MR_REGEX_BOUNDARY, 0, 0},
+                                                   {MR_REGEX_CHARACTER, 0, 0},
+                                                   {MR_REGEX_LAZY, 0, MR_BACKTRACK_NONE},
+                                                   {MR_REGEX_TEXT_END, 0, 0},
+                                                   {MR_REGEX_MATCH, 0, 0}};
     const uint64_t symbol_sets[] = {1, 1};
     mr_shapes *shapes = fresh_slots(sizeof *shapes);
     mr_backtracker backtracker = {.shapes = shapes, .program = program, .slot_count = 2, .symbol_sets = symbol_sets};

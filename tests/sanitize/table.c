@@ -17,7 +17,10 @@ static kept_key keep(const uint8_t *bytes, uint64_t len)
     return kept;
 }
 
-static mr_entry entry_of(kept_key kept, int64_t value) { return mr_entry_of(kept.key, kept.len, value); }
+static mr_entry entry_of(kept_key kept, int64_t value)
+{
+    return mr_entry_of(kept.key, kept.len, value);
+}
 
 static int entry_compare(const mr_entry *a, const mr_entry *b)
 {
@@ -111,8 +114,8 @@ void counter_feed(counter *counter, dice *dice, mr_tokenize_fn tokenize, const u
         size_t stop = len - at < size ? len : at + size, consumed = 0;
         uint8_t *piece = exact(text + at, stop - at);
         for (size_t fed = 0;; grow(counter)) {
-            mr_status status = mr_table_feed(&counter->table, tokenize, piece + fed, stop - at - fed, stop == len, lower,
-                                             &consumed);
+            mr_status status =
+                mr_table_feed(&counter->table, tokenize, piece + fed, stop - at - fed, stop == len, lower, &consumed);
             fed += consumed;
             if (status == MR_OK) {
                 consumed = fed;

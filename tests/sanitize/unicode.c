@@ -95,7 +95,8 @@ static void check_pieces(const uint8_t *text, size_t len, const lines *want, siz
 /* Words of many scripts, lines, and sequences that are broken or begin and do not go on. */
 static uint8_t *make_unicode(dice *dice, size_t size)
 {
-    static const uint32_t from[] = {'a', 'A', 0xC0, 0x230, 0x300, 0x3A0, 0x2120, 0x4E00, 0xD7F8, 0xFFF8, 0x10400, 0x1F600};
+    static const uint32_t from[] = {'a',    'A',    0xC0,   0x230,  0x300,   0x3A0,
+                                    0x2120, 0x4E00, 0xD7F8, 0xFFF8, 0x10400, 0x1F600};
     uint8_t *text = fresh(size), bytes[4];
     for (size_t at = 0; at < size;) {
         size_t n = 1;

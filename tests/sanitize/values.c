@@ -82,7 +82,8 @@ static void empty_valued(mr_radix *radix, dice *dice, valued *valued)
 
 static void values_round(dice *dice)
 {
-    static const size_t lens[VALUED] = {0, 1, 6, 7, 8, 9, 15, 16, 17, 2048, 2049, 4090, 4096, 65534, 65535, 65536, 70000};
+    static const size_t lens[VALUED] = {0,    1,    6,    7,    8,     9,     15,    16,   17,
+                                        2048, 2049, 4090, 4096, 65534, 65535, 65536, 70000};
     mr_radix *radix = open_radix(dice);
     valued valued = {0};
     for (size_t i = 0; i < VALUED; i++) {

@@ -6,9 +6,16 @@ enum { ROUNDS = 20000, HEADER_ROOM = 512 };
 
 static size_t make_header(dice *dice, char *header, uint64_t length)
 {
-    static const char *const lines[] = {"WARC-Record-ID:<urn:1>", "warc-target-uri : http://example.org/ ",
-                                        "WARC-DATE:\t2024", "WARC-Date:", "Other: a", " folded", ":", "no colon",
-                                        "WARC-Segment-Number: 1", "Other:WARC/1.0"};
+    static const char *const lines[] = {"WARC-Record-ID:<urn:1>",
+                                        "warc-target-uri : http://example.org/ ",
+                                        "WARC-DATE:\t2024",
+                                        "WARC-Date:",
+                                        "Other: a",
+                                        " folded",
+                                        ":",
+                                        "no colon",
+                                        "WARC-Segment-Number: 1",
+                                        "Other:WARC/1.0"};
     const char *end = roll(dice, 2) ? "\r\n" : "\n";
     int size = sprintf(header, "WARC/1.0%sWARC-Type: conversion%s", end, end);
     for (uint64_t count = roll(dice, 6); count; count--)

@@ -14,10 +14,15 @@ static size_t check_clock(dice *dice, size_t rows, int small, uint64_t *times, u
     }
     mr_type types[] = {MR_TYPE_INT, MR_TYPE_FLOAT, MR_TYPE_TIMESTAMP};
     mr_column time = {.type = types[small ? 0 : roll(dice, 3)], .nulls = 1, .null = null, .numbers = numbers};
-    mr_clock clock = {.multiply = small ? 1 : 1 + (int64_t)roll(dice, 1000000), .divide = small ? 1 : 1 + (int64_t)roll(dice, 1000),
-                      .disorder = (int64_t)roll(dice, 30) - 1, .future = (int64_t)roll(dice, 90) - 1, .greatest = MR_TIME_NONE,
-                      .ahead = MR_TIME_NONE, .floor = roll(dice, 2) ? MR_TIME_NONE : (int64_t)roll(dice, 60) - 30,
-                      .horizon = roll(dice, 2) ? INT64_MAX : 40, .horizons = (const int64_t[]){1, 50, 3, 60, 0},
+    mr_clock clock = {.multiply = small ? 1 : 1 + (int64_t)roll(dice, 1000000),
+                      .divide = small ? 1 : 1 + (int64_t)roll(dice, 1000),
+                      .disorder = (int64_t)roll(dice, 30) - 1,
+                      .future = (int64_t)roll(dice, 90) - 1,
+                      .greatest = MR_TIME_NONE,
+                      .ahead = MR_TIME_NONE,
+                      .floor = roll(dice, 2) ? MR_TIME_NONE : (int64_t)roll(dice, 60) - 30,
+                      .horizon = roll(dice, 2) ? INT64_MAX : 40,
+                      .horizons = (const int64_t[]){1, 50, 3, 60, 0},
                       .future_least = INT64_MAX};
     size_t found = mr_clock_run(&clock, &time, rows, taken, times, watermarks);
     CHECK(clock.rows == (int64_t)rows && clock.future_rows <= (int64_t)found && clock.greatest <= clock.horizon);
