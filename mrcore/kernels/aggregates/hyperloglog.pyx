@@ -65,7 +65,8 @@ cdef class HyperLogLog:
         guard_install()
         self.tokenizer = TOKENIZERS.index(tokenizer)
         self.lower = lower
-        self.pages, self.room = Pages(<size_t>1 << precision), Pages()
+        self.pages = Pages(<size_t>1 << precision)
+        self.room = Pages()
         self.sketch.registers = <uint8_t *>self.pages.address
         self.sketch.precision = precision
         self.sketch.room = NULL
@@ -166,7 +167,8 @@ cdef class HyperLogLog:
                 ``2**precision`` or one of them is above ``64 - precision + 1``. Then nothing was changed.
         """
         cdef const uint8_t *others = <const uint8_t *><const char *>registers
-        cdef size_t size = len(registers), expected = <size_t>1 << self.sketch.precision
+        cdef size_t size = len(registers)
+        cdef size_t expected = <size_t>1 << self.sketch.precision
         if size != expected:
             raise ValueError(f"{size} registers: a sketch of precision {self.precision} has {expected}")
         if _c.mr_hyperloglog_merge(self.sketch.registers, others, self.sketch.precision) == _c.MR_CORRUPT:

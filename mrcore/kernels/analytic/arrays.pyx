@@ -53,10 +53,12 @@ cdef class Workspace:
         block.size = size
         block.is_file = self.held + size > self.memory and size > BLOCK_MIN
         if block.is_file:
-            block.owner = view = self.map_file(size)
+            block.owner = self.map_file(size)
+            view = block.owner
             block.address = &view[0]
         else:
-            block.owner = pages = Pages(size)
+            pages = Pages(size)
+            block.owner = pages
             block.address = <uint8_t *>pages.address
             self.held += size
             self.peak = max(self.peak, self.held)
@@ -121,8 +123,10 @@ cdef class Array:
         """Gives its memory back to the workspace. The text stays, which other arrays may share."""
         self.workspace.give(self.values)
         self.workspace.give(self.nulls)
-        self.values = self.nulls = None
-        self.rows = self.filled = 0
+        self.values = None
+        self.nulls = None
+        self.rows = 0
+        self.filled = 0
 
     cdef int put(self, Columns batch, size_t column, const uint64_t *positions) except -1:
         cdef size_t size

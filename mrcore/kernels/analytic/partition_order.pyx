@@ -77,7 +77,8 @@ cdef class Partitions:
         self.bounds()
         self.workspace.give(self.slots)
         self.workspace.give(self.text)
-        self.slots = self.text = None
+        self.slots = None
+        self.text = None
 
     cdef int reserve(self) except -1:
         """Makes room for the keys of a batch. At most half of the slots are used."""
@@ -105,7 +106,8 @@ cdef class Partitions:
         self.offsets = self.workspace.take((self.table.count + 1) * sizeof(uint64_t), True)
         cdef uint64_t *offsets = <uint64_t *>self.offsets.address
         if self.numbers is None:
-            self.largest = offsets[1] = self.rows
+            self.largest = self.rows
+            offsets[1] = self.rows
             return offsets
         with nogil:
             self.largest = _c.mr_partition_offsets(<uint64_t *>self.numbers.address, self.rows, self.table.count, offsets)
@@ -201,7 +203,8 @@ cdef class RowOrder:
     cdef int drop_factors(self) except -1:
         self.partitions.workspace.give(self.within)
         self.partitions.workspace.give(self.across)
-        self.within = self.across = None
+        self.within = None
+        self.across = None
         return 0
 
     cdef int sort(self, keys) except -1:

@@ -130,7 +130,8 @@ cdef class Scratch:
         larger = <uint8_t *>PyMem_Realloc(self.bytes, room)
         if larger == NULL:
             raise MemoryError(f"{room} bytes for one record")
-        self.bytes, self.room = larger, room
+        self.bytes = larger
+        self.room = room
         return 0
 
     cdef int put(self, const uint8_t *data, size_t size) except -1:

@@ -38,13 +38,16 @@ def mask_batch(Documents batch not None, bint is_email, bytes replacement not No
     """Does the same to the texts of a batch; returns the index of each changed one, with the number of addresses."""
     cdef mr_string new = mr_string(replacement, len(replacement))
     cdef mr_string text, address
-    cdef size_t index, start, count, used = 0, old_start = 0
+    cdef size_t index, start, count
+    cdef size_t used = 0
+    cdef size_t old_start = 0
     cdef list counts = []
     batch.check_texts()
     for index in range(batch.count):
         text = mr_string(batch.texts.bytes + old_start, batch.ends[index + 1] - old_start)
         old_start = batch.ends[index + 1]
-        start = count = 0
+        start = 0
+        count = 0
         while batch.reasons[index] is None:
             address = find(is_email, text, start, new)
             if not address.size:

@@ -237,22 +237,29 @@ cdef class ExampleWriter:
 
 def write_index(Records records not None, allocate, size_t start, size_t stop, write):
     """Writes the index of the examples that begin in a range of the bytes that :func:`add_examples` has counted."""
-    cdef Arena all_grams = Arena(allocate), tails = Arena(allocate), examples = Arena(allocate), ids = Arena(allocate)
+    cdef Arena all_grams = Arena(allocate)
+    cdef Arena tails = Arena(allocate)
+    cdef Arena examples = Arena(allocate)
+    cdef Arena ids = Arena(allocate)
     cdef Head head = Head(64, 0, 0, 0, 1)
-    cdef size_t cost = 0, id_bytes = 0, size, index, at
+    cdef size_t cost = 0
+    cdef size_t id_bytes = 0
+    cdef size_t size, index, at
     cdef bint is_wanted = False
     cdef Gram *grams = NULL
     records.expect(1)
     while not records.is_over and (cost < stop or records.value.at[0]):
         size = records.value.size - 1
         if not records.value.at[0]:
-            is_wanted, cost = cost >= start, cost + EXAMPLE_COST + size
+            is_wanted = cost >= start
+            cost = cost + EXAMPLE_COST + size
             if is_wanted:
                 examples.reserve((head.examples + 2) * sizeof(Example), head.examples * sizeof(Example))
                 (<Example *>examples.bytes)[head.examples] = Example(records.first, id_bytes)
                 ids.reserve(id_bytes + size, id_bytes)
                 memcpy(ids.bytes + id_bytes, records.value.at + 1, size)
-                head.examples, id_bytes = head.examples + 1, id_bytes + size
+                head.examples = head.examples + 1
+                id_bytes = id_bytes + size
         else:
             cost += size // 16 * GRAM_COST
             if is_wanted and size:
@@ -287,7 +294,8 @@ def write_index(Records records not None, allocate, size_t start, size_t stop, w
         while at and grams[at - 1].example == grams[index].example and grams[at - 1].hash != grams[index].hash:
             at = grams[at - 1].next
         if not at or grams[at - 1].example != grams[index].example:  # else the example repeats the gram
-            grams[index].next, slot[0] = slot[0], index + 1
+            grams[index].next = slot[0]
+            slot[0] = index + 1
     write((<uint8_t *>&head)[:sizeof(Head)])
     write(table)
     write(all_grams.view[:head.grams * sizeof(Gram)])
@@ -321,11 +329,14 @@ cdef class Index:
         if not 0 < head.n <= MR_SHINGLE_MAX:
             raise damaged()
         mr_grams_init(&self.gram_shape, head.n)
-        self.data, self.memory = data, allocate((head.grams + head.examples + 1) * sizeof(Counter))
-        self.bloom, self.counters = <const uint64_t *>&data[sizeof(Head)], <Counter *>&self.memory[0]
+        self.data = data
+        self.memory = allocate((head.grams + head.examples + 1) * sizeof(Counter))
+        self.bloom = <const uint64_t *>&data[sizeof(Head)]
+        self.counters = <Counter *>&self.memory[0]
         self.first = <const uint32_t *>(self.bloom + head.slots // 4)
         self.grams = <const Gram *>(self.first + head.slots)
-        self.examples, self.ids = <const Example *>(self.grams + head.grams), mr_string(&data[0] + fixed, size - fixed)
+        self.examples = <const Example *>(self.grams + head.grams)
+        self.ids = mr_string(&data[0] + fixed, size - fixed)
 
     def ignore(self, Records common not None):
         """Ignores the grams that :func:`find_common` has found."""
@@ -341,7 +352,9 @@ cdef class Index:
 
     cdef size_t find(self, uint64_t hash, uint64_t document, bint counts_examples) except? 0:
         """Returns the first example with a gram that is new to the document; else the number of examples."""
-        cdef size_t at = self.first[hash & (self.head.slots - 1)], before = 0, found = self.head.examples
+        cdef size_t at = self.first[hash & (self.head.slots - 1)]
+        cdef size_t before = 0
+        cdef size_t found = self.head.examples
         cdef const Gram *gram
         while at:
             gram = self.grams + at - 1
@@ -352,7 +365,8 @@ cdef class Index:
                     break
                 found = min(found, gram.example)
                 count(self.counters + self.head.grams + gram.example, document)
-            before, at = at, gram.next
+            before = at
+            at = gram.next
         return found
 
     def search(self, Documents batch not None, BucketWriter to, uint32_t partition):
@@ -450,7 +464,8 @@ cdef damaged():
 cdef inline bint count(Counter *counter, uint64_t document) noexcept:
     if counter.last >= document:
         return False
-    counter.last, counter.documents = document, counter.documents + 1
+    counter.last = document
+    counter.documents = counter.documents + 1
     return True
 
 

@@ -55,8 +55,14 @@ cdef class Keys:
     def __init__(self, BucketWriter to not None, uint32_t own, uint32_t first, str unit, bint normalizes, bint longest,
                  bint is_kept, tuple minhash, int unicode_form=-1):
         self.unicode_form = unicode_form
-        self.to, self.own, self.first, self.unit, self.value = to, own, first, UNITS.index(unit), Scratch()
-        self.normalizes, self.longest, self.is_kept = normalizes, longest, is_kept
+        self.to = to
+        self.own = own
+        self.first = first
+        self.unit = UNITS.index(unit)
+        self.value = Scratch()
+        self.normalizes = normalizes
+        self.longest = longest
+        self.is_kept = is_kept
         self.value.reserve(32 + RANK_MAX + 2 * MR_MINHASH_MAX + ID_MAX)
         if minhash is not None:
             self.bands, self.rows, words, seed = minhash
@@ -66,7 +72,9 @@ cdef class Keys:
 
     def drop_repeats(self, uint8_t[::1] cache not None):
         """Takes zeroed memory for recent lines or paragraphs, whose repeats skip the shuffle. Rank must be position."""
-        self.cache, self.seen, self.slots = cache, <mr_hash128 *>&cache[0], cache.shape[0] // sizeof(mr_hash128)
+        self.cache = cache
+        self.seen = <mr_hash128 *>&cache[0]
+        self.slots = cache.shape[0] // sizeof(mr_hash128)
 
     def add(self, Documents batch not None, list ranks, list groups):
         """Adds the documents that are kept.
@@ -128,7 +136,8 @@ cdef class Keys:
         return self.to.add_to(self.partition_of(hash.low), self.key, 16 + rank_size, self.value.bytes, self.value.used)
 
     cdef int hash(self, Documents batch, size_t index, size_t rank_size, uint64_t salt) except -1:
-        cdef mr_string id = batch.id(index), text = batch.text(index)
+        cdef mr_string id = batch.id(index)
+        cdef mr_string text = batch.text(index)
         put(self.value.bytes, batch.rows[index].position)
         self.value.used = 12
         if self.unit:
@@ -144,10 +153,14 @@ cdef class Keys:
         cdef mr_hash128[64] hashes
         cdef mr_hash128 *slot
         cdef mr_string unit
-        cdef size_t first = 0, count = 64, index, repeats = 0
+        cdef size_t first = 0
+        cdef size_t count = 64
+        cdef size_t index
+        cdef size_t repeats = 0
         cdef uint64_t bits
         while count == 64:
-            count = bits = 0
+            count = 0
+            bits = 0
             while count < 64:
                 unit = mr_document_unit(&at, end, self.unit == 2)
                 if not unit.size:
@@ -178,7 +191,8 @@ cdef class Keys:
         return self.first + scaled(hash << 32, self.to.buffer.partitions - self.first)
 
     cdef int sign(self, Documents batch, size_t index, size_t rank_size, uint64_t salt) except -1:
-        cdef mr_string id = batch.id(index), text = batch.text(index)
+        cdef mr_string id = batch.id(index)
+        cdef mr_string text = batch.text(index)
         cdef uint16_t *signature = <uint16_t *>self.value.bytes
         cdef size_t band
         cdef uint64_t hash
@@ -209,12 +223,16 @@ cdef int remove(BucketWriter to, uint64_t position, uint32_t number, uint64_t ke
 
 def keep_first(Records hashes not None, BucketWriter to not None, bint counts):
     """Writes a verdict for all but the first of equal hashes, and with ``counts`` one for each copy of the first."""
-    cdef Scratch id = Scratch(), scratch = Scratch()
+    cdef Scratch id = Scratch()
+    cdef Scratch scratch = Scratch()
     cdef uint64_t low, high, kept
     cdef uint32_t number
     hashes.expect(12)
     while not hashes.is_over:
-        low, high, kept, id.used = hashes.first, get(hashes.key.at + 8), get(hashes.value.at), 0
+        low = hashes.first
+        high = get(hashes.key.at + 8)
+        kept = get(hashes.value.at)
+        id.used = 0
         id.put(hashes.value.at + 12, hashes.value.size - 12)
         hashes.advance()
         while not hashes.is_over and hashes.first == low and get(hashes.key.at + 8) == high:
@@ -241,7 +259,9 @@ def link(Records bands not None, BucketWriter to not None):
     cdef uint64_t key, first, members, nodes = 0
     bands.expect(8)
     while not bands.is_over:
-        key, first, members = bands.first, get(bands.value.at), 0
+        key = bands.first
+        first = get(bands.value.at)
+        members = 0
         bands.advance()
         while not bands.is_over and bands.first == key:
             add_edge(to, get(bands.value.at), first)
@@ -256,9 +276,12 @@ def star(Records edges not None, BucketWriter to not None, bint is_large):
 
     Small-star takes edges to smaller nodes, and writes them in both directions; large-star does the opposite.
     """
-    cdef uint64_t node, least, other, last, nodes = 0, moved = 0
+    cdef uint64_t node, least, other, last
+    cdef uint64_t nodes = 0
+    cdef uint64_t moved = 0
     while not edges.is_over:
-        last = node = edges.first
+        last = edges.first
+        node = edges.first
         least = min(node, get(edges.key.at + 8))
         nodes += 1
         while not edges.is_over and edges.first == node:
@@ -303,7 +326,9 @@ cdef class Forest:
         while self.nodes[slot] and self.nodes[slot] != position + 1:
             slot = slot + 1 if slot + 1 < self.slots else 0
         if not self.nodes[slot]:
-            self.nodes[slot], self.parents[slot], self.used = position + 1, slot, self.used + 1
+            self.nodes[slot] = position + 1
+            self.parents[slot] = slot
+            self.used = self.used + 1
             if self.used == self.slots:
                 raise CorruptionError("more linked documents than were counted: run the job again")
         while self.parents[slot] != slot:
@@ -315,8 +340,10 @@ cdef class Forest:
         """Joins the ends of edges."""
         cdef uint32_t one, other
         while not edges.is_over:
-            one, other = self.root(edges.first), self.root(get(edges.key.at + 8))
-            self.parents[one] = self.parents[other] = one if self.nodes[one] < self.nodes[other] else other
+            one = self.root(edges.first)
+            other = self.root(get(edges.key.at + 8))
+            self.parents[one] = one if self.nodes[one] < self.nodes[other] else other
+            self.parents[other] = self.parents[one]
             edges.advance()
 
     def label(self, BucketWriter to not None):
@@ -375,18 +402,30 @@ cdef class Checker:
     def __init__(self, allocate, bands, rows, size_t least, bint counts):
         if not 0 < bands * rows <= MR_MINHASH_MAX:
             raise ValueError(f"{bands} bands of {rows}")
-        self.store, self.table = Arena(allocate), Arena(allocate)
-        self.bands, self.rows, self.least, self.counts = bands, rows, least, counts
+        self.store = Arena(allocate)
+        self.table = Arena(allocate)
+        self.bands = bands
+        self.rows = rows
+        self.least = least
+        self.counts = counts
 
     def check(self, Records members not None, BucketWriter to not None):
         """Returns the number of components, and the size of the largest."""
-        cdef size_t size = 2 * self.bands * self.rows, count, components = 0, largest = 0, equal = 0, band
+        cdef size_t size = 2 * self.bands * self.rows
+        cdef size_t count
+        cdef size_t components = 0
+        cdef size_t largest = 0
+        cdef size_t equal = 0
+        cdef size_t band
         cdef uint64_t root, position
         cdef Kept *best
         cdef Scratch scratch = Scratch()
         members.expect(8 + size)
         while not members.is_over:
-            root, count, self.stored, self.filled = members.first, 0, 8, 0
+            root = members.first
+            count = 0
+            self.stored = 8
+            self.filled = 0
             self.clear(64)
             while not members.is_over and members.first == root:
                 position = get(members.value.at)
@@ -402,12 +441,14 @@ cdef class Checker:
                     self.keep(position, members.value.at + 8, members.value.size - 8)
                 count += 1
                 members.advance()
-            components, largest = components + 1, max(largest, count)
+            components = components + 1
+            largest = max(largest, count)
         return components, largest
 
     cdef int clear(self, size_t slots) except -1:
         self.table.reserve(slots * sizeof(Bucket))
-        self.buckets, self.slots = <Bucket *>memset(self.table.bytes, 0, slots * sizeof(Bucket)), slots
+        self.buckets = <Bucket *>memset(self.table.bytes, 0, slots * sizeof(Bucket))
+        self.slots = slots
         return 0
 
     cdef inline Bucket *bucket(self, uint64_t key) noexcept:
@@ -441,9 +482,11 @@ cdef class Checker:
             while at:
                 kept = <Kept *>(self.store.bytes + at)
                 if kept.compared != position + 1:
-                    kept.compared, equal = position + 1, self.equal_hashes(kept)
+                    equal = self.equal_hashes(kept)
+                    kept.compared = position + 1
                     if equal > most[0] or (equal == most[0] and best != NULL and kept < best):
-                        best, most[0] = kept, equal
+                        best = kept
+                        most[0] = equal
                 at = (<uint64_t *>(kept + 1))[band]
         return best
 
@@ -452,7 +495,8 @@ cdef class Checker:
         cdef Bucket *bucket
         cdef Arena old
         while 3 * (self.filled + self.bands + 1) > 2 * self.slots:
-            old, self.table = self.table, Arena(self.table.allocate)
+            old = self.table
+            self.table = Arena(self.table.allocate)
             self.clear(2 * self.slots)
             for band in range(self.slots // 2):
                 bucket = <Bucket *>old.bytes + band
@@ -468,5 +512,6 @@ cdef class Checker:
             if bucket.last & 127 < BUCKET_MAX:
                 (<uint64_t *>(kept + 1))[band] = bucket.last >> 7
                 self.filled += not bucket.last
-                bucket.key, bucket.last = self.keys[band], (at << 7) + (bucket.last & 127) + 1
+                bucket.key = self.keys[band]
+                bucket.last = (at << 7) + (bucket.last & 127) + 1
         return 0

@@ -28,7 +28,9 @@ cdef packed struct Reference:  # to a line of the input; no piece of a line goes
     uint32_t file, size
     uint64_t offset
 
-BATCH, POSITION_BITS, FIELDS_MAX = ROWS, TASK_SHIFT, MR_DOCUMENT_FIELDS
+BATCH = ROWS
+POSITION_BITS = TASK_SHIFT
+FIELDS_MAX = MR_DOCUMENT_FIELDS
 SKIPPED = b""  # the reason of a malformed record
 
 
@@ -49,7 +51,9 @@ cdef class Arena:
         made = view
         if kept:
             memcpy(&made[0], self.bytes, min(kept, room, self.room))
-        self.view, self.bytes, self.room = view, &made[0], room
+        self.view = view
+        self.bytes = &made[0]
+        self.room = room
         return 0
 
     cdef Py_ssize_t append(self, size_t used, const uint8_t *data, size_t size) except -1:
@@ -70,7 +74,8 @@ cdef class Records:
     cdef int advance(self) except -1:
         cdef mr_bucket_sorter *sorter = self.reader.sorter
         if sorter.next >= sorter.count and not self.reader.load():
-            self.is_over, self.first = True, <uint64_t>-1
+            self.is_over = True
+            self.first = <uint64_t>-1
             return 0
         self.key = mr_string(sorter.data + sorter.entries[sorter.next].at, sorter.entries[sorter.next].len)
         self.value.at = mr_buckets_value(self.key.at + self.key.size, &self.value.size)
@@ -153,7 +158,8 @@ cdef class Places:
             at = bisect_right(self.starts, position)
             self.start, before, name = self.spans[at - 1]
             self.stop = self.starts[at] if at < len(self.starts) else <uint64_t>-1
-            self.shift, self.head = before + 1, b'{"file":' + name + b',"row":'
+            self.shift = before + 1
+            self.head = b'{"file":' + name + b',"row":'
         put_bytes(out, self.head)
         return put_number(out, position - self.start + self.shift)
 
@@ -225,19 +231,30 @@ cdef class Documents:
         for name in self.names:
             self.parser.names[self.parser.count] = mr_string(<bytes?>name, len(name))
             self.parser.count += 1
-        self.raw, self.texts, self.spare, self.out = Arena(allocate), Arena(allocate), Arena(allocate), Scratch()
+        self.raw = Arena(allocate)
+        self.texts = Arena(allocate)
+        self.spare = Arena(allocate)
+        self.out = Scratch()
         self.state = Pages(ROWS * (sizeof(Row) + self.parser.count * sizeof(mr_string)))
         self.rows = <Row *>self.state.address
         self.values = <mr_string *>(self.rows + <size_t>ROWS)
         self.ends_view = memoryview(bytearray(8 * (ROWS + 1))).cast("q")
         ends = self.ends_view
         self.ends = &ends[0]
-        self.path, self.shingles = <mr_document_path *>dispatch().document, <mr_shingles_path *>dispatch().shingles
-        self.is_json, self.parser.keeps_last, self.position = is_json, keeps_last, task << TASK_SHIFT
+        self.path = <mr_document_path *>dispatch().document
+        self.shingles = <mr_shingles_path *>dispatch().shingles
+        self.is_json = is_json
+        self.parser.keeps_last = keeps_last
+        self.position = task << TASK_SHIFT
         self.begin(0)
 
     cdef void begin(self, size_t count) except *:
-        self.count, self.field, self.reasons, self.edits, self.notes, self.columns = count, -2, [None] * count, {}, {}, {}
+        self.count = count
+        self.field = -2
+        self.reasons = [None] * count
+        self.edits = {}
+        self.notes = {}
+        self.columns = {}
         self.added = None
 
     def split(self, size_t at, size_t stop, size_t end, uint64_t base):
@@ -251,7 +268,8 @@ cdef class Documents:
         cdef const uint8_t *first
         end = min(end, self.raw.room)
         while at < min(stop, end) and count < ROWS:
-            first = line = self.raw.bytes + at
+            first = self.raw.bytes + at
+            line = first
             last = <const uint8_t *>memchr(line, b"\n", end - at)
             if last == NULL:
                 break
@@ -270,7 +288,9 @@ cdef class Documents:
         Returns:
             The end of the line; -1 if the text is not UTF-8.
         """
-        cdef size_t at = 0, size, total = text.shape[0]
+        cdef size_t at = 0
+        cdef size_t size
+        cdef size_t total = text.shape[0]
         used = self.raw.append(min(used, self.raw.room), head, len(head))
         self.out.used = 0
         self.out.reserve(7 * PIECE + 2 * MR_DOCUMENT_SLACK)
@@ -307,12 +327,17 @@ cdef class Documents:
             raise ValueError(f"field {field}")
         if self.count:
             self.texts.reserve(self.rows[self.count - 1].line + self.rows[self.count - 1].size - self.rows[0].line)
-        self.field = self.parser.text = field
+        self.field = field
+        self.parser.text = field
         for index in range(self.count):
-            row, fault, self.parser.size = &self.rows[index], 0, 0
+            row = &self.rows[index]
+            fault = 0
+            self.parser.size = 0
             if self.reasons[index] is None and self.is_json:
-                self.parser.values, self.parser.out = self.values + index * self.parser.count, self.texts.bytes + used
-                fault, row.is_parsed = self.path.parse(&self.parser, row.line), True
+                self.parser.values = self.values + index * self.parser.count
+                self.parser.out = self.texts.bytes + used
+                fault = self.path.parse(&self.parser, row.line)
+                row.is_parsed = True
             elif self.reasons[index] is None and field >= 0:
                 self.parser.size = row.size - 1 - (row.size > 1 and row.line[row.size - 2] == b"\r")
                 memcpy(self.texts.bytes + used, row.line, self.parser.size)
@@ -330,7 +355,9 @@ cdef class Documents:
         Args:
             edit: the reason for each text that gets shorter.
         """
-        cdef size_t index, size, used = 0, before = 0
+        cdef size_t index, size
+        cdef size_t used = 0
+        cdef size_t before = 0
         cdef list faults = []
         self.texts.reserve(max(0, min(data.shape[0], ends[self.count] - ends[0])))
         for index in range(self.count):
@@ -344,7 +371,8 @@ cdef class Documents:
                 used += size
             if edit is not None and self.reasons[index] is None and size != self.ends[index + 1] - before:
                 self.edits.setdefault(index, []).append(edit)
-            before, self.ends[index + 1] = self.ends[index + 1], used
+            before = self.ends[index + 1]
+            self.ends[index + 1] = used
         self.field = field
         return faults
 
@@ -398,7 +426,8 @@ cdef class Documents:
             return mr_string(found, len(found))
         if not self.rows[index].is_parsed:
             self.spare.reserve(self.rows[index].size)
-            self.parser.text, self.parser.out = -1, self.spare.bytes
+            self.parser.text = -1
+            self.parser.out = self.spare.bytes
             self.parser.values = self.values + index * self.parser.count
             self.path.parse(&self.parser, self.rows[index].line)
             self.rows[index].is_parsed = True
@@ -433,8 +462,10 @@ cdef class Documents:
             if self.reasons[index] is not None:
                 continue
             numbers, sketch = groups[index]
-            text, counters = self.text(index), <uint64_t *><uint8_t *>numbers
-            length, at = mr_characters_count(text), 5
+            text = self.text(index)
+            counters = <uint64_t *><uint8_t *>numbers
+            length = mr_characters_count(text)
+            at = 5
             hash = self.shingles.hash(text.at, text.size)
             sketch.add((<uint8_t *>&hash)[:16])
             mr_words_begin(&self.words, text.at, text.size)
@@ -445,7 +476,8 @@ cdef class Documents:
             counters[2] += length
             counters[4] += not mr_document_unit(&text.at, text.at + text.size, 0).size
             while length >= 2 * bins:
-                length, at = length >> 1, at + bins
+                length = length >> 1
+                at = at + bins
             counters[min(at + length, <size_t>len(numbers) // 8 - 1)] += 1
 
     # ---- verdicts
@@ -496,8 +528,12 @@ cdef class Documents:
         repeats.expect(8)
         verdicts.expect(8)
         for index in range(self.count):
-            position, at, end = self.rows[index].position, start, self.texts.bytes + self.ends[index + 1]
-            number = removed = bits = 0
+            position = self.rows[index].position
+            at = start
+            end = self.texts.bytes + self.ends[index + 1]
+            number = 0
+            removed = 0
+            bits = 0
             while repeats.first < position:
                 repeats.advance()
             while verdicts.first < position:
@@ -516,8 +552,11 @@ cdef class Documents:
                     verdicts.advance()
                 if bits & 1:
                     memmove(self.texts.bytes + used, start, unit.at - start)
-                    used, start, removed = used + (unit.at - start), unit.at + unit.size + 1, removed + 1
-                number, bits = number + 1, bits >> 1
+                    used = used + (unit.at - start)
+                    start = unit.at + unit.size + 1
+                    removed = removed + 1
+                number = number + 1
+                bits = bits >> 1
             if removed:
                 reason = b"%b%d%b" % (head, removed, cause)
                 if removed == number and not mr_document_unit(&at, end, 0).size:
@@ -529,7 +568,8 @@ cdef class Documents:
                 used += end - start
             elif used > <size_t>self.ends[index]:  # the last line takes the LF before it along
                 used -= 1
-            start, self.ends[index + 1] = end, used
+            start = end
+            self.ends[index + 1] = used
 
     def log(self, BucketWriter to not None, uint32_t partition, bint only_skipped):
         """Writes the reasons, for :meth:`replay` in the next pass."""
@@ -574,19 +614,26 @@ cdef class Documents:
         Returns:
             A line for each removal, whose beginning is a position; see :meth:`Places.complete`.
         """
-        cdef size_t index, count = 0, size = 0
+        cdef size_t index
+        cdef size_t count = 0
+        cdef size_t size = 0
         cdef uint8_t[8] position
         cdef mr_string id
-        cdef bytes one, head = b"?", rule = b""
+        cdef bytes one
+        cdef bytes head = b"?"
+        cdef bytes rule = b""
         self.out.used = 0
         self.out.reserve(0)
         for index in range(self.count):
-            reason, group = self.reasons[index], None if groups is None else groups[index]
+            reason = self.reasons[index]
+            group = None if groups is None else groups[index]
             if reason is None:
-                count, size = count + 1, size + self.rows[index].size
+                count = count + 1
+                size = size + self.rows[index].size
             if count and (index + 1 == self.count or (groups is not None and groups[index + 1] is not group)):
                 add_to(totals, (group, b"", True), count, size)
-                count = size = 0
+                count = 0
+                size = 0
             if not (reason or (reason is None and self.edits and index in self.edits)):
                 continue
             id = self.id(index)
@@ -732,7 +779,8 @@ def send(BucketWriter to not None, uint32_t partition, key, bytes record not Non
 cdef int send_pieces(BucketWriter to, uint32_t partition, mr_string key, const uint8_t *data, size_t size) except -1:
     while size > PIECE:
         to.add_to(partition, key.at, key.size, data, PIECE)
-        data, size = data + <size_t>PIECE, size - PIECE
+        data = data + <size_t>PIECE
+        size = size - PIECE
     return to.add_to(partition, key.at, key.size, data, size)
 
 
@@ -761,7 +809,8 @@ cdef bytes reason_of(Records verdict, Places places, bytes head, Scratch out):
 cdef int add_to(dict totals, tuple key, size_t count, size_t size) except -1:
     cdef list found = totals.get(key)
     if found is None:
-        found = totals[key] = [0, 0]
+        found = [0, 0]
+        totals[key] = found
     found[0] += count
     found[1] += size
     return 0

@@ -53,7 +53,8 @@ def apply_predictions(Documents batch not None, list received not None, set kept
     Returns:
         The label and the probability of each document in JSON; None for those that the model has not seen.
     """
-    cdef list labels = [None] * batch.count, scores = [None] * batch.count
+    cdef list labels = [None] * batch.count
+    cdef list scores = [None] * batch.count
     cdef bytes record, label, score
     cdef uint8_t[64] text
     cdef uint32_t millionths
@@ -67,8 +68,10 @@ def apply_predictions(Documents batch not None, list received not None, set kept
         if len(record) < 4:
             raise CorruptionError("an intermediate file has a damaged prediction: run the job again")
         memcpy(&millionths, <const uint8_t *>record, 4)
-        label = labels[index] = record[4:]
-        score = scores[index] = text[:mr_float64_format(millionths / 1e6, text)]
+        label = record[4:]
+        labels[index] = label
+        score = text[:mr_float64_format(millionths / 1e6, text)]
+        scores[index] = score
         if batch.reasons[index] is None and (millionths / 1e6 < least or (kept and label not in kept)):
             batch.reasons[index] = b"".join([b',"rule":"classifier","label":', label, b',"value":', score, limit])
     return labels, scores

@@ -78,9 +78,12 @@ cdef class QualityJudge:
             table[i] = mr_quality_rule(STATISTICS.index(name), least, most)
             if i and table[i].statistic < table[i - 1].statistic:
                 raise ValueError(f"the rule for {name} is out of order")
-        self.quality.rules, self.quality.rule_count = table, len(rules)
-        self.quality.lines, self.quality.punctuation = line_rules, punctuation
-        self.rewrites, self.scratch = any(line_rules.values()), scratch
+        self.quality.rules = table
+        self.quality.rule_count = len(rules)
+        self.quality.lines = line_rules
+        self.quality.punctuation = punctuation
+        self.rewrites = any(line_rules.values())
+        self.scratch = scratch
         self.quality.stop_slots = 4 * len(stop_words) + 512  # so that few other words meet a used slot
         self.stop_words = bytearray(self.quality.stop_slots * sizeof(mr_quality_stop_word))
         self.quality.stop_words = <mr_quality_stop_word *>address(self.stop_words)
@@ -97,7 +100,8 @@ cdef class QualityJudge:
         cdef Py_ssize_t count = offsets.shape[0] - 1
         if count < 0 or offsets[0] < 0 or not offsets[0] <= offsets[count] <= data.shape[0] - MR_QUALITY_PADDING:
             raise ValueError(f"the texts and {MR_QUALITY_PADDING} bytes of padding must lie within the data")
-        failed, values = bytearray(4 * count), bytearray(8 * count)
+        failed = bytearray(4 * count)
+        values = bytearray(8 * count)
         table = bytearray(8 * count * self.quality.rule_count) if statistics else None
         new_offsets = bytearray(8 * (count + 1)) if self.rewrites else None
         cdef mr_quality_batch batch = mr_quality_batch(
@@ -121,12 +125,15 @@ cdef class QualityJudge:
         cdef size_t room = 0
         cdef _c.mr_status status = mr_quality_judge(&self.quality, cpu, batch, NULL, &room)
         while status == _c.MR_NEED_ROOM:
-            view = memory = None  # so that its owner can unmap it
+            # Released, so that its owner can unmap it.
+            view = None
+            memory = None
             memory = self.scratch(room)
             view = memory
             if <size_t>view.shape[0] < room or <size_t>&view[0] % 8:
                 raise ValueError(f"the scratch memory must be aligned and have {room} bytes")
-            start, room = &view[0], view.shape[0]
+            start = &view[0]
+            room = view.shape[0]
             with nogil:
                 status = mr_quality_judge(&self.quality, cpu, batch, start, &room)
         if status != _c.MR_OK:

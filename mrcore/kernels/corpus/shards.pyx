@@ -115,7 +115,8 @@ cdef class BlockWriter:
 
     def write(self, Records records not None):
         """Takes all documents, and returns their number and that of their tokens."""
-        cdef uint64_t documents = 0, tokens = 0
+        cdef uint64_t documents = 0
+        cdef uint64_t tokens = 0
         while not records.is_over:
             tokens += self.add(records)
             documents += 1
@@ -128,7 +129,9 @@ cdef class BlockWriter:
     cdef int64_t add(self, Records records) except -1:
         cdef Document head
         cdef Origin origin
-        cdef size_t ids_start = self.ids.used, origin_start = self.origins.used, taken
+        cdef size_t ids_start = self.ids.used
+        cdef size_t origin_start = self.origins.used
+        cdef size_t taken
         if records.value.size >= sizeof(Document):
             memcpy(&head, records.value.at, sizeof(Document))
         if records.value.size < sizeof(Document) or records.value.size - sizeof(Document) < head.id_size:
@@ -178,7 +181,9 @@ cdef class BlockWriter:
         send_pieces(self.to, ORIGINS_STREAM, key, self.origins.bytes, self.origins.used)
         self.ids.reserve(0)
         send_pieces(self.to, IDS_STREAM, key, self.ids.bytes, self.ids.used)
-        self.lengths.used = self.origins.used = self.ids.used = 0
+        self.lengths.used = 0
+        self.origins.used = 0
+        self.ids.used = 0
         return 0
 
 

@@ -51,7 +51,9 @@ cdef class TokenPacker:
         if (tensor.device_type != DEVICE_CPU or tensor.ndim != 1 or tensor.type_code != TYPE_INT
                 or tensor.type_bits != 64 or tensor.type_lanes != 1):
             raise ValueError("token ids must be a vector of int64")
-        cdef int64_t index, count = tensor.shape[0], stride = 1 if tensor.strides == NULL else tensor.strides[0]
+        cdef int64_t index
+        cdef int64_t count = tensor.shape[0]
+        cdef int64_t stride = 1 if tensor.strides == NULL else tensor.strides[0]
         cdef bytes packed = PyBytes_FromStringAndSize(NULL, count * self.width)
         if not count:
             return packed

@@ -122,7 +122,8 @@ cdef class CellFunction(Function):
         self, mr_column *out, const mr_column *a, const mr_column *b, const mr_column *c, size_t rows, mr_arena *text
     ) noexcept nogil:
         cdef mr_room_left room = mr_room_left(text.at + text.used, text.at + text.room)
-        cdef size_t row = 0, computed = rows  # the last row that Python has computed
+        cdef size_t row = 0
+        cdef size_t computed = rows  # the last row that Python has computed
         cdef mr_status status
         out.nulls = 0
         if not self.takes_nulls:

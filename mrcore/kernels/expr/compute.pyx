@@ -96,7 +96,9 @@ _name(_c.MR_PARSE, "parse_float", "string", "json")
 _name(_c.MR_PARSE_STRICT, "strict_int", "string", "json")
 _name(_c.MR_PARSE_STRICT, "strict_float", "string", "json")
 numbered["repeat"] = _c.MR_REPEAT
-numbered["keep"], numbered["take"], numbered["number"] = _c.MR_KEEP, _c.MR_TAKE, _c.MR_NUMBER
+numbered["keep"] = _c.MR_KEEP
+numbered["take"] = _c.MR_TAKE
+numbered["number"] = _c.MR_NUMBER
 OPERATIONS = dict(numbered)
 
 
@@ -136,9 +138,13 @@ cdef class Computer:
         cdef _c.mr_step *step
         cdef mr_column *column
         cdef _c.mr_room *room
-        self.columns, self.read, self.count = len(types), read, len(steps)
-        self.wanted, self.texts = numbers_of(results), []
-        self.watched, self.failures = tuple([number for number in watched if 0 <= number < self.count]), []
+        self.columns = len(types)
+        self.read = read
+        self.count = len(steps)
+        self.wanted = numbers_of(results)
+        self.texts = []
+        self.watched = tuple([number for number in watched if 0 <= number < self.count])
+        self.failures = []
         self.results = Columns([types[index] for index in results])
         self.steps = bytearray((self.count + 1) * sizeof(_c.mr_step))
         step = <_c.mr_step *><uint8_t *>self.steps
@@ -146,16 +152,21 @@ cdef class Computer:
             if max(out, a, b, c) >= self.columns:
                 raise IndexError(f"step {index}: {self.columns} columns")
             if isinstance(operation, Function):
-                step[index].operation, step[index].function = _c.MR_CALL, &(<Function>operation).function
+                step[index].operation = _c.MR_CALL
+                step[index].function = &(<Function>operation).function
                 self.texts.append(operation)
             else:
                 step[index].operation = OPERATIONS[operation]
-            step[index].out, step[index].a, step[index].b, step[index].c = out, a, b, c
+            step[index].out = out
+            step[index].a = a
+            step[index].b = b
+            step[index].c = c
         values = dict(sets)
         with_rows = [number for number in range(len(types)) if number not in values]
         size = self.columns * (sizeof(mr_column) + sizeof(_c.mr_room))
         size += len(with_rows) * _c.MR_BATCH * (1 + sizeof(uint32_t) + sizeof(mr_string))
-        self.memory, self.made = Pages(), Pages()
+        self.memory = Pages()
+        self.made = Pages()
         self.memory.reserve(size + 64)
         at = <size_t>self.memory.address
         column = <mr_column *>at
@@ -175,8 +186,11 @@ cdef class Computer:
             room[index].null = <uint8_t *>at
             at += _c.MR_BATCH
             column[index].null = room[index].null
-            column[index].numbers, column[index].strings = room[index].numbers, room[index].strings
-        self.computer.column, self.computer.room, self.computer.vector = column, room, dispatch().vector
+            column[index].numbers = room[index].numbers
+            column[index].strings = room[index].strings
+        self.computer.column = column
+        self.computer.room = room
+        self.computer.vector = dispatch().vector
         for index, value in constants:
             self.fill(&column[index], value)
         repeated = {a for operation, _, a, _, _ in steps if operation == "repeat"}
@@ -190,7 +204,9 @@ cdef class Computer:
         cdef _c.mr_step *step = <_c.mr_step *><uint8_t *>self.steps
         cdef const mr_column *column = self.computer.column
         cdef _c.mr_step_cache *cache
-        cdef size_t index, size, at, values = _c.MR_CACHE_ENTRIES + 8, total = 0
+        cdef size_t index, size, at
+        cdef size_t values = _c.MR_CACHE_ENTRIES + 8
+        cdef size_t total = 0
         cdef bint is_text
         cdef list chosen = []
         for index in range(self.count):
@@ -204,14 +220,18 @@ cdef class Computer:
                 total += size
         caches = bytearray((len(chosen) + 1) * sizeof(_c.mr_step_cache))
         self.texts += [caches, chosen]
-        cache = self.computer.cache = <_c.mr_step_cache *><uint8_t *>caches
+        cache = <_c.mr_step_cache *><uint8_t *>caches
+        self.computer.cache = cache
         for index, source, is_text, pages in chosen:
             at = <size_t>(<Pages>pages).address
             last_serial += <uint64_t>1 << 32
-            cache.source, cache.made.serial, cache.room.null = source, last_serial, <uint8_t *>at
+            cache.source = source
+            cache.made.serial = last_serial
+            cache.room.null = <uint8_t *>at
             if is_text:
                 cache.room.strings = <mr_string *>(at + values)
-                cache.text.at, cache.text.room = <uint8_t *>(cache.room.strings + values), CACHE_TEXT_BYTES
+                cache.text.at = <uint8_t *>(cache.room.strings + values)
+                cache.text.room = CACHE_TEXT_BYTES
             else:
                 cache.room.numbers = <uint64_t *>(at + values)
             cache += 1
@@ -273,7 +293,8 @@ cdef class Computer:
         if _c.mr_type_is_text(column.type):
             text = b"" if value is None else value.encode("latin-1" if column.type == _c.MR_TYPE_BINARY else "utf-8")
             self.texts.append(text)
-            string.at, string.size = <const uint8_t *><const char *>text, len(text)
+            string.at = <const uint8_t *><const char *>text
+            string.size = len(text)
             for row in range(_c.MR_BATCH):
                 column.strings[row] = string
             return 0
@@ -290,17 +311,21 @@ cdef class Computer:
     cdef int grow(self) except -1:
         """Makes more room for text than a batch has needed."""
         self.made.reserve(min(max(2 * self.computer.text.used, TEXT_BYTES), check_room(self.computer.text.used)))
-        self.computer.text.at, self.computer.text.room = <uint8_t *>self.made.address, self.made.size
+        self.computer.text.at = <uint8_t *>self.made.address
+        self.computer.text.room = self.made.size
         return 0
 
     cdef int watch(self, size_t step, const mr_column *given, const mr_column *made) except -1:
         """Notes the values that a step has made null."""
-        cdef size_t row, first = 0, count = 0
+        cdef size_t row
+        cdef size_t first = 0
+        cdef size_t count = 0
         if made.nulls == given.nulls:
             return 0
         for row in range(self.computer.rows if made.nulls else 0):
             if made.null[row] and not (given.nulls and given.null[row]):
-                first, count = first if count else row, count + 1
+                first = first if count else row
+                count = count + 1
         if count and _c.mr_type_is_text(given.type):
             text = (<const char *>given.strings[first].at)[:given.strings[first].size]
             self.failures.append((step, count, text if given.type == _c.MR_TYPE_BINARY else text.decode()))
@@ -329,7 +354,8 @@ cdef class Computer:
             self.results.column[index] = self.result(index)[0]
             self.results.column[index].nulls = <uint32_t>min(self.results.column[index].nulls, self.computer.rows)
         # With `self` as the owner, a reference cycle would keep the input's buffers until a garbage collection.
-        self.results.rows, self.results.owner = self.computer.rows, (self.memory, self.made, self.texts, columns)
+        self.results.rows = self.computer.rows
+        self.results.owner = (self.memory, self.made, self.texts, columns)
         self.results.decode = columns.decode
         return self.results
 
@@ -349,7 +375,8 @@ cdef class Computer:
                 self.grow()
             for index in range(self.read):
                 column[index] = given[index]
-            self.computer.rows, self.computer.text.used = rows, 0
+            self.computer.rows = rows
+            self.computer.text.used = 0
             start = 0
             if self.failures:
                 self.failures = []

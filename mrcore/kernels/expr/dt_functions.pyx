@@ -84,18 +84,24 @@ cdef class TimeFunction(Function):
     cdef Pages days
 
     def __init__(self, str kind not None, str given not None, str made not None, numbers, bytes text not None, explain):
-        self.kind, self.text, self.explain = <Kind><int>KINDS.index(kind), text, explain
+        self.kind = <Kind><int>KINDS.index(kind)
+        self.text = text
+        self.explain = explain
         self.level = MR_CPU_AVX2 if active().startswith("avx") else MR_CPU_SCALAR
-        self.given, self.made = <_c.mr_type>number_of_type(given), <_c.mr_type>number_of_type(made)
+        self.given = <_c.mr_type>number_of_type(given)
+        self.made = <_c.mr_type>number_of_type(made)
         self.pattern = mr_string(<const uint8_t *><const char *>text, len(text))
         for index, number in zip(range(4), numbers):
             self.numbers[index] = number
         if self.kind == CONVERT:
             import zoneinfo
 
-            self.clocks, self.days = zoneinfo.ZoneInfo(text.decode()), Pages(MR_ZONE_DAYS * sizeof(mr_zone_day))
-            self.zone.days, self.zone.to_utc = <mr_zone_day *>self.days.address, self.numbers[0]
-            self.zone.twice, self.zone.never = <mr_zone_choice>self.numbers[1], <mr_zone_choice>self.numbers[2]
+            self.clocks = zoneinfo.ZoneInfo(text.decode())
+            self.days = Pages(MR_ZONE_DAYS * sizeof(mr_zone_day))
+            self.zone.days = <mr_zone_day *>self.days.address
+            self.zone.to_utc = self.numbers[0]
+            self.zone.twice = <mr_zone_choice>self.numbers[1]
+            self.zone.never = <mr_zone_choice>self.numbers[2]
 
     def of(self, value):
         """Returns the result for one value of the given type.
@@ -103,7 +109,8 @@ cdef class TimeFunction(Function):
         Raises:
             OverflowError: it fails.
         """
-        cdef uint64_t number = 0, result = 0
+        cdef uint64_t number = 0
+        cdef uint64_t result = 0
         cdef uint8_t null = 0
         cdef double real
         cdef mr_string string, written
@@ -123,8 +130,13 @@ cdef class TimeFunction(Function):
         string = mr_string(<const uint8_t *><const char *>text, len(text))
         memset(&a, 0, sizeof(a))
         out = a
-        a.type, a.numbers, a.strings = self.given, &number, &string
-        out.type, out.numbers, out.strings, out.null = self.made, &result, &written, &null
+        a.type = self.given
+        a.numbers = &number
+        a.strings = &string
+        out.type = self.made
+        out.numbers = &result
+        out.strings = &written
+        out.null = &null
         if self.run(&out, &a, &a, &a, 1, &arena):
             raise self.error
         if out.nulls:
@@ -199,14 +211,21 @@ cdef class TimeFunction(Function):
         """Puts a day into the table of the zone."""
         cdef mr_zone_day *known = &self.zone.days[<uint32_t>(day - MR_ZONE_FIRST) % MR_ZONE_DAYS]
         cdef int64_t start = <int64_t>min(max(day, MR_DATE_MIN + 2), MR_DATE_MAX - 2) * 86400
-        cdef int low = 0, high = 86400, middle, before = self.shift_at(start), after = self.shift_at(start + high)
+        cdef int low = 0
+        cdef int high = 86400
+        cdef int middle
+        cdef int before = self.shift_at(start)
+        cdef int after = self.shift_at(start + high)
         while before != after and high - low > 1:
             middle = (low + high) // 2
             if self.shift_at(start + middle) == before:
                 low = middle
             else:
                 high = middle
-        known.day, known.before, known.after, known.change = day - MR_ZONE_FIRST, before, after, high
+        known.day = day - MR_ZONE_FIRST
+        known.before = before
+        known.after = after
+        known.change = high
         return 0
 
     cdef object shift_at(self, int64_t second):

@@ -47,12 +47,16 @@ cdef class Exploder:
         kinds = {index: kind for index, _, kind in self.lists}
         if not kinds or len(kinds) < len(self.lists) or not all([0 <= index < len(types) for index in kinds]):
             raise ValueError(f"lists {self.lists} among {len(types)} columns")
-        self.made, self.spare = Columns([kinds.get(index, kind) for index, kind in enumerate(types)]), Pages()
-        self.places, self.left = numbers_of(list(kinds)), bytearray(len(kinds) * sizeof(mr_exploded))
-        self.state.columns, self.state.lists = self.made.count, len(kinds)
+        self.made = Columns([kinds.get(index, kind) for index, kind in enumerate(types)])
+        self.spare = Pages()
+        self.places = numbers_of(list(kinds))
+        self.left = bytearray(len(kinds) * sizeof(mr_exploded))
+        self.state.columns = self.made.count
+        self.state.lists = len(kinds)
         self.state.places = <const uint32_t *><uint8_t *>self.places
         self.state.left = <mr_exploded *><uint8_t *>self.left
-        self.state.empty_as_null, self.state.keep_nulls = empty_as_null, keep_nulls
+        self.state.empty_as_null = empty_as_null
+        self.state.keep_nulls = keep_nulls
         self.layouts = {index: layout_in(types[index]) for index in kinds if is_nested(types[index])}
         self.codecs = []
         for number, (index, _, kind) in enumerate(self.lists):
@@ -91,8 +95,11 @@ cdef class Exploder:
             for row in range(columns.rows if is_json else 0):
                 size += columns.column[index].strings[row].size
         self.spare.reserve(size)  # only strings with escapes touch it
-        self.state.spare, self.state.row, self.state.is_open = <uint8_t *>self.spare.address, 0, False
-        self.made.owner, self.made.decode = (columns, self.spare), columns.decode
+        self.state.spare = <uint8_t *>self.spare.address
+        self.state.row = 0
+        self.state.is_open = False
+        self.made.owner = (columns, self.spare)
+        self.made.decode = columns.decode
         return 0
 
     def run(self, Columns columns not None):

@@ -24,7 +24,8 @@ cdef class Function:
     """
 
     def __cinit__(self):
-        self.function.call, self.function.state = call, <void *>self
+        self.function.call = call
+        self.function.state = <void *>self
         self.is_cached = True
 
     cdef mr_status run(

@@ -110,13 +110,16 @@ def bind(str name not None, types, options, layout=None, uint32_t field=0):
     if name == "get":
         flags = [False, *flags]
     elif name == "contains" and kind == "json":  # elements of other types than the item's are not equal to it
-        kind, flags = types[1], [*flags, True]
+        kind = types[1]
+        flags = [*flags, True]
     made.call.converts = flags[0] if name == "field" else name == "cast" or (name == "mean" and "decimal" in kind)
     if name == "mean" and kind != "bool":
         kind = "float"
-    made.call.operation, made.call.type = <mr_list_operation><int>NAMES.index(name), <mr_type>number_of_type(kind)
+    made.call.operation = <mr_list_operation><int>NAMES.index(name)
+    made.call.type = <mr_type>number_of_type(kind)
     made.call.first, made.call.second = [*flags, False, False][:2]
-    made.name, made.kind = name, kind
+    made.name = name
+    made.kind = kind
     if layout is not None:
         if layout.kind != ("struct" if name == "field" else "list") or field >= len(layout.children):
             raise ValueError(f"{name} of cells of kind {layout.kind}")

@@ -90,7 +90,8 @@ def texts_of(batches, size_t count, const int64_t[::1] offsets=None, size_t unus
             put_byte(out, c"[")
         for taken in range(offsets[index + 1] - offsets[index] if are_lists else 1):
             while row >= columns.rows:
-                columns, row = next(batches, None), 0
+                columns = next(batches, None)
+                row = 0
                 if columns is None or columns.count != 1 or columns.types[0] not in TYPES:
                     raise ValueError("too few values, or columns of other types")
             put_value(out, columns.column, row, not taken)

@@ -33,7 +33,9 @@ cdef extern from "expr/mr_shapes.h" nogil:
 cdef extern from "expr/mr_find.h" nogil:
     void mr_find_in_all(const void *vector, const mr_string *strings, size_t count, mr_string part, size_t *offsets)
 
-BEGINS, ENDS, RUNS = MR_SHAPE_BEGINS, MR_SHAPE_ENDS, MR_SHAPE_RUNS
+BEGINS = MR_SHAPE_BEGINS
+ENDS = MR_SHAPE_ENDS
+RUNS = MR_SHAPE_RUNS
 MARK = "\x80"  # which is no symbol, and no symbol has its first byte
 
 cdef uint8_t MARK_LEAD = 0xC2
@@ -120,17 +122,23 @@ cdef class Matcher:
 
     def __init__(self, search):
         cdef size_t byte
-        self.search, self.required, self.is_literal = search, search.required, search.is_literal
-        self.groups, self.limit = len(search.groups), NONE if search.limit < 0 else min(search.limit, TEXT_MAX)
+        self.search = search
+        self.required = search.required
+        self.is_literal = search.is_literal
+        self.groups = len(search.groups)
+        self.limit = NONE if search.limit < 0 else min(search.limit, TEXT_MAX)
         self.points = Pages(MR_SHAPE_POINTS * sizeof(uint32_t))
         self.symbol_sets = Pages(MR_SHAPE_POINTS * sizeof(uint64_t))  # of which few pages are touched
         self.misses_max = search.misses_max
         self.pending, self.visits, self.shape, self.places, self.found = [Scratch() for _ in range(5)]
         self.shapes.points = <uint32_t *>self.points.address
-        self.shapes.classify, self.shapes.state = classify, <void *>self
+        self.shapes.classify = classify
+        self.shapes.state = <void *>self
         self.shapes.required = mr_string(<const uint8_t *><const char *>self.required, len(self.required))
-        self.shapes.shortest, self.shapes.vector = search.shortest, dispatch().vector
-        self.shapes.is_anchored, self.shapes.has_context = search.is_anchored, search.has_context
+        self.shapes.shortest = search.shortest
+        self.shapes.vector = dispatch().vector
+        self.shapes.is_anchored = search.is_anchored
+        self.shapes.has_context = search.has_context
         for byte in range(0 if self.is_literal else 256):
             self.shapes.bytes[byte] = sum(search.classify(byte)) if byte < 128 else MR_SHAPE_WIDE
         self.shapes.is_prefix = search.is_prefix
@@ -148,7 +156,8 @@ cdef class Matcher:
         cdef const Span *span
         cdef list found = []
         cdef size_t _
-        column.nulls, column.strings = 0, &string
+        column.nulls = 0
+        column.strings = &string
         self.match(&column, 1)
         span = <const Span *>self.found.bytes
         for _ in range(self.counts[0]):
@@ -165,7 +174,9 @@ cdef class Matcher:
         cdef size_t row
         if self.pending.used:  # the last batch has failed
             self.make_table(0)
-        self.found.used = self.visits.used = self.places.used = 0
+        self.found.used = 0
+        self.visits.used = 0
+        self.places.used = 0
         self.found.reserve(0)
         memset(self.counts, 0, rows * sizeof(uint32_t))
         self.judge_cache()
@@ -191,7 +202,8 @@ cdef class Matcher:
             if self.instructions is None:
                 self.load_program()
             self.backtracks = self.backtracker.program != NULL
-        self.lookups = self.misses = 0
+        self.lookups = 0
+        self.misses = 0
         return 0
 
     cdef int load_program(self) except -1:
@@ -213,7 +225,10 @@ cdef class Matcher:
     cdef int backtrack(self, mr_string text, size_t row) except -1:
         """Adds the matches of a row. If that takes too long, it adds none, returns False, and backtracking pauses."""
         cdef int64_t budget = mr_backtrack_budget(text.size)
-        cdef size_t before = self.found.used, size = self.groups * sizeof(Span), at = 0, last_end = NONE
+        cdef size_t before = self.found.used
+        cdef size_t size = self.groups * sizeof(Span)
+        cdef size_t at = 0
+        cdef size_t last_end = NONE
         cdef Span match
         cdef mr_status status = _c.MR_OK
         while self.counts[row] < self.limit and at <= text.size:
@@ -226,7 +241,8 @@ cdef class Matcher:
                 self.counts[row] += 1
                 self.found.used += size
                 check(self.found.used)
-            at = last_end = match.end
+            at = match.end
+            last_end = match.end
             if match.start == match.end:
                 at += 1
                 while at < text.size and text.at[at] & 0xC0 == 0x80:
@@ -255,7 +271,10 @@ cdef class Matcher:
     cdef int visit(self, mr_string text, size_t row) except -1:
         """Notes the pieces of a row that may have matches."""
         cdef mr_shape_cursor cursor = mr_shape_cursor(0, 0)
-        cdef size_t room = mr_shapes_room(text.size), size = 0, offset, matches, certain = 0
+        cdef size_t room = mr_shapes_room(text.size)
+        cdef size_t size = 0
+        cdef size_t offset, matches
+        cdef size_t certain = 0
         cdef uint8_t *shape = room_for(self.shape, room)
         cdef mr_status status
         while certain < self.limit and cursor.at <= text.size:
@@ -311,9 +330,14 @@ cdef class Matcher:
         cdef size_t slot, offset = sizeof(Entry)  # 0 is an empty slot
         cdef uint32_t *table
         if not slots:
-            self.table, self.known, self.known_spans = Scratch(), Scratch(), Scratch()
+            self.table = Scratch()
+            self.known = Scratch()
+            self.known_spans = Scratch()
             self.known.reserve(offset)
-            self.known.used, self.entries, self.pending.used, slots = offset, 0, 0, SLOTS_LEAST
+            self.known.used = offset
+            self.entries = 0
+            self.pending.used = 0
+            slots = SLOTS_LEAST
         table = <uint32_t *>room_for(self.table, slots * sizeof(uint32_t))
         memset(table, 0, slots * sizeof(uint32_t))
         self.slots = slots
@@ -348,7 +372,8 @@ cdef class Matcher:
             for at in range(count):
                 known = <const Span *>self.known_spans.bytes + entry.spans + at
                 found[at] = known[0] if known.start == ABSENT else Span(places[known.start], places[known.end])
-        self.visits.used = self.places.used = 0
+        self.visits.used = 0
+        self.places.used = 0
         count = self.known.used + self.known_spans.used + self.slots * sizeof(uint32_t)
         if count > CACHE_BYTES or (count > self.cached and all_cached - self.cached + count > ALL_CACHES_BYTES):
             self.make_table(0)
@@ -360,16 +385,22 @@ cdef class Matcher:
     cdef int resolve(self) except -1:
         """Has a library find the matches in the new shapes."""
         cdef Question *questions = <Question *>self.pending.bytes
-        cdef size_t count = self.pending.used // sizeof(Question), index, longest = 0, first
+        cdef size_t count = self.pending.used // sizeof(Question)
+        cdef size_t index
+        cdef size_t longest = 0
+        cdef size_t first
         cdef size_t width = 1 + self.groups
-        cdef Scratch copies = Scratch(), log = Scratch()
+        cdef Scratch copies = Scratch()
+        cdef Scratch log = Scratch()
         cdef Entry *entry
         cdef const Span *logged
         cdef bint ends_line = False
         cdef bint may_mark = self.limit == NONE and (self.groups == 1 or not self.shapes.has_context)
         for index in range(count):
             entry = entry_at(self, questions[index].entry)
-            questions[index].start, longest, entry.matches = copies.used, max(longest, <size_t>entry.size), 0
+            questions[index].start = copies.used
+            longest = max(longest, <size_t>entry.size)
+            entry.matches = 0
             ends_line |= entry.size and shape_of(entry)[entry.size - 1] == c"\n"
             copies.put(shape_of(entry), entry.size)
         data = PyBytes_FromStringAndSize(<const char *>copies.bytes, copies.used)
@@ -410,7 +441,8 @@ cdef int goes_on(Matcher self, Question *question, Span *answer, Scratch log) ex
         log_match(self, question, answer, log)
     if entry.matches == self.limit:
         return False
-    question.at = question.end = answer[1].end
+    question.at = answer[1].end
+    question.end = answer[1].end
     if answer[1].start == answer[1].end:
         question.at += 1
         while question.at < entry.size and shape_of(entry)[question.at] & 0xC0 == 0x80:
@@ -450,7 +482,8 @@ cdef int ask_re2_for_all(Matcher self, bytes data, const Question *questions, si
     """Has RE2 mark all matches, and then find the groups inside each. Returns False if it refuses the pattern."""
     cdef const uint8_t[::1] offsets, text
     cdef const int64_t *bounds
-    cdef Scratch found = Scratch(), room = Scratch()
+    cdef Scratch found = Scratch()
+    cdef Scratch room = Scratch()
     cdef Question match
     cdef Span *answers
     cdef size_t index, at, marks, width = 1 + self.groups
@@ -462,13 +495,16 @@ cdef int ask_re2_for_all(Matcher self, bytes data, const Question *questions, si
     marks = (bounds[2 * count - 1] - len(data)) // MARK_BYTES
     check(marks // 2 * (sizeof(Question) + 4 * width * sizeof(Span)))
     for index in range(count):
-        match, marks = questions[index], 0
+        match = questions[index]
+        marks = 0
         for at in range(bounds[2 * index], bounds[2 * index + 1]):
             if text[at] == MARK_LEAD:
-                match.at, match.stop = match.stop, at - bounds[2 * index] - MARK_BYTES * marks
+                match.at = match.stop
+                match.stop = at - bounds[2 * index] - MARK_BYTES * marks
                 marks += 1
                 found.put(<const uint8_t *>&match, 0 if marks % 2 else sizeof(Question))
-    questions, count = <const Question *>found.bytes, found.used // sizeof(Question)
+    questions = <const Question *>found.bytes
+    count = found.used // sizeof(Question)
     answers = <Span *>room_for(room, count * width * sizeof(Span))
     if count and self.groups > 1 and not ask_re2(self, data, questions, count, answers, False):
         return False
@@ -486,7 +522,8 @@ cdef size_t ask_re2_in_rounds(Matcher self, bytes data, Question *questions, siz
     cdef Span *answer
     cdef bint with_context = False
     while count and ask_re2(self, data, questions, count, answers, with_context):
-        left, with_context = 0, self.shapes.has_context
+        left = 0
+        with_context = self.shapes.has_context
         for index in range(count):
             answer = answers + index * width
             if answer.start != ABSENT and goes_on(self, &questions[index], answer, log):

@@ -62,8 +62,11 @@ cdef class MatchFunction(Function):
 
     def __init__(self, Matcher matcher not None, str result not None, template=()):
         cdef bytes text
-        self.matcher, self.result, self.template = matcher, <Result><int>RESULTS.index(result), tuple(template)
-        self.count, self.room = len(self.template), bytearray((len(self.template) + 1) * sizeof(Part))
+        self.matcher = matcher
+        self.result = <Result><int>RESULTS.index(result)
+        self.template = tuple(template)
+        self.count = len(self.template)
+        self.room = bytearray((len(self.template) + 1) * sizeof(Part))
         self.parts = <Part *><char *>self.room
         if not matcher.groups and self.result not in (CONTAINS, COUNT):
             raise ValueError(f"{result} needs a group")
@@ -90,11 +93,13 @@ cdef class MatchFunction(Function):
         cdef bint is_null
         out.nulls = 0
         for row in range(rows):
-            count, is_null = self.matcher.counts[row], a.nulls and a.null[row]
+            count = self.matcher.counts[row]
+            is_null = a.nulls and a.null[row]
             if self.result <= COUNT:
                 out.numbers[row] = count
             elif self.result == FIND:
-                out.numbers[row], is_null = characters_in(a.strings[row].at, spans.start if count else 0), not count
+                out.numbers[row] = characters_in(a.strings[row].at, spans.start if count else 0)
+                is_null = not count
             elif self.result == EXTRACT:
                 is_null = not count or spans.start == ABSENT
                 out.strings[row] = part_of(a.strings[row], spans[0]) if count else mr_string(NULL, 0)

@@ -85,19 +85,25 @@ cdef class _Str(Function):
             self.options.byte_class[byte] = number
             self.options.byte_class[bytes([byte]).upper()[0] if folds else byte] = number
         self.text = PyBytes_FromStringAndSize(NULL, (len(prefixes) + 1) * width * sizeof(uint32_t))
-        self.options.moves = moves = <uint32_t *><char *>self.text
+        moves = <uint32_t *><char *>self.text
+        self.options.moves = moves
         self.options.number = 0 if b"" in ends else width
         for move in range(2 * width):
             moves[move] = width
-        states, suffixes = {b"": self.options.number}, {}
+        states = {b"": self.options.number}
+        suffixes = {}
         for _, level in itertools.groupby(prefixes[1:], len):
             level = list(level)
             for prefix in level:
-                state, move = states[prefix[:-1]], self.options.byte_class[prefix[-1]]
-                suffixes[prefix] = suffix = moves[state + move] if state else 0
-                states[prefix] = moves[state + move] = (len(states) + 1) * width if suffix and prefix not in ends else 0
+                state = states[prefix[:-1]]
+                move = self.options.byte_class[prefix[-1]]
+                suffix = moves[state + move] if state else 0
+                suffixes[prefix] = suffix
+                states[prefix] = (len(states) + 1) * width if suffix and prefix not in ends else 0
+                moves[state + move] = states[prefix]
             for prefix in level:
-                state, suffix = states[prefix], suffixes[prefix]
+                state = states[prefix]
+                suffix = suffixes[prefix]
                 if state:
                     memcpy(moves + state, moves + suffix, width * sizeof(uint32_t))
         return 0
@@ -138,7 +144,8 @@ def bind(name, types, options):
     cdef _Str made = _Str()
     cdef int number = NAMES.index("join" if name == "concat" else name)
     cdef uint8_t byte
-    made.options.operation, made.text = <mr_str_operation>number, b"0" if name == "zfill" else b""
+    made.options.operation = <mr_str_operation>number
+    made.text = b"0" if name == "zfill" else b""
     if name == "contains_any":
         made.make_automaton(options[0], options[1])
         return made

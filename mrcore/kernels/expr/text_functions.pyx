@@ -57,9 +57,13 @@ cdef class Tokens(Function):
     cdef size_t room[3]
 
     def __init__(self, str tokenizer, int lower, n_min, n_max, bint cross_lines, bint matches_str, str stop_words):
-        self.has_find, self.is_unicode = tokenizer.startswith("regex:"), tokenizer == "unicode"
-        self.lower, self.marks = lower, n_max > 1 and not cross_lines
-        self.rule.n_min, self.rule.n_max, self.rule.newlines_break = n_min, n_max, 2 * self.marks
+        self.has_find = tokenizer.startswith("regex:")
+        self.is_unicode = tokenizer == "unicode"
+        self.lower = lower
+        self.marks = n_max > 1 and not cross_lines
+        self.rule.n_min = n_min
+        self.rule.n_max = n_max
+        self.rule.newlines_break = 2 * self.marks
         if self.has_find:
             pattern = tokenizer.removeprefix("regex:")
             with warnings.catch_warnings(action="ignore"):  # about syntax that a later Python may read in another way
@@ -80,12 +84,16 @@ cdef class Tokens(Function):
 
     cdef int enlarge(self, int stage, size_t room) except -1:
         cdef Pages pages = Pages(room)
-        self.pages[stage], self.out[stage], self.room[stage] = pages, <uint8_t *>pages.address, room
+        self.out[stage] = <uint8_t *>pages.address
+        self.pages[stage] = pages
+        self.room[stage] = room
         return 0
 
     cdef mr_status expand(self, int stage, mr_string *text) noexcept nogil:
         """Replaces a text by what a kernel makes of it."""
-        cdef size_t consumed = 0, written = 0, want = 0
+        cdef size_t consumed = 0
+        cdef size_t written = 0
+        cdef size_t want = 0
         cdef mr_status status
         while True:
             if stage == UNICODE:
@@ -98,7 +106,8 @@ cdef class Tokens(Function):
                 status = mr_ngrams_expand(self.lines, text.at, text.size, 1, 0, &self.rule, self.out[stage],
                                              self.room[stage], &consumed, &written, &want)
             if status != _c.MR_NEED_FLUSH:
-                text.at, text.size = self.out[stage], written
+                text.at = self.out[stage]
+                text.size = written
                 return status
             with gil:
                 try:
@@ -112,7 +121,8 @@ cdef class Tokens(Function):
         try:
             self.found = self.find((<const char *>text.at)[:text.size])
             self.found.decode()  # a pattern for bytes may have cut a character
-            text.at, text.size = <bytes?>self.found, len(self.found)
+            text.at = <bytes?>self.found
+            text.size = len(self.found)
         except UnicodeDecodeError:
             self.error = UsageError(CUT_CHARACTER)
             return _c.MR_CORRUPT
@@ -161,7 +171,9 @@ cdef mr_status put_list(mr_string lines, mr_arena *text, mr_string *made) noexce
         text.used += most
         return _c.MR_NEED_ROOM
     at = text.at + text.used
-    made.at, at[0], token.at = at, b"[", lines.at
+    token.at = lines.at
+    made.at = at
+    at[0] = b"["
     at += 1
     while token.at < end:
         token.size = <const uint8_t *>memchr(token.at, b"\n", end - token.at) - token.at

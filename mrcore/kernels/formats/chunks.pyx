@@ -60,8 +60,12 @@ cdef class BatchEncoder:
         cdef size_t row
         if not 0 < partitions <= PARTITIONS_MAX or not all([0 <= column < len(types) for column in by]):
             raise ValueError(f"{partitions} partitions by the columns {by} of {len(types)}")
-        self.types, self.pending, self.take, self.out = tuple(types), [None] * partitions, take, bytearray()
-        self.by, self.text_max = tuple(by), min(<size_t>TEXT_MAX, ALL_TEXT_MAX // partitions)
+        self.types = tuple(types)
+        self.pending = [None] * partitions
+        self.take = take
+        self.out = bytearray()
+        self.by = tuple(by)
+        self.text_max = min(<size_t>TEXT_MAX, ALL_TEXT_MAX // partitions)
         for row in range(ROWS_MAX):
             self.order[row] = row
 
@@ -94,7 +98,9 @@ cdef class BatchEncoder:
 
     cdef int scatter(self, Columns columns, const uint8_t *partitions) except -1:
         cdef uint32_t ends[PARTITIONS_MAX + 1]
-        cdef size_t row, partition, start = 0, count = len(self.pending)
+        cdef size_t row, partition
+        cdef size_t start = 0
+        cdef size_t count = len(self.pending)
         memset(ends, 0, sizeof(ends))
         for row in range(columns.rows):  # a counting sort
             if partitions[row] >= count:
@@ -134,7 +140,8 @@ cdef class BatchEncoder:
             some = min(count, ROWS_MAX - pending.rows)
             size = text_size(columns, rows, some)
             if pending.text_size + size >= self.text_max:
-                some = size = 0
+                some = 0
+                size = 0
                 while pending.text_size + size < self.text_max:
                     size += text_size(columns, rows + some, 1)
                     some += 1
@@ -156,8 +163,11 @@ cdef class BatchEncoder:
         return 0
 
     cdef int encode(self, Pending pending, size_t partition) except -1:
-        cdef size_t column, count = len(self.types), rows = pending.rows
-        cdef uint64_t size = count * sizeof(uint64_t), bound = size
+        cdef size_t column
+        cdef size_t count = len(self.types)
+        cdef size_t rows = pending.rows
+        cdef uint64_t size = count * sizeof(uint64_t)
+        cdef uint64_t bound = size
         cdef uint8_t *out
         for column in range(count):
             bound += _c.mr_chunk_bound(&pending.chunks[column], rows)
@@ -169,7 +179,8 @@ cdef class BatchEncoder:
             memcpy(out + column * sizeof(uint64_t), &size, sizeof(uint64_t))
         if pending.text_size > 2 * self.text_max and len(self.pending) > 1:  # or each partition keeps its longest row
             pending.texts = [Scratch() for _ in range(count)]
-        pending.rows = pending.text_size = 0
+        pending.rows = 0
+        pending.text_size = 0
         self.take(partition, rows, memoryview(self.out)[:size])
         return 0
 
@@ -196,7 +207,8 @@ cdef _c.mr_status decode_batch(void *context) noexcept nogil:
     if batch.size < first:
         return _c.MR_CORRUPT
     for at in range(batch.count):
-        column, start = batch.wanted[at], first
+        column = batch.wanted[at]
+        start = first
         if column:
             memcpy(&start, batch.data + (column - 1) * sizeof(uint64_t), sizeof(uint64_t))
         memcpy(&end, batch.data + column * sizeof(uint64_t), sizeof(uint64_t))
@@ -225,7 +237,10 @@ cdef class BatchDecoder:
         if self.count + is_numbered != columns.count or (wanted and not 0 <= min(wanted) <= max(wanted) < stored):
             raise ValueError(f"columns {wanted} of {stored}, for {columns.count}")
         guard_install()
-        self.columns, self.stored, self.wanted, self.text = columns, stored, numbers_of(wanted), Pages(1)
+        self.columns = columns
+        self.stored = stored
+        self.wanted = numbers_of(wanted)
+        self.text = Pages(1)
 
     def decode(self, const uint8_t[::1] data not None, size_t start, size_t stop, size_t rows):
         """Decodes the batch in ``data[start:stop]``, which may be mapped. Returns False if it is damaged or gone."""
@@ -251,6 +266,7 @@ cdef class BatchDecoder:
         if self.count == self.columns.count:
             raise ValueError("no column for numbers")
         cdef _c.mr_column *column = &self.columns.column[self.count]
-        column.nulls, column.dictionary = 0, NULL
+        column.nulls = 0
+        column.dictionary = NULL
         for row in range(self.columns.rows):
             column.numbers[row] = first + row

@@ -14,7 +14,10 @@ FAULTS = ("", "few fields", "many fields", "bare quote", "after quote", "open qu
 # What is worth telling, likewise.
 FINDINGS = ("empty rows", "headers", "comments", "markers", "respelled")
 # Bits of a column's ``guessed``.
-GUESSED, GAPS, SHORTEST, EXACT = 1, 2, 4, 8
+GUESSED = 1
+GAPS = 2
+SHORTEST = 4
+EXACT = 8
 # Bits of what a value is; see mr_csv_classify().
 IS_INT, IS_FLOAT, IS_NOT_FINITE, IS_MISSING, IS_TEXT, IS_CODE, IS_PADDED, IS_LONG = [1 << bit for bit in range(8)]
 cdef enum:
@@ -95,14 +98,22 @@ cdef class CsvReader(TextReader):
         self.masks = bytearray(_c.MR_CSV_SCAN // _c.MR_MASK_LANE * _c.MR_MASK_BYTES * sizeof(uint64_t))
         self.ends = Pages(_c.mr_csv_ends(fields + trailing) * sizeof(uint32_t))
         self.lines = Pages((_c.MR_CSV_SCAN + 1) * sizeof(uint32_t))
-        self.csv.mask, self.csv.find_ends, self.csv.numbers = dispatch().mask, dispatch().csv_ends, dispatch().csv_numbers
-        self.csv.delimiter, self.csv.quote = delimiter[0], quote[0] if quote else 0
+        self.csv.mask = dispatch().mask
+        self.csv.find_ends = dispatch().csv_ends
+        self.csv.numbers = dispatch().csv_numbers
+        self.csv.delimiter = delimiter[0]
+        self.csv.quote = quote[0] if quote else 0
         self.csv.quotes = bool(quote)
-        self.csv.fields, self.csv.columns, self.csv.field, self.csv.guessed = fields, count, field, is_guessed
+        self.csv.fields = fields
+        self.csv.columns = count
+        self.csv.field = field
+        self.csv.guessed = is_guessed
         self.csv.separators = separator
         self.csv.column = columns.column
-        self.csv.nulls, self.csv.null_texts = null, len(self.nulls)
-        self.csv.ends, self.csv.lines = <uint32_t *>self.ends.address, <uint32_t *>self.lines.address
+        self.csv.null_texts = len(self.nulls)
+        self.csv.nulls = null
+        self.csv.ends = <uint32_t *>self.ends.address
+        self.csv.lines = <uint32_t *>self.lines.address
         self.csv.masks = <uint64_t *><uint8_t *>self.masks
 
     def begin(self, const uint8_t[::1] data not None, size_t at=0):

@@ -90,9 +90,11 @@ cdef class JsonReader(TextReader):
         tree = <_c.mr_json_object *>self.memory.address
         key = <_c.mr_json_key *>(tree + len(objects))
         null = <_c.mr_json_null *>(key + keys)
-        self.json.null, self.json.nulls = null, len(self.null_texts)
+        self.json.null = null
+        self.json.nulls = len(self.null_texts)
         for text in self.null_texts:
-            null.text.at, null.text.size = <const uint8_t *><const char *>text, len(text)
+            null.text.at = <const uint8_t *><const char *>text
+            null.text.size = len(text)
             null += 1
         self.json.other = <_c.mr_json_other *>null
         self.json.marks.lines = <uint32_t *>(self.json.other + others)
@@ -103,8 +105,12 @@ cdef class JsonReader(TextReader):
         at = <size_t>(is_guessed + count)
         self.json.object = tree
         for wanted in objects:
-            tree.wanted, tree.wanted_count, tree.known_count = key, len(wanted), 0
-            tree.slots, tree.slot_count, tree.room = slots, slots_for(len(wanted)), <uint8_t *>at
+            tree.wanted = key
+            tree.wanted_count = len(wanted)
+            tree.known_count = 0
+            tree.slots = slots
+            tree.slot_count = slots_for(len(wanted))
+            tree.room = <uint8_t *>at
             slots += tree.slot_count
             at += KEY_ROOM
             tree.room_end = <uint8_t *>at
@@ -117,7 +123,9 @@ cdef class JsonReader(TextReader):
         for index in range(count):
             is_guessed[index] = PARSED if parsed and parsed[index] else bool(guessed and guessed[index])
         self.masks = bytearray(_c.MR_JSON_SCAN // _c.MR_MASK_LANE * _c.MR_JSON_MASKS * sizeof(uint64_t))
-        self.json.columns, self.json.column, self.json.guessed = count, columns.column, is_guessed
+        self.json.columns = count
+        self.json.column = columns.column
+        self.json.guessed = is_guessed
         self.json.rest = paths.index(()) if () in paths else _c.MR_JSON_NONE
         self.json.marks.mask = dispatch().mask_json
         self.json.marks.masks = <uint64_t *><uint8_t *>self.masks
@@ -131,7 +139,8 @@ cdef class JsonReader(TextReader):
         if self.marks is not None:
             memcpy(marks.address, self.marks.address, self.marks.size)
         self.marks = marks
-        self.json.marks.at, self.json.marks.room = <uint32_t *>marks.address, count
+        self.json.marks.at = <uint32_t *>marks.address
+        self.json.marks.room = count
         return 0
 
     def begin(self, const uint8_t[::1] data not None, size_t at=0):

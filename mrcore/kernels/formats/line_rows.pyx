@@ -15,7 +15,8 @@ cdef enum:
     WHOLE = -1
     IS_MATCHED = -2
 
-LINE, MATCHED = WHOLE, IS_MATCHED
+LINE = WHOLE
+MATCHED = IS_MATCHED
 cdef uint32_t NO_COLUMN = 0xFFFFFFFF
 
 
@@ -38,7 +39,10 @@ cdef class LineReader(TextReader):
 
     def __init__(self, Columns columns not None, sources, Matcher matcher=None, bint is_text=True):
         super().__init__(columns)
-        self.matcher, self.sources, self.is_text, self.failures = matcher, tuple(sources), is_text, {}
+        self.matcher = matcher
+        self.sources = tuple(sources)
+        self.is_text = is_text
+        self.failures = {}
         self.lines = Columns(["string"])
         for kind, source in zip(columns.types, self.sources, strict=True):
             if source == WHOLE and kind in ("string", "binary"):
@@ -69,13 +73,15 @@ cdef class LineReader(TextReader):
         self.columns.rows = 0
         if self.fault or at >= min(size, stop):
             return 0
-        rows = count = self.split(size, min(size, stop), final)
+        count = self.split(size, min(size, stop), final)
+        rows = count
         if self.matcher is not None:
             self.matcher.match(self.lines.column, rows)
         for column in range(self.columns.count):  # a fault ends the batch, and the next one begins with it
             if self.columns.column[column].type in (_c.MR_TYPE_INT, _c.MR_TYPE_FLOAT):
                 count = self.fill(column, rows)
-                rows, faulty = count, column if count < rows else faulty
+                faulty = column if count < rows else faulty
+                rows = count
         if faulty != NO_COLUMN:
             at = lines[rows].at - &self.data[0]
             self.say(at, "too large", at, faulty, min(size, at + lines[rows].size + 1))
@@ -91,7 +97,10 @@ cdef class LineReader(TextReader):
         cdef const uint8_t *text = &self.data[0]
         cdef const uint8_t *end
         cdef mr_string *lines = self.lines.column.strings
-        cdef size_t rows = 0, first = self.next, at = first, valid
+        cdef size_t rows = 0
+        cdef size_t first = self.next
+        cdef size_t at = first
+        cdef size_t valid
         while rows < _c.MR_BATCH and at < stop:
             end = <const uint8_t *>memchr(text + at, c"\n", size - at)
             if end == NULL and not final:
@@ -129,7 +138,8 @@ cdef class LineReader(TextReader):
                 continue
             text = mr_string(NULL, 0)
             if self.matcher.counts[row]:
-                text, column.null[row] = part_of(lines[row], spans[source]), spans[source].start == ABSENT
+                text = part_of(lines[row], spans[source])
+                column.null[row] = spans[source].start == ABSENT
                 spans += self.matcher.groups
             else:
                 column.null[row] = 1
@@ -140,7 +150,8 @@ cdef class LineReader(TextReader):
             if status == _c.MR_OVERFLOW and column.type in (_c.MR_TYPE_INT, _c.MR_TYPE_FLOAT):
                 return row
             if status:
-                column.numbers[row], column.null[row] = 0, 1
+                column.numbers[row] = 0
+                column.null[row] = 1
         return rows
 
     cdef int count_nulls(self, uint32_t number, size_t rows) except -1:
@@ -156,10 +167,12 @@ cdef class LineReader(TextReader):
             column.nulls += column.null[row]
             if not self.matcher.counts[row]:
                 if source == IS_MATCHED:
-                    first, count = first if count else lines[row], count + 1
+                    first = first if count else lines[row]
+                    count = count + 1
                 continue
             if column.null[row] and spans[source].start != ABSENT:
-                first, count = first if count else part_of(lines[row], spans[source]), count + 1
+                first = first if count else part_of(lines[row], spans[source])
+                count = count + 1
             spans += self.matcher.groups
         if count:
             example = (<const char *>first.at)[:first.size] if first.size else b""

@@ -71,7 +71,9 @@ cdef class PagePool:
     """
 
     def __init__(self, size_t limit, overflow=None, size_t read_ahead=READ_AHEAD):
-        self.limit, self.overflow, self.read_ahead = limit, overflow, read_ahead
+        self.limit = limit
+        self.overflow = overflow
+        self.read_ahead = read_ahead
 
 
 @cython.final
@@ -100,7 +102,8 @@ cdef Pages spare_pages(size_t least, size_t most):
     cdef Py_ssize_t index, best = -1
     for index in range(len(spares)):
         if least <= (<Pages>spares[index]).size <= most:
-            best, most = index, (<Pages>spares[index]).size
+            best = index
+            most = (<Pages>spares[index]).size
     if best < 0:
         return None
     spare_bytes -= most
@@ -117,13 +120,18 @@ cdef PageBuffer new_buffer(ColumnCursor cursor, size_t size):
     if size > free:
         if pool.overflow is None:
             raise budget_error(cursor, size)
-        made.foreign = view = pool.overflow(size)
-        made.at, made.size = &view[size - 1] - (size - 1), size
+        made.foreign = pool.overflow(size)
+        view = made.foreign
+        made.at = &view[size - 1] - (size - 1)
+        made.size = size
         return made
     pages = spare_pages(size, min(2 * size + 4096, free))
     if pages is None:
         pages = Pages(min(size + min(size // 8, <size_t>SPARE_MAX // 8), free))  # the next page may be a little larger
-    made.pool, made.pages, made.at, made.size = pool, pages, <uint8_t *>pages.address, pages.size
+    made.pool = pool
+    made.pages = pages
+    made.at = <uint8_t *>pages.address
+    made.size = pages.size
     pool.used += made.size
     pool.peak = max(pool.peak, pool.used)
     return made
@@ -174,10 +182,14 @@ cdef class ColumnCursor:
             is_unsigned, is_nanoseconds, multiplier, <_c.mr_parquet_calendar>calendar, is_clipped, dispatch().vector)
         if not _c.mr_parquet_leaf_is_valid(&leaf):
             raise ValueError(f"Parquet's physical type {physical} cannot be read as {type}")
-        self.pool, self.index, self.name = pool, index, name
+        self.pool = pool
+        self.index = index
+        self.name = name
         self.state = new_buffer(self, sizeof(_c.mr_parquet_page) + _c.MR_BATCH * sizeof(uint32_t))
         self.page = <_c.mr_parquet_page *>memset(self.state.at, 0, sizeof(_c.mr_parquet_page))
-        self.page.leaf, self.page.unpack, self.page.vector = leaf, dispatch().unpack, dispatch().vector
+        self.page.leaf = leaf
+        self.page.unpack = dispatch().unpack
+        self.page.vector = dispatch().vector
         self.batch_codes = <uint32_t *>(self.page + 1)
 
     @property
@@ -195,19 +207,37 @@ cdef class ColumnCursor:
             codec: as :func:`mrcore.formats.parquet.parquet_codecs.codec_of` returns it.
         """
         self.close()
-        self.read_into, self.path, self.codec, self.codec_number = read_into, path, codec, codec.number
+        self.read_into = read_into
+        self.path = path
+        self.codec = codec
+        self.codec_number = codec.number
         if (start | size | rows) >> 62:
             raise damaged(self, f"a chunk of {rows} rows and {size} bytes at offset {start}")
-        self.next_offset, self.end_offset, self.rows = start, start + size, rows
+        self.next_offset = start
+        self.end_offset = start + size
+        self.rows = rows
         self.page.is_cut = False
 
     def close(self):
         """Gives the chunk's memory back."""
-        self.input = self.body = self.values = self.room = self.dictionary_body = self.dictionary_room = None
+        self.input = None
+        self.body = None
+        self.values = None
+        self.room = None
+        self.dictionary_body = None
+        self.dictionary_room = None
         self.read_into = None
-        self.row = self.rows = self.page_row = self.page_end_row = 0
-        self.input_size = self.window_rows = self.allowed_rows = 0
-        self.has_dictionary = self.is_dictionary_loaded = self.is_loaded = self.lends_strings = False
+        self.row = 0
+        self.rows = 0
+        self.page_row = 0
+        self.page_end_row = 0
+        self.input_size = 0
+        self.window_rows = 0
+        self.allowed_rows = 0
+        self.has_dictionary = False
+        self.is_dictionary_loaded = False
+        self.is_loaded = False
+        self.lends_strings = False
 
     cpdef Py_ssize_t available(self, size_t at) except -1:
         """Returns how many rows the next window may have, if the batch has ``at`` rows.
@@ -236,7 +266,8 @@ cdef class ColumnCursor:
             raise ValueError(f"a window of {rows} rows, where {self.allowed_rows} are available")
         self.row += rows
         self.allowed_rows -= rows
-        self.window_rows, self.is_decoded = rows, False
+        self.window_rows = rows
+        self.is_decoded = False
         return 0
 
     cpdef int skip(self, size_t rows) except -1:
@@ -244,7 +275,8 @@ cdef class ColumnCursor:
         if rows > self.rows - self.row:
             raise ValueError(f"cannot skip {rows} rows, where {self.rows - self.row} are left")
         self.row += rows
-        self.window_rows = self.allowed_rows = 0
+        self.window_rows = 0
+        self.allowed_rows = 0
         return 0
 
     cdef int codes(self, const uint32_t **codes, const mr_dictionary **dictionary) except -1:
@@ -253,7 +285,8 @@ cdef class ColumnCursor:
             return 0
         if not self.is_decoded:
             decode_window(self)
-        codes[0], dictionary[0] = self.page.codes, &self.page.dictionary.entries
+        codes[0] = self.page.codes
+        dictionary[0] = &self.page.dictionary.entries
         return _c.mr_parquet_page_has_codes(self.page)
 
     cdef bint has_codes_of(self, uint64_t serial) noexcept:
@@ -298,7 +331,8 @@ cdef int fetch(ColumnCursor cursor, mr_column *into, size_t at, const uint16_t *
         raise ValueError(f"{count} rows of a window of {cursor.window_rows} to row {at}, or a column of another type")
     if not count:
         if not at:
-            into.nulls, into.dictionary = 0, NULL
+            into.nulls = 0
+            into.dictionary = NULL
         return 0
     if not cursor.is_decoded:
         decode_window(cursor)
@@ -326,21 +360,27 @@ cdef int next_page(ColumnCursor cursor) except -1:
     if header.stored_size > cursor.end_offset - offset:
         raise damaged(cursor, f"the page at offset {cursor.next_offset} ends behind its column chunk")
     cursor.next_offset = offset + header.stored_size
-    cursor.window_rows, cursor.is_loaded = 0, False
+    cursor.window_rows = 0
+    cursor.is_loaded = False
     if header.type == _c.MR_PARQUET_DICTIONARY_PAGE:
         if cursor.has_dictionary or header.encoding != _c.MR_PARQUET_PLAIN:
             raise damaged(cursor, "a second dictionary page, or one that is not PLAIN")
-        cursor.dictionary_header, cursor.dictionary_offset, cursor.has_dictionary = header, offset, True
+        cursor.dictionary_header = header
+        cursor.dictionary_offset = offset
+        cursor.has_dictionary = True
     elif header.type != _c.MR_PARQUET_INDEX_PAGE:
         if header.count > cursor.rows - cursor.page_end_row:
             raise damaged(cursor, f"its pages have more than the {cursor.rows} rows of their row group")
-        cursor.header, cursor.page_offset = header, offset
-        cursor.page_row, cursor.page_end_row = cursor.page_end_row, cursor.page_end_row + header.count
+        cursor.header = header
+        cursor.page_offset = offset
+        cursor.page_row = cursor.page_end_row
+        cursor.page_end_row = cursor.page_end_row + header.count
     return 0
 
 
 cdef int read_header(ColumnCursor cursor, mr_parquet_header *header) except -1:
-    cdef uint64_t offset = cursor.next_offset, left = cursor.end_offset - offset
+    cdef uint64_t offset = cursor.next_offset
+    cdef uint64_t left = cursor.end_offset - offset
     cdef size_t size = buffered(cursor, offset)
     cdef _c.mr_status status = _c.MR_NEED_INPUT
     if not left:
@@ -383,7 +423,9 @@ cdef int refill(ColumnCursor cursor, uint64_t offset, size_t size) except -1:
     if into is None or into.size < size:
         into = new_buffer(cursor, max(size, min(cursor.pool.read_ahead, cursor.end_offset - offset)))
     read_range(cursor, offset, size, into)
-    cursor.input, cursor.input_offset, cursor.input_size = into, offset, size
+    cursor.input = into
+    cursor.input_offset = offset
+    cursor.input_size = size
     return 0
 
 
@@ -394,9 +436,11 @@ cdef PageBuffer read_body(ColumnCursor cursor, const mr_parquet_header *header, 
     if 0 < size <= cursor.pool.read_ahead:
         if buffered(cursor, offset) < size:
             refill(cursor, offset, min(cursor.pool.read_ahead, cursor.end_offset - offset))
-        body, start[0] = cursor.input, offset - cursor.input_offset
+        body = cursor.input
+        start[0] = offset - cursor.input_offset
     else:
-        body, start[0] = new_buffer(cursor, size), 0
+        body = new_buffer(cursor, size)
+        start[0] = 0
         read_range(cursor, offset, size, body)
     if header.has_crc and cursor.codec.crc32(memoryview(body)[start[0] : start[0] + size]) != header.crc:
         raise damaged(cursor, f"the page at offset {offset - header.header_size} does not match its CRC checksum")
@@ -411,14 +455,17 @@ cdef size_t lz4_length(size_t length, const uint8_t *block, size_t block_size, s
     """Adds the bytes that continue a length of 15."""
     cdef bint continues = length == 15
     while continues and at[0] < block_size:
-        length, continues = length + block[at[0]], block[at[0]] == 255
+        length = length + block[at[0]]
+        continues = block[at[0]] == 255
         at[0] += 1
     return length
 
 
 cdef bint decompress_lz4(const uint8_t *block, size_t block_size, uint8_t *out, size_t out_size) noexcept:
     """Decodes an LZ4 block without any other memory. Returns whether it is valid and has that size."""
-    cdef size_t at = 0, made = 0, token, length, offset, step
+    cdef size_t at = 0
+    cdef size_t made = 0
+    cdef size_t token, length, offset, step
     while at < block_size:
         token = block[at]
         at += 1
@@ -426,24 +473,29 @@ cdef bint decompress_lz4(const uint8_t *block, size_t block_size, uint8_t *out, 
         if length > block_size - at or length > out_size - made:
             return False
         memcpy(out + made, block + at, length)
-        at, made = at + length, made + length
+        at = at + length
+        made = made + length
         if block_size - at < 2:  # the last sequence has only literals
             return at == block_size and made == out_size
-        offset, at = block[at] | <size_t>block[at + 1] << 8, at + 2
+        offset = block[at] | <size_t>block[at + 1] << 8
+        at = at + 2
         length = lz4_length(token & 15, block, block_size, &at) + 4
         if not 0 < offset <= made or length > out_size - made:
             return False
         while length:  # a match that overlaps its source repeats it
             step = min(length, offset)
             memcpy(out + made, out + made - offset, step)
-            made, length, offset = made + step, length - step, offset + step
+            made = made + step
+            length = length - step
+            offset = offset + step
     return False
 
 
 cdef PageBuffer decompress(ColumnCursor cursor, const mr_parquet_header *header, PageBuffer body, size_t start,
                            size_t behind):
     """Returns a buffer with the values of a page, and ``behind`` more bytes."""
-    cdef size_t stored = header.stored_size - header.levels_size, size = header.size - header.levels_size
+    cdef size_t stored = header.stored_size - header.levels_size
+    cdef size_t size = header.size - header.levels_size
     cdef PageBuffer made
     cdef bint is_valid
     start += header.levels_size
@@ -466,7 +518,8 @@ cdef int load_dictionary(ColumnCursor cursor) except -1:
     global last_serial
     cdef const mr_parquet_header *header = &cursor.dictionary_header
     cdef _c.mr_parquet_page *page = cursor.page
-    cdef size_t start = 0, size = header.size
+    cdef size_t start = 0
+    cdef size_t size = header.size
     if not cursor.has_dictionary:
         raise damaged(cursor, "a page of codes without a dictionary page")
     cdef PageBuffer body = read_body(cursor, header, cursor.dictionary_offset, &start)
@@ -493,9 +546,12 @@ cdef int load_page(ColumnCursor cursor) except -1:
     cdef const mr_parquet_header *header = &cursor.header
     cdef const uint8_t *levels
     cdef const uint8_t *values
-    cdef size_t start = 0, size = min(header.size, header.stored_size) - header.levels_size
+    cdef size_t start = 0
+    cdef size_t size = min(header.size, header.stored_size) - header.levels_size
     cdef _c.mr_status status
-    cursor.body = cursor.values = cursor.room = None
+    cursor.body = None
+    cursor.values = None
+    cursor.room = None
     if header.encoding == _c.MR_PARQUET_RLE_DICTIONARY and not cursor.is_dictionary_loaded:
         load_dictionary(cursor)
     cursor.body = read_body(cursor, header, cursor.page_offset, &start)

@@ -24,13 +24,15 @@ cdef struct Window:
 
 cdef void fill_nulls(mr_column *column, size_t rows) noexcept nogil:
     cdef size_t row
-    column.nulls, column.dictionary = <unsigned>rows, NULL
+    column.nulls = <unsigned>rows
+    column.dictionary = NULL
     memset(column.null, 1, rows)
     if not _c.mr_type_is_text(column.type):
         memset(column.numbers, 0, rows * sizeof(uint64_t))
         return
     for row in range(rows):
-        column.strings[row].at, column.strings[row].size = column.null, 0
+        column.strings[row].at = column.null
+        column.strings[row].size = 0
 
 
 class FilteredColumns(Columns):
@@ -39,7 +41,8 @@ class FilteredColumns(Columns):
 
 cdef size_t coded_rows_max(ColumnCursor cursor) noexcept:
     """Returns how many rows a batch may have if the cursor's page has codes, from the mean size of their entries."""
-    cdef uint64_t size = cursor.dictionary_header.size, entries = cursor.dictionary_header.count
+    cdef uint64_t size = cursor.dictionary_header.size
+    cdef uint64_t entries = cursor.dictionary_header.count
     if cursor.header.encoding != _c.MR_PARQUET_RLE_DICTIONARY or not cursor.has_dictionary or not size or not entries:
         return BATCH
     return max(<uint64_t>1, BYTES_MAX * entries // size)
@@ -70,7 +73,8 @@ cdef class Scan:
     cdef size_t window_count
 
     def __init__(self, Columns columns not None, unused=()):
-        self.columns, self.cursors = columns, []
+        self.columns = columns
+        self.cursors = []
         self.fetched = [index not in unused for index in range(columns.count)]
 
     def begin(self, cursors, uint64_t first_row, uint64_t start, uint64_t stop, draw=None, size_t batch_rows=BATCH,
@@ -91,9 +95,14 @@ cdef class Scan:
             raise ValueError(f"{len(self.cursors)} cursors for {self.columns.count} columns, rows {start} to {stop}")
         self.batch_rows = max(<size_t>1, min(batch_rows, <size_t>BATCH))
         self.columns.rows = 0
-        self.next, self.stop, self.draw, self.rejected = first_row + start, first_row + stop, draw, 0
+        self.next = first_row + start
+        self.stop = first_row + stop
+        self.draw = draw
+        self.rejected = 0
         self.filter = conditions if conditions is not None and conditions.conditions else None
-        self.period, self.origin, self.copies = period, first_row, [None] * self.columns.count
+        self.period = period
+        self.origin = first_row
+        self.copies = [None] * self.columns.count
         self.columns.owner = self.cursors, self.copies
         self.is_selective = draw is not None or self.filter is not None
         for cursor in self.cursors:
@@ -105,7 +114,9 @@ cdef class Scan:
         cdef ColumnCursor cursor
         cdef mr_column *into = self.columns.column
         cdef size_t filled = 0, window, count, index
-        self.first_row, self.columns.rows, self.window_count = self.next, 0, 0
+        self.first_row = self.next
+        self.columns.rows = 0
+        self.window_count = 0
         while window := self.advance(filled):
             count = self.select(window, filled) if self.is_selective else window
             self.next += window
@@ -154,7 +165,8 @@ cdef class Scan:
         cdef size_t row, start, size = 0
         first_row, start, held = self.copies[index] or (None, 0, None)
         if first_row != self.first_row:
-            start, held = 0, []
+            start = 0
+            held = []
         for row in range(start, rows):
             size += strings[row].size
         held.append(PyBytes_FromStringAndSize(NULL, size))
@@ -169,7 +181,8 @@ cdef class Scan:
 
     cdef Py_ssize_t select(self, size_t window, size_t filled) except -1:
         """Puts the wanted rows of the window into the selection, and returns how many they are."""
-        cdef size_t count = window if self.draw is None else self.drawn(window), kept = count
+        cdef size_t count = window if self.draw is None else self.drawn(window)
+        cdef size_t kept = count
         if self.filter is not None:
             kept = self.filter.narrow(self.cursors, window, self.stop - self.next, self.selection, count)
             self.rejected += count - kept

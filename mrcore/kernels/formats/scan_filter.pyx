@@ -62,8 +62,11 @@ cdef class Condition:
     def __init__(self, indices, types, test, *, bint is_optional=False, TopFilter top=None):
         cdef size_t index
         self.top = top
-        self.indices, self.values, self.is_optional = list(indices), Columns(types), is_optional
-        self.vector, self.codes = dispatch().vector, Pages(self.values.count * BATCH * sizeof(uint32_t))
+        self.indices = list(indices)
+        self.values = Columns(types)
+        self.is_optional = is_optional
+        self.vector = dispatch().vector
+        self.codes = Pages(self.values.count * BATCH * sizeof(uint32_t))
         if isinstance(test, KeyFilter):
             self.keys = test
         else:
@@ -112,7 +115,10 @@ cdef class Condition:
         self.tested += count
         self.passed += kept
         if self.is_optional and self.tested >= TRIAL_ROWS and self.passed > 0.75 * self.tested:
-            self.pause, self.cost, self.tested, self.passed = PAUSE_WINDOWS, 0, 0, 0
+            self.pause = PAUSE_WINDOWS
+            self.cost = 0
+            self.tested = 0
+            self.passed = 0
         return kept
 
     cdef int fetch(self, ColumnCursor cursor, size_t index, const uint16_t *selection, size_t count) except -1:
@@ -124,7 +130,8 @@ cdef class Condition:
         cursor.peek(column, selection, count)
         if not _c.mr_type_is_text(column.type) or not cursor.codes(&codes, &dictionary):
             return 0
-        column.dictionary, column.codes = dictionary, <uint32_t *>codes
+        column.dictionary = dictionary
+        column.codes = <uint32_t *>codes
         if selection != NULL:
             column.codes = <uint32_t *>self.codes.address + index * BATCH
             for row in range(count):
@@ -205,7 +212,8 @@ cdef class Condition:
         cdef const uint64_t *truths
         cdef uint8_t *passes
         cdef size_t first = 0, rows, row
-        self.serial, self.passes = 0, bytearray(<size_t>dictionary.count + 1)
+        self.passes = bytearray(<size_t>dictionary.count + 1)
+        self.serial = 0
         self.rejects_all = False
         passes = self.passes
         while first < dictionary.count:
@@ -233,7 +241,10 @@ cdef class Filter:
         cdef Condition condition
         self.conditions = list(conditions)
         for condition in self.conditions:
-            condition.pause, condition.cost, condition.tested, condition.passed = 0, 0, 0, 0
+            condition.pause = 0
+            condition.cost = 0
+            condition.tested = 0
+            condition.passed = 0
 
     cdef Py_ssize_t narrow(self, list cursors, size_t rows, size_t rows_left, uint16_t *selection,
                            size_t count) except -1:
@@ -270,7 +281,8 @@ cdef int reorder(list conditions) except -1:
     cdef Condition condition
     cdef Py_ssize_t index, at
     for index in range(len(conditions)):
-        condition, at = conditions[index], index
+        condition = conditions[index]
+        at = index
         condition.cost /= 2
         condition.tested /= 2
         condition.passed /= 2

@@ -19,7 +19,11 @@ from mrcore.kernels.formats._c cimport mr_thrift, mr_thrift_field
 cdef enum:
     AS_INT, AS_BOOL, AS_BINARY, AS_INT_SET, AS_STRUCTS
 
-INT, BOOL, BINARY, INT_SET, STRUCTS = AS_INT, AS_BOOL, AS_BINARY, AS_INT_SET, AS_STRUCTS
+INT = AS_INT
+BOOL = AS_BOOL
+BINARY = AS_BINARY
+INT_SET = AS_INT_SET
+STRUCTS = AS_STRUCTS
 
 
 cdef object read_offsets(mr_thrift *stream, int kind, const uint8_t *base):
@@ -85,7 +89,9 @@ def read_struct(bytes encoded not None, size_t at, tuple shape not None):
     cdef mr_thrift stream
     if at > size or size > 0xFFFFFFFFU:
         raise ValueError(f"offset {at} of {size} bytes")
-    stream.at, stream.end, stream.status = base + at, base + size, _c.MR_OK
+    stream.at = base + at
+    stream.end = base + size
+    stream.status = _c.MR_OK
     found = read_fields(&stream, shape, base)
     if stream.status != _c.MR_OK:
         raise ValueError("invalid Thrift")

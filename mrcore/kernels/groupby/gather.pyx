@@ -48,9 +48,13 @@ cdef class Selection:
     def __init__(self, size_t bytes_max, file):
         self.counts = Pages(sizeof(uint64_t) << MR_SELECT_BITS)
         self.selection.room = max((bytes_max - min(bytes_max, self.counts.size)) // 16 * 2, <size_t>SELECTED_MIN)
-        self.words, self.file = Pages(self.selection.room * sizeof(uint64_t)), file
-        self.selection.words, self.selection.counts = <uint64_t *>self.words.address, <uint64_t *>self.counts.address
-        self.selection.file, self.selection.write, self.selection.read = <void *>self, write_words, read_words
+        self.words = Pages(self.selection.room * sizeof(uint64_t))
+        self.file = file
+        self.selection.words = <uint64_t *>self.words.address
+        self.selection.counts = <uint64_t *>self.counts.address
+        self.selection.file = <void *>self
+        self.selection.write = write_words
+        self.selection.read = read_words
 
     cdef bint transfer(self, str method, uint64_t offset, size_t count) noexcept:
         """Calls the file. An error is kept until the kernel has returned."""
@@ -103,7 +107,9 @@ cdef class GroupReader:
         cdef _c.mr_type *key
         cdef _c.mr_result *result
         cdef int kind_number, type_number, value_number
-        self.states, self.text_max, self.selection = states, text_max, selection
+        self.states = states
+        self.text_max = text_max
+        self.selection = selection
         self.gather.selection = NULL if selection is None else &selection.selection
         self.memory = Pages(len(keys) * sizeof(_c.mr_type) + max(len(results), 1) * sizeof(_c.mr_result))
         result = <_c.mr_result *>self.memory.address
@@ -114,24 +120,35 @@ cdef class GroupReader:
         types = []
         for place, (kind, index, nulls, *more) in enumerate(results):
             others, type, part, whole, *cell_type = more or ((), "int", 0, 1)
-            kind_number, value_number = RESULTS.index(kind), TYPES.index(type)
-            result[place].kind, result[place].type = <_c.mr_result_kind>kind_number, <_c.mr_type>value_number
-            result[place].index, result[place].nulls = index, nulls
-            result[place].part, result[place].whole = part, whole
+            kind_number = RESULTS.index(kind)
+            value_number = TYPES.index(type)
+            result[place].kind = <_c.mr_result_kind>kind_number
+            result[place].type = <_c.mr_type>value_number
+            result[place].index = index
+            result[place].nulls = nulls
+            result[place].part = part
+            result[place].whole = whole
             for number, other in enumerate(others):
                 result[place].more[number] = other
             types.append("".join(cell_type) or TYPES[<int>_c.mr_result_type(&result[place], key, &states.states)])
         self.columns = Columns(types)
-        self.table.key, self.table.key_count, self.table.folder = key, len(keys), &states.folder
-        self.table.result, self.table.results, self.table.column = result, len(results), self.columns.column
-        self.table.apart, self.spare, self.entries = apart, Pages(), Pages()
+        self.table.key = key
+        self.table.key_count = len(keys)
+        self.table.folder = &states.folder
+        self.table.result = result
+        self.table.results = len(results)
+        self.table.column = self.columns.column
+        self.table.apart = apart
+        self.spare = Pages()
+        self.entries = Pages()
         if apart or any(RESULTS.index(kind) >= GATHERED for kind, *_ in results):
             self.open_gather(names)
 
     cdef int open_gather(self, bint names) except -1:
         cdef size_t results = self.table.results
         self.gathered = Pages(results * (sizeof(mr_text) + sizeof(_c.mr_gathered)))
-        self.gather.table, self.gather.text = &self.table, <mr_text *>self.gathered.address
+        self.gather.table = &self.table
+        self.gather.text = <mr_text *>self.gathered.address
         self.gather.gathered = <_c.mr_gathered *>(self.gather.text + results)
         self.gather.style = MR_LIST_NAMES if names else MR_LIST_NULLS
         self.texts = [Scratch() for _ in range(results)]
@@ -152,7 +169,8 @@ cdef class GroupReader:
     cdef int take_room(self, mr_text *text, Scratch scratch) except -1:
         scratch.used = text.used
         scratch.reserve(text.want - text.used)
-        text.at, text.room = scratch.bytes, scratch.room
+        text.at = scratch.bytes
+        text.room = scratch.room
         return 0
 
     cdef int free_texts(self) except -1:
@@ -160,7 +178,8 @@ cdef class GroupReader:
         cdef Scratch scratch
         for index, scratch in enumerate(self.texts or ()):
             if scratch.room > TEXT_KEPT:
-                self.texts[index] = scratch = Scratch()
+                scratch = Scratch()
+                self.texts[index] = scratch
                 self.gather.text[<size_t>index].want = 0
                 self.take_room(&self.gather.text[<size_t>index], scratch)
         return 0
@@ -173,7 +192,9 @@ cdef class GroupReader:
             OverflowError: a sum of ints does not fit int64; its argument is the index of the result.
             MemoryError: a text is too large; its argument is the index of the result.
         """
-        cdef size_t at = 0, rows = 0, size = block.shape[0]
+        cdef size_t at = 0
+        cdef size_t rows = 0
+        cdef size_t size = block.shape[0]
         cdef _c.mr_status status
         self.columns.rows = 0
         self.spare.reserve(size)
@@ -226,7 +247,9 @@ cdef class GroupReader:
     def results_of_groups(self, GroupTable table not None, int64_t start, int64_t end):
         """Does this for another table."""
         cdef int64_t[2] bounds = [start, end]
-        cdef size_t next = 0, rows = 0, count = table.table.used
+        cdef size_t next = 0
+        cdef size_t rows = 0
+        cdef size_t count = table.table.used
         cdef mr_entry *entries
         self.entries.reserve(2 * count * sizeof(mr_entry) + _c.mr_grouping_keys_size(&table.table))
         entries = <mr_entry *>self.entries.address
@@ -280,7 +303,8 @@ cdef class GroupReader:
 
     cdef int check(self, _c.mr_status status) except -1:
         if self.selection is not None and self.selection.error is not None:
-            error, self.selection.error = self.selection.error, None
+            error = self.selection.error
+            self.selection.error = None
             raise error
         if status == _c.MR_OVERFLOW:
             raise OverflowError(self.table.overflowed)

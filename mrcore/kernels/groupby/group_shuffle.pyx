@@ -79,7 +79,8 @@ cdef class GroupWriter:
 
     def __init__(self, BucketWriter buckets not None, splitters=None):
         cdef bytes key
-        self.buckets, self.sketch = buckets, KeySketch()
+        self.buckets = buckets
+        self.sketch = KeySketch()
         self.splitters = tuple(splitters or ())
         if splitters is not None and len(splitters) + 1 != buckets.buffer.partitions:
             raise ValueError(f"{len(splitters)} splitters for {buckets.buffer.partitions} partitions")
@@ -91,7 +92,8 @@ cdef class GroupWriter:
     cdef int set_text(self, size_t size) except -1:
         self.text = None
         self.text = Pages(size)
-        self.records.text, self.records.room = <uint8_t *>self.text.address, size
+        self.records.text = <uint8_t *>self.text.address
+        self.records.room = size
         return 0
 
     cdef int distribute(self, uint8_t *sketch) except -1:
@@ -139,10 +141,12 @@ cdef class GroupWriter:
         cdef int type
         logs.high = max(logs.high, logs.rows, table.table.used)
         for index in range(len(logs.series) if logs.rows else 0):
-            log, cursor = &logs.logs[index], _c.mr_list_cursor(0, 0, 0)
+            log = &logs.logs[index]
+            cursor = _c.mr_list_cursor(0, 0, 0)
             with nogil:
                 _c.mr_value_log_sort(log, table.table.used)
-            number, type = logs.series[index][0], TYPES.index(logs.series[index][2])
+            number = logs.series[index][0]
+            type = TYPES.index(logs.series[index][2])
             while cursor.group < table.table.used:
                 _c.mr_group_records_of_log(&self.records, &table.table, log, number, <_c.mr_type>type,
                                            <_c.mr_tally *>logs.tallies.address, &cursor)
@@ -184,17 +188,22 @@ cdef class ValueLogs:
 
     def __init__(self, GroupTable table not None, series, size_t bytes_max):
         cdef size_t index, count = len(series)
-        self.table, self.series, self.arrays = table, tuple(series), []
+        self.table = table
+        self.series = tuple(series)
+        self.arrays = []
         self.room = min(max(bytes_max // (12 * (count + 1)), <size_t>2 * _c.MR_BATCH), <size_t>1 << 31)
         self.tallies = Pages(_c.MR_TALLY_SLOTS * sizeof(_c.mr_tally))
         self.memory = Pages(count * sizeof(_c.mr_value_log) + _c.MR_BATCH * sizeof(uint32_t))
         self.logs = <_c.mr_value_log *>self.memory.address
-        table.table.numbers = self.numbers = <uint32_t *>(self.logs + count)
+        self.numbers = <uint32_t *>(self.logs + count)
+        table.table.numbers = self.numbers
         cdef void *sorted = self.new_array(8)
         cdef void *ends = self.new_array(4)
         for index in range(count):
-            self.logs[index].groups, self.logs[index].values = <uint32_t *>self.new_array(4), <uint64_t *>self.new_array(8)
-            self.logs[index].sorted, self.logs[index].ends = <uint64_t *>sorted, <uint32_t *>ends
+            self.logs[index].groups = <uint32_t *>self.new_array(4)
+            self.logs[index].values = <uint64_t *>self.new_array(8)
+            self.logs[index].sorted = <uint64_t *>sorted
+            self.logs[index].ends = <uint32_t *>ends
 
     cdef void *new_array(self, size_t item_size) except NULL:
         cdef Pages pages = Pages(self.room * item_size)
@@ -236,7 +245,8 @@ def blocks_of(BucketReader reader not None, States states not None):
             larger = bytearray(blocks.want + BLOCK_BYTES)
             memcpy(<uint8_t *>larger, blocks.out, blocks.open)
             out = larger
-            blocks.out, blocks.room = out, len(out)
+            blocks.out = out
+            blocks.room = len(out)
     if status != _c.MR_OK or _c.mr_group_blocks_finish(&blocks) != _c.MR_OK:
         raise CorruptionError("a record of grouped rows does not parse")
     if blocks.done:

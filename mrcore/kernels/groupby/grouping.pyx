@@ -64,7 +64,8 @@ cdef class States:
         state = <mr_state *>self.memory.address
         for index, (kind, type, column, *more) in enumerate(self.kinds):
             other, limit = more or (column, 0)
-            kind_number, type_number = KINDS.index(kind), TYPES.index(type)
+            kind_number = KINDS.index(kind)
+            type_number = TYPES.index(type)
             state[index] = mr_state(<mr_state_kind>kind_number, <_c.mr_type>type_number, column, other, limit, 0, 0)
             state[count + index] = state[index]
         self.states = mr_states(state, count, 0, 0, False)
@@ -98,21 +99,28 @@ cdef class GroupTable:
 
     def __init__(self, by, States states not None, size_t bytes_max, *, bint apart=False, windows=(0, 0),
                  uint32_t inner=0, bint partials=False):
-        self.states, self.table.inner, self.table.has_partials = states, inner, partials
+        self.states = states
+        self.table.inner = inner
+        self.table.has_partials = partials
         self.table.window, self.table.every = windows
         self.open(by, &states.packed, bytes_max, apart)
 
     cdef int open(self, by, const mr_states *states, size_t bytes_max, bint apart) except -1:
         cdef uint32_t *index
-        self.bytes_max, self.table.apart = bytes_max, apart
+        self.bytes_max = bytes_max
+        self.table.apart = apart
         self.columns = Pages((len(by) + 1) * sizeof(uint32_t))
         index = <uint32_t *>self.columns.address
         for place, column in enumerate(by):
             index[place] = column
-        self.table.by, self.table.by_count, self.table.states = index, len(by), states
+        self.table.by = index
+        self.table.by_count = len(by)
+        self.table.states = states
         self.value = bytearray(VALUE_BYTES)
-        self.key_room, self.groups = Pages(KEY_BYTES), Pages(bytes_max)
-        self.table.keys, self.table.keys_room = <uint8_t *>self.key_room.address, self.key_room.size
+        self.key_room = Pages(KEY_BYTES)
+        self.groups = Pages(bytes_max)
+        self.table.keys = <uint8_t *>self.key_room.address
+        self.table.keys_room = self.key_room.size
         if not _c.mr_grouping_open(&self.table, <uint64_t *>self.groups.address, bytes_max // sizeof(uint64_t)):
             raise MemoryError(f"a row is too large for a table of {bytes_max:,} bytes")
         return 0
@@ -155,7 +163,8 @@ cdef class GroupTable:
 
     cdef int make_key_room(self) except -1:
         self.key_room = Pages(2 * self.table.want_keys)
-        self.table.keys, self.table.keys_room = <uint8_t *>self.key_room.address, self.key_room.size
+        self.table.keys = <uint8_t *>self.key_room.address
+        self.table.keys_room = self.key_room.size
         return 0
 
     def keys(self):
@@ -174,7 +183,9 @@ cdef class GroupTable:
         and numbers of seven bytes or more, are left out."""
         cdef Pages sample = Pages((self.table.used + 1) * sizeof(uint64_t))
         cdef uint64_t *words = <uint64_t *>sample.address
-        cdef uint64_t least = 0, most = 0, count = 0
+        cdef uint64_t least = 0
+        cdef uint64_t most = 0
+        cdef uint64_t count = 0
         cdef size_t at
         for at in range(_c.mr_grouping_sample(&self.table, words, 2 * self.table.used + 1)):
             if words[at] >> 56 == MR_ORDERED_NULL or words[at] & 0xFF >= 9:
@@ -224,7 +235,8 @@ cdef class GroupTable:
         cdef _c.mr_status status
         cdef uint8_t *value
         while True:
-            value, room = <uint8_t *>self.value, len(self.value)
+            value = <uint8_t *>self.value
+            room = len(self.value)
             with nogil:
                 status = _c.mr_grouping_take(&self.table, &buffer.radix, group, stop, value, room, &want, &want_bytes)
             if status == _c.MR_OK:
@@ -240,7 +252,8 @@ cdef class GroupTable:
     def clear(self):
         """Empties the table, and keeps its memory."""
         _c.mr_grouping_clear(&self.table)
-        self.moved = self.rows = 0
+        self.moved = 0
+        self.rows = 0
 
 
 cdef class SeriesTable(GroupTable):
@@ -260,12 +273,14 @@ cdef class SeriesTable(GroupTable):
     def __init__(self, by, series, size_t bytes_max, *, uint32_t inner=0, int numbers=-1):
         cdef int kind_number
         cdef mr_series *made
-        self.memory, self.count = Pages(len(series) * sizeof(mr_series)), len(series)
+        self.memory = Pages(len(series) * sizeof(mr_series))
+        self.count = len(series)
         made = <mr_series *>self.memory.address
         for index, (kind, column) in enumerate(series):
             kind_number = SERIES.index(kind)
             made[index] = mr_series(<mr_series_kind>kind_number, column, index, 0, 0, numbers + 1)
-        self.counts.words, self.table.inner = _c.MR_GROUPING_SERIES_WORDS, inner
+        self.counts.words = _c.MR_GROUPING_SERIES_WORDS
+        self.table.inner = inner
         self.table.series = made
         self.open(by, &self.counts, bytes_max, True)
 
@@ -279,7 +294,8 @@ cdef class SeriesTable(GroupTable):
         cdef mr_series *found = <mr_series *>self.memory.address
         if series >= self.count:
             raise IndexError(f"series {series} of {self.count}")
-        found[series].task, found[series].row = task, row
+        found[series].task = task
+        found[series].row = row
         self.table.series = &found[series]
 
     def skip(self, Columns columns not None, SortBuffer buffer not None, size_t first=0):

@@ -54,17 +54,23 @@ cdef class TopPacker:
     def __init__(self, BucketWriter writer not None, RowLayout layout not None, order, size_t limit, size_t bytes_max):
         if layout.role != "grouped" or not limit:
             raise ValueError(f"the first {limit} rows of groups, in a layout of the role {layout.role}")
-        self.writer, self.layout, self.packer = writer, layout, RowPacker(writer, layout)
+        self.writer = writer
+        self.layout = layout
+        self.packer = RowPacker(writer, layout)
         self.order = RowLayout(layout.types, "sorted", order)
         self.order.layout.count = 0  # no values follow these keys
-        self.chosen, self.scratch = Columns(layout.stored_types), Pages(SCRATCH_BYTES)
-        self.bounds.limit, self.bounds.groups = limit, bytes_max // 3 // _c.MR_TOP_ROWS_RANK_BYTES // limit
+        self.chosen = Columns(layout.stored_types)
+        self.scratch = Pages(SCRATCH_BYTES)
+        self.bounds.limit = limit
+        self.bounds.groups = bytes_max // 3 // _c.MR_TOP_ROWS_RANK_BYTES // limit
         if bytes_max < MEMORY_MIN or not self.bounds.groups or not layout.layout.part_count:
             return
         by = [layout.layout.parts[part].column for part in range(layout.layout.part_count)]
         self.table = GroupTable(by, States([("rows", "int", 0)]), bytes_max // 2, partials=True)
-        self.heaps, self.owners = Pages(bytes_max // 3), Pages(bytes_max // 6)
-        self.table.table.numbers, self.bounds.heaps = self.numbers, self.heaps.address
+        self.heaps = Pages(bytes_max // 3)
+        self.owners = Pages(bytes_max // 6)
+        self.table.table.numbers = self.numbers
+        self.bounds.heaps = self.heaps.address
 
     def add(self, Columns columns not None):
         """Adds a batch.
@@ -91,7 +97,8 @@ cdef class TopPacker:
         """Forgets all groups."""
         self.trim()
         self.pause = PAUSE * self.table.rows if 4 * self.passed > 3 * self.table.rows else 0
-        self.known = self.passed = 0
+        self.known = 0
+        self.passed = 0
         memset(self.heaps.address, 0, min(self.table.table.used, self.bounds.groups) * self.bounds.limit
                * _c.MR_TOP_ROWS_RANK_BYTES)
         self.table.clear()
@@ -103,7 +110,8 @@ cdef class TopPacker:
         cdef uint8_t *at
         cdef size_t count, want, i
         while row < stop:
-            at, count = <uint8_t *>self.scratch.address, 0
+            at = <uint8_t *>self.scratch.address
+            count = 0
             while row < stop:
                 want = mr_flat_put_keys(&self.order.layout, columns.column, row, stop, at,
                                            <uint8_t *>self.scratch.address + self.scratch.size - at, batch)
@@ -114,8 +122,10 @@ cdef class TopPacker:
                     _c.mr_top_rows_filter(&self.bounds, self.numbers, batch)
                 for i in range(batch.count):
                     memmove(at, batch.key[i], batch.key_size[i])
-                    keys[count], self.rows[count] = _c.mr_string(at, batch.key_size[i]), batch.row[i]
-                    at, count = at + batch.key_size[i], count + 1
+                    keys[count] = _c.mr_string(at, batch.key_size[i])
+                    self.rows[count] = batch.row[i]
+                    at = at + batch.key_size[i]
+                    count = count + 1
             if count:
                 self.send(columns, count, has_groups)
             self.scratch.reserve(want)
@@ -145,7 +155,9 @@ cdef class TopPacker:
 
     cdef void note_written(self) noexcept:
         if self.written != self.writer.records:
-            self.written, self.known, self.kept = self.writer.records, 0, 0
+            self.written = self.writer.records
+            self.known = 0
+            self.kept = 0
 
     cpdef trim(self):
         """Drops the rows from the writer's buffer that later ones have displaced."""
@@ -177,7 +189,10 @@ cdef class TopRecords(BucketReader):
         cdef RowLayout layout
         if not limit:
             raise ValueError("at least one row of each group is wanted")
-        self.source, self.selector.limit, self.sorter, self.room = source, limit, &self.reader.sorter, source.room
+        self.source = source
+        self.selector.limit = limit
+        self.sorter = &self.reader.sorter
+        self.room = source.room
         self.records, self.spare, self.listed, self.sort_keys, self.scratch = [Scratch() for _ in range(5)]
         for layout in layouts:
             self.selector.heads[layout.layout.tag - MR_FLAT_TAG] = (layout.layout.first_count + 1) // 2
@@ -186,7 +201,8 @@ cdef class TopRecords(BucketReader):
     cdef bint load(self) except -1:
         cdef mr_bucket_entry *entries
         cdef size_t held
-        self.sorter.count = self.sorter.next = 0
+        self.sorter.count = 0
+        self.sorter.next = 0
         while not self.sorter.count and not self.is_over:
             if self.open or self.count // 2 > self.selector.limit:
                 self.keep_open()
@@ -201,7 +217,8 @@ cdef class TopRecords(BucketReader):
                 while self.open >= max(held, <size_t>1) and not entries[self.open].word:
                     self.open -= 1
                 self.open = self.open if self.open >= held else 0
-            self.sorter.data, self.sorter.entries = self.records.bytes, entries
+            self.sorter.data = self.records.bytes
+            self.sorter.entries = entries
             self.sorter.count = self.select(entries, self.open)
         self.records_out += self.sorter.count
         return self.sorter.count > 0
@@ -224,7 +241,8 @@ cdef class TopRecords(BucketReader):
         cdef mr_bucket_entry *entries = <mr_bucket_entry *>self.listed.bytes
         self.count = self.select(entries + self.open, self.count - self.open)
         memmove(entries, entries + self.open, self.count * sizeof(mr_bucket_entry))
-        self.open = self.spare.used = 0
+        self.open = 0
+        self.spare.used = 0
         self.spare.reserve(self.records.used)
         self.spare.used = _c.mr_top_rows_move(self.records.bytes, entries, self.count, self.spare.bytes, 0)
         self.records, self.spare = self.spare, self.records
@@ -233,7 +251,8 @@ cdef class TopRecords(BucketReader):
     cdef size_t select(self, mr_bucket_entry *entries, size_t count) except? 0:
         self.sort_keys.reserve(self.records.used + 4 * count + MR_BUCKET_SLACK)
         self.scratch.reserve(2 * count * sizeof(mr_bucket_entry))
-        self.selector.keys, self.selector.scratch = self.sort_keys.bytes, <mr_bucket_entry *>self.scratch.bytes
+        self.selector.keys = self.sort_keys.bytes
+        self.selector.scratch = <mr_bucket_entry *>self.scratch.bytes
         if _c.mr_top_rows_select(&self.selector, self.records.bytes, entries, &count) != _c.MR_OK:
             raise CorruptionError("a row of a shuffle has no sort key")
         return count

@@ -45,7 +45,9 @@ cdef class CrossProduct:
 
     def pairs_with_batch(self, Columns left, Columns right):
         """Yields full batches, in which the right rows repeat."""
-        cdef size_t left_row = 0, right_row = 0, count
+        cdef size_t left_row = 0
+        cdef size_t right_row = 0
+        cdef size_t count
         while left_row < left.rows and right.rows:
             count = 0
             while count < ROWS_MAX and left_row < left.rows:

@@ -52,7 +52,9 @@ cdef class Keys:
     def __init__(self, types, by):
         if not by or not 0 <= min(by) <= max(by) < len(types):
             raise IndexError(f"a key of columns {by}, and {len(types)} columns")
-        self.types, self.by, self.text = tuple([types[index] for index in by]), numbers_of(by), Scratch()
+        self.types = tuple([types[index] for index in by])
+        self.by = numbers_of(by)
+        self.text = Scratch()
         self.made = None if is_plain(self.types) else Columns(("binary" if len(by) > 1 else "int",))
 
     cdef const mr_column *of(self, Columns columns) except NULL:
@@ -82,7 +84,9 @@ cdef class LookupTable:
     def __init__(self, const uint8_t[::1] data not None, key_types, value_types):
         cdef _c.mr_lookup_shape *shape = &self.table.shape
         cdef _c.mr_lookup_coding coding
-        self.data, self.key_types, self.value_types = data, tuple(key_types), tuple(value_types)
+        self.data = data
+        self.key_types = tuple(key_types)
+        self.value_types = tuple(value_types)
         self.memory_bytes = data.shape[0]
         self.column_filters = {}
         if self.memory_bytes < sizeof(shape[0]) or <size_t>&data[0] % 8:
@@ -130,7 +134,8 @@ cdef class KeyFilter:
     def __init__(self, LookupTable table not None):
         self.table = table
         if not table.table.shape.has_text_keys:
-            self.least, self.most = table.table.shape.least, table.table.shape.most
+            self.least = table.table.shape.least
+            self.most = table.table.shape.most
 
     cdef size_t test(self, const mr_column *keys, size_t rows, uint8_t *passes) noexcept nogil:
         return _c.mr_lookup_test(&self.table.table, keys, rows, passes)
@@ -144,7 +149,9 @@ cdef class Texts:
     cdef size_t bytes_max, all_bytes
 
     def __init__(self, size_t bytes_max):
-        self.slots, self.entries, self.text = Scratch(), Scratch(), Scratch()
+        self.slots = Scratch()
+        self.entries = Scratch()
+        self.text = Scratch()
         self.bytes_max = min(bytes_max, _c.MR_LOOKUP_COUNT_MAX)
 
     cdef int measure(self, const mr_column *column, size_t rows, uint32_t *codes) except -1:
@@ -153,21 +160,26 @@ cdef class Texts:
         if self.slots is None:
             return 0
         if self.texts.count > ENTRIES_MAX or self.texts.text_bytes + size + 24 * self.texts.count > self.bytes_max:
-            self.slots = self.entries = self.text = None
+            self.slots = None
+            self.entries = None
+            self.text = None
             self.texts.count = 0
             return 0
         return self.intern(column, rows, codes)
 
     cdef int intern(self, const mr_column *column, size_t rows, uint32_t *codes) except -1:
         cdef size_t slots = <size_t>1 << (2 * (self.texts.count + rows)).bit_length()
-        self.entries.used, self.text.used = self.texts.count * sizeof(uint64_t), self.texts.text_bytes
+        self.entries.used = self.texts.count * sizeof(uint64_t)
+        self.text.used = self.texts.text_bytes
         self.entries.reserve(rows * sizeof(uint64_t))
         self.text.reserve(_c.mr_lookup_text_bytes(column, rows))
-        self.texts.entries, self.texts.text = <uint64_t *>self.entries.bytes, self.text.bytes
+        self.texts.entries = <uint64_t *>self.entries.bytes
+        self.texts.text = self.text.bytes
         if self.texts.slots == NULL or slots > self.texts.mask + 1:
             self.slots.reserve(slots * sizeof(uint32_t))
             memset(self.slots.bytes, 0, slots * sizeof(uint32_t))
-            self.texts.slots, self.texts.mask = <uint32_t *>self.slots.bytes, slots - 1
+            self.texts.slots = <uint32_t *>self.slots.bytes
+            self.texts.mask = slots - 1
             _c.mr_lookup_rehash(&self.texts)
         _c.mr_lookup_intern(&self.texts, column, rows, codes)
         return 0
@@ -186,12 +198,17 @@ cdef class Builder:
     cdef uint32_t[1024] numbers, codes
 
     def __init__(self, read, types, by, taken, size_t bytes_max):
-        self.read, self.types, self.taken, self.keys = read, tuple(types), tuple(taken), Keys(types, by)
+        self.read = read
+        self.types = tuple(types)
+        self.taken = tuple(taken)
+        self.keys = Keys(types, by)
         count = sum([is_text(types[index]) for index in taken])
         self.texts = [Texts(bytes_max // TEXTS_SHARE // count) if is_text(types[at]) else None for at in taken]
-        self.table.shape.least, self.table.shape.most = INT64_MAX, INT64_MIN
+        self.table.shape.least = INT64_MAX
+        self.table.shape.most = INT64_MIN
         self.table.shape.has_text_keys = has_text_keys(self.keys.types)
-        self.table.shape.columns = self.table.shape.width = len(self.taken)
+        self.table.shape.columns = len(self.taken)
+        self.table.shape.width = len(self.taken)
 
     def batches(self, bint with_values):
         cdef Columns columns
@@ -228,18 +245,22 @@ cdef class Builder:
         cdef _c.mr_lookup_shape *shape = &self.table.shape
         cdef size_t size, rows = shape.rows
         span = max(0, <object>shape.most - <object>shape.least + 1)
-        shape.has_starts, kinds = how in HOWS[:2], []
+        shape.has_starts = how in HOWS[:2]
+        kinds = []
         if not shape.has_text_keys and span <= max(SPARSE * rows, min(SPAN_SMALL, bytes_max // 4)):
             kinds += [_c.MR_LOOKUP_DIRECT] * (span <= DENSE * rows or not shape.has_starts) + [_c.MR_LOOKUP_RANKED]
         for kind in (*kinds, _c.MR_LOOKUP_BLOOM if how == FILTER else _c.MR_LOOKUP_HASHED):
-            shape.kind, shape.keys = kind, span if kind == _c.MR_LOOKUP_DIRECT else rows
+            shape.kind = kind
+            shape.keys = span if kind == _c.MR_LOOKUP_DIRECT else rows
             if kind == _c.MR_LOOKUP_HASHED:
                 shape.slots = rows + rows // 2 + 1 if rows > ENTRIES_MAX else 3 * rows + 1
                 shape.bloom_words = rows // BLOOM_KEYS + 1 if is_plain(self.keys.types) else 0
             elif kind == _c.MR_LOOKUP_BLOOM:
                 shape.bloom_words = min(rows // BLOOM_KEYS + 1, max(1, bytes_max // sizeof(uint64_t)))
                 shape.bloom_words *= rows <= BLOOM_KEYS_MAX * shape.bloom_words
-                shape.rows, shape.keys, shape.key_bytes = min(rows, _c.MR_LOOKUP_COUNT_MAX), 0, 0
+                shape.rows = min(rows, _c.MR_LOOKUP_COUNT_MAX)
+                shape.keys = 0
+                shape.key_bytes = 0
                 return _c.mr_lookup_layout(&self.table, NULL)
             size = _c.mr_lookup_layout(&self.table, NULL)
             if size:  # the values of unique keys may take more than those of repeated ones
@@ -282,11 +303,13 @@ cdef class Builder:
         for column, texts in enumerate(self.texts):
             if texts is None or not texts.texts.count:
                 continue
-            self.table.codings[column].first, self.table.codings[column].count = first, texts.texts.count
+            self.table.codings[column].first = first
+            self.table.codings[column].count = texts.texts.count
             for entry in range(texts.texts.count):
                 self.table.entries[first + entry] = texts.texts.entries[entry] + (self.text_end << 32)
             memcpy(self.table.text + self.text_end, texts.texts.text, texts.texts.text_bytes)
-            first, self.text_end = first + texts.texts.count, self.text_end + texts.texts.text_bytes
+            first = first + texts.texts.count
+            self.text_end = self.text_end + texts.texts.text_bytes
         return 0
 
     cdef int place(self) except -1:
@@ -300,7 +323,8 @@ cdef class Builder:
         for columns in self.batches(True):
             _c.mr_lookup_place(&self.table, self.keys.of(columns), columns.rows, &placed, self.numbers)
             for column in range(self.table.shape.columns):
-                values, codes = &columns.column[<size_t>self.taken[column]], NULL
+                values = &columns.column[<size_t>self.taken[column]]
+                codes = NULL
                 if self.table.codings[column].count:
                     codes = self.codes
                     (<Texts>self.texts[column]).intern(values, columns.rows, codes)
@@ -365,13 +389,18 @@ cdef class Lookup:
     def __init__(self, LookupTable table not None, types, by, str how):
         cdef int number = HOWS.index("semi" if how == FILTER else how)
         cdef size_t index
-        self.table, self.types, self.keys, self.cache = table, tuple(types), Keys(types, by), Scratch()
-        self.how, self.is_filter = <_c.mr_lookup_how>number, how == FILTER
+        self.table = table
+        self.types = tuple(types)
+        self.keys = Keys(types, by)
+        self.cache = Scratch()
+        self.how = <_c.mr_lookup_how>number
+        self.is_filter = how == FILTER
         if self.keys.types != table.key_types:
             raise ValueError(f"a key of {self.keys.types}, not of {table.key_types}")
         if (table.kind == "bloom" and not self.is_filter) or (table.value_types and how not in HOWS[:2]):
             raise ValueError(f"the table was not built for how={how!r}")
-        self.made, self.results = Columns(self.types + table.value_types), Columns(self.types + table.value_types)
+        self.made = Columns(self.types + table.value_types)
+        self.results = Columns(self.types + table.value_types)
         self.codes = Pages(self.made.count * _c.MR_BATCH * sizeof(uint32_t))
         for index in range(self.made.count):
             self.made.column[index].codes = <uint32_t *>self.codes.address + index * _c.MR_BATCH
@@ -389,7 +418,8 @@ cdef class Lookup:
         for column in range(count):
             if table.codings[column].count:
                 serial += 1
-                dictionary[column].serial, dictionary[column].count = serial, table.codings[column].count
+                dictionary[column].serial = serial
+                dictionary[column].count = table.codings[column].count
                 dictionary[column].strings = strings + table.codings[column].first
                 self.made.column[len(self.types) + column].dictionary = &dictionary[column]
         return 0
@@ -415,7 +445,8 @@ cdef class Lookup:
             elif not is_identity:
                 _c.mr_lookup_take(&columns.column[index], self.mine, rows, &self.made.column[index])
             self.results.column[index] = (columns if index < count and is_identity else self.made).column[index]
-        self.results.rows, self.results.owner = rows, columns
+        self.results.rows = rows
+        self.results.owner = columns
         return self.results
 
     cdef object filtered(self, Columns columns):
@@ -424,10 +455,14 @@ cdef class Lookup:
             self.paused -= 1
             return columns
         passed = _c.mr_lookup_test(&self.table.table, self.keys.of(columns), columns.rows, self.passes)
-        self.batches, self.tested, self.passed = self.batches + 1, self.tested + columns.rows, self.passed + passed
+        self.batches = self.batches + 1
+        self.tested = self.tested + columns.rows
+        self.passed = self.passed + passed
         if self.batches == WINDOW:
             self.paused = PAUSE if 8 * self.passed > 7 * self.tested else 0
-            self.batches = self.tested = self.passed = 0
+            self.batches = 0
+            self.tested = 0
+            self.passed = 0
         if passed == columns.rows:
             return columns
         return self.joined(columns, _c.mr_lookup_select(self.passes, columns.rows, self.mine), False) if passed else ()

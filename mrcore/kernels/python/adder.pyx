@@ -35,8 +35,12 @@ cdef enum:
     ARENA_CHUNK_MAX = 64 << 20
 
 cdef int64_t TRIAL_PAIRS = 1 << 16
-cdef double TRIAL_DISTINCT_MAX = 0.75, DISTINCT_MAX = 0.5  # keys per pair: after the trial, and when the table is full
-cdef int64_t BYPASS_PAIRS = 1 << 20, BYPASS_PAIRS_MAX = 1 << 24  # pairs past the table: at first, and at most
+# keys per pair: after the trial, and when the table is full
+cdef double TRIAL_DISTINCT_MAX = 0.75
+cdef double DISTINCT_MAX = 0.5
+# pairs past the table: at first, and at most
+cdef int64_t BYPASS_PAIRS = 1 << 20
+cdef int64_t BYPASS_PAIRS_MAX = 1 << 24
 
 
 @cython.final
@@ -118,8 +122,12 @@ cdef class FloatAdder(Sink):
     def __init__(self, PairWriter writer not None, AccumulatorTable table not None, size_t room):
         if writer.fold not in ("sum", "mean"):
             raise ValueError(f"the fold of the writer must be sum or mean, got {writer.fold}")
-        self.writer, self.table, self.room, self.bypass_next = writer, table, room, BYPASS_PAIRS
-        self.pages, self.terms = Pages(TEXT), Scratch()
+        self.writer = writer
+        self.table = table
+        self.room = room
+        self.bypass_next = BYPASS_PAIRS
+        self.pages = Pages(TEXT)
+        self.terms = Scratch()
         self.text = <uint8_t *>self.pages.address
 
     cdef int take(self, object element) except -1:
@@ -155,13 +163,16 @@ cdef class FloatAdder(Sink):
         if self.plain == u"i" and type(key) is int and not overflow:  # the same bytes as KeyCodec writes
             for shift in range(8):
                 number[shift] = <uint8_t>(word >> (56 - 8 * shift))
-            text, size = number, 8
+            text = number
+            size = 8
         elif self.plain == u"b" and type(key) is bytes and PyBytes_GET_SIZE(key) <= KEY_MAX and (
                 not may_imitate_none(PyBytes_AS_STRING(key))):
-            text, size = <const uint8_t *>PyBytes_AS_STRING(key), PyBytes_GET_SIZE(key)
+            text = <const uint8_t *>PyBytes_AS_STRING(key)
+            size = PyBytes_GET_SIZE(key)
         else:
             self.writer.encode_key(key)
-            text, size = self.writer.key.bytes, self.writer.key.used
+            text = self.writer.key.bytes
+            size = self.writer.key.used
             if self.writer.place is None and len(self.writer.keys.kinds) == 1:
                 self.plain = self.writer.keys.kinds[0]
         self.writer.pairs += 1
@@ -177,8 +188,10 @@ cdef class FloatAdder(Sink):
 
     cdef int pass_on(self) except -1:
         """Adds the waiting pairs to the table."""
-        cdef size_t next = 0, n = self.waiting
-        self.waiting = self.used = 0
+        cdef size_t next = 0
+        cdef size_t n = self.waiting
+        self.waiting = 0
+        self.used = 0
         self.added += n
         while mr_accumulate_add(&self.table.table, self.keys, self.sizes, self.values, n, &next) == _c.MR_NEED_ROOM:
             if self.table.table.used and self.table.memory_bytes * 2 > self.room:  # growing may double its size
@@ -195,9 +208,11 @@ cdef class FloatAdder(Sink):
         cdef size_t i
         cdef mr_accumulate_slot slot
         cdef bint is_mean = self.writer.fold == "mean"
-        cdef Scratch key = self.writer.key, value = self.writer.value
+        cdef Scratch key = self.writer.key
+        cdef Scratch value = self.writer.value
         if self.table.table.used > DISTINCT_MAX * self.added:
-            self.bypass, self.bypass_next = self.bypass_next, min(2 * self.bypass_next, BYPASS_PAIRS_MAX)
+            self.bypass = self.bypass_next
+            self.bypass_next = min(2 * self.bypass_next, BYPASS_PAIRS_MAX)
         else:
             self.bypass_next = BYPASS_PAIRS
         self.added = 0
@@ -205,7 +220,9 @@ cdef class FloatAdder(Sink):
             slot = self.table.table.slots[i]
             if slot.entry == NULL:
                 continue
-            key.used = value.used = self.terms.used = 0
+            key.used = 0
+            value.used = 0
+            self.terms.used = 0
             key.put(slot.entry.key, slot.key_size)
             key.reserve(MR_RADIX_ADD_SLACK)
             if is_mean:

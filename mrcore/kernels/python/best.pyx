@@ -35,7 +35,8 @@ cdef class BestRows(Folder):
     def __init__(self, size_t limit, ValueCodec codec not None):
         super().__init__("first", codec)
         self.limit = limit
-        self.text, self.heap = Scratch(), Scratch()
+        self.text = Scratch()
+        self.heap = Scratch()
 
     cdef bint is_before(self, const entry *a, const entry *b) noexcept:
         cdef int found = order(self.text.bytes + a.key, a.key_size, self.text.bytes + b.key, b.key_size)
@@ -59,8 +60,11 @@ cdef class BestRows(Folder):
                  uint64_t turn) except -1:
         """Sets an entry of the heap, and copies its value."""
         cdef entry *made = <entry *>self.heap.bytes + place
-        made.at, made.size, made.turn = self.text.used, end - at, turn
-        made.key, made.key_size = self.text.used + (key - at), key_size
+        made.at = self.text.used
+        made.size = end - at
+        made.turn = turn
+        made.key = self.text.used + (key - at)
+        made.key_size = key_size
         return self.text.put(at, end - at)
 
     cdef int clear_away(self) except -1:
@@ -84,8 +88,12 @@ cdef class BestRows(Folder):
         cdef entry *heap
         cdef entry last
         cdef uint64_t turn = 0
-        cdef size_t live = 0, place, key_size = 0
-        self.text.used = self.heap.used = self.count = 0
+        cdef size_t live = 0
+        cdef size_t place
+        cdef size_t key_size = 0
+        self.text.used = 0
+        self.heap.used = 0
+        self.count = 0
         while True:
             at = groups.next_value(&end)
             if at == NULL:

@@ -22,7 +22,8 @@ class YieldError(TypeError):
     it was found. ``is_task_independent``: the value alone is at fault, so the message does not name the task.
     """
 
-    place = key = None
+    place = None
+    key = None
     is_task_independent = False
 
 
@@ -132,11 +133,13 @@ cdef class Chain:
 
         Such a pair is replaced by the elements of ``expand(*pair)``.
         """
-        self.array, self.expand = array, expand
+        self.array = array
+        self.expand = expand
         try:
             self.drain(made, 0, name)
         finally:
-            self.array = self.expand = None
+            self.array = None
+            self.expand = None
 
     cdef int run(self, object element, size_t step) except -1:
         cdef int kind

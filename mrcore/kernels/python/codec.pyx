@@ -65,7 +65,8 @@ cdef enum:
 
 cdef const char *SIGNATURE = b"\xfe\x9c\x4e\xd1\x73\xb8\x2a\xe5"  # drawn at random, but for the first byte
 
-TAG_INT, TAG_FLOAT = INT, FLOAT
+TAG_INT = INT
+TAG_FLOAT = FLOAT
 
 
 class State(tuple):
@@ -149,9 +150,12 @@ cdef class KeyCodec:
     @cython.final
     cdef inline bint put_whole(self, object key, Scratch out) except -1:
         self.letter = self.letters
-        self.begun = self.nones = self.high_bytes = 0
+        self.begun = 0
+        self.nones = 0
+        self.high_bytes = 0
         self.high_end = out.used
-        self.may_imitate = self.has_other_forms = False
+        self.may_imitate = False
+        self.has_other_forms = False
         return self.put(key, out)
 
     @cython.final
@@ -163,7 +167,8 @@ cdef class KeyCodec:
         self.letter += 1
         self.begun += 1
         if kind == c"b" and type(key) is bytes:
-            text, size = PyBytes_AS_STRING(key), PyBytes_GET_SIZE(key)
+            text = PyBytes_AS_STRING(key)
+            size = PyBytes_GET_SIZE(key)
             self.may_imitate |= may_imitate_none(text)
             self.put_text(<const uint8_t *>text, size, out)
         elif kind == c"s" and type(key) is str:
@@ -323,7 +328,8 @@ cdef class KeyCodec:
             element = get_ended_text(at, end)
             if kind == c"b":
                 return element
-            text, size = PyBytes_AS_STRING(element), PyBytes_GET_SIZE(element)
+            text = PyBytes_AS_STRING(element)
+            size = PyBytes_GET_SIZE(element)
         else:
             at[0] = end
         if kind == c"b":
@@ -405,7 +411,8 @@ cdef class ValueCodec:
     """
 
     def __init__(self, dumps, loads):
-        self.dumps, self.loads = dumps, loads
+        self.dumps = dumps
+        self.loads = loads
 
     cdef int encode(self, object value, Scratch out) except -1:
         """Appends a value. Raises what ``dumps`` raises; the codec must not be used after that."""
@@ -518,7 +525,8 @@ cdef int put_tagged(Scratch out, uint8_t tag, bytes data) except -1:
 
 cdef const uint8_t *value_end(const uint8_t *at, const uint8_t *end) noexcept:
     """Returns the byte after a value, or NULL if there is no complete value."""
-    cdef uint64_t number = 0, left = 1
+    cdef uint64_t number = 0
+    cdef uint64_t left = 1
     cdef uint8_t tag
     while left:
         left -= 1

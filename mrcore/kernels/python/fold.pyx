@@ -40,9 +40,13 @@ cdef enum:
     MAX = 3
     FIRST = 4
 
-cdef uint8_t INT = TAG_INT, FLOAT = TAG_FLOAT, STATE = encode_values([State()], None)[0]
+cdef uint8_t INT = TAG_INT
+cdef uint8_t FLOAT = TAG_FLOAT
+cdef uint8_t STATE = encode_values([State()], None)[0]
 cdef Py_ssize_t LARGE_MAX = 64  # ints that wait to be added up
-cdef uint64_t PLUS = 0x7FF << 52, MINUS = 0xFFF << 52, NOT_A_NUMBER = 0x7FF8 << 48
+cdef uint64_t PLUS = 0x7FF << 52
+cdef uint64_t MINUS = 0xFFF << 52
+cdef uint64_t NOT_A_NUMBER = 0x7FF8 << 48
 
 
 cdef class Total:
@@ -52,7 +56,8 @@ cdef class Total:
         self.parts = Scratch()
 
     cdef int clear(self) except -1:
-        self.whole = self.count = 0
+        self.whole = 0
+        self.count = 0
         self.any_float = False
         memset(&self.sum, 0, sizeof(mr_sum))
         if self.large is None or self.large:
@@ -117,7 +122,8 @@ cdef class Total:
         if next == NULL or self.count < 1:
             raise CorruptionError("a mean's state without a count")
         while next < end:
-            at, next = next, value_end(next, end)
+            at = next
+            next = value_end(next, end)
             self.add(at, next, codec, "Mean")
         return 0
 
@@ -164,7 +170,8 @@ cdef class Total:
         """The same with ints of any size, because Python divides ints, however large, to the nearest float."""
         cdef uint64_t bits = 0
         cdef double number
-        top, bottom = sum(self.large, self.whole), 1
+        top = sum(self.large, self.whole)
+        bottom = 1
         while mr_sum_take(&self.sum, &bits):
             memcpy(&number, &bits, 8)
             numerator, denominator = number.as_integer_ratio()  # denominators are powers of two
@@ -241,7 +248,10 @@ cdef class Folder:
     def __init__(self, str kind not None, ValueCodec codec not None):
         if kind not in KINDS:
             raise ValueError(f"unknown kind {kind!r}: one of {', '.join(KINDS)}")
-        self.kind, self.which, self.codec, self.total = kind, KINDS.index(kind), codec, Total()
+        self.kind = kind
+        self.which = KINDS.index(kind)
+        self.codec = codec
+        self.total = Total()
 
     cdef int add_all(self, Groups groups) except -1:
         """Adds the values of the group to the total, and the states if it is a mean."""
@@ -265,9 +275,11 @@ cdef class Folder:
         cdef const uint8_t *end
         cdef const uint8_t *start
         cdef uint64_t coded = 0
-        cdef int64_t number = 0, least = 0
+        cdef int64_t number = 0
+        cdef int64_t least = 0
         cdef bint plain, kept_plain = False, better
-        cdef bint smallest = self.which == MIN, first = self.which == FIRST
+        cdef bint smallest = self.which == MIN
+        cdef bint first = self.which == FIRST
         kept = None
         out.used = 0
         while True:
@@ -299,7 +311,9 @@ cdef class Folder:
                                      "which cannot be compared") from None
                 if not better:
                     continue
-            kept, kept_plain, least = value, plain, number
+            kept = value
+            kept_plain = plain
+            least = number
             out.used = 0
             out.put(start, end - start)
 
@@ -375,7 +389,8 @@ def fold_blocks(blocks, size_t block_bytes, fold, ValueCodec codec not None, cou
         YieldError: a value cannot be folded in this way. The error's ``key`` is the encoded key of the group.
     """
     cdef Groups groups = Groups(blocks)
-    cdef Scratch out = Scratch(), states = Scratch()
+    cdef Scratch out = Scratch()
+    cdef Scratch states = Scratch()
     cdef Values values
     cdef Folder folder = fold if isinstance(fold, Folder) else None
     while groups.next_group():

@@ -336,7 +336,9 @@ cdef bint contains(object element, Values values) except -1:
 cdef Values values_of(Groups groups, ValueCodec codec):
     """Returns the values of the group at which ``groups`` is now."""
     cdef Values values = Values.__new__(Values)
-    values.groups, values.codec, values.group = groups, codec, groups.turn
+    values.groups = groups
+    values.codec = codec
+    values.group = groups.turn
     return values
 
 

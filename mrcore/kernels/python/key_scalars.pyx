@@ -66,7 +66,8 @@ cdef int put_ended_text(const uint8_t *text, size_t size, Scratch out) except -1
             at = room_for(out, size - index + 2)
             at[0] = 0xFF
             at += 1
-    at[0] = at[1] = 0
+    at[0] = 0
+    at[1] = 0
     out.used = at + 2 - out.bytes
     return 0
 

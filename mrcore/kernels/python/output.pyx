@@ -56,7 +56,9 @@ _KEY_SCALARS = {date: "date", datetime: "datetime", time: "time", Decimal: "deci
 _LITERALS = ("literal", "repr")
 ONLY_NONE = "none"  # the type of keyed lines that have only the key None so far, and are written as literals
 _NUMBERS = ("int", "float", "number")
-STR_LINE, BYTES_LINE = "str line", "bytes line"  # the types of a column of text
+# the types of a column of text
+STR_LINE = "str line"
+BYTES_LINE = "bytes line"
 LINES = (STR_LINE, BYTES_LINE)
 SHOWN = 60  # most characters of an element in a message
 
@@ -81,11 +83,18 @@ cdef class Output(Sink):
 
     def __init__(self, write, ValueCodec codec=None, *, int columns=2, bint keyed=False, literal=None,
                  limit=None, enough=None, types=()):
-        self.write, self.codec, self.literal = write, codec, literal
-        self.text, self.keyed, self.columns = columns != 0, keyed, columns
-        self.limit, self.enough = -1 if limit is None else limit, enough
+        self.write = write
+        self.codec = codec
+        self.literal = literal
+        self.text = columns != 0
+        self.keyed = keyed
+        self.columns = columns
+        self.limit = -1 if limit is None else limit
+        self.enough = enough
         self.kinds = list(types) if types else [None] * max(columns, 0)
-        self.key, self.payload, self.block = Scratch(), Scratch(), Scratch()
+        self.key = Scratch()
+        self.payload = Scratch()
+        self.block = Scratch()
 
     @property
     def types(self):
@@ -143,7 +152,8 @@ cdef class Output(Sink):
                                  "surrogates: encode it to bytes") from None
         else:
             element = bytes(element)
-            text, size = PyBytes_AS_STRING(element), PyBytes_GET_SIZE(element)
+            text = PyBytes_AS_STRING(element)
+            size = PyBytes_GET_SIZE(element)
         if size and memchr(text, c"\n", size) != NULL:
             raise YieldError(f"an element contains a newline: {element[:SHOWN]!r}: write_text writes one line each: "
                              "split it with flat_map(), or escape it, as json.dumps does")
@@ -443,7 +453,9 @@ def first_elements(const uint8_t[::1] block not None, int64_t count):
     cdef const uint8_t *value
     cdef const uint8_t *next
     cdef size_t key_size, size
-    cdef int64_t elements = 0, records = 0, payload = 0
+    cdef int64_t elements = 0
+    cdef int64_t records = 0
+    cdef int64_t payload = 0
     cdef Scratch out = Scratch()
     while at < end and elements < count:
         record = at

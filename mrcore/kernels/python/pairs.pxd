@@ -86,9 +86,11 @@ cdef inline bint take_word(PairWriter writer, PyObject *element) noexcept:
     if item_of(element, 1) != <PyObject *>writer.last and not writer.ones:
         return False
     if is_bytes(key):
-        text, size = bytes_of(key), size_of(key)
+        text = bytes_of(key)
+        size = size_of(key)
     elif PyUnicode_IS_COMPACT_ASCII(key):  # whose text follows its header, as that of bytes does
-        text, size = ascii_of(key), length_of(key)
+        text = ascii_of(key)
+        size = length_of(key)
     else:
         return False
     if size > MR_TABLE_BATCH_KEY_MAX:

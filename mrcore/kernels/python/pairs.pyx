@@ -71,14 +71,22 @@ cdef class PairWriter(Sink):
 
     def __init__(self, owner, KeyCodec keys not None, ValueCodec values not None, SortBuffer buffer not None,
                  CountTable table=None, *, bint ones=False, place=None, uint32_t partitions=1, fold=None):
-        self.owner, self.keys, self.values, self.buffer, self.table = owner, keys, values, buffer, table
-        self.ones, self.place, self.partitions = ones, place, partitions
+        self.owner = owner
+        self.keys = keys
+        self.values = values
+        self.buffer = buffer
+        self.table = table
+        self.ones = ones
+        self.place = place
+        self.partitions = partitions
         self.fold = fold
         self.wanted = ANYTHING if ones else NUMBERS if fold in ("sum", "mean") else ORDERED if fold in ("min", "max") \
             else ANYTHING
         self.last = object()  # an object that cannot be a user's value, as None could be
         self.last_number = 1
-        self.key, self.value, self.past = Scratch(), Scratch(), Scratch()
+        self.key = Scratch()
+        self.value = Scratch()
+        self.past = Scratch()
         self.pages = Pages(TEXT + MR_TABLE_ADD_SLACK + (BATCH + 2) * (sizeof(uint32_t) + sizeof(int64_t)))
         self.text = <uint8_t *>self.pages.address
         self.number = <int64_t *>(self.text + TEXT + MR_TABLE_ADD_SLACK)
@@ -86,7 +94,8 @@ cdef class PairWriter(Sink):
 
     def replace(self, CountTable table, SortBuffer buffer not None):
         """Continues with another table and buffer. No key may be waiting."""
-        self.table, self.buffer = table, buffer
+        self.table = table
+        self.buffer = buffer
         self.plain = NULL
 
     cdef int take(self, object element) except -1:
@@ -218,7 +227,8 @@ cdef class PairWriter(Sink):
 
     cdef int pass_on(self) except -1:
         """Adds the long waiting keys to the table."""
-        cdef size_t next = 0, n = self.waiting
+        cdef size_t next = 0
+        cdef size_t n = self.waiting
         cdef _c.mr_status status
         self.waiting = 0
         while next < n:
@@ -233,13 +243,15 @@ cdef class PairWriter(Sink):
 
     def sample(self, CountTable table, int64_t pairs):
         """Counts the next ``pairs`` keys that bypass the table in another table, then calls ``owner.sampled()``."""
-        self.samples, self.sampling = table, pairs
+        self.samples = table
+        self.sampling = pairs
 
     cdef int add_sample(self, const uint8_t *key, size_t size) except -1:
         cdef uint32_t[2] offset
         cdef int64_t number = 1
         cdef size_t next = 0
-        offset[0], offset[1] = 0, <uint32_t>min(size, <size_t>KEY_MAX)
+        offset[0] = 0
+        offset[1] = <uint32_t>min(size, <size_t>KEY_MAX)
         self.samples.add(key, offset, &number, 1, &next)
         self.sampling -= 1
         if not self.sampling:
@@ -324,7 +336,8 @@ cdef class RecordFeed:
     def __init__(self, Chain chain not None, str tokenizer="lines", bint lower=False, str encoding=None, *, cell=None):
         self.chain = chain
         self.tokenizer = TOKENIZERS.index(tokenizer)
-        self.lower, self.encoding = lower, encoding
+        self.lower = lower
+        self.encoding = encoding
         self.cell = cell_of(cell)
 
     def feed(self, const uint8_t[::1] data, size_t start, size_t stop, bint final):
@@ -336,7 +349,9 @@ cdef class RecordFeed:
         """
         cdef _c.mr_tokenize_fn tokenize = dispatch().tokenize[self.tokenizer]
         cdef _c.mr_token_block block
-        cdef size_t at = start, size, ended, begun, first = 0
+        cdef size_t at = start
+        cdef size_t size, ended, begun
+        cdef size_t first = 0
         cdef bint open = False
         if start > stop or stop > <size_t>data.shape[0]:
             raise IndexError(f"[{start}, {stop}) of {data.shape[0]} bytes")
@@ -390,7 +405,8 @@ cdef class ElementFeed:
     """
 
     def __init__(self, Chain chain not None, *, cell=None):
-        self.chain, self.cell = chain, cell_of(cell)
+        self.chain = chain
+        self.cell = cell_of(cell)
 
     def feed(self, list elements not None, list offsets=None):
         """Runs elements. Raises what the chain raises; :attr:`offset` then says at which element."""

@@ -202,7 +202,8 @@ cdef class Partition:
 
     def close(self):
         """Ends the iteration, and drops the generators that are at work. Raises the error that has ended it, if any."""
-        failure, self.failure = self.failure, None
+        failure = self.failure
+        self.failure = None
         while self.iterators:
             self.iterators.pop()
         if failure is not None:

@@ -92,9 +92,16 @@ cdef class Reducer:
         self.groups.held_bytes_max = held_bytes_max
         self.calls = calls
         self.on_second_loop = on_second_loop
-        self.keys, self.values, self.chain, self.output, self.prefix = keys, values, chain, output, prefix
+        self.keys = keys
+        self.values = values
+        self.chain = chain
+        self.output = output
+        self.prefix = prefix
         self.folder = fold if isinstance(fold, Folder) else None
-        self.fold, self.reduce, self.ctx, self.each = fold, reduce, ctx, each
+        self.fold = fold
+        self.reduce = reduce
+        self.ctx = ctx
+        self.each = each
         self.unordered = 0 if orders_by_prefix else prefix
         self.check = check
         self.skip = skip
@@ -213,7 +220,8 @@ cdef class Reducer:
             if self.skip is not None and name in self.skip:
                 self.skipped += 1
                 return True
-            key, size = <const uint8_t *><const char *>name + MARK, len(name) - MARK
+            key = <const uint8_t *><const char *>name + MARK
+            size = len(name) - MARK
         memcpy(at, b"key", MARK)
         memcpy(at + MARK, key, size)
         self.tell(MARK + size)

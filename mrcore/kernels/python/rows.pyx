@@ -41,8 +41,11 @@ cdef class RowSink(Sink):
     cdef readonly size_t rows
 
     def __init__(self, names, types, convert, flush):
-        self.names, self.columns, self.text = tuple(names), Columns(types), Scratch()
-        self.convert, self.flush = convert, flush
+        self.names = tuple(names)
+        self.columns = Columns(types)
+        self.text = Scratch()
+        self.convert = convert
+        self.flush = flush
         if len(self.names) != len(self.columns.types):
             raise ValueError(f"{len(self.names)} names of {self.columns.count} columns")
 
@@ -72,7 +75,8 @@ cdef class RowSink(Sink):
             if column.type == _c.MR_TYPE_STRING and type(value) is str:
                 text = PyUnicode_AsUTF8AndSize(value, &size)
             elif column.type != _c.MR_TYPE_STRING and type(value) is bytes:
-                text, size = <bytes>value, len(<bytes>value)
+                text = <bytes>value
+                size = len(<bytes>value)
             elif value is not None:
                 return False
             # The text may move as it grows, so a string has its offset until the batch is complete.
@@ -98,7 +102,8 @@ cdef class RowSink(Sink):
         cdef uint32_t index
         cdef mr_column *column
         room_for(self.text, 1)
-        self.held = self.text.used = 0
+        self.held = 0
+        self.text.used = 0
         for index in range(self.columns.count):
             column = &self.columns.column[index]
             column.nulls = 0

@@ -76,7 +76,8 @@ cdef int put_key(object value, Scratch out, uint8_t none, int depth) except -1:
             text = _c.PyUnicode_AsUTF8AndSize(value, &size)
         except UnicodeEncodeError:
             value = (<str>value).encode("utf-8", "surrogatepass")  # which keeps the order of code points
-            text, size = PyBytes_AS_STRING(value), PyBytes_GET_SIZE(value)
+            text = PyBytes_AS_STRING(value)
+            size = PyBytes_GET_SIZE(value)
         return put_ended_text(<const uint8_t *>text, size, out)
     if kind is bytes:
         put_number(BYTES, 1, out)

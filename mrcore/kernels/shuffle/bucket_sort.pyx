@@ -69,8 +69,11 @@ cdef class BucketSorter:
         self.sorter.capacity = max(half // (2 * sizeof(_c.mr_bucket_entry)), <size_t>_c.MR_CHUNK_RECORDS)
         self.data = Pages(self.sorter.room + _c.MR_BUCKET_SLACK)
         self.entries = Pages(2 * self.sorter.capacity * sizeof(_c.mr_bucket_entry))
-        self.sorter.data, self.sorter.entries = <uint8_t *>self.data.address, <_c.mr_bucket_entry *>self.entries.address
-        self.keys, self.sorter.unique, self.out = lines, unique, bytearray()
+        self.sorter.data = <uint8_t *>self.data.address
+        self.sorter.entries = <_c.mr_bucket_entry *>self.entries.address
+        self.keys = lines
+        self.sorter.unique = unique
+        self.out = bytearray()
         if lines is not None:
             self.format = _c.mr_line_format(&lines.order, lines.has_last_resort, lines.reverse)
             self.sorter.format = &self.format
@@ -108,9 +111,11 @@ cdef class BucketSorter:
         cdef cursor *source
         cdef _c.mr_status status = _c.MR_OK
         PyErr_CheckSignals()
-        self.sorter.used = self.sorter.count = 0
+        self.sorter.used = 0
+        self.sorter.count = 0
         if not self.is_partial:
-            self.range, self.run = ENDED, 0
+            self.range = ENDED
+            self.run = 0
             for run in range(runs):
                 if self.cursors[run].at != NULL:
                     self.range = min(self.range, _c.mr_double_get(self.cursors[run].at) % ENDED)
@@ -126,7 +131,8 @@ cdef class BucketSorter:
                 self.run += 1
         self.is_partial = status == _c.MR_NEED_ROOM
         self.records_in += self.sorter.count
-        self.high_bytes, self.high_count = max(self.high_bytes, self.sorter.used), max(self.high_count, self.sorter.count)
+        self.high_bytes = max(self.high_bytes, self.sorter.used)
+        self.high_count = max(self.high_count, self.sorter.count)
         self.sorter.scratch = self.sorter.entries + self.sorter.count
         with nogil:
             _c.mr_bucket_sort(&self.sorter)
@@ -142,7 +148,9 @@ cdef class BucketSorter:
         """
         cdef int how = EMITS.index(emit)
         cdef int64_t bound = -(1 << 63) if least is None else least
-        cdef size_t written = 0, want = 0, room = size
+        cdef size_t written = 0
+        cdef size_t want = 0
+        cdef size_t room = size
         cdef uint8_t *out
         cdef _c.mr_status status = _c.MR_NEED_FLUSH
         while status == _c.MR_NEED_FLUSH:

@@ -33,10 +33,12 @@ cdef class BucketWriter:
     """
 
     def __init__(self, tuple scheme not None):
-        cdef size_t partitions = scheme[0], memory = scheme[1]
+        cdef size_t partitions = scheme[0]
+        cdef size_t memory = scheme[1]
         if not 0 < partitions <= 1 << 20:
             raise ValueError(f"{partitions} partitions")
-        self.scheme, self.buffer.partitions = scheme, partitions
+        self.scheme = scheme
+        self.buffer.partitions = partitions
         self.block_bytes = min(max(memory // 256, <size_t>BLOCK_MIN), <size_t>BLOCK_MAX)
         cdef size_t fixed = self.block_bytes + 2 * _c.MR_SPLITTER_TABLE + 8 * partitions + memory // INDEX_SHARE
         self.room_max = min(max(memory - min(fixed, memory), <size_t>ROOM_MIN), <size_t>ROOM_MAX)
@@ -44,7 +46,11 @@ cdef class BucketWriter:
     def begin(self, run):
         """Begins a file. ``run`` is its :class:`mrcore.storage.intermediate.runfile.RunWriter`."""
         self.run = run
-        self.buffer.used = self.buffer.count = self.records = self.spills = self.memory_peak = 0
+        self.buffer.used = 0
+        self.buffer.count = 0
+        self.records = 0
+        self.spills = 0
+        self.memory_peak = 0
         self.set_room(min(self.room_max, <size_t>ROOM_FIRST))
 
     def append(self, bytes key not None, bytes value not None):
@@ -91,14 +97,18 @@ cdef class BucketWriter:
         if room == self.buffer.room:
             return 0
         cdef size_t ranges = _c.mr_buckets_ranges(room, self.buffer.partitions)
-        cdef size_t words = _c.MR_SPLITTER_LEVELS * ranges, buckets = ranges * self.buffer.partitions
+        cdef size_t words = _c.MR_SPLITTER_LEVELS * ranges
+        cdef size_t buckets = ranges * self.buffer.partitions
         self.buffer.room = 0
-        self.pages = self.index = None
-        self.out, self.pages = bytearray(), Pages(room)
+        self.pages = None
+        self.index = None
+        self.out = bytearray()
+        self.pages = Pages(room)
         self.index = Pages(ranges * sizeof(_c.mr_splitter) + words * sizeof(_c.mr_splitter_word)
                            + (ranges + _c.MR_SPLITTER_PAD) * sizeof(uint64_t) + buckets * sizeof(_c.mr_buckets_total)
                            + _c.MR_SPLITTER_TABLE * sizeof(uint16_t))
-        self.buffer.data, self.buffer.room = <uint8_t *>self.pages.address, room
+        self.buffer.data = <uint8_t *>self.pages.address
+        self.buffer.room = room
         self.buffer.keys = <_c.mr_splitter *>self.index.address
         self.buffer.splitters.words = <_c.mr_splitter_word *>(self.buffer.keys + ranges)
         self.buffer.splitters.top = <uint64_t *>(self.buffer.splitters.words + words)
@@ -120,7 +130,8 @@ cdef class BucketWriter:
             if end == before:
                 continue
             self.run.begin()
-            want = room = self.block_bytes
+            want = self.block_bytes
+            room = self.block_bytes
             while want:
                 if <size_t>len(self.out) < room:
                     self.out = bytearray(room)
@@ -135,7 +146,8 @@ cdef class BucketWriter:
         size = self.buffer.used + self.buffer.count * _c.MR_BUCKETS_RECORD_ROOM + self.index.size + len(self.out)
         self.memory_peak = max(self.memory_peak, size)
         self.records += self.buffer.count
-        self.buffer.used = self.buffer.count = 0
+        self.buffer.used = 0
+        self.buffer.count = 0
         if <size_t>len(self.out) > self.block_bytes:
             self.out = bytearray()
         return 0
@@ -169,19 +181,31 @@ cdef class BucketReader:
                  bytes start not None=b"", bytes stop=None, names=None):
         cdef _c.mr_buckets_reader *reader = &self.reader
         self.runs = [iter(blocks) for blocks in runs]
-        cdef size_t run, count = len(self.runs), weight = sort_bytes + (count + 2) * (_c.MR_BUCKETS_WEIGHT_MAX + 16)
+        cdef size_t run
+        cdef size_t count = len(self.runs)
+        cdef size_t weight = sort_bytes + (count + 2) * (_c.MR_BUCKETS_WEIGHT_MAX + 16)
         if weight + block_max >= <size_t>3 << 30:
             raise CorruptionError(f"a block of {block_max:,} bytes: no task writes one so large")
         self.names = list(names) if names is not None else [f"run {run}" for run in range(count)]
-        self.views, self.keys, self.last_key = [None] * count, (start, stop), Scratch()
-        self.sorter, self.room, self.as_chunks = &reader.sorter, room, as_chunks
-        reader.sorter.room, reader.sorter.capacity = weight + block_max, weight // _c.MR_BUCKETS_ENTRY
-        reader.load_weight, reader.carry_room = sort_bytes, count * _c.MR_BUCKETS_WEIGHT_MAX
-        self.data, self.entries = Pages(reader.sorter.room + _c.MR_BUCKET_SLACK), Pages(weight)
-        self.carry, self.state = Pages(reader.carry_room), Pages(count * (sizeof(_c.mr_buckets_run) + sizeof(uint32_t)))
-        reader.sorter.data, reader.carry = <uint8_t *>self.data.address, <uint8_t *>self.carry.address
+        self.views = [None] * count
+        self.keys = (start, stop)
+        self.last_key = Scratch()
+        self.sorter = &reader.sorter
+        self.room = room
+        self.as_chunks = as_chunks
+        reader.sorter.room = weight + block_max
+        reader.sorter.capacity = weight // _c.MR_BUCKETS_ENTRY
+        reader.load_weight = sort_bytes
+        reader.carry_room = count * _c.MR_BUCKETS_WEIGHT_MAX
+        self.data = Pages(reader.sorter.room + _c.MR_BUCKET_SLACK)
+        self.entries = Pages(weight)
+        self.carry = Pages(reader.carry_room)
+        self.state = Pages(count * (sizeof(_c.mr_buckets_run) + sizeof(uint32_t)))
+        reader.sorter.data = <uint8_t *>self.data.address
+        reader.carry = <uint8_t *>self.carry.address
         reader.sorter.entries = <_c.mr_bucket_entry *>self.entries.address
-        reader.runs, reader.run_count = <_c.mr_buckets_run *>self.state.address, count
+        reader.runs = <_c.mr_buckets_run *>self.state.address
+        reader.run_count = count
         reader.heap = <uint32_t *>(<uint8_t *>self.state.address + count * sizeof(_c.mr_buckets_run))
         if start:
             reader.start = _c.mr_buckets_bound(start, len(start))
@@ -203,7 +227,8 @@ cdef class BucketReader:
 
     cdef int check(self, _c.mr_status status) except -1:
         if status == _c.MR_CORRUPT:
-            self.is_over, self.sorter.count = True, 0
+            self.is_over = True
+            self.sorter.count = 0
             raise CorruptionError(f"{self.names[self.reader.run]}: a chunk that does not parse or is out of order")
         return 0
 
@@ -212,7 +237,8 @@ cdef class BucketReader:
         cdef _c.mr_bucket_sorter *sorter = self.sorter
         cdef _c.mr_status status
         cdef _c.mr_bucket_entry *entry
-        sorter.count = sorter.next = 0
+        sorter.count = 0
+        sorter.next = 0
         while not sorter.count:
             if self.is_over:
                 return False
@@ -237,7 +263,9 @@ cdef class BucketReader:
         return True
 
     def __iter__(self):
-        cdef size_t filled = 0, want, room = self.room
+        cdef size_t filled = 0
+        cdef size_t want
+        cdef size_t room = self.room
         cdef bytearray block = bytearray(room)
         cdef uint8_t *out
         while self.sorter.next < self.sorter.count or self.load():
@@ -250,7 +278,8 @@ cdef class BucketReader:
                 continue
             if filled:
                 yield memoryview(block)[:filled]
-            filled, room = 0, max(self.room, want)
+            filled = 0
+            room = max(self.room, want)
             if <size_t>len(block) < room:
                 block = bytearray(room)
         if filled:

@@ -91,7 +91,9 @@ cdef class Distributor:
     def __init__(self, size_t bytes_max, buckets, *, str tokenizer="whitespace", bint lower=False, LineKeys lines=None,
                  size_t line_max=POOL_MAX):
         guard_install()
-        self.tokenizer, self.lower, self.keys = TOKENIZERS.index(tokenizer), lower, lines
+        self.tokenizer = TOKENIZERS.index(tokenizer)
+        self.lower = lower
+        self.keys = lines
         self.set_buckets(buckets)
         cdef size_t count = self.to.hashed * (self.to.splitters.count + 1)
         self.block_bytes = min(max(bytes_max // 256, <size_t>BLOCK_MIN), <size_t>BLOCK_MAX)
@@ -105,16 +107,20 @@ cdef class Distributor:
         self.release()
 
     cdef void set_buckets(self, buckets) except *:
-        cdef size_t i, count = len(buckets.splitters), hashed = buckets.hashed
+        cdef size_t i
+        cdef size_t count = len(buckets.splitters)
+        cdef size_t hashed = buckets.hashed
         cdef bytes key
-        self.splitters, self.firsts = tuple(buckets.splitters), (0, *buckets.cuts, count + 1)
+        self.splitters = tuple(buckets.splitters)
+        self.firsts = (0, *buckets.cuts, count + 1)
         positions = buckets.positions or ((0, 0),) * count
         ordered = list(zip(self.splitters, positions, strict=True))
         if ordered != sorted(ordered) or list(self.firsts) != sorted(self.firsts):
             raise ValueError("splitters and cuts must ascend")
         if not (0 < hashed < 1 << 16 and count < 1 << 16):
             raise ValueError(f"too many or too few buckets: {hashed} partitions of {count + 1}")
-        cdef size_t chains = hashed * (count + 1), words = _c.MR_SPLITTER_LEVELS * count
+        cdef size_t chains = hashed * (count + 1)
+        cdef size_t words = _c.MR_SPLITTER_LEVELS * count
         self.index = Pages(chains * (sizeof(_c.mr_chain) + sizeof(_c.mr_chain_tail)) + count * sizeof(_c.mr_splitter)
                            + words * sizeof(_c.mr_splitter_word) + (count + _c.MR_SPLITTER_PAD) * sizeof(uint64_t)
                            + _c.MR_SPLITTER_TABLE * sizeof(uint16_t))
@@ -125,7 +131,8 @@ cdef class Distributor:
         for i in range(count):
             key = self.splitters[i]
             splitters[i] = _c.mr_splitter(key, len(key), positions[i][0], positions[i][1])
-        self.to.splitters.keys, self.to.splitters.count = splitters, count
+        self.to.splitters.keys = splitters
+        self.to.splitters.count = count
         self.to.splitters.words = <_c.mr_splitter_word *>(splitters + count)
         self.to.splitters.top = <uint64_t *>(self.to.splitters.words + words)
         self.to.splitters.below = <uint16_t *>(self.to.splitters.top + count + _c.MR_SPLITTER_PAD)
@@ -134,12 +141,14 @@ cdef class Distributor:
     cdef void set_pool(self, size_t size) except *:
         self.pool = None
         self.pool = Pages(size + _c.MR_DISTRIBUTE_SLACK)
-        self.to.pool, self.to.room = <uint8_t *>self.pool.address, size
+        self.to.pool = <uint8_t *>self.pool.address
+        self.to.room = size
 
     cdef void set_scratch(self, size_t size) except *:
         self.scratch = None
         self.scratch = Pages(size)
-        self.lines.scratch, self.lines.room = <uint8_t *>self.scratch.address, size
+        self.lines.scratch = <uint8_t *>self.scratch.address
+        self.lines.room = size
 
     @property
     def partitions(self):
@@ -163,7 +172,8 @@ cdef class Distributor:
 
     def locate(self, uint64_t document, uint64_t base):
         """Says that the data fed next is of this input, and that its byte 0 is the input's byte ``base``."""
-        self.lines.document, self.base = document, base
+        self.lines.document = document
+        self.base = base
 
     def align(self, const uint8_t[::1] data, size_t start):
         """Returns the first offset from ``start`` on at which a line begins, or the size of the data.
@@ -247,12 +257,15 @@ cdef class Distributor:
 
     def begin_run(self):
         """Returns whether there are records whose blocks were not requested yet. They all make one run."""
-        is_due, self.is_begun = self.to.used and not self.is_begun, True
+        is_due = self.to.used and not self.is_begun
+        self.is_begun = True
         return bool(is_due)
 
     def blocks(self, uint32_t partition):
         """Yields the blocks of a partition, once. Each is a view of one buffer, which the next block overwrites."""
-        cdef size_t size, want = 0, room = self.block_bytes
+        cdef size_t size
+        cdef size_t want = 0
+        cdef size_t room = self.block_bytes
         cdef uint32_t bucket, stop, i
         cdef uint8_t *out
         if partition >= self.partitions:
@@ -260,7 +273,8 @@ cdef class Distributor:
         part, within = divmod(partition, len(self.firsts) - 1)
         bucket = part * (self.to.splitters.count + 1) + self.firsts[within]
         stop = part * (self.to.splitters.count + 1) + self.firsts[within + 1]
-        self.records = self.text_bytes = 0
+        self.records = 0
+        self.text_bytes = 0
         for i in range(bucket, stop):
             self.records += self.to.chains[i].records + self.to.tails[i].records
             self.text_bytes += self.to.chains[i].text_bytes
@@ -277,7 +291,8 @@ cdef class Distributor:
     def clear(self):
         """Empties all buckets, and keeps the memory, except what a large record needed."""
         self.high = min(max(self.high, self.to.used), self.pool_bytes)
-        self.full = self.is_begun = False
+        self.full = False
+        self.is_begun = False
         _c.mr_distribute_clear(&self.to)
         if self.to.room != self.pool_bytes or self.lines.room != SCRATCH_BYTES or len(self.out) != self.block_bytes:
             self.release()
@@ -286,6 +301,7 @@ cdef class Distributor:
         """Gives the memory of the records back to the system. It must be empty."""
         if self.to.used:
             raise ValueError("the buckets hold records")
-        self.out, self.high = bytearray(self.block_bytes), 0
+        self.out = bytearray(self.block_bytes)
+        self.high = 0
         self.set_scratch(SCRATCH_BYTES)
         self.set_pool(self.pool_bytes)

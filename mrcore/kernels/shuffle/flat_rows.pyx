@@ -50,8 +50,10 @@ cdef class RowLayout:
 
     def __init__(self, types, str role, keys, uint32_t number=0):
         cdef int side = ROLES.index(role)
-        cdef bint is_sort = role == "sorted", has_order = role == "grouped"
-        self.types, self.role = tuple(types), role
+        cdef bint is_sort = role == "sorted"
+        cdef bint has_order = role == "grouped"
+        self.types = tuple(types)
+        self.role = role
         self.stored_types = self.types + ("binary",) * has_order
         if number >= LAYOUTS_MAX or any([not 0 <= column < len(self.types) for column, _, _ in keys]):
             raise ValueError(f"layout {number} with {len(self.types)} columns, and the key {keys}")
@@ -67,7 +69,8 @@ cdef class RowLayout:
         in_key -= {column for column, as_float, _ in keys if as_float and self.types[column] == "int"}
         others = [len(self.types)] * has_order + [column for column in range(len(self.types)) if column not in in_key]
         self.numbers = numbers_of([number_of_type(name) for name in self.stored_types])
-        self.columns, self.in_place = numbers_of([*others, *sorted(in_key)]), numbers_of([*range(len(self.types)), SKIP])
+        self.columns = numbers_of([*others, *sorted(in_key)])
+        self.in_place = numbers_of([*range(len(self.types)), SKIP])
         self.layout = _c.mr_flat_layout(
             parts, <uint32_t *><uint8_t *>self.numbers, <uint32_t *><uint8_t *>self.columns, len(keys), len(others),
             len(self.stored_types), _c.MR_FLAT_TAG | number << 2 | (side == 1) << 1, 0 if side > 1 else c"0" + side,
@@ -89,7 +92,10 @@ cdef class RowPacker:
     cdef bytes bound  # `limit` rows have keys up to this one; None: no such key is known
 
     def __init__(self, BucketWriter writer not None, RowLayout layout not None, size_t limit=0):
-        self.writer, self.layout, self.limit, self.scratch = writer, layout, limit, Pages(SCRATCH_BYTES)
+        self.writer = writer
+        self.layout = layout
+        self.limit = limit
+        self.scratch = Pages(SCRATCH_BYTES)
 
     def add(self, Columns columns not None):
         """Adds a batch.
@@ -141,7 +147,9 @@ cdef class PairPacker(Sink):
     cdef bint is_pair  # a side or a sort key stands before each row
 
     def __init__(self, BucketWriter writer not None, ValueCodec codec not None, packer=None):
-        self.writer, self.codec, self.value = writer, codec, Scratch()
+        self.writer = writer
+        self.codec = codec
+        self.value = Scratch()
         if packer is not None:
             self.rows = RowSink(range(len(packer.layout.types)), packer.layout.types, _refuse, packer.add)
             self.is_pair = packer.layout.role != "sorted"
@@ -191,14 +199,17 @@ cdef void clear(Columns columns, size_t rows) noexcept:
     """Prepares columns for :func:`unpack`, which writes the flags of nulls only if there are any."""
     cdef uint32_t index
     for index in range(columns.count):
-        columns.column[index].nulls, columns.column[index].dictionary = 0, NULL
+        columns.column[index].nulls = 0
+        columns.column[index].dictionary = NULL
         memset(columns.column[index].null, 0, rows)
 
 
 def tagged_blocks(BucketReader reader not None, layouts):
     """Yields blocks of sorted records in which each flat row has become the value that functions write of it."""
     cdef _c.mr_bucket_sorter *sorter = reader.sorter
-    cdef Scratch block = Scratch(), key = Scratch(), tagged = Scratch()
+    cdef Scratch block = Scratch()
+    cdef Scratch key = Scratch()
+    cdef Scratch tagged = Scratch()
     cdef mr_flat_record record
     cdef RowLayout layout
     cdef Columns row
@@ -280,10 +291,17 @@ cdef class ShuffledRows:
                  taken=(), keys=(), spill=None, size_t held_max=0):
         if how not in HOWS or (right is None) != (how == ""):
             raise ValueError(f"no join {how!r}")
-        self.reader, self.left, self.right, self.spill, self.held_max = reader, left, right, spill, held_max
-        self.is_filter, self.wants_partner = how in ("semi", "anti"), how == "semi"
-        self.keeps_left, self.keeps_right = how in ("left", "outer"), how in ("right", "outer")
-        self.columns, self.held = Columns([*left.types, *[right.types[index] for index in taken]]), Scratch()
+        self.reader = reader
+        self.left = left
+        self.right = right
+        self.spill = spill
+        self.held_max = held_max
+        self.is_filter = how in ("semi", "anti")
+        self.wants_partner = how == "semi"
+        self.keeps_left = how in ("left", "outer")
+        self.keeps_right = how in ("right", "outer")
+        self.columns = Columns([*left.types, *[right.types[index] for index in taken]])
+        self.held = Scratch()
         self.has_text = any([_c.mr_type_is_text(self.columns.column[at].type) for at in range(self.columns.count)])
         if right is None:
             return
@@ -305,7 +323,10 @@ cdef class ShuffledRows:
         cdef size_t text = 0
         cdef int why = ROOM
         clear(self.columns, _c.MR_BATCH)
-        self.rows = self.unpacked = self.copied = self.columns.rows = 0
+        self.rows = 0
+        self.unpacked = 0
+        self.copied = 0
+        self.columns.rows = 0
         self.texts = []
         while self.rows < <size_t>_c.MR_BATCH and text < TEXT and why != NOTHING:
             if why != ROOM:
@@ -313,14 +334,19 @@ cdef class ShuffledRows:
                 self.load() if why == LOAD else self.next_block()
             why = self.sort(TEXT - text) if self.right is None else self.join(TEXT - text)
             text += self.unpack()
-        self.columns.rows, self.columns.owner = self.rows, (self.texts, self.reader, self.held, self.block)
+        self.columns.rows = self.rows
+        self.columns.owner = (self.texts, self.reader, self.held, self.block)
         return self.rows
 
     # ---- choosing records: each call ends before their bytes exceed `room` by more than a row -------------
 
     cdef int sort(self, size_t room) except -1:
         cdef _c.mr_bucket_sorter *sorter = self.reader.sorter
-        cdef size_t size = 0, value_size, row = self.rows, at = self.next, count = 0
+        cdef size_t size = 0
+        cdef size_t value_size
+        cdef size_t row = self.rows
+        cdef size_t at = self.next
+        cdef size_t count = 0
         cdef size_t stop = min(sorter.count, at + _c.MR_BATCH - row)
         cdef const uint8_t *value
         cdef uint8_t *key
@@ -334,8 +360,11 @@ cdef class ShuffledRows:
                 raise NotRows
             self.lefts[count] = mr_flat_record(key, sorter.entries[at].len, row + count)
             size += value + value_size - key
-            at, count = at + 1, count + 1
-        self.next, self.left_count, self.rows = at, count, row + count
+            at = at + 1
+            count = count + 1
+        self.next = at
+        self.left_count = count
+        self.rows = row + count
         return ROOM if at < sorter.count else NOTHING if self.is_over else LOAD
 
     cdef int join(self, size_t room) except -1:
@@ -363,7 +392,10 @@ cdef class ShuffledRows:
                     continue
                 if self.is_spilled:
                     self.spill.clear()
-                self.right_rows = self.is_met = self.is_held = self.is_spilled = False
+                self.right_rows = False
+                self.is_met = False
+                self.is_held = False
+                self.is_spilled = False
             if self.next == sorter.count:
                 return NOTHING
             record = mr_flat_record(sorter.data + entry.at, entry.len, 0)
@@ -397,7 +429,8 @@ cdef class ShuffledRows:
     cdef inline size_t add(self, mr_flat_record left, mr_flat_record right) noexcept:
         """Adds a joined row, of which one side may be missing. Returns at least the size of its text."""
         cdef size_t size = 0, value_size
-        left.row = right.row = self.rows
+        left.row = self.rows
+        right.row = self.rows
         self.rows += 1
         if left.key != NULL:
             self.lefts[self.left_count] = left
@@ -434,10 +467,14 @@ cdef class ShuffledRows:
     # ---- the right rows of a key ----------------------------------------------------------------
 
     cdef int pair(self, mr_flat_record left) except -1:
-        self.partner, self.is_pairing, self.is_met, self.next_right = left, True, True, 0
+        self.partner = left
+        self.is_pairing = True
+        self.is_met = True
+        self.next_right = 0
         if self.is_spilled:
             self.write_held()
-            self.blocks, self.next_right = self.spill.blocks(), self.block.used
+            self.blocks = self.spill.blocks()
+            self.next_right = self.block.used
         return 0
 
     cdef inline bint take_right(self, mr_flat_record *record) except -1:
@@ -459,12 +496,14 @@ cdef class ShuffledRows:
             return False
         if _c.mr_record_decode_bytes(start + self.next_right, start + used, &key, &key_size, &value, &size) == NULL:
             raise CorruptionError("a spilled row of a join does not parse")
-        record[0], self.next_right = mr_flat_record(<uint8_t *>key, key_size, 0), value + size - start
+        record[0] = mr_flat_record(<uint8_t *>key, key_size, 0)
+        self.next_right = value + size - start
         return True
 
     cdef int next_block(self) except -1:
         cdef const uint8_t[::1] block = next(self.blocks, b"")
-        self.block.used = self.next_right = 0
+        self.block.used = 0
+        self.next_right = 0
         self.is_pairing = block.shape[0] > 0
         if self.is_pairing:
             self.block.reserve(block.shape[0] + 8)
@@ -481,31 +520,38 @@ cdef class ShuffledRows:
             return 0
         put_record(self.held, key, entry.len, value, size)
         if self.spill is not None and self.held.used > (<size_t>BLOCK if self.is_spilled else self.held_max):
-            self.is_spilled, self.block = True, self.block or Scratch()
+            self.block = self.block or Scratch()
+            self.is_spilled = True
             self.write_held()
         return 0
 
     cdef int write_held(self) except -1:
         cdef const uint8_t *key
         cdef const uint8_t *value
-        cdef size_t start = 0, at = 0, key_size, size, records = 0
+        cdef size_t start = 0
+        cdef size_t at = 0
+        cdef size_t key_size, size
+        cdef size_t records = 0
         while at < self.held.used:
             at = _c.mr_record_decode_bytes(self.held.bytes + at, self.held.bytes + self.held.used, &key, &key_size,
                                            &value, &size) - self.held.bytes
             records += 1
             if at - start >= BLOCK or at == self.held.used:
                 self.spill.add((<const char *>self.held.bytes)[start:at], records)
-                start, records = at, 0
+                start = at
+                records = 0
         self.held.used = 0
         return 0
 
     cdef int load(self) except -1:
         cdef size_t at
         if self.right_rows and not self.is_held:
-            self.is_held, self.held.used = True, 0
+            self.is_held = True
+            self.held.used = 0
             for at in range(self.first_right, self.first_right + self.right_rows):
                 self.hold(at)
-        self.is_over, self.next = not self.reader.load(), 0
+        self.is_over = not self.reader.load()
+        self.next = 0
         return 0
 
     # ---- filling the columns --------------------------------------------------------------------
@@ -516,7 +562,9 @@ cdef class ShuffledRows:
         if self.right is not None:
             unpack(self.right, self.rights, self.right_count, self.into_right, self.columns)
             unpack(self.right, self.alone, self.alone_count, self.into_alone, self.columns)
-        self.left_count = self.right_count = self.alone_count = 0
+        self.left_count = 0
+        self.right_count = 0
+        self.alone_count = 0
         cdef size_t first = self.unpacked
         self.unpacked = self.rows
         return self.text_size(first)

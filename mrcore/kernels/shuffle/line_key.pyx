@@ -21,14 +21,17 @@ cdef class LineKeys:
         if order.terminator not in (0, 10) or not (order.separator is None or 0 <= order.separator <= 255):
             raise ValueError(f"invalid terminator or separator in {order!r}")
         self.order.separator = -1 if order.separator is None else order.separator
-        self.order.terminator, self.order.record_size = order.terminator, order.record_size
+        self.order.terminator = order.terminator
+        self.order.record_size = order.record_size
         self.order.field_count = 0
         self.fields = bytearray(len(order.keys) * sizeof(_c.mr_key_field))
         cdef _c.mr_key_field *fields = <_c.mr_key_field *><char *>self.fields
         for index in range(len(order.keys)):
             set_field(&fields[index], order.keys[index], order.record_size != 0)
-        self.order.fields, self.order.field_count = fields, len(order.keys)
-        self.has_last_resort, self.reverse = order.has_last_resort, order.reverse
+        self.order.fields = fields
+        self.order.field_count = len(order.keys)
+        self.has_last_resort = order.has_last_resort
+        self.reverse = order.reverse
 
     def bound(self, size_t size):
         """Returns the largest size of the key of a line of up to ``size`` bytes."""
@@ -56,9 +59,12 @@ cdef class LineKeys:
             return key + line
         cdef _c.mr_key_field field
         memset(&field, 0, sizeof(field))
-        field.start_field = field.start_char = field.reverse = 1
+        field.start_field = 1
+        field.start_char = 1
+        field.reverse = 1
         cdef _c.mr_line_order whole = self.order
-        whole.fields, whole.field_count = &field, 1
+        whole.fields = &field
+        whole.field_count = 1
         return key + key_of(&whole, line, len(line))
 
 
@@ -69,12 +75,16 @@ cdef bytes key_of(const _c.mr_line_order *order, const uint8_t *line, size_t siz
 
 
 cdef int set_field(_c.mr_key_field *field, key, bint is_record) except -1:
-    field.start_field, field.start_char = key.start_field, key.start_char
-    field.end_field, field.end_char = key.end_field, key.end_char
-    field.skip_start_blanks, field.skip_end_blanks = key.skip_start_blanks, key.skip_end_blanks
+    field.start_field = key.start_field
+    field.start_char = key.start_char
+    field.end_field = key.end_field
+    field.end_char = key.end_char
+    field.skip_start_blanks = key.skip_start_blanks
+    field.skip_end_blanks = key.skip_end_blanks
     field.ordering = <_c.mr_ordering><int>ORDERINGS.index(key.ordering)
     field.ignore = <_c.mr_ignore><int>IGNORED.index(key.ignore)
-    field.ignore_case, field.reverse = key.ignore_case, key.reverse
+    field.ignore_case = key.ignore_case
+    field.reverse = key.reverse
     if not field.start_field or not field.start_char or (key.ignore and key.ordering not in ("text", "version")):
         raise ValueError(f"invalid sort key: {key!r}")
     cdef bint is_range = field.start_field == 1 and field.end_field == (field.end_char > 0)

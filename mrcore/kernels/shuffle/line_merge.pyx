@@ -117,8 +117,11 @@ cdef class Cursor:
     cdef Line line
 
     def __init__(self, LineKeys keys, blocks, size_t index):
-        self.keys, self.blocks, self.index = keys, iter(blocks), index
-        self.joined, self.key = Scratch(), Scratch()
+        self.keys = keys
+        self.blocks = iter(blocks)
+        self.index = index
+        self.joined = Scratch()
+        self.key = Scratch()
 
     cdef inline const uint8_t *find_end(self, size_t held) noexcept:
         """Returns the end in this block of a line that has ``held`` bytes in earlier blocks, or NULL."""
@@ -147,11 +150,13 @@ cdef class Cursor:
         """Moves to the line that starts with the rest of this block. Returns false at the end of the stream."""
         cdef const uint8_t *end = NULL
         if self.joined.room > LONG_LINE_BYTES:
-            self.joined, self.key = Scratch(), Scratch()
+            self.joined = Scratch()
+            self.key = Scratch()
         self.joined.used = 0
         while end == NULL:
             self.joined.put(self.at, self.left)
-            self.block, self.left = None, 0
+            self.block = None
+            self.left = 0
             self.block = next(self.blocks, None)
             if self.block is None:
                 return self.take_last_line()
@@ -179,13 +184,15 @@ cdef class Cursor:
     cdef inline int set_line(self, const uint8_t *text, size_t size) except -1:
         cdef const _c.mr_line_order *order = &self.keys.order
         cdef uint8_t *key
-        self.line.text, self.line.size = text, size
+        self.line.text = text
+        self.line.size = size
         if order.field_count:
             key = room_for(
                 self.key,
                 _c.mr_line_key_bound(order, size) if size < LONG_LINE_BYTES else _c.mr_line_key_room(order, text, size),
             )
-            self.line.key, self.line.key_size = key, _c.mr_line_key(order, text, size, key)
+            self.line.key_size = _c.mr_line_key(order, text, size, key)
+            self.line.key = key
         return 0
 
 
@@ -201,9 +208,12 @@ cdef class Previous:
         self.copy = Scratch()
 
     cdef inline int set(self, LineKeys keys, const Line *line) except -1:
-        self.line.key_size, self.line.size = line.key_size, line.size if keys.has_last_resort else 0
+        self.line.key_size = line.key_size
+        self.line.size = line.size if keys.has_last_resort else 0
         cdef uint8_t *at = room_for(self.copy, self.line.key_size + self.line.size)
-        self.line.key, self.line.text, self.is_set = at, at + line.key_size, True
+        self.line.key = at
+        self.line.text = at + line.key_size
+        self.is_set = True
         if line.key_size:
             memcpy(at, line.key, line.key_size)
         memcpy(at + line.key_size, line.text, self.line.size)
@@ -228,7 +238,8 @@ cdef class Heap:
 
     def __init__(self, LineKeys keys, streams):
         cdef Cursor cursor
-        self.keys, self.array = keys, Scratch()
+        self.keys = keys
+        self.array = Scratch()
         self.owned = [Cursor(keys, blocks, index) for index, blocks in enumerate(streams)]
         self.cursors = <PyObject **>room_for(self.array, len(self.owned) * sizeof(PyObject *))
         for cursor in self.owned:
@@ -249,4 +260,5 @@ cdef class Heap:
             if not self.is_before(child, parent):
                 return
             self.cursors[parent], self.cursors[child] = self.cursors[child], self.cursors[parent]
-            parent, child = child, 2 * child + 1
+            parent = child
+            child = 2 * child + 1

@@ -75,7 +75,8 @@ cdef class Merge:
         self.merge.kind = <_c.mr_value_kind>what
         self.merge.keeps_first = keeps_first
         self.merge.value_min = -(1 << 63) if value_min is None else value_min
-        self.states, self.merge.changed_from = states, changed_from
+        self.states = states
+        self.merge.changed_from = changed_from
         self.merge.folder = NULL if states is None else &states.folder
         self.out = bytearray(max(room, 128))
         self.merge.out = self.out
@@ -256,7 +257,8 @@ def chunks_in_range(const uint8_t[::1] block not None, bytes start not None, byt
     cdef const uint8_t *end = at + block.shape[0]
     cdef const uint8_t *low = start
     cdef const uint8_t *high = NULL if stop is None else <const uint8_t *>PyBytes_AS_STRING(stop)
-    cdef size_t low_size = len(start), high_size = 0 if stop is None else len(stop)
+    cdef size_t low_size = len(start)
+    cdef size_t high_size = 0 if stop is None else len(stop)
     cdef const uint8_t *chunk
     cdef const uint8_t *bound
     cdef const uint8_t *record
@@ -318,7 +320,9 @@ def put_before(const uint8_t[::1] block not None, bytes prefix not None):
     cdef const uint8_t *value
     cdef const uint8_t *after
     cdef const uint8_t *first = prefix
-    cdef size_t size, value_size, more = len(prefix), records = 0
+    cdef size_t size, value_size
+    cdef size_t more = len(prefix)
+    cdef size_t records = 0
     cdef uint8_t *out
     while at < end:
         at = _c.mr_record_decode_bytes(at, end, &key, &size, &value, &value_size)
@@ -327,7 +331,8 @@ def put_before(const uint8_t[::1] block not None, bytes prefix not None):
         records += 1
     made = PyBytes_FromStringAndSize(NULL, block.shape[0] + records * (more + 2))
     cdef uint8_t *start = <uint8_t *>PyBytes_AS_STRING(made)
-    out, at = start, begin
+    out = start
+    at = begin
     while at < end:
         after = _c.mr_record_decode_bytes(at, end, &key, &size, &value, &value_size)
         out = _c.mr_varint_put(out, size + more)
@@ -377,7 +382,10 @@ def divide(const uint8_t[::1] block not None, uint32_t parts, int columns=-1, *,
     if not 1 <= parts <= PARTS_MAX:
         raise ValueError(f"{parts} parts: from 1 to {PARTS_MAX} are possible")
     cdef size_t[PARTS_MAX] place
-    cdef size_t size = block.shape[0], key_size, number = 0, before = 0
+    cdef size_t size = block.shape[0]
+    cdef size_t key_size
+    cdef size_t number = 0
+    cdef size_t before = 0
     cdef const uint8_t *at = &block[0] if size else NULL
     cdef const uint8_t *end = at + size
     cdef const uint8_t *after
@@ -405,7 +413,8 @@ def divide(const uint8_t[::1] block not None, uint32_t parts, int columns=-1, *,
     for one, bytes_now in enumerate(sizes):
         place[one] = before
         before += bytes_now
-    at, number = end - size, 0
+    at = end - size
+    number = 0
     with nogil:
         while at < end:
             after = behind_record(at, end, is_sum, &key, &key_size)

@@ -264,7 +264,8 @@ cdef class SortBuffer:
         self.check_taken()
         cdef _c.mr_radix_cursor *cursors = <_c.mr_radix_cursor *>self.cursors.address
         self.bucket = 0
-        self.at = self.end = 0
+        self.at = 0
+        self.end = 0
         for b in range(self.radix.hashed * self.radix.ranges):
             if self.only in (b, ALL) and not _c.mr_radix_at_end(&self.radix, b, &cursors[b]):
                 return True
@@ -308,7 +309,8 @@ cdef class SortBuffer:
     cdef _c.mr_status encode(self, size_t stop, uint8_t *out, size_t room, size_t *written, size_t *want) noexcept:
         """Encodes loaded records before ``stop`` until the room is full."""
         cdef mr_entry *entries = <mr_entry *>self.entries.address
-        cdef size_t next = self.at, records = 0
+        cdef size_t next = self.at
+        cdef size_t records = 0
         cdef _c.mr_status status
         with nogil:
             if self.radix.kind == _c.MR_VALUE_SUM:
@@ -332,7 +334,11 @@ cdef class SortBuffer:
             IndexError: there is no such partition.
             ValueError: not all blocks of an earlier partition were taken.
         """
-        cdef size_t filled = 0, written = 0, want = 0, room = max(block_size, 64), stop
+        cdef size_t filled = 0
+        cdef size_t written = 0
+        cdef size_t want = 0
+        cdef size_t room = max(block_size, 64)
+        cdef size_t stop
         cdef _c.mr_status status
         cdef uint32_t last = self.radix.ranges
         if partition >= self.by.count:
@@ -345,7 +351,8 @@ cdef class SortBuffer:
         if self.radix.hashed > 1:
             last *= partition + 1
             self.bucket = last - self.radix.ranges
-            self.at = self.end = 0
+            self.at = 0
+            self.end = 0
         while True:
             if self.at == self.end:
                 if self.bucket == last:
@@ -375,8 +382,10 @@ cdef class SortBuffer:
     def clear(self):
         """Empties the buffer, or the bucket that was chosen. Keeps the memory and the ranges."""
         cdef uint32_t n = self.radix.hashed * self.radix.ranges
-        self.full = self.writing = False
-        self.at = self.end = 0
+        self.full = False
+        self.writing = False
+        self.at = 0
+        self.end = 0
         self.high = max(self.high, self.radix.used)
         memset(<void *>self.cursors.address, 0, n * sizeof(_c.mr_radix_cursor))
         if self.only == ALL:

@@ -83,7 +83,8 @@ cdef class CountTable:
         guard_install()
         self.tokenizer = TOKENIZERS.index(tokenizer)
         self.lower = lower
-        self.arena, self.arena_used = [], 0
+        self.arena = []
+        self.arena_used = 0
         self.bytes_max = bytes_max
         self.full = False
         self.token_bytes_wanted = 0
@@ -100,7 +101,8 @@ cdef class CountTable:
             self.slots.append(Pages(size))
             self.table.part[part].slots = (<Pages>self.slots[part]).address
             self.table.part[part].bits = self.start_bits
-        self.first, self.larger = list(self.slots), {}
+        self.first = list(self.slots)
+        self.larger = {}
 
     @property
     def distinct(self):
@@ -292,8 +294,10 @@ cdef class CountTable:
         cdef int part = _c.MR_PART_LONG
         cdef Pages pages
         if self.table.part[part].bits > LIMITED_BITS and not self.table.part[part].used:
-            self.slots[part] = pages = Pages(_c.mr_table_slot_size(_c.MR_PART_LONG) << LIMITED_BITS)
-            self.table.part[part].slots, self.table.part[part].bits = pages.address, LIMITED_BITS
+            pages = Pages(_c.mr_table_slot_size(_c.MR_PART_LONG) << LIMITED_BITS)
+            self.slots[part] = pages
+            self.table.part[part].slots = pages.address
+            self.table.part[part].bits = LIMITED_BITS
             self.long_limited = True
             del self.arena[1:]
 
@@ -304,7 +308,8 @@ cdef class CountTable:
         with nogil:
             if long_only:
                 memset(pages.address, 0, pages.size)
-                self.table.part[<int>_c.MR_PART_LONG].used = self.table.long_tokens = 0
+                self.table.part[<int>_c.MR_PART_LONG].used = 0
+                self.table.long_tokens = 0
             else:
                 _c.mr_table_clear(&self.table)
         self.arena = [pages for pages in self.arena if pages.size <= ARENA_CHUNK_MAX]

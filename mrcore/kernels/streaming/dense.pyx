@@ -46,8 +46,12 @@ cdef class DenseTable:
     def __init__(self, uint32_t by, States states not None, int64_t first, uint64_t size):
         if not 0 < size < 1 << 32:
             raise ValueError(f"a table for {size} keys")
-        self.states, self.groups = states, Pages(dense_bytes(states, size))
-        self.table.by, self.table.first, self.table.range, self.table.states = by, first, size, &states.packed
+        self.states = states
+        self.groups = Pages(dense_bytes(states, size))
+        self.table.by = by
+        self.table.first = first
+        self.table.range = size
+        self.table.states = &states.packed
         self.table.groups = <uint64_t *>self.groups.address
         self.begin()  # the pages are zeroed, and touching all of them at once would take long
 
@@ -74,7 +78,8 @@ cdef class DenseTable:
 
     def count(self):
         """Returns the number of groups, and their least and greatest key; these are 0 if there is none."""
-        cdef int64_t least = 0, most = 0
+        cdef int64_t least = 0
+        cdef int64_t most = 0
         return _c.mr_dense_count(&self.table, &least, &most), least, most
 
     def join(self, DenseTable other not None):
@@ -125,7 +130,8 @@ cdef class NearPanes:
 
     def __init__(self, Clock clock not None):
         self.clock = clock
-        self.newer_rows, self.older_rows = Columns(clock.types), Columns(clock.types)
+        self.newer_rows = Columns(clock.types)
+        self.older_rows = Columns(clock.types)
         self.taken = Pages(_c.MR_BATCH * sizeof(uint32_t))
 
     def choose(self, DenseTable newer, DenseTable older, int64_t begin, int64_t border, int64_t end, late):
@@ -136,8 +142,11 @@ cdef class NearPanes:
             begin, border, end: the older pane begins, the newer one begins, and ends.
             late: for both panes, the watermark from which on their rows are late for one of their windows.
         """
-        self.newer, self.older = newer, older
-        self.near.begin, self.near.border, self.near.end = begin, border, end
+        self.newer = newer
+        self.older = older
+        self.near.begin = begin
+        self.near.border = border
+        self.near.end = end
         self.near.late[0], self.near.late[1] = late
 
     def take(self, Columns columns not None):
@@ -170,6 +179,7 @@ cdef class NearPanes:
         for at in range(columns.count):
             mr_lookup_take(&columns.column[at], taken, older, &self.older_rows.column[at])
             mr_lookup_take(&columns.column[at], taken + older, columns.rows - older, &self.newer_rows.column[at])
-        self.older_rows.rows, self.newer_rows.rows = older, columns.rows - older
+        self.newer_rows.rows = columns.rows - older
+        self.older_rows.rows = older
         found = (self.near.begin, self.older_rows), (self.near.border, self.newer_rows)
         return found if self.newer_rows.rows else found[:1]

@@ -85,7 +85,8 @@ cdef bint put_ordered(Scratch out, Columns batch, const uint32_t *columns, size_
             at[0] = text.at[byte]
             at[1] = 0xFF
             at += 1 + (text.at[byte] == 0)
-        at[0] = at[1] = 0
+        at[0] = 0
+        at[1] = 0
         out.used = at + 2 - out.bytes
     return has_null
 
@@ -104,7 +105,8 @@ cdef object key_object(const uint8_t *key, size_t size, Columns scratch):
         column = &scratch.column[index]
         if key == end:
             damaged()
-        column.nulls = column.null[0] = not key[0]
+        column.null[0] = not key[0]
+        column.nulls = column.null[0]
         key += 1
         if not column.nulls and _c.mr_type_is_text(column.type):
             start = key
@@ -364,7 +366,8 @@ def with_columns(bytes events not None, types, places):
     cdef Record record
     cdef Event event
     cdef uint8_t *out
-    batch.column[count].nulls = batch.column[count].null[0] = 1
+    batch.column[count].nulls = 1
+    batch.column[count].null[0] = 1
     while at < end:
         read_record(at, end, &record)
         at = read_event(at, end, &event)

@@ -107,7 +107,9 @@ cdef class HashedRun:
         """Finds the first record that is not before a key. Returns False if there is none."""
         cdef const Block *blocks = <const Block *>self.index.bytes
         cdef uint64_t hash = get_word(key)
-        cdef size_t half, low = 0, count = self.count
+        cdef size_t half
+        cdef size_t low = 0
+        cdef size_t count = self.count
         cdef bint begins_behind
         if not count:
             return False

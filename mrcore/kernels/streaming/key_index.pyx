@@ -26,7 +26,8 @@ cdef enum:
     COMMON = 24  # most bytes that all first keys begin with, and that words leave out
     HEAD = COMMON + 8
 
-COMMON_MAX, HEAD_SIZE = COMMON, HEAD
+COMMON_MAX = COMMON
+HEAD_SIZE = HEAD
 
 
 ctypedef struct Record:
@@ -78,8 +79,10 @@ cdef inline int compare(const Record *record, const Search *search) noexcept nog
 cdef inline bint check(Search *search, size_t block) noexcept nogil:
     """Notes where a block is. Returns whether it is as it was written."""
     cdef const uint8_t *entry = search.data + search.index + ENTRY * block
-    cdef uint64_t start = load(entry), end = load(entry + ENTRY) if block + 1 < search.blocks else search.index
-    search.start, search.end = start, end
+    cdef uint64_t start = load(entry)
+    cdef uint64_t end = load(entry + ENTRY) if block + 1 < search.blocks else search.index
+    search.start = start
+    search.end = end
     return start < end <= search.index and _c.mr_hash_xxh3(search.data + start, end - start, block) == load(entry + 8)
 
 
@@ -105,7 +108,9 @@ cdef inline bint begins_behind(Search *search, size_t block) noexcept nogil:
 cdef inline size_t bisect(Search *search) noexcept nogil:
     """Returns the last block that does not begin behind the key; 0 if all do."""
     cdef uint8_t[HEAD] head
-    cdef size_t low = 0, count = search.blocks, half
+    cdef size_t low = 0
+    cdef size_t count = search.blocks
+    cdef size_t half
     cdef uint64_t wanted, word
     cdef bint is_behind
     put_head(head, search.key, search.key_size)
@@ -128,7 +133,8 @@ cdef _c.mr_status find_key(void *context) noexcept nogil:
     cdef Search *search = <Search *>context
     cdef const uint8_t *at
     cdef int order
-    search.block, search.is_found = bisect(search), False
+    search.block = bisect(search)
+    search.is_found = False
     if not check(search, search.block) or (search.block and begins_behind(search, search.block)):
         return _c.MR_CORRUPT
     at = search.data + search.start
@@ -185,10 +191,16 @@ cdef class KeyIndex:
         if not size or index > size or blocks > (size - index) // (ENTRY + 8) or len(common) > COMMON:
             raise CorruptionError(damage)
         guard_install()
-        self.data, self.common, self.damage = data, common, damage
+        self.data = data
+        self.common = common
+        self.damage = damage
         self.begun.words = &data[0] + index + ENTRY * blocks
-        self.begun.common, self.begun.common_size = common, len(common)
-        self.begun.data, self.begun.index, self.begun.blocks, self.begun.is_sum = &data[0], index, blocks, is_sum
+        self.begun.common = common
+        self.begun.common_size = len(common)
+        self.begun.data = &data[0]
+        self.begun.index = index
+        self.begun.blocks = blocks
+        self.begun.is_sum = is_sum
 
     cdef int guarded(self, _c.mr_status (*kernel)(void *) noexcept nogil, void *context) except -1:
         if guard_call(kernel, context, self.begun.data, self.data.shape[0]) != _c.MR_OK:
@@ -200,7 +212,8 @@ cdef class KeyIndex:
         search[0] = self.begun
         if not search.blocks:
             return 0
-        search.key, search.key_size = key, len(key)
+        search.key = key
+        search.key_size = len(key)
         self.guarded(find_key, search)
         return search.is_found
 
@@ -221,7 +234,8 @@ cdef class KeyIndex:
         cdef Search search = self.begun
         if first >= search.blocks or not count:
             return b""
-        search.block, search.until = first, first + min(count, search.blocks - first)
+        search.block = first
+        search.until = first + min(count, search.blocks - first)
         self.guarded(check_blocks, &search)
         return self.copied(search.data + search.start, search.end - search.start)
 
@@ -271,7 +285,10 @@ def index_blocks(bytes records not None, bint is_sum, uint64_t offset, uint64_t 
     cdef const uint8_t *start = begin
     cdef const uint8_t *at = begin
     cdef Record record
-    cdef size_t count = 0, counted = 0, size = 0, byte
+    cdef size_t count = 0
+    cdef size_t counted = 0
+    cdef size_t size = 0
+    cdef size_t byte
     cdef uint64_t digest
     cdef bytes entries = PyBytes_FromStringAndSize(NULL, ENTRY * (len(records) // BLOCK + 1))
     cdef bytes heads = PyBytes_FromStringAndSize(NULL, HEAD * (len(records) // BLOCK + 1))
@@ -290,7 +307,9 @@ def index_blocks(bytes records not None, bint is_sum, uint64_t offset, uint64_t 
                 for byte in range(8):
                     out[size + byte] = <uint8_t>((offset + <uint64_t>(start - begin)) >> 8 * byte)
                     out[size + 8 + byte] = <uint8_t>(digest >> 8 * byte)
-                start, counted, size = at, count, size + ENTRY
+                start = at
+                counted = count
+                size = size + ENTRY
     if at == NULL:
         raise CorruptionError("a record of a block does not parse")
     return entries[:size], heads[:size // ENTRY * HEAD], start - begin, counted
@@ -325,9 +344,11 @@ def first_of_keys(const uint8_t[::1] records not None, bytes before):
     cdef Search last
     cdef size_t size = 0
     cdef bytes made = PyBytes_FromStringAndSize(NULL, records.shape[0])
-    last.key, last.key_size = NULL, 0
+    last.key = NULL
+    last.key_size = 0
     if before is not None:
-        last.key, last.key_size = before, len(before)
+        last.key = before
+        last.key_size = len(before)
     while at < end:
         after = parse(at, end, False, &record)
         if after == NULL:
@@ -335,7 +356,9 @@ def first_of_keys(const uint8_t[::1] records not None, bytes before):
         if last.key == NULL or compare(&record, &last):
             memcpy(PyBytes_AS_STRING(made) + size, at, after - at)
             size += after - at
-        last.key, last.key_size, at = record.key, record.key_size, after
+        last.key = record.key
+        last.key_size = record.key_size
+        at = after
     return made[:size], None if last.key == NULL else (<const char *>last.key)[:last.key_size]
 
 
@@ -364,7 +387,8 @@ def encode_bytes(list pairs not None):
         key, value = pair
         room += len(key) + len(value) + 20
     made = PyBytes_FromStringAndSize(NULL, room)
-    out = start = <uint8_t *>PyBytes_AS_STRING(made)
+    start = <uint8_t *>PyBytes_AS_STRING(made)
+    out = start
     for pair in pairs:
         key, value = pair
         out = mr_varint_put(out, len(key))

@@ -409,7 +409,8 @@ cdef class KeyedCalls:
         cdef const uint8_t *after
         cdef Event event, upcoming
         cdef bytes wake_up
-        cdef size_t count = 0, prefetched = 0
+        cdef size_t count = 0
+        cdef size_t prefetched = 0
         self.limit = limit
         while at < end or self.due:
             if self.output.rows.used >= OUTPUT_BYTES or count == EVENTS_A_CALL:
@@ -611,12 +612,15 @@ cdef class KeyedCalls:
     cdef int load(self, Key key) except -1:
         """Gives a key what the table has of it."""
         cdef mr_string value
-        cdef uint64_t count = 0, size = 0
+        cdef uint64_t count = 0
+        cdef uint64_t size = 0
         cdef const uint8_t *at
         cdef const uint8_t *end
         cdef const uint8_t *name
         self.table.find(key.hash, key.encoded, len(key.encoded), &value)
-        key.state = key.timers = key.heap = None
+        key.state = None
+        key.timers = None
+        key.heap = None
         key.wake_up = INT64_MAX
         key.touched = INT64_MIN
         key.size = value.size

@@ -58,7 +58,8 @@ cdef class KeyedTable:
 
     def clear(self):
         """Forgets all keys, and gives their memory back."""
-        self.arena = self.slot_memory = None
+        self.arena = None
+        self.slot_memory = None
         self.arena = Pages(self.memory)
         self.slot_memory = Pages(SLOTS_MIN * sizeof(uint64_t))
         self.slots = <uint64_t *>self.slot_memory.address
@@ -80,7 +81,9 @@ cdef class KeyedTable:
     def take_changes(self):
         """Returns the records that have changed, and their bytes. They must be read before the table is used again."""
         cdef const uint32_t *places = <const uint32_t *>self.changes.bytes
-        cdef size_t index, size = 0, count = self.changed
+        cdef size_t index
+        cdef size_t size = 0
+        cdef size_t count = self.changed
         cdef Entries entries = Entries(count, self.arena)
         cdef Record record
         cdef Head *head

@@ -40,8 +40,12 @@ cdef class OrderedRows:
     def __init__(self, by, uint32_t end, size_t together=1):
         cdef mr_rows_key *key
         columns = [*by, end]  # the end is behind the key, so that no string is the last value
-        self.count, self.columns_least, self.together = len(columns), max(columns) + 1, together
-        self.by, self.keys, self.places = bytearray(len(columns) * sizeof(mr_rows_key)), Scratch(), Scratch()
+        self.count = len(columns)
+        self.columns_least = max(columns) + 1
+        self.together = together
+        self.by = bytearray(len(columns) * sizeof(mr_rows_key))
+        self.keys = Scratch()
+        self.places = Scratch()
         key = <mr_rows_key *><uint8_t *>self.by
         for index, column in enumerate(columns):
             key[index] = mr_rows_key(column, False, False)
@@ -65,7 +69,10 @@ cdef class OrderedRows:
         """
         cdef const mr_rows_key *by = <mr_rows_key *><uint8_t *>self.by
         cdef const _c.mr_column *ends
-        cdef size_t row, size, before = 0, before_size = 0, end_size
+        cdef size_t row, size
+        cdef size_t before = 0
+        cdef size_t before_size = 0
+        cdef size_t end_size
         cdef int64_t end
         cdef uint8_t number[9]
         cdef uint8_t *key
@@ -77,9 +84,11 @@ cdef class OrderedRows:
             return first
         end = <int64_t>ends.numbers[first]
         if not self.rows:
-            self.least_end = self.end = end
+            self.least_end = end
+            self.end = end
         else:
-            before, before_size = self.begin_of(self.rows - 1), self.size_of(self.rows - 1)
+            before = self.begin_of(self.rows - 1)
+            before_size = self.size_of(self.rows - 1)
             end = (<place *>self.places.bytes)[self.rows - 1].end
         end_size = mr_ordered_put_int(number, end) - number
         self.places.reserve((columns.rows - first) * sizeof(place))
@@ -96,12 +105,15 @@ cdef class OrderedRows:
                 order = memcmp(self.keys.bytes + before, key, min(before_size, size))
                 if order > 0 or (order == 0 and before_size >= size):
                     return row
-            before, before_size = self.keys.used, size
+            before = self.keys.used
+            before_size = size
             self.keys.used += size
             (<place *>self.places.bytes)[self.rows] = place(self.keys.used, starts[row], end)
             self.places.used += sizeof(place)
             self.rows += 1
-            self.stop, self.least_end, self.end = starts[row + 1], min(self.least_end, end), max(self.end, end)
+            self.stop = starts[row + 1]
+            self.least_end = min(self.least_end, end)
+            self.end = max(self.end, end)
         return columns.rows
 
     cdef size_t begin_of(self, size_t row) noexcept:
@@ -114,7 +126,10 @@ cdef class OrderedRows:
         """Returns how many rows have keys before this one."""
         cdef uint8_t nothing = 0
         cdef const uint8_t *wanted = &key[0] if key.shape[0] else &nothing  # memcmp() must not get NULL
-        cdef size_t low = 0, high = self.rows, middle, size, least = key.shape[0]
+        cdef size_t low = 0
+        cdef size_t high = self.rows
+        cdef size_t middle, size
+        cdef size_t least = key.shape[0]
         cdef int order
         while low < high:
             middle = (low + high) // 2

@@ -40,7 +40,10 @@ cdef class SeenIds:
     def __init__(self, ids, int64_t within, size_t memory=0, store=None):
         if within < 1:
             raise ValueError(f"ids that are known for {within} microseconds")
-        self.by, self.by_count, self.memory, self.store = numbers_of(ids), len(ids), memory, store
+        self.by = numbers_of(ids)
+        self.by_count = len(ids)
+        self.memory = memory
+        self.store = store
         self.seen.within = within
         self.ids = Pages(_c.MR_BATCH * sizeof(_c.mr_seen_id))
         self.clear()
@@ -48,11 +51,18 @@ cdef class SeenIds:
     def clear(self):
         """Forgets all ids."""
         self.slots = Pages(sizeof(_c.mr_seen_id) << BITS_MIN)
-        self.seen.slots, self.seen.bits = <_c.mr_seen_id *>self.slots.address, BITS_MIN
-        self.seen.used = self.seen.swept = 0
-        self.is_alone, self.past = True, _c.MR_TIME_NONE
-        self.partition.low = self.partition.high = 1
-        self.changes, self.changed, self.full, self.older = None, 0, [], []
+        self.seen.slots = <_c.mr_seen_id *>self.slots.address
+        self.seen.bits = BITS_MIN
+        self.seen.used = 0
+        self.seen.swept = 0
+        self.is_alone = True
+        self.past = _c.MR_TIME_NONE
+        self.partition.low = 1
+        self.partition.high = 1
+        self.changes = None
+        self.changed = 0
+        self.full = []
+        self.older = []
 
     def turn(self, const uint8_t[::1] name not None):
         """Says of which partition the next rows are. From now on, changes are kept."""
@@ -119,7 +129,9 @@ cdef class SeenIds:
         if self.seen.bits == old.bits:
             return 0
         slots = Pages(sizeof(_c.mr_seen_id) << self.seen.bits)
-        self.seen.slots, self.seen.used, self.seen.swept = <_c.mr_seen_id *>slots.address, 0, 0
+        self.seen.slots = <_c.mr_seen_id *>slots.address
+        self.seen.used = 0
+        self.seen.swept = 0
         _c.mr_seen_put(&self.seen, old.slots, size)
         self.slots = slots
         return 0
@@ -146,7 +158,8 @@ cdef class SeenIds:
         older.seen.slots = <_c.mr_seen_id *>&older.bytes[0]
         self.older.insert(0, older)
         memset(self.slots.address, 0, size)
-        self.seen.used = self.seen.swept = 0
+        self.seen.used = 0
+        self.seen.swept = 0
         return 0
 
     cdef int fetch(self, const _c.mr_seen_id *ids, size_t rows) except -1:

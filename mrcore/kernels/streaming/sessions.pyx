@@ -48,13 +48,17 @@ cdef class Pieces:
     cdef public int64_t due
 
     def __init__(self, types, times, kept, int64_t gap, int64_t grace=0):
-        self.types, self.others, self.gap, self.grace = tuple(types), list(kept), gap, grace
+        self.types = tuple(types)
+        self.others = list(kept)
+        self.gap = gap
+        self.grace = grace
         self.due = TIME_MAX
         self.time, self.watermark = times
         if [self.types[at] for at in times] != ["int", "int"] or gap < 1 or grace < 0:
             raise ValueError(f"sessions with a gap of {gap} for columns of {self.types}")
         made = (*[self.types[at] for at in self.others], *["int"] * len(ADDED))
-        self.made, self.results = Columns(made), Columns(made)
+        self.made = Columns(made)
+        self.results = Columns(made)
 
     def begin(self, uint64_t task, uint64_t row=0):
         """Begins a task, or goes on with a row of it. Numbers of tasks ascend as their input does."""
@@ -78,7 +82,8 @@ cdef class Pieces:
             self.results.column[index] = columns.column[column]
         for index in range(len(ADDED)):
             self.results.column[count + index] = added[index]
-        self.results.rows, self.results.owner = columns.rows, (self.made, columns)
+        self.results.rows = columns.rows
+        self.results.owner = (self.made, columns)
         return self.results
 
     cdef void note_due(self, Columns columns) noexcept:
@@ -116,14 +121,20 @@ cdef class SessionWriter:
     def __init__(self, uint32_t by_count, States states not None, int64_t gap, size_t bytes_max, *, bint apart=False):
         if [kind for kind, *_ in states.kinds[1:3]] != ["min", "max"] or gap < 1:
             raise ValueError(f"pieces of sessions with a gap of {gap} and states {states.kinds[:3]}")
-        self.states, self.bytes_max = states, bytes_max
-        self.writer.by_count, self.writer.apart = by_count, apart
-        self.writer.sessions.gap, self.writer.sessions.folder = gap, &states.folder
-        self.writer.sessions.border, self.writer.sessions.before = TIME_MAX, TIME_MIN
+        self.states = states
+        self.bytes_max = bytes_max
+        self.writer.by_count = by_count
+        self.writer.apart = apart
+        self.writer.sessions.gap = gap
+        self.writer.sessions.folder = &states.folder
+        self.writer.sessions.border = TIME_MAX
+        self.writer.sessions.before = TIME_MIN
         self.key, self.out, self.held, self.bytes, self.open, self.values = [Scratch() for _ in range(6)]
-        self.text, self.windows = Scratch(), Scratch()
+        self.text = Scratch()
+        self.windows = Scratch()
         self.sample = Pages(SAMPLE * sizeof(uint64_t))
-        self.writer.sample, self.writer.sample_room = <uint64_t *>self.sample.address, SAMPLE
+        self.writer.sample = <uint64_t *>self.sample.address
+        self.writer.sample_room = SAMPLE
         self.show()
 
     cdef int show(self) except -1:
@@ -140,7 +151,8 @@ cdef class SessionWriter:
                 state[count].other = state[count].column
             count += 1
         self.shown = self.states.states
-        self.shown.state, self.shown.count = state, count
+        self.shown.state = state
+        self.shown.count = count
         self.writer.shown = &self.shown
         return 0
 
@@ -231,14 +243,22 @@ cdef class SessionWriter:
         self.values.reserve(sessions.want_values)
         self.text.reserve(self.writer.want_text)
         self.windows.reserve(sessions.want_shown * sizeof(_c.mr_shown))
-        self.writer.text, self.writer.text_room = self.text.bytes, self.text.room
-        sessions.shown, sessions.shown_room = <_c.mr_shown *>self.windows.bytes, self.windows.room // sizeof(_c.mr_shown)
-        self.writer.key, self.writer.key_room = self.key.bytes, self.key.room
-        self.writer.out, self.writer.out_room = self.out.bytes, self.out.room
-        sessions.held, sessions.held_room = <_c.mr_session *>self.held.bytes, self.held.room // sizeof(_c.mr_session)
-        sessions.bytes, sessions.bytes_room = self.bytes.bytes, self.bytes.room
-        sessions.open, sessions.open_room = self.open.bytes, self.open.room
-        sessions.values, sessions.values_room = self.values.bytes, self.values.room
+        self.writer.text_room = self.text.room
+        self.writer.text = self.text.bytes
+        sessions.shown = <_c.mr_shown *>self.windows.bytes
+        sessions.shown_room = self.windows.room // sizeof(_c.mr_shown)
+        self.writer.key_room = self.key.room
+        self.writer.key = self.key.bytes
+        self.writer.out_room = self.out.room
+        self.writer.out = self.out.bytes
+        sessions.held_room = self.held.room // sizeof(_c.mr_session)
+        sessions.held = <_c.mr_session *>self.held.bytes
+        sessions.bytes_room = self.bytes.room
+        sessions.bytes = self.bytes.bytes
+        sessions.open_room = self.open.room
+        sessions.open = self.open.bytes
+        sessions.values_room = self.values.room
+        sessions.values = self.values.bytes
         return 0
 
 
@@ -257,9 +277,12 @@ cdef class KeptSessions(SessionWriter):
 
     def __init__(self, uint32_t by_count, States states not None, int64_t gap, size_t bytes_max, SortBuffer kept not None,
                  *, bint apart=False, int64_t grace=0, bint panes=False):
-        self.writer.panes = self.writer.sessions.replaces = panes
+        self.writer.panes = panes
+        self.writer.sessions.replaces = panes
         super().__init__(by_count, states, gap, bytes_max, apart=apart)
-        self.kept, self.writer.kept, self.writer.sessions.grace = kept, &kept.radix, grace
+        self.kept = kept
+        self.writer.kept = &kept.radix
+        self.writer.sessions.grace = grace
 
     cdef int show(self) except -1:
         cdef mr_state *state
@@ -268,10 +291,12 @@ cdef class KeptSessions(SessionWriter):
         SessionWriter.show(self)
         if self.writer.panes:  # the texts take the words of the times of a piece
             for index, (name, text) in enumerate(PANES):
-                kind, type = KINDS.index(name), TYPES.index(text)
+                kind = KINDS.index(name)
+                type = TYPES.index(text)
                 state = &self.shown.state[self.shown.count]
                 state[0] = self.states.states.state[_c.MR_PIECES_TIMES + index]
-                state.kind, state.type = <mr_state_kind>kind, <_c.mr_type>type
+                state.kind = <mr_state_kind>kind
+                state.type = <_c.mr_type>type
                 self.shown.count += 1
         return 0
 
@@ -296,6 +321,9 @@ cdef class KeptSessions(SessionWriter):
             prompt: so have the rows whose partitions were just there.
         """
         self.writer.sessions.prompt = prompt
-        self.writer.sessions.before, self.writer.sessions.border = before, border
+        self.writer.sessions.before = before
+        self.writer.sessions.border = border
         self.writer.sessions.early = early
-        self.writer.begun, self.writer.records, self.writer.due = False, 0, TIME_MAX
+        self.writer.begun = False
+        self.writer.records = 0
+        self.writer.due = TIME_MAX

@@ -101,7 +101,8 @@ cdef void sort_entries(Entry *entries, size_t count, size_t depth) noexcept nogi
     cdef size_t index, start, size, largest_start, largest_size
     cdef uint64_t least, most
     while count > FEW:
-        least = most = entries[0].word
+        least = entries[0].word
+        most = entries[0].word
         for index in range(count):
             least = min(least, entries[index].word)
             most = max(most, entries[index].word)
@@ -111,7 +112,9 @@ cdef void sort_entries(Entry *entries, size_t count, size_t depth) noexcept nogi
                 break  # the keys are equal but for zeros at their ends
             continue
         distribute(entries, count, least, most, ends)
-        start = largest_start = largest_size = 0
+        start = 0
+        largest_start = 0
+        largest_size = 0
         for index in range(BUCKETS):
             size = ends[index] - start
             if size > largest_size:
@@ -263,7 +266,9 @@ def merge_blocks(list blocks not None):
     cdef bytearray places = bytearray((len(blocks) + 1) * sizeof(Cursor *))
     cdef Cursor **heap = <Cursor **><char *>places
     cdef Cursor *cursor
-    cdef size_t place, count = 0, size = 0
+    cdef size_t place
+    cdef size_t count = 0
+    cdef size_t size = 0
     cdef bytes block
     for block in blocks:
         if not len(block):

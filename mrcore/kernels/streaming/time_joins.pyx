@@ -73,9 +73,12 @@ cdef class Slice:
     def __init__(self, uint64_t first_number, int64_t first_time):
         self.entries = Scratch()
         room_for(self.entries, ALIGNMENT)
-        self.entries.used = self.saved = ALIGNMENT  # so that no entry has the offset 0
+        # No entry may have the offset 0.
+        self.entries.used = ALIGNMENT
+        self.saved = ALIGNMENT
         self.first_number = first_number
-        self.first_time = self.last_time = first_time
+        self.first_time = first_time
+        self.last_time = first_time
         self.resize(SLOTS_MIN)
 
     cdef inline size_t size(self) noexcept:
@@ -310,7 +313,9 @@ cdef class KeptRows:
         self.event = event
         self.low = low
         self.high = high
-        self.next_run = self.next_slice = self.offset = 0
+        self.next_run = 0
+        self.next_slice = 0
+        self.offset = 0
         self.run = None
 
     cdef bint next_partner(self, Partner *partner) except -1:

@@ -52,20 +52,25 @@ cdef class Totals:
         if kind not in ("sum", "states") or (states is None) != (kind == "sum") or (lines and kind != "sum"):
             raise ValueError(f"totals of {kind}")
         cdef int what = KINDS.index(kind)
-        self.states, self.slots_max = states, bytes_max // 4
-        self.arena, self.out = Pages(max(bytes_max * 5 // 8, <size_t>4096)), Scratch()
+        self.states = states
+        self.slots_max = bytes_max // 4
+        self.arena = Pages(max(bytes_max * 5 // 8, <size_t>4096))
+        self.out = Scratch()
         memset(&self.table, 0, sizeof(self.table))
         memset(&self.output, 0, sizeof(self.output))
         self.table.kind = <mr_value_kind>what
         self.table.folder = NULL if states is None else &states.folder
-        self.table.arena, self.table.room = <uint8_t *>self.arena.address, self.arena.size
-        self.output.emit, self.output.least = MR_EMIT_LINES if lines else MR_EMIT_RECORDS, least
+        self.table.room = self.arena.size
+        self.table.arena = <uint8_t *>self.arena.address
+        self.output.emit = MR_EMIT_LINES if lines else MR_EMIT_RECORDS
+        self.output.least = least
         self.out.reserve(OUT_BYTES)
         self.start()
 
     cdef int start(self) except -1:
         self.slots = Pages(sizeof(uint64_t) << START_BITS)
-        self.table.slots, self.table.bits = <uint64_t *>self.slots.address, START_BITS
+        self.table.slots = <uint64_t *>self.slots.address
+        self.table.bits = START_BITS
         return 0
 
     def __len__(self):
@@ -89,8 +94,12 @@ cdef class Totals:
         cdef size_t size = block.shape[0]
         self.added = start
         while self.added < size:
-            self.output.at, self.output.done, self.output.want, self.output.records = self.added, 0, 0, 0
-            self.output.out, self.output.room = self.out.bytes, self.out.room
+            self.output.at = self.added
+            self.output.done = 0
+            self.output.want = 0
+            self.output.records = 0
+            self.output.room = self.out.room
+            self.output.out = self.out.bytes
             with nogil:
                 status = _c.mr_totals_add(&self.table, &block[0], size, &self.output)
             self.added = self.output.at
@@ -113,7 +122,8 @@ cdef class Totals:
             CorruptionError: a record does not parse.
         """
         cdef _c.mr_status status
-        cdef size_t size = block.shape[0], at = 0
+        cdef size_t size = block.shape[0]
+        cdef size_t at = 0
         while at < size:
             with nogil:
                 status = _c.mr_totals_put(&self.table, &block[0], size, &at)
@@ -145,7 +155,8 @@ cdef class Totals:
         Raises:
             CorruptionError: a record does not parse.
         """
-        cdef size_t size = block.shape[0], done = 0
+        cdef size_t size = block.shape[0]
+        cdef size_t done = 0
         cdef object made = PyBytes_FromStringAndSize(NULL, size)
         cdef uint8_t *out = <uint8_t *>PyBytes_AS_STRING(made)
         if size and _c.mr_totals_missing(&self.table, &block[0], size, out, &done) != _c.MR_OK:
@@ -171,7 +182,10 @@ cdef class Totals:
             yield self.encode(<mr_entry *>entries.address, found, block_size)
 
     cdef list encode(self, const mr_entry *entries, size_t count, size_t block_size):
-        cdef size_t next = 0, written = 0, want = 0, records = 0
+        cdef size_t next = 0
+        cdef size_t written = 0
+        cdef size_t want = 0
+        cdef size_t records = 0
         cdef _c.mr_status status
         cdef list blocks = []
         self.out.reserve(block_size)
@@ -191,7 +205,10 @@ cdef class Totals:
 
     def clear(self):
         """Forgets all totals."""
-        self.table.filled = self.table.dead = self.table.used = self.table.changed = 0
+        self.table.filled = 0
+        self.table.dead = 0
+        self.table.used = 0
+        self.table.changed = 0
         self.start()
 
 
@@ -206,7 +223,8 @@ def match(const uint8_t[::1] block not None, const uint8_t[::1] other not None, 
     Raises:
         CorruptionError: a record does not parse.
     """
-    cdef size_t size = block.shape[0], done = 0
+    cdef size_t size = block.shape[0]
+    cdef size_t done = 0
     cdef object made = PyBytes_FromStringAndSize(NULL, size)
     cdef uint8_t *out = <uint8_t *>PyBytes_AS_STRING(made)
     if size and other.shape[0] and _c.mr_totals_match(
@@ -221,7 +239,12 @@ def leave_out(const uint8_t[::1] block not None, bytes found not None, str kind 
     Raises:
         CorruptionError: a record does not parse.
     """
-    cdef size_t size = block.shape[0], left = len(found), key_size = 0, value_size = 0, done = 0, record
+    cdef size_t size = block.shape[0]
+    cdef size_t left = len(found)
+    cdef size_t key_size = 0
+    cdef size_t value_size = 0
+    cdef size_t done = 0
+    cdef size_t record
     cdef object made = PyBytes_FromStringAndSize(NULL, size)
     cdef uint8_t *out = <uint8_t *>PyBytes_AS_STRING(made)
     cdef const uint8_t *known = <const uint8_t *>PyBytes_AS_STRING(found)

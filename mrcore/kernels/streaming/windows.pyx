@@ -41,14 +41,21 @@ cdef class Clock:
 
     def __init__(self, types, uint32_t time, int64_t multiply=1, int64_t divide=1, int64_t disorder=-1,
                  int64_t future=-1, SeenIds seen=None):
-        self.types, self.time, self.all = tuple(types), time, list(range(len(types)))
+        self.types = tuple(types)
+        self.time = time
+        self.all = list(range(len(types)))
         if time >= <uint32_t>len(self.types) or _c.mr_type_is_text(Columns((self.types[time],)).column.type):
             raise ValueError(f"column {time} of {self.types} has no time")
         if multiply < 1 or divide < 1:
             raise ValueError(f"a unit of {multiply}/{divide} microseconds")
-        self.clock.multiply, self.clock.divide, self.clock.disorder, self.clock.future = multiply, divide, disorder, future
-        self.made, self.results = Columns((*self.types, "int", "int")), Columns((*self.types, "int", "int"))
-        self.taken, self.seen = Pages(_c.MR_BATCH * sizeof(uint32_t)), seen
+        self.clock.multiply = multiply
+        self.clock.divide = divide
+        self.clock.disorder = disorder
+        self.clock.future = future
+        self.made = Columns((*self.types, "int", "int"))
+        self.results = Columns((*self.types, "int", "int"))
+        self.taken = Pages(_c.MR_BATCH * sizeof(uint32_t))
+        self.seen = seen
         self.latest = _c.MR_TIME_NONE
         self.begin()
 
@@ -59,7 +66,8 @@ cdef class Clock:
         """
         self.state = self.state[:3] if continues else BEGINNING
         self.horizons = array("q", [number for pair in later for number in pair] + [0])
-        self.clock.horizon, self.clock.horizons = horizon, &self.horizons[0]
+        self.clock.horizon = horizon
+        self.clock.horizons = &self.horizons[0]
         if self.seen is not None and not continues:
             self.seen.clear()
 
@@ -103,7 +111,8 @@ cdef class Clock:
             found = self.seen.take(columns, taken, time.numbers,
                                    time.numbers if self.clock.disorder < 0 else watermark.numbers, found, self.watermark)
         take(columns, self.all, taken, found, found == columns.rows, self.made, self.results)
-        self.results.column[count], self.results.column[count + 1] = time[0], watermark[0]
+        self.results.column[count] = time[0]
+        self.results.column[count + 1] = watermark[0]
         return self.results
 
 
@@ -119,8 +128,10 @@ cdef class Numbers:
     cdef list all
 
     def __init__(self, types):
-        self.types, self.all = tuple(types), list(range(len(types)))
-        self.made, self.results = Columns((*self.types, "int")), Columns((*self.types, "int"))
+        self.types = tuple(types)
+        self.all = list(range(len(types)))
+        self.made = Columns((*self.types, "int"))
+        self.results = Columns((*self.types, "int"))
 
     def run(self, Columns columns not None, uint64_t partition, uint64_t row):
         """Returns the rows of a batch, which are valid until the next one.
@@ -158,7 +169,8 @@ cdef class _Days:
     cdef mr_overlaps overlaps
 
     def __init__(self, table, int64_t grace, bint only_last):
-        self.table, self.known.grace = table, grace
+        self.table = table
+        self.known.grace = grace
         self.overlaps = mr_overlaps(table.span, table.stride, only_last)
 
     cdef size_t run(self, const uint64_t *times, const uint64_t *watermarks, size_t rows, _c.mr_windows_at *at,
@@ -170,7 +182,8 @@ cdef class _Days:
     cdef int learn(self, int64_t time) except -1:
         """Asks for the windows of a time."""
         self.bounds = self.table.with_time(time)
-        self.known.bounds, self.known.count = &self.bounds[0], self.bounds.shape[0] // 2
+        self.known.count = self.bounds.shape[0] // 2
+        self.known.bounds = &self.bounds[0]
         return 0
 
 
@@ -205,15 +218,22 @@ cdef class Windows:
 
     def __init__(self, types, times, kept, int64_t size, int64_t every, int64_t offset=0, int64_t grace=0, *,
                  bint together=False, days=None, bint closed=False):
-        self.types, self.windows.together = tuple(types), together
+        self.types = tuple(types)
+        self.windows.together = together
         self.time, self.watermark = times
         if [self.types[at] for at in times] != ["int", "int"] or size < 1 or every < 1 or grace < 0:
             raise ValueError(f"windows of {size} every {every} for columns of {self.types}")
-        self.windows.size, self.windows.every, self.windows.offset, self.windows.grace = size, every, offset, grace
-        self.days, self.closed, self.due = None if days is None else _Days(days, grace, False), closed, TIME_MAX
+        self.windows.size = size
+        self.windows.every = every
+        self.windows.offset = offset
+        self.windows.grace = grace
+        self.days = None if days is None else _Days(days, grace, False)
+        self.closed = closed
+        self.due = TIME_MAX
         self.others = list(kept)
         made = (*[self.types[at] for at in self.others], "timestamp", "timestamp")
-        self.made, self.results = Columns(made), Columns(made)
+        self.made = Columns(made)
+        self.results = Columns(made)
         self.taken = Pages(_c.MR_BATCH * sizeof(uint32_t))
 
     def run(self, Columns columns not None):
@@ -248,7 +268,8 @@ cdef class Windows:
             # In windows that do not overlap, no row comes twice.
             is_whole = found == columns.rows and (self.windows.together or self.windows.size == self.windows.every)
             take(columns, self.others, taken, found, is_whole, self.made, self.results)
-            self.results.column[count], self.results.column[count + 1] = start[0], end[0]
+            self.results.column[count] = start[0]
+            self.results.column[count + 1] = end[0]
             yield self.results
 
     cdef size_t keep_closed(self, uint32_t *taken, size_t found, const int64_t *watermarks, int64_t *starts,
@@ -257,7 +278,9 @@ cdef class Windows:
         cdef size_t at, kept = 0
         for at in range(found):
             if ends[at] - 1 <= watermarks[taken[at]]:
-                taken[kept], starts[kept], ends[kept] = taken[at], starts[at], ends[at]
+                taken[kept] = taken[at]
+                starts[kept] = starts[at]
+                ends[kept] = ends[at]
                 self.due = min(self.due, ends[at] - 1)
                 kept += 1
         return kept
@@ -278,12 +301,17 @@ cdef class LateForDays:
     cdef Pages taken, left
 
     def __init__(self, types, times, days, int64_t grace=0):
-        self.types, self.all, self.days = tuple(types), list(range(len(types))), _Days(days, grace, True)
+        self.types = tuple(types)
+        self.all = list(range(len(types)))
+        self.days = _Days(days, grace, True)
         self.time, self.watermark = times
         if [self.types[at] for at in times] != ["int", "int"] or grace < 0:
             raise ValueError(f"days for columns of {self.types}")
-        self.made, self.results, self.bounds = Columns(self.types), Columns(self.types), Columns(("int", "int"))
-        self.taken, self.left = Pages(_c.MR_BATCH * sizeof(uint32_t)), Pages(_c.MR_BATCH * sizeof(uint32_t))
+        self.made = Columns(self.types)
+        self.results = Columns(self.types)
+        self.bounds = Columns(("int", "int"))
+        self.taken = Pages(_c.MR_BATCH * sizeof(uint32_t))
+        self.left = Pages(_c.MR_BATCH * sizeof(uint32_t))
 
     def run(self, Columns columns not None):
         """Returns the rows of a batch, which are valid until the next one."""
@@ -291,7 +319,10 @@ cdef class LateForDays:
         cdef uint32_t *left = <uint32_t *>self.left.address
         cdef uint64_t *starts = self.bounds.column[0].numbers
         cdef uint64_t *ends = self.bounds.column[1].numbers
-        cdef size_t row, found = 0, others = 0, late = 0
+        cdef size_t row
+        cdef size_t found = 0
+        cdef size_t others = 0
+        cdef size_t late = 0
         cdef _c.mr_windows_at at
         if columns.types != self.types:
             raise ValueError(f"columns of {columns.types}, not of {self.types}")
@@ -332,14 +363,21 @@ cdef class Places:
     cdef Pages taken
 
     def __init__(self, types, times, kept, int64_t size, int64_t every, int64_t offset, int64_t pane):
-        self.types, self.kept, self.all = tuple(types), list(kept), list(range(len(types)))
+        self.types = tuple(types)
+        self.kept = list(kept)
+        self.all = list(range(len(types)))
         self.time, self.watermark = times
         if [self.types[at] for at in times] != ["int", "int"] or pane < 1 or size % pane or every % pane:
             raise ValueError(f"panes of {pane} for windows of {size} every {every}, and columns of {self.types}")
-        self.windows.size, self.windows.every, self.windows.offset, self.pane = size, every, offset, pane
+        self.windows.size = size
+        self.windows.every = every
+        self.windows.offset = offset
+        self.pane = pane
         made = tuple([self.types[at] for at in self.kept])
-        self.made, self.results = Columns(made), Columns(made)
-        self.whole, self.others = Columns(self.types), Columns(self.types)
+        self.made = Columns(made)
+        self.results = Columns(made)
+        self.whole = Columns(self.types)
+        self.others = Columns(self.types)
         self.taken = Pages(_c.MR_BATCH * sizeof(uint32_t))
 
     def run(self, Columns columns not None):
@@ -379,5 +417,6 @@ cdef int take(Columns columns, list wanted, const uint32_t *taken, size_t found,
         else:
             mr_lookup_take(&columns.column[column], taken, found, &made.column[index])
             into.column[index] = made.column[index]
-    into.rows, into.owner = found, (made, columns)
+    into.rows = found
+    into.owner = (made, columns)
     return 0

@@ -89,7 +89,8 @@ cdef inline uint8_t *wrap_line(const uint8_t *at, const uint8_t *end, const uint
                 to[1] = LINE_FEED
             else:
                 memcpy(to + 1, at, size)
-            to[0] = to[size + 1] = UNDERSCORE if is_word else LINE_FEED
+            to[0] = UNDERSCORE if is_word else LINE_FEED
+            to[size + 1] = to[0]
             to += size + 2
         at += size
     return to

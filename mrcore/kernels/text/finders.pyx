@@ -15,7 +15,8 @@ POSITIONS_MAX = _c.MR_SEQUENCE_POSITIONS
 TRIE_BYTES_MAX = (1 << 31) - 1
 
 # The bitmap of a trie has 64 bits or more for each literal, so that it lets few offsets through.
-_START_BITS_MIN, _START_BITS_MAX = 16, 24
+_START_BITS_MIN = 16
+_START_BITS_MAX = 24
 
 
 cdef class Finder:
@@ -105,7 +106,8 @@ cdef class TrieFinder(Finder):
         self.trie.slots = <uint32_t *>self.slots.address
         self.trie.starts = <uint8_t *>self.starts.address
         self.trie.ignores_case = ignores_case
-        before, after = _bitmap(before), _bitmap(after)
+        before = _bitmap(before)
+        after = _bitmap(after)
         memcpy(self.trie.before, <const uint8_t *>before, _c.MR_BYTE_SET)
         memcpy(self.trie.after, <const uint8_t *>after, _c.MR_BYTE_SET)
         _c.mr_trie_build(&self.trie, literals, count, <_c.mr_trie_cursor *>cursors.address)

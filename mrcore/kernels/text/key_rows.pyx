@@ -41,7 +41,8 @@ def read_rows(bytes text not None, bint counts, list files=None):
         end = <const uint8_t *>memchr(at, b"\n", limit - at)
         if end == NULL:
             break
-        key.at, at = at, end
+        key.at = at
+        at = end
         while at > key.at and at[-1] != b"\t":
             at -= 1
         if at == key.at:
@@ -53,14 +54,16 @@ def read_rows(bytes text not None, bint counts, list files=None):
             made.column[0].strings[row] = key
             if is_index:
                 file = files[number_at(&at)]
-                made.column[1].strings[row].at, made.column[1].strings[row].size = file, len(file)
+                made.column[1].strings[row].at = file
+                made.column[1].strings[row].size = len(file)
             if counts and at < end:
                 made.column[1 + is_index].numbers[row] = number_at(&at)
             elif not is_index:
                 at = end
             row += 1
             if row == _c.MR_BATCH:
-                made.rows, row = row, 0
+                made.rows = row
+                row = 0
                 yield made
         at = end + 1
     if row:

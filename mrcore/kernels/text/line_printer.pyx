@@ -32,7 +32,8 @@ cdef class LinePrinter:
         self.printer.name.at = self.name
         self.printer.name.size = len(self.name)
         self.printer.selected_left = selected_max
-        self.printer.printed_stop = self.printer.context_stop = 0
+        self.printer.printed_stop = 0
+        self.printer.context_stop = 0
 
     @property
     def context_stop(self):
@@ -61,7 +62,8 @@ cdef class LinePrinter:
         Raises:
             ValueError: the records are damaged.
         """
-        cdef size_t written = 0, want = 0
+        cdef size_t written = 0
+        cdef size_t want = 0
         cdef _c.mr_status status = _c.MR_NEED_FLUSH
         cdef Pages out = self.out
         while status == _c.MR_NEED_FLUSH and not written:

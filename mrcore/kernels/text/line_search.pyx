@@ -14,7 +14,9 @@ from mrcore.kernels.text.finders cimport DfaFinder, Finder
 
 from mrcore.kernels.base.fault import TruncatedError
 
-PLAIN, TERMINATED, WRAPPED = _c.MR_GREP_PLAIN, _c.MR_GREP_TERMINATED, _c.MR_GREP_WRAPPED
+PLAIN = _c.MR_GREP_PLAIN
+TERMINATED = _c.MR_GREP_TERMINATED
+WRAPPED = _c.MR_GREP_WRAPPED
 """The forms of gathered lines: their bytes; with the LF; with each byte that is no word character between two LFs."""
 
 cdef enum step:
@@ -148,7 +150,9 @@ cdef class LineSearch:
         Returns:
             Where the searched text ends: at ``stop``, or behind the line with which the list became full.
         """
-        self.call.found.count = self.start = self.stop = 0
+        self.call.found.count = 0
+        self.start = 0
+        self.stop = 0
         self.call.finder = NULL
         if finder is not None:
             self.call.finder = finder_of(finder)
@@ -169,7 +173,9 @@ cdef class LineSearch:
 
     def gather(self, const uint8_t[::1] data not None, _c.mr_grep_form form):
         """Returns a copy of the listed lines, and their offsets and its end as int64. The next call overwrites both."""
-        cdef size_t index, count = self.call.found.count, size = count + 2
+        cdef size_t index
+        cdef size_t count = self.call.found.count
+        cdef size_t size = count + 2
         for index in range(count):
             size += self.call.found.lines[index].end - self.call.found.lines[index].start
         self.gathered = with_room(self.gathered, 3 * size if form == _c.MR_GREP_WRAPPED else size)

@@ -69,7 +69,8 @@ def encode(list postings not None):
     at = mr_varint_put(at, len(postings))
     for given, how_often in postings:
         # PyNumber_Index, because a C integer would silently turn 1.5 into 1.
-        document, count = PyNumber_Index(given), PyNumber_Index(how_often)
+        document = PyNumber_Index(given)
+        count = PyNumber_Index(how_often)
         if document <= before:
             raise ValueError(f"document {document} does not come after document {before}")
         if count < 1:
@@ -121,7 +122,8 @@ def pack(const uint8_t[::1] value not None):
 
     Cost: one native call that takes a few ns per posting, and memory for a second value.
     """
-    cdef size_t size = value.shape[0], packed = 0
+    cdef size_t size = value.shape[0]
+    cdef size_t packed = 0
     cdef bytearray out = bytearray(size + _c.MR_POSTINGS_HEAD)
     cdef uint8_t[::1] room = out
     cdef const uint8_t *first = &value[0] if size else NULL
@@ -193,7 +195,10 @@ cdef class PostingsText:
         """
         cdef const uint8_t[::1] view
         cdef uint8_t[::1] out = self.out
-        cdef size_t filled = 0, written = 0, room = len(self.out), generation
+        cdef size_t filled = 0
+        cdef size_t written = 0
+        cdef size_t room = len(self.out)
+        cdef size_t generation
         cdef _c.mr_status status
         self.start(self.text.with_counts)
         self.generation += 1
@@ -214,7 +219,9 @@ cdef class PostingsText:
                     filled = 0
             if status != _c.MR_OK:
                 raise self.failure(status, view)
-            view = block = None  # from now on the producer may use its buffer again
+            # from now on the producer may use its buffer again
+            view = None
+            block = None
         if filled:
             yield memoryview(self.out)[:filled]
 

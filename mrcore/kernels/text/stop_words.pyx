@@ -44,10 +44,13 @@ cdef class StopExpander:
         words = [word for word in words if word]
         guard_install()
         self.rule.tokenize = dispatch().tokenize[<int>TOKENIZERS.index(tokenizer)]
-        self.rule.lower, self.rule.mark_lines = lower, mark_lines and tokenizer != "lines"
+        self.rule.lower = lower
+        self.rule.mark_lines = mark_lines and tokenizer != "lines"
         self.rule.set.bits = max(BITS_MIN, <unsigned>(<object>(2 * len(words))).bit_length())
-        self.slots, self.text = Pages(sizeof(mr_stop_slot) << self.rule.set.bits), b"".join([*words, bytes(8)])
-        self.rule.set.slots, self.rule.set.text = <mr_stop_slot *>self.slots.address, self.text
+        self.slots = Pages(sizeof(mr_stop_slot) << self.rule.set.bits)
+        self.text = b"".join([*words, bytes(8)])
+        self.rule.set.slots = <mr_stop_slot *>self.slots.address
+        self.rule.set.text = self.text
         for word in words:
             mr_stop_add(&self.rule.set, at, len(word))
             at += len(word)
@@ -62,7 +65,10 @@ cdef class StopExpander:
         self.want = 0
         if start == stop:
             return start, 0
-        call.rule, call.text, call.size, call.final = &self.rule, &data[start], stop - start, final
+        call.rule = &self.rule
+        call.text = &data[start]
+        call.size = stop - start
+        call.final = final
         call.room = <size_t>out.shape[0]
         call.out = &out[0] if call.room else NULL
         with nogil:

@@ -50,7 +50,10 @@ def spans(const uint8_t[::1] data not None, str tokenizer not None="whitespace")
     """
     cdef _c.mr_tokenize_fn tokenize = dispatch().tokenize[<int>tokenizer_of(tokenizer)]
     cdef _c.mr_token_block block
-    cdef size_t at = 0, size = data.shape[0], start = 0, length
+    cdef size_t at = 0
+    cdef size_t size = data.shape[0]
+    cdef size_t start = 0
+    cdef size_t length
     cdef unsigned int begun, ended
     cdef bint inside = False
     cdef list found = []
@@ -85,7 +88,12 @@ def fill_spans(const uint8_t[::1] data not None, size_t start, size_t stop, bint
     """
     cdef _c.mr_tokenize_fn tokenize = dispatch().tokenize[<int>tokenizer_of(tokenizer)]
     cdef _c.mr_token_block block
-    cdef size_t at = start, length, rows = out.shape[0], count = 0, whole, i, first = 0
+    cdef size_t at = start
+    cdef size_t length
+    cdef size_t rows = out.shape[0]
+    cdef size_t count = 0
+    cdef size_t whole, i
+    cdef size_t first = 0
     cdef unsigned int begun, ended
     cdef bint open = False
     cdef int64_t *row
@@ -98,12 +106,16 @@ def fill_spans(const uint8_t[::1] data not None, size_t start, size_t stop, bint
     while at < stop:
         length = min(stop - at, <size_t>_c.MR_TOKEN_BLOCK)
         tokenize(&data[at], length, &block)
-        begun = ended = 0
+        begun = 0
+        ended = 0
         if open and block.ends:  # the first end belongs to the token that an earlier block left open
             if count == rows:
                 return count, first
-            row[2 * count], row[2 * count + 1] = first, at + block.end[0]
-            count, ended, open = count + 1, 1, False
+            row[2 * count] = first
+            row[2 * count + 1] = at + block.end[0]
+            count = count + 1
+            ended = 1
+            open = False
         whole = min(rows - count, <size_t>(block.ends - ended))  # number of tokens that begin and end in this block
         for i in range(whole):
             row[2 * (count + i)] = at + block.start[i]
@@ -111,7 +123,8 @@ def fill_spans(const uint8_t[::1] data not None, size_t start, size_t stop, bint
         count += whole
         begun = <unsigned int>whole
         if begun < block.starts:
-            first, open = at + block.start[begun], True
+            first = at + block.start[begun]
+            open = True
             if ended + begun < block.ends:  # a token is left over, but no row
                 return count, first
         at += length
@@ -119,7 +132,8 @@ def fill_spans(const uint8_t[::1] data not None, size_t start, size_t stop, bint
         return count, stop
     if not final or count == rows:
         return count, first
-    row[2 * count], row[2 * count + 1] = first, stop
+    row[2 * count] = first
+    row[2 * count + 1] = stop
     return count + 1, stop
 
 
@@ -171,7 +185,8 @@ cdef class TokenCounter:
         if start > stop or stop > <size_t>data.shape[0]:
             raise IndexError(f"[{start}, {stop}) of {data.shape[0]} bytes")
         while start < stop:
-            self.call.text, self.call.size = &data[start], min(stop - start, <size_t>COUNT_STEP)
+            self.call.text = &data[start]
+            self.call.size = min(stop - start, <size_t>COUNT_STEP)
             with nogil:
                 status = guard_call(count_starts, &self.call, self.call.text, self.call.size)
             if status == _c.MR_FAULT:

@@ -61,13 +61,16 @@ cdef size_t take_strings(const arrow_array *array, size_t at, size_t rows, mr_co
     for row in range(rows):
         string = &into.strings[row]
         if array.layout == VIEWS:
-            string.at, string.size = <const uint8_t *>&view[row].prefix, view[row].size
+            string.at = <const uint8_t *>&view[row].prefix
+            string.size = view[row].size
             if view[row].size > VIEW_TEXT and not (into.nulls and into.null[row]):
                 string.at = (<const uint8_t **>array.text)[view[row].buffer] + view[row].offset
         elif array.layout == LARGE:
-            string.at, string.size = array.text + large[row], large[row + 1] - large[row]
+            string.at = array.text + large[row]
+            string.size = large[row + 1] - large[row]
         else:
-            string.at, string.size = array.text + start[row], start[row + 1] - start[row]
+            string.at = array.text + start[row]
+            string.size = start[row + 1] - start[row]
         if into.nulls and into.null[row]:
             string.size = 0
         if is_text and _c.mr_utf8_valid(string.at, string.size) < string.size:
@@ -82,10 +85,12 @@ cdef size_t take_coded(const arrow_array *array, size_t at, size_t rows, mr_colu
     cdef size_t row
     for row in range(rows):
         string = &into.strings[row]
-        string.at, string.size = array.text, 0
+        string.at = array.text
+        string.size = 0
         if not (into.nulls and into.null[row]):
             start = <const uint32_t *>array.data + array.codes[at + row]
-            string.at, string.size = array.text + start[0], start[1] - start[0]
+            string.at = array.text + start[0]
+            string.size = start[1] - start[0]
             if not array.is_text and _c.mr_utf8_valid(string.at, string.size) < string.size:
                 return row
     return rows
@@ -117,7 +122,8 @@ cdef size_t take_decimals(const arrow_array *array, size_t at, size_t rows, mr_c
 cdef size_t count_known(const mr_column *column, size_t rows) noexcept nogil:
     """Returns the first row whose date or timestamp is outside of the years 1 to 9999, or the number of rows."""
     cdef int64_t unit = 1 if column.type == _c.MR_TYPE_DATE else _c.MR_DAY_US
-    cdef int64_t least = _c.MR_DATE_MIN * unit, most = (_c.MR_DATE_MAX + 1) * unit - 1
+    cdef int64_t least = _c.MR_DATE_MIN * unit
+    cdef int64_t most = (_c.MR_DATE_MAX + 1) * unit - 1
     cdef size_t row
     for row in range(rows):
         if not least <= <int64_t>column.numbers[row] <= most:
@@ -195,9 +201,12 @@ cdef class ArrowReader:
                 codes and are_text(<const uint8_t *>text, <const uint32_t *>data, coded[1]))
             array[index].offset = offset
             array[index].valid = <const uint8_t *>valid
-            array[index].data, array[index].text = <const uint8_t *>data, <const uint8_t *>text
-        self.columns.rows, self.columns.owner = 0, owner
-        self.rows, self.at = rows, 0
+            array[index].data = <const uint8_t *>data
+            array[index].text = <const uint8_t *>text
+        self.columns.rows = 0
+        self.columns.owner = owner
+        self.rows = rows
+        self.at = 0
 
     def read(self):
         """Sets the columns to the next rows, and returns how many.

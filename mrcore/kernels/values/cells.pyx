@@ -311,7 +311,9 @@ cdef tuple make_buffers(const mr_layout *layout, mr_arrow_target *target):
     target.valid = NULL if valid is None else start_of(valid)
     target.values = start_of(values)
     target.text = start_of(text)
-    target.length = target.nulls = target.text_size = 0
+    target.length = 0
+    target.nulls = 0
+    target.text_size = 0
     return array
 
 

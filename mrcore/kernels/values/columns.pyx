@@ -68,7 +68,8 @@ cdef class Columns:
 
     def __init__(self, types, decode=_load_json, formats=()):
         cdef size_t at, column
-        self.types, self.decode = tuple(types), decode
+        self.types = tuple(types)
+        self.decode = decode
         self.count = len(self.types)
         # Numbers and strings come first, because the flags of the nulls would spoil their alignment.
         self.memory = Pages(max(self.count, 1) * (sizeof(mr_column) + _c.MR_BATCH * (sizeof(mr_string) + 1)))
@@ -128,7 +129,9 @@ cdef class Columns:
         """Copies the lines of :meth:`text` from a row on, as many as fit. Returns the next row, and their bytes."""
         cdef const mr_column *found = strings_at(self, column)
         cdef uint8_t *into = buffer
-        cdef size_t row = start, size = 0, room = len(buffer)
+        cdef size_t row = start
+        cdef size_t size = 0
+        cdef size_t room = len(buffer)
         while row < self.rows:
             if not (found.nulls and found.null[row]):
                 if found.strings[row].size >= room - size:
@@ -178,7 +181,8 @@ cdef class Columns:
         if source is self or source.types != self.types or not start <= stop <= source.rows:
             raise ValueError(f"rows {start} to {stop} of {source.rows}, or columns of other types")
         for column in range(self.count):
-            to, found = &self.column[column], &source.column[column]
+            to = &self.column[column]
+            found = &source.column[column]
             to.nulls = 0
             for row in range(stop - start if found.nulls else 0):
                 to.null[row] = found.null[start + row]
@@ -187,7 +191,9 @@ cdef class Columns:
                 memcpy(to.strings, found.strings + start, (stop - start) * sizeof(mr_string))
             else:
                 memcpy(to.numbers, found.numbers + start, (stop - start) * sizeof(uint64_t))
-        self.rows, self.decode, self.owner = stop - start, source.decode, source
+        self.rows = stop - start
+        self.decode = source.decode
+        self.owner = source
 
     def dicts(self, tuple names not None, size_t start=0, stop=None):
         """Returns the rows, or some of them, as a list of dicts, whose keys are the names of the columns.
@@ -222,7 +228,8 @@ cdef class TextReader:
     """
 
     def __init__(self, Columns columns not None):
-        self.columns, self.spare = columns, Pages()
+        self.columns = columns
+        self.spare = Pages()
 
     cdef int open(self, const uint8_t[::1] data, size_t at) except -1:
         """Takes a text of which rows from offset ``at`` on are wanted, with ``spare`` as large as the text."""
@@ -241,14 +248,18 @@ cdef class TextReader:
 
     cdef int say(self, size_t next, str fault, size_t at, uint32_t column, size_t end) except -1:
         """Sets the attributes."""
-        self.next, self.fault, self.fault_at, self.fault_end = next, fault, at, end
+        self.next = next
+        self.fault = fault
+        self.fault_at = at
+        self.fault_end = end
         self.fault_column = -1 if column == ROW else column
         return 0
 
     def end(self):
         """Lets go of the text, and empties the columns."""
         self.columns.rows = 0
-        self.columns.owner = self.data = None
+        self.columns.owner = None
+        self.data = None
 
 
 def encode_key(list values not None):
@@ -319,13 +330,16 @@ cdef class LineWriter:
         cdef mr_string *before
         cdef const uint8_t *key
         if form == "tabs":
-            form, delimiter = "csv", b"\t"
+            form = "csv"
+            delimiter = b"\t"
         self.out = bytearray(room)
         import json
 
         texts = [(b"," if index else b"{") + json.dumps(name, ensure_ascii=False).encode() + b":" for index, name in enumerate(names)]
-        self.keys, self.before = b"".join(texts), bytearray((len(texts) + 1) * sizeof(mr_string))
-        before, key = <mr_string *><uint8_t *>self.before, <const uint8_t *><const char *>self.keys
+        self.keys = b"".join(texts)
+        self.before = bytearray((len(texts) + 1) * sizeof(mr_string))
+        before = <mr_string *><uint8_t *>self.before
+        key = <const uint8_t *><const char *>self.keys
         for index, text in enumerate(texts):
             before[index] = mr_string(key, len(text))
             key += len(text)
@@ -361,7 +375,9 @@ cdef class LineWriter:
 
     def write(self, Columns columns not None):
         """Yields full chunks of text, each a view that the next one overwrites."""
-        cdef size_t next = 0, written = 0, want = 0
+        cdef size_t next = 0
+        cdef size_t written = 0
+        cdef size_t want = 0
         cdef size_t stop = self.find_header(columns, 0)
         cdef _c.mr_status status
         cdef uint8_t *out
@@ -387,5 +403,6 @@ cdef class LineWriter:
     def finish(self):
         """Yields what is left."""
         if self.filled:
-            filled, self.filled = self.filled, 0
+            filled = self.filled
+            self.filled = 0
             yield memoryview(self.out)[:filled]

@@ -63,7 +63,10 @@ cdef inline mr_status parse_one(const uint8_t *at, size_t size, bint words, numb
 
 cdef int parse_all(bytes text, const uint64_t[::1] starts, const uint64_t[::1] ends, bint words,
                    number[::1] values) except -1:
-    cdef size_t n = values.shape[0], before = BEFORE, size = len(text), i
+    cdef size_t n = values.shape[0]
+    cdef size_t before = BEFORE
+    cdef size_t size = len(text)
+    cdef size_t i
     cdef const uint8_t *first = text
     cdef mr_status status = _c.MR_OK
     if <size_t>starts.shape[0] != n:

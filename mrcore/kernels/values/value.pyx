@@ -87,7 +87,9 @@ cdef int count_of(object value, int64_t *count) except -2:
         return count_decimal(value, count)
     if not PyDate_CheckExact(value) and not (PyDateTime_CheckExact(value) and value.tzinfo is None and not value.fold):
         return -1
-    date.year, date.month, date.day = date_year(value), date_month(value), date_day(value)
+    date.year = date_year(value)
+    date.month = date_month(value)
+    date.day = date_day(value)
     count[0] = _c.mr_date_days(date)
     if PyDate_CheckExact(value):
         return _c.MR_TYPE_DATE
@@ -144,7 +146,9 @@ def read_time(str kind not None, bytes text not None, bytes form not None):
 
 def dicts_of(tuple names not None, list columns not None):
     """Returns rows as a list of dicts, given the list of each column's values."""
-    cdef Py_ssize_t row, column, width = len(names), rows = len(columns[0]) if columns else 0
+    cdef Py_ssize_t row, column
+    cdef Py_ssize_t width = len(names)
+    cdef Py_ssize_t rows = len(columns[0]) if columns else 0
     cdef dict made
     if len(columns) != width or any([len(one) != rows for one in columns]):
         raise ValueError(f"{width} names of {len(columns)} columns, which must have as many values each")
