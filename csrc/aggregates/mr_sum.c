@@ -120,6 +120,7 @@ mr_status mr_sum_add_any(mr_sum *sum, uint64_t bits)
     }
     const uint64_t dropped = (uint64_t)sum->anchor - (exponent - 1);
     __int128 window = (__int128)((uint128)sum->high << 64 | sum->low);
+    /* The sign is a factor, because a branch on it would be mispredicted for values of both signs. */
     if (exponent && dropped <= (unsigned)__builtin_ctzll(fraction) &&
         !__builtin_add_overflow(window, (int64_t)(fraction >> dropped) * (1 - 2 * negative), &window)) {
         set_window(sum, (uint128)window, 0);

@@ -50,7 +50,8 @@ INLINE const uint8_t *decode(const uint8_t *at, uint8_t **to, int is_strict, uns
     for (;;) {
         size_t plain = copy(at, out, &high);
         at += plain, out += plain;
-        /* Line breaks cannot be predicted, so a short escape takes the same branch as none. */
+        /* Line breaks cannot be predicted, so a short escape takes the same branch as none, and truth values
+         * are multiplied to avoid further branches. */
         size_t is_whole = plain / STEP, meaning = *out = MEANING[at[1]];
         if (__builtin_expect(is_whole + (*at == '\\') * meaning != 0, 1)) {
             at += 2 - 2 * is_whole, out += 1 - is_whole;

@@ -184,8 +184,9 @@ static inline int put_item(walk *w, mr_item item)
         const char *word = item.is_null ? "null" : isnan(real) ? "NaN" : real > 0 ? "Infinity" : "-Infinity";
         at = (uint8_t *)memcpy(at, word, strlen(word)) + strlen(word);
     } else if (item.is_plain || type == MR_TYPE_JSON) {
-        mr_bytes_copy(at, item.at - item.is_plain, item.size + 2u * item.is_plain);
-        at += item.size + 2u * item.is_plain;
+        const size_t size = item.is_plain ? item.size + 2u : item.size; /* a plain string is copied with its quotes */
+        mr_bytes_copy(at, item.at - item.is_plain, size);
+        at += size;
     } else if (mr_type_is_text(type)) {
         at = mr_lines_put_json(at, type, (mr_string){item.at, item.size});
     } else if (type <= MR_TYPE_FLOAT) {

@@ -94,6 +94,7 @@ static inline uint8_t *put_simple(uint8_t *restrict out, mr_string text, uint8_t
     if (is_special)
         return NULL;
     for (size_t i = 0; i < text.size; i++) {
+        /* Without a branch, which each separator would mispredict. */
         const uint32_t byte = text.at[i], is_by = byte == by;
         const uint32_t word = byte ^ (-is_by & (by ^ ('"' | ',' << 8 | '"' << 16)));
         memcpy(out, &word, sizeof word);

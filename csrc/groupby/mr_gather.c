@@ -56,7 +56,7 @@ static mr_status add_to_list(mr_gather *gather, uint32_t r, mr_value value, uint
     if (!has_cells(gather, r))
         return mr_list_add(text, gather->style, value, times);
     const int is_text = mr_type_is_text(value.type);
-    const size_t size = is_text ? value.text.size + 1 + (value.text.size >= 0x7F) * 4 : 1 + mr_plain_width(value.type);
+    const size_t size = is_text ? value.text.size + (value.text.size >= 0x7F ? 5 : 1) : 1 + mr_plain_width(value.type);
     text->want = SIZE_MAX / 2;
     if (times > SIZE_MAX / 4 / size || !mr_text_has_room(text, times * size + MR_MEMBER_NUMBER_ROOM))
         return MR_NEED_ROOM;

@@ -349,7 +349,7 @@ static uint8_t *put_general(span text, uint8_t *out)
         return put_nan((span){text.at + 3, text.end}, is_negative, out + 1);
     }
     int is_hex = size_of(text) >= 2 && text.at[0] == '0' && (text.at[1] | 0x20) == 'x';
-    span digits = {text.at + 2 * is_hex, text.end};
+    span digits = {is_hex ? text.at + 2 : text.at, text.end};
     long double number = starts_with(text, "inf") ? HUGE_VALL : read_magnitude(digits, is_hex);
     if (number <= 0) {
         *out = number < 0 ? 0 : 0x80;
@@ -395,7 +395,11 @@ static inline uint8_t version_rank(uint8_t c)
 {
     if (is_letter(c))
         return c < 'a' ? 11 + c - 'A' : 37 + c - 'a';
-    return c == '~' ? 0 : 63 + c - 10 * (c > '9') - 26 * (c > 'Z') - 26 * (c > 'z') - (c > '~');
+    if (c == '~')
+        return 0;
+    /* The number of digits, letters and tildes below c, which have their ranks elsewhere. */
+    const int skipped = c > '~' ? 63 : c > 'z' ? 62 : c > 'Z' ? 36 : c > '9' ? 10 : 0;
+    return 63 + c - skipped;
 }
 
 /* 1 plus the count of digits without leading zeros (10 and the count for 9 or more), then the digits in pairs. */

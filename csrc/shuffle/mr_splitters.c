@@ -85,7 +85,8 @@ static inline uint64_t word_behind(const uint8_t *key, size_t len, const mr_spli
     return order ? (order < 0 ? 0 : UINT64_MAX) : word_at(key, len, depth);
 }
 
-/* Returns the number of splitters with a smaller word, if that is from `low` to low + 7. */
+/* Returns the number of splitters with a smaller word, if that is from `low` to low + 7. It multiplies by truth
+ * values, because a branch in a binary search is mispredicted half of the time. */
 static inline size_t search_eight(const uint64_t *top, size_t low, uint64_t word)
 {
     low += 4 * (size_t)(top[low + 3] < word);

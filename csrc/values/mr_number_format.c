@@ -128,7 +128,7 @@ static uint64_t shortest(uint64_t bits, int *exponent)
     uint64_t tens = below / 10 * 10;
     int is_in = lower <= 4 * tens, next_is_in = 4 * tens + 40 <= upper;
     if (is_in != next_is_in)
-        return tens + 10 * (uint64_t)next_is_in;
+        return tens + 10 * (uint64_t)next_is_in; /* without a branch, which would be mispredicted half of the time */
     is_in = lower <= 4 * below;
     next_is_in = 4 * below + 4 <= upper;
     if (is_in != next_is_in)

@@ -319,7 +319,7 @@ INLINE int take_clock(cursor *in, int is_iso, parts *time)
         if (take_half(in, &is_pm)) {
             if (hour < 1 || hour > 12)
                 return 0;
-            hour = hour % 12 + 12 * is_pm;
+            hour = hour % 12 + (is_pm ? 12 : 0);
             take_blanks(in);
         }
     }
@@ -574,7 +574,11 @@ INLINE int take_directive(cursor *in, char letter, parts *time, fields *more)
     case 'u':
         return take_digits(in, 1, &more->weekday) && more->weekday >= 1 && more->weekday <= 7;
     case 'w':
-        return take_digits(in, 1, &more->weekday) && more->weekday < 7 && (more->weekday += 7 * !more->weekday);
+        if (!take_digits(in, 1, &more->weekday) || more->weekday >= 7)
+            return 0;
+        if (more->weekday == 0) /* Sunday */
+            more->weekday = 7;
+        return 1;
     case 'U':
     case 'W':
         more->week_start = letter == 'U' ? 7 : 1;
@@ -649,7 +653,7 @@ static mr_status parse_formatted(const uint8_t *at, size_t len, const char *form
     if (in.at != in.end || !end_formatted_date(&time, &more))
         return MR_CORRUPT;
     if (more.is_half)
-        more.hour = more.hour % 12 + 12 * more.is_pm;
+        more.hour = more.hour % 12 + (more.is_pm ? 12 : 0);
     time.clock += ((more.hour * 60 + more.minute) * 60 + more.second) * SECOND_US;
     return end_time(&time, is_date, value);
 }

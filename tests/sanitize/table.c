@@ -247,7 +247,7 @@ static void add_short_keys(counter *counter, dice *dice, sums *sums, size_t n)
         int64_t value = (int64_t)roll(dice, 100) - 50, sum;
         if (len > MR_TABLE_BATCH_KEY_MAX || sums->sum[key] < INT64_MIN / 4 || sums->sum[key] > INT64_MAX / 4)
             continue;
-        uint8_t *text = memset(fresh(size), 0xAA, size), *at = memcpy(text + 8 * is_last, sums->bytes[key], len);
+        uint8_t *text = memset(fresh(size), 0xAA, size), *at = memcpy(is_last ? text + 8 : text, sums->bytes[key], len);
         is_full = is_last ? mr_table_batch_put_last(batch, at, len, value) : mr_table_batch_put(batch, at, len, value);
         CHECK(mr_int64_add(sums->sum[key], value, &sum));
         sums->sum[key] = sum;

@@ -74,7 +74,7 @@ cdef class TopFilter:
         self.credit -= offered
         for index in range(count - offered, count):
             self.offer(columns, self.selection[index] if self.has_bound else index)
-        if offered and <size_t>len(self.candidates) >= self.limit + self.limit // 8 * self.has_bound:
+        if offered and <size_t>len(self.candidates) >= self.limit + (self.limit // 8 if self.has_bound else 0):
             self.tighten()
         return columns if count == columns.rows else taken(columns, self.selection, count, self.kept)
 

@@ -248,7 +248,9 @@ cdef class Builder:
         shape.has_starts = how in HOWS[:2]
         kinds = []
         if not shape.has_text_keys and span <= max(SPARSE * rows, min(SPAN_SMALL, bytes_max // 4)):
-            kinds += [_c.MR_LOOKUP_DIRECT] * (span <= DENSE * rows or not shape.has_starts) + [_c.MR_LOOKUP_RANKED]
+            if span <= DENSE * rows or not shape.has_starts:
+                kinds.append(_c.MR_LOOKUP_DIRECT)
+            kinds.append(_c.MR_LOOKUP_RANKED)
         for kind in (*kinds, _c.MR_LOOKUP_BLOOM if how == FILTER else _c.MR_LOOKUP_HASHED):
             shape.kind = kind
             shape.keys = span if kind == _c.MR_LOOKUP_DIRECT else rows

@@ -54,7 +54,7 @@ cdef class RowLayout:
         cdef bint has_order = role == "grouped"
         self.types = tuple(types)
         self.role = role
-        self.stored_types = self.types + ("binary",) * has_order
+        self.stored_types = (*self.types, "binary") if has_order else self.types
         if number >= LAYOUTS_MAX or any([not 0 <= column < len(self.types) for column, _, _ in keys]):
             raise ValueError(f"layout {number} with {len(self.types)} columns, and the key {keys}")
         self.parts = bytearray((len(keys) + 1) * sizeof(_c.mr_flat_part))
@@ -67,7 +67,9 @@ cdef class RowLayout:
             if not as_float:
                 in_key.add(column)
         in_key -= {column for column, as_float, _ in keys if as_float and self.types[column] == "int"}
-        others = [len(self.types)] * has_order + [column for column in range(len(self.types)) if column not in in_key]
+        others = [column for column in range(len(self.types)) if column not in in_key]
+        if has_order:
+            others.insert(0, len(self.types))
         self.numbers = numbers_of([number_of_type(name) for name in self.stored_types])
         self.columns = numbers_of([*others, *sorted(in_key)])
         self.in_place = numbers_of([*range(len(self.types)), SKIP])

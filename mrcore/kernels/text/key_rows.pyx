@@ -29,7 +29,10 @@ def read_rows(bytes text not None, bint counts, list files=None):
         IndexError: a number has no file.
     """
     cdef bint is_index = files is not None
-    cdef Columns made = Columns(["string"] * (1 + is_index) + ["int"] * counts)
+    cdef list types = ["string", "string"] if is_index else ["string"]
+    if counts:
+        types.append("int")
+    cdef Columns made = Columns(types)
     cdef const uint8_t *at = text
     cdef const uint8_t *limit = at + len(text)
     cdef const uint8_t *end
