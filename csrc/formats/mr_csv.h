@@ -26,9 +26,8 @@
 #include "base/mr_mask.h"
 #include "base/mr_status.h"
 
-#define MR_CSV_SCAN                                                                                  \
-    32768 /* bytes whose separators are found at a time: a multiple of a lane, and fits the L1 cache \
-           */
+/* Bytes whose separators are found at a time: a multiple of a lane, and fits the L1 cache. */
+#define MR_CSV_SCAN 32768
 
 /* What is wrong with a row. */
 typedef enum {

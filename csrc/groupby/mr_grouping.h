@@ -71,9 +71,9 @@ typedef struct mr_grouping_table {
     int has_partials;        /* groups have cells */
     uint8_t *keys;           /* room for keys in the code of mr_ordered.h */
     size_t keys_room;
-    int64_t window,
-        every;         /* size of windows, and how often one begins, if keys begin with the ends of the first and the
-                        last window of a group: mr_grouping_take() makes a record for each window; 0: they do not */
+    /* size of windows, and how often one begins, if keys begin with the ends of the first and the last window of a
+     * group: mr_grouping_take() makes a record for each window; 0: they do not */
+    int64_t window, every;
     uint32_t *numbers; /* if not NULL, gets the group of each row that is added, counted from 0 */
     uint64_t used;     /* number of groups */
     size_t want_keys;  /* with MR_NEED_ROOM: bytes that `keys` must have; 0: the table is full */

@@ -1,4 +1,6 @@
-"""Joins each row with at most one row of some arrays: the closest in time of its partition (``csrc/analytic/mr_asof.h``)."""
+"""Joins each row with at most one row of some arrays: the closest in time of its partition
+(``csrc/analytic/mr_asof.h``).
+"""
 from libc.string cimport memcpy
 
 from mrcore.kernels.base._c cimport uint64_t
@@ -65,7 +67,9 @@ cdef class AsofJoin:
             self.asof.tolerance = tolerance
 
     def run(self, Columns batch not None):
-        """Returns the carried columns of a batch and those of each row's match, or nulls. They are valid until the next."""
+        """Returns the carried columns of a batch and those of each row's match, or nulls. They are valid until the
+        next.
+        """
         if batch.types != self.keys.types or self.order.order is not self.entries:
             raise ValueError(f"columns of {batch.types}, not of {self.keys.types}; or the order was freed")
         self.order.partitions.find(self.keys, batch, self.matches)

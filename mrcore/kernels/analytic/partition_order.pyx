@@ -1,4 +1,5 @@
-"""Finds the partitions of a window (``csrc/analytic/mr_partition_table.h``), and sorts their rows (``mr_over_sort.h``)."""
+"""Finds the partitions of a window (``csrc/analytic/mr_partition_table.h``), and sorts their rows (``mr_over_sort.h``).
+"""
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize
 from libc.string cimport memset
 
@@ -110,7 +111,9 @@ cdef class Partitions:
             offsets[1] = self.rows
             return offsets
         with nogil:
-            self.largest = _c.mr_partition_offsets(<uint64_t *>self.numbers.address, self.rows, self.table.count, offsets)
+            self.largest = _c.mr_partition_offsets(
+                <uint64_t *>self.numbers.address, self.rows, self.table.count, offsets
+            )
         return offsets
 
     cdef int find(self, PartitionKeys keys, Columns batch, uint64_t *numbers) except -1:

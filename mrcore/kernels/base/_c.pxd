@@ -67,7 +67,8 @@ cdef extern from "base/mr_dispatch.h" nogil:
     ctypedef struct mr_csv_numbers
     ctypedef size_t (*mr_csv_numbers_fn)(const mr_csv_numbers *column, size_t row, size_t rows,
                                          uint64_t *numbers) noexcept nogil
-    ctypedef uint32_t (*mr_unpack_fn)(const uint8_t *packed, unsigned width, size_t groups, uint32_t *out) noexcept nogil
+    ctypedef uint32_t (*mr_unpack_fn)(const uint8_t *packed, unsigned width, size_t groups,
+                                      uint32_t *out) noexcept nogil
     ctypedef size_t (*mr_token_words_fn)(const uint8_t *text, const uint16_t *start, const uint16_t *end, size_t n,
                                          uint64_t *words, uint16_t *longer) noexcept nogil
     ctypedef struct mr_dispatch:

@@ -124,7 +124,8 @@ cdef class ExampleWriter:
     cdef GramRecord record
     cdef size_t record_grams
 
-    def __init__(self, Documents batch, BucketWriter to, uint32_t partition, unsigned n, size_t fields, bint skips_fields):
+    def __init__(self, Documents batch, BucketWriter to, uint32_t partition, unsigned n, size_t fields,
+                 bint skips_fields):
         self.batch = batch
         self.to = to
         self.partition = partition
@@ -269,7 +270,8 @@ def write_index(Records records not None, allocate, size_t start, size_t stop, w
                 tails.reserve(8 * (head.grams + size // 16), 8 * head.grams)
                 grams = <Gram *>all_grams.bytes
                 for index in range(size // 16):
-                    grams[head.grams] = Gram(0, head.examples - 1, records.value.at[0] & HAS_WHOLE)  # until it is linked
+                    # These values hold until the gram is linked.
+                    grams[head.grams] = Gram(0, head.examples - 1, records.value.at[0] & HAS_WHOLE)
                     memcpy(&grams[head.grams].hash, records.value.at + 2 + 16 * index, 8)
                     memcpy(tails.bytes + 8 * head.grams, records.value.at + 10 + 16 * index, 8)
                     head.grams += 1
@@ -370,7 +372,8 @@ cdef class Index:
         return found
 
     def search(self, Documents batch not None, BucketWriter to, uint32_t partition):
-        """Writes a verdict for each kept document with a gram, which names its first example. None: only count grams."""
+        """Writes a verdict for each kept document with a gram, which names its first example. None: only count grams.
+        """
         cdef size_t index
         cdef uint64_t position
         cdef mr_string text
@@ -417,7 +420,9 @@ cdef class Index:
         cdef const mr_gram_total *totals = self.window.totals
         cdef size_t hit, start, end, gram_start, last_start
         cdef uint64_t hash
-        for hit in range(mr_grams_probe(&self.gram_shape, &self.window, words, self.bloom, self.head.slots // 4 - 1, ends)):
+        for hit in range(
+            mr_grams_probe(&self.gram_shape, &self.window, words, self.bloom, self.head.slots // 4 - 1, ends)
+        ):
             end = ends[hit]
             gram_start = mr_grams_start(&self.gram_shape, totals, end)
             if self.head.flags & HAS_WHOLE:
@@ -429,13 +434,16 @@ cdef class Index:
             for start in reversed(range(0 if gram_start == MR_GRAM_NONE else gram_start, last_start + 1)):
                 hash = mr_grams_hash(&self.gram_shape, totals, start, end)
                 if start == gram_start or self.is_in_filter(hash):
-                    self.look_up(hash, document, counts_examples, self.window.dropped + start, self.window.dropped + end)
+                    self.look_up(
+                        hash, document, counts_examples, self.window.dropped + start, self.window.dropped + end
+                    )
         return 0
 
     cdef inline bint is_in_filter(self, uint64_t hash) noexcept:
         return not mr_shingles_bits(hash) & ~self.bloom[hash & (self.head.slots // 4 - 1)]
 
-    cdef inline int look_up(self, uint64_t hash, uint64_t document, bint counts_examples, size_t start, size_t end) except -1:
+    cdef inline int look_up(self, uint64_t hash, uint64_t document, bint counts_examples, size_t start,
+                            size_t end) except -1:
         cdef size_t example = self.find(hash, document, counts_examples)
         if example < self.match.example:
             self.match = Match(example, start, end)

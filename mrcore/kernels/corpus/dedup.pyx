@@ -149,7 +149,8 @@ cdef class Keys:
 
     cdef int hash_units(self, Documents batch, const uint8_t *at, const uint8_t *end, size_t rank_size,
                         uint64_t salt) except -1:
-        """Units that the task has seen become bits. The first one of a text is sent all the same, to learn its cause."""
+        """Units that the task has seen become bits. The first one of a text is sent all the same, to learn its cause.
+        """
         cdef mr_hash128[64] hashes
         cdef mr_hash128 *slot
         cdef mr_string unit

@@ -386,7 +386,7 @@ cdef class Matcher:
         """Has a library find the matches in the new shapes."""
         cdef Question *questions = <Question *>self.pending.bytes
         cdef size_t count = self.pending.used // sizeof(Question)
-        cdef size_t index
+        cdef size_t index, _index
         cdef size_t longest = 0
         cdef size_t first
         cdef size_t width = 1 + self.groups
@@ -409,7 +409,7 @@ cdef class Matcher:
         elif not (may_mark and ask_re2_for_all(self, data, questions, count, log)):
             ask_re(self, data, questions, ask_re2_in_rounds(self, data, questions, count, log), log)
         logged = <const Span *>log.bytes
-        for index in range(log.used // sizeof(Span) // width):
+        for _index in range(log.used // sizeof(Span) // width):
             entry = entry_at(self, logged.start)
             if not logged.end:
                 entry.spans = self.known_spans.used // sizeof(Span)

@@ -42,8 +42,8 @@ cdef enum:
 cdef class Tokens(Function):
     """Finds the tokens of strings.
 
-    The arguments are the fields of :class:`mrcore.engine.spec.KeyExtraction`. ``lower`` may be ``FOLD_DOTTED_I``. The stop
-    words are folded already, except for that; they are the lines of a text that has a character for each byte.
+    The arguments are the fields of :class:`mrcore.engine.spec.KeyExtraction`. ``lower`` may be ``FOLD_DOTTED_I``. The
+    stop words are folded already, except for that; they are the lines of a text that has a character for each byte.
     """
 
     cdef object find, found
@@ -98,13 +98,13 @@ cdef class Tokens(Function):
         while True:
             if stage == UNICODE:
                 status = mr_unicode_expand(text.at, text.size, 1, self.lower, self.marks, self.out[stage],
-                                              self.room[stage], &consumed, &written, &want)
+                                           self.room[stage], &consumed, &written, &want)
             elif stage == STOP:
                 status = mr_stop_expand(&self.stop.rule, text.at, text.size, 1, self.out[stage], self.room[stage],
                                         &consumed, &written, &want)
             else:
                 status = mr_ngrams_expand(self.lines, text.at, text.size, 1, 0, &self.rule, self.out[stage],
-                                             self.room[stage], &consumed, &written, &want)
+                                          self.room[stage], &consumed, &written, &want)
             if status != _c.MR_NEED_FLUSH:
                 text.at = self.out[stage]
                 text.size = written

@@ -152,8 +152,8 @@ cdef object damaged(ColumnCursor cursor, str reason):
 cdef class ColumnCursor:
     """Reads chunks of one column that is not repeated.
 
-    Its methods raise :class:`~mrcore.errors.InputError` for a damaged file, :class:`~mrcore.errors.BudgetError` for pages
-    beyond the pool's limit, and :class:`BadValueError`. After an error the cursor must be opened again.
+    Its methods raise :class:`~mrcore.errors.InputError` for a damaged file, :class:`~mrcore.errors.BudgetError` for
+    pages beyond the pool's limit, and :class:`BadValueError`. After an error the cursor must be opened again.
 
     Args:
         index, name: identify the column in errors.
@@ -304,7 +304,8 @@ cdef class ColumnCursor:
         return fetch(self, into, 0, selection, count, NULL)
 
     cdef int append(self, mr_column *into, size_t at, const uint16_t *selection, size_t count) except -1:
-        """Writes rows of the window behind the first ``at`` rows of a batch's column, with their codes if all have one."""
+        """Writes rows of the window behind the first ``at`` rows of a batch's column, with their codes if all have one.
+        """
         fetch(self, into, at, selection, count, self.batch_codes)
         if count and self.header.encoding != _c.MR_PARQUET_RLE_DICTIONARY:
             self.lends_strings = _c.mr_type_is_text(into.type)

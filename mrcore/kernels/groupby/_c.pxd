@@ -86,7 +86,8 @@ cdef extern from "groupby/mr_value_log.h" nogil:
         uint64_t *values
         uint64_t *sorted
         uint32_t *ends
-    void mr_value_log_add(mr_value_log *log, const mr_column *column, const uint32_t *numbers, size_t first, size_t stop)
+    void mr_value_log_add(mr_value_log *log, const mr_column *column, const uint32_t *numbers, size_t first,
+                          size_t stop)
     void mr_value_log_sort(mr_value_log *log, size_t groups)
 
 cdef extern from "groupby/mr_group_records.h" nogil:

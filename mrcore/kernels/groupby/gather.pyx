@@ -216,8 +216,8 @@ cdef class GroupReader:
                 self.free_texts()
 
     def results(self, table not None, int64_t start, int64_t end):
-        """Yields :attr:`columns` for the groups of a table, in the order of their keys, as if a window's start and end were
-        the first two columns of the key. Errors are as above.
+        """Yields :attr:`columns` for the groups of a table, in the order of their keys, as if a window's start and end
+        were the first two columns of the key. Errors are as above.
 
         None of the results may be gathered.
 
@@ -253,7 +253,11 @@ cdef class GroupReader:
         cdef mr_entry *entries
         self.entries.reserve(2 * count * sizeof(mr_entry) + _c.mr_grouping_keys_size(&table.table))
         entries = <mr_entry *>self.entries.address
-        if self.states is not table.states or self.table.key_count != table.table.by_count + 2 or table.table.has_partials:
+        if (
+            self.states is not table.states
+            or self.table.key_count != table.table.by_count + 2
+            or table.table.has_partials
+        ):
             raise ValueError("these results are not made of such groups")
         with nogil:
             _c.mr_grouping_entries(&table.table, entries, <uint8_t *>(entries + 2 * count))

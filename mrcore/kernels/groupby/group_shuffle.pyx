@@ -99,7 +99,9 @@ cdef class GroupWriter:
     cdef int distribute(self, uint8_t *sketch) except -1:
         """Distributes the batch of records, and sizes the text for the next one."""
         cdef _c.mr_group_records *records = &self.records
-        _c.mr_group_records_partition(records, self.buckets.buffer.partitions, <_c.mr_string *>self.bounds.address, sketch)
+        _c.mr_group_records_partition(
+            records, self.buckets.buffer.partitions, <_c.mr_string *>self.bounds.address, sketch
+        )
         while not _c.mr_group_records_distribute(records, &self.buckets.buffer):
             self.buckets.make_room(records.key_size[records.next], records.value_size[records.next])
         if records.want or records.room > TEXT_BYTES:
@@ -221,7 +223,9 @@ cdef class ValueLogs:
         if not first <= stop <= columns.rows or max(self.rows + stop - first, self.table.table.used) > self.room:
             raise IndexError(f"no room for rows {first} to {stop} behind {self.rows}")
         for index in range(len(self.series)):
-            _c.mr_value_log_add(&self.logs[index], &columns.column[<size_t>self.series[index][1]], self.numbers, first, stop)
+            _c.mr_value_log_add(
+                &self.logs[index], &columns.column[<size_t>self.series[index][1]], self.numbers, first, stop
+            )
         self.rows += stop - first
 
 

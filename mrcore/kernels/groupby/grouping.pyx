@@ -87,8 +87,8 @@ cdef class GroupTable:
         states: what a group keeps.
         bytes_max: most bytes that the table may hold.
         apart: a :class:`SeriesTable` has the series of the groups, so keys must have its form.
-        windows: size of windows, and how often one begins, if the first two columns of the key are the ends of the first
-            and the last window of a row: :meth:`move` gives each window its groups.
+        windows: size of windows, and how often one begins, if the first two columns of the key are the ends of the
+            first and the last window of a row: :meth:`move` gives each window its groups.
         inner: number of the last columns of the key that do not decide the partition of a group.
         partials: rows go to partial aggregates first (``csrc/aggregates/mr_partials.h``), which is faster;
             :meth:`mrcore.kernels.groupby.gather.GroupReader.results` cannot read such a table.
@@ -179,8 +179,8 @@ cdef class GroupTable:
         return found
 
     def bounds(self):
-        """Returns the number of groups, and their least and greatest key, if the key is one column of whole numbers. Nulls,
-        and numbers of seven bytes or more, are left out."""
+        """Returns the number of groups, and their least and greatest key, if the key is one column of whole numbers.
+        Nulls, and numbers of seven bytes or more, are left out."""
         cdef Pages sample = Pages((self.table.used + 1) * sizeof(uint64_t))
         cdef uint64_t *words = <uint64_t *>sample.address
         cdef uint64_t least = 0
@@ -203,7 +203,8 @@ cdef class GroupTable:
         buffer.set_ranges(_c.mr_grouping_sample(&self.table, buffer.sampled(), wanted), records)
 
     def move(self, SortBuffer buffer not None):
-        """Moves the groups to a sort buffer of values. If that becomes full, returns False: clear it and repeat the call.
+        """Moves the groups to a sort buffer of values. If that becomes full, returns False: clear it and repeat the
+        call.
 
         Raises:
             MemoryError: a group is larger than the whole buffer.

@@ -1,8 +1,9 @@
 """Drops rows on their way to a sort with a limit, once enough earlier rows come before them
 (``csrc/groupby/mr_top_bound.h``).
 
-Of n rows in random order, about ``limit * (1 + ln(n / limit))`` pass. The sort gives the same result without the others,
-because it is stable. A scan can test the leading columns against the same bound, before it reads the rest of a row.
+Of n rows in random order, about ``limit * (1 + ln(n / limit))`` pass. The sort gives the same result without the
+others, because it is stable. A scan can test the leading columns against the same bound, before it reads the rest of a
+row.
 """
 from libc.string cimport memset
 
@@ -121,7 +122,8 @@ cdef class TopFilter:
         return 0
 
     cdef void test_leading(self, const mr_column *columns, uint32_t count, size_t rows, uint64_t *truths) noexcept:
-        """Writes a 1 for each row that may pass, and a 0 for the others, given the first ``count`` columns of its key."""
+        """Writes a 1 for each row that may pass, and a 0 for the others, given the first ``count`` columns of its key.
+        """
         cdef _c.mr_top_bound *leading = self.bound + self.key_count
         cdef size_t index
         if not self.has_bound:
@@ -132,7 +134,9 @@ cdef class TopFilter:
             leading[index] = self.bound[index]
             leading[index].column = index
         memset(truths, 0, rows * sizeof(uint64_t))
-        for index in range(_c.mr_top_bound_select(leading, count, count < self.key_count, columns, rows, self.selection)):
+        for index in range(
+            _c.mr_top_bound_select(leading, count, count < self.key_count, columns, rows, self.selection)
+        ):
             truths[self.selection[index]] = 1
 
 

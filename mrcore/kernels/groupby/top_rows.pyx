@@ -114,7 +114,7 @@ cdef class TopPacker:
             count = 0
             while row < stop:
                 want = mr_flat_put_keys(&self.order.layout, columns.column, row, stop, at,
-                                           <uint8_t *>self.scratch.address + self.scratch.size - at, batch)
+                                        <uint8_t *>self.scratch.address + self.scratch.size - at, batch)
                 if want:
                     break
                 row += batch.count
@@ -148,7 +148,8 @@ cdef class TopPacker:
             owners[self.known] = self.numbers[self.rows[count - behind]] if behind <= count else _c.MR_TOP_ROWS_NO_GROUP
             self.known += 1
         if buffer.count >= max(<size_t>PRUNE_MIN, 2 * self.kept) or (
-            4 * buffer.count > 5 * self.kept and buffer.used + buffer.count * MR_BUCKETS_RECORD_ROOM > buffer.room // 8 * 7
+            4 * buffer.count > 5 * self.kept
+            and buffer.used + buffer.count * MR_BUCKETS_RECORD_ROOM > buffer.room // 8 * 7
         ):
             self.trim()
         return 0
@@ -227,12 +228,14 @@ cdef class TopRecords(BucketReader):
         """Copies the records of the source's load."""
         cdef const mr_bucket_sorter *load = self.source.sorter
         if self.records.used + load.used >= <size_t>3 << 30:
-            raise BudgetError(f"the first {self.selector.limit:,} rows of a group exceed 1.5 GiB: use sort_by() instead")
+            raise BudgetError(
+                f"the first {self.selector.limit:,} rows of a group exceed 1.5 GiB: use sort_by() instead"
+            )
         self.listed.used = self.count * sizeof(mr_bucket_entry)
         self.listed.put(<const uint8_t *>load.entries, load.count * sizeof(mr_bucket_entry))
         self.records.reserve(load.used + MR_BUCKET_SLACK)
-        self.records.used = _c.mr_top_rows_move(load.data, <mr_bucket_entry *>self.listed.bytes + self.count, load.count,
-                                                self.records.bytes, self.records.used)
+        self.records.used = _c.mr_top_rows_move(load.data, <mr_bucket_entry *>self.listed.bytes + self.count,
+                                                load.count, self.records.bytes, self.records.used)
         self.count += load.count
         return 0
 

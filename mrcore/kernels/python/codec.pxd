@@ -39,20 +39,26 @@ cdef class KeyCodec:
     cdef int encode(self, object key, Scratch out) except -1
     cdef int widen(self, str kinds) except -1
     cdef int check_fixed(self, str kinds) except -1
+
     @cython.final
     cdef inline bint put_whole(self, object key, Scratch out) except -1
+
     @cython.final
     cdef bint put(self, object key, Scratch out) except -1
+
     @cython.final
     cdef inline int put_text(self, const uint8_t *text, size_t size, Scratch out) except -1
+
     @cython.final
     cdef inline int put_int(self, object key, Scratch out) except -1
+
     @cython.final
     cdef inline bint put_elements(self, tuple key, Scratch out) except -1
     cdef int orient(self, Py_ssize_t index, size_t start, Scratch out) except -1
     cdef int put_none(self, Scratch out) except -1
     cdef bint put_other(self, char kind, object key, Scratch out) except -1
     cdef object decode(self, const uint8_t *key, size_t size)
+
     @cython.final
     cdef object get(self, const uint8_t **at, const uint8_t *end)
     cdef bint get_none(self, const uint8_t **at, const uint8_t *end) except -1

@@ -317,7 +317,8 @@ cdef class ValuesIterator:
 
 
 cdef bint contains(object element, Values values) except -1:
-    """Whether an element has the values in its tuples, lists, dicts or records, as opposed to an iterable of its own."""
+    """Whether an element has the values in its tuples, lists, dicts or records, as opposed to an iterable of its own.
+    """
     if element is values or (type(element) is tuple and len(<tuple>element) == 2 and (<tuple>element)[1] is values):
         return True
     cdef list members = [element]

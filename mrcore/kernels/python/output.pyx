@@ -335,8 +335,8 @@ cdef int put_record(Scratch out, const uint8_t *key, size_t key_size, const uint
 
 def mixed_lines(str kind not None, str other not None):
     """Returns the error message for a text output with elements of two types."""
-    return (f"mixed {kind.removesuffix(' line')} and {other.removesuffix(' line')} elements: write_text writes lines of "
-            "one type: convert them all with map(str)")
+    return (f"mixed {kind.removesuffix(' line')} and {other.removesuffix(' line')} elements: write_text writes lines "
+            "of one type: convert them all with map(str)")
 
 
 cdef bint put_quoted(Scratch out, const uint8_t *text, size_t size) noexcept:

@@ -399,8 +399,8 @@ cdef class ElementFeed:
         chain: gets each element.
         cell: as for :class:`RecordFeed`, but with the index of the element.
 
-    ``offset`` is the index of the current element among all that were fed, or the offset that :meth:`feed` was given for
-    it. ``records`` is the number of elements that were run. ``skip`` and ``skipped`` are as for
+    ``offset`` is the index of the current element among all that were fed, or the offset that :meth:`feed` was given
+    for it. ``records`` is the number of elements that were run. ``skip`` and ``skipped`` are as for
     :class:`RecordFeed`.
     """
 

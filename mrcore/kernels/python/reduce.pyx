@@ -124,8 +124,8 @@ cdef class Reducer:
 
         Raises what the user's functions raise.
         """
-        cdef int64_t i
-        for i in range(groups_max):
+        cdef int64_t _group
+        for _group in range(groups_max):
             self.tell(0)
             if not self.next_group():
                 return False

@@ -34,13 +34,13 @@ cdef enum:
 
 cdef int64_t EXACT_INT_MAX = 1 << 53
 
+# Classes whose subclasses may be in a key, each with what makes an equal object of the class itself.
 cdef tuple BASES = (
     (tuple, lambda value: tuple(tuple.__iter__(value))), (list, list.copy), (int, int.__index__),
     (float, float.__float__), (str, str.__str__), (bytes, bytes.__bytes__), (bytearray, bytes), (Decimal, Decimal),
     (datetime, lambda value: datetime.combine(datetime.date(value), datetime.timetz(value))),
     (date, lambda value: date(value.year, value.month, value.day)), (timedelta, timedelta.__pos__),
 )
-"""Classes whose subclasses may be in a key, each with what makes an equal object of the class itself."""
 
 
 def sort_key(value, bint descending=False):

@@ -33,8 +33,8 @@ cdef extern from "shuffle/mr_table.h" nogil:
                             int lower, size_t *consumed)
     const int MR_TABLE_ADD_SLACK
     const int MR_TABLE_ADD_MAX
-    mr_status mr_table_add(mr_table *table, const uint8_t *text, const uint32_t *offset, const int64_t *values, size_t n,
-                           size_t *next)
+    mr_status mr_table_add(mr_table *table, const uint8_t *text, const uint32_t *offset, const int64_t *values,
+                           size_t n, size_t *next)
     void mr_table_rehash(mr_table *table, mr_table_part part, void *slots, unsigned bits)
     ctypedef struct mr_table_cursor:
         uint32_t part
@@ -127,7 +127,8 @@ cdef extern from "shuffle/mr_rows.h" nogil:
     size_t mr_rows_room(const mr_column *columns, uint32_t count, size_t row)
     size_t mr_rows_key_room(const mr_rows_key *keys, uint32_t count, const mr_column *columns, size_t row)
     uint8_t *mr_rows_put(mr_rows_use use, const mr_column *columns, uint32_t count, size_t row, uint8_t *out)
-    uint8_t *mr_rows_put_key(const mr_rows_key *keys, uint32_t count, const mr_column *columns, size_t row, uint8_t *out)
+    uint8_t *mr_rows_put_key(const mr_rows_key *keys, uint32_t count, const mr_column *columns, size_t row,
+                             uint8_t *out)
     const uint8_t *mr_rows_order(const uint8_t *at, const uint8_t *end, const uint8_t **key, size_t *size)
 
 cdef extern from "shuffle/mr_merge.h" nogil:

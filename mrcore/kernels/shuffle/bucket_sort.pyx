@@ -7,7 +7,7 @@ slower.
 from cpython.exc cimport PyErr_CheckSignals
 
 from mrcore.errors import CorruptionError, MrcoreError
-from mrcore.kernels.base._c cimport int64_t, uint8_t, uint32_t, uint64_t
+from mrcore.kernels.base._c cimport int64_t, uint8_t, uint64_t
 from mrcore.kernels.base.memory cimport Pages
 from mrcore.kernels.shuffle cimport _c
 from mrcore.kernels.shuffle.line_key cimport LineKeys

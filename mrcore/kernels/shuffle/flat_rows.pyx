@@ -42,8 +42,8 @@ cdef class RowLayout:
 
     Args:
         types: of their columns.
-        role: one of :data:`ROLES`. Rows of groups are packed with their sort key as a last column, which is stored first
-            and not unpacked (``csrc/groupby/mr_top_rows.h``).
+        role: one of :data:`ROLES`. Rows of groups are packed with their sort key as a last column, which is stored
+            first and not unpacked (``csrc/groupby/mr_top_rows.h``).
         keys: ``(column, as_float, descends)`` for each column of the key.
         number: tells layouts of the same role apart.
     """
@@ -112,7 +112,9 @@ cdef class RowPacker:
             raise ValueError(f"columns of the types {columns.types}, and a layout of {self.layout.stored_types}")
         while row < columns.rows:
             if self.bound is not None:
-                row = _c.mr_flat_skip(&self.layout.layout, columns.column, row, columns.rows, self.bound, len(self.bound))
+                row = _c.mr_flat_skip(
+                    &self.layout.layout, columns.column, row, columns.rows, self.bound, len(self.bound)
+                )
             want = _c.mr_flat_put_keys(&self.layout.layout, columns.column, row, columns.rows,
                                        <uint8_t *>self.scratch.address, self.scratch.size, batch)
             self.scratch.reserve(want)
@@ -122,7 +124,9 @@ cdef class RowPacker:
             _c.mr_flat_put_values(&self.layout.layout, columns.column, batch)
             added = _c.mr_flat_add(batch, 0, buffer)
             while added < batch.count:
-                self.writer.make_room(batch.key_size[added], batch.end[added] - batch.key[added] - batch.key_size[added])
+                self.writer.make_room(
+                    batch.key_size[added], batch.end[added] - batch.key[added] - batch.key_size[added]
+                )
                 added = _c.mr_flat_add(batch, added, buffer)
             if buffer.count >= SPARE_ROWS and (buffer.count - SPARE_ROWS) // 2 >= self.limit:
                 self.trim()

@@ -10,7 +10,7 @@ Keys with a common prefix of more than seven bytes share a bucket, which may the
 from libc.string cimport memset
 
 from mrcore.errors import MrcoreError
-from mrcore.kernels.base._c cimport int64_t, mr_entry, uint8_t, uint16_t, uint32_t, uint64_t
+from mrcore.kernels.base._c cimport mr_entry, uint8_t, uint16_t, uint32_t, uint64_t
 from mrcore.kernels.base.cpu cimport dispatch
 from mrcore.kernels.base.fault cimport guard_call, guard_install
 from mrcore.kernels.base.memory cimport Pages
@@ -21,12 +21,12 @@ from mrcore.kernels.base.fault import TruncatedError
 from mrcore.kernels.text.tokenize import TOKENIZERS
 
 cdef enum:
-    BUCKET_RECORDS = 8192      # target size of a bucket, which is then sorted inside the L2 cache, with its entries
-    SORT_RECORDS_MAX = 1 << 19 # most records sorted at once, if a bucket became larger than it should
+    BUCKET_RECORDS = 8192       # target size of a bucket, which is then sorted inside the L2 cache, with its entries
+    SORT_RECORDS_MAX = 1 << 19  # most records sorted at once, if a bucket became larger than it should
     SORT_RECORDS_MIN = 1 << 11
-    CHUNKS_A_BUCKET = 4        # at least, so that partly filled chunks take less than half of the pool
+    CHUNKS_A_BUCKET = 4         # at least, so that partly filled chunks take less than half of the pool
     SAMPLE_WORDS = 8192
-    STEP = 64 << 10            # size of the output buffer at first
+    STEP = 64 << 10             # size of the output buffer at first
     FIXED_BYTES = 65536 * 2 + SAMPLE_WORDS * 8 + STEP + (16 << 10)  # tables of the ranges, a block, parts of pages
 
 cdef uint32_t ALL = 0xFFFFFFFF  # all buckets

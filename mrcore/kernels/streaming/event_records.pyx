@@ -414,7 +414,8 @@ cdef class OutputRows:
                  size_t later_size, const uint8_t *left, size_t left_size, const uint8_t *right,
                  size_t right_size) except -1:
         """Adds a row whose order has two parts. A side of size 0 is null."""
-        cdef uint8_t *out = room_for(self.rows, WORD + 3 * VARINT_MAX + order_size + later_size + left_size + right_size)
+        cdef uint8_t *out = room_for(self.rows,
+                                     WORD + 3 * VARINT_MAX + order_size + later_size + left_size + right_size)
         memcpy(out, &time, WORD)
         out = mr_varint_put(out + WORD, order_size + later_size)
         memcpy(out, order, order_size)
@@ -425,7 +426,8 @@ cdef class OutputRows:
         return 0
 
     def batches(self):
-        """Yields the rows, and forgets them. Each batch is valid until the next one, and no row may be added meanwhile."""
+        """Yields the rows, and forgets them. Each batch is valid until the next one, and no row may be added meanwhile.
+        """
         cdef size_t offset = 0
         while offset < self.rows.used:
             offset = fill_batch(self, offset)

@@ -100,7 +100,10 @@ cdef inline void put_head(uint8_t *head, const uint8_t *key, size_t size) noexce
 cdef inline bint begins_behind(Search *search, size_t block) noexcept nogil:
     """Returns whether the first key of a block is behind the wanted one. A damaged block may say either."""
     cdef uint64_t start = load(search.data + search.index + ENTRY * block)
-    if start >= search.index or not parse(search.data + start, search.data + search.index, search.is_sum, &search.record):
+    if (
+        start >= search.index
+        or not parse(search.data + start, search.data + search.index, search.is_sum, &search.record)
+    ):
         return False
     return compare(&search.record, search) > 0
 
@@ -146,7 +149,10 @@ cdef _c.mr_status find_key(void *context) noexcept nogil:
         if order >= 0:
             search.is_found = order == 0
             return _c.MR_OK
-    if search.block + 1 == search.blocks or (check(search, search.block + 1) and begins_behind(search, search.block + 1)):
+    if (
+        search.block + 1 == search.blocks
+        or (check(search, search.block + 1) and begins_behind(search, search.block + 1))
+    ):
         return _c.MR_OK
     return _c.MR_CORRUPT
 
@@ -185,8 +191,8 @@ cdef class KeyIndex:
     cdef bytes common
     cdef str damage
 
-    def __init__(self, const uint8_t[::1] data not None, size_t index, size_t blocks, bytes common not None, bint is_sum,
-                 str damage not None):
+    def __init__(self, const uint8_t[::1] data not None, size_t index, size_t blocks, bytes common not None,
+                 bint is_sum, str damage not None):
         cdef size_t size = data.shape[0]
         if not size or index > size or blocks > (size - index) // (ENTRY + 8) or len(common) > COMMON:
             raise CorruptionError(damage)

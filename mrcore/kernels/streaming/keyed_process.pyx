@@ -10,9 +10,9 @@ shows sudden growth. The value of a key in the table is::
     timer := time:word is_of_timer:u8 length name
     state := as in mrcore/kernels/python/codec.pyx
 
-**Timers.** A key has its timers in its value, and one *wake-up* event that is not later than any of them. A timer that is
-moved to a later time, as each row of a session does, therefore costs no event: the wake-up comes early, and makes the
-next one. Wake-ups of which the key no longer knows are ignored.
+**Timers.** A key has its timers in its value, and one *wake-up* event that is not later than any of them. A timer that
+is moved to a later time, as each row of a session does, therefore costs no event: the wake-up comes early, and makes
+the next one. Wake-ups of which the key no longer knows are ignored.
 """
 cimport cython
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize
@@ -337,7 +337,8 @@ cdef class KeyedCalls:
         on_unfit: gets a key and what has happened when its state was encoded or decoded. It raises.
 
     Attributes:
-        may_skip: whether ``on_error`` may return. The state is then encoded after each call, so that it can be restored.
+        may_skip: whether ``on_error`` may return. The state is then encoded after each call, so that it can be
+            restored.
         count: how many calls there were.
         last_event: timers that ``on_timer`` has set do not fire after this time.
     """
@@ -504,8 +505,8 @@ cdef class KeyedCalls:
             left -= 1
             if not left:
                 raise UserCodeError(
-                    f"on_timer() keeps setting the timer {name!r} of key {self.object_of_key(key)!r} to a time that has "
-                    "come already: set it later than ctx.time"
+                    f"on_timer() keeps setting the timer {name!r} of key {self.object_of_key(key)!r} to a time that "
+                    "has come already: set it later than ctx.time"
                 )
             name = key.first_timer(&time)
         if name is not None and time < key.wake_up:
@@ -564,8 +565,8 @@ cdef class KeyedCalls:
         cdef uint8_t[WORD] count
         if self.output.rows.used - rows_before > self.memory:
             raise BudgetError(
-                f"one call for key {self.ctx.key.key!r} has yielded more than {self.memory:,} bytes of rows: yield them "
-                "in several calls, or raise the memory"
+                f"one call for key {self.ctx.key.key!r} has yielded more than {self.memory:,} bytes of rows: yield "
+                "them in several calls, or raise the memory"
             )
         self.encoder.encode(element)
         put_word(count, self.yields)

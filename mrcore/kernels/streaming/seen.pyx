@@ -121,7 +121,8 @@ cdef class SeenIds:
         cdef Pages slots
         if 4 * (old.used + more) <= 3 * size:
             return 0
-        if self.store is not None and 3 * size * sizeof(_c.mr_seen_id) > self.memory // 2:  # for a moment, there are the old table and the new one
+        # While the table grows, both the old and the new one take memory.
+        if self.store is not None and 3 * size * sizeof(_c.mr_seen_id) > self.memory // 2:
             self.put_away()
             old = self.seen
         while 4 * (old.used + more) > 3 * (<uint64_t>1 << self.seen.bits):

@@ -1,7 +1,7 @@
 """Finds sessions without an order of rows (``csrc/streaming/mr_sessions.h``).
 
-Map tasks group rows into pieces of sessions, by the columns that :class:`Pieces` adds, and a :class:`SessionWriter` makes
-sessions of the merged pieces. A stream does the same again and again with :class:`KeptSessions`.
+Map tasks group rows into pieces of sessions, by the columns that :class:`Pieces` adds, and a :class:`SessionWriter`
+makes sessions of the merged pieces. A stream does the same again and again with :class:`KeptSessions`.
 """
 from mrcore.errors import CorruptionError
 from mrcore.kernels.aggregates._c cimport mr_state, mr_state_kind, mr_states
@@ -15,7 +15,8 @@ from mrcore.kernels.streaming cimport _c
 from mrcore.kernels.values.columns cimport Columns
 from mrcore.kernels.values.value import TYPES
 
-PANES = (("min", "string"), ("min", "json"))  # states of the rows of a stream that may change: kind, and replaced windows
+# States of the rows of a stream that may change: kind, and replaced windows.
+PANES = (("min", "string"), ("min", "json"))
 ADDED = ("cell", "doubt", "turn", "within", "number")  # the columns that rows get, see csrc/streaming/mr_pieces.h
 
 cdef int64_t TIME_MIN = _c.MR_TIME_NONE
@@ -103,8 +104,8 @@ cdef class SessionWriter:
 
     Args:
         by_count: number of columns in the key of a group.
-        states: what a piece has. Behind the number of rows, the first two are the least and the greatest time in its cell.
-            Sessions have the others.
+        states: what a piece has. Behind the number of rows, the first two are the least and the greatest time in its
+            cell. Sessions have the others.
         gap: microseconds.
         bytes_max: most bytes that one key may need for the session at work, and for rows whose session is not decided.
         apart: as of :class:`mrcore.kernels.groupby.grouping.GroupTable`, for the groups of sessions.
@@ -196,7 +197,9 @@ cdef class SessionWriter:
         cdef size_t size = block.shape[0]
         while True:
             with nogil:
-                status = _c.mr_session_writer_read(&self.writer, &block[0] if size else NULL, size, &self.at, &buffer.radix)
+                status = _c.mr_session_writer_read(
+                    &self.writer, &block[0] if size else NULL, size, &self.at, &buffer.radix
+                )
             if self.is_done(status, buffer):
                 self.at = 0
                 return True
@@ -271,12 +274,12 @@ cdef class KeptSessions(SessionWriter):
         kept: a sort buffer that takes these pieces. If :meth:`read` or :meth:`finish` returns False, and
             :attr:`is_kept_full`, it is the full one.
         grace: microseconds for which late rows change a session that is closed.
-        panes: rows say of which kind they are, and whose place they take. Their keys then have a kind behind the end of the
-            session, and two more states, of :data:`PANES`.
+        panes: rows say of which kind they are, and whose place they take. Their keys then have a kind behind the end of
+            the session, and two more states, of :data:`PANES`.
     """
 
-    def __init__(self, uint32_t by_count, States states not None, int64_t gap, size_t bytes_max, SortBuffer kept not None,
-                 *, bint apart=False, int64_t grace=0, bint panes=False):
+    def __init__(self, uint32_t by_count, States states not None, int64_t gap, size_t bytes_max,
+                 SortBuffer kept not None, *, bint apart=False, int64_t grace=0, bint panes=False):
         self.writer.panes = panes
         self.writer.sessions.replaces = panes
         super().__init__(by_count, states, gap, bytes_max, apart=apart)
@@ -315,8 +318,8 @@ cdef class KeptSessions(SessionWriter):
 
         Args:
             before: the border of the last look.
-            border: all rows have come whose partitions had a watermark below this time, less one microsecond, before them.
-                Sessions that end here or before are closed.
+            border: all rows have come whose partitions had a watermark below this time, less one microsecond, before
+                them. Sessions that end here or before are closed.
             early: open sessions that have changed give rows, too.
             prompt: so have the rows whose partitions were just there.
         """

@@ -1,8 +1,8 @@
 # cython: boundscheck=False, wraparound=False, cdivision=True
 """Sorts, merges and divides the records of keyed operators.
 
-They are bytes records (``csrc/shuffle/mr_record.h``) whose key begins with a big-endian word of eight bytes: a time with
-its sign bit inverted (:mod:`mrcore.kernels.streaming.event_records`), or the hash of a key
+They are bytes records (``csrc/shuffle/mr_record.h``) whose key begins with a big-endian word of eight bytes: a time
+with its sign bit inverted (:mod:`mrcore.kernels.streaming.event_records`), or the hash of a key
 (:mod:`mrcore.kernels.streaming.hashed_runs`). That word decides nearly every comparison.
 """
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize

@@ -1,10 +1,10 @@
 # cython: boundscheck=False, wraparound=False, cdivision=True
 """Interval joins and as-of joins of events that come in the order of their times.
 
-An interval join is a symmetric hash join: a row finds its partners among the earlier rows of the other side, and is kept
-for as long as later ones can find it. Kept rows never change, so they can be on disk. An outer join therefore marks no
-row as matched: a second event looks for a partner again, when the last possible one has come. A kept row is a bytes
-record of this form, in memory and in runs (:mod:`mrcore.kernels.streaming.hashed_runs`)::
+An interval join is a symmetric hash join: a row finds its partners among the earlier rows of the other side, and is
+kept for as long as later ones can find it. Kept rows never change, so they can be on disk. An outer join therefore
+marks no row as matched: a second event looks for a partner again, when the last possible one has come. A kept row is a
+bytes record of this form, in memory and in runs (:mod:`mrcore.kernels.streaming.hashed_runs`)::
 
     key   := hash:word key time:word number:word      the number counts the rows that were kept
     value := length order row
@@ -110,7 +110,10 @@ cdef class Slice:
         while self.slots[place].last:
             if self.slots[place].hash == event.hash >> 32:
                 own_record(<const uint8_t *>(self.entry(self.slots[place].last) + 1), &record)
-                if record.key_size == event.key_size + 3 * WORD and not memcmp(record.key + WORD, event.key, event.key_size):
+                if (
+                    record.key_size == event.key_size + 3 * WORD
+                    and not memcmp(record.key + WORD, event.key, event.key_size)
+                ):
                     break
             place = (place + 1) & (self.slot_count - 1)
         return &self.slots[place]
@@ -120,7 +123,8 @@ cdef class Slice:
         cdef size_t length_size = mr_varint_put(length, event.order_size) - &length[0]
         cdef size_t value_size = length_size + event.order_size + event.row_size
         cdef uint32_t offset = <uint32_t>(self.entries.used // ALIGNMENT)
-        cdef uint8_t *out = room_for(self.entries, 2 * ALIGNMENT + 2 * VARINT_MAX + 3 * WORD + event.key_size + value_size)
+        cdef uint8_t *out = room_for(self.entries,
+                                     2 * ALIGNMENT + 2 * VARINT_MAX + 3 * WORD + event.key_size + value_size)
         cdef Slot *slot
         self.entry(offset)[0] = 0
         out = put_word(mr_varint_put(out + sizeof(uint32_t), event.key_size + 3 * WORD), event.hash)
@@ -373,7 +377,11 @@ cdef class KeptRows:
                 return False
             stored = self.runs[self.next_run]
             self.next_run += 1
-            if stored.first_number < in_memory and stored.last_time >= self.low and stored.run.may_have(self.event.hash):
+            if (
+                stored.first_number < in_memory
+                and stored.last_time >= self.low
+                and stored.run.may_have(self.event.hash)
+            ):
                 wanted = room_for(self.wanted, size + WORD)
                 memcpy(put_word(wanted, self.event.hash), self.event.key, self.event.key_size)
                 put_time(wanted + size, self.low)

@@ -13,7 +13,7 @@ from mrcore.kernels.shuffle._c cimport (
     MR_EMIT_LINES, MR_EMIT_RECORDS, MR_VALUE_SUM, mr_record_decode, mr_record_decode_bytes, mr_record_encode,
     mr_record_encode_values, mr_sort_entries, mr_value_kind, mr_varint_get,
 )
-from mrcore.kernels.shuffle.merge import EMITS, KINDS
+from mrcore.kernels.shuffle.merge import KINDS
 from mrcore.kernels.streaming cimport _c
 
 cdef enum:
@@ -82,7 +82,8 @@ cdef class Totals:
         return self.table.changed
 
     def add(self, const uint8_t[::1] block not None, size_t start=0):
-        """Adds the changes of a block from an offset on. Yields the new totals in pieces, each valid until the next one.
+        """Adds the changes of a block from an offset on. Yields the new totals in pieces, each valid until the next
+        one.
 
         If there is no room, it ends before :attr:`added` has reached the end of the block.
 

@@ -109,7 +109,8 @@ cdef class Clock:
         if self.seen is not None:
             # Where no row is late, its own time says whether its id came within the horizon.
             found = self.seen.take(columns, taken, time.numbers,
-                                   time.numbers if self.clock.disorder < 0 else watermark.numbers, found, self.watermark)
+                                   time.numbers if self.clock.disorder < 0 else watermark.numbers, found,
+                                   self.watermark)
         take(columns, self.all, taken, found, found == columns.rows, self.made, self.results)
         self.results.column[count] = time[0]
         self.results.column[count + 1] = watermark[0]
@@ -395,7 +396,8 @@ cdef class Places:
             return
         with nogil:
             _c.mr_places_run(&self.windows, self.pane, columns.column[self.time].numbers,
-                             columns.column[self.watermark].numbers, columns.rows, <uint32_t *>self.taken.address, &found)
+                             columns.column[self.watermark].numbers, columns.rows, <uint32_t *>self.taken.address,
+                             &found)
         for place in range(_c.MR_PLACES):
             if found.rows[place]:
                 take(columns, self.kept, taken + at, found.rows[place], found.rows[place] == columns.rows, self.made,

@@ -6,4 +6,5 @@ cdef extern from "strings/mr_normalize.h" nogil:
         pass
     const size_t MR_NORMALIZE_NO_ROOM
     size_t mr_normalize_check(mr_normal_form form, const uint8_t *text, size_t size)
-    size_t mr_normalize(mr_normal_form form, const uint8_t *text, size_t size, size_t unchanged, uint8_t *out, size_t room)
+    size_t mr_normalize(mr_normal_form form, const uint8_t *text, size_t size, size_t unchanged, uint8_t *out,
+                        size_t room)

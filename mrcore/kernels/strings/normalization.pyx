@@ -42,7 +42,9 @@ cdef class _Normalize(Function):
             value = a.strings[row]
             unchanged = mr_normalize_check(self.form, value.at, value.size)
             if unchanged < value.size:  # else the result refers to the bytes of the argument
-                size = mr_normalize(self.form, value.at, value.size, unchanged, text.at + text.used, text.room - text.used)
+                size = mr_normalize(
+                    self.form, value.at, value.size, unchanged, text.at + text.used, text.room - text.used
+                )
                 if size == MR_NORMALIZE_NO_ROOM:
                     text.used = text.room + value.size  # the caller at least doubles this, and computes the batch again
                     return MR_NEED_ROOM

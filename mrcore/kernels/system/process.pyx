@@ -79,8 +79,8 @@ def clone():
 def mark_process(bytes entry not None):
     """Overwrites an entry ``NAME=VALUE`` of the environment with which this process was started.
 
-    Other processes see it in ``/proc``. The new value is as long as the old one, and Python's ``os.environ`` must not have
-    changed the variable before. Returns whether there is such an entry.
+    Other processes see it in ``/proc``. The new value is as long as the old one, and Python's ``os.environ`` must not
+    have changed the variable before. Returns whether there is such an entry.
 
     Raises:
         ValueError: ``entry`` has no ``=``.
@@ -104,12 +104,15 @@ def memfd_create(str name not None):
 
 
 def pidfd_open(int pid):
-    """Returns a descriptor that is readable once the process has ended; -1 if the system gives none, as before Linux 5.3."""
+    """Returns a descriptor that is readable once the process has ended; -1 if the system gives none, as before Linux
+    5.3.
+    """
     return max(_c.mr_pidfd_open(pid), -1)
 
 
 def signal_if(int pid, int number, is_the_one):
-    """Sends a signal to a process if ``is_the_one()`` says that the id has not gone to another; nothing if it has ended.
+    """Sends a signal to a process if ``is_the_one()`` says that the id has not gone to another; nothing if it has
+    ended.
 
     Where the system has pidfds, the id cannot go to another process between that answer and the signal.
 
@@ -191,17 +194,21 @@ def file_status(file):
     if error:
         raise OSError(error, os.strerror(error))
     return (
-        found.device, found.inode, found.born_ns, found.size, found.written_ns, found.changed_ns, found.mode, found.links
+        found.device, found.inode, found.born_ns, found.size, found.written_ns, found.changed_ns, found.mode,
+        found.links,
     )
 
 
 def open_watches():
-    """Returns a descriptor that can be read when something happens to watched files (Linux, inotify(7)); -1: none left."""
+    """Returns a descriptor that can be read when something happens to watched files (Linux, inotify(7)); -1: none left.
+    """
     return _c.inotify_init1(_c.IN_CLOEXEC | _c.IN_NONBLOCK)
 
 
 def add_watch(int fd, bytes path not None, unsigned int events):
-    """Watches a file or folder. Returns the number that its events bear; -1 if the system refused, as it may at any time."""
+    """Watches a file or folder. Returns the number that its events bear; -1 if the system refused, as it may at any
+    time.
+    """
     return _c.inotify_add_watch(fd, path, events)
 
 

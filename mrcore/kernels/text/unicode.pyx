@@ -100,7 +100,8 @@ cdef class UnicodeExpander:
         self.fold = fold
         self.mark_lines = mark_lines
 
-    def expand(self, const uint8_t[::1] data not None, size_t start, size_t stop, bint final, uint8_t[::1] out not None):
+    def expand(self, const uint8_t[::1] data not None, size_t start, size_t stop, bint final,
+               uint8_t[::1] out not None):
         """Expands the tokens of ``data[start:stop]`` that end inside it, as far as they fit into ``out``.
 
         With ``final``, a token that reaches ``stop`` counts, too. One call runs without the GIL and without checking

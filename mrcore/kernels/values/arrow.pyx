@@ -2,15 +2,14 @@
 
 Numbers without nulls stay where they are. This module knows addresses alone, so it needs no Arrow.
 """
-from libc.string cimport memcpy
 
 from mrcore.kernels.base._c cimport int32_t, int64_t, mr_column, mr_string, uint8_t, uint32_t, uint64_t
 from mrcore.kernels.values cimport _c
 from mrcore.kernels.values.columns cimport Columns
 
 
-# PLAIN: as arrow_array says. NARROW: ints have 32 bits. LARGE: offsets have 64. VIEWS: the data are views of strings, and
-# the text is the list of the addresses of their buffers.
+# PLAIN: as arrow_array says. NARROW: ints have 32 bits. LARGE: offsets have 64. VIEWS: the data are views of strings,
+# and the text is the list of the addresses of their buffers.
 cdef enum arrow_layout:
     PLAIN = 0
     NARROW = 1

@@ -15,7 +15,8 @@ cdef extern from "Python.h":
     Py_ssize_t Py_REFCNT(PyObject *)
 
 cdef enum:
-    STEP_ROWS = 1024  # pyarrow encodes Parquet in steps of so many rows, so record batches of whole steps leave no trace
+    # pyarrow encodes Parquet in steps of so many rows, so record batches of whole steps leave no trace.
+    STEP_ROWS = 1024
     LONG_STEP_BYTES = 64 << 20  # of text, at which a record batch ends even inside a step
     OFFSET_MAX = 0x7FFFFFFF
 
@@ -217,8 +218,8 @@ cdef class ArrowBuilder:
     def take(self):
         """Returns the buffers of each column, and starts the next record batch. It must hold a row.
 
-        They are: bits that are 0 for nulls, or None; the values, or of strings their offsets in 32 bits; and the text of
-        strings, else None. Dates have 32 bits, and decimals 128.
+        They are: bits that are 0 for nulls, or None; the values, or of strings their offsets in 32 bits; and the text
+        of strings, else None. Dates have 32 bits, and decimals 128.
         """
         if not self.rows:
             raise ValueError("no rows were added")

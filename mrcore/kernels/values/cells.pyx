@@ -332,7 +332,8 @@ def decoder_of(str kind not None):
 
 
 def wide_from_arrow(size_t rows, size_t offset, size_t valid, size_t values, size_t width):
-    """Returns wide cells as :meth:`CellCodec.from_arrow` does, of ``decimal128`` or, with a width of 8, of ``uint64``."""
+    """Returns wide cells as :meth:`CellCodec.from_arrow` does, of ``decimal128`` or, with a width of 8, of ``uint64``.
+    """
     cdef bytearray offsets = bytearray((rows + 1) * sizeof(uint64_t))
     cdef bytearray cells = PyByteArray_FromStringAndSize(NULL, rows * MR_WIDE_BYTES)
     cdef mr_wide units

@@ -335,7 +335,10 @@ cdef class LineWriter:
         self.out = bytearray(room)
         import json
 
-        texts = [(b"," if index else b"{") + json.dumps(name, ensure_ascii=False).encode() + b":" for index, name in enumerate(names)]
+        texts = [
+            (b"," if index else b"{") + json.dumps(name, ensure_ascii=False).encode() + b":"
+            for index, name in enumerate(names)
+        ]
         self.keys = b"".join(texts)
         self.before = bytearray((len(texts) + 1) * sizeof(mr_string))
         before = <mr_string *><uint8_t *>self.before
@@ -347,7 +350,8 @@ cdef class LineWriter:
         self.names = [name.encode() for name in names] if form == "csv" else []
 
     cdef size_t find_header(self, Columns columns, size_t start):
-        """Returns the first row from ``start`` on whose values are the names of the columns; else the number of rows."""
+        """Returns the first row from ``start`` on whose values are the names of the columns; else the number of rows.
+        """
         cdef uint32_t index
         cdef size_t row, first_size
         if not columns.count or <size_t>len(self.names) != columns.count:
@@ -359,7 +363,10 @@ cdef class LineWriter:
         cdef const char *first_name = <bytes>self.names[0]
         first_size = len(self.names[0])
         for row in range(start, columns.rows):
-            if first_values[row].size != first_size or (first_size and first_values[row].at[0] != <uint8_t>first_name[0]):
+            if (
+                first_values[row].size != first_size
+                or (first_size and first_values[row].at[0] != <uint8_t>first_name[0])
+            ):
                 continue
             for index in range(columns.count):
                 if not has_text(&columns.column[index], row, self.names[index]):
