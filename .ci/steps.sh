@@ -137,5 +137,5 @@ without_skips() { # pytest ARGUMENT...
     local log
     log=$(mktemp -p "$work")
     "$@" | tee "$log"
-    ! tail -n 1 "$log" | grep -q skipped || { echo "none of these tests may be skipped" >&2; return 1; }
+    [[ $(tail -n 1 "$log") != *skipped* ]] || { echo "none of these tests may be skipped" >&2; return 1; }
 }

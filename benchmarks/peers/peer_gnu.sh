@@ -4,7 +4,9 @@
 #   sort: every word on a line of its own, sorted, counted      awk: one awk a thread, each with a table of its part
 set -eu
 export LC_ALL=C
+# shellcheck disable=SC2016 # awk expands these
 count='{ for (i = 1; i <= NF; i++) n[$i]++ } END { for (w in n) printf "%s\t%d\n", w, n[w] }'
+# shellcheck disable=SC2016
 merge='{ n[$1] += $2 } END { for (w in n) printf "%s\t%d\n", w, n[w] }'
 
 if [ "$1" = --version ]; then
@@ -23,14 +25,14 @@ sort)
         awk 'NF == 2 { printf "%s\t%d\n", $2, $1 }' >"$output"
     ;;
 awk)
-    parts=
+    set -- # the files of the parts
     for part in $(seq "$threads"); do
         split -n "l/$part/$threads" "$input" | awk "$count" >"$output.$part" &
-        parts="$parts $output.$part"
+        set -- "$@" "$output.$part"
     done
     wait
-    awk -F '\t' "$merge" $parts >"$output"
-    rm $parts
+    awk -F '\t' "$merge" "$@" >"$output"
+    rm "$@"
     ;;
 *)
     echo "peer_gnu.sh: no formulation $formulation" >&2

@@ -8,11 +8,13 @@ set -eu
 
 state=$(mktemp -d "$PWD/mrcore-$SLURM_JOB_ID-XXXX")
 port=$((20000 + SLURM_JOB_ID % 10000))
-export MRCORE_TOKEN_FILE=$state/token MRCORE_COORDINATOR=$(hostname):$port
+host=$(hostname)
+export MRCORE_TOKEN_FILE=$state/token MRCORE_COORDINATOR=$host:$port
 mrcore token new
 
 mrcore coordinator --listen "0.0.0.0:$port" --state "$state/coordinator" &
-trap "scancel --signal=TERM $SLURM_JOB_ID || :; kill $!; wait; rm -rf '$state'" EXIT
+coordinator=$!
+trap 'scancel --signal=TERM "$SLURM_JOB_ID" || :; kill "$coordinator"; wait; rm -rf "$state"' EXIT
 
 # Each worker keeps its files on its node's own disk, and removes them when it is told to stop.
 srun --cpus-per-task="$SLURM_CPUS_ON_NODE" bash -c '
