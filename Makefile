@@ -4,7 +4,7 @@ PYTHON ?= python3
 SERVERS ?= build/servers
 BIN = $(abspath $(VENV))/bin
 
-.PHONY: develop test outside stores soak mutants lint sanitize bench site deps wheel constraints clean
+.PHONY: develop test outside stores soak mutants lint format sanitize bench site deps wheel constraints clean
 
 develop: # an environment with mrcore built in place; again after a change to csrc/ or a .pyx
 	test -x $(BIN)/python || $(PYTHON) -m venv $(VENV)
@@ -33,8 +33,11 @@ mutants: # defects, each planted in a copy; 1 when the test that the table names
 	$(BIN)/python -m tests.mutants.mutants
 
 lint:
-	$(BIN)/ruff check .
+	PATH="$(BIN):$$PATH" bash .ci/lint
 	$(BIN)/mypy
+
+format:
+	PATH="$(BIN):$$PATH" bash .ci/lint --format
 
 sanitize:
 	PYTHON=$(BIN)/python bash tests/sanitize/run

@@ -2,7 +2,8 @@
 
 Switches, as environment variables: ``MRCORE_DEBUG=1`` builds for a debugger, without
 optimisation; ``MRCORE_SANITIZE=address,undefined`` adds those sanitizers (preload their
-run-time libraries to use the result).
+run-time libraries to use the result); ``MRCORE_WERROR=1`` makes a warning in our own C an error, as CI does. A user's
+build must not fail because a newer compiler has a new warning.
 """
 
 import os
@@ -17,6 +18,7 @@ from build_native import BuildAfresh, BuildKernels, Native, Unit, module_name, s
 
 DEBUG = os.environ.get("MRCORE_DEBUG") == "1"
 SANITIZE = os.environ.get("MRCORE_SANITIZE", "")
+WERROR = os.environ.get("MRCORE_WERROR") == "1"
 
 # Most of the C that Cython writes is glue: checks and conversions, once a call. Optimising it takes most of the build's
 # time, so each kernel gets the level that its hottest code needs. -O2 takes twice as long as -O1, and -Og about half.
@@ -58,7 +60,8 @@ else:
 def c_unit(path: str, *defines: str) -> Unit:
     """A C file, which is compiled from the baseline instruction set up."""
     level = "-O1" if SANITIZE else "-O0" if DEBUG else "-O3"
-    return Unit(stem(path), path, (*flags, *defines, level))
+    strict = ["-Werror"] if WERROR else []  # not for what Cython writes, which changes with its releases
+    return Unit(stem(path), path, (*flags, *strict, *defines, level))
 
 
 def kernel_unit(name: str, path: str) -> Unit:
