@@ -340,7 +340,7 @@ def __getattr__(name: str) -> object:
         if name.startswith("_") or PathFinder.find_spec(f"{__name__}.{name}", __path__):  # `from mrcore import` asks
             raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
         raise importlib.import_module("mrcore.dataflow.diagnostics.guesses").unknown_name(__name__, name, __all__)
-    importlib.import_module("mrcore.importing").install_finder()
+    importlib.import_module("mrcore.base.importing").install_finder()
     module = importlib.import_module(_DEFINED_IN[name])
     value = module if name == "testing" else getattr(module, name)
     globals()[name] = value

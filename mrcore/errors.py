@@ -9,7 +9,7 @@ from __future__ import annotations
 import os
 import sys
 
-from mrcore.terminal import escape_controls
+from mrcore.base.terminal import escape_controls
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -43,7 +43,7 @@ class MrcoreError(Exception):
 
     def _render_traceback_(self) -> list[str]:
         """The traceback that IPython and Jupyter show."""
-        from mrcore.tracebacks import render
+        from mrcore.base.tracebacks import render
 
         return render(self)
 
@@ -304,7 +304,7 @@ def did_you_mean(name: str, known: Iterable[str], then: str = "") -> str:
     Args:
         then: the rest of the message, which follows as a sentence of its own, or else after a colon.
     """
-    from mrcore.spelling import likely_meant
+    from mrcore.base.spelling import likely_meant
 
     meant = likely_meant(name, known)
     if meant is None:

@@ -14,6 +14,7 @@ from importlib.machinery import ModuleSpec
 from types import ModuleType
 
 SPLIT_PACKAGES = {
+    "mrcore": ("mrcore.base",),
     "mrcore.engine": tuple(
         f"mrcore.engine.{name}" for name in ("aggregates", "expr", "python", "rows", "scan", "shuffle", "text", "udf")
     ),
@@ -122,6 +123,7 @@ MERGED_MODULES = {
     "mrcore.distributed.known_holders": "mrcore.distributed.coordinator.cluster_members",
     "mrcore.distributed.datasets.told_datasets": "mrcore.distributed.datasets.dataset_catalog",
     "mrcore.executors.local.supply": "mrcore.executors.local.local_supply",
+    "mrcore.gc_pause": "mrcore.base.importing",
     "mrcore.plan.part_nodes": "mrcore.plan.nodes",
     "mrcore.plan.time_nodes": "mrcore.plan.nodes",
     "mrcore.streaming.operators.event_clock": "mrcore.streaming.operators.base",

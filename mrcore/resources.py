@@ -10,7 +10,7 @@ from __future__ import annotations
 import os
 import time
 
-from mrcore.tuples import NamedTuple
+from mrcore.base.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -60,7 +60,7 @@ class SimulatedLink:
             self._loop.soon(lambda: self._commit_all(step, submission, specs))
 
     def _commit_all(self, step, submission, specs) -> None:
-        from mrcore.ids import AttemptId
+        from mrcore.base.ids import AttemptId
         from mrcore.scheduler.ledger import Ledger, encode_ledger
         from mrcore.scheduler.records import AttemptCommitted, JobAdmitted, encode_record
         from mrcore.wire import driver_messages as wire

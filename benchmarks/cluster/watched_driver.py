@@ -8,9 +8,9 @@ from __future__ import annotations
 
 import sys
 
+from mrcore.base.ids import AttemptId
 from mrcore.cli.entry import entry
 from mrcore.distributed.driver.arriving_outputs import ArrivingOutputs
-from mrcore.ids import AttemptId
 
 
 def main() -> None:

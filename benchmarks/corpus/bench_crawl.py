@@ -32,11 +32,12 @@ import tempfile
 from pathlib import Path
 from typing import NamedTuple
 
+from mrcore.config import MIB
+
 from mrcore.bench.comparison import compare_outputs
 from mrcore.bench.fingerprint import fingerprint_of
 from mrcore.bench.measure import environment, files_in, interleaved, measure, prepare, tail_of
 from mrcore.bench.report import number
-from mrcore.config import MIB
 
 HERE = Path(__file__).resolve().parent
 MRCORE = [sys.executable, "-P", "-m", "mrcore"]

@@ -27,8 +27,8 @@ from collections import Counter
 from pathlib import Path
 
 from mrcore import resources
+from mrcore.base.ids import parse_attempt, parse_step
 from mrcore.executors.local.local_supply import STARTS_MAX
-from mrcore.ids import parse_attempt, parse_step
 from mrcore.scheduler.ledger import Ledger, decode_ledger
 from mrcore.scheduler.records import decode_record
 from mrcore.scheduler.stage_ledger import NO_ATTEMPT

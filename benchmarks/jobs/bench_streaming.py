@@ -28,9 +28,9 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 import xxhash
+from mrcore.config import MIB
 
 from mrcore.bench.measure import Usage, environment, interleaved, measure, prepare, tail_of
-from mrcore.config import MIB
 
 HERE = Path(__file__).resolve().parent
 MRCORE = [sys.executable, "-P", "-m", "mrcore"]

@@ -6,9 +6,9 @@ from pathlib import Path
 import subjects
 from bench import Bench, Comparison, Corpus, comparison, print_header, print_row, spread
 from measure import Run
+from mrcore.config import MIB
 
 from mrcore.bench.measure import interleaved
-from mrcore.config import MIB
 
 STARTUP_RUNS = 20
 BUDGETS_MIB = (128, 20)

@@ -22,12 +22,12 @@ import answers
 from alone import python_of
 from bench import Comparison, print_header, print_row
 from measure import HERE, compile_c
+from mrcore.config import MIB
 from run import default_mrcore
 from subjects import GROUP
 
 from mrcore.bench import machine
 from mrcore.bench.measure import environment, measure, prepare
-from mrcore.config import MIB
 
 CSV_ROW_BYTES = 20.16  # the mean of rows.c
 

@@ -23,7 +23,7 @@ from typing import NamedTuple
 
 from fleet import Fleet
 
-from mrcore.ids import AttemptId, FailureClass
+from mrcore.base.ids import AttemptId, FailureClass
 from mrcore.scheduler.actions import CancelAttempt, EndJob, PublishOutput, StartAttempt
 from mrcore.scheduler.config import SchedulerConfig
 from mrcore.scheduler.events import AttemptFailed, AttemptFinished, Event, JobSubmitted, OutputPublished

@@ -18,7 +18,7 @@ from mrcore.scheduler.records import encode_record
 from mrcore.scheduler.scheduler import Scheduler
 
 if TYPE_CHECKING:
-    from mrcore.ids import AttemptId
+    from mrcore.base.ids import AttemptId
     from mrcore.scheduler.config import SchedulerConfig
     from mrcore.scheduler.events import Event
 

@@ -10,6 +10,7 @@ from pathlib import Path
 
 import xxhash
 
+from mrcore.base.urls import refuse_url
 from mrcore.bench.measure import BLOCK_BYTES
 from mrcore.bench.uncompressed import uncompressed_blocks
 from mrcore.errors import MrcoreError, UsageError, shown
@@ -19,7 +20,6 @@ from mrcore.formats.discovery.paths import Paths, like
 from mrcore.formats.registry import SUFFIXES
 from mrcore.storage.filesystem.files import reading, writing
 from mrcore.storage.inputs.remote_files import host_and_place
-from mrcore.urls import refuse_url
 
 _LINE_FORMATS = ("", "csv", "jsonl")
 

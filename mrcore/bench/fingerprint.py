@@ -15,8 +15,8 @@ from pathlib import Path
 import msgspec
 import xxhash
 
+from mrcore.base.config import MIB
 from mrcore.bench.uncompressed import uncompressed_blocks
-from mrcore.config import MIB
 from mrcore.errors import MrcoreError
 
 LINE_BYTES_MAX = 16 * MIB  # a longer line is compared as bytes, even if it is JSON

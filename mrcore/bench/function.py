@@ -11,13 +11,13 @@ from typing import TYPE_CHECKING, Any
 import cloudpickle
 import msgspec
 
+from mrcore.base.notes import note
 from mrcore.bench.corpus import Corpus
 from mrcore.bench.report import Setting
 from mrcore.bench.sweep import checked_options, run_sweep
 from mrcore.errors import SerializationError, shown
 from mrcore.formats.discovery.paths import copied_paths
 from mrcore.kernels.system.process import memfd_create
-from mrcore.notes import note
 
 if TYPE_CHECKING:
     from mrcore.runtime.results import JobResult

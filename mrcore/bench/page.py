@@ -9,10 +9,10 @@ from html import escape
 
 from msgspec.structs import replace
 
+from mrcore.base.config import show_size
 from mrcore.bench.plots import bar_plot, colours_of, definitions, legend, line_plot, page_head
 from mrcore.bench.report import Report, Result, Spread, number
 from mrcore.bench.table import by_job, label_of, table_of
-from mrcore.config import show_size
 
 _PATHS_SHOWN = 3
 _OUTSIDE = "start-up and exit"

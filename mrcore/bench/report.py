@@ -10,8 +10,8 @@ from typing import Literal
 import msgspec
 from msgspec import Struct
 
+from mrcore.base.config import show_size
 from mrcore.bench.machine import Machine
-from mrcore.config import show_size
 from mrcore.errors import InputError, shown
 from mrcore.storage.filesystem.files import reading
 

@@ -13,6 +13,8 @@ from pathlib import Path
 import msgspec
 
 from mrcore import resources
+from mrcore.base.config import parse_size
+from mrcore.base.urls import refuse_url
 from mrcore.bench import machine
 from mrcore.bench.comparison import Outputs
 from mrcore.bench.conclusions import check_baseline, conclude
@@ -22,13 +24,11 @@ from mrcore.bench.page import page_of
 from mrcore.bench.peer import placeholders
 from mrcore.bench.report import CorpusFacts, Options, Report, Result, Setting, read_report
 from mrcore.bench.trial import Job, Trial
-from mrcore.config import parse_size
 from mrcore.errors import OutputExistsError, UsageError, shown
 from mrcore.formats.discovery.inputs import check_unchanged
 from mrcore.storage.filesystem.files import writing
 from mrcore.storage.filesystem.removal import remove_tree
 from mrcore.storage.filesystem.small_files import replace_file
-from mrcore.urls import refuse_url
 from mrcore.version import __version__
 
 _FILES = ("bench.json", "bench.html")

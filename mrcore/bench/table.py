@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from mrcore.base.config import MIB
 from mrcore.bench.report import Report, Result, number
-from mrcore.config import MIB
 
 Cell = Callable[[Result], str]
 

@@ -8,6 +8,7 @@ import os
 
 from msgspec.structs import replace
 
+from mrcore.base.notes import note
 from mrcore.cli.arguments.input_options import columnar_form_of
 from mrcore.cli.arguments.options import check_streams, options_of, settle_output
 from mrcore.cli.jobs.graph_run import perform, refuse_terminal, report, sink_of
@@ -17,7 +18,6 @@ from mrcore.corpus.planning import curated, ended
 from mrcore.errors import UsageError, shown
 from mrcore.formats.arrow.arrow_library import NumPy
 from mrcore.formats.row_form import Columnar, file_format
-from mrcore.notes import note
 from mrcore.plan.nodes import Curate, Mixture, Table, walk
 from mrcore.plan.physical.lower import graph_of
 from mrcore.runtime.sinks.spelling import COMMAND

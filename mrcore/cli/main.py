@@ -121,7 +121,7 @@ def _perform(arguments: argparse.Namespace, closed: set[int]) -> int:
 
 def _run_verb(arguments: argparse.Namespace, closed: set[int]) -> int:
     """Runs the verb; once more with the types of all rows, if those of the sample fail it."""
-    from mrcore.notes import without_repeated_notes
+    from mrcore.base.notes import without_repeated_notes
 
     arguments.inferences = {}  # rows_of() adds one for each table
     given = dict(vars(arguments))  # verbs change their arguments
@@ -169,7 +169,7 @@ def _load_msgspec() -> None:
 
 
 def _get_ready(arguments: argparse.Namespace) -> None:
-    from mrcore.importing import install_finder
+    from mrcore.base.importing import install_finder
 
     install_finder()  # which loads the modules of the job faster
     is_native = "paths" in arguments and "job_arguments" not in arguments
@@ -260,7 +260,7 @@ def _look_for_remote_files(arguments: argparse.Namespace) -> None:
 
 
 def _fail(text: str, status: int, error: Exception | None = None) -> int:
-    from mrcore.urls import without_secrets
+    from mrcore.base.urls import without_secrets
 
     if error is not None:
         import traceback

@@ -9,6 +9,7 @@ from __future__ import annotations
 import argparse
 import os
 
+from mrcore.base.urls import is_url
 from mrcore.cli.arguments.input_options import input_paths
 from mrcore.cli.overview import COMMANDS
 from mrcore.errors import InputError
@@ -17,7 +18,6 @@ from mrcore.formats.discovery.paths import like
 from mrcore.service.allowed import Allowed
 from mrcore.service.refusal import Refusal
 from mrcore.storage.inputs.remote_files import dataset_of
-from mrcore.urls import is_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -13,8 +13,8 @@ import sys
 import threading
 import time
 
+from mrcore.base.urls import is_url
 from mrcore.cli.stop_requests import Requests
-from mrcore.urls import is_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -10,6 +10,7 @@ from urllib.parse import quote
 
 import msgspec
 
+from mrcore.base.urls import is_url, refuse_folded, unfolded
 from mrcore.client.bundle import DATA_FOLDER, OBJECT_FILE, bundle_of_file, bundle_of_object
 from mrcore.client.handle import ServedHandle
 from mrcore.client.requests import Requests
@@ -17,7 +18,6 @@ from mrcore.errors import UsageError
 from mrcore.runtime.trace.context import current_parent
 from mrcore.service.messages import Blob, Job, JobPage, Resources, Submission
 from mrcore.storage.inputs.attachments import files_of, variables_of
-from mrcore.urls import is_url, refuse_folded, unfolded
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

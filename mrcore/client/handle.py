@@ -11,14 +11,14 @@ from urllib.parse import quote
 import msgspec
 
 from mrcore import errors
+from mrcore.base.ids import parse_attempt
+from mrcore.base.urls import is_url
 from mrcore.client.links import public_url
 from mrcore.errors import CorruptionError, InputError, JobCancelledError, MrcoreError, UsageError, UserCodeError, shown
 from mrcore.executors import job_events
-from mrcore.ids import parse_attempt
 from mrcore.runtime.handle import JobHandle
 from mrcore.runtime.progress.meter import Progress
 from mrcore.service.messages import LIVE, EventPage, Job, JobDetail, Output, Part
-from mrcore.urls import is_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -7,9 +7,9 @@ import threading
 import time
 from typing import TypeVar
 
+from mrcore.base.notes import note
+from mrcore.base.urls import stop_checks
 from mrcore.errors import Unavailable
-from mrcore.notes import note
-from mrcore.urls import stop_checks
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -16,12 +16,12 @@ import re
 import msgspec
 from xxhash import xxh3_64_intdigest, xxh3_128
 
-from mrcore.config import MIB
+from mrcore.base.config import MIB
+from mrcore.base.notes import note
 from mrcore.corpus.steps import Block, name_of
 from mrcore.corpus.values import value_of
 from mrcore.errors import InputError, UsageError, shown
 from mrcore.formats.row_form import BOM
-from mrcore.notes import note
 from mrcore.storage.filesystem.sealed import HEAD_SIZE
 
 TYPE_CHECKING = False

@@ -10,7 +10,8 @@ import os
 
 import msgspec
 
-from mrcore.config import MIB
+from mrcore.base.config import MIB
+from mrcore.base.urls import is_url
 from mrcore.corpus.added_columns import add_column, check_new
 from mrcore.corpus.digests import file_digest
 from mrcore.corpus.steps import Classify, field_of, limit_of, name_of
@@ -20,7 +21,6 @@ from mrcore.kernels.corpus.fasttext import Model, ModelError
 from mrcore.kernels.corpus.predictions import apply_predictions, send_predictions
 from mrcore.storage.filesystem.files import reading
 from mrcore.storage.filesystem.mapping import map_read_only
-from mrcore.urls import is_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

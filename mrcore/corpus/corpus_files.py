@@ -11,13 +11,13 @@ import itertools
 
 from msgspec.structs import replace
 
+from mrcore.base.notes import note
+from mrcore.base.tuples import NamedTuple
 from mrcore.corpus.job import TASKS_MAX
 from mrcore.corpus.names import part_name, relative_names
 from mrcore.corpus.steps import Mix
 from mrcore.errors import UsageError, shown
 from mrcore.formats.discovery.inputs import Input
-from mrcore.notes import note
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -7,7 +7,7 @@ import os
 
 from xxhash import xxh3_128
 
-from mrcore.config import MIB
+from mrcore.base.config import MIB
 from mrcore.storage.filesystem.files import reading
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import os
 
-from mrcore import config
+from mrcore.base import config
 from mrcore.corpus import names
 from mrcore.corpus.task import summary_of
 from mrcore.engine.spec import NO_DOCUMENT, Span

@@ -6,7 +6,7 @@ import itertools
 
 from msgspec.structs import replace
 
-from mrcore.config import GIB, MIB
+from mrcore.base.config import GIB, MIB
 from mrcore.corpus.steps import (
     Classify,
     Decontaminate,

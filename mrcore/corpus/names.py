@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import re
 
+from mrcore.base.urls import is_url
 from mrcore.errors import OutputExistsError, shown
 from mrcore.formats.codecs.compressed import READABLE, has_packed_name, kind_of
 from mrcore.formats.codecs.compression import ENDINGS
@@ -13,7 +14,6 @@ from mrcore.formats.discovery.paths import PIPE_COPY
 from mrcore.formats.row_form import TextLines, file_format
 from mrcore.storage.inputs.mapped import STDIN, shown_name
 from mrcore.storage.outputs.manifest import is_relative
-from mrcore.urls import is_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

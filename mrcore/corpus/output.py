@@ -9,7 +9,8 @@ from typing import Any
 
 import msgspec
 
-from mrcore import config
+from mrcore.base import config
+from mrcore.base.notes import note
 from mrcore.corpus import names
 from mrcore.corpus.dataset_config import dataset_config
 from mrcore.corpus.lines import LineWriter
@@ -22,7 +23,6 @@ from mrcore.formats.codecs.compressed import kind_of
 from mrcore.formats.codecs.compression import Compressor
 from mrcore.formats.discovery.folders import columns_in
 from mrcore.formats.row_form import Columnar
-from mrcore.notes import note
 from mrcore.runtime.sinks.directory import DirectorySink
 from mrcore.runtime.stages.delivery import listed_parts
 from mrcore.runtime.stages.left_parts import remove_file

@@ -33,7 +33,9 @@ from typing import Any
 
 import msgspec
 
-from mrcore import config, resources
+from mrcore import resources
+from mrcore.base import config
+from mrcore.base.notes import note
 from mrcore.corpus.corpus_files import files_of_stage, note_doubtful_files
 from mrcore.corpus.fields import parts_of
 from mrcore.corpus.intermediate import IntermediateOutput
@@ -62,7 +64,6 @@ from mrcore.errors import BudgetError, DiskFullError, InputError, UsageError, pl
 from mrcore.executors.base import Step
 from mrcore.formats.row_form import Columnar, TextLines
 from mrcore.kernels.corpus.documents import POSITION_BITS, Places
-from mrcore.notes import note
 from mrcore.plan.physical.describe import describe_inputs
 from mrcore.plan.physical.scans import Documents
 from mrcore.runtime.skipped import AllSkipped, skipped_of

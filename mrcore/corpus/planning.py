@@ -9,6 +9,7 @@ from __future__ import annotations
 from msgspec.structs import replace
 from xxhash import xxh3_64_intdigest
 
+from mrcore.base.notes import note
 from mrcore.corpus import steps
 from mrcore.corpus.checks import check_job
 from mrcore.corpus.job import READERS, CorpusJob
@@ -17,7 +18,6 @@ from mrcore.engine.row_spec import Sampling
 from mrcore.errors import UsageError
 from mrcore.formats.discovery.paths import INTERMEDIATE, like, messages_of, options_of, table_paths
 from mrcore.formats.row_form import Arrow, Column, JsonLines, Parquet, TextLines
-from mrcore.notes import note
 from mrcore.plan import nodes
 from mrcore.plan.physical.outputs import Elements, Records
 from mrcore.plan.physical.scans import Documents, RawDocuments

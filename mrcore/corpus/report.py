@@ -8,9 +8,9 @@ from typing import Any
 
 import msgspec
 
+from mrcore.base.notes import note
 from mrcore.corpus.values import order_of, value_of
 from mrcore.errors import UsageError, shown
-from mrcore.notes import note
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

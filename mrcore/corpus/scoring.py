@@ -16,7 +16,7 @@ from typing import Any
 
 import msgspec
 
-from mrcore.config import parse_size
+from mrcore.base.config import parse_size
 from mrcore.corpus.added_columns import add_column, check_new
 from mrcore.corpus.digests import file_digest
 from mrcore.corpus.steps import Score, field_of, limit_of, name_of

@@ -6,6 +6,8 @@ import itertools
 import os
 import re
 
+from mrcore.base.notes import note
+from mrcore.base.urls import without_secrets
 from mrcore.corpus.steps import Extract, Write, name_of
 from mrcore.corpus.warc import WARC_HEAD_BYTES, is_arc, is_warc
 from mrcore.errors import InputError, UsageError, plain_text, shown
@@ -16,12 +18,10 @@ from mrcore.formats.json.json_documents import read_up_to
 from mrcore.formats.json.json_schema import names_documents
 from mrcore.formats.row_form import JsonLines, columnar_form
 from mrcore.formats.table_formats import format_of
-from mrcore.notes import note
 from mrcore.plan.nodes import Curate, Node, Scan, Table, walk
 from mrcore.plan.options import check_reducers
 from mrcore.storage.inputs.mapped import STDIN, shown_name
 from mrcore.storage.inputs.remote_files import dataset_of
-from mrcore.urls import without_secrets
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

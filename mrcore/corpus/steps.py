@@ -9,7 +9,7 @@ from typing import Any
 
 import msgspec
 
-from mrcore.config import MIB
+from mrcore.base.config import MIB
 from mrcore.corpus.quality_rules import QualityRules
 from mrcore.engine.expr.expressions import Expression, show
 from mrcore.engine.row_spec import Sampling

@@ -9,6 +9,7 @@ from typing import Any
 
 import msgspec
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.corpus.fields import parts_of
 from mrcore.corpus.lines import NO_TEXT, other_field
 from mrcore.corpus.steps import Block, Classify, Decontaminate, Dedup, Quality, Score
@@ -22,7 +23,6 @@ from mrcore.formats.parquet.pyarrow_reader import ParquetFile, array_at
 from mrcore.formats.row_form import Arrow, Column, Parquet
 from mrcore.kernels.corpus.documents import BATCH
 from mrcore.storage.inputs.remote_files import read_at
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

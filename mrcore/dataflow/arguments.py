@@ -8,10 +8,10 @@ import os
 import sys
 from typing import Any, TypeVar, cast
 
+from mrcore.base.urls import refuse_url, unfolded
 from mrcore.dataflow.lineage import call_recorded
 from mrcore.errors import MrcoreError, UsageError, shorten_traceback
 from mrcore.storage.inputs.remote_files import host_and_place
-from mrcore.urls import refuse_url, unfolded
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -17,6 +17,9 @@ from typing import Any, Generic, Literal, NoReturn, TypeVar, cast, overload
 
 import msgspec
 
+from mrcore.base.importing import PausedGC
+from mrcore.base.terminal import discard_output
+from mrcore.base.tuples import NamedTuple
 from mrcore.dataflow.arguments import (
     Path,
     explains_calls,
@@ -40,7 +43,6 @@ from mrcore.engine.spec import KeyExtraction
 from mrcore.errors import UsageError
 from mrcore.executors.local.early import start_for_plan
 from mrcore.formats.row_form import Column, check_type
-from mrcore.gc_pause import PausedGC
 from mrcore.plan import nodes
 from mrcore.plan.key_checks import check_across_lines, check_keys, word_keys
 from mrcore.plan.options import parse_split
@@ -55,8 +57,6 @@ from mrcore.plan.properties import (
     was_text,
 )
 from mrcore.plan.rewrite.caches import use_caches
-from mrcore.terminal import discard_output
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

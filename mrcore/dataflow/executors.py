@@ -6,11 +6,11 @@ import os
 import sys
 from typing import Any
 
-from mrcore import config
+from mrcore.base import config
+from mrcore.base.tuples import NamedTuple
 from mrcore.dataflow.arguments import path_of
 from mrcore.errors import UsageError
 from mrcore.plan.options import ClusterPlace, EnginePlace, Options, RetryPolicy, TaskResources
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

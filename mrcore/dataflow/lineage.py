@@ -12,8 +12,8 @@ import contextlib
 import contextvars
 from typing import Any
 
+from mrcore.base.notes import rewritten_notes, without_repeated_notes
 from mrcore.errors import MrcoreError
-from mrcore.notes import rewritten_notes, without_repeated_notes
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from mrcore.base.notes import note
 from mrcore.connectors.postgres.address import Address
 from mrcore.connectors.postgres.column_types import RowColumn
 from mrcore.connectors.postgres.sink import PostgresSink
@@ -13,7 +14,6 @@ from mrcore.engine.column_names import BOUNDS
 from mrcore.errors import UsageError
 from mrcore.formats.json.json_text import row_text
 from mrcore.formats.row_form import JsonLines, logical_column
-from mrcore.notes import note
 from mrcore.plan.nodes import Apply, Table
 from mrcore.plan.properties import columns_of, has_all_columns, schema_of
 from mrcore.plan.schemas import DAYS, NO_COLUMNS, SECONDS, TIMEDELTA

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import functools
 
-from mrcore.tuples import NamedTuple
+from mrcore.base.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -71,13 +71,13 @@ class Sink(NamedTuple):
 
 def explain_end(end: End, executor: Executor | None) -> str:
     """Returns a plan as text: the logical plan, the stages, the workers and the budgets."""
+    from mrcore.base.terminal import escape_controls
     from mrcore.dataflow.executors import options_of
     from mrcore.plan.explain import show_tree
     from mrcore.plan.physical.estimate import show_sizing
     from mrcore.plan.physical.explain import show_stages
     from mrcore.plan.physical.lower import graph_of
     from mrcore.plan.physical.sizing import size_graph
-    from mrcore.terminal import escape_controls
 
     options = options_of(executor)
     graph = graph_of(end, "", options.memory, options.attachments)

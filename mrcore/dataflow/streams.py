@@ -6,12 +6,12 @@ import functools
 import os
 from typing import TypedDict
 
+from mrcore.base.notes import note
+from mrcore.base.urls import is_url
 from mrcore.dataflow.arguments import path_of
 from mrcore.dataflow.executors import Local, local_of, options_of
 from mrcore.errors import UsageError, shown
-from mrcore.notes import note
 from mrcore.streaming.planner.stream_options import OPTIONS, parse_settings, spelled
-from mrcore.urls import is_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

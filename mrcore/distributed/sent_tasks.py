@@ -17,9 +17,9 @@ import struct
 
 import msgspec
 
+from mrcore.base.ids import Trace
 from mrcore.distributed.sent_modules import SentModule
 from mrcore.errors import CorruptionError, InputError, local_fault, reason, shown
-from mrcore.ids import Trace
 from mrcore.storage.inputs.mapped import SAMPLED_BYTES, open_input, prefix_checksum, state_of
 
 TYPE_CHECKING = False

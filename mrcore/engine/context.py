@@ -10,8 +10,8 @@ import contextlib
 import os
 from contextvars import ContextVar
 
+from mrcore.base.findings import Kind, example_of, now_reading, report
 from mrcore.errors import UsageError, UserCodeError, plain_text
-from mrcore.findings import Kind, example_of, now_reading, report
 from mrcore.formats.discovery.message_ranges import unit_of
 
 TYPE_CHECKING = False

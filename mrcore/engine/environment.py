@@ -16,10 +16,10 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Collection
     from typing import Protocol, TypeVar
 
+    from mrcore.base.ids import AttemptId, Trace
     from mrcore.engine.python.record_page import Record, RecordPage
     from mrcore.engine.spec import Code, KeyRange, Span
     from mrcore.engine.udf.loaded_definitions import LoadedDefinitions
-    from mrcore.ids import AttemptId, Trace
     from mrcore.storage.intermediate.budget import DiskBudget
 
     class Kept(Protocol):

@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import msgspec
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.engine.spec import (
     NO_DOCUMENT,
     AnalyticTask,
@@ -25,7 +26,6 @@ from mrcore.engine.spec import (
     RunSource,
     TextSource,
 )
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -13,10 +13,10 @@ from __future__ import annotations
 
 import msgspec
 
+from mrcore.base.findings import Finding
 from mrcore.engine.expr.expressions import Expression
 from mrcore.engine.row_spec import Grouping, Lookup, RowStep, Sampling, Select
 from mrcore.engine.skipped_rows import SkipReport
-from mrcore.findings import Finding
 from mrcore.formats.discovery.message_ranges import MessageRange
 from mrcore.formats.row_form import Column, RowForm, TableForm
 from mrcore.formats.text.line_order import LineOrder

@@ -33,12 +33,12 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
+    from mrcore.base.urls import StoredObject
     from mrcore.engine.environment import TaskEnv
     from mrcore.engine.spec import TaskResult, TaskSpec
     from mrcore.formats.parquet.parquet_footer import Footer, RowGroup
     from mrcore.formats.row_form import Column
     from mrcore.storage.stores.read_ahead import Range
-    from mrcore.urls import StoredObject
 
 MARK = b"mrstaged"
 MARGIN = 65 << 10  # around a span, in which its first and last records are looked for

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import marshal
 
-from mrcore.tuples import NamedTuple
+from mrcore.base.tuples import NamedTuple
 from mrcore.wire.frames import encode_frame
 
 FREE = encode_frame(b"")
@@ -33,7 +33,7 @@ class Attach(NamedTuple):
         cwd: the directory that relative paths start from; empty: the process stays in its own.
         has_functions: whether the job calls users' functions.
         is_apart: whether ``files`` is this machine's own; see :class:`mrcore.engine.environment.TaskEnv`.
-        trace: of the job, as :data:`mrcore.ids.Trace`; None: it has none, or each attempt is told its span.
+        trace: of the job, as :data:`mrcore.base.ids.Trace`; None: it has none, or each attempt is told its span.
     """
 
     folder: bytes

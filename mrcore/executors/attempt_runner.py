@@ -9,6 +9,8 @@ from types import MappingProxyType
 
 import msgspec
 
+from mrcore.base.ids import FailureClass, LossReason, parse_attempt
+from mrcore.base.tuples import NamedTuple
 from mrcore.engine.environment import TaskEnv, traceparent_of
 from mrcore.engine.interruption import INTERRUPT, uninterrupted
 from mrcore.engine.spec import OTHER_VERSION, decode_spec
@@ -28,25 +30,23 @@ from mrcore.errors import (
     class_name,
     plain_text,
 )
-from mrcore.ids import FailureClass, LossReason, parse_attempt
 from mrcore.storage.filesystem.files import open_standard, skip_syncs_for, take_sync_times
 from mrcore.storage.inputs.remote_files import set_reader
 from mrcore.storage.intermediate.budget import DiskBudget
 from mrcore.storage.intermediate.runfile import RunReader
 from mrcore.storage.intermediate.work_files import remove_output
 from mrcore.storage.outputs.partfile import file_check
-from mrcore.tuples import NamedTuple
 from mrcore.wire.cluster_fields import PATH_BYTES_MAX, TEXT_MAX, TRACEBACK_MAX, InputFile, RecordPosition, clipped
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
+    from mrcore.base.ids import Trace
     from mrcore.engine.python.record_page import RecordPage
     from mrcore.engine.spec import Library
     from mrcore.executors.containment import Container
     from mrcore.executors.user_modules import UserModules
-    from mrcore.ids import Trace
     from mrcore.storage.intermediate.budget import DiskQuota
     from mrcore.wire.cluster_messages import StartAttempt
 

@@ -10,8 +10,8 @@ from __future__ import annotations
 from typing import Protocol
 
 from mrcore import errors
+from mrcore.base.tuples import NamedTuple
 from mrcore.executors.job_events import Watcher
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -6,12 +6,12 @@ import contextlib
 import os
 from collections import Counter
 
+from mrcore.base.ids import AttemptId
 from mrcore.engine.environment import TaskEnv, traceparent_of
 from mrcore.engine.task import run_task
 from mrcore.errors import BadRecordError, JobCancelledError, MrcoreError, UserCodeError
 from mrcore.executors.base import NOBODY
 from mrcore.executors.job_events import AttemptBegan, AttemptEnded, Consumed, Noted, StageBegan, numbers_of
-from mrcore.ids import AttemptId
 from mrcore.storage.filesystem.files import reading
 from mrcore.storage.inputs import standard_input
 from mrcore.storage.inputs.mapped import STDIN
@@ -20,11 +20,11 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
+    from mrcore.base.ids import Trace
     from mrcore.engine.spec import TaskResult, TaskSpec
     from mrcore.engine.udf.loaded_definitions import LoadedDefinitions
     from mrcore.executors.base import Step
     from mrcore.executors.job_events import Watcher
-    from mrcore.ids import Trace
     from mrcore.storage.inputs.attachments import Attachments
     from mrcore.storage.intermediate.budget import DiskBudget
 

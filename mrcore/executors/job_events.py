@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import msgspec
 
-from mrcore.ids import AttemptId
+from mrcore.base.ids import AttemptId
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -29,7 +29,7 @@ class StageBegan(msgspec.Struct, frozen=True):
     """Tasks of one kind begin: the map or the reduce tasks of a step."""
 
     name: str  # shown to people, such as ``map``
-    step: str  # its name, as mrcore.ids spells it
+    step: str  # its name, as mrcore.base.ids spells it
     stage: int  # number of this half in the step
     tasks: int
     done: int = 0  # how many of them were committed before, as by a run that this one resumes

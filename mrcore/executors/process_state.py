@@ -6,7 +6,7 @@ import os
 import resource
 import signal
 
-from mrcore.tuples import NamedTuple
+from mrcore.base.tuples import NamedTuple
 
 _LIMITS = tuple(sorted(value for name, value in vars(resource).items() if name.startswith("RLIMIT_")))
 _TIMERS = (signal.ITIMER_REAL, signal.ITIMER_VIRTUAL, signal.ITIMER_PROF)

@@ -37,6 +37,7 @@ import sys
 import threading
 
 from mrcore import resources
+from mrcore.base.ids import FileKind, kind_of_file
 from mrcore.engine.interruption import INTERRUPT, take_no_notice
 from mrcore.engine.python.record_page import RECORD_PAGE_BYTES, RecordPage
 from mrcore.executors.attach import FREE, Attach, decode_attach
@@ -50,7 +51,6 @@ from mrcore.executors.worker_process import MARK_VARIABLE
 from mrcore.executors.worker_shutdown import depart
 from mrcore.executors.worker_startup import bind_to, take_no_requests
 from mrcore.formats.arrow.arrow_library import NumPy
-from mrcore.ids import FileKind, kind_of_file
 from mrcore.kernels.system.process import clone, die_with_parent, end_children, mark_process
 from mrcore.net.unix_socket import connect, receive_with_descriptors
 from mrcore.storage.inputs import standard_input

@@ -20,10 +20,10 @@ import threading
 import time
 from socket import SHUT_RDWR
 
+from mrcore.base.ids import AttemptId, FailureClass, parse_attempt
 from mrcore.engine.interruption import INTERRUPT, Interrupted
 from mrcore.executors.attempt_runner import Outcome, Runner
 from mrcore.executors.worker_shutdown import depart, let_dead_go
-from mrcore.ids import AttemptId, FailureClass, parse_attempt
 from mrcore.net.process_clock import process_clock
 from mrcore.wire import cluster_messages as wire
 from mrcore.wire.cluster_fields import TEXT_MAX, NoteKind, RunningAttempt, clipped

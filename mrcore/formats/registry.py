@@ -12,7 +12,7 @@ import importlib
 import os
 from typing import Any
 
-from mrcore.tuples import NamedTuple
+from mrcore.base.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

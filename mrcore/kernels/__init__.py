@@ -13,8 +13,8 @@ All kernels are linked into one shared object, ``_library``. Each is still a mod
 import importlib
 import os
 
+from mrcore.base.importing import install_finder
 from mrcore.errors import UsageError, shown
-from mrcore.importing import install_finder
 
 
 class NotBuiltError(UsageError, ImportError):

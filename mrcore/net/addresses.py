@@ -9,8 +9,8 @@ import ipaddress
 import re
 import socket
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.errors import UsageError
-from mrcore.tuples import NamedTuple
 
 COORDINATOR_PORT = 7461
 DATA_PORT = 7462

@@ -17,11 +17,11 @@ import re
 import ssl
 import subprocess
 
+from mrcore.base.extras import install_advice
+from mrcore.base.tuples import NamedTuple
 from mrcore.errors import InputError, MrcoreError, shown
-from mrcore.extras import install_advice
 from mrcore.net.tls import listener_context
 from mrcore.storage.filesystem.secret_files import read_public, read_secret, write_secret
-from mrcore.tuples import NamedTuple
 
 NAME = b"tls.pem"
 """The name of the kept file. It has the key and then the certificate."""

@@ -8,9 +8,9 @@ from __future__ import annotations
 import select
 from typing import Protocol
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.errors import AuthenticationError, ProtocolError
 from mrcore.net.tcp import End, TcpConnection
-from mrcore.tuples import NamedTuple
 from mrcore.wire.greetings import UNBOUND
 from mrcore.wire.handshake import interrupted
 

@@ -7,8 +7,8 @@ import hashlib
 import secrets
 from typing import Any
 
+from mrcore.base.extras import install_advice
 from mrcore.errors import UsageError
-from mrcore.extras import install_advice
 
 KEY_BYTES = 32  # of a secret key, and of a public one
 SIGNATURE_BYTES = 64

@@ -11,13 +11,13 @@ from __future__ import annotations
 
 import math
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.engine.expr.expressions import Col
 from mrcore.plan import nodes
 from mrcore.plan.joins import renamed
 from mrcore.plan.properties import columns_of
 from mrcore.plan.selectivity import selectivity
 from mrcore.plan.table_statistics import statistics_of_table
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

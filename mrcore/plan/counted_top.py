@@ -7,9 +7,9 @@ functions make is known only when it runs, so the result is inspected, which cos
 
 from __future__ import annotations
 
+from mrcore.base.findings import Finding
+from mrcore.base.notes import note
 from mrcore.engine.functions.ranking_notes import ranking_note
-from mrcore.findings import Finding
-from mrcore.notes import note
 from mrcore.plan import nodes
 from mrcore.plan.nodes import Node
 from mrcore.plan.properties import element_type

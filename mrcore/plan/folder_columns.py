@@ -10,6 +10,7 @@ import re
 
 import msgspec
 
+from mrcore.base.urls import is_url
 from mrcore.engine.expr.expressions import Col, Lit, literal_of
 from mrcore.engine.expr.pruning import UNKNOWN, may_be_true, may_fail, substituted
 from mrcore.errors import InputError, StoreUnavailableError, UsageError, shown
@@ -20,7 +21,6 @@ from mrcore.formats.discovery.patterns import find_matches
 from mrcore.formats.row_form import NUMBERS, PLAIN_TYPES, Column, Csv
 from mrcore.storage.inputs.mapped import open_input
 from mrcore.storage.inputs.remote_files import host_and_place, is_beside_output, read_at, size_of
-from mrcore.urls import is_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

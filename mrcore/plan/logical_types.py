@@ -9,6 +9,7 @@ from __future__ import annotations
 import contextlib
 from typing import Any
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.engine.expr.expression_types import CONCAT, type_of_leaf, typed_call
 from mrcore.engine.expr.expressions import ANNOTATE, TIMES, Call, Col, Lit, fold
 from mrcore.errors import UsageError
@@ -26,7 +27,6 @@ from mrcore.plan.schemas import (
     Origin,
     computed_lineage,
 )
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -13,14 +13,14 @@ as sorted by key, and part files would change.
 
 from __future__ import annotations
 
+from mrcore.base.notes import note, rewritten_notes
+from mrcore.base.tuples import NamedTuple
 from mrcore.engine.expr.expressions import Col, columns_in
-from mrcore.notes import note, rewritten_notes
 from mrcore.plan import nodes
 from mrcore.plan.nodes import Node
 from mrcore.plan.ordering import renamed_key
 from mrcore.plan.partition_wise import PartitionsBegin, PartitionsEnd
 from mrcore.plan.properties import columns_of
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

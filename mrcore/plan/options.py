@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from mrcore import config, resources
+from mrcore import resources
+from mrcore.base import config
+from mrcore.base.skip_limit import SKIPS_MAX, SkipLimit, parse_skip_bad
+from mrcore.base.tuples import NamedTuple
 from mrcore.errors import BudgetError, UsageError
-from mrcore.skip_limit import SKIPS_MAX, SkipLimit, parse_skip_bad
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -17,10 +17,10 @@ from __future__ import annotations
 
 import enum
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.engine.expr.expressions import Col
 from mrcore.plan import nodes
 from mrcore.plan.nodes import Node
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -8,8 +8,8 @@ from __future__ import annotations
 import contextlib
 import re
 
+from mrcore.base.notes import rewritten_notes
 from mrcore.errors import MrcoreError, UserCodeError
-from mrcore.notes import rewritten_notes
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -19,8 +19,8 @@ from collections.abc import Mapping
 
 import msgspec
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.formats.row_form import Column
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -9,8 +9,8 @@ from __future__ import annotations
 
 import math
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.engine.expr.expressions import IS_IN, Call, Col, Lit, entries_of, fold
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

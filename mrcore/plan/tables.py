@@ -6,13 +6,13 @@ import os
 
 import msgspec
 
+from mrcore.base.notes import note
 from mrcore.errors import InputError, StoreUnavailableError, UsageError, shown, suppress_unless_outage
 from mrcore.formats.discovery.content import check_rows_are_text
 from mrcore.formats.discovery.growing import without_incomplete_lines
 from mrcore.formats.discovery.inputs import EXPANSION, find_inputs, sampled
 from mrcore.formats.discovery.paths import like, options_of
 from mrcore.formats.row_form import Column, ColumnarForm, JsonLines, Parquet, file_format, open_columnar
-from mrcore.notes import note
 from mrcore.plan.nodes import Table
 from mrcore.storage.inputs.mapped import STDIN, open_input
 from mrcore.storage.inputs.remote_files import host_and_place

@@ -12,6 +12,8 @@ import re
 
 import msgspec
 
+from mrcore.base.notes import note
+from mrcore.base.tuples import NamedTuple
 from mrcore.engine.column_names import HIDDEN
 from mrcore.engine.expr.expression_types import CONCAT, converted, scale_of, type_of_leaf, typed_call
 from mrcore.engine.expr.expressions import (
@@ -32,12 +34,10 @@ from mrcore.formats.discovery.paths import options_of
 from mrcore.formats.row_form import NUMBERS, JsonLines
 from mrcore.kernels.formats.csv import is_missing
 from mrcore.kernels.values.value import DECIMALS
-from mrcore.notes import note
 from mrcore.plan.nodes import Select, Table, cached_in_nodes, first_source
 from mrcore.plan.properties import columns_of, schema_of
 from mrcore.plan.schemas import NO_COLUMNS, TIMEDELTA, unused_name
 from mrcore.plan.sparse_columns import with_later_numbers
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

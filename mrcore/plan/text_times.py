@@ -12,6 +12,7 @@ import re
 
 import msgspec
 
+from mrcore.base.notes import note
 from mrcore.engine.expr.expression_types import CONCAT
 from mrcore.engine.expr.expressions import (
     IS_IN,
@@ -31,7 +32,6 @@ from mrcore.errors import UsageError
 from mrcore.formats.row_form import Csv, JsonLines
 from mrcore.formats.schemas.time_formats import ORDERS, TIMES, orders_of, type_option
 from mrcore.kernels.values.value import read_time
-from mrcore.notes import note
 from mrcore.plan.logical_types import evaluate
 from mrcore.plan.nodes import Table
 from mrcore.plan.properties import schema_of

@@ -12,10 +12,10 @@ from __future__ import annotations
 import re
 from typing import TypeVar
 
+from mrcore.base.notes import note, rewritten_notes, without_repeated_notes
 from mrcore.errors import MrcoreError, UsageError, shown
 from mrcore.formats.discovery.paths import INFER_ALL, inferring_all, options_of
 from mrcore.formats.row_form import NUMBERS, JsonLines
-from mrcore.notes import note, rewritten_notes, without_repeated_notes
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.engine.expr.expressions import Call, Col, Lit
 from mrcore.engine.expr.text_operations import TOKENS, keys_of, tokens_call
 from mrcore.engine.functions.implied_rows import COUNT, WORD, TextRow
@@ -11,7 +12,6 @@ from mrcore.plan import nodes
 from mrcore.plan.lists import explode
 from mrcore.plan.nodes import Node
 from mrcore.plan.properties import columns_of, maker_of
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import msgspec
 
+from mrcore.base.notes import note
 from mrcore.formats.registry import COLUMNAR
-from mrcore.notes import note
 from mrcore.plan.nodes import Node, Write
 from mrcore.plan.properties import schema_of
 

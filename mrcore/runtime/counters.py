@@ -21,14 +21,14 @@ and ``rows_repeated`` duplicate events.
 ``row_groups_skipped`` are Parquet row groups that predicate pushdown skipped.
 ``documents_removed`` and ``documents_changed`` count what corpus steps removed, and the texts that lost lines.
 ``adaptive_broadcasts`` are joins that became broadcast hash joins at run time.
-Each kind of :mod:`findings <mrcore.findings>` adds to the counter that it names.
+Each kind of :mod:`findings <mrcore.base.findings>` adds to the counter that it names.
 """
 
 from __future__ import annotations
 
 import contextlib
 
-from mrcore.findings import PYTHON_ROWS, Findings, Kind
+from mrcore.base.findings import PYTHON_ROWS, Findings, Kind
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

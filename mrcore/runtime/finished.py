@@ -10,14 +10,14 @@ import os
 
 import msgspec
 
+from mrcore.base.notes import note
+from mrcore.base.tuples import NamedTuple
 from mrcore.errors import OutputExistsError, shown
 from mrcore.formats.discovery.inputs import OUTPUT_IDENTITY
-from mrcore.notes import note
 from mrcore.runtime.sinks.group import resumable
 from mrcore.storage.inputs.remote_files import local_copy
 from mrcore.storage.intermediate.workdir import default_tmp
 from mrcore.storage.outputs.manifest import REPORTS
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

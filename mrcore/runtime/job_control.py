@@ -8,13 +8,13 @@ import threading
 
 import msgspec
 
+from mrcore.base.ids import parse_step
+from mrcore.base.urls import stop_checks
 from mrcore.engine.spec import SLOW_FUNCTION
 from mrcore.executors.job_events import Noted, StageBegan, Watcher
-from mrcore.ids import parse_step
 from mrcore.plan.physical.describe import operators_of
 from mrcore.runtime.progress.meter import ProgressMeter
 from mrcore.runtime.trace.context import current_parent
-from mrcore.urls import stop_checks
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

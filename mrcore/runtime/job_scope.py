@@ -13,11 +13,12 @@ import sys
 
 import msgspec
 
-from mrcore.config import SMALL_INPUT
+from mrcore.base.config import SMALL_INPUT
+from mrcore.base.importing import PausedGC
+from mrcore.base.notes import note
+from mrcore.base.urls import is_url, without_secrets
 from mrcore.engine.interruption import uninterrupted
 from mrcore.errors import InputError, JobCancelledError, MrcoreError, StoreUnavailableError, UsageError, shown
-from mrcore.gc_pause import PausedGC
-from mrcore.notes import note
 from mrcore.plan.options import ClusterPlace, EnginePlace
 from mrcore.resources import make_stack
 from mrcore.runtime.consumed_input import consume_standard_input
@@ -28,19 +29,18 @@ from mrcore.runtime.trace.context import names_collector
 from mrcore.storage.inputs.remote_files import find_remote
 from mrcore.storage.intermediate.budget import RAISE, DiskBudget
 from mrcore.storage.intermediate.workdir import MEMORY_BYTES_MAX, choose_tmp, default_tmp, temporary
-from mrcore.urls import is_url, without_secrets
 from mrcore.version import __version__
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
 
+    from mrcore.base.ids import Trace
     from mrcore.distributed.driver.executor import ClusterExecutor
     from mrcore.executors.base import Executor
     from mrcore.executors.local.executor import JobFiles
     from mrcore.formats.discovery.growing import Snapshots
     from mrcore.formats.discovery.inputs import Input
-    from mrcore.ids import Trace
     from mrcore.plan.options import Options
     from mrcore.plan.physical.stages import StageGraph
     from mrcore.runtime.identity import Identity

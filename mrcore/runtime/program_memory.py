@@ -10,7 +10,8 @@ from __future__ import annotations
 import contextlib
 import threading
 
-from mrcore import config, resources
+from mrcore import resources
+from mrcore.base import config
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

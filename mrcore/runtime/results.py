@@ -10,11 +10,11 @@ from typing import Any
 
 import msgspec
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.errors import BadRecordError, InputError, shown
 from mrcore.formats.row_form import Columnar, JsonLines, RowForm, file_format
 from mrcore.plan.physical.outputs import Records, TokenShards
 from mrcore.storage.inputs.remote_files import dataset_of, local_copy
-from mrcore.tuples import NamedTuple
 
 BYTES_AT_ONCE = 1 << 18  # of lines that become elements together
 

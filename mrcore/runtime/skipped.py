@@ -8,11 +8,11 @@ from __future__ import annotations
 import os
 from typing import Any
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.engine.skipped_rows import first_rows, numbered
 from mrcore.formats.discovery.inputs import OUTPUT_SKIPPED
 from mrcore.storage.inputs.mapped import sample
 from mrcore.storage.inputs.remote_files import local_copy
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

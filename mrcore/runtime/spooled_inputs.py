@@ -7,7 +7,7 @@ import os
 
 from msgspec.structs import replace
 
-from mrcore.config import MIB
+from mrcore.base.config import MIB
 from mrcore.errors import MrcoreError, UsageError, shown
 from mrcore.formats.discovery.inputs import Input, find_inputs
 from mrcore.formats.discovery.paths import HELD, PIPE_COPY, like

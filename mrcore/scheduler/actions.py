@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import msgspec
 
-from mrcore.ids import AttemptId, CancelReason
+from mrcore.base.ids import AttemptId, CancelReason
 from mrcore.scheduler.records import Record
 
 

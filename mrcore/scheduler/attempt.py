@@ -7,12 +7,12 @@ worker reports that it has ended.
 
 from __future__ import annotations
 
-from mrcore.ids import AttemptId
-from mrcore.states import Row, Table
+from mrcore.base.ids import AttemptId
+from mrcore.base.states import Row, Table
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.ids import CancelReason
+    from mrcore.base.ids import CancelReason
     from mrcore.scheduler.stage import Stage
     from mrcore.scheduler.worker import Worker
 

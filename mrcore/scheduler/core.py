@@ -9,7 +9,8 @@ from __future__ import annotations
 import heapq
 from collections import OrderedDict
 
-from mrcore.ids import AttemptId, CancelReason
+from mrcore.base.ids import AttemptId, CancelReason
+from mrcore.base.states import Machine
 from mrcore.scheduler import attempt as attempts_of
 from mrcore.scheduler import job as jobs_of
 from mrcore.scheduler import stage as stages_of
@@ -17,7 +18,6 @@ from mrcore.scheduler import task as tasks_of
 from mrcore.scheduler import worker as workers_of
 from mrcore.scheduler.actions import AppendJournal, CancelAttempt, DiscardOutput
 from mrcore.scheduler.checkers import assign
-from mrcore.states import Machine
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

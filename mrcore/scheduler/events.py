@@ -10,7 +10,7 @@ import enum
 
 import msgspec
 
-from mrcore.ids import AttemptId, FailureClass, LossReason
+from mrcore.base.ids import AttemptId, FailureClass, LossReason
 from mrcore.scheduler.spec import JobOptions, StageSpec
 
 

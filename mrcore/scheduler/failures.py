@@ -23,7 +23,7 @@ time, provided that there is another one. For local faults, see :mod:`mrcore.sch
 
 from __future__ import annotations
 
-from mrcore.ids import CancelReason, FailureClass
+from mrcore.base.ids import CancelReason, FailureClass
 from mrcore.scheduler import attempt as attempts_of
 from mrcore.scheduler import job as jobs_of
 from mrcore.scheduler import stage as stages_of

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from mrcore.states import Row, Table
+from mrcore.base.states import Row, Table
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

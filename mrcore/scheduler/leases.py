@@ -10,7 +10,7 @@ section 2.4).
 
 from __future__ import annotations
 
-from mrcore.ids import CancelReason, FailureClass
+from mrcore.base.ids import CancelReason, FailureClass
 from mrcore.scheduler import attempt as attempts_of
 from mrcore.scheduler import failures, losses, resumption
 from mrcore.scheduler import worker as workers_of

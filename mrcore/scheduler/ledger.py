@@ -18,7 +18,7 @@ from typing import Any
 
 import msgspec
 
-from mrcore.ids import AttemptId
+from mrcore.base.ids import AttemptId
 from mrcore.scheduler.records import (
     AnswerGiven,
     AttemptCharged,

@@ -6,7 +6,7 @@ that ends takes those with it that still have to read its outputs.
 
 from __future__ import annotations
 
-from mrcore.ids import AttemptId, CancelReason
+from mrcore.base.ids import AttemptId, CancelReason
 from mrcore.scheduler import job as jobs_of
 from mrcore.scheduler import stage as stages_of
 from mrcore.scheduler.actions import EndJob, PublishOutput

@@ -19,7 +19,7 @@ from mrcore.scheduler.spec import NO_BUILD
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.ids import AttemptId
+    from mrcore.base.ids import AttemptId
     from mrcore.scheduler.attempt import Attempt
     from mrcore.scheduler.core import Core
     from mrcore.scheduler.stage import Stage

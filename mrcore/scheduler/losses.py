@@ -13,7 +13,8 @@ there either, the fault is the reader's, and its attempts move. An output that i
 
 from __future__ import annotations
 
-from mrcore.ids import AttemptId, CancelReason, LossReason
+from mrcore.base.ids import AttemptId, CancelReason, LossReason
+from mrcore.base.tuples import NamedTuple
 from mrcore.scheduler import failures, local_faults
 from mrcore.scheduler import stage as stages_of
 from mrcore.scheduler.actions import DiscardOutput
@@ -21,7 +22,6 @@ from mrcore.scheduler.lifecycle import doom, reopen, want
 from mrcore.scheduler.records import OutputLost
 from mrcore.scheduler.stage_ledger import NO_ATTEMPT, SHARED
 from mrcore.scheduler.task import LOST, LOST_UNREAD
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -17,7 +17,7 @@ cannot be placed cost nothing between two ticks.
 
 from __future__ import annotations
 
-from mrcore.ids import AttemptId, CancelReason
+from mrcore.base.ids import AttemptId, CancelReason
 from mrcore.scheduler import stage as stages_of
 from mrcore.scheduler import worker as workers_of
 from mrcore.scheduler.actions import AddInputs, InputRange, StartAttempt

@@ -6,7 +6,7 @@ nothing else changes the ledger. Fields are only ever added at the end, with a d
 
 import msgspec
 
-from mrcore.ids import AttemptId
+from mrcore.base.ids import AttemptId
 from mrcore.scheduler.spec import JobOptions, StageSpec
 
 

@@ -14,7 +14,7 @@ said last may be lost, too, so it says again which inputs there are, and which a
 
 from __future__ import annotations
 
-from mrcore.ids import AttemptId, CancelReason
+from mrcore.base.ids import AttemptId, CancelReason
 from mrcore.scheduler import attempt as attempts_of
 from mrcore.scheduler.actions import CancelAttempt, ResumeAttempt
 from mrcore.scheduler.attempt import ATTEMPTS_PER_LIFE, Attempt

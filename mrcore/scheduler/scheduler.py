@@ -20,7 +20,8 @@ from __future__ import annotations
 import heapq
 from typing import Any
 
-from mrcore.ids import AttemptId, CancelReason
+from mrcore.base.ids import AttemptId, CancelReason
+from mrcore.base.tuples import NamedTuple
 from mrcore.scheduler import attempt as attempts_of
 from mrcore.scheduler import (
     checkers,
@@ -42,12 +43,12 @@ from mrcore.scheduler.ledger import encode_ledger
 from mrcore.scheduler.records import AttemptCommitted, LifeBegan
 from mrcore.scheduler.stage_ledger import NO_ATTEMPT, SHARED
 from mrcore.scheduler.task import COMMIT, RELEASED, WAITING
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
+    from mrcore.base.states import Machine
     from mrcore.scheduler.actions import Action, InputRange
     from mrcore.scheduler.attempt import Attempt
     from mrcore.scheduler.config import SchedulerConfig
@@ -55,7 +56,6 @@ if TYPE_CHECKING:
     from mrcore.scheduler.records import Loose
     from mrcore.scheduler.stage import Stage
     from mrcore.scheduler.worker import Worker
-    from mrcore.states import Machine
 
 
 COUNTERS_MAX = 10_000

@@ -8,9 +8,9 @@ from __future__ import annotations
 from array import array
 from collections import deque
 
+from mrcore.base.states import Row, Table
 from mrcore.scheduler import task as tasks_of
 from mrcore.scheduler.stage_ledger import NO_ATTEMPT
-from mrcore.states import Row, Table
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

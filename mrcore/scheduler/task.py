@@ -7,7 +7,7 @@ else about it stands in other arrays at the same index (:class:`mrcore.scheduler
 
 from __future__ import annotations
 
-from mrcore.states import Row, Table
+from mrcore.base.states import Row, Table
 
 TABLE = Table(
     "task",

@@ -22,7 +22,7 @@ import hashlib
 
 import msgspec
 
-from mrcore.ids import CancelReason
+from mrcore.base.ids import CancelReason
 from mrcore.scheduler import attempt as attempts_of
 from mrcore.scheduler import failures, speculation
 from mrcore.scheduler.checkers import agreeing, draw_lot

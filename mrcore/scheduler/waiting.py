@@ -6,8 +6,8 @@ They cost next to nothing while some live worker is large enough, and otherwise 
 
 from __future__ import annotations
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.scheduler import worker as workers_of
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

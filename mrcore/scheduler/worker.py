@@ -8,11 +8,11 @@ otherwise they are over. The outputs on its disk belong to the name, not to a ge
 
 from __future__ import annotations
 
-from mrcore.states import Row, Table
+from mrcore.base.states import Row, Table
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.ids import AttemptId
+    from mrcore.base.ids import AttemptId
     from mrcore.scheduler.attempt import Attempt
 
 TABLE = Table(

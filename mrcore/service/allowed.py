@@ -11,12 +11,8 @@ import re
 import stat
 from urllib.parse import unquote
 
-from mrcore.errors import UsageError, shown
-from mrcore.server_urls import refuse_password, server_kind
-from mrcore.service.allowed_servers import AllowedServers, is_server_root, server_root
-from mrcore.service.refusal import Refusal, bad_request
-from mrcore.storage.job_history.history_files import jobs_folder
-from mrcore.urls import (
+from mrcore.base.server_urls import refuse_password, server_kind
+from mrcore.base.urls import (
     canonical_url,
     checked_url,
     is_http,
@@ -27,6 +23,10 @@ from mrcore.urls import (
     split_url,
     without_secrets,
 )
+from mrcore.errors import UsageError, shown
+from mrcore.service.allowed_servers import AllowedServers, is_server_root, server_root
+from mrcore.service.refusal import Refusal, bad_request
+from mrcore.storage.job_history.history_files import jobs_folder
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

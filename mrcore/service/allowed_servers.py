@@ -8,8 +8,7 @@ from __future__ import annotations
 
 from urllib.parse import unquote
 
-from mrcore.errors import UsageError, shown
-from mrcore.server_urls import (
+from mrcore.base.server_urls import (
     KAFKA,
     POSTGRES,
     DatabaseUrl,
@@ -18,6 +17,7 @@ from mrcore.server_urls import (
     server_kind,
     topic_url,
 )
+from mrcore.errors import UsageError, shown
 from mrcore.service.refusal import Refusal
 
 TYPE_CHECKING = False

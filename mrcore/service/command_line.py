@@ -10,16 +10,16 @@ import re
 
 import msgspec
 
-from mrcore.config import parse_size, show_size
+from mrcore.base.config import parse_size, show_size
+from mrcore.base.server_urls import server_kind
+from mrcore.base.urls import has_secret, is_url
 from mrcore.errors import UsageError, did_you_mean
-from mrcore.server_urls import server_kind
 from mrcore.service.allowed import Allowed, is_under
 from mrcore.service.option_paths import values_of
 from mrcore.service.output_checks import check_place
 from mrcore.service.refusal import Refusal, bad_request
 from mrcore.storage.inputs.attachments import files_of, variables_of
 from mrcore.storage.outputs.output_guard import is_job_running, job_is_running
-from mrcore.urls import has_secret, is_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -11,9 +11,10 @@ import sqlite3
 
 import msgspec
 
+from mrcore.base.server_urls import server_kind
+from mrcore.base.urls import is_url
 from mrcore.errors import MrcoreError
 from mrcore.kernels.system.process import signal_if
-from mrcore.server_urls import server_kind
 from mrcore.service.access import audit
 from mrcore.service.job_index import decode_job, drop_job, put_job
 from mrcore.service.job_order import JobOrder
@@ -25,7 +26,6 @@ from mrcore.service.times import time_text
 from mrcore.storage.job_history.history_files import is_locked, new_id, remove_record
 from mrcore.storage.job_history.history_reader import RUNNING, StoredJob, job_by_id
 from mrcore.storage.outputs.output_owners import Submitter
-from mrcore.urls import is_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

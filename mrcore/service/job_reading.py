@@ -7,12 +7,12 @@ from typing import Any, TypeVar
 
 import msgspec
 
-from mrcore.server_urls import server_kind
+from mrcore.base.server_urls import server_kind
+from mrcore.base.urls import is_url, without_secrets
 from mrcore.service.job_order import JobOrder
 from mrcore.service.messages import Job, JobDetail, PhaseCount, PlanStage, SlowRecord
 from mrcore.service.times import time_of_record
 from mrcore.storage.job_history.history_reader import RUNNING, StoredJob
-from mrcore.urls import is_url, without_secrets
 
 T = TypeVar("T")
 

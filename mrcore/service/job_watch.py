@@ -14,7 +14,7 @@ import time
 
 import msgspec
 
-from mrcore.config import show_size
+from mrcore.base.config import show_size
 from mrcore.errors import reason
 from mrcore.service.commands import start_apart
 from mrcore.service.fair_queue import FairQueue, Ticket

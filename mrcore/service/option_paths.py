@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import os
 
+from mrcore.base.urls import is_url
 from mrcore.errors import UsageError
 from mrcore.service.refusal import Refusal
 from mrcore.service.settings import is_text
-from mrcore.urls import is_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -5,9 +5,9 @@ from __future__ import annotations
 import errno
 from http import HTTPStatus
 
+from mrcore.base.urls import without_secrets
 from mrcore.errors import reason, shown
 from mrcore.service.messages import Problem
-from mrcore.urls import without_secrets
 
 DETAIL_MAX = 2000
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from typing import Literal, NamedTuple
 
-from mrcore.urls import is_url
+from mrcore.base.urls import is_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -18,6 +18,7 @@ from typing import Literal, TypeVar
 
 import msgspec
 
+from mrcore.base.urls import is_url
 from mrcore.service.access import audit
 from mrcore.service.commands import start_apart, start_with_files
 from mrcore.service.refusal import Refusal
@@ -31,7 +32,6 @@ from mrcore.service.stream_states import record_of
 from mrcore.service.times import time_text
 from mrcore.storage.job_history.stream_records import find_record, forget_record, stream_id
 from mrcore.storage.outputs.output_owners import Submitter
-from mrcore.urls import is_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

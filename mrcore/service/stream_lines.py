@@ -5,15 +5,15 @@ from __future__ import annotations
 import contextlib
 import os
 
-from mrcore.config import parse_size, show_size
+from mrcore.base.config import parse_size, show_size
+from mrcore.base.server_urls import server_kind
+from mrcore.base.urls import is_url
 from mrcore.errors import UsageError
-from mrcore.server_urls import server_kind
 from mrcore.service.allowed import Allowed, is_under
 from mrcore.service.command_line import WORDS_BYTES_MAX, CommandLines, refuse_secrets
 from mrcore.service.messages import Submission
 from mrcore.service.output_checks import check_place
 from mrcore.service.refusal import Refusal, bad_request
-from mrcore.urls import is_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

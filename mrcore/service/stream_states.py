@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import os
 
+from mrcore.base.urls import is_url
 from mrcore.storage.job_history.stream_caches import url_of_cache
 from mrcore.storage.job_history.stream_records import RUNNING, StreamRecord, list_records, record_by_id, stream_id
-from mrcore.urls import is_url
 
 
 def state_of(record: StreamRecord) -> str:

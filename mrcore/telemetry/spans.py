@@ -36,9 +36,9 @@ from __future__ import annotations
 
 from xxhash import xxh3_64_hexdigest, xxh3_128_hexdigest
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.storage.job_history.history_timeline import NUMBERS, RUNNING, TIME_MAX, UNKNOWN, Timeline, count_in, text_in
 from mrcore.telemetry.sampling import TaskSampler
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

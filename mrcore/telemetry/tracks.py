@@ -11,8 +11,8 @@ import heapq
 
 from xxhash import xxh3_64_hexdigest
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.storage.job_history.history_timeline import NUMBERS, TimelineReader, count_in, text_in
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

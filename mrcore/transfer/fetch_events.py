@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from mrcore.ids import LossReason
+from mrcore.base.ids import LossReason
 from mrcore.wire.fetch_messages import WHOLE
 
 TYPE_CHECKING = False

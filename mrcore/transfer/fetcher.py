@@ -16,8 +16,8 @@ import time
 from collections import deque
 from typing import NamedTuple
 
+from mrcore.base.ids import LossReason
 from mrcore.errors import AuthenticationError, CorruptionError, InputError, MrcoreError, ProtocolError
-from mrcore.ids import LossReason
 from mrcore.transfer.arriving_file import ArrivingFile, Piece
 from mrcore.transfer.fetch_asking import HOLDERS_MAX
 from mrcore.transfer.fetch_connection import FetchConnection

@@ -9,7 +9,7 @@ words, and :mod:`mrcore.transfer.fetch_asking` all that is about holders and con
 
 from __future__ import annotations
 
-from mrcore.ids import LossReason
+from mrcore.base.ids import LossReason
 from mrcore.transfer.fetch_asking import HOLDERS_MAX, Asking
 from mrcore.transfer.fetch_events import (
     Action,

@@ -1,6 +1,6 @@
 """The file that a data port gives to a reader: all of it, or one partition of a run file as a run file of its own.
 
-A name that is not that of an output is never opened (:mod:`mrcore.ids`), so no name leads out of the folder. Neither
+A name that is not that of an output is never opened (:mod:`mrcore.base.ids`), so no name leads out of the folder. Neither
 are links and files of other users.
 """
 
@@ -11,8 +11,8 @@ import os
 import threading
 from typing import NamedTuple
 
+from mrcore.base.ids import parse_attempt
 from mrcore.errors import CorruptionError, InputError
-from mrcore.ids import parse_attempt
 from mrcore.storage.filesystem.files import reading
 from mrcore.storage.filesystem.ownership import open_own_file
 from mrcore.storage.intermediate.run_slices import slice_of

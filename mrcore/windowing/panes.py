@@ -14,7 +14,7 @@ from __future__ import annotations
 
 from bisect import bisect_left, bisect_right, insort
 
-from mrcore.tuples import NamedTuple
+from mrcore.base.tuples import NamedTuple
 from mrcore.windowing.times import TIME_MAX, TIME_MIN
 
 TYPE_CHECKING = False

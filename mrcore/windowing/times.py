@@ -9,8 +9,8 @@ from __future__ import annotations
 import re
 from typing import Any, Protocol
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.errors import UsageError
-from mrcore.tuples import NamedTuple
 
 TIME_MIN = -(1 << 63)
 TIME_MAX = (1 << 63) - 1

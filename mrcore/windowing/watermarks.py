@@ -22,7 +22,7 @@ relative to the watermark of its own partition, so the order in which partitions
 
 from __future__ import annotations
 
-from mrcore.states import Machine, Row, Table
+from mrcore.base.states import Machine, Row, Table
 from mrcore.windowing.times import TIME_MAX, TIME_MIN, add
 
 TYPE_CHECKING = False

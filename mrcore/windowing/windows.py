@@ -9,8 +9,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.errors import UsageError
-from mrcore.tuples import NamedTuple
 from mrcore.windowing.times import DAY, Period, Timedelta, parse_duration, parse_period, show_duration, show_period
 
 

@@ -9,7 +9,7 @@ from typing import Annotated
 
 import msgspec
 
-from mrcore.ids import AttemptId
+from mrcore.base.ids import AttemptId
 
 INT64_MAX = (1 << 63) - 1
 SLOTS_MAX = 4096  # slots of one worker, and so attempts that run in it at once

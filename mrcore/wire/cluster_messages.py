@@ -36,7 +36,7 @@ from typing import Annotated
 
 import msgspec
 
-from mrcore.ids import AttemptId, CancelReason, FailureClass, LossReason
+from mrcore.base.ids import AttemptId, CancelReason, FailureClass, LossReason
 from mrcore.wire.blob_messages import AskPiece, BlobPiece
 from mrcore.wire.cluster_fields import (
     BUILD_MAX,

@@ -15,7 +15,7 @@ from typing import Annotated
 
 import msgspec
 
-from mrcore.ids import AttemptId, LossReason
+from mrcore.base.ids import AttemptId, LossReason
 from mrcore.wire.blob_messages import AskPiece, BlobPiece
 from mrcore.wire.cluster_fields import InputFile, JobKey, Name, Text
 from mrcore.wire.cluster_messages import FROM_WORKER_BYTES_MAX, Build

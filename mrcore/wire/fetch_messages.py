@@ -57,8 +57,8 @@ from typing import Annotated
 
 import msgspec
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.errors import AuthenticationError, ProtocolError
-from mrcore.tuples import NamedTuple
 from mrcore.wire.cluster_fields import INT64_MAX, Bytes, Name
 from mrcore.wire.frames import FrameDecoder, encode_frame
 from mrcore.wire.greetings import UNBOUND

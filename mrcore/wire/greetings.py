@@ -30,8 +30,8 @@ import enum
 import hmac
 import struct
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.errors import ProtocolError, UsageError, shown
-from mrcore.tuples import NamedTuple
 
 MAGIC = b"mrcwire\x02"
 """The first bytes of each direction. The last of them is the version of the handshake's own layout."""

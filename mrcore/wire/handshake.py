@@ -44,8 +44,8 @@ from __future__ import annotations
 import hmac
 from typing import TypeGuard
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.errors import AuthenticationError, ProtocolError, UsageError
-from mrcore.tuples import NamedTuple
 from mrcore.wire.frames import FrameDecoder, encode_frame
 from mrcore.wire.greetings import (
     HANDSHAKE_FRAME_MAX,

@@ -27,7 +27,7 @@ from mrcore.wire.cluster_messages import AttemptFailed, AttemptFinished
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.ids import AttemptId
+    from mrcore.base.ids import AttemptId
     from mrcore.wire.cluster_messages import Heard, Registered
 
 CAUTION = 100

@@ -15,7 +15,7 @@ from corpus_reference import contents, lines_of, listed, report, write_corpus
 from crawl_reference import END, END_ID, multilingual, shards_in, texts_in, write_tokenizer
 
 import mrcore as mr
-from mrcore.config import parse_size
+from mrcore.base.config import parse_size
 
 pytestmark = pytest.mark.usefixtures("here")
 INLINE = mr.Inline()

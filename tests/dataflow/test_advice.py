@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 import mrcore as mr
-from mrcore.config import parse_size
+from mrcore.base.config import parse_size
 
 INLINE = mr.Inline()
 TOP = (1 << 63) - 1

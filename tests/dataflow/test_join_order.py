@@ -8,7 +8,8 @@ from each import each
 from plan_reference import interpret
 
 import mrcore as mr
-from mrcore import col, config
+from mrcore import col
+from mrcore.base import config
 from mrcore.engine.rows import cross_sides
 from mrcore.plan.physical import partitions
 from mrcore.plan.physical.lower import graph_of

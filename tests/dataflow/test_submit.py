@@ -12,7 +12,7 @@ import pytest
 
 import mrcore as mr
 from mrcore import resources
-from mrcore.config import GIB, MIB
+from mrcore.base.config import GIB, MIB
 from mrcore.executors.job_events import AttemptEnded, Consumed, Ended, Planned
 from mrcore.runtime.program_memory import LEAST, ProgramMemory
 

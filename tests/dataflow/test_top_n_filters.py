@@ -5,7 +5,8 @@ import random
 import pytest
 
 import mrcore as mr
-from mrcore import col, config
+from mrcore import col
+from mrcore.base import config
 
 pa = pytest.importorskip("pyarrow")
 pq = pytest.importorskip("pyarrow.parquet")

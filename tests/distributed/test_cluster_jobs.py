@@ -12,13 +12,13 @@ import time
 import pytest
 
 import mrcore as mr
+from mrcore.base.ids import AttemptId
 from mrcore.distributed.driver.arriving_outputs import ArrivingOutputs
 from mrcore.distributed.worker.step_contexts import StepContextCache
 from mrcore.errors import MrcoreError
 from mrcore.executors.base import Merge, Step
 from mrcore.executors.job_events import AttemptBegan, Watcher
 from mrcore.executors.local.pool import worker_pool
-from mrcore.ids import AttemptId
 from mrcore.plan.rewrite import broadcast_joins, loop_inputs
 from mrcore.runtime.stages import partitioned_groups, table_steps
 from mrcore.testing.executor_contract import ExecutorContract

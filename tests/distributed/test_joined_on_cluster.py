@@ -5,7 +5,7 @@ import os
 import pytest
 
 import mrcore as mr
-from mrcore import config
+from mrcore.base import config
 from mrcore.runtime.stages import joined_parts
 from mrcore.runtime.stages.stage_steps import StageSteps
 

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from state_diagrams import KINDS, draw_graph, draw_graph_of_kind, draw_kind, draw_page, graph_of
 
-from mrcore.states import Row, Table
+from mrcore.base.states import Row, Table
 
 PAGES = Path(__file__).resolve().parents[2] / "docs" / "internals" / "states"
 DOOR = Table(

@@ -10,11 +10,11 @@ from task_programs import write_program
 from task_specs import python_map_spec, reduce_spec
 
 from mrcore import errors
+from mrcore.base.ids import AttemptId, FailureClass, LossReason
 from mrcore.engine.python.program import Program
 from mrcore.engine.spec import RunSource, Span, TaskResult, encode_spec
 from mrcore.engine.task import run_task
 from mrcore.executors.attempt_runner import Runner, class_of
-from mrcore.ids import AttemptId, FailureClass, LossReason
 from mrcore.storage.intermediate.work_files import remove_output
 from mrcore.storage.outputs.partfile import file_check
 from mrcore.wire.cluster_fields import TEXT_MAX, InputFile, RecordPosition

@@ -11,12 +11,12 @@ import task_specs
 from task_programs import write_program
 from task_specs import python_map_spec, reduce_spec
 
+from mrcore.base.ids import AttemptId, CancelReason, FailureClass
 from mrcore.engine.interruption import INTERRUPT
 from mrcore.engine.python.program import Program
 from mrcore.engine.spec import RunSource, Span, encode_spec
 from mrcore.executors.attach import FREE, Attach
 from mrcore.executors.worker_process import WorkerProcess
-from mrcore.ids import AttemptId, CancelReason, FailureClass
 from mrcore.net.process_clock import ProcessClock
 from mrcore.net.unix_socket import listen
 from mrcore.wire import cluster_messages as wire

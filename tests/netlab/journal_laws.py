@@ -13,11 +13,11 @@ import time
 from collections.abc import Sequence
 from pathlib import Path
 
+from mrcore.base.ids import AttemptId
 from mrcore.executors.coordinator.coordinator import Coordinator
 from mrcore.executors.coordinator.file_log import FileLog
 from mrcore.executors.coordinator.observer import Observer
 from mrcore.executors.coordinator.settings import Settings
-from mrcore.ids import AttemptId
 from mrcore.net.process_clock import ProcessClock
 from mrcore.scheduler.records import Record, decode_record, encode_record
 from mrcore.storage.journals.disk import RealDisk, RealFile

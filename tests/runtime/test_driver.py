@@ -6,7 +6,7 @@ from collections import Counter
 import pytest
 from native_verbs import MemorySink, counts, run_verb
 
-from mrcore import config
+from mrcore.base import config
 from mrcore.errors import InputError, OutputExistsError
 from mrcore.executors.job_events import AttemptBegan, AttemptEnded, Consumed, Planned, StageBegan
 from mrcore.plan.options import Options

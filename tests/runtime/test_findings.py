@@ -3,7 +3,7 @@
 import pytest
 
 import mrcore as mr
-from mrcore import findings
+from mrcore.base import findings
 
 ODD = findings.Kind("odd_numbers", "numbers that are odd", "halve them")
 

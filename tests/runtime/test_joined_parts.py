@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 import mrcore as mr
-from mrcore import config
+from mrcore.base import config
 from mrcore.executors.job_events import AttemptBegan
 from mrcore.plan.physical import sizing
 from mrcore.runtime.job_control import JobControl

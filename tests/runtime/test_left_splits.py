@@ -2,7 +2,7 @@
 
 import pytest
 
-from mrcore.config import MIB
+from mrcore.base.config import MIB
 from mrcore.engine.spec import Span
 from mrcore.runtime.stages.left_splits import equal_splits
 

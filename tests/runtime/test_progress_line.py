@@ -5,6 +5,7 @@ import time
 
 import pytest
 
+from mrcore.base.ids import AttemptId
 from mrcore.executors.job_events import (
     AttemptBegan,
     AttemptEnded,
@@ -17,7 +18,6 @@ from mrcore.executors.job_events import (
     WorkerBegan,
     WorkerEnded,
 )
-from mrcore.ids import AttemptId
 from mrcore.runtime import display as progress_line
 from mrcore.runtime.display import Display, clock, progress_text
 from mrcore.runtime.job_control import JobControl

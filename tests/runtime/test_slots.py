@@ -6,7 +6,7 @@ import os
 import pytest
 
 import mrcore as mr
-from mrcore import config
+from mrcore.base import config
 from mrcore.distributed.dask_ray import engines
 from mrcore.plan.physical import input_splits, sizing
 from mrcore.plan.physical.sizing import CLUSTER_SLOTS, size_for_cluster

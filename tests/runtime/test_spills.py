@@ -8,7 +8,7 @@ import pytest
 from each import each
 from native_verbs import MemorySink, counts, distinct, index, run_verb
 
-from mrcore.config import MIB
+from mrcore.base.config import MIB
 from mrcore.engine.shuffle import reduce_input
 from mrcore.engine.shuffle.merging import Limits
 from mrcore.engine.spec import KeyExtraction

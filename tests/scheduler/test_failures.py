@@ -1,6 +1,6 @@
 """What counts against a task, and what does not."""
 
-from mrcore.ids import FailureClass
+from mrcore.base.ids import FailureClass
 from mrcore.scheduler import actions as do
 from mrcore.scheduler import events as of
 from mrcore.scheduler.spec import StageSpec

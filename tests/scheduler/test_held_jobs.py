@@ -2,7 +2,7 @@
 
 import pytest
 
-from mrcore.ids import AttemptId
+from mrcore.base.ids import AttemptId
 from mrcore.scheduler import actions as do
 from mrcore.scheduler import events as of
 from mrcore.scheduler.spec import StageSpec

@@ -4,7 +4,7 @@ import random
 
 import pytest
 
-from mrcore.ids import AttemptId
+from mrcore.base.ids import AttemptId
 from mrcore.scheduler import actions as do
 from mrcore.scheduler import events as of
 from mrcore.scheduler.config import SchedulerConfig

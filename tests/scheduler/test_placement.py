@@ -2,7 +2,7 @@
 
 from collections import Counter
 
-from mrcore.ids import FailureClass
+from mrcore.base.ids import FailureClass
 from mrcore.scheduler import placement
 from mrcore.scheduler.actions import CancelAttempt
 from mrcore.scheduler.spec import StageSpec

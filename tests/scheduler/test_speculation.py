@@ -4,7 +4,7 @@ import random
 
 import pytest
 
-from mrcore.ids import CancelReason
+from mrcore.base.ids import CancelReason
 from mrcore.scheduler import actions as do
 from mrcore.scheduler import events as of
 from mrcore.scheduler.spec import StageSpec

@@ -2,8 +2,8 @@
 
 import pytest
 
+from mrcore.base.states import Machine, Row, Table
 from mrcore.scheduler import attempt, job, stage, task, worker
-from mrcore.states import Machine, Row, Table
 
 DOOR = [
     Row("shut", "pushed", "open", "it swings"),

@@ -5,7 +5,7 @@
 
 import pytest
 
-from mrcore.ids import AttemptId, LossReason
+from mrcore.base.ids import AttemptId, LossReason
 from mrcore.scheduler import actions as do
 from mrcore.scheduler import events as of
 from mrcore.scheduler.ledger import decode_ledger

@@ -2,7 +2,7 @@
 
 import pytest
 
-from mrcore.ids import LossReason
+from mrcore.base.ids import LossReason
 from mrcore.scheduler import actions as do
 from mrcore.scheduler import events as of
 from mrcore.scheduler.checkers import agreeing

@@ -13,13 +13,13 @@ from typing import Any
 
 import msgspec
 
+from mrcore.base.ids import AttemptId
 from mrcore.engine.environment import TaskEnv, name_apart, slice_name
 from mrcore.engine.needs import WHOLE, needs_of, with_inputs
 from mrcore.engine.spec import RunSource, Span, TaskResult, TaskSpec, decode_spec, encode_spec
 from mrcore.executors.base import NOBODY, Step
 from mrcore.executors.inline import Inline
 from mrcore.executors.job_events import Watcher
-from mrcore.ids import AttemptId
 from mrcore.storage.intermediate.budget import DiskBudget
 from mrcore.storage.intermediate.run_slices import slice_of
 from mrcore.storage.intermediate.runfile import RunReader

@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from seeded_world import play_seed
 
+from mrcore.base.ids import AttemptId, FailureClass, LossReason
 from mrcore.executors.coordinator.early_starts import EarlyStarts
-from mrcore.ids import AttemptId, FailureClass, LossReason
 from mrcore.scheduler import actions as do
 from mrcore.scheduler import events as of
 from mrcore.scheduler import records

@@ -37,7 +37,7 @@ from typing import TYPE_CHECKING
 import msgspec
 from action_text import say_action, say_seconds
 
-from mrcore.ids import AttemptId, FailureClass, LossReason, parse_attempt
+from mrcore.base.ids import AttemptId, FailureClass, LossReason, parse_attempt
 from mrcore.scheduler import actions, events
 from mrcore.scheduler.config import SchedulerConfig
 from mrcore.scheduler.ledger import decode_ledger

@@ -8,8 +8,8 @@ import time
 import pytest
 
 import mrcore as mr
+from mrcore.base.urls import split_url
 from mrcore.storage.stores import access
-from mrcore.urls import split_url
 from tests.stores.folder_store import FolderStore
 
 

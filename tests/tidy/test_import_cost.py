@@ -55,10 +55,12 @@ def test_help_loads_no_dependency_and_no_engine(tmp_path: Path) -> None:
     modules = loaded_by(ask, tmp_path)
     assert tops(modules) & EVERY_DEPENDENCY == set()
     planner = "mrcore.streaming.planner"
-    modules -= {"mrcore.streaming", planner, f"{planner}.stream_options", "mrcore.skip_limit"}  # for flags
+    modules -= {"mrcore.streaming", planner, f"{planner}.stream_options", "mrcore.base.skip_limit"}  # for flags
     modules -= {"mrcore.formats", "mrcore.formats.registry"}  # for the choices of --format and --to
     packages = {module.split(".")[1] for module in modules if module.startswith("mrcore.")}
-    assert packages <= {"cli", "errors", "config", "notes", "terminal", "tuples", "urls", "version"}
+    assert packages <= {"base", "cli", "errors", "version"}
+    of_base = {module.split(".")[2] for module in modules if module.startswith("mrcore.base.")}
+    assert of_base <= {"config", "notes", "terminal", "tuples", "urls"}
 
 
 JOBS = ["wordcount", "distinct", "ngrams", "distinct --approx", "top 3", "index"]

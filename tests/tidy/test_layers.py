@@ -9,10 +9,8 @@ import pytest
 from source_tree import Breach, Rule, Tree, breaches, imports, module_name, python_files, read_tree
 
 LAYERS = {
-    "errors": 0, "notes": 0, "ids": 0, "version": 0, "config": 0, "resources": 0, "states": 0, "urls": 0,
-    "terminal": 0, "skip_limit": 0, "moved": 0, "gc_pause": 0, "tuples": 0, "tracebacks": 0, "extras": 0,
-    "importing": 0, "server_urls": 0, "spelling": 0,
-    "kernels": 1, "scheduler": 1, "cluster": 1, "wire": 1, "windowing": 1, "findings": 1,
+    "base": 0, "errors": 0, "moved": 0, "resources": 0, "version": 0,
+    "kernels": 1, "scheduler": 1, "cluster": 1, "wire": 1, "windowing": 1,
     "storage": 2,
     "formats": 3, "telemetry": 3, "views": 3,
     "engine": 4,
@@ -52,10 +50,11 @@ IMPURE = {
     "secrets", "select", "selectors", "shutil", "signal", "socket", "ssl", "subprocess", "tempfile", "threading",
     "time", "uuid",
 }  # fmt: skip
-WIRE_KNOWS = {"errors", "ids", "tuples"}  # so that a worker's first message costs next to nothing to decode
+WIRE_KNOWS = ("errors", "base.ids", "base.tuples")  # so that a worker's first message costs next to nothing to decode
 
-SERVICE_KNOWS = {"errors", "ids", "version", "config", "urls", "server_urls", "telemetry", "views", "service"}
-SERVICE_KNOWS |= {"resources"}  # the cores and the memory of its machine
+SERVICE_KNOWS = ("errors", "version", "telemetry", "views", "service")
+SERVICE_KNOWS += ("base.ids", "base.config", "base.urls", "base.server_urls")
+SERVICE_KNOWS += ("resources",)  # the cores and the memory of its machine
 HISTORY = ("mrcore.storage.job_history.", "mrcore.storage.outputs.output_")  # and whose a place is
 PRIMITIVES = (
     "mrcore.kernels.system.process", "mrcore.storage.inputs.attachments", "mrcore.storage.filesystem.files",
@@ -65,28 +64,12 @@ PRIMITIVES = (
 STANDARD = {*sys.stdlib_module_names, "annotationlib"}  # also what newer Pythons have
 
 CORE = {"numpy", "xxhash", "lz4", "cloudpickle", "msgspec"}
-THIRD_PARTY = {  # packages that name what they use; all others may use all of CORE
-    **dict.fromkeys(
-        (
-            "errors",
-            "notes",
-            "urls",
-            "terminal",
-            "ids",
-            "version",
-            "config",
-            "resources",
-            "states",
-            "kernels",
-            "windowing",
-            "server_urls",
-        ),
-        frozenset(),
-    ),
+THIRD_PARTY = {  # packages and modules that name what they use; all others may use all of CORE
+    **dict.fromkeys(("base", "errors", "version", "resources", "kernels", "windowing"), frozenset()),
     "cluster": frozenset({"msgspec"}),  # states that are sent and kept
     "scheduler": frozenset({"msgspec"}),  # its journal records
     "wire": frozenset({"msgspec"}),
-    "findings": frozenset({"msgspec"}),
+    "base.findings": frozenset({"msgspec"}),
 }
 HOMES = {  # an optional dependency -> the only place that may import it
     "pyarrow": "mrcore.formats",
@@ -168,8 +151,8 @@ def banned_imports(tree: Tree) -> Iterator[Breach]:
 
 
 def service_knows_only_the_history(tree: Tree) -> Iterator[Breach]:
-    for path, package, module, target, _ in all_imports(tree):
-        is_known = target in SERVICE_KNOWS or module.startswith(HISTORY + PRIMITIVES)
+    for path, package, module, _, _ in all_imports(tree):
+        is_known = is_in(module, SERVICE_KNOWS) or module.startswith(HISTORY + PRIMITIVES)
         if package == "service" and module.startswith("mrcore.") and not is_known:
             yield Breach(path, f"imports {module}: the service has the command do that, and reads its records")
 
@@ -182,21 +165,22 @@ def sans_io_is_pure(tree: Tree) -> Iterator[Breach]:
 
 
 def wire_knows_errors_only(tree: Tree) -> Iterator[Breach]:
-    for path, package, module, target, _ in all_imports(tree):
-        if package == "wire" and module.startswith("mrcore.") and target not in WIRE_KNOWS | {"wire"}:
+    for path, package, module, _, _ in all_imports(tree):
+        if package == "wire" and module.startswith("mrcore.") and not is_in(module, (*WIRE_KNOWS, "wire")):
             yield Breach(path, f"imports {module}: a payload is opaque bytes to wire")
 
 
 def dependencies_stay_home(tree: Tree) -> Iterator[Breach]:
     for path, package, module, target, typing_only in all_imports(tree):
         importer = module_name(path)
+        allowed = THIRD_PARTY.get(importer.removeprefix("mrcore."), THIRD_PARTY.get(package, CORE))
         if module.startswith(("mrcore", ".")) or target in ("libc", "cpython", "cython"):
             continue
         if target in HOMES:
             home = HOMES[target]
             if not (home and f"{importer}.".startswith(f"{home}.")) and not (not home and typing_only):
                 yield Breach(path, f"imports {module}, whose home is {home or 'a stub file'}")
-        elif target not in STANDARD and target not in THIRD_PARTY.get(package, CORE):
+        elif target not in STANDARD and target not in allowed:
             yield Breach(path, f"imports {module}, which {package or 'mrcore'} may not depend on")
 
 
@@ -254,7 +238,7 @@ RULES: dict[Rule, dict[str, str]] = {  # each rule with sources that break it
         "mrcore/scheduler/job.py": "def f():\n    import os.path",
         "mrcore/windowing/trigger.py": "if TYPE_CHECKING:\n    import time",
     },
-    wire_knows_errors_only: {"mrcore/wire/payloads.py": "from mrcore import config"},
+    wire_knows_errors_only: {"mrcore/wire/payloads.py": "from mrcore.base import config"},
     dependencies_stay_home: {
         "mrcore/engine/arrow.py": "import pyarrow.parquet",
         "mrcore/formats/text.py": "import fsspec",
@@ -275,7 +259,7 @@ CIRCLE = {
 
 SOUND = {  # what the rules must leave alone
     "mrcore/__init__.py": "if TYPE_CHECKING:\n    from mrcore.dataflow.dataset import read_text",
-    "mrcore/config.py": "from mrcore.errors import UsageError",
+    "mrcore/base/config.py": "from mrcore.errors import UsageError",
     "mrcore/wire/frames.py": "import msgspec\nfrom mrcore.errors import ProtocolError\nfrom mrcore.wire import x",
     "mrcore/scheduler/job.py": "if TYPE_CHECKING:\n    from random import Random",
     "mrcore/formats/parquet/pyarrow_reader.py": "import pyarrow\nimport numpy",

@@ -11,8 +11,8 @@ from data_ports import JOB, KEY, DataPort, relay
 from descriptors import none_left_open
 from xxhash import xxh3_64_digest
 
+from mrcore.base.ids import LossReason
 from mrcore.errors import BudgetError
-from mrcore.ids import LossReason
 from mrcore.net.certificates import own_certificate
 from mrcore.storage.intermediate.budget import DiskBudget
 from mrcore.transfer import fetch_asking

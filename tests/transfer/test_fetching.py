@@ -8,7 +8,7 @@ from data_ports import is_unsettled
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from mrcore.ids import LossReason
+from mrcore.base.ids import LossReason
 from mrcore.transfer.fetch_asking import CONNECTIONS_MAX, HOLDERS_MAX
 from mrcore.transfer.fetch_events import (
     Ask,

@@ -7,7 +7,7 @@ import random
 import pytest
 from data_ports import is_unsettled
 
-from mrcore.ids import LossReason
+from mrcore.base.ids import LossReason
 from mrcore.transfer.fetch_events import (
     Ask,
     BytesWritten,

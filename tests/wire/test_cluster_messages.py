@@ -12,8 +12,8 @@ from each import each
 from hypothesis import given, reject
 from hypothesis import strategies as st
 
+from mrcore.base.ids import NUMBER_MAX, STEP_NAME_MAX, AttemptId, CancelReason, FailureClass, LossReason
 from mrcore.errors import ProtocolError
-from mrcore.ids import NUMBER_MAX, STEP_NAME_MAX, AttemptId, CancelReason, FailureClass, LossReason
 from mrcore.wire import cluster_fields as fields
 from mrcore.wire import cluster_messages as wire
 from mrcore.wire import dataset_messages as datasets

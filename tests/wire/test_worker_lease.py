@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from mrcore.ids import AttemptId, FailureClass
+from mrcore.base.ids import AttemptId, FailureClass
 from mrcore.wire.cluster_messages import AttemptFailed, Heard, Registered
 from mrcore.wire.worker_lease import WorkerLease
 

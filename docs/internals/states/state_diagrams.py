@@ -14,7 +14,7 @@ import subprocess
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from mrcore.states import Row, Table
+    from mrcore.base.states import Row, Table
 
 KINDS = {
     **{kind: f"mrcore.scheduler.{kind}" for kind in ("job", "stage", "task", "attempt", "worker")},

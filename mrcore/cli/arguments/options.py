@@ -219,7 +219,7 @@ def keys_of(arguments: argparse.Namespace) -> KeyExtraction:
 
 def options_of(arguments: argparse.Namespace) -> Options:
     """Returns how to run the job, as the arguments of :func:`add_common` say."""
-    from mrcore.config import parse_size
+    from mrcore.base.config import parse_size
     from mrcore.plan.options import Options, RetryPolicy, parse_split
 
     retries = RetryPolicy(arguments.max_attempts, 0, arguments.speculation == "auto", arguments.task_timeout)
@@ -236,7 +236,7 @@ def options_of(arguments: argparse.Namespace) -> Options:
 
 
 def number_or_text(text: str) -> int | str:
-    from mrcore.skip_limit import number_or_text
+    from mrcore.base.skip_limit import number_or_text
 
     return number_or_text(text)
 

@@ -7,13 +7,13 @@ import functools
 import os
 import re
 
+from mrcore.base.urls import is_url
 from mrcore.cli.arguments.input_options import columnar_form_of, delimiter_of, input_paths, types_of
 from mrcore.cli.arguments.options import add_form
 from mrcore.cli.arguments.server_options import add_topic_input, names_server
 from mrcore.cli.parser import Parser
 from mrcore.errors import InputError, UsageError, shown
 from mrcore.formats.registry import COLUMNAR
-from mrcore.urls import is_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -152,7 +152,7 @@ def _note_header_of_text(table: Table) -> None:
     """Says so if a file that is named like plain text loses its first line to a header that nobody has stated."""
     path = os.fsdecode(table.paths[0])
     if getattr(table.form, "names", None) is None and re.search(_TEXT_NAME, path):
-        from mrcore.notes import note
+        from mrcore.base.notes import note
 
         note(
             f"{path} is read as CSV of one column, and its first line is taken for the header: add --no-header if it "

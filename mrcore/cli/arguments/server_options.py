@@ -95,6 +95,6 @@ def names_server(*paths: str | None) -> bool:
     """Whether any of these inputs or outputs is a topic or a database."""
     if not (urls := [path for path in paths if path and "://" in path]):
         return False
-    from mrcore.server_urls import server_kind
+    from mrcore.base.server_urls import server_kind
 
     return any(map(server_kind, urls))

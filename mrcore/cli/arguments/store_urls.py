@@ -5,15 +5,15 @@ from __future__ import annotations
 import argparse
 import os
 
+from mrcore.base.urls import is_url, refuse_folded, refuse_url
 from mrcore.cli.arguments.server_options import names_server
 from mrcore.cli.parser import parser_of
-from mrcore.urls import is_url, refuse_folded, refuse_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from mrcore.urls import StoredObject
+    from mrcore.base.urls import StoredObject
 
 _LOCAL = ("FILE", "DIR", "STATE", "VIEW", "JOB.py[:NAME]")  # metavars
 _ANYWHERE = ("paths", "schema", "skipped", "files0_from", "otlp")  # whatever their metavar is

@@ -95,12 +95,12 @@ def run_put(arguments: argparse.Namespace, closed: set[int]) -> int:
 
 def _parts(paths: Sequence[str], *, all_files: bool) -> list[PartSource]:
     """Returns the files that paths stand for. In a folder, they keep the names that they have there."""
+    from mrcore.base.urls import is_url
     from mrcore.distributed.datasets.dataset_writer import PartSource
     from mrcore.formats.codecs.compressed import HEAD_BYTES, compression_of
     from mrcore.formats.discovery.inputs import find_inputs, without_extras
     from mrcore.formats.discovery.paths import copied_paths
     from mrcore.storage.inputs.mapped import sample
-    from mrcore.urls import is_url
 
     found: dict[str, PartSource] = {}
     for given in paths if all_files else map(os.fsdecode, without_extras([*map(os.fsencode, copied_paths(paths))])):

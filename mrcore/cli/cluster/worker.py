@@ -83,7 +83,7 @@ def add_parser(verbs: Commands) -> None:
 def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     """Runs the worker until a signal ends it."""
     from mrcore import resources
-    from mrcore.config import parse_size
+    from mrcore.base.config import parse_size
     from mrcore.distributed.worker.claim import default_folder
     from mrcore.distributed.worker.start import WorkerPlan, WorkerService, chosen_data_port
     from mrcore.errors import UsageError

@@ -5,7 +5,7 @@ These are tables only. :mod:`mrcore.cli.guesses.advice` looks into them, and the
 
 from __future__ import annotations
 
-from mrcore.tuples import NamedTuple
+from mrcore.base.tuples import NamedTuple
 
 
 class Recipe(NamedTuple):

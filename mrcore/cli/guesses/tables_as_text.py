@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import argparse
 
+from mrcore.base.notes import note
 from mrcore.cli.guesses import equivalents as known
 from mrcore.cli.guesses.recipes import written
 from mrcore.cli.parser import Unstated
-from mrcore.notes import note
 
 
 def note_table_as_text(arguments: argparse.Namespace, path: str) -> None:

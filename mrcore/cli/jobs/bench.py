@@ -69,11 +69,11 @@ def add_parser(verbs: Commands) -> None:
 
 def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     """Runs the verb and returns the exit status."""
+    from mrcore.base.notes import note
     from mrcore.bench.sweep import checked_options, run_sweep
     from mrcore.bench.table import by_job, table_of
     from mrcore.cli.jobs.bench_jobs import jobs_of
     from mrcore.cli.printing.tables import table
-    from mrcore.notes import note
 
     options = checked_options(
         _list(arguments, "workers", int),

@@ -8,6 +8,7 @@ import shlex
 import sys
 from collections.abc import Sequence
 
+from mrcore.base.urls import without_secrets
 from mrcore.bench.corpus import Corpus
 from mrcore.bench.report import Setting
 from mrcore.bench.trial import Job
@@ -16,7 +17,6 @@ from mrcore.cli.parser import below
 from mrcore.cli.parsing import parse
 from mrcore.errors import UsageError, shown
 from mrcore.formats.discovery.paths import copied_paths, table_paths
-from mrcore.urls import without_secrets
 
 _STANDARD = ("wordcount", "dedup", "dedup --near", "quality --rules gopher")
 _REFUSED = {

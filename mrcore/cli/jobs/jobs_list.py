@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import os
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.cli.printing.colour import GREEN, RED, YELLOW, painted
 from mrcore.cli.printing.output import write_out
 from mrcore.cli.printing.tables import table
 from mrcore.dataflow.display.terminal_table import cut, printable, terminal_width
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import time
 
+from mrcore.base.urls import is_url
 from mrcore.cli.arguments.store_urls import object_at, pieces_of
 from mrcore.cli.jobs.jobs_served import show_states
 from mrcore.cli.printing.output import write_out, write_pieces
@@ -15,7 +16,6 @@ from mrcore.storage.job_history.history_reader import RUNNING, StoredJob
 from mrcore.storage.job_history.history_served import RESULT
 from mrcore.storage.outputs.manifest import BYTES_MAX, parse_parts, read_parts
 from mrcore.storage.outputs.partfile import pieces_of_part
-from mrcore.urls import is_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import collections
 
+from mrcore.base.ids import step_name
 from mrcore.cli.printing.tables import clock, progress_text, table
 from mrcore.errors import shown
-from mrcore.ids import step_name
 from mrcore.storage.job_history.history_replay import COMMITTED, NUMBERS, replay_of
 
 TYPE_CHECKING = False

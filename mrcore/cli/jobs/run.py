@@ -9,15 +9,15 @@ import os
 import re
 import sys
 
+from mrcore.base.notes import note
+from mrcore.base.tuples import NamedTuple
+from mrcore.base.urls import is_url
 from mrcore.cli.arguments.input_options import input_paths
 from mrcore.cli.arguments.options import add_common, add_verb, check_streams, options_of, settle_output
 from mrcore.cli.arguments.server_options import add_server_output, names_server
 from mrcore.cli.parser import Commands
 from mrcore.cli.printing.output import check_open
 from mrcore.errors import InputError, MrcoreError, UsageError, UserCodeError, did_you_mean, shown
-from mrcore.notes import note
-from mrcore.tuples import NamedTuple
-from mrcore.urls import is_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -11,6 +11,7 @@ from collections.abc import Mapping
 
 import msgspec
 
+from mrcore.base.notes import note
 from mrcore.cli.arguments.input_options import input_paths
 from mrcore.cli.arguments.options import options_of
 from mrcore.cli.jobs.graph_run import perform, report, sink_of
@@ -22,7 +23,6 @@ from mrcore.hadoop.plan import StreamingStage, graph_of
 from mrcore.hadoop.properties import Properties
 from mrcore.hadoop.remedies import with_remedies
 from mrcore.hadoop.shipped_files import ShippedFiles
-from mrcore.notes import note
 from mrcore.plan.options import ATTEMPTS_MAX, Options
 from mrcore.storage.inputs.attachments import Attachments, variables_of
 from mrcore.storage.inputs.remote_files import dataset_of

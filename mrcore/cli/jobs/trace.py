@@ -41,9 +41,9 @@ def add_parser(verbs: Commands) -> None:
 
 def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     """Writes the trace."""
+    from mrcore.base.urls import is_url
     from mrcore.storage.job_history.history_reader import find_job
     from mrcore.telemetry.trace_files import trace_file
-    from mrcore.urls import is_url
 
     form = arguments.format or FORMATS[0]
     output = arguments.output

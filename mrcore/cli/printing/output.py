@@ -8,8 +8,8 @@ from __future__ import annotations
 
 import sys
 
+from mrcore.base.terminal import discard_output, escape_controls, escape_pieces, needs_escapes
 from mrcore.errors import OutputExistsError
-from mrcore.terminal import discard_output, escape_controls, escape_pieces, needs_escapes
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

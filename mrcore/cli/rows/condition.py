@@ -17,10 +17,10 @@ import contextlib
 import operator
 import re
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.dataflow.expr.expressions import Expr, col, lit
 from mrcore.engine.expr.expressions import columns_in
 from mrcore.errors import UsageError, did_you_mean
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

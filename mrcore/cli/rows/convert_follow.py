@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import argparse
 
+from mrcore.base.notes import note
 from mrcore.cli.arguments.server_options import names_server
 from mrcore.cli.printing.output import check_open
 from mrcore.cli.rows.row_steps import filtered, needs_all_rows, selected
 from mrcore.errors import UsageError
-from mrcore.notes import note
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

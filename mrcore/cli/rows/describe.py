@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 
+from mrcore.base.terminal import needs_escapes
 from mrcore.cli.arguments.options import add_compression, add_verb, check_streams, number_or_text
 from mrcore.cli.arguments.output_options import add_raw_control_chars
 from mrcore.cli.arguments.row_options import add_rows, rows_of
@@ -11,7 +12,6 @@ from mrcore.cli.parser import Commands, add_verbose
 from mrcore.cli.printing.output import check_open, write_out, write_pieces
 from mrcore.cli.rows.row_steps import CONDITIONS_HELP, add_select, add_where, filtered, selected
 from mrcore.errors import InputError, UsageError
-from mrcore.terminal import needs_escapes
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

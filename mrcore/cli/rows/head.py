@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import argparse
 
+from mrcore.base.notes import note
+from mrcore.base.terminal import needs_escapes
 from mrcore.cli.arguments.options import add_compression, add_verb, check_streams, number_or_text
 from mrcore.cli.arguments.output_options import add_raw_control_chars
 from mrcore.cli.arguments.row_options import add_rows, rows_of
@@ -19,8 +21,6 @@ from mrcore.cli.rows.row_steps import (
     with_row_steps,
 )
 from mrcore.errors import UsageError
-from mrcore.notes import note
-from mrcore.terminal import needs_escapes
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -6,10 +6,10 @@ import argparse
 import os
 from typing import Any
 
+from mrcore.base.server_urls import KAFKA, database_url, server_kind, topic_url
 from mrcore.cli.arguments.input_options import delimiter_of, types_of
 from mrcore.cli.servers.usage import output_format, partition_numbers
 from mrcore.errors import UsageError
-from mrcore.server_urls import KAFKA, database_url, server_kind, topic_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -6,8 +6,8 @@ import argparse
 import contextlib
 import re
 
+from mrcore.base.notes import rewritten_notes
 from mrcore.errors import MrcoreError, UserCodeError
-from mrcore.notes import rewritten_notes
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

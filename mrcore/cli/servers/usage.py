@@ -5,10 +5,7 @@ from __future__ import annotations
 import argparse
 import re
 
-from mrcore.cli.arguments.server_options import MESSAGE_FORMATS, SERVER_OUTPUT, TOPIC_INPUT, given_flags
-from mrcore.cli.parser import parser_of
-from mrcore.errors import UsageError, shown
-from mrcore.server_urls import (
+from mrcore.base.server_urls import (
     DATABASE_FORM,
     KAFKA,
     POSTGRES,
@@ -19,6 +16,9 @@ from mrcore.server_urls import (
     server_kind,
     topic_url,
 )
+from mrcore.cli.arguments.server_options import MESSAGE_FORMATS, SERVER_OUTPUT, TOPIC_INPUT, given_flags
+from mrcore.cli.parser import parser_of
+from mrcore.errors import UsageError, shown
 
 PARTITIONS_MAX = 1 << 20
 _PLACES = ("PATH", "FILE", "DIR", "STATE", "VIEW", "DIR|URL", "JOB.py[:NAME]", "PATH=WEIGHT", "FILE|NAME")  # metavars

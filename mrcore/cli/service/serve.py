@@ -116,7 +116,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     except ModuleNotFoundError as error:
         if (error.name or "").startswith("mrcore"):
             raise
-        from mrcore.extras import install_advice
+        from mrcore.base.extras import install_advice
 
         raise UsageError(f"the service needs {error.name}: {install_advice('service')}") from error
     use_state(arguments)
@@ -161,8 +161,8 @@ def _listen(scheme: str, address: Address, endpoint: Endpoint, names: list[str])
 
 
 def _settings(arguments: argparse.Namespace, address: Address) -> Settings:
+    from mrcore.base.config import parse_size
     from mrcore.cli.service.submitted_verbs import grammar
-    from mrcore.config import parse_size
     from mrcore.resources import available_memory
     from mrcore.service.settings import Settings
     from mrcore.windowing.times import parse_duration
@@ -224,8 +224,8 @@ def _check_border(settings: Settings, arguments: argparse.Namespace) -> None:
 
 
 def _roots(given: list[str]) -> tuple[str, ...]:
+    from mrcore.base.urls import is_url
     from mrcore.service.allowed import allowed_prefix
-    from mrcore.urls import is_url
 
     roots = [allowed_prefix(one) if is_url(one) else _folder(one, "--allow") for one in given]
     return tuple(sorted(roots, key=is_url))  # jobs run in the first folder

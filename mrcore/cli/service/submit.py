@@ -9,12 +9,12 @@ import itertools
 import os
 import re
 
+from mrcore.base.notes import note
 from mrcore.cli.arguments.options import INPUT_HELP
 from mrcore.cli.parser import WIDTH, Commands, Parser, add_command, below
 from mrcore.cli.printing.output import check_open, write_note, write_out
 from mrcore.cli.service.submitted_verbs import NOT_SUBMITTED, PATH_METAVARS, add_verbs, field_of, named_actions
 from mrcore.errors import MrcoreError, UsageError
-from mrcore.notes import note
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -223,8 +223,8 @@ def _given(arguments: argparse.Namespace, name: str, action: argparse.Action) ->
 
 
 def _absolute(name: str, path: str) -> str:
+    from mrcore.base.urls import is_url
     from mrcore.service.settings import is_text
-    from mrcore.urls import is_url
 
     return path if is_url(path) or is_text(name, path, path) else os.path.abspath(path)
 
@@ -244,8 +244,8 @@ def _variables_of(arguments: argparse.Namespace) -> dict[str, str]:
 
 def _uploaded(arguments: argparse.Namespace, options: dict[str, object], *, is_local: bool) -> list[str]:
     """Returns the shipped files of a streaming job that are uploaded, and leaves only the others in its options."""
+    from mrcore.base.urls import is_url
     from mrcore.hadoop.syntax import path_of
-    from mrcore.urls import is_url
 
     lists = [[text] if os.path.lexists(text) else text.split(",") for text in arguments.files]
     shipped = [path_of(path) for paths in (arguments.file, *lists) for path in paths if path]

@@ -9,12 +9,12 @@ from __future__ import annotations
 import argparse
 import os
 
+from mrcore.base.urls import is_url
 from mrcore.cli.arguments.input_options import add_store
 from mrcore.cli.parser import Commands, add_command, add_verbose
 from mrcore.cli.printing.output import check_open, write_note, write_out
 from mrcore.cli.streams.stream_run import add_run
 from mrcore.errors import MrcoreError, UsageError, shown
-from mrcore.urls import is_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -6,15 +6,15 @@ import argparse
 import contextlib
 import os
 
+from mrcore.base.notes import note
+from mrcore.base.urls import is_url
 from mrcore.cli.arguments.options import settle_output
 from mrcore.cli.arguments.server_options import add_consumer_group, names_server
 from mrcore.cli.parser import Parser
 from mrcore.cli.printing.output import check_open
 from mrcore.cli.streams.stream_options import add_stream_options, stream_options_of
 from mrcore.errors import UsageError
-from mrcore.notes import note
 from mrcore.streaming.planner.stream_options import OPTIONS, flag_of
-from mrcore.urls import is_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -7,7 +7,9 @@ import contextlib
 import os
 import stat
 
-from mrcore import config, resources
+from mrcore import resources
+from mrcore.base import config
+from mrcore.base.urls import is_url, without_secrets
 from mrcore.cli.arguments.encoding_options import decoding_in
 from mrcore.cli.printing.output import write_note, write_pieces
 from mrcore.engine.search.file_search import FileSearch
@@ -20,7 +22,6 @@ from mrcore.errors import InputError, UsageError, shown
 from mrcore.storage.filesystem.files import reading
 from mrcore.storage.inputs import standard_input
 from mrcore.storage.inputs.mapped import STDIN, open_input
-from mrcore.urls import is_url, without_secrets
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -148,7 +149,7 @@ def _listing_of(arguments: argparse.Namespace, layout: Layout) -> Listing:
 
 
 def _note(text: str) -> None:
-    from mrcore.notes import note
+    from mrcore.base.notes import note
 
     note(text)
 

@@ -10,7 +10,8 @@ import contextlib
 import functools
 import os
 
-from mrcore import config, resources
+from mrcore import resources
+from mrcore.base import config
 from mrcore.cli.printing.output import check_open, write_pieces
 from mrcore.errors import BudgetError, InputError, OutputExistsError, UsageError, shown
 from mrcore.formats.codecs.compressed import HEAD_BYTES, compression_of
@@ -209,7 +210,7 @@ def _check(order: LineOrder, inputs: Sequence[Input], decoding: str, *, is_quiet
     if found is None:
         return 0
     if not is_quiet:
-        from mrcore.terminal import escape_pieces, needs_escapes
+        from mrcore.base.terminal import escape_pieces, needs_escapes
 
         text = b"sort: %s:%d: disorder: %s%c" % (shown_name(inputs[0].path), *found, order.terminator)
         with contextlib.suppress(OSError), open(2, "wb", closefd=False) as errors:

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 import argparse
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.cli.parser import below
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

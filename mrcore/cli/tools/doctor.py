@@ -7,13 +7,13 @@ import functools
 import os
 import sys
 
+from mrcore.base.urls import is_url, without_secrets
 from mrcore.cli.arguments.input_options import add_store
 from mrcore.cli.arguments.server_options import add_kafka_config, names_server
 from mrcore.cli.parser import Commands, add_command
 from mrcore.cli.printing.colour import GREEN, RED, YELLOW, painted
 from mrcore.cli.printing.output import write_out
 from mrcore.errors import MrcoreError, UsageError, shown
-from mrcore.urls import is_url, without_secrets
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -64,7 +64,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     """Prints one line per check. Returns 1 if any check failed."""
     import platform
 
-    from mrcore.server_urls import DATABASE_FORM, POSTGRES, server_kind
+    from mrcore.base.server_urls import DATABASE_FORM, POSTGRES, server_kind
     from mrcore.version import __version__
 
     if arguments.table is not None and POSTGRES not in map(server_kind, arguments.folders):
@@ -172,7 +172,7 @@ def _cores() -> str:
 
 
 def _memory() -> str:
-    from mrcore.config import show_size
+    from mrcore.base.config import show_size
     from mrcore.resources import address_space_limit, available_memory, memory_limits
 
     tightest = min(memory_limits(), key=lambda limit: limit.available, default=None)

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
+from mrcore.base.server_urls import DATABASE_FORM, KAFKA, database_url, server_kind, topic_url
 from mrcore.cli.printing.colour import GREEN, RED, YELLOW, painted
 from mrcore.cli.printing.output import write_out
 from mrcore.cli.servers.flags import as_flags
 from mrcore.errors import UsageError, shown
-from mrcore.server_urls import DATABASE_FORM, KAFKA, database_url, server_kind, topic_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -6,17 +6,17 @@ import contextlib
 import os
 import re
 
+from mrcore.base.urls import is_http, split_url
 from mrcore.errors import InputError, MrcoreError, UsageError
 from mrcore.storage.stores import access
 from mrcore.storage.stores.settings import accepted_url, configure_store, configured, settings_of
-from mrcore.urls import is_http, split_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from mrcore.base.urls import StoredObject
     from mrcore.cli.tools.doctor import Check
-    from mrcore.urls import StoredObject
 
 LISTED_MAX = 100
 PROBE = ".mrcore-probe-"  # readers skip hidden names

@@ -11,13 +11,13 @@ import itertools
 import os
 import sys
 
+from mrcore.base.urls import is_url
 from mrcore.cli.arguments.input_options import add_store
 from mrcore.cli.arguments.store_urls import named, object_at, pieces_of
 from mrcore.cli.parser import Commands, add_command, add_verbose
 from mrcore.cli.printing.output import check_open, write_out
 from mrcore.cli.tools.inspect_journal import journal_lines
 from mrcore.errors import CorruptionError, InputError, UsageError, shown
-from mrcore.urls import is_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -6,6 +6,7 @@ import os
 
 import msgspec
 
+from mrcore.base.notes import note
 from mrcore.connectors.files.cut import with_log
 from mrcore.connectors.files.descriptors import Descriptors
 from mrcore.connectors.files.identity import FileStatus, Key, Position, name_of, status_of
@@ -15,7 +16,6 @@ from mrcore.connectors.files.packed_file import Decompressors
 from mrcore.connectors.files.renamed_logs import RenamedLogs, log_of
 from mrcore.connectors.files.wake_up import WakeUp
 from mrcore.connectors.files.writers import Writer, Writers
-from mrcore.notes import note
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

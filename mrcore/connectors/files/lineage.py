@@ -18,7 +18,7 @@ from typing import Protocol
 
 import msgspec
 
-from mrcore.config import show_size
+from mrcore.base.config import show_size
 from mrcore.connectors.files.copies import Match
 from mrcore.connectors.files.identity import FileStatus, Key, Position, name_of, resolved, status_of
 from mrcore.connectors.files.idle_timer import LONG_AGO_S, IdleTimer

@@ -11,10 +11,10 @@ import importlib
 import io
 from typing import Any
 
+from mrcore.base.extras import install_advice
 from mrcore.connectors.kafka.avro_schema import VALUE, AvroSchema
 from mrcore.connectors.kafka.avro_values import READERS
 from mrcore.errors import BadRecordError, MrcoreError, UsageError, shown
-from mrcore.extras import install_advice
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

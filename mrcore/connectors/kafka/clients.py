@@ -7,8 +7,8 @@ import os
 import re
 from typing import Any
 
+from mrcore.base.extras import install_advice
 from mrcore.errors import AuthenticationError, MrcoreError, Unavailable, UsageError, reason, shown
-from mrcore.extras import install_advice
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

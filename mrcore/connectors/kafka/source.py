@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from typing import Any
 
+from mrcore.base.notes import note
 from mrcore.connectors.kafka.offsets import request_offsets, split_name
 from mrcore.connectors.kafka.reader import CONSUMER_SETTINGS, KafkaReader
 from mrcore.connectors.source_reader import SourcePartition
 from mrcore.connectors.sources import StreamSource
 from mrcore.errors import InputError, MrcoreError, Unavailable, did_you_mean
-from mrcore.notes import note
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -5,12 +5,12 @@ from __future__ import annotations
 import threading
 from typing import Any, NamedTuple
 
+from mrcore.base.notes import note
 from mrcore.connectors.messages.positions import is_below, offset_position
 from mrcore.connectors.outages import FIRST_CONTACT_S
 from mrcore.connectors.partitions import PartitionEnumerator
 from mrcore.connectors.source_reader import SourcePartition
 from mrcore.errors import InputError, MrcoreError, Unavailable, UsageError, UserCodeError, shown
-from mrcore.notes import note
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

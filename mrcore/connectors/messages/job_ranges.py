@@ -10,6 +10,8 @@ from typing import TypeVar
 
 from msgspec.structs import replace
 
+from mrcore.base.notes import note
+from mrcore.base.urls import stop_checks
 from mrcore.connectors import outages
 from mrcore.connectors.messages.enumerator import call_source, list_partitions
 from mrcore.connectors.messages.range_reader import RangeReader, check_log, listed_again, unavailable
@@ -17,8 +19,6 @@ from mrcore.engine.scan.job_sources import JobSource
 from mrcore.errors import Unavailable, shown
 from mrcore.formats.discovery.inputs import Input
 from mrcore.formats.discovery.message_ranges import MessageRange, SourceRanges
-from mrcore.notes import note
-from mrcore.urls import stop_checks
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

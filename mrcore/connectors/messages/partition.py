@@ -8,13 +8,13 @@ from typing import Any
 
 from xxhash import xxh3_64_intdigest
 
+from mrcore.base.findings import Kind, report
 from mrcore.connectors.messages.enumerator import Jumped, Listed, Outage, call_source, failure_of, list_partitions
 from mrcore.connectors.messages.positions import OffsetPosition, offset_position
 from mrcore.connectors.partitions import Halted, PartitionOpener, PartitionReader
 from mrcore.connectors.source_reader import Messages, ReadStatus
 from mrcore.engine.scan.message_rows import Batch, MessageRows, error_of, letter_of, report_tombstones
 from mrcore.errors import CorruptionError, InputError, MrcoreError, Unavailable, UsageError, shown
-from mrcore.findings import Kind, report
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -29,7 +29,7 @@ def import_psycopg() -> Any:
     try:
         import psycopg
     except ImportError as error:
-        from mrcore.extras import install_advice
+        from mrcore.base.extras import install_advice
 
         raise UsageError(f"PostgreSQL needs psycopg: {install_advice('postgres')} ({one_line(error)})") from error
     return psycopg

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from mrcore.base.notes import note
 from mrcore.connectors.postgres.column_types import RowColumn
 from mrcore.connectors.postgres.copy_text import quote_end_markers, replace_invalid_text
 from mrcore.connectors.postgres.cursors import CURSORS, StoredCursor, lock_creation, lock_stream
@@ -11,7 +12,6 @@ from mrcore.connectors.postgres.tables import check_name, listed, read_table
 from mrcore.connectors.sinks import SinkContext, SinkCursor, StreamSink
 from mrcore.engine.column_names import BOUNDS
 from mrcore.errors import UsageError, did_you_mean, shown
-from mrcore.notes import note
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

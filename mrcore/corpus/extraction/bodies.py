@@ -13,7 +13,7 @@ import re
 import zlib
 from typing import Any
 
-from mrcore.config import KIB
+from mrcore.base.config import KIB
 from mrcore.corpus.extraction.removals import CONTENT_MAX, RemovedPage
 from mrcore.corpus.extraction.warc_records import values_of
 

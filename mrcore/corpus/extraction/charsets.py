@@ -11,7 +11,7 @@ import contextlib
 import functools
 import re
 
-from mrcore.config import KIB
+from mrcore.base.config import KIB
 from mrcore.corpus.extraction.removals import RemovedPage
 from mrcore.corpus.extraction.responses import charset_in
 

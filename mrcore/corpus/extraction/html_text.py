@@ -5,12 +5,12 @@ from __future__ import annotations
 import functools
 from typing import Any
 
+from mrcore.base.extras import install_advice
 from mrcore.corpus.extraction.charsets import PageDecoder, check_readable
 from mrcore.corpus.extraction.html_limits import DEPTH_MAX, check_markup
 from mrcore.corpus.extraction.removals import RemovedPage
 from mrcore.corpus.extraction.responses import page_of
 from mrcore.errors import UsageError
-from mrcore.extras import install_advice
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

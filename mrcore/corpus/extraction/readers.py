@@ -13,7 +13,8 @@ import os
 
 import msgspec
 
-from mrcore.config import MIB, show_size
+from mrcore.base.config import MIB, show_size
+from mrcore.base.urls import without_secrets
 from mrcore.corpus.extraction.charsets import check_readable
 from mrcore.corpus.extraction.html_text import HtmlExtractor, PageTooLarge
 from mrcore.corpus.extraction.removals import CONTENT_MAX, RemovedPage
@@ -30,7 +31,6 @@ from mrcore.kernels.corpus.documents import Arena
 from mrcore.storage.filesystem.files import reading
 from mrcore.storage.inputs.mapped import open_input, read_unchanged, shown_name
 from mrcore.storage.inputs.remote_files import read_at
-from mrcore.urls import without_secrets
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

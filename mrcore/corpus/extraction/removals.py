@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from mrcore.config import MIB
+from mrcore.base.config import MIB
 
 CONTENT_MAX = 16 * MIB  # of a record, and of its body after decompression; Common Crawl cuts pages at 5 MiB
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import re
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.corpus.extraction.bodies import decoded_body, is_binary
 from mrcore.corpus.extraction.removals import CONTENT_MAX, RemovedPage
 from mrcore.corpus.extraction.warc_records import values_of
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

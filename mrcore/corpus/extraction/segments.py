@@ -5,7 +5,7 @@ A task sees one file at a time, so a record whose segments lie in several files 
 
 from __future__ import annotations
 
-from mrcore.config import MIB
+from mrcore.base.config import MIB
 from mrcore.corpus.extraction.removals import CONTENT_MAX
 from mrcore.corpus.extraction.warc_records import PEEKED_BYTES, values_of
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from mrcore.config import KIB, MIB
+from mrcore.base.config import KIB, MIB
 from mrcore.engine.spec import Span
 from mrcore.errors import UsageError
 

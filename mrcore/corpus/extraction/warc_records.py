@@ -9,11 +9,11 @@ from __future__ import annotations
 import re
 import sys
 
-from mrcore.config import KIB, MIB
+from mrcore.base.config import KIB, MIB
+from mrcore.base.tuples import NamedTuple
 from mrcore.corpus.extraction.removals import CONTENT_MAX
 from mrcore.corpus.warc import is_arc
 from mrcore.kernels.corpus.warc import INCOMPLETE, parse_header
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

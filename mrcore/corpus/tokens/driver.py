@@ -6,13 +6,13 @@ import array
 import bisect
 import itertools
 
+from mrcore.base.notes import note
 from mrcore.corpus.task import FIRST, read_of
 from mrcore.engine.needs import WHOLE
 from mrcore.engine.spec import PartWrite
 from mrcore.errors import InputError, UsageError, shown
 from mrcore.formats.text.token_ids import vocabulary_of
 from mrcore.kernels.corpus.shards import LENGTHS, STREAMS
-from mrcore.notes import note
 from mrcore.storage.outputs.partfile import read_part
 
 TYPE_CHECKING = False

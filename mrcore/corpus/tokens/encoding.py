@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import struct
 
-from mrcore.config import show_size
+from mrcore.base.config import show_size
 from mrcore.corpus.steps import Mix, Tokenize
 from mrcore.corpus.task import FIRST, OWN
 from mrcore.corpus.tokens.layouts import DTYPES

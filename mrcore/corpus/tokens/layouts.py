@@ -10,8 +10,8 @@ import itertools
 import os
 import struct
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.plan.physical.outputs import TokenShards
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import Any
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.dataflow.arguments import explains_calls, whole_number
 from mrcore.dataflow.diagnostics.guesses import CallError
 from mrcore.errors import UsageError
 from mrcore.kernels.values.value import DECIMALS
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -6,6 +6,7 @@ import datetime
 import functools
 from typing import Any
 
+from mrcore.base.notes import note
 from mrcore.dataflow.arguments import operator_name
 from mrcore.dataflow.methods.row_methods import concatenated
 from mrcore.engine.expr.expressions import Call, Col
@@ -13,7 +14,6 @@ from mrcore.engine.keyed.keyed_process import KeyedProcess
 from mrcore.engine.keyed.steps import AsofJoin, IntervalJoin, Process, right_name
 from mrcore.errors import UsageError
 from mrcore.formats.row_form import NUMBERS, Column
-from mrcore.notes import note
 from mrcore.plan import nodes
 from mrcore.plan.clocks import clocked, is_event_time, is_operator, timed_origins
 from mrcore.plan.joins import joined_columns, renamed

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import functools
 
+from mrcore.base.notes import note
 from mrcore.connectors.kafka.avro import AvroDecoder, schema_id_of
 from mrcore.connectors.kafka.avro_schema import common_type
 from mrcore.connectors.kafka.source import KafkaSource
@@ -11,7 +12,6 @@ from mrcore.connectors.messages.message_input import sample_of
 from mrcore.connectors.outages import FIRST_CONTACT_S, Outages
 from mrcore.dataflow.readers.message_tables import MessageTable
 from mrcore.errors import AuthenticationError, BadRecordError, InputError, UsageError, did_you_mean
-from mrcore.notes import note
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -10,13 +10,13 @@ import datetime
 from collections.abc import Iterable, Mapping
 from typing import Any
 
+from mrcore.base.notes import note
 from mrcore.errors import UsageError
 from mrcore.formats.arrow.arrow_library import import_pyarrow, size_of
 from mrcore.formats.arrow.arrow_types import without_views
 from mrcore.formats.discovery.held_files import held_file
 from mrcore.formats.row_form import Arrow, file_format
 from mrcore.formats.schemas.table_columns import find_table_columns
-from mrcore.notes import note
 from mrcore.plan.nodes import Items
 from mrcore.plan.tables import columnar_table
 

@@ -9,6 +9,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from mrcore.base.notes import rewritten_notes
 from mrcore.connectors.messages.message_input import MessageInput, sample_of
 from mrcore.connectors.outages import FIRST_CONTACT_S, Outages
 from mrcore.dataflow.dataset import Dataset
@@ -18,7 +19,6 @@ from mrcore.errors import BadRecordError, InputError, UsageError
 from mrcore.formats.csv.csv_dialect import CsvOptions
 from mrcore.formats.discovery.paths import MessagePaths, Paths, table_paths
 from mrcore.formats.row_form import Csv
-from mrcore.notes import rewritten_notes
 from mrcore.plan.tables import csv_table, json_table
 
 TYPE_CHECKING = False

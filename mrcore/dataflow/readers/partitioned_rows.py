@@ -9,6 +9,7 @@ from __future__ import annotations
 import time
 from typing import Any
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.dataflow.arguments import explains_calls
 from mrcore.dataflow.dataset import Dataset
 from mrcore.dataflow.expr.expressions import Expr
@@ -16,7 +17,6 @@ from mrcore.dataflow.expr.placeholders import placeholders_in
 from mrcore.formats.discovery.paths import like, options_of
 from mrcore.plan.partition_filter import conditions_on, filtered_table, partition_table
 from mrcore.plan.reader_flags import naming_arguments
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

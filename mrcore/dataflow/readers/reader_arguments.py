@@ -10,9 +10,9 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from mrcore.base.notes import rewritten_notes
 from mrcore.dataflow.arguments import explains_calls, types_of, whole_number
 from mrcore.errors import UsageError
-from mrcore.notes import rewritten_notes
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -10,14 +10,14 @@ import os
 from collections.abc import Mapping
 from typing import Any, Literal, TypeVar, overload
 
+from mrcore.base.notes import rewritten_notes
+from mrcore.base.urls import is_url
 from mrcore.dataflow.arguments import Path, explains_calls, paths_of, warn
 from mrcore.dataflow.lineage import Call, record
 from mrcore.errors import MrcoreError, UsageError, short_tracebacks
 from mrcore.executors.job_modules import COLUMNAR, ROWS
 from mrcore.executors.local.early import start_for_native, start_for_objects
 from mrcore.formats.discovery.paths import Paths, table_paths, text_paths
-from mrcore.notes import rewritten_notes
-from mrcore.urls import is_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

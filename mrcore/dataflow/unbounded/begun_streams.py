@@ -10,9 +10,9 @@ import functools
 
 from msgspec.structs import replace
 
+from mrcore.base.notes import note
 from mrcore.errors import UsageError, shown
 from mrcore.formats.row_form import TextLines
-from mrcore.notes import note
 from mrcore.plan.nodes import Ends, Scan, Table, Write, rebuild, walk
 from mrcore.plan.rewrite.line_tables import read_line_tables
 from mrcore.streaming.planner.begun_columns import (

@@ -10,8 +10,8 @@ import functools
 import os
 from typing import Any
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.dataflow.arguments import path_of
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

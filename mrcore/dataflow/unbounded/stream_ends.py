@@ -6,6 +6,7 @@ import os
 from inspect import isasyncgenfunction, iscoroutinefunction, isgeneratorfunction
 from typing import Any
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.connectors.sinks import StreamSink
 from mrcore.dataflow.arguments import Path, function_of, path_of
 from mrcore.dataflow.external_sinks import sink_for, staged_write
@@ -14,7 +15,6 @@ from mrcore.engine.column_names import BOUNDS
 from mrcore.errors import UsageError, did_you_mean
 from mrcore.plan.nodes import Node, Write
 from mrcore.plan.properties import columns_of, element_type
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import os
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.dataflow.arguments import Path, path_of
 from mrcore.errors import UsageError, shown
-from mrcore.tuples import NamedTuple
 from mrcore.views.reader import ServedView
 
 TYPE_CHECKING = False

@@ -10,6 +10,7 @@ import socket
 import threading
 import time
 
+from mrcore.base.ids import parse_task
 from mrcore.cluster.chord.identifiers import place_of
 from mrcore.distributed.coordinator.loopback_workers import are_loopback
 from mrcore.distributed.members.contact import parse_contact
@@ -18,7 +19,6 @@ from mrcore.distributed.members.node import COORDINATOR, MemberNode, Self
 from mrcore.distributed.members.ring import CONFIG
 from mrcore.distributed.worker.start import open_data_port, own_host
 from mrcore.errors import MrcoreError, UsageError
-from mrcore.ids import parse_task
 from mrcore.net.addresses import Address, parse_addresses, resolve
 from mrcore.wire.cluster_fields import PLAIN
 from mrcore.wire.member_keys import KEYS_MAX, MemberKeys

@@ -14,9 +14,9 @@ from __future__ import annotations
 
 from collections import Counter
 
+from mrcore.base.ids import AttemptId, FailureClass, LossReason, job_of_step
 from mrcore.distributed.coordinator.cluster_view import view_of
 from mrcore.distributed.coordinator.process_times import ProcessTimes
-from mrcore.ids import AttemptId, FailureClass, LossReason, job_of_step
 from mrcore.scheduler import actions, events
 from mrcore.scheduler.records import AttemptCommitted, JobAdmitted, JobEnded, OutputLost
 from mrcore.telemetry.metrics import Histogram, Metric, metrics_text

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections import Counter
 
+from mrcore.base.ids import job_of_step
 from mrcore.distributed.driver.checked_jobs import told_eviction
-from mrcore.ids import job_of_step
 from mrcore.scheduler.worker import TABLE
 from mrcore.wire.cluster_fields import TEXT_MAX, clipped
 from mrcore.wire.view_messages import SeenEviction, SeenJob, SeenRefusal, SeenWorker, View

@@ -7,11 +7,11 @@ from __future__ import annotations
 
 import msgspec
 
+from mrcore.base.ids import LossReason, job_of_step
 from mrcore.distributed.driver.checked_jobs import told_eviction
 from mrcore.errors import AuthenticationError, ProtocolError
 from mrcore.executors.coordinator.observer import Observer
 from mrcore.executors.coordinator.wire_adapter import parse_output_name
-from mrcore.ids import LossReason, job_of_step
 from mrcore.scheduler import actions, events
 from mrcore.scheduler.records import (
     DatasetRemoved,

@@ -28,10 +28,10 @@ from mrcore.wire.view_messages import AskView
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from mrcore.base.ids import AttemptId
     from mrcore.distributed.coordinator.server import ClusterServer
     from mrcore.distributed.driver.submissions import Submission
     from mrcore.executors.coordinator.session import Connection
-    from mrcore.ids import AttemptId
     from mrcore.wire.view_messages import SeenLog
 
 

@@ -19,8 +19,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from mrcore.base.ids import AttemptId, LossReason
     from mrcore.executors.coordinator.coordinator import Batch, Coordinator
-    from mrcore.ids import AttemptId, LossReason
     from mrcore.storage.inputs.blobs import BlobStore
     from mrcore.wire.stamped_frames import Clock
 

@@ -10,8 +10,8 @@ import contextlib
 import threading
 import time
 
+from mrcore.base.ids import LossReason
 from mrcore.errors import MrcoreError
-from mrcore.ids import LossReason
 from mrcore.net.port_tls import dialler_context
 from mrcore.transfer.fetch_connection import FetchConnection
 from mrcore.wire.fetch_messages import KEY_BYTES
@@ -21,8 +21,8 @@ if TYPE_CHECKING:
     import ssl
     from collections.abc import Callable
 
+    from mrcore.base.ids import AttemptId
     from mrcore.executors.coordinator.coordinator import Coordinator
-    from mrcore.ids import AttemptId
     from mrcore.net.event_loop import EventLoop
 
 ANSWER_S = 5.0

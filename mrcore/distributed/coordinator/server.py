@@ -20,6 +20,7 @@ import os
 import select
 from typing import NamedTuple
 
+from mrcore.base.ids import job_of_step
 from mrcore.distributed.contained import contained
 from mrcore.distributed.coordinator.backend import FileBackend
 from mrcore.distributed.coordinator.cluster_members import ClusterMembers
@@ -41,7 +42,6 @@ from mrcore.executors.coordinator.clock_watch import ClockWatch
 from mrcore.executors.coordinator.coordinator import Coordinator
 from mrcore.executors.coordinator.replicated_log import DeposedError
 from mrcore.executors.coordinator.settings import Settings
-from mrcore.ids import job_of_step
 from mrcore.scheduler.config import SchedulerConfig
 from mrcore.scheduler.records import DriverLeft
 from mrcore.wire import driver_messages as told
@@ -52,10 +52,10 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from mrcore.base.ids import AttemptId
     from mrcore.distributed.coordinator.backend import CoordinatorBackend
     from mrcore.distributed.driver.submissions import Submission
     from mrcore.executors.coordinator.coordinator import Batch
-    from mrcore.ids import AttemptId
     from mrcore.net.addresses import Address
     from mrcore.net.greeting import Known
     from mrcore.net.tokens import TokenSource

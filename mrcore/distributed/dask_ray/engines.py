@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from mrcore.base.extras import install_advice
 from mrcore.errors import UsageError
-from mrcore.extras import install_advice
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

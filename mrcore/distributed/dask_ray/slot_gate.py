@@ -15,8 +15,8 @@ import time
 from collections import Counter
 from typing import NamedTuple
 
+from mrcore.base.ids import AttemptId, FailureClass
 from mrcore.distributed.worker.coordinator_link import CoordinatorLink
-from mrcore.ids import AttemptId, FailureClass
 from mrcore.net.unix_socket import is_ours, listen
 from mrcore.wire import cluster_messages as wire
 from mrcore.wire.cluster_fields import RunningAttempt

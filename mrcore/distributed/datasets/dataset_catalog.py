@@ -13,11 +13,11 @@ import time
 from collections.abc import Sequence
 from typing import NamedTuple, Protocol
 
+from mrcore.base.ids import parse_task
 from mrcore.distributed.datasets.orphans import Orphans
 from mrcore.distributed.datasets.part_places import is_sound
 from mrcore.distributed.datasets.part_upkeep import PartUpkeep, Wanted
 from mrcore.errors import ProtocolError
-from mrcore.ids import parse_task
 from mrcore.scheduler.records import DatasetPart, DatasetRemoved, DatasetWritten
 from mrcore.scheduler.worker import GONE
 from mrcore.wire import dataset_messages as wire

@@ -11,10 +11,10 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from typing import Literal, NamedTuple
 
+from mrcore.base.notes import note
 from mrcore.distributed.datasets.part_upkeep import AWAY_S
 from mrcore.distributed.driver.question import ask
 from mrcore.errors import InputError
-from mrcore.notes import note
 from mrcore.transfer.remote_reader import CUT, DataConnection
 from mrcore.wire.dataset_messages import DatasetFound, FindDataset, Holder, list_name
 from mrcore.wire.fetch_messages import Kind

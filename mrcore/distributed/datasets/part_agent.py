@@ -12,12 +12,12 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
+from mrcore.base.ids import job_of_step
 from mrcore.distributed.contained import told
 from mrcore.distributed.datasets.part_port import PartPort
 from mrcore.distributed.datasets.part_scrubber import PartScrubber
 from mrcore.distributed.datasets.part_store import PartStore
 from mrcore.errors import InputError, MrcoreError
-from mrcore.ids import job_of_step
 from mrcore.storage.inputs.remote_files import CLUSTER, RemoteFile, find_remote
 from mrcore.transfer.part_reader import PartReader
 from mrcore.transfer.served_file import is_output

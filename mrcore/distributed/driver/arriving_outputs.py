@@ -11,10 +11,10 @@ import contextlib
 import os
 from typing import Protocol
 
+from mrcore.base.ids import AttemptId, LossReason, parse_attempt
 from mrcore.distributed.driver.job_runs import shown_attempt
 from mrcore.engine.needs import WHOLE
 from mrcore.errors import MrcoreError
-from mrcore.ids import AttemptId, LossReason, parse_attempt
 from mrcore.storage.filesystem.files import publish
 from mrcore.storage.outputs.marked_folder import is_in
 from mrcore.storage.outputs.part_list import is_as_written, read_list

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
+from mrcore.base.ids import AttemptId
 from mrcore.distributed.driver.job_runs import shown_attempt
 from mrcore.engine.spec import PartWrite
 from mrcore.errors import UsageError
 from mrcore.executors.job_events import Noted
-from mrcore.ids import AttemptId
 from mrcore.scheduler.checkers import agreeing
 from mrcore.scheduler.records import AnswerGiven, WorkerEvicted
 

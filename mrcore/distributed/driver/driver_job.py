@@ -14,6 +14,7 @@ from typing import NamedTuple
 
 import msgspec
 
+from mrcore.base.ids import AttemptId, FailureClass, LossReason
 from mrcore.distributed.builds import own_build
 from mrcore.distributed.contained import told
 from mrcore.distributed.driver.arriving_outputs import ArrivingOutputs
@@ -24,7 +25,6 @@ from mrcore.errors import InputUnavailableError, MrcoreError, ProtocolError
 from mrcore.executors.base import error_of
 from mrcore.executors.job_events import Noted, WorkerBegan
 from mrcore.executors.local.attempt_reports import AttemptReports
-from mrcore.ids import AttemptId, FailureClass, LossReason
 from mrcore.scheduler.ledger import JobLedger, Ledger, decode_ledger
 from mrcore.scheduler.records import AnswerGiven, AttemptCommitted, OutputLost, WorkerEvicted, decode_record
 from mrcore.scheduler.spec import NO_BUILD

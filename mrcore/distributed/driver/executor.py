@@ -15,6 +15,7 @@ import time
 
 from msgspec.structs import replace
 
+from mrcore.base.ids import AttemptId, parse_attempt
 from mrcore.distributed.builds import own_build
 from mrcore.distributed.driver.arriving_outputs import find_earlier
 from mrcore.distributed.driver.checked_jobs import CHECKED_BYTES, check_targets, told_cost
@@ -31,7 +32,6 @@ from mrcore.executors.local.executor import job_options
 from mrcore.executors.local.pool import worker_pool
 from mrcore.executors.local.step_tasks import StepTasks
 from mrcore.executors.local.worker_slot import JobRecorder
-from mrcore.ids import AttemptId, parse_attempt
 from mrcore.net.event_loop import STOPPED
 from mrcore.scheduler.spec import JobOptions, StageSpec
 from mrcore.wire.driver_messages import JobOpened, Keeping

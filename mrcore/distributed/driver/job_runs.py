@@ -19,9 +19,9 @@ from typing import TypeVar
 
 import msgspec
 
+from mrcore.base.ids import NUMBER_MAX, AttemptId, parse_attempt, step_name
 from mrcore.engine.spec import TaskResult
 from mrcore.errors import CorruptionError, MrcoreError
-from mrcore.ids import NUMBER_MAX, AttemptId, parse_attempt, step_name
 from mrcore.storage.filesystem.sealed import read_sealed, write_sealed
 
 TYPE_CHECKING = False

@@ -10,6 +10,7 @@ import contextlib
 import heapq
 import os
 
+from mrcore.base.ids import parse_attempt
 from mrcore.distributed.driver.submissions import Payload, TaskBlob
 from mrcore.distributed.sent_modules import modules_of
 from mrcore.distributed.sent_tasks import SentFile, SentInput, SentTask, StepContext, encode_context, encode_tasks
@@ -17,7 +18,6 @@ from mrcore.distributed.shared_values import encode_specs
 from mrcore.engine.needs import inputs_of, names_in
 from mrcore.engine.spec import NO_KEYS
 from mrcore.formats.discovery.growing import FILES_MAX
-from mrcore.ids import parse_attempt
 from mrcore.scheduler.spec import StageSpec
 from mrcore.storage.filesystem.files import reading
 from mrcore.storage.inputs.attachments import SOURCES_VARIABLE
@@ -31,8 +31,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from mrcore.base.ids import Trace
     from mrcore.engine.spec import TaskSpec
-    from mrcore.ids import Trace
     from mrcore.storage.inputs.attachments import Attachments
     from mrcore.storage.outputs.marked_folder import MarkedFolder
 

@@ -13,11 +13,11 @@ from typing import Any
 
 import msgspec
 
+from mrcore.base.ids import AttemptId, parse_attempt, parse_task, task_name
 from mrcore.cluster.chord.identifiers import place_of
 from mrcore.distributed.members.entries import decode_entry
 from mrcore.distributed.members.own_entries import OwnEntries
 from mrcore.errors import MrcoreError
-from mrcore.ids import AttemptId, parse_attempt, parse_task, task_name
 from mrcore.wire.cluster_fields import COPIES_MAX, HeldFile, InputFile
 
 TYPE_CHECKING = False

@@ -18,9 +18,9 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
 
+    from mrcore.base.ids import AttemptId, LossReason
     from mrcore.distributed.driver.submissions import TaskBlob
     from mrcore.executors.coordinator.coordinator import Batch, Coordinator
-    from mrcore.ids import AttemptId, LossReason
     from mrcore.net.event_loop import EventLoop
     from mrcore.net.greeting import Known
     from mrcore.scheduler.ledger import Ledger

@@ -10,11 +10,11 @@ from typing import Protocol
 
 import msgspec
 
+from mrcore.base.ids import AttemptId, FailureClass
 from mrcore.distributed.pbft.quorum_link import QuorumLink, party_at
 from mrcore.distributed.sent_tasks import decode_reference, read_task
 from mrcore.distributed.worker.coordinator_link import CoordinatorLink
 from mrcore.errors import CorruptionError, MrcoreError
-from mrcore.ids import AttemptId, FailureClass
 from mrcore.wire import cluster_messages as wire
 from mrcore.wire.blob_messages import AskPiece, BlobPiece
 from mrcore.wire.cluster_fields import TEXT_MAX, RunningAttempt, clipped

@@ -25,8 +25,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from mrcore.base.ids import AttemptId
     from mrcore.executors.coordinator.session import Connection
-    from mrcore.ids import AttemptId
 
 GENERATION = 1
 """Each process registers once. The generations of the coordinator are the business of the connection to it."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from mrcore.ids import job_of_step
+from mrcore.base.ids import job_of_step
 from mrcore.wire.cluster_fields import FILES_MAX
 
 TYPE_CHECKING = False

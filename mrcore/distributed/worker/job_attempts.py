@@ -5,10 +5,10 @@ from __future__ import annotations
 import os
 import time
 
+from mrcore.base.ids import AttemptId, FailureClass
 from mrcore.distributed.contained import told
 from mrcore.distributed.worker.coordinator_proxy import GENERATION, CoordinatorProxy
 from mrcore.executors.local.local_supply import STOP_S, LocalSupply
-from mrcore.ids import AttemptId, FailureClass
 from mrcore.wire import cluster_messages as wire
 from mrcore.wire.cluster_fields import PATH_BYTES_MAX, TEXT_MAX, NoteKind, RecordPosition, RunningAttempt, clipped
 

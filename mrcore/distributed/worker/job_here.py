@@ -15,6 +15,7 @@ import time
 
 import msgspec
 
+from mrcore.base.ids import AttemptId, FailureClass, parse_attempt
 from mrcore.distributed.driver.job_runs import shown_attempt
 from mrcore.distributed.sent_modules import place_modules
 from mrcore.distributed.sent_tasks import name_here, placed, state_here
@@ -28,7 +29,6 @@ from mrcore.errors import InputUnavailableError, MrcoreError, class_name, local_
 from mrcore.executors.attempt_runner import class_of, is_local_fault
 from mrcore.executors.local.pool import ProcessEnvironment
 from mrcore.executors.worker_process import environment
-from mrcore.ids import AttemptId, FailureClass, parse_attempt
 from mrcore.storage.filesystem.files import link_or_copy, writing
 from mrcore.storage.inputs.attachments import SOURCES_VARIABLE, unpack
 from mrcore.storage.inputs.blobs import data_of_unwritten

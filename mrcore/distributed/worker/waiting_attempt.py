@@ -4,19 +4,19 @@ from __future__ import annotations
 
 import os
 
+from mrcore.base.ids import parse_attempt, task_name
 from mrcore.distributed.sent_tasks import decode_task
 from mrcore.distributed.shared_values import decode_with_values
 from mrcore.engine.needs import needs_of
-from mrcore.ids import parse_attempt, task_name
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
+    from mrcore.base.ids import AttemptId
     from mrcore.distributed.worker.step_contexts import IndexedStepContext
     from mrcore.engine.needs import Need
     from mrcore.engine.spec import TaskSpec
-    from mrcore.ids import AttemptId
     from mrcore.transfer.fetch_events import Portion
     from mrcore.wire import cluster_messages as wire
     from mrcore.wire.cluster_fields import InputFile

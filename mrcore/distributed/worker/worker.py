@@ -24,6 +24,7 @@ from typing import NamedTuple
 
 import msgspec
 
+from mrcore.base.ids import AttemptId, job_of_step, parse_attempt
 from mrcore.distributed.blob_puller import BlobPuller
 from mrcore.distributed.builds import own_build
 from mrcore.distributed.contained import told
@@ -47,7 +48,6 @@ from mrcore.executors.attempt_runner import class_of
 from mrcore.executors.job_events import Watcher
 from mrcore.executors.local.pool import worker_pool
 from mrcore.executors.local.worker_slot import WorkerSettings
-from mrcore.ids import AttemptId, job_of_step, parse_attempt
 from mrcore.net.unix_socket import listen
 from mrcore.storage.filesystem.files import NO_SPACE, writing
 from mrcore.storage.filesystem.removal import remove_tree

@@ -6,12 +6,12 @@ and put the results back into the order of the input. A join sorts only its righ
 
 from __future__ import annotations
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.errors import UserCodeError
 from mrcore.kernels.analytic.arrays import Array, ArrayReader
 from mrcore.kernels.analytic.asof_join import AsofJoin
 from mrcore.kernels.analytic.over_functions import evaluate
 from mrcore.kernels.analytic.partition_order import PartitionKeys, Partitions, RowOrder
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

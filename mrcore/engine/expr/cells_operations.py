@@ -12,11 +12,11 @@ import pickle
 from decimal import Decimal
 from typing import Any
 
+from mrcore.base.findings import PYTHON_ROWS, report
 from mrcore.engine.expr import expressions
 from mrcore.engine.expr.expressions import ON_CELLS, Call, Lit, Operation, function_of_call, show
 from mrcore.engine.expr.list_operations import GIVE_FIELD
 from mrcore.engine.expr.wide_values import WIDEN
-from mrcore.findings import PYTHON_ROWS, report
 from mrcore.formats.json.json_text import exact_text, field_text, row_text
 from mrcore.formats.row_form import WIDE_TYPES
 from mrcore.kernels.expr import list_functions

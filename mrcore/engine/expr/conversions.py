@@ -5,7 +5,7 @@ from __future__ import annotations
 import datetime
 from typing import Any
 
-from mrcore.findings import Kind, example_of, report
+from mrcore.base.findings import Kind, example_of, report
 from mrcore.kernels.values.value import read_time
 
 TYPE_CHECKING = False
@@ -76,7 +76,7 @@ def may_fail_on(operation: str, kind: str) -> bool:
 
 
 def report_failures(kind: Kind, count: int, first: object, row: object = None) -> None:
-    """Reports so many values and the first of them; ``row`` as of :func:`mrcore.findings.report`."""
+    """Reports so many values and the first of them; ``row`` as of :func:`mrcore.base.findings.report`."""
     report(kind, count, lambda: example_of(first), row)
 
 

@@ -11,15 +11,15 @@ import functools
 from decimal import Decimal
 from typing import Any
 
+from mrcore.base.findings import Kind, report
+from mrcore.base.tuples import NamedTuple
 from mrcore.engine.expr import expressions
 from mrcore.engine.expr.expression_types import to_float, typed_call
 from mrcore.engine.expr.expressions import INT_MAX, SHOWN_MAX, TIMES, Call, Expression, Lit, Operation, show
 from mrcore.errors import UsageError
-from mrcore.findings import Kind, report
 from mrcore.formats.schemas.polars_formats import reading_format, writing_pattern
 from mrcore.kernels.expr.dt_functions import CHOICES, PARTS, TimeFunction
 from mrcore.kernels.values.value import DECIMALS
-from mrcore.tuples import NamedTuple
 from mrcore.windowing.times import DAY, MONDAY, UNITS, parse_period
 
 TYPE_CHECKING = False

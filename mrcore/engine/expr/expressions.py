@@ -25,6 +25,7 @@ from typing import Any, TypeVar
 import msgspec
 from xxhash import xxh3_64_hexdigest
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.engine.expr import json_values
 from mrcore.engine.expr.conversions import CONVERSIONS, failures_of, parser_of, report_failures
 from mrcore.engine.expr.refused_value import RefusedValue
@@ -33,13 +34,12 @@ from mrcore.errors import UsageError
 from mrcore.kernels.text.unicode import change_case
 from mrcore.kernels.values.number import parse_float, parse_int
 from mrcore.kernels.values.value import counted, read_value, value_of
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
 
-    from mrcore.findings import Kind
+    from mrcore.base.findings import Kind
 
 T = TypeVar("T")
 

@@ -7,10 +7,10 @@ from __future__ import annotations
 
 import itertools
 
+from mrcore.base.findings import Findings
 from mrcore.engine.row_spec import Clock, Explode, Select, Where
 from mrcore.engine.rows.row_pipeline import RowPipeline
 from mrcore.engine.skipped_rows import OFFSET, SkippedRow
-from mrcore.findings import Findings
 from mrcore.formats.row_form import Columnar
 from mrcore.kernels.values.columns import Columns
 

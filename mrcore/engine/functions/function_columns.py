@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import Any
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.engine.expr.expressions import SHOWN_WHOLE, Expression, function_of, show
 from mrcore.engine.functions.row_functions import value_of_column
 from mrcore.engine.functions.row_makers import Named, RowMaker
 from mrcore.formats.row_form import Column
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from mrcore.findings import Kind, example_of, report
+from mrcore.base.findings import Kind, example_of, report
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

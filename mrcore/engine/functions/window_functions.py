@@ -11,13 +11,13 @@ import functools
 from operator import itemgetter
 from typing import Any
 
+from mrcore.base.findings import example_of
 from mrcore.engine.column_names import BOUNDS, HIDDEN, TIMES
 from mrcore.engine.expr.conversions import failures_of, report_failures
 from mrcore.engine.expr.expressions import OPERATIONS, Col, show
 from mrcore.engine.expr.time_zones import days_of
 from mrcore.engine.functions.row_functions import KeyOfRow, Packed, value_of_column
 from mrcore.engine.rows.untimed import report_timed, report_untimed
-from mrcore.findings import example_of
 from mrcore.kernels.values.columns import encode_key
 from mrcore.windowing.lattice import Lattice, Layout
 from mrcore.windowing.panes import place_of

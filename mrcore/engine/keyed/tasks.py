@@ -16,6 +16,7 @@ import os
 
 import msgspec
 
+from mrcore.base.findings import now_reading
 from mrcore.engine.expr.failing_rows import SoundRows
 from mrcore.engine.keyed import operators
 from mrcore.engine.keyed.event_queue import BLOCK_BYTES_MAX, BLOCK_BYTES_MIN, time_key, time_of
@@ -28,7 +29,6 @@ from mrcore.engine.scan.row_reader import held_by_reader, reader_of
 from mrcore.engine.scan.unpacking import held_by_unpacking, plain
 from mrcore.engine.spec import NO_DOCUMENT, KeyedTask, PartWrite, RowSource, ShuffleWrite, TaskResult
 from mrcore.errors import MrcoreError, UserCodeError, shown
-from mrcore.findings import now_reading
 from mrcore.kernels.streaming.sorted_records import divide_by_hash
 from mrcore.storage.intermediate.runfile import RunReader, RunWriter
 from mrcore.windowing.times import TIME_MAX, TIME_MIN

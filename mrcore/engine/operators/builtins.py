@@ -9,11 +9,11 @@ from typing import Any
 
 import msgspec
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.engine.operators import Operator
 from mrcore.engine.row_spec import RowAggregate, Sampling
 from mrcore.formats.row_form import Column
 from mrcore.formats.text.line_order import LineOrder
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

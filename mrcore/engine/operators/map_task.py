@@ -13,6 +13,7 @@ import os
 import sys
 from typing import cast
 
+from mrcore.base.findings import PYTHON_ROWS, report
 from mrcore.engine.context import Context
 from mrcore.engine.least_memory import top_filter_bytes
 from mrcore.engine.operators.task_plan import read_plan
@@ -37,7 +38,6 @@ from mrcore.engine.spec import (
     TextSource,
 )
 from mrcore.errors import shown
-from mrcore.findings import PYTHON_ROWS, report
 from mrcore.formats.discovery.message_ranges import unit_of
 from mrcore.formats.row_form import Columnar, Csv, Parquet
 from mrcore.kernels.python.chain import Chain

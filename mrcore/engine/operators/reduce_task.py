@@ -8,6 +8,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from mrcore.base.findings import PYTHON_ROWS, report
 from mrcore.engine.aggregates import folder_of
 from mrcore.engine.aggregates.verification import is_tried, tried_again
 from mrcore.engine.context import Context
@@ -25,7 +26,6 @@ from mrcore.engine.python.value_pickles import dumps, loads
 from mrcore.engine.rows.row_output import write_merged
 from mrcore.engine.rows.spilled_rows import HeldRows, HoldsRows
 from mrcore.engine.spec import PartWrite, RunSource, TaskResult
-from mrcore.findings import PYTHON_ROWS, report
 from mrcore.kernels.python.chain import Calls, Chain
 from mrcore.kernels.python.codec import KeyCodec, ValueCodec
 from mrcore.kernels.python.pairs import PREFIX_BYTES

@@ -21,11 +21,11 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Self
 
 from mrcore import resources
-from mrcore.config import show_size
+from mrcore.base.config import show_size
+from mrcore.base.tuples import NamedTuple
 from mrcore.engine.programs.pipe_lines import BUFFER_BYTES, LineTooLong, PipeLines
 from mrcore.engine.programs.program_log import ProgramLog
 from mrcore.errors import BudgetError, UserCodeError, reason, shown
-from mrcore.tuples import NamedTuple
 
 LOG_BYTES_MAX = 64 << 20
 """More than this on standard error, beside counters and statuses, is a flood."""

@@ -14,9 +14,9 @@ import os
 import re
 import time
 
+from mrcore.base.findings import Kind, report
 from mrcore.engine.context import COUNT_MAX
 from mrcore.errors import shown
-from mrcore.findings import Kind, report
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -12,13 +12,13 @@ import io
 import pickle
 from typing import Any
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.engine.python.literals import literal
 from mrcore.errors import UserCodeError
 from mrcore.formats.typed_text import CALLS, LINES, LITERALS, NUMBERS, PICKLE_MARK, parse_line
 from mrcore.kernels.python.chain import Chain
 from mrcore.kernels.python.output import ONLY_NONE, Output, mixed_lines
 from mrcore.storage.filesystem.files import reading
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -10,9 +10,9 @@ from typing import Any
 
 import msgspec
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.engine.row_spec import RowStep
 from mrcore.formats.row_form import Column
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -7,11 +7,11 @@ from __future__ import annotations
 
 from typing import Any
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.errors import CorruptionError
 from mrcore.kernels.python.codec import KeyCodec
 from mrcore.kernels.python.key_groups import group_of
 from mrcore.kernels.python.pairs import PREFIX_BYTES
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -14,16 +14,16 @@ import sys
 import types
 from typing import Any
 
+from mrcore.base.findings import Kind, report
+from mrcore.base.terminal import escape_controls
 from mrcore.engine.expr.refused_value import RefusedValue
 from mrcore.engine.interruption import Interrupted, take_no_notice
 from mrcore.errors import BadRecordError, BudgetError, DiskFullError, MrcoreError, UserCodeError, plain_text, shown
-from mrcore.findings import Kind, report
 from mrcore.kernels.base.memory import others_limit
 from mrcore.kernels.python.chain import YieldError
 from mrcore.kernels.python.groups import ValuesReadError
 from mrcore.kernels.python.pairs import RecordTooLarge
 from mrcore.storage.filesystem.files import open_directory, return_to
-from mrcore.terminal import escape_controls
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

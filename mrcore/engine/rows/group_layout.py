@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.engine.column_names import BOUNDS, NUMBER, WITHIN
 from mrcore.engine.row_spec import Windows
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

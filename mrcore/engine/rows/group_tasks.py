@@ -6,6 +6,7 @@ import contextlib
 import os
 from typing import cast
 
+from mrcore.base.findings import now_reading
 from mrcore.engine.expr.failing_rows import SoundRows
 from mrcore.engine.least_memory import MERGE_LEAST, top_filter_bytes
 from mrcore.engine.parts import open_part
@@ -20,7 +21,6 @@ from mrcore.engine.scan.unpacking import held_by_unpacking, plain
 from mrcore.engine.shuffle.reduce_input import kind_of_runs, open_merge
 from mrcore.engine.spec import NO_DOCUMENT, GroupRows, NumberOnly, PartWrite, RowSource, ShuffleWrite, TaskResult
 from mrcore.errors import BudgetError, MrcoreError, shown
-from mrcore.findings import now_reading
 from mrcore.formats.registry import ARROW_MEMORY
 from mrcore.formats.row_form import Parquet
 from mrcore.kernels.groupby.gather import GroupReader, Selection

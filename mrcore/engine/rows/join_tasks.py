@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 
+from mrcore.base.findings import now_reading
 from mrcore.engine.expr.failing_rows import SoundRows
 from mrcore.engine.parts import open_part
 from mrcore.engine.row_spec import Lookup
@@ -13,7 +14,6 @@ from mrcore.engine.scan.row_reader import held_by_reader, reader_of
 from mrcore.engine.scan.unpacking import held_by_unpacking, plain
 from mrcore.engine.spec import NO_DOCUMENT, BuildTable, PartWrite, RowSource, TaskResult
 from mrcore.errors import MrcoreError, UserCodeError, shown
-from mrcore.findings import now_reading
 from mrcore.formats.row_form import Parquet, TableFile
 from mrcore.kernels.join.lookup import FILTER
 from mrcore.storage.intermediate.table_file import write_table

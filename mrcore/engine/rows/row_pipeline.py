@@ -7,11 +7,11 @@ import functools
 import itertools
 from typing import cast
 
+from mrcore.base.findings import Findings
 from mrcore.engine.column_names import BOUNDS, TIMES
 from mrcore.engine.row_spec import Clock, Explode, Lookup, Pieces, Select, TooLate, Where, Windows, columns_after
 from mrcore.engine.rows.row_steps import RowProgram
 from mrcore.engine.rows.untimed import run_clock
-from mrcore.findings import Findings
 from mrcore.kernels.join import lookup
 from mrcore.kernels.streaming import sessions, windows
 from mrcore.kernels.streaming.seen import SeenIds

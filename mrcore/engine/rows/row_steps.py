@@ -12,6 +12,8 @@ import importlib
 import sys
 from typing import Any
 
+from mrcore.base.findings import Findings
+from mrcore.base.tuples import NamedTuple
 from mrcore.engine.expr.conversions import may_fail_on, report_failures
 from mrcore.engine.expr.expression_types import type_of, type_of_leaf, typed, typed_call
 from mrcore.engine.expr.expressions import (
@@ -34,14 +36,12 @@ from mrcore.engine.expr.expressions import (
 from mrcore.engine.row_spec import RowStep, Select, Where
 from mrcore.engine.rows.value_maps import MAPPED_MIN, VALUE_MAP, bind_value_map, with_value_maps
 from mrcore.errors import BudgetError
-from mrcore.findings import Findings
 from mrcore.formats.row_form import WIDE_TYPES
 from mrcore.kernels.base.memory import BATCH_ROOM, ROOM, TASK_MEMORY, NoRoom
 from mrcore.kernels.expr.compute import Computer
 from mrcore.kernels.values.cell_types import is_cell
 from mrcore.kernels.values.columns import BATCH, Columns
 from mrcore.kernels.values.value import TYPES
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

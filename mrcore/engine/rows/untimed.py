@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from mrcore.base.findings import Finding, Kind, example_of, report
 from mrcore.errors import InputError
-from mrcore.findings import Finding, Kind, example_of, report
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -6,8 +6,8 @@ import re
 
 import msgspec
 
+from mrcore.base.findings import Kind, report
 from mrcore.errors import BadRecordError, InputError, did_you_mean, shown
-from mrcore.findings import Kind, report
 from mrcore.formats.csv.csv_header import Header, fill_row, hint, read_header, reader_of
 from mrcore.formats.row_form import NUMBERS, Column
 from mrcore.formats.schemas.time_formats import TIMES, formats_of, remedy_for_time

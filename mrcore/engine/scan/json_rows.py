@@ -8,8 +8,9 @@ import shlex
 
 import msgspec
 
+from mrcore.base.findings import Kind, report
+from mrcore.base.urls import is_url
 from mrcore.errors import BadRecordError, BudgetError, shown
-from mrcore.findings import Kind, report
 from mrcore.formats.codecs.decompression import reader_of, text_reader
 from mrcore.formats.discovery.inputs import STREAM
 from mrcore.formats.json.json_documents import LinesOfDocuments, is_document, read_up_to
@@ -21,7 +22,6 @@ from mrcore.kernels.values.cell_types import JSON_TEXT
 from mrcore.kernels.values.columns import Columns
 from mrcore.storage.inputs.mapped import open_input, show_input
 from mrcore.storage.inputs.remote_files import count_byte, read_at
-from mrcore.urls import is_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

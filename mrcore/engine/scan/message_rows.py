@@ -14,12 +14,12 @@ from typing import Any, NamedTuple
 
 import msgspec
 
+from mrcore.base.findings import Kind, report
 from mrcore.engine.scan.csv_rows import CsvRows
 from mrcore.engine.scan.joined_values import JoinedValues, joined
 from mrcore.engine.scan.json_rows import JsonRows
 from mrcore.engine.skipped_rows import OFFSET, SkippedRow
 from mrcore.errors import AuthenticationError, BadRecordError, MrcoreError, Unavailable, plain_text, shown
-from mrcore.findings import Kind, report
 from mrcore.formats.csv.csv_header import Header
 from mrcore.formats.row_form import BOM, Csv
 

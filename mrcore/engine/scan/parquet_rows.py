@@ -24,6 +24,7 @@ import functools
 import itertools
 from typing import Any
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.engine.scan.bad_values import bad_value
 from mrcore.engine.scan.parquet_columns import AS_BATCHES, leaves_of, why_unreadable
 from mrcore.engine.scan.parquet_splits import Piece, Pruner, leaves_under, owned_groups, pieces_of
@@ -45,7 +46,6 @@ from mrcore.storage.filesystem.files import reading
 from mrcore.storage.inputs.byte_ranges import ranges_of
 from mrcore.storage.inputs.mapped import open_input
 from mrcore.storage.inputs.remote_files import object_of
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -11,11 +11,11 @@ from __future__ import annotations
 import bisect
 import itertools
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.engine.expr.expressions import columns_in
 from mrcore.engine.expr.predicates import conjuncts
 from mrcore.engine.expr.pruning import may_be_true
 from mrcore.kernels.values.columns import BATCH
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -17,6 +17,7 @@ import os
 import struct
 from typing import Protocol
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.engine.scan.csv_rows import count_rows
 from mrcore.engine.spec import RowSource, TextSource
 from mrcore.engine.text.keys import border_tokenizer
@@ -24,7 +25,6 @@ from mrcore.errors import CorruptionError, shown
 from mrcore.formats.csv.csv_header import Header, read_header
 from mrcore.formats.row_form import Csv
 from mrcore.kernels.shuffle.table import CountTable
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -14,7 +14,7 @@ from itertools import accumulate
 
 from msgspec.structs import replace
 
-from mrcore.config import TAPER
+from mrcore.base.config import TAPER
 from mrcore.engine.scan.packed_splits import equal_pieces_of, pieces_of
 from mrcore.engine.spec import Span
 from mrcore.formats.discovery.inputs import LOOK_BYTES, Input
@@ -52,7 +52,7 @@ def plan_equal_splits(
 
     Args:
         piece_bytes: most text in a piece of a compressed file that only one process can decompress.
-        tapered: how many of the last splits are smaller by the factor :data:`mrcore.config.TAPER`.
+        tapered: how many of the last splits are smaller by the factor :data:`mrcore.base.config.TAPER`.
         whole, entries_of, uncut: as for :func:`plan_splits`.
     """
     total = sum([source.bytes for source in inputs])

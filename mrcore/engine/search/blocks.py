@@ -10,7 +10,8 @@ import contextlib
 import mmap
 import os
 
-from mrcore.config import MIB
+from mrcore.base.config import MIB
+from mrcore.base.tuples import NamedTuple
 from mrcore.engine.search.budget import PIECE_BYTES
 from mrcore.errors import InputError, MrcoreError
 from mrcore.formats.codecs import compressed
@@ -19,7 +20,6 @@ from mrcore.storage.filesystem.files import read_error
 from mrcore.storage.filesystem.mapping import NoMappingError
 from mrcore.storage.inputs.mapped import HEAD_BYTES, MAP_MIN, open_bytes, open_input, sample
 from mrcore.storage.inputs.remote_files import is_remote, read_into, reader_from
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

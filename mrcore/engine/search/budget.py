@@ -7,9 +7,9 @@ comes next may use it, so tasks never wait for each other in a circle, and what 
 
 from __future__ import annotations
 
-from mrcore.config import MIB, show_size
+from mrcore.base.config import MIB, show_size
+from mrcore.base.tuples import NamedTuple
 from mrcore.errors import BudgetError, shown
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

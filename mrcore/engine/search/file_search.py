@@ -8,7 +8,8 @@ from __future__ import annotations
 import contextlib
 import threading
 
-from mrcore.config import MIB
+from mrcore.base.config import MIB
+from mrcore.base.tuples import NamedTuple
 from mrcore.engine.search.blocks import OVERRUN_BYTES, BlockReader, Part, parts_of, small_text
 from mrcore.engine.search.budget import Allowance, plan_memory
 from mrcore.engine.search.line_searcher import UNLIMITED, LineSearcher, copies_of
@@ -18,7 +19,6 @@ from mrcore.formats.codecs.compressed import has_packed_name
 from mrcore.kernels.base.fault import TruncatedError
 from mrcore.kernels.text.line_search import next_line
 from mrcore.storage.inputs.remote_files import find_object
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

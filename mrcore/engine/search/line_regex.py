@@ -5,11 +5,11 @@ from __future__ import annotations
 import array
 import sys
 
+from mrcore.base.extras import install_advice
 from mrcore.engine.search import characters, longest, regex_text, tree
 from mrcore.engine.search.automaton import TooComplex
 from mrcore.engine.search.tree import Anchor, Choice
 from mrcore.errors import UsageError
-from mrcore.extras import install_advice
 from mrcore.formats.arrow import arrow_regex
 from mrcore.kernels.text.characters import unwrap, wrap
 from mrcore.kernels.text.line_search import PLAIN, TERMINATED, WRAPPED

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import time
 
-from mrcore.config import MIB
+from mrcore.base.config import MIB
+from mrcore.base.tuples import NamedTuple
 from mrcore.kernels.text.line_search import LineSearch, copy_of
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -11,7 +11,7 @@ import contextlib
 import threading
 from typing import Generic, Protocol, TypeVar
 
-from mrcore.urls import stop_checks
+from mrcore.base.urls import stop_checks
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

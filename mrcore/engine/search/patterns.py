@@ -10,6 +10,7 @@ from __future__ import annotations
 import functools
 import re
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.engine.search import tree
 from mrcore.engine.search.posix import is_utf8, literal_of, parse, show_pattern
 from mrcore.engine.search.sequences import ByteSets, Expander, Spelling, merged, required_parts, trimmed
@@ -25,7 +26,6 @@ from mrcore.kernels.text.finders import (
     TrieFinder,
     trie_bytes,
 )
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -221,7 +221,7 @@ class _Finders:
     def _add_trie(self, literals: bytes, before: int, behind: int) -> None:
         self.memory_bytes += trie_bytes(literals)
         if len(literals) > TRIE_BYTES_MAX or self.memory_bytes > self._memory_bytes_max:
-            from mrcore.config import show_size
+            from mrcore.base.config import show_size
 
             what = f"not enough memory: the tables for the patterns take {show_size(self.memory_bytes)}"
             raise BudgetError(f"{what}: raise --memory to twice that, or search for fewer patterns at a time")

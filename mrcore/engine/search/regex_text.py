@@ -10,9 +10,9 @@ from __future__ import annotations
 
 import functools
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.engine.search import tree
 from mrcore.engine.search.tree import NOT_WORD, WORD, Anchor, Choice, Concat, Repeat
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

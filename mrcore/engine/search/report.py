@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import collections
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.engine.search.line_searcher import UNLIMITED, Selection
 from mrcore.errors import BudgetError, MrcoreError
 from mrcore.kernels.text.line_printer import OUTPUT_BYTES, LinePrinter
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -10,13 +10,13 @@ from __future__ import annotations
 import os
 import stat
 
+from mrcore.base.tuples import NamedTuple
+from mrcore.base.urls import is_url
 from mrcore.errors import InputError, MrcoreError, shown
 from mrcore.storage.filesystem.files import read_error
 from mrcore.storage.inputs import standard_input
 from mrcore.storage.inputs.mapped import GROWS, STDIN, FileState
 from mrcore.storage.inputs.remote_files import host_and_place
-from mrcore.tuples import NamedTuple
-from mrcore.urls import is_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

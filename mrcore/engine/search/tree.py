@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 
-from mrcore.tuples import NamedTuple
+from mrcore.base.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

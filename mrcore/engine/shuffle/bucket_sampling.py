@@ -11,10 +11,10 @@ import itertools
 import os
 from bisect import bisect_left
 
-from mrcore.config import KIB, MIB
+from mrcore.base.config import KIB, MIB
+from mrcore.base.tuples import NamedTuple
 from mrcore.engine.shuffle.sampling import open_places, sample_keys
 from mrcore.engine.spec import Buckets
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -12,6 +12,7 @@ import operator
 import os
 from typing import Any
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.engine.aggregates import folder_of
 from mrcore.engine.aggregates.list_aggregates import Collect
 from mrcore.engine.aggregates.value_aggregates import Quantile
@@ -29,7 +30,6 @@ from mrcore.kernels.python.pairs import PREFIX_BYTES, PairWriter
 from mrcore.kernels.shuffle.radix import SortBuffer, bytes_min
 from mrcore.kernels.shuffle.table import CountTable
 from mrcore.storage.intermediate.runfile import BLOCK_SIZE
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -11,11 +11,11 @@ from __future__ import annotations
 import itertools
 import os
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.errors import BudgetError, shown
 from mrcore.kernels.shuffle.merge import Merge, find_key
 from mrcore.storage.intermediate.run_footer import Segment
 from mrcore.storage.intermediate.runfile import BLOCK_SIZE, RunReader, RunWriter
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -9,6 +9,7 @@ import contextlib
 
 import msgspec
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.engine.environment import TaskEnv
 from mrcore.engine.row_spec import Grouping
 from mrcore.engine.rows.group_layout import layout_of
@@ -25,7 +26,6 @@ from mrcore.formats.row_form import Columnar, Parquet
 from mrcore.kernels.groupby.grouping import GroupTable, States
 from mrcore.storage.inputs.mapped import FileState
 from mrcore.storage.inputs.remote_files import expect_samples
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

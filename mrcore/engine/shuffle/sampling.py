@@ -14,6 +14,7 @@ import contextlib
 
 from msgspec.structs import replace
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.engine.text.combiner import TokenTooLong
 from mrcore.engine.text.keys import KeyFeed, table_keys
 from mrcore.errors import InputError, StoreUnavailableError
@@ -24,7 +25,6 @@ from mrcore.kernels.text.tokenize import spans
 from mrcore.storage.filesystem.files import reading
 from mrcore.storage.inputs.mapped import open_input
 from mrcore.storage.inputs.remote_files import expect_samples, read_at
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -18,13 +18,13 @@ from typing import Protocol
 
 from xxhash import xxh3_64_intdigest
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.errors import BadRecordError, shown
 from mrcore.kernels.shuffle.distribute import Distributor
 from mrcore.kernels.shuffle.merge import encode_record
 from mrcore.kernels.shuffle.radix import SortBuffer, bytes_min
 from mrcore.kernels.shuffle.table import CountTable
 from mrcore.storage.intermediate.runfile import BLOCK_SIZE
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

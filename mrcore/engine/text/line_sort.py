@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.kernels.shuffle.bucket_sort import BucketSorter, lines_of
 from mrcore.kernels.shuffle.distribute import Distributor
 from mrcore.kernels.shuffle.line_key import LineKeys
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

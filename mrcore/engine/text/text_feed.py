@@ -10,7 +10,7 @@ from __future__ import annotations
 import contextlib
 import os
 
-from mrcore.config import MIB, show_size
+from mrcore.base.config import MIB, show_size
 from mrcore.engine.text.combiner import TokenTooLong, UndecodableText
 from mrcore.errors import BudgetError, shown
 from mrcore.formats.codecs.compressed import HEAD_BYTES, check_head, large_window, packing_of

@@ -27,7 +27,7 @@ from typing import Any
 
 from xxhash import xxh3_128
 
-from mrcore.tuples import NamedTuple
+from mrcore.base.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

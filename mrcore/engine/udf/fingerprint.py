@@ -37,6 +37,7 @@ from typing import Any
 
 from xxhash import xxh3_128_hexdigest
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.engine.python.flag_pickles import repair_flag_pickles
 from mrcore.engine.udf.annotations import annotations_of
 from mrcore.engine.udf.canonical import CanonicalHasher, SetTooLargeError
@@ -46,7 +47,6 @@ from mrcore.engine.udf.interpreter_settings import DecimalSettings, decimal_sett
 from mrcore.engine.udf.module_files import checks_of_modules
 from mrcore.errors import InputError
 from mrcore.storage.inputs.source_file import read_source
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

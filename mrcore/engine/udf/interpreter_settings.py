@@ -9,7 +9,7 @@ import resource
 import sys
 from typing import Any
 
-from mrcore.tuples import NamedTuple
+from mrcore.base.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -21,6 +21,7 @@ messages of any generation on any connection of the worker, because the schedule
 
 from __future__ import annotations
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.errors import AuthenticationError, ProtocolError
 from mrcore.executors.coordinator.dispatch import AnswerHeartbeat, Dispatcher, TellAddresses
 from mrcore.executors.coordinator.early_starts import EarlyStarts
@@ -31,7 +32,6 @@ from mrcore.scheduler import actions, events
 from mrcore.scheduler.records import AttemptCommitted, encode_record
 from mrcore.scheduler.scheduler import Scheduler
 from mrcore.scheduler.spec import JobOptions
-from mrcore.tuples import NamedTuple
 from mrcore.wire import cluster_messages as wire
 from mrcore.wire.greetings import Role
 from mrcore.wire.handshake import TIMEOUT_NS, Handshake
@@ -40,11 +40,11 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from mrcore.base.ids import AttemptId, LossReason
     from mrcore.executors.coordinator.dispatch import Jobs
     from mrcore.executors.coordinator.replicated_log import ReplicatedLog
     from mrcore.executors.coordinator.session import Connection
     from mrcore.executors.coordinator.settings import Settings
-    from mrcore.ids import AttemptId, LossReason
     from mrcore.scheduler.records import Loose, Record
     from mrcore.scheduler.spec import StageSpec
     from mrcore.wire.cluster_fields import InputFile, JobKey

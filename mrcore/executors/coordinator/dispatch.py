@@ -11,6 +11,7 @@ from __future__ import annotations
 
 from typing import Protocol
 
+from mrcore.base.ids import CancelReason, FailureClass
 from mrcore.errors import ProtocolError
 from mrcore.executors.coordinator.copies import COPY_BYTES_MAX, Partners
 from mrcore.executors.coordinator.holdings import Holdings
@@ -21,7 +22,6 @@ from mrcore.executors.coordinator.wire_adapter import (
     parse_output_name,
     start_messages,
 )
-from mrcore.ids import CancelReason, FailureClass
 from mrcore.scheduler import actions, events
 from mrcore.scheduler.spec import JobOptions
 from mrcore.wire import cluster_messages as wire
@@ -31,8 +31,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
+    from mrcore.base.ids import AttemptId
     from mrcore.executors.coordinator.session import Session
-    from mrcore.ids import AttemptId
     from mrcore.scheduler.scheduler import Output, Scheduler
     from mrcore.wire.cluster_fields import HeldFile, JobKey
 

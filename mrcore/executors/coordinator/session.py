@@ -18,7 +18,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
-    from mrcore.ids import AttemptId
+    from mrcore.base.ids import AttemptId
     from mrcore.scheduler.actions import InputRange
     from mrcore.wire.cluster_messages import FromCoordinator, FromWorker
     from mrcore.wire.handshake import Handshake, Peer

@@ -9,8 +9,8 @@ big-endian, so that each place has one name.
 
 from __future__ import annotations
 
+from mrcore.base.ids import STEP_NAME_MAX, AttemptId, CancelReason, is_step_name, parse_attempt
 from mrcore.errors import ProtocolError, UsageError
-from mrcore.ids import STEP_NAME_MAX, AttemptId, CancelReason, is_step_name, parse_attempt
 from mrcore.scheduler import actions, events
 from mrcore.scheduler.spec import check_job
 from mrcore.wire import cluster_fields as fields

@@ -13,12 +13,12 @@ import sys
 
 import msgspec
 
-from mrcore.config import SMALL_INPUT
+from mrcore.base.config import SMALL_INPUT
+from mrcore.base.importing import PausedGC
+from mrcore.base.urls import is_url
 from mrcore.errors import MrcoreError
 from mrcore.formats.arrow.arrow_library import NeedsArrow
 from mrcore.formats.row_form import Columnar, Parquet, open_columnar
-from mrcore.gc_pause import PausedGC
-from mrcore.urls import is_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

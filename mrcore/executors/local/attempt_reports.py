@@ -9,9 +9,9 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
 
+    from mrcore.base.ids import AttemptId
     from mrcore.executors.job_events import Watcher
     from mrcore.executors.local.step_tasks import StepTasks
-    from mrcore.ids import AttemptId
     from mrcore.scheduler.records import AttemptCommitted
     from mrcore.wire.cluster_messages import AttemptFinished
 

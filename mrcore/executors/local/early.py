@@ -13,10 +13,10 @@ import sys
 from types import FunctionType
 
 from mrcore import resources
-from mrcore.config import EQUAL_SPLIT_MIN, SMALL_INPUT
+from mrcore.base.config import EQUAL_SPLIT_MIN, SMALL_INPUT
+from mrcore.base.urls import is_url
 from mrcore.errors import MrcoreError
 from mrcore.executors.job_modules import COLUMNAR, EVERY_JOB, FUNCTIONS, PROGRAMS, ROW_STAGES, ROWS, STORES
-from mrcore.urls import is_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -17,6 +17,8 @@ from typing import Any, TypeVar
 
 from msgspec.structs import replace
 
+from mrcore.base.ids import JOURNAL, LossReason
+from mrcore.base.tuples import NamedTuple
 from mrcore.errors import CorruptionError, InputError, MrcoreError, StoreUnavailableError, WorkerLostError
 from mrcore.executors.base import NOBODY, WatcherRelay
 from mrcore.executors.coordinator.file_log import FileLog
@@ -29,7 +31,6 @@ from mrcore.executors.local.pool import ProcessEnvironment, worker_pool
 from mrcore.executors.local.step_tasks import StepTasks
 from mrcore.executors.local.worker_slot import JobRecorder, WorkerSettings
 from mrcore.executors.worker_process import check_not_worker, environment
-from mrcore.ids import JOURNAL, LossReason
 from mrcore.net.event_loop import STOPPED
 from mrcore.net.process_clock import process_clock
 from mrcore.net.unix_socket import listen
@@ -40,15 +41,14 @@ from mrcore.storage.intermediate.workdir import temporary
 from mrcore.storage.journals.disk import RealDisk
 from mrcore.storage.journals.memory_disk import MemoryDisk
 from mrcore.storage.outputs.part_list import is_as_written
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 
+    from mrcore.base.ids import AttemptId
     from mrcore.engine.spec import TaskResult, TaskSpec
     from mrcore.executors.base import Step
-    from mrcore.ids import AttemptId
     from mrcore.plan.options import RetryPolicy
     from mrcore.storage.inputs.attachments import Attachments
     from mrcore.storage.intermediate.budget import DiskBudget

@@ -12,6 +12,7 @@ import time
 
 import msgspec
 
+from mrcore.base.ids import parse_step, step_name
 from mrcore.errors import JobCancelledError, MrcoreError
 from mrcore.executors.base import error_of
 from mrcore.executors.coordinator.coordinator import Coordinator
@@ -20,7 +21,6 @@ from mrcore.executors.job_events import Noted, WorkerBegan
 from mrcore.executors.local.attempt_reports import AttemptReports
 from mrcore.executors.local.local_supply import STOP_S, LocalSupply
 from mrcore.executors.local.step_tasks import StepTasks
-from mrcore.ids import parse_step, step_name
 from mrcore.net.write_thread import journal_writer
 from mrcore.scheduler import actions
 from mrcore.scheduler.records import AttemptCommitted
@@ -32,6 +32,7 @@ if TYPE_CHECKING:
     import socket
     from collections.abc import Callable, Container, Sequence
 
+    from mrcore.base.ids import AttemptId, LossReason
     from mrcore.errors import AuthenticationError, ProtocolError
     from mrcore.executors.coordinator.coordinator import Batch
     from mrcore.executors.coordinator.replicated_log import ReplicatedLog
@@ -39,7 +40,6 @@ if TYPE_CHECKING:
     from mrcore.executors.local.outputs import SharedFolder
     from mrcore.executors.local.pool import ProcessEnvironment, WorkerPool
     from mrcore.executors.local.worker_slot import WorkerSettings
-    from mrcore.ids import AttemptId, LossReason
     from mrcore.scheduler.records import Record
     from mrcore.scheduler.spec import JobOptions, StageSpec
     from mrcore.storage.intermediate.budget import DiskBudget

@@ -28,10 +28,10 @@ if TYPE_CHECKING:
     import socket
     from collections.abc import Callable, Sequence
 
+    from mrcore.base.ids import AttemptId
     from mrcore.executors.coordinator.session import Connection, Session
     from mrcore.executors.local.pool import ProcessEnvironment, WorkerPool
     from mrcore.executors.local.worker_slot import WorkerSettings
-    from mrcore.ids import AttemptId
     from mrcore.storage.intermediate.budget import DiskBudget
 
 STARTS_MAX = 3

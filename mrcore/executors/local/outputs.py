@@ -13,7 +13,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable
 
-    from mrcore.ids import AttemptId
+    from mrcore.base.ids import AttemptId
     from mrcore.storage.intermediate.budget import DiskBudget
 
 

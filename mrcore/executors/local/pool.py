@@ -18,10 +18,10 @@ import select
 import threading
 import time
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.executors.job_modules import EVERY_JOB, PYARROW
 from mrcore.executors.worker_process import WorkerChannel, WorkerProcess, environment
 from mrcore.net.event_loop import EventLoop
-from mrcore.tuples import NamedTuple
 from mrcore.wire.frames import FrameDecoder
 
 TYPE_CHECKING = False

@@ -8,12 +8,12 @@ from typing import Any
 
 import msgspec
 
+from mrcore.base.ids import AttemptId, FailureClass, task_name
 from mrcore.engine.spec import TaskResult, encode_spec
 from mrcore.errors import UserCodeError, WorkerLostError, shown
 from mrcore.executors.base import NOBODY, error_of
 from mrcore.executors.job_events import Consumed
 from mrcore.formats.discovery.message_ranges import unit_of
-from mrcore.ids import AttemptId, FailureClass, task_name
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

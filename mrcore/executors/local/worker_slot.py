@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import time
 
-from mrcore.tuples import NamedTuple
+from mrcore.base.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from mrcore.base.ids import AttemptId, Trace
     from mrcore.executors.coordinator.session import Session
     from mrcore.executors.job_events import Watcher
     from mrcore.executors.worker_process import WorkerProcess
-    from mrcore.ids import AttemptId, Trace
     from mrcore.net.unix import LocalConnection
 
 

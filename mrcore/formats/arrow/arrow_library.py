@@ -52,7 +52,7 @@ def import_pyarrow(needed_by: str = "Parquet", *, with_compute: bool = False) ->
             else:
                 import pyarrow.parquet
     except ImportError as error:
-        from mrcore.extras import install_advice
+        from mrcore.base.extras import install_advice
 
         raise UsageError(f"{needed_by} needs pyarrow: {install_advice('arrow')} ({error})") from error
     NumPy.is_missing |= is_plain

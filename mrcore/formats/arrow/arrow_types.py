@@ -17,11 +17,11 @@ import contextlib
 import functools
 from typing import Any
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.formats.arrow.arrow_library import import_pyarrow
 from mrcore.formats.row_form import WIDE_DECIMALS
 from mrcore.formats.schemas.text_numbers_metadata import metadata_of
 from mrcore.kernels.values.value import DECIMALS
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

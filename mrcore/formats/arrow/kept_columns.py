@@ -9,11 +9,11 @@ from __future__ import annotations
 import json
 from typing import Any
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.formats.arrow.arrow_library import import_pyarrow
 from mrcore.formats.arrow.arrow_types import has_own_type, output_type, type_of_array
 from mrcore.formats.arrow.stored_arrays import OF_TEXT, value_of_text
 from mrcore.formats.json.json_text import json_decoder, json_of
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

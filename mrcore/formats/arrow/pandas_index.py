@@ -9,9 +9,9 @@ from __future__ import annotations
 
 import re
 
+from mrcore.base.findings import Kind, report
+from mrcore.base.tuples import NamedTuple
 from mrcore.errors import shown
-from mrcore.findings import Kind, report
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

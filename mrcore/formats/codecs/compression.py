@@ -14,8 +14,8 @@ import functools
 import struct
 import sys
 
+from mrcore.base.extras import install_advice
 from mrcore.errors import UsageError
-from mrcore.extras import install_advice
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

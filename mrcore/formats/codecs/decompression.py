@@ -15,9 +15,10 @@ import os
 import re
 from typing import Any, Protocol
 
-from mrcore.config import show_size
+from mrcore.base.config import show_size
+from mrcore.base.extras import install_advice
+from mrcore.base.tuples import NamedTuple
 from mrcore.errors import BadRecordError, BudgetError, InputError, MrcoreError, shown
-from mrcore.extras import install_advice
 from mrcore.formats.codecs.compressed import (
     AS_BYTES,
     HEAD_BYTES,
@@ -35,7 +36,6 @@ from mrcore.storage.filesystem.files import reading
 from mrcore.storage.inputs import streams
 from mrcore.storage.inputs.mapped import GROWS, open_input, read_unchanged, sample, show_input, shown_name
 from mrcore.storage.inputs.remote_files import expect_samples, reader_from
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

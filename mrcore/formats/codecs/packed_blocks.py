@@ -11,11 +11,11 @@ from __future__ import annotations
 import os
 import struct
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.errors import InputError, suppress_unless_outage
 from mrcore.formats.codecs.compressed import HEAD_BYTES, kind_of, unicode_of
 from mrcore.formats.codecs.decompression import Decompressor, open_packed, reader_of
 from mrcore.formats.codecs.zstd_dictionary import DICTIONARY_FRAME
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

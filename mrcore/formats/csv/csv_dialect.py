@@ -14,6 +14,8 @@ from typing import Any
 
 import msgspec
 
+from mrcore.base.notes import note
+from mrcore.base.tuples import NamedTuple
 from mrcore.errors import BadRecordError, UsageError, shown
 from mrcore.formats.codecs.compressed import has_packed_name
 from mrcore.formats.codecs.decompression import CR_LINES
@@ -22,8 +24,6 @@ from mrcore.formats.csv.csv_layout import Layout, find_delimiter, find_layout
 from mrcore.formats.csv.csv_records import first_lines
 from mrcore.formats.row_form import BOM, Csv
 from mrcore.kernels.values.columns import Columns
-from mrcore.notes import note
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -13,12 +13,12 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.errors import BadRecordError, shown
 from mrcore.formats.json.json_text import field_text
 from mrcore.formats.row_form import BOM
 from mrcore.kernels.formats.csv import CsvReader
 from mrcore.storage.inputs.remote_files import read_at
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -11,6 +11,7 @@ import itertools
 import re
 from collections import Counter
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.formats.csv.csv_header import DELIMITERS, TITLE_LINES_MAX, Split, split_rows
 from mrcore.formats.csv.csv_records import (
     Record,
@@ -29,7 +30,6 @@ from mrcore.formats.csv.csv_records import (
     split_records,
 )
 from mrcore.formats.csv.csv_single_header import single_header
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

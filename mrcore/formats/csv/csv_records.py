@@ -11,9 +11,9 @@ import io
 import itertools
 import re
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.formats.csv.csv_header import Split, split_rows
 from mrcore.kernels.formats.csv import is_missing
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -12,6 +12,7 @@ import shlex
 
 import msgspec
 
+from mrcore.base.notes import note
 from mrcore.errors import InputError, shown, suppress_unless_outage
 from mrcore.formats.codecs.decompression import CR_LINES, expect_heads, open_head, open_start
 from mrcore.formats.csv.csv_dialect import (
@@ -39,7 +40,6 @@ from mrcore.formats.csv.csv_separators import (
 from mrcore.formats.discovery.epoch_folders import epochs_of
 from mrcore.formats.discovery.inputs import OUTPUT_MANIFEST, sampled
 from mrcore.formats.row_form import BOM, Column
-from mrcore.notes import note
 from mrcore.storage.filesystem.files import reading
 from mrcore.storage.inputs.mapped import open_input, show_input
 from mrcore.storage.inputs.remote_files import is_beside_output, read_at

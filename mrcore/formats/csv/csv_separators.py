@@ -11,10 +11,10 @@ import re
 
 import msgspec
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.formats.csv.csv_header import header_in
 from mrcore.formats.csv.csv_sample import LIKE_NUMBER, ODD_CELLS_MAX, Sample
 from mrcore.kernels.formats.csv import IS_FLOAT
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

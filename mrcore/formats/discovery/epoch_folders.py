@@ -19,13 +19,13 @@ import os
 import re
 from bisect import bisect_right
 
+from mrcore.base.tuples import NamedTuple
+from mrcore.base.urls import is_url
 from mrcore.errors import InputError, shown
 from mrcore.storage.epochs.replaced import CURRENT
 from mrcore.storage.filesystem.files import reading
 from mrcore.storage.inputs.mapped import open_input
 from mrcore.storage.inputs.remote_files import is_beside_output, read_at, size_of
-from mrcore.tuples import NamedTuple
-from mrcore.urls import is_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

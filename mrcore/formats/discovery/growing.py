@@ -17,16 +17,16 @@ import re
 import time
 from typing import Any
 
+from mrcore.base.notes import note
+from mrcore.base.tuples import NamedTuple
 from mrcore.errors import InputError, shown
 from mrcore.formats.codecs.compressed import HEAD_BYTES, packing_of
 from mrcore.formats.discovery.inputs import check_unchanged
 from mrcore.formats.row_form import Csv
-from mrcore.notes import note
 from mrcore.storage.filesystem.files import reading
 from mrcore.storage.filesystem.writers import being_written
 from mrcore.storage.inputs.mapped import GROWS, FileState, open_input, prefix_checksum
 from mrcore.storage.inputs.remote_files import count_byte, is_remote
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

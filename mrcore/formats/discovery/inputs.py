@@ -20,6 +20,8 @@ import functools
 import os
 import stat
 
+from mrcore.base.tuples import NamedTuple
+from mrcore.base.urls import is_url
 from mrcore.errors import InputError, MrcoreError, StoreUnavailableError, shown
 from mrcore.formats.codecs.compressed import HEAD_BYTES, UNICODE, compression_of, has_packed_name, packing_of
 from mrcore.formats.codecs.compressed import RECODED as RECODED
@@ -52,8 +54,6 @@ from mrcore.storage.inputs.remote_files import (
     remember_object,
 )
 from mrcore.storage.outputs.manifest import REPORTS
-from mrcore.tuples import NamedTuple
-from mrcore.urls import is_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -21,8 +21,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
     from contextlib import AbstractContextManager
 
+    from mrcore.base.urls import StoredObject
     from mrcore.formats.discovery.inputs import Input
-    from mrcore.urls import StoredObject
 
 DEVICE = -1 << 40  # of no file
 KINDS_MAX = 16  # extensions of which one object is looked at

@@ -11,6 +11,7 @@ import fnmatch
 import glob
 import re
 
+from mrcore.base.urls import StoredObject, split_url
 from mrcore.errors import InputError, StoreUnavailableError, shown, suppress_unless_outage
 from mrcore.formats.discovery.skipping import INCLUDE, TABLE_LOGS, format_by_log, tell_versioned
 from mrcore.formats.discovery.unfinished_output import unfinished
@@ -20,7 +21,6 @@ from mrcore.storage.stores.base import Store
 from mrcore.storage.stores.lease import NAME as LEASE
 from mrcore.storage.stores.lease import leases_in
 from mrcore.storage.stores.request_threads import in_parallel
-from mrcore.urls import StoredObject, split_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -9,9 +9,9 @@ from __future__ import annotations
 
 from typing import Any, Literal
 
+from mrcore.base.notes import note
+from mrcore.base.urls import is_url, refuse_url
 from mrcore.errors import UsageError
-from mrcore.notes import note
-from mrcore.urls import is_url, refuse_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -9,10 +9,10 @@ from __future__ import annotations
 
 import os
 
+from mrcore.base.notes import note
+from mrcore.base.urls import is_url
 from mrcore.formats.discovery.skipping import some_of
-from mrcore.notes import note
 from mrcore.storage.outputs.manifest import REPORTS
-from mrcore.urls import is_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -11,7 +11,7 @@ import errno
 import os
 import re
 
-from mrcore.config import MIB, show_size
+from mrcore.base.config import MIB, show_size
 from mrcore.errors import BudgetError, MrcoreError, shown
 from mrcore.storage.filesystem.files import reading, write_fully, writing
 from mrcore.storage.inputs import standard_input

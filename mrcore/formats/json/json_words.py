@@ -8,16 +8,16 @@ from __future__ import annotations
 
 import re
 
+from mrcore.base.findings import Kind, report
+from mrcore.base.notes import note
 from mrcore.errors import MrcoreError, shown, suppress_unless_outage
-from mrcore.findings import Kind, report
-from mrcore.notes import note
 from mrcore.storage.inputs.mapped import STDIN, shown_name
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
-    from mrcore.findings import Finding
+    from mrcore.base.findings import Finding
     from mrcore.formats.discovery.inputs import Input
 
 HEAD_BYTES = 512

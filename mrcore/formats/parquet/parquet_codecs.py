@@ -12,7 +12,7 @@ import functools
 import sys
 from typing import Any
 
-from mrcore.tuples import NamedTuple
+from mrcore.base.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

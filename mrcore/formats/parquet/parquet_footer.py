@@ -13,6 +13,7 @@ from __future__ import annotations
 import functools
 from typing import Any
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.errors import InputError, shown
 from mrcore.formats.arrow import pandas_index
 from mrcore.formats.arrow.arrow_library import NeedsArrow
@@ -25,7 +26,6 @@ from mrcore.formats.row_form import PLAIN_TYPES, Parquet
 from mrcore.kernels.formats.thrift import BINARY, INT, INT_SET, STRUCTS, read_struct
 from mrcore.storage.inputs.byte_ranges import ranges_of
 from mrcore.storage.inputs.remote_files import expect_samples
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

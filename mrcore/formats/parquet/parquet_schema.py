@@ -12,12 +12,12 @@ import functools
 import struct
 from typing import Any
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.formats.arrow import flatbuffers
 from mrcore.formats.arrow.arrow_types import DECIMAL_DIGITS, WIDE_DIGITS, FieldType
 from mrcore.formats.row_form import WIDE_DECIMALS
 from mrcore.kernels.formats.thrift import BINARY, BOOL, INT, read_struct
 from mrcore.kernels.values.value import DECIMALS
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

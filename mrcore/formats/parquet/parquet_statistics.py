@@ -11,10 +11,10 @@ import struct
 from decimal import Decimal
 from typing import Any
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.formats.parquet.parquet_schema import BOOLEAN, BYTE_ARRAY, DOUBLE, FIXED_LEN_BYTE_ARRAY, FLOAT, INT32, INT64
 from mrcore.formats.schemas.column_ranges import Range
 from mrcore.kernels.values.value import DECIMALS, value_of
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -15,8 +15,8 @@ from __future__ import annotations
 import enum
 import re
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.formats.parquet.parquet_schema import INT96
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from mrcore.base.findings import Kind, report
 from mrcore.errors import shown
-from mrcore.findings import Kind, report
 
 
 def report_missing(name: str, path: bytes) -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from mrcore.tuples import NamedTuple
+from mrcore.base.tuples import NamedTuple
 
 
 class Range(NamedTuple):

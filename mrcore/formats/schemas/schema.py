@@ -18,13 +18,13 @@ import re
 
 import msgspec
 
+from mrcore.base.urls import is_url, unfolded
 from mrcore.errors import UsageError, shown
 from mrcore.formats.discovery.paths import Paths
 from mrcore.formats.row_form import WIDE_TYPES, Column, check_type
 from mrcore.formats.schemas.time_formats import split_type
 from mrcore.storage.inputs.remote_files import local_copy
 from mrcore.storage.inputs.source_file import read_source
-from mrcore.urls import is_url, unfolded
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -7,6 +7,7 @@ from typing import Protocol
 
 from msgspec.structs import replace
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.errors import InputError, shown
 from mrcore.formats.arrow.arrow_library import NeedsArrow
 from mrcore.formats.arrow.arrow_types import DECIMAL_DIGITS, WIDE_DIGITS, common_type, field_type, name_of, narrow_type
@@ -16,7 +17,6 @@ from mrcore.formats.row_form import NUMBERS, WIDE_DECIMALS, Column
 from mrcore.formats.schemas import text_numbers_metadata
 from mrcore.kernels.values.value import DECIMALS
 from mrcore.storage.inputs.mapped import open_input
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -6,8 +6,8 @@ import functools
 import os
 from typing import Any
 
+from mrcore.base.extras import install_advice
 from mrcore.errors import InputError, UsageError, shown
-from mrcore.extras import install_advice
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

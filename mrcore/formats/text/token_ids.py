@@ -12,11 +12,11 @@ from typing import Annotated, Any
 
 import msgspec
 
-from mrcore.config import MIB
+from mrcore.base.config import MIB
+from mrcore.base.tuples import NamedTuple
 from mrcore.errors import InputError, shown
 from mrcore.formats.text.token_counts import compiled_tokenizer, definition_of, digest_of
 from mrcore.kernels.corpus.token_ids import TokenPacker
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

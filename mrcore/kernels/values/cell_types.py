@@ -15,7 +15,7 @@ from __future__ import annotations
 import functools
 from typing import Any
 
-from mrcore.tuples import NamedTuple
+from mrcore.base.tuples import NamedTuple
 
 JSON_TEXT = "json:text"
 KINDS = (  # by their number in mr_cell.h

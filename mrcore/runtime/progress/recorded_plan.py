@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import re
 
+from mrcore.base.urls import without_secrets
 from mrcore.plan.physical.describe import describe_inputs, operators_of
 from mrcore.plan.physical.explain import stage_text
-from mrcore.urls import without_secrets
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

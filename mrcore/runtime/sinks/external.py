@@ -7,6 +7,7 @@ import os
 import secrets
 import threading
 
+from mrcore.base.urls import stop_checks
 from mrcore.connectors.epoch_rows import EpochRows, StagedFile
 from mrcore.connectors.outages import BATCH_S, FIRST_CONTACT_S, Outages
 from mrcore.connectors.sink_connection import SinkConnection
@@ -19,7 +20,6 @@ from mrcore.runtime.sinks.spelling import PYTHON
 from mrcore.storage.filesystem.files import writing
 from mrcore.storage.intermediate.workdir import temporary
 from mrcore.storage.outputs.partfile import copy_part
-from mrcore.urls import stop_checks
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

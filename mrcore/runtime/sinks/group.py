@@ -13,8 +13,8 @@ from __future__ import annotations
 
 from typing import cast
 
+from mrcore.base.ids import parse_step
 from mrcore.errors import MrcoreError, shown
-from mrcore.ids import parse_step
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -8,14 +8,14 @@ from __future__ import annotations
 import os
 import stat
 
+from mrcore.base.notes import note
+from mrcore.base.tuples import NamedTuple
+from mrcore.base.urls import checked_url, is_url, refuse_url
 from mrcore.errors import OutputExistsError, UsageError, did_you_mean, shown
 from mrcore.formats.registry import COLUMNAR, SUFFIXES
 from mrcore.formats.text.text_options import TextOptions
-from mrcore.notes import note
 from mrcore.runtime.sinks.spelling import COMMAND
 from mrcore.storage.inputs.remote_files import dataset_of
-from mrcore.tuples import NamedTuple
-from mrcore.urls import checked_url, is_url, refuse_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

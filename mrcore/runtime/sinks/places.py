@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import os
 
+from mrcore.base.urls import checked_url, is_url, unfolded
 from mrcore.errors import UsageError
 from mrcore.runtime.sinks.names import parts_sink, single_sink
 from mrcore.runtime.sinks.spelling import PYTHON
 from mrcore.storage.inputs.remote_files import dataset_of
-from mrcore.urls import checked_url, is_url, unfolded
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -10,11 +10,11 @@ from __future__ import annotations
 import os
 import stat
 
+from mrcore.base.urls import canonical_url, is_under_url, is_url
 from mrcore.errors import OutputExistsError, shown
 from mrcore.storage.inputs import standard_input
 from mrcore.storage.inputs.mapped import STDIN, shown_name
 from mrcore.storage.inputs.remote_files import is_remote
-from mrcore.urls import canonical_url, is_under_url, is_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

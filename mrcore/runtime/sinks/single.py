@@ -14,6 +14,7 @@ import os
 import re
 import stat
 
+from mrcore.base.terminal import ControlEscaper, escape_pieces, needs_escapes
 from mrcore.engine.spec import FileRange
 from mrcore.errors import OutputExistsError, reason, shown
 from mrcore.runtime.sinks.base import Unresumed
@@ -25,7 +26,6 @@ from mrcore.storage.filesystem.ownership import open_own_file
 from mrcore.storage.intermediate.work_files import foreign
 from mrcore.storage.intermediate.workdir import WorkDir, temporary
 from mrcore.storage.outputs.partfile import pieces_of_part
-from mrcore.terminal import ControlEscaper, escape_pieces, needs_escapes
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

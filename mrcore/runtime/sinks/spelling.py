@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from mrcore.tuples import NamedTuple
+from mrcore.base.tuples import NamedTuple
 
 
 class Spelling(NamedTuple):

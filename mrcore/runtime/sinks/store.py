@@ -21,12 +21,13 @@ import time
 import msgspec
 from xxhash import xxh3_64_hexdigest
 
+from mrcore.base.notes import note
+from mrcore.base.urls import StoredObject, split_url
 from mrcore.engine.interruption import interruptible
 from mrcore.engine.spec import TaskResult
 from mrcore.engine.store_tasks import upload_part
 from mrcore.errors import MrcoreError, OutputExistsError, StoreUnavailableError, reason, shown
 from mrcore.formats.discovery.inputs import OUTPUT_SIGNS
-from mrcore.notes import note
 from mrcore.runtime.sinks.directory import BESIDE, check_flags, files_beside
 from mrcore.runtime.sinks.part_names import with_names
 from mrcore.storage.filesystem.files import writing
@@ -44,7 +45,6 @@ from mrcore.storage.stores.lease import NAME as LEASE
 from mrcore.storage.stores.lease import Lease
 from mrcore.storage.stores.object_reader import open_file
 from mrcore.storage.stores.request_threads import THREADS_MAX, Request, in_parallel
-from mrcore.urls import StoredObject, split_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 
+from mrcore.base.urls import split_url
 from mrcore.engine.interruption import interruptible
 from mrcore.errors import OutputExistsError, UsageError, shown
 from mrcore.runtime.sinks.single import FileSink
@@ -11,7 +12,6 @@ from mrcore.storage.filesystem.files import writing
 from mrcore.storage.intermediate.workdir import default_tmp, temporary
 from mrcore.storage.outputs.output_guard import guard_url
 from mrcore.storage.stores import access
-from mrcore.urls import split_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

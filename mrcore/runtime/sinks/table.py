@@ -7,13 +7,13 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from mrcore.base.notes import note
 from mrcore.engine.expr.expressions import Col
 from mrcore.formats.arrow.arrow_arrays import table_of
 from mrcore.formats.arrow.arrow_cells import inferred_type
 from mrcore.formats.arrow.arrow_library import import_pyarrow
 from mrcore.formats.arrow.arrow_types import PLAIN, has_own_type, name_of, output_schema, output_type
 from mrcore.formats.row_form import PLAIN_TYPES, WIDE_TYPES
-from mrcore.notes import note
 from mrcore.plan.nodes import Select, Write
 from mrcore.plan.properties import schema_of
 from mrcore.plan.rewrite.output_types import with_output_types

@@ -7,7 +7,7 @@ import json
 import time
 import zlib
 
-from mrcore.tuples import NamedTuple
+from mrcore.base.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -9,8 +9,9 @@ from typing import Annotated, Literal
 import msgspec
 from starlette.responses import Response
 
+from mrcore.base.server_urls import server_kind
+from mrcore.base.urls import is_url
 from mrcore.errors import reason
-from mrcore.server_urls import server_kind
 from mrcore.service.job_reading import output_of
 from mrcore.service.messages import Output, Part
 from mrcore.service.operations import API, BYTES, JSON, TEXT, Call, Operation
@@ -21,7 +22,6 @@ from mrcore.service.task_messages import AttemptFilter
 from mrcore.storage.job_history.history_files import LOGS, log_name
 from mrcore.storage.job_history.history_reader import StoredJob
 from mrcore.storage.job_history.history_served import RESULT
-from mrcore.urls import is_url
 
 MANIFEST = "_manifest.json"
 MANIFEST_BYTES_MAX = 64 << 20

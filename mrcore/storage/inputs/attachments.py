@@ -22,10 +22,10 @@ import threading
 from collections.abc import Mapping
 from typing import BinaryIO
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.errors import CorruptionError, InputError, UsageError, did_you_mean, shown
 from mrcore.storage.filesystem.files import reading, writing
 from mrcore.storage.filesystem.ownership import own_opener
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -16,6 +16,7 @@ import stat
 
 from xxhash import xxh3_64
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.errors import InputError, shown
 from mrcore.resources import address_space_limit
 from mrcore.storage.epochs.replaced import replaced_path, where_it_is
@@ -23,7 +24,6 @@ from mrcore.storage.filesystem.files import open_apart, read_error, read_fully, 
 from mrcore.storage.filesystem.mapping import NoMappingError, map_read_only
 from mrcore.storage.inputs import standard_input
 from mrcore.storage.inputs.remote_files import close_remote, find_object, find_remote, is_remote, open_remote, read_at
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

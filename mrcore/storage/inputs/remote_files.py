@@ -19,9 +19,9 @@ import os
 import re
 from typing import Protocol, TypeAlias
 
+from mrcore.base.tuples import NamedTuple
+from mrcore.base.urls import OBJECT, StoredObject, is_url, refuse_folded
 from mrcore.errors import InputError, shown, suppress_unless_outage
-from mrcore.tuples import NamedTuple
-from mrcore.urls import OBJECT, StoredObject, is_url, refuse_folded
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

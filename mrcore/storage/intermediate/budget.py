@@ -22,13 +22,13 @@ import sys
 import threading
 from typing import TypeVar
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.errors import BudgetError, DiskFullError, shown
 from mrcore.kernels.system.process import atomic_add, atomic_add_below, atomic_max
 from mrcore.storage.filesystem.files import closing_fd, reading, writing
 from mrcore.storage.filesystem.locks import lock_file, unlock_file
 from mrcore.storage.filesystem.mapping import map_shared
 from mrcore.storage.filesystem.ownership import open_own_file
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

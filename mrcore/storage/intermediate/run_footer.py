@@ -8,7 +8,7 @@ import struct
 
 from xxhash import xxh3_64_intdigest
 
-from mrcore.tuples import NamedTuple
+from mrcore.base.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -19,11 +19,11 @@ from typing import TypeAlias
 
 import lz4.block
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.kernels.shuffle.merge import chunks_in_range, encode_record, find_key, key_at
 from mrcore.storage.intermediate.run_footer import CHECK, Segment, encode_footer
 from mrcore.storage.intermediate.run_index import KEY_BYTES_MAX
 from mrcore.storage.intermediate.runfile import BLOCK_HEAD, LZ4_ACCELERATION, RECORD_MIN, block_head
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

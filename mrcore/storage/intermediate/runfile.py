@@ -53,6 +53,7 @@ from bisect import bisect_left
 import lz4.block
 from xxhash import xxh3_64, xxh3_64_intdigest
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.errors import CorruptionError, shown
 from mrcore.kernels.shuffle.merge import decode
 from mrcore.kernels.system.process import start_writeback
@@ -69,7 +70,6 @@ from mrcore.storage.filesystem.files import (
 )
 from mrcore.storage.filesystem.ownership import open_own_file
 from mrcore.storage.intermediate.run_footer import CHECK, PLACES, SEGMENT, SEGMENT_SIZE, Segment, encode_footer
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

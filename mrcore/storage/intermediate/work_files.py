@@ -13,12 +13,12 @@ import os
 import re
 import stat
 
+from mrcore.base.ids import FileKind, kind_of_file, parse_step
+from mrcore.base.tuples import NamedTuple
 from mrcore.errors import OutputExistsError, reason, shown
-from mrcore.ids import FileKind, kind_of_file, parse_step
 from mrcore.storage.filesystem.files import closing_fd
 from mrcore.storage.filesystem.ownership import open_own_folder, others_may_write, why_not_own
 from mrcore.storage.filesystem.removal import is_leftover, remove_empty, remove_tree
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

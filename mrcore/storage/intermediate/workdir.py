@@ -16,8 +16,8 @@ import os
 import re
 import time
 
+from mrcore.base.ids import FileKind, kind_of_file
 from mrcore.errors import OutputExistsError, reason, shown
-from mrcore.ids import FileKind, kind_of_file
 from mrcore.storage.filesystem.files import closing_fd, writing
 from mrcore.storage.filesystem.locks import lock_file, unlock_file
 from mrcore.storage.filesystem.ownership import open_own_file, open_own_folder, others_may_write

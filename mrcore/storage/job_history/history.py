@@ -13,8 +13,8 @@ import time
 
 import msgspec
 
+from mrcore.base.ids import parse_attempt, parse_step
 from mrcore.errors import plain_text, reason
-from mrcore.ids import parse_attempt, parse_step
 from mrcore.storage.filesystem.files import PRIVATE, write_atomically, write_fully
 from mrcore.storage.filesystem.locks import release_lock
 from mrcore.storage.job_history.history_files import (

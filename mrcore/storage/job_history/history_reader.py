@@ -15,6 +15,7 @@ from functools import cached_property
 
 import msgspec
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.errors import UsageError, shown
 from mrcore.storage.filesystem.files import TOO_MANY, reading, writing
 from mrcore.storage.filesystem.ownership import open_plain_file
@@ -33,7 +34,6 @@ from mrcore.storage.job_history.history_files import (
     record_ids,
     served_folder,
 )
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -8,10 +8,10 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.storage.job_history import history_timeline
 from mrcore.storage.job_history.history_reader import RUNNING
 from mrcore.storage.job_history.history_timeline import Timeline, TimelineReader, count_in, text_in
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -31,7 +31,7 @@ OPEN = ""
 class Attempt:
     """One execution of one task."""
 
-    key: str  # its name, as in the events (mrcore.ids)
+    key: str  # its name, as in the events (mrcore.base.ids)
     step: int
     repeat: int  # how often the step was run before, because an output of an earlier step was lost
     stage: int

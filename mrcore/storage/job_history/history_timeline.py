@@ -9,8 +9,8 @@ from __future__ import annotations
 
 from collections import OrderedDict
 
+from mrcore.base.ids import parse_step, step_name
 from mrcore.errors import plain_text
-from mrcore.ids import parse_step, step_name
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

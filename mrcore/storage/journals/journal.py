@@ -41,12 +41,12 @@ from __future__ import annotations
 import contextlib
 import threading
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.errors import BudgetError, MrcoreError, OutputExistsError, UsageError, shown
 from mrcore.storage.filesystem.files import reading, write_error, writing
 from mrcore.storage.journals.journal_file import LENGTH_SIZE, VERSION
 from mrcore.storage.journals.journal_generation import NAME, NEW, Generation
 from mrcore.storage.journals.journal_replay import Replay
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -33,8 +33,8 @@ import struct
 
 from xxhash import xxh3_64, xxh3_64_intdigest
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.errors import CorruptionError, shown
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

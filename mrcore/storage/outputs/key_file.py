@@ -27,6 +27,7 @@ import struct
 
 from xxhash import xxh3_64_intdigest
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.errors import CorruptionError, shown
 from mrcore.kernels.streaming.key_index import COMMON_MAX, HEAD_SIZE, KeyIndex, index_blocks, whole_records
 from mrcore.kernels.streaming.totals import seek
@@ -34,7 +35,6 @@ from mrcore.storage.filesystem.files import closing_fd, read_error
 from mrcore.storage.filesystem.mapping import map_read_only
 from mrcore.storage.filesystem.ownership import open_plain_file
 from mrcore.storage.outputs.partfile import PartWriter, pieces_of_part
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -9,8 +9,8 @@ from __future__ import annotations
 import re
 from typing import Any, TypeVar
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.storage.filesystem.ownership import open_plain_file
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -10,12 +10,12 @@ import contextlib
 import os
 import stat
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.errors import MrcoreError
 from mrcore.storage.filesystem.files import closing_fd, open_apart, writing
 from mrcore.storage.filesystem.ownership import open_own_file
 from mrcore.storage.outputs.part_list import beside, read_list
 from mrcore.storage.outputs.partfile import copy_part
-from mrcore.tuples import NamedTuple
 
 _MARK_BYTES = 32
 

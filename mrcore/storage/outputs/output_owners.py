@@ -16,10 +16,10 @@ import itertools
 import os
 import re
 
+from mrcore.base.tuples import NamedTuple
+from mrcore.base.urls import canonical_url, is_url
 from mrcore.errors import CorruptionError, MrcoreError, OutputExistsError, shown
 from mrcore.kernels.system.process import file_status
-from mrcore.tuples import NamedTuple
-from mrcore.urls import canonical_url, is_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -11,6 +11,9 @@ import threading
 import time
 from typing import TypeVar
 
+from mrcore.base.extras import install_advice
+from mrcore.base.notes import note
+from mrcore.base.urls import StoredObject, is_http, split_url, without_secrets
 from mrcore.errors import (
     InputError,
     InputUnavailableError,
@@ -23,8 +26,6 @@ from mrcore.errors import (
     reason,
     shown,
 )
-from mrcore.extras import install_advice
-from mrcore.notes import note
 from mrcore.storage.inputs.attachments import STORES_VARIABLE
 from mrcore.storage.stores.base import UNVERSIONED, Store
 from mrcore.storage.stores.request_threads import Request, call
@@ -36,7 +37,6 @@ from mrcore.storage.stores.settings import (
     registered_factory,
     settings_of,
 )
-from mrcore.urls import StoredObject, is_http, split_url, without_secrets
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

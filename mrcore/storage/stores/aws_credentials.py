@@ -13,8 +13,8 @@ import threading
 import time
 from typing import Any
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.errors import UsageError, shown
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

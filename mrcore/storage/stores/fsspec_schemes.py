@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from mrcore.base.extras import install_advice
 from mrcore.errors import UsageError, shown
-from mrcore.extras import install_advice
 from mrcore.storage.stores.fsspec_store import FsspecStore, Sftp
 
 TYPE_CHECKING = False

@@ -6,8 +6,8 @@ import os
 import re
 from typing import Any
 
+from mrcore.base.extras import install_advice
 from mrcore.errors import InputError, UsageError, shown
-from mrcore.extras import install_advice
 
 _NAME = re.compile(r"(?P<repository>\w[\w.-]*/\w[\w.-]*)(?:@(?P<revision>[\w.-]+))?(?:/(?P<file>.+))?")
 _USUAL_FILE = "model.bin"

@@ -19,6 +19,7 @@ import re
 import threading
 import time
 
+from mrcore.base.notes import note
 from mrcore.errors import (
     InputError,
     MrcoreError,
@@ -27,7 +28,6 @@ from mrcore.errors import (
     StoreUnavailableError,
     shown,
 )
-from mrcore.notes import note
 from mrcore.storage.stores import access
 from mrcore.storage.stores.request_threads import Request, is_cancelled, start_thread
 from mrcore.storage.stores.settings import settings_of
@@ -36,7 +36,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
-    from mrcore.urls import StoredObject
+    from mrcore.base.urls import StoredObject
 
 RENEW_S = 2.0
 EXPIRY_S = 10.0

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
     from typing_extensions import Buffer
 
-    from mrcore.urls import StoredObject
+    from mrcore.base.urls import StoredObject
 
 CACHE_BYTES = 12 << 20
 """Of headers, footers and samples, which planning reads several times."""

@@ -26,7 +26,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
 
-    from mrcore.urls import StoredObject
+    from mrcore.base.urls import StoredObject
 
     Range = tuple[StoredObject, int, int]
 

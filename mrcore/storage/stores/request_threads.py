@@ -19,7 +19,7 @@ import threading
 import time
 from typing import Any, Generic, TypeVar
 
-from mrcore.urls import stop_checks
+from mrcore.base.urls import stop_checks
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

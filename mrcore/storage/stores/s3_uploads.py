@@ -10,8 +10,8 @@ import queue
 import threading
 from xml.etree import ElementTree
 
+from mrcore.base.notes import note
 from mrcore.errors import shown
-from mrcore.notes import note
 from mrcore.storage.stores.request_threads import cleaning_up, is_cancelled, start_thread
 from mrcore.storage.stores.retries import OutageError, RetryPolicy, TransientError
 

@@ -14,10 +14,10 @@ import re
 import threading
 from typing import Any
 
+from mrcore.base.urls import checked_url, is_http, is_url, split_url, without_secrets
 from mrcore.errors import UsageError, did_you_mean, shown
 from mrcore.storage.inputs.attachments import STORES_VARIABLE
 from mrcore.storage.stores.base import StoreSettings, is_secret_option
-from mrcore.urls import checked_url, is_http, is_url, split_url, without_secrets
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -207,7 +207,7 @@ def accepted_url(path: str | bytes, what: str) -> str:
     place of a user, which tells the queries of one path apart, and from none: ``https://1@host/path``.
 
     Raises:
-        UsageError: see :func:`mrcore.urls.checked_url`.
+        UsageError: see :func:`mrcore.base.urls.checked_url`.
     """
     url = checked_url(path, what)
     if not is_http(url):

@@ -6,7 +6,7 @@ published, so a slow sink causes backpressure. An epoch that is replayed after a
 
 from __future__ import annotations
 
-from mrcore.states import Row, Table
+from mrcore.base.states import Row, Table
 
 TABLE = Table(
     "epoch",

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from mrcore.base.findings import Finding
 from mrcore.errors import MrcoreError
-from mrcore.findings import Finding
 from mrcore.storage.epochs.epoch_records import Epoch, Layout, Output, PartitionCut, Snapshot, StateRun
 from mrcore.windowing.times import TIME_MIN
 

@@ -23,8 +23,8 @@ from typing import Any
 
 import msgspec
 
+from mrcore.base.states import Machine
 from mrcore.errors import CorruptionError, WorkerLostError
-from mrcore.states import Machine
 from mrcore.storage.epochs.epoch_records import Epoch, Layout, PartitionCut, Record, Snapshot
 from mrcore.streaming.epochs.backlog import Backlog
 from mrcore.streaming.epochs.epoch import (

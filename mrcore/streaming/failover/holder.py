@@ -11,9 +11,9 @@ import time
 
 import msgspec
 
+from mrcore.base.notes import note
 from mrcore.connectors.outages import FIRST_CONTACT_S
 from mrcore.errors import MrcoreError, OutputExistsError, Unavailable, shown
-from mrcore.notes import note
 from mrcore.storage.filesystem.files import writing
 from mrcore.storage.filesystem.removal import remove_tree
 from mrcore.storage.filesystem.small_files import replace_file

@@ -10,6 +10,7 @@ from typing import TypeVar
 import msgspec
 from xxhash import xxh3_64
 
+from mrcore.base.urls import stop_checks
 from mrcore.errors import InputError, OutputExistsError, StoreUnavailableError, Unavailable, UsageError, shown
 from mrcore.storage.filesystem.files import reading, writing
 from mrcore.storage.stores import access
@@ -24,7 +25,6 @@ from mrcore.streaming.failover.entries import (
     StoredFile,
     damaged,
 )
-from mrcore.urls import stop_checks
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -14,9 +14,9 @@ import os
 import re
 from typing import Any, NamedTuple
 
-from mrcore.config import parse_size
+from mrcore.base.config import parse_size
+from mrcore.base.skip_limit import SkipLimit, number_or_text, parse_skip_bad
 from mrcore.errors import MrcoreError, UsageError
-from mrcore.skip_limit import SkipLimit, number_or_text, parse_skip_bad
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -6,13 +6,13 @@ import os
 
 from msgspec.structs import replace
 
+from mrcore.base.urls import is_url
 from mrcore.connectors.files.listing import covers
 from mrcore.errors import OutputExistsError, UsageError, shown
 from mrcore.formats.discovery.paths import followed_paths
 from mrcore.streaming.inputs.files import FileSource
 from mrcore.streaming.runner.stream_sources import StreamSources
 from mrcore.streaming.worker.worker_sources import ReadSource
-from mrcore.urls import is_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -6,6 +6,7 @@ import collections
 import os
 import tempfile
 
+from mrcore.base.urls import is_url
 from mrcore.connectors.outages import Outages
 from mrcore.errors import UsageError, shown
 from mrcore.storage.epochs.epoch_records import Snapshot
@@ -18,7 +19,6 @@ from mrcore.streaming.runner.stream_sources import StreamSources
 from mrcore.streaming.state.table_files import TABLES
 from mrcore.streaming.worker.worker import Settings
 from mrcore.streaming.worker.worker_sources import ReadSource
-from mrcore.urls import is_url
 from mrcore.windowing.times import TIME_MIN
 
 TYPE_CHECKING = False

@@ -9,10 +9,10 @@ import math
 
 from msgspec.structs import replace
 
+from mrcore.base.findings import Kind
+from mrcore.base.notes import note
 from mrcore.engine.rows.untimed import LATE, LATE_FOR_OPERATORS, UNTIMED
 from mrcore.errors import shown
-from mrcore.findings import Kind
-from mrcore.notes import note
 from mrcore.storage.epochs.epoch_records import split_partition_name
 from mrcore.streaming.planner.stream_options import as_flags
 from mrcore.windowing.times import TIME_MIN
@@ -21,7 +21,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 
-    from mrcore.findings import Finding
+    from mrcore.base.findings import Finding
     from mrcore.storage.epochs.epoch_records import PartitionCut
     from mrcore.streaming.epochs.source_marks import SourceProgress
 

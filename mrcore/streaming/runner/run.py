@@ -10,8 +10,8 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from mrcore.base.notes import note
 from mrcore.errors import plain_text, shown
-from mrcore.notes import note
 from mrcore.storage.epochs.dead_letters import DeadLetters
 from mrcore.storage.outputs.output_guard import Kind, check_output, claim_output
 from mrcore.streaming.epochs.options import Options

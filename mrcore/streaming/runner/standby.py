@@ -7,8 +7,9 @@ import functools
 import os
 import re
 
+from mrcore.base.notes import note, rewritten_notes
+from mrcore.base.urls import is_url
 from mrcore.errors import MrcoreError, OutputExistsError, UsageError, shown
-from mrcore.notes import note, rewritten_notes
 from mrcore.plan.reader_flags import as_arguments
 from mrcore.storage.job_history.stream_records import find_record, is_stream_running
 from mrcore.streaming.failover.entries import ANSWER_NAME
@@ -17,7 +18,6 @@ from mrcore.streaming.runner.run import StreamResult, identity_of, run_stream
 from mrcore.streaming.runner.state_folder import StateChangedError, StateTakenError, read_begun
 from mrcore.streaming.runner.stored import StoredStream
 from mrcore.streaming.runner.upgrade_checks import check_start
-from mrcore.urls import is_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

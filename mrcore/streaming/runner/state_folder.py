@@ -26,6 +26,7 @@ from typing import Protocol
 import msgspec
 from msgspec.structs import replace
 
+from mrcore.base.urls import checked_url, is_url
 from mrcore.connectors.files.unseen_logs import first_look
 from mrcore.errors import CorruptionError, MrcoreError, OutputExistsError, UsageError, shown
 from mrcore.net.thread_pool import ThreadPool
@@ -39,7 +40,6 @@ from mrcore.storage.journals.journal import open_journal
 from mrcore.streaming.planner.kept_schema import KeptSchema
 from mrcore.streaming.program import Program
 from mrcore.streaming.runner.stream_inputs import Input, inputs_of
-from mrcore.urls import checked_url, is_url
 from mrcore.windowing.times import CLOSE_DELAY, TIME_MIN
 
 TYPE_CHECKING = False

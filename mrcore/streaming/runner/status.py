@@ -8,6 +8,7 @@ import time
 
 import msgspec
 
+from mrcore.base.urls import is_url
 from mrcore.connectors.files.identity import Position, status_of
 from mrcore.connectors.messages.positions import offset_position
 from mrcore.errors import InputError, plain_text
@@ -18,7 +19,6 @@ from mrcore.streaming.runner.meter import OperatorLoad, ProcessLoad, Sample, ope
 from mrcore.streaming.runner.operator_status import OperatorStatus, graph_of_loop, graph_of_stored, show_time
 from mrcore.streaming.runner.state_folder import Checkpoint
 from mrcore.streaming.runner.stored import StoredStream, sizes_in
-from mrcore.urls import is_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

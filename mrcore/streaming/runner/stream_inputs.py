@@ -7,10 +7,10 @@ from typing import NamedTuple
 
 import msgspec
 
+from mrcore.base.urls import is_url
 from mrcore.connectors.files.changed_inputs import includes
 from mrcore.errors import plain_text
 from mrcore.storage.inputs.mapped import STDIN
-from mrcore.urls import is_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -8,9 +8,9 @@ import os
 import time
 from typing import NamedTuple
 
+from mrcore.base.notes import note
 from mrcore.errors import MrcoreError
 from mrcore.net.thread_pool import ThreadPool
-from mrcore.notes import note
 from mrcore.storage.filesystem.files import sync_file, writing
 from mrcore.storage.filesystem.removal import list_names
 from mrcore.streaming.state.table_files import table_path

@@ -17,11 +17,12 @@ import os
 
 from msgspec.structs import replace
 
+from mrcore.base.notes import note
+from mrcore.base.urls import is_url
 from mrcore.connectors.files.changed_inputs import with_inputs
 from mrcore.connectors.files.lost_epochs import lost_partitions, without_lost
 from mrcore.connectors.messages import positions
 from mrcore.errors import CorruptionError, UsageError, UserCodeError, plain_text, shown
-from mrcore.notes import note
 from mrcore.storage.epochs.epoch_records import Epoch, Snapshot, of_source, partition_name, with_source
 from mrcore.streaming.planner.stream_options import as_flags
 from mrcore.streaming.program import Keyed, functions_name
@@ -31,7 +32,6 @@ from mrcore.streaming.runner.upgrade_checks import check_start, columns_of_ends,
 from mrcore.streaming.sinks.output_folder import FolderEnd
 from mrcore.streaming.step_text import calls_of, difference
 from mrcore.streaming.worker.partition_time import StreamClock
-from mrcore.urls import is_url
 from mrcore.windowing.times import TIME_MIN
 
 TYPE_CHECKING = False

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import os
 
+from mrcore.base.notes import note
+from mrcore.base.urls import is_url
 from mrcore.connectors.files.changed_inputs import shared_file
 from mrcore.errors import UsageError, did_you_mean, shown
 from mrcore.formats.row_form import Csv, file_format
-from mrcore.notes import note
 from mrcore.streaming.planner.operator_names import kind_of_default
 from mrcore.streaming.program import PYTHON_WINDOWS, PythonAggregate
 from mrcore.streaming.runner.state_folder import READABLE
@@ -15,7 +16,6 @@ from mrcore.streaming.runner.stream_inputs import Match, match_inputs
 from mrcore.streaming.sinks.served_end import ServedEnd
 from mrcore.streaming.state_descriptions import describe_states, differences, retyped_columns
 from mrcore.streaming.step_text import calls_of, difference, stateful_calls
-from mrcore.urls import is_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -22,12 +22,12 @@ from typing import NamedTuple
 import msgspec
 import xxhash
 
+from mrcore.base.notes import note
 from mrcore.connectors.epoch_rows import EpochRows, StagedFile
 from mrcore.connectors.outages import FIRST_CONTACT_S, Outages
 from mrcore.connectors.sink_connection import SinkConnection
 from mrcore.connectors.sinks import SinkContext, SinkCursor
 from mrcore.errors import CorruptionError, Unavailable, UsageError, shown
-from mrcore.notes import note
 from mrcore.storage.filesystem.small_files import read_own_file, replace_file
 from mrcore.streaming.sinks.noted_epoch import NotedSink
 

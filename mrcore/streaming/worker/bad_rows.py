@@ -1,7 +1,7 @@
 """Decides whether a worker may skip a bad row, and writes the dead letter if so.
 
 A row is bad if it cannot be parsed, or if an expression or a function fails on it. Readers and operators ask the
-:func:`current` :class:`BadRows`, which is a context variable as :mod:`mrcore.findings` has one. If a row may not be
+:func:`current` :class:`BadRows`, which is a context variable as :mod:`mrcore.base.findings` has one. If a row may not be
 skipped, they stop before it; the stream then publishes what it has read, and ends with :attr:`BadRows.error`.
 
 To skip a row, an operator must take rows one by one, and hold back what it makes of each: it must be *careful*. That
@@ -20,11 +20,11 @@ from typing import Any, NamedTuple
 
 import msgspec
 
+from mrcore.base.skip_limit import ROWS_MIN, SKIPS_MAX, SkipLimit
 from mrcore.engine.column_names import HIDDEN
 from mrcore.engine.python.user_code import shown_value
 from mrcore.engine.skipped_rows import OFFSET, SkippedRow
 from mrcore.errors import MrcoreError, UserCodeError, plain_text, shown
-from mrcore.skip_limit import ROWS_MIN, SKIPS_MAX, SkipLimit
 from mrcore.storage.epochs.dead_letters import LetterSpool
 
 TYPE_CHECKING = False

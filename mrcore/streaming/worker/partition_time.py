@@ -12,8 +12,8 @@ from __future__ import annotations
 import contextlib
 from typing import Any, NamedTuple
 
+from mrcore.base.findings import Findings
 from mrcore.engine.rows.row_pipeline import RowPipeline
-from mrcore.findings import Findings
 from mrcore.storage.epochs.epoch_records import FutureRows
 from mrcore.windowing.times import TIME_MAX, TIME_MIN
 

@@ -17,9 +17,9 @@ from typing import Any, NamedTuple
 
 import msgspec
 
+from mrcore.base.findings import Findings
 from mrcore.connectors.partitions import Halted
 from mrcore.errors import MrcoreError
-from mrcore.findings import Findings
 from mrcore.kernels.base.memory import TASK_MEMORY
 from mrcore.storage.epochs.epoch_records import Output, PartitionCut, Skips, split_partition_name
 from mrcore.streaming.epochs.events import (
@@ -49,8 +49,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
 
+    from mrcore.base.findings import Finding
     from mrcore.connectors.partitions import PartitionReader
-    from mrcore.findings import Finding
     from mrcore.storage.epochs.epoch_records import StateRun
     from mrcore.streaming.operators.graph import Functions
     from mrcore.streaming.operators.source_entry import SourceEntry

@@ -13,7 +13,7 @@ from mrcore.wire.cluster_messages import AttemptFailed, AttemptFinished
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.ids import AttemptId
+    from mrcore.base.ids import AttemptId
     from mrcore.scheduler.actions import Action
     from mrcore.testing.stories.attempt import SimulatedAttempt
     from mrcore.testing.stories.worker_process import WorkerProcess

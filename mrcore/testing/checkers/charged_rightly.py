@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections import Counter
 
-from mrcore.ids import FailureClass
+from mrcore.base.ids import FailureClass
 from mrcore.scheduler import events as of
 from mrcore.scheduler.actions import AppendJournal
 from mrcore.scheduler.records import AttemptCharged, JobAdmitted, JobEnded, OptionsChanged, RecordSkipped

@@ -11,7 +11,7 @@ from mrcore.testing.checkers.model import Promise
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.ids import AttemptId
+    from mrcore.base.ids import AttemptId
     from mrcore.testing.checkers.model import Run
     from mrcore.testing.stories.attempt import SimulatedAttempt
     from mrcore.testing.stories.worker_process import WorkerProcess

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from mrcore.ids import FailureClass
+from mrcore.base.ids import FailureClass
 from mrcore.scheduler import events as of
 from mrcore.scheduler.actions import AppendJournal
 from mrcore.scheduler.records import JobEnded

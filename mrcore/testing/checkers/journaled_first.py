@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from mrcore.base.ids import CancelReason
 from mrcore.executors.coordinator.dispatch import AnswerFiles
-from mrcore.ids import CancelReason
 from mrcore.scheduler.actions import (
     AddInputs,
     CancelAttempt,
@@ -20,7 +20,7 @@ from mrcore.testing.checkers.law import Law
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.ids import AttemptId
+    from mrcore.base.ids import AttemptId
     from mrcore.scheduler.actions import Action
     from mrcore.scheduler.records import Record
 

@@ -8,7 +8,7 @@ that a task may have, and not before, unless it has found a full disk.
 
 from __future__ import annotations
 
-from mrcore.ids import CancelReason, FailureClass
+from mrcore.base.ids import CancelReason, FailureClass
 from mrcore.scheduler import events as of
 from mrcore.scheduler.actions import AppendJournal
 from mrcore.scheduler.failures import UNCOUNTED
@@ -19,7 +19,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from mrcore.ids import AttemptId
+    from mrcore.base.ids import AttemptId
     from mrcore.scheduler.actions import Action, CancelAttempt, StartAttempt
     from mrcore.scheduler.records import Record
     from mrcore.testing.checkers.model import Run

@@ -8,7 +8,7 @@ missing. It never discards the output of a committed task.
 
 from __future__ import annotations
 
-from mrcore.ids import CancelReason
+from mrcore.base.ids import CancelReason
 from mrcore.scheduler import events as of
 from mrcore.scheduler.actions import CancelAttempt, DiscardOutput
 from mrcore.scheduler.records import AttemptCommitted, JobEnded, OutputLost
@@ -18,7 +18,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from mrcore.ids import AttemptId
+    from mrcore.base.ids import AttemptId
     from mrcore.scheduler.actions import Action, ResumeAttempt
     from mrcore.scheduler.records import Record
     from mrcore.testing.checkers.model import Run

@@ -7,7 +7,7 @@ answer, and starts nothing there while it avoids the worker. Reports count for a
 
 from __future__ import annotations
 
-from mrcore.ids import LossReason
+from mrcore.base.ids import LossReason
 from mrcore.scheduler import events as of
 from mrcore.scheduler.actions import RevokeLease, StartAttempt
 from mrcore.scheduler.records import OutputLost
@@ -18,7 +18,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from mrcore.ids import AttemptId
+    from mrcore.base.ids import AttemptId
     from mrcore.scheduler.actions import Action
     from mrcore.scheduler.records import Record
 

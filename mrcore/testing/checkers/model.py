@@ -10,7 +10,7 @@ scheduler's order: the attempts that the event ended, then each action.
 
 from __future__ import annotations
 
-from mrcore.ids import CancelReason
+from mrcore.base.ids import CancelReason
 from mrcore.scheduler import events as of
 from mrcore.scheduler.actions import AppendJournal, CancelAttempt, GrantLease, ResumeAttempt, StartAttempt
 from mrcore.scheduler.records import (
@@ -31,7 +31,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from mrcore.ids import AttemptId
+    from mrcore.base.ids import AttemptId
     from mrcore.scheduler.actions import Action
     from mrcore.scheduler.records import Record
     from mrcore.scheduler.scheduler import Scheduler

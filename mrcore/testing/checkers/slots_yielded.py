@@ -7,7 +7,7 @@ another job that waits where such a task could run.
 
 from __future__ import annotations
 
-from mrcore.ids import CancelReason
+from mrcore.base.ids import CancelReason
 from mrcore.scheduler import events as of
 from mrcore.scheduler.stage import COMPLETE, FETCHING, OPEN
 from mrcore.testing.checkers.model import Promise

@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING
 
 import xxhash
 
+from mrcore.base.ids import FailureClass
 from mrcore.executors.coordinator.wire_adapter import encode_check, parse_output_name, record_name
-from mrcore.ids import FailureClass
 from mrcore.testing.stories.computation import SPEC, compute
 from mrcore.testing.stories.fetching import Fetch
 from mrcore.testing.stories.scenario import number_at, position_of

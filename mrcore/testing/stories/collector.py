@@ -5,14 +5,14 @@ from __future__ import annotations
 import contextlib
 from typing import TYPE_CHECKING
 
+from mrcore.base.ids import LossReason
 from mrcore.executors.coordinator.holdings import key_of
-from mrcore.ids import LossReason
 from mrcore.testing.stories.context import COORDINATOR, SECRET
 from mrcore.testing.stories.fetching import Fetch
 from mrcore.testing.stories.outputs import FINAL, published_name
 
 if TYPE_CHECKING:
-    from mrcore.ids import AttemptId
+    from mrcore.base.ids import AttemptId
     from mrcore.testing.stories.context import ClusterContext
     from mrcore.testing.stories.coordinator_node import CoordinatorNode
     from mrcore.testing.stories.scenario import JobPlan

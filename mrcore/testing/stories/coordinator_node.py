@@ -9,12 +9,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from mrcore.base.ids import AttemptId
 from mrcore.errors import MrcoreError
 from mrcore.executors.coordinator.coordinator import Coordinator
 from mrcore.executors.coordinator.file_log import FileLog
 from mrcore.executors.coordinator.observer import Observer
 from mrcore.executors.coordinator.settings import Settings
-from mrcore.ids import AttemptId
 from mrcore.scheduler.records import AttemptCommitted, OutputShared, decode_record, encode_record
 from mrcore.testing.stories.computation import encode_spec
 from mrcore.testing.stories.context import COORDINATOR, SECRET, TOKEN

@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING
 
 import xxhash
 
+from mrcore.base.ids import LossReason
 from mrcore.executors.coordinator.wire_adapter import encode_check
-from mrcore.ids import LossReason
 
 if TYPE_CHECKING:
     from mrcore.testing.stories.outputs import Outputs

@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
+from mrcore.base.ids import FailureClass
 from mrcore.executors.coordinator.wire_adapter import record_name
-from mrcore.ids import FailureClass
 from mrcore.scheduler.config import SchedulerConfig
 from mrcore.scheduler.spec import JobOptions, StageSpec
 from mrcore.testing.stories.computation import INPUT_BYTES, TASKS_MAX, expect, task_specs

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import dataclasses
 
-from mrcore.ids import FailureClass
+from mrcore.base.ids import FailureClass
 from mrcore.testing.world.faults import ClockFaults, DiskFaults, Faults, NetworkFaults
 
 S = 1_000_000_000

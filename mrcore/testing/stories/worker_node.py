@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from mrcore.ids import FailureClass
+from mrcore.base.ids import FailureClass
 from mrcore.testing.stories.worker_process import WorkerProcess
 
 if TYPE_CHECKING:

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from mrcore.ids import AttemptId, FailureClass, LossReason
+from mrcore.base.ids import AttemptId, FailureClass, LossReason
 from mrcore.testing.stories.attempt import SimulatedAttempt
 from mrcore.testing.stories.context import COORDINATOR, TOKEN
 from mrcore.testing.stories.held_files import HeldFiles

@@ -4,9 +4,9 @@ import shlex
 
 import pytest
 
+from mrcore.base.server_urls import database_url, topic_url
 from mrcore.cli.servers.flags import as_flags
 from mrcore.cli.servers.usage import partition_numbers
-from mrcore.server_urls import database_url, topic_url
 
 TOPIC = "kafka://127.0.0.1:1/clicks"
 DATABASE = "postgresql://app@127.0.0.1:1/shop"

@@ -9,7 +9,7 @@ import tty
 import pytest
 
 import mrcore as mr
-from mrcore.terminal import escape_pieces
+from mrcore.base.terminal import escape_pieces
 
 VALUE = "\x1b]0;title\x07\x7f\x9b\u00e9"
 SHOWN = "\\x1b]0;title\\x07\\x7f\\x9b\u00e9".encode()

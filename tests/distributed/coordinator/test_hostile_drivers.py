@@ -9,12 +9,12 @@ import time
 import msgspec
 import pytest
 
+from mrcore.base.ids import AttemptId
 from mrcore.distributed.coordinator import driver_session
 from mrcore.distributed.coordinator.task_reader import TaskReader
 from mrcore.distributed.driver.driver_link import link_to_leader
 from mrcore.errors import ProtocolError
 from mrcore.executors.local.pool import worker_pool
-from mrcore.ids import AttemptId
 from mrcore.scheduler.spec import JobOptions, StageSpec
 from mrcore.storage.inputs.blobs import BlobStore, name_of_bytes
 from mrcore.wire import driver_messages as wire

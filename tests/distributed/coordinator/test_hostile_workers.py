@@ -8,10 +8,10 @@ from types import SimpleNamespace
 import msgspec
 import pytest
 
+from mrcore.base.ids import AttemptId, FailureClass
 from mrcore.distributed.coordinator.input_questions import InputQuestions
 from mrcore.distributed.coordinator.server_ends import WAITING_BYTES, WorkerEnd
 from mrcore.errors import ProtocolError
-from mrcore.ids import AttemptId, FailureClass
 from mrcore.net.greeting import Known
 from mrcore.net.process_clock import ProcessClock
 from mrcore.scheduler.events import WorkerDrained

@@ -12,6 +12,7 @@ from types import SimpleNamespace
 import pytest
 
 import mrcore as mr
+from mrcore.base.ids import AttemptId, LossReason
 from mrcore.cli.cluster import coordinator
 from mrcore.cli.main import main
 from mrcore.distributed.coordinator.cluster_metrics import ClusterMetrics
@@ -19,7 +20,6 @@ from mrcore.distributed.coordinator.metrics_port import MetricsPort
 from mrcore.distributed.driver import question
 from mrcore.distributed.worker.told_counts import ToldCounts
 from mrcore.errors import UserCodeError
-from mrcore.ids import AttemptId, LossReason
 from mrcore.net.addresses import Address
 from mrcore.net.certificates import own_certificate
 from mrcore.net.tokens import SUBMIT, TokenSource, make_file

@@ -3,8 +3,8 @@
 import os
 from types import SimpleNamespace
 
+from mrcore.base.ids import AttemptId
 from mrcore.distributed.driver.arriving_outputs import ArrivingOutputs
-from mrcore.ids import AttemptId
 
 
 def test_an_output_has_arrived_though_the_executor_has_given_it_its_name(tmp_path):

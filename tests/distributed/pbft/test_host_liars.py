@@ -3,8 +3,8 @@
 import msgspec
 import pytest
 
+from mrcore.base.ids import AttemptId
 from mrcore.cluster.pbft.messages import Kind, Request
-from mrcore.ids import AttemptId
 from mrcore.wire.cluster_messages import FROM_COORDINATOR, StartAttempt
 from mrcore.wire.ordered_messages import Words, encode_ordered
 from mrcore.wire.stamped_frames import StampedFrames

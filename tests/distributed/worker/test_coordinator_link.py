@@ -2,8 +2,8 @@
 
 from types import SimpleNamespace
 
+from mrcore.base.ids import AttemptId
 from mrcore.distributed.worker.coordinator_link import CoordinatorLink, Facts
-from mrcore.ids import AttemptId
 from mrcore.net.greeting import Known
 from mrcore.net.process_clock import ProcessClock, process_clock
 from mrcore.wire import cluster_messages as wire

@@ -9,6 +9,7 @@ import pytest
 from task_programs import write_program
 from task_specs import map_spec, python_map_spec
 
+from mrcore.base.ids import AttemptId, CancelReason, FailureClass
 from mrcore.distributed.worker import coordinator_proxy
 from mrcore.distributed.worker.job_attempts import JobAttempts
 from mrcore.engine.python.program import Program
@@ -17,7 +18,6 @@ from mrcore.executors.job_events import Watcher
 from mrcore.executors.local.pool import ProcessEnvironment, worker_pool
 from mrcore.executors.local.worker_slot import JobRecorder, WorkerSettings
 from mrcore.executors.worker_process import environment
-from mrcore.ids import AttemptId, CancelReason, FailureClass
 from mrcore.net.unix_socket import listen
 from mrcore.storage.outputs.partfile import file_check
 from mrcore.wire import cluster_messages as wire

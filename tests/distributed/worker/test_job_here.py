@@ -5,6 +5,7 @@ import os
 import msgspec
 import pytest
 
+from mrcore.base.ids import AttemptId, FailureClass
 from mrcore.distributed.blob_puller import BlobPuller, piece_of
 from mrcore.distributed.sent_tasks import SentTask, StepContext
 from mrcore.distributed.worker import job_here
@@ -12,7 +13,6 @@ from mrcore.distributed.worker.job_here import JobHere
 from mrcore.distributed.worker.place import Place
 from mrcore.distributed.worker.step_contexts import StepContextCache
 from mrcore.engine.spec import CountKeys, PartWrite, RunSource, Span, TaskSpec, encode_spec
-from mrcore.ids import AttemptId, FailureClass
 from mrcore.storage.inputs.blobs import BlobStore, name_of_bytes
 from mrcore.testing.executor_work import MEMORY, counting
 from mrcore.transfer.fetcher import Fetched

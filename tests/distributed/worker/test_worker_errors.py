@@ -8,9 +8,9 @@ import threading
 
 import pytest
 
+from mrcore.base.ids import AttemptId, CancelReason
 from mrcore.errors import MrcoreError
 from mrcore.executors.local.pool import worker_pool
-from mrcore.ids import AttemptId, CancelReason
 from mrcore.net.addresses import Endpoint
 from mrcore.net.dialler import Dialler
 from mrcore.wire import cluster_messages as wire

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from mrcore.base.ids import AttemptId, CancelReason, LossReason
 from mrcore.errors import CorruptionError, MrcoreError, OutputExistsError, UsageError
 from mrcore.executors.coordinator.dispatch import Dispatcher
-from mrcore.ids import AttemptId, CancelReason, LossReason
 from mrcore.net.process_clock import ProcessClock
 from mrcore.scheduler import actions
 from mrcore.scheduler.records import AttemptCommitted, JobAdmitted, JobEnded

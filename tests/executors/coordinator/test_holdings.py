@@ -5,7 +5,7 @@ import hmac
 
 import pytest
 
-from mrcore.ids import AttemptId
+from mrcore.base.ids import AttemptId
 from mrcore.scheduler.spec import StageSpec
 from mrcore.wire import cluster_fields as fields
 from mrcore.wire import cluster_messages as wire

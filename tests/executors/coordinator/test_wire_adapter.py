@@ -7,10 +7,10 @@ from each import each
 from hypothesis import given
 from hypothesis import strategies as st
 
+from mrcore.base.ids import STEP_NAME_MAX, AttemptId, FailureClass, LossReason
 from mrcore.errors import ProtocolError, UsageError
 from mrcore.executors.coordinator import wire_adapter as translation
 from mrcore.executors.coordinator.wire_adapter import event_of, parse_output_name
-from mrcore.ids import STEP_NAME_MAX, AttemptId, FailureClass, LossReason
 from mrcore.scheduler import actions, events
 from mrcore.scheduler.spec import JobOptions, StageSpec
 from mrcore.wire import cluster_fields as fields

@@ -1,8 +1,8 @@
 """What a job's watcher hears of attempts whose worker says nothing any more."""
 
+from mrcore.base.ids import AttemptId
 from mrcore.executors.job_events import AttemptEnded, Watcher
 from mrcore.executors.local.attempt_reports import AttemptReports
-from mrcore.ids import AttemptId
 
 
 class Events(Watcher):

@@ -3,11 +3,11 @@
 import msgspec
 import pytest
 
+from mrcore.base.ids import AttemptId, FailureClass
 from mrcore.engine.spec import Span, TextSource, decode_spec
 from mrcore.errors import BudgetError, UserCodeError, WorkerLostError
 from mrcore.executors.base import Step
 from mrcore.executors.local.step_tasks import StepTasks
-from mrcore.ids import AttemptId, FailureClass
 from mrcore.testing.executor_work import Work
 from mrcore.wire.cluster_fields import RecordPosition
 from mrcore.wire.cluster_messages import AttemptFailed

@@ -13,6 +13,7 @@ from hypothesis import strategies as st
 
 import mrcore as mr
 from mrcore import col
+from mrcore.base.findings import Findings
 from mrcore.engine.expr.expressions import Call, Col, function_of
 from mrcore.engine.row_spec import Lookup, Sampling, Select, Where
 from mrcore.engine.rows.row_pipeline import RowPipeline
@@ -21,7 +22,6 @@ from mrcore.engine.scan.parquet_rows import ParquetReader
 from mrcore.engine.scan.pushdown import Pushdown
 from mrcore.engine.spec import RowSource, Span
 from mrcore.errors import InputError, UsageError
-from mrcore.findings import Findings
 from mrcore.formats.row_form import Column, Parquet
 from mrcore.kernels.formats.scan_filter import Condition
 from mrcore.kernels.join.lookup import build_table

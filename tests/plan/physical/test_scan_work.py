@@ -6,7 +6,7 @@ import re
 import pytest
 
 import mrcore as mr
-from mrcore import config
+from mrcore.base import config
 from mrcore.plan.physical import partitions
 
 pa = pytest.importorskip("pyarrow")

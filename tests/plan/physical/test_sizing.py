@@ -8,8 +8,9 @@ from each import each
 from native_verbs import counts, distinct, graph_for, index
 
 import mrcore as mr
-from mrcore import config, resources
-from mrcore.config import GIB, KIB, MIB
+from mrcore import resources
+from mrcore.base import config
+from mrcore.base.config import GIB, KIB, MIB
 from mrcore.engine.spec import KeyExtraction
 from mrcore.errors import BudgetError, InputError, UsageError
 from mrcore.plan.options import Options, TaskResources, check_options

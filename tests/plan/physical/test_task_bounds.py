@@ -6,7 +6,7 @@ import pytest
 from each import each
 
 import mrcore as mr
-from mrcore.config import GIB, MIB
+from mrcore.base.config import GIB, MIB
 from mrcore.dataflow.mapreduce import plan_of
 from mrcore.plan.options import Options
 from mrcore.plan.physical.lower import graph_of

@@ -11,7 +11,8 @@ import pytest
 from plan_reference import interpret
 
 import mrcore as mr
-from mrcore import col, config
+from mrcore import col
+from mrcore.base import config
 from mrcore.plan.nodes import Collect, GroupBy, Join, Table, first_source, walk
 from mrcore.plan.physical import partitions
 from mrcore.plan.rewrite import broadcast_joins, join_order, prepare, semi_join_reduction

@@ -11,8 +11,8 @@ from row_plans import HOWS, RowPlans, write_tables
 
 import mrcore as mr
 from mrcore import col
+from mrcore.base.findings import Findings
 from mrcore.engine.expr.predicates import count_calls
-from mrcore.findings import Findings
 from mrcore.plan.nodes import Collect, Join, Table, Where, walk
 from mrcore.plan.rewrite import broadcast_joins, predicate_pushdown, prepare, projection_pushdown
 

@@ -3,10 +3,10 @@
 import pytest
 
 import mrcore as mr
+from mrcore.base.ids import AttemptId, FailureClass, LossReason
 from mrcore.cli.printing.stamp_text import stamp_text
 from mrcore.distributed.driver.job_runs import shown_attempt
 from mrcore.distributed.worker.attempt_times import AttemptTimes
-from mrcore.ids import AttemptId, FailureClass, LossReason
 from mrcore.storage.job_history.history_reader import find_job
 from mrcore.telemetry.trace_files import trace_file
 from mrcore.transfer.fetch_events import Input, ReportLost

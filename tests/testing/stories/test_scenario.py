@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import collections
 
+from mrcore.base.ids import FailureClass
 from mrcore.executors.coordinator.wire_adapter import check_submission
-from mrcore.ids import FailureClass
 from mrcore.testing.stories.computation import TASKS_MAX
 from mrcore.testing.stories.scenario import draw_scenario, honest, number_at, position_of
 

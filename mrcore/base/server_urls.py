@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import re
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.errors import UsageError, shown
-from mrcore.tuples import NamedTuple
 
 KAFKA = "kafka"
 POSTGRES = "postgresql"

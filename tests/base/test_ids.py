@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from mrcore.ids import (
+from mrcore.base.ids import (
     JOURNAL,
     NUMBER_MAX,
     AttemptId,

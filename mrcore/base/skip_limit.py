@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import re
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.errors import UsageError
-from mrcore.tuples import NamedTuple
 
 SKIPS_MAX = 1_000_000
 ROWS_MIN = 1000

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 import mrcore.kernels
-from mrcore.importing import PackageFinder, install_finder
+from mrcore.base.importing import PackageFinder, install_finder
 from mrcore.kernels import _library
 
 pytestmark = pytest.mark.skipif(sys.flags.optimize or sys.pycache_prefix, reason="the finder leaves these to Python")

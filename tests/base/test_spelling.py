@@ -2,7 +2,7 @@
 
 import pytest
 
-from mrcore.spelling import likely_meant
+from mrcore.base.spelling import likely_meant
 
 
 @pytest.mark.parametrize(

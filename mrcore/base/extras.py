@@ -19,7 +19,7 @@ _OF_EXTRA = r"""(?P<requirement>.+?) *(?:;| and) *extra *== *["'](?P<extra>[\w.-
 def install_advice(extra: str) -> str:
     """Returns the command that adds an extra to this installation, and where to run it if that matters."""
     in_checkout = f"pip install '.[{extra}]' in mrcore's checkout"
-    if _is_checkout(os.path.dirname(os.path.dirname(__file__))):
+    if _is_checkout(os.path.abspath(os.path.join(__file__, "../../.."))):
         return in_checkout
     import importlib.metadata
     import shlex

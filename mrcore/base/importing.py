@@ -11,13 +11,12 @@ and a second compilation at installation.
 
 from __future__ import annotations
 
+import gc
 import marshal
 import os
 import sys
 from importlib.machinery import ExtensionFileLoader, ModuleSpec, PathFinder, SourceFileLoader
 from importlib.util import MAGIC_NUMBER
-
-from mrcore.gc_pause import PausedGC
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -60,6 +59,27 @@ def install_finder() -> PackageFinder:
     finder = PackageFinder()
     sys.meta_path.insert(sys.meta_path.index(PathFinder) if PathFinder in sys.meta_path else 0, finder)
     return finder
+
+
+class PausedGC:
+    """A context without automatic garbage collection. Its body must not wait for anything.
+
+    The objects of modules and plans stay, so collections only cost time while mrcore loads or plans. The context leaves
+    the collector as it found it, also if contexts are nested or overlap in several threads.
+    """
+
+    def __enter__(self) -> None:
+        self._was_enabled = gc.isenabled()
+        self._modules = len(sys.modules)
+        gc.disable()
+
+    def __exit__(self, *error: object) -> None:
+        if not self._was_enabled:
+            return
+        if len(sys.modules) > self._modules and not gc.get_freeze_count():  # what the program has frozen stays so
+            gc.freeze()
+            gc.unfreeze()  # all objects are in the oldest generation now; else the next collection would visit them
+        gc.enable()
 
 
 def _file_spec(loader: ExtensionFileLoader | SourceFileLoader) -> ModuleSpec:

@@ -10,7 +10,7 @@ bytes.
 
 from __future__ import annotations
 
-from mrcore.tuples import NamedTuple
+from mrcore.base.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -5,8 +5,8 @@ from each import each
 from hypothesis import given
 from hypothesis import strategies as st
 
-from mrcore import config
-from mrcore.config import GIB, KIB, MIB
+from mrcore.base import config
+from mrcore.base.config import GIB, KIB, MIB
 from mrcore.errors import UsageError
 
 

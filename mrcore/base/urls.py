@@ -9,8 +9,8 @@ from __future__ import annotations
 import os
 import re
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.errors import UsageError, shown
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -54,5 +54,6 @@ def _place_of(file: str) -> str:
 
 def _is_installed(file: str) -> bool:
     """Whether a file belongs to Python, to mrcore or to another installed package."""
-    homes = (os.path.dirname(os.__file__) + os.sep, os.path.dirname(__file__) + os.sep, "<frozen ")
+    package = os.path.dirname(os.path.dirname(__file__))
+    homes = (os.path.dirname(os.__file__) + os.sep, package + os.sep, "<frozen ")
     return file.startswith(homes) or "-packages/" in file or file.endswith((".pyx", ".pxi"))

@@ -10,7 +10,7 @@ import typing
 import msgspec
 import pytest
 
-from mrcore import tuples
+from mrcore.base import tuples
 
 
 class Ours(tuples.NamedTuple):

@@ -8,8 +8,7 @@ import weakref
 
 import pytest
 
-from mrcore.gc_pause import PausedGC
-from mrcore.importing import PackageFinder
+from mrcore.base.importing import PackageFinder, PausedGC
 
 
 @pytest.mark.parametrize("was_enabled", [True, False])

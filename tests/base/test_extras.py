@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-from mrcore import extras
+from mrcore.base import extras
 
 METADATA = """Metadata-Version: 2.4
 Name: mrcore
@@ -24,14 +24,15 @@ def advice(site, direct_url):
     """Returns the advice of a copy of the module that is installed in a folder, with a record of its origin."""
     for name, text in {
         "mrcore/__init__.py": "",
+        "mrcore/base/__init__.py": "",
         "mrcore-0.11.0.dist-info/METADATA": METADATA,
         "mrcore-0.11.0.dist-info/direct_url.json": direct_url,
     }.items():
         (site / name).parent.mkdir(parents=True, exist_ok=True)
         if text is not None:
             (site / name).write_text(text)
-    shutil.copy(extras.__file__, site / "mrcore")
-    code = "from mrcore.extras import install_advice; print(install_advice('fast'), end='')"
+    shutil.copy(extras.__file__, site / "mrcore/base")
+    code = "from mrcore.base.extras import install_advice; print(install_advice('fast'), end='')"
     return subprocess.run([sys.executable, "-S", "-c", code], cwd=site, capture_output=True, text=True).stdout
 
 

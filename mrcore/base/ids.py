@@ -18,7 +18,7 @@ import enum
 import functools
 import re
 
-from mrcore.tuples import NamedTuple
+from mrcore.base.tuples import NamedTuple
 
 STEP_NAME_MAX = 90
 """Characters in the name of a step. A file name has 128, and three numbers with their dots may take 33 of them."""
