@@ -93,7 +93,7 @@ class BadRecordError(InputError):
     """
 
     record: tuple[bytes, int] | None = None
-    """The record's name, as :mod:`mrcore.engine.python.record_page` describes it, if a task can skip the record."""
+    """The record's name, as :mod:`mrcore.engine.record_page` describes it, if a task can skip the record."""
 
 
 class OutputExistsError(MrcoreError):
@@ -161,7 +161,7 @@ class UserCodeError(MrcoreError):
     """The function's own traceback as text, if it raised."""
 
     record: tuple[bytes, int] | None = None
-    """The name of the failing record, as :mod:`mrcore.engine.python.record_page` describes it, if a task can skip it.
+    """The name of the failing record, as :mod:`mrcore.engine.record_page` describes it, if a task can skip it.
     """
 
 

@@ -113,6 +113,27 @@ RENAMED_MODULES: dict[str, str] = {
     "mrcore.engine.python.python_map": "mrcore.engine.operators.map_task",
     "mrcore.engine.python.python_reduce": "mrcore.engine.operators.reduce_task",
     "mrcore.distributed.worker.known_sheets": "mrcore.distributed.worker.step_contexts",
+    "mrcore.engine.row_spec": "mrcore.engine.operators.row_spec",
+    "mrcore.engine.python.program": "mrcore.engine.operators.program",
+    "mrcore.engine.rows.row_steps": "mrcore.engine.operators.row_steps",
+    "mrcore.engine.rows.value_maps": "mrcore.engine.operators.value_maps",
+    "mrcore.engine.expr.time_zones": "mrcore.engine.operators.time_zones",
+    "mrcore.engine.operators.task_plan": "mrcore.engine.task_plan",
+    "mrcore.engine.operators.builtins": "mrcore.engine.functions.builtins",
+    "mrcore.engine.udf.fingerprint": "mrcore.engine.python.fingerprint",
+    "mrcore.engine.udf.libraries": "mrcore.engine.python.libraries",
+    "mrcore.engine.udf.task_globals": "mrcore.engine.python.task_globals",
+    "mrcore.engine.udf.trial_state": "mrcore.engine.python.trial_state",
+    "mrcore.engine.aggregates.verification": "mrcore.engine.python.verification",
+    "mrcore.engine.shuffle.collector": "mrcore.engine.python.collector",
+    "mrcore.engine.rows.row_output": "mrcore.engine.python.row_output",
+    "mrcore.engine.shuffle.row_sampling": "mrcore.engine.rows.row_sampling",
+    "mrcore.engine.expr.failing_rows": "mrcore.engine.rows.failing_rows",
+    "mrcore.engine.scan.lenient_text": "mrcore.engine.text.lenient_text",
+    "mrcore.engine.text.text_feed": "mrcore.engine.scan.text_feed",
+    "mrcore.engine.text.key_rows": "mrcore.engine.parts.key_rows",
+    "mrcore.plan.count_rows": "mrcore.engine.functions.count_rows",
+    "mrcore.corpus.elements": "mrcore.engine.functions.document_lines",
 }
 """Modules that have another name, and that name. Fingerprints read this table backwards, so a merge is not listed."""
 MERGED_MODULES = {
@@ -122,6 +143,9 @@ MERGED_MODULES = {
     "mrcore.distributed.worker.worker_link": "mrcore.distributed.worker.coordinator_link",
     "mrcore.distributed.known_holders": "mrcore.distributed.coordinator.cluster_members",
     "mrcore.distributed.datasets.told_datasets": "mrcore.distributed.datasets.dataset_catalog",
+    "mrcore.engine.python.flag_pickles": "mrcore.engine.flag_pickles",
+    "mrcore.engine.python.record_page": "mrcore.engine.record_page",
+    "mrcore.engine.python.value_pickles": "mrcore.engine.value_pickles",
     "mrcore.executors.local.supply": "mrcore.executors.local.local_supply",
     "mrcore.gc_pause": "mrcore.base.importing",
     "mrcore.plan.part_nodes": "mrcore.plan.nodes",
@@ -130,7 +154,7 @@ MERGED_MODULES = {
     "mrcore.streaming.operators.windowed_rows": "mrcore.streaming.operators.native_windows",
     "mrcore.testing.stories.worker_faults": "mrcore.testing.stories.worker_process",
 }
-"""Modules that were merged into others, and the modules that have their classes and functions."""
+"""Modules that were merged into others, or went back to their first names, and the modules that have their classes."""
 
 
 def find_moved(name: str) -> ModuleSpec | None:

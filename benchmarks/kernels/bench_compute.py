@@ -7,8 +7,8 @@ import pytest
 import xxhash
 
 from mrcore.engine.expr.expressions import Call, Col, Lit
-from mrcore.engine.row_spec import Select, Where
-from mrcore.engine.rows.row_steps import RowProgram
+from mrcore.engine.operators.row_spec import Select, Where
+from mrcore.engine.operators.row_steps import RowProgram
 from mrcore.formats.row_form import Column
 from mrcore.kernels.formats.csv import CsvReader
 from mrcore.kernels.values.columns import BATCH, Columns

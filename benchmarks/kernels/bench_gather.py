@@ -9,7 +9,7 @@ import random
 import pytest
 import xxhash
 
-from mrcore.engine.row_spec import Grouping, RowAggregate
+from mrcore.engine.operators.row_spec import Grouping, RowAggregate
 from mrcore.engine.rows.group_layout import layout_of
 from mrcore.formats.row_form import Column
 from mrcore.kernels.groupby.gather import GroupReader

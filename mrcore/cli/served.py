@@ -85,8 +85,8 @@ class ServedJob:
         import msgspec
 
         from mrcore.cli.printing.output import write_note
+        from mrcore.engine.python.libraries import LIBRARIES_FILE, LIBRARIES_MAX, differences, warning
         from mrcore.engine.spec import Library
-        from mrcore.engine.udf.libraries import LIBRARIES_FILE, LIBRARIES_MAX, differences, warning
         from mrcore.storage.filesystem.small_files import read_beginning
 
         path = os.path.join(os.path.dirname(job.partition(".py:")[0]), LIBRARIES_FILE)

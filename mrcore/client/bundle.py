@@ -8,9 +8,9 @@ import os
 import sys
 import zipfile
 
-from mrcore.engine.python.flag_pickles import repair_flag_pickles
+from mrcore.engine.flag_pickles import repair_flag_pickles
+from mrcore.engine.python.libraries import LIBRARIES_FILE, imported_libraries
 from mrcore.engine.udf.interpreter_settings import interpreter_settings
-from mrcore.engine.udf.libraries import LIBRARIES_FILE, imported_libraries
 from mrcore.engine.udf.module_files import checks_of_modules
 from mrcore.errors import InputError, UsageError, shown
 from mrcore.storage.inputs.attachments import read_data_file

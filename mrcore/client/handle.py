@@ -238,7 +238,7 @@ class ServedHandle(JobHandle[Any]):
 
     def warnings(self) -> list[str]:
         """Returns the job's warnings so far, such as a library version mismatch."""
-        from mrcore.engine.udf.libraries import WARNING
+        from mrcore.engine.python.libraries import WARNING
 
         lines = _lines(self._requests.pieces(f"{self._path}/logs?worker=driver"))
         return [line.decode(errors="replace").rstrip("\n") for line in lines if line.startswith(WARNING.encode())]

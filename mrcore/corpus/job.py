@@ -34,8 +34,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from mrcore.engine.operators.task_plan import TaskPlan
     from mrcore.engine.spec import Span
+    from mrcore.engine.task_plan import TaskPlan
     from mrcore.formats.discovery.inputs import Input
     from mrcore.plan.physical.input_splits import Splits
     from mrcore.plan.physical.stages import Stage

@@ -14,7 +14,7 @@ from mrcore.corpus import steps
 from mrcore.corpus.checks import check_job
 from mrcore.corpus.job import READERS, CorpusJob
 from mrcore.engine.expr.expressions import columns_in
-from mrcore.engine.row_spec import Sampling
+from mrcore.engine.operators.row_spec import Sampling
 from mrcore.errors import UsageError
 from mrcore.formats.discovery.paths import INTERMEDIATE, like, messages_of, options_of, table_paths
 from mrcore.formats.row_form import Arrow, Column, JsonLines, Parquet, TextLines
@@ -95,7 +95,7 @@ class _Cutter:
         files = self.files_of(node)
         if isinstance(files, nodes.Scan) or columns_of(node) is not None:
             return files
-        from mrcore.corpus.elements import element_of, same_row
+        from mrcore.engine.functions.document_lines import element_of, same_row
 
         if files.columns:  # a model has added values of any type, so later steps must not rely on a schema
             return nodes.Apply(files, "map", same_row)
@@ -152,7 +152,7 @@ class _Cutter:
             end = nodes.Store(elements, "text", single=True)
             scan = nodes.Scan(paths, raw=True)
         elif schema is None:
-            from mrcore.corpus.elements import line_of
+            from mrcore.engine.functions.document_lines import line_of
 
             end = nodes.Store(nodes.Apply(elements, "map", line_of), "text", single=True)
             scan = nodes.Table(paths, JsonLines(), ())

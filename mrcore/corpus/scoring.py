@@ -21,9 +21,9 @@ from mrcore.corpus.added_columns import add_column, check_new
 from mrcore.corpus.digests import file_digest
 from mrcore.corpus.steps import Score, field_of, limit_of, name_of
 from mrcore.corpus.task import OWN
-from mrcore.engine.operators.task_plan import TaskPlan, read_plan
 from mrcore.engine.operators.user_functions import PythonFunction, UserObject
 from mrcore.engine.python.user_code import UserCode, shown_value
+from mrcore.engine.task_plan import TaskPlan, read_plan
 from mrcore.errors import UsageError, UserCodeError, shown
 from mrcore.kernels.corpus.documents import send
 from mrcore.plan.options import check_number

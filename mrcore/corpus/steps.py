@@ -12,7 +12,7 @@ import msgspec
 from mrcore.base.config import MIB
 from mrcore.corpus.quality_rules import QualityRules
 from mrcore.engine.expr.expressions import Expression, show
-from mrcore.engine.row_spec import Sampling
+from mrcore.engine.operators.row_spec import Sampling
 from mrcore.errors import UsageError, did_you_mean
 from mrcore.formats.row_form import Column
 from mrcore.kernels.strings.normalization import FORMS

@@ -38,7 +38,7 @@ from mrcore.dataflow.methods.kafka_methods import KafkaMethods
 from mrcore.dataflow.methods.postgres_methods import PostgresMethods
 from mrcore.dataflow.sink import Sink, explain_end, in_memory, place_at
 from mrcore.engine.expr.expressions import Col
-from mrcore.engine.row_spec import Clock, TypesOf, check_condition
+from mrcore.engine.operators.row_spec import Clock, TypesOf, check_condition
 from mrcore.engine.spec import KeyExtraction
 from mrcore.errors import UsageError
 from mrcore.executors.local.early import start_for_plan
@@ -2192,7 +2192,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         if not isinstance(windows, Tumbling | Sliding | Sessions):
             raise UsageError(f"window() needs mr.Tumbling('10s'), mr.Sliding(...) or mr.Sessions(...), got {windows!r}")
         if isinstance(windows, Tumbling) and windows.zone is not None:
-            from mrcore.engine.expr.time_zones import check_zone
+            from mrcore.engine.operators.time_zones import check_zone
 
             check_zone(windows.zone)
         often = 0 if early is None else parse_duration(early, "early", least=1)

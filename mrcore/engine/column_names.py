@@ -12,7 +12,7 @@ BOUNDS = ("window_start", "window_end")
 """Those that windows add. They replace columns of the same names, as rows of earlier windows have them."""
 
 PIECES = tuple([f"{HIDDEN}{name}" for name in ("cell", "doubt", "turn", "within", "number")])
-"""The columns that :class:`mrcore.engine.row_spec.Pieces` adds; see ``csrc/streaming/mr_pieces.h``.
+"""The columns that :class:`mrcore.engine.operators.row_spec.Pieces` adds; see ``csrc/streaming/mr_pieces.h``.
 
 The first three are the end of a piece's key.
 """

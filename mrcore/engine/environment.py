@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from typing import Protocol, TypeVar
 
     from mrcore.base.ids import AttemptId, Trace
-    from mrcore.engine.python.record_page import Record, RecordPage
+    from mrcore.engine.record_page import Record, RecordPage
     from mrcore.engine.spec import Code, KeyRange, Span
     from mrcore.engine.udf.loaded_definitions import LoadedDefinitions
     from mrcore.storage.intermediate.budget import DiskBudget
@@ -40,7 +40,7 @@ class TaskEnv:
         progress: called with the number of input bytes consumed since the last call, at least every few MiB; may raise
             to stop the task.
         note: called with a kind, ``log`` or ``status``, and a text of the user's function.
-        skip: the names of records that a task with users' functions skips (:mod:`mrcore.engine.python.record_page`).
+        skip: the names of records that a task with users' functions skips (:mod:`mrcore.engine.record_page`).
         page: the page on which such a task names the record at work.
 
     Attributes:

@@ -15,7 +15,7 @@ import msgspec
 
 from mrcore.base.findings import Finding
 from mrcore.engine.expr.expressions import Expression
-from mrcore.engine.row_spec import Grouping, Lookup, RowStep, Sampling, Select
+from mrcore.engine.operators.row_spec import Grouping, Lookup, RowStep, Sampling, Select
 from mrcore.engine.skipped_rows import SkipReport
 from mrcore.formats.discovery.message_ranges import MessageRange
 from mrcore.formats.row_form import Column, RowForm, TableForm
@@ -35,7 +35,7 @@ class KeyExtraction(msgspec.Struct, frozen=True):
     Attributes:
         stop_words: tokens that are dropped, before n-grams are formed. ``lower`` folds them like the text.
         matches_str: the regular expression is matched against the decoded text, so its classes are those of Unicode.
-        decoding: the text is made UTF-8 first; see :mod:`mrcore.engine.scan.lenient_text`.
+        decoding: the text is made UTF-8 first; see :mod:`mrcore.engine.text.lenient_text`.
         delimiter: ends a line in place of LF; see :mod:`mrcore.engine.text.delimited`. Only Python takes such lines.
         takes_crlf: the LFs of the delimiter also match CR LF.
         recoding: as ``decoding``, but each file is decoded from its start, like one that is compressed.
@@ -152,7 +152,7 @@ SLOW_FUNCTION = "\0slow function\0"
 
 
 class Code(msgspec.Struct, frozen=True, array_like=True):
-    """The file with a task's plan and its functions of the user's; see :mod:`mrcore.engine.operators.task_plan`."""
+    """The file with a task's plan and its functions of the user's; see :mod:`mrcore.engine.task_plan`."""
 
     name: bytes  # file name in the job's folder
     size: int
@@ -238,7 +238,8 @@ class RowSource(msgspec.Struct, frozen=True, array_like=True, tag="rows"):
         skips: how many faulty rows the task may leave out.
         whole: rows of JSON are wanted with the keys that no column has, too.
         steps: what native code does with the rows before it groups them.
-        sides: for each :class:`mrcore.engine.row_spec.Lookup` among the steps, its table file or its column files.
+        sides: for each :class:`mrcore.engine.operators.row_spec.Lookup` among the steps, its table file or its column
+            files.
         where: only rows for which these are true are needed, so the reader may leave out others.
         sample: which rows are wanted; None: all.
         as_batches: a function gets the rows as record batches, so whole rows of Parquet are read by pyarrow.

@@ -43,7 +43,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
     from mrcore.base.ids import Trace
-    from mrcore.engine.python.record_page import RecordPage
+    from mrcore.engine.record_page import RecordPage
     from mrcore.engine.spec import Library
     from mrcore.executors.containment import Container
     from mrcore.executors.user_modules import UserModules
@@ -214,7 +214,7 @@ class Runner:
     def _compare_libraries(self, libraries: tuple[Library, ...], note: Callable[[str, str], None]) -> None:
         """Tells the driver of libraries that were loaded here since the last attempt, and have another version."""
         if new := [one for one in libraries if one[0] in sys.modules and one not in self._compared]:
-            from mrcore.engine.udf.libraries import differences
+            from mrcore.engine.python.libraries import differences
 
             self._compared.update(new)
             for difference in differences(new):

@@ -110,7 +110,7 @@ class RecordAtWork(msgspec.Struct, frozen=True):
     """A user's function has been working on one record for long; with an empty path, it has gone on to another one."""
 
     worker: str
-    path: bytes  # as mrcore.engine.python.record_page names the record
+    path: bytes  # as mrcore.engine.record_page names the record
     offset: int
     seconds: float
 

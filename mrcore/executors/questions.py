@@ -27,7 +27,7 @@ class Question(msgspec.Struct, frozen=True):
     Attributes:
         form: of the files whose columns are wanted; None: they are not.
         files: path, size and state of each.
-        keys: an encoded :class:`mrcore.engine.shuffle.row_sampling.RowKeys`; empty: none are wanted.
+        keys: an encoded :class:`mrcore.engine.rows.row_sampling.RowKeys`; empty: none are wanted.
         modules: to load before the clones are made; see :mod:`mrcore.executors.job_modules`.
         clones: for each clone that the worker should make, the mark in its environment. Two descriptors for each come
             with the message: the clone's end of a socket pair, and the page for the record at work.
@@ -90,7 +90,7 @@ def _find_columns(question: Question) -> tuple[Column, ...]:
 
 
 def _find_keys(wanted: bytes) -> tuple[bytes, ...]:
-    from mrcore.engine.shuffle.row_sampling import RowKeys, plan_row_splitters
+    from mrcore.engine.rows.row_sampling import RowKeys, plan_row_splitters
 
     return plan_row_splitters(msgspec.msgpack.decode(wanted, type=RowKeys))
 

@@ -39,7 +39,7 @@ import threading
 from mrcore import resources
 from mrcore.base.ids import FileKind, kind_of_file
 from mrcore.engine.interruption import INTERRUPT, take_no_notice
-from mrcore.engine.python.record_page import RECORD_PAGE_BYTES, RecordPage
+from mrcore.engine.record_page import RECORD_PAGE_BYTES, RecordPage
 from mrcore.executors.attach import FREE, Attach, decode_attach
 from mrcore.executors.forked import SignalsGivenBack
 from mrcore.executors.job_modules import BY_PYARROW, EVERY_JOB, PYARROW, load_module, warm_up

@@ -19,7 +19,7 @@ import time
 
 from mrcore import resources
 from mrcore.engine.interruption import ASKING
-from mrcore.engine.python.record_page import RECORD_PAGE_BYTES, RecordPage
+from mrcore.engine.record_page import RECORD_PAGE_BYTES, RecordPage
 from mrcore.errors import MrcoreError, UsageError
 from mrcore.executors import process_tree
 from mrcore.executors.attach import Attach, encode_attach

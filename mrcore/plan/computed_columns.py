@@ -5,7 +5,7 @@ from __future__ import annotations
 from mrcore.engine.expr.expression_types import typed
 from mrcore.engine.expr.expressions import Col, Expression, Lit, compact
 from mrcore.engine.functions.function_columns import Function, FunctionColumns
-from mrcore.engine.row_spec import TypesOf
+from mrcore.engine.operators.row_spec import TypesOf
 from mrcore.plan.logical_types import annotated, evaluate
 from mrcore.plan.nodes import Apply, Node, Select
 from mrcore.plan.properties import columns_of, fields_of, schema_of

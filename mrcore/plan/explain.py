@@ -25,7 +25,7 @@ from mrcore.windowing.times import UNITS, show_duration
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.engine.row_spec import Clock, RowAggregate
+    from mrcore.engine.operators.row_spec import Clock, RowAggregate
 
 SHOWN_MAX = 200  # characters of a chain in one line
 EXPRESSION_MAX = 2000  # characters of an expression
@@ -356,7 +356,7 @@ def show_paths(paths: tuple[str | bytes, ...]) -> str:
 
 def show_code(code: Any) -> str:
     """Returns the name of a function, or the repr of an aggregate."""
-    from mrcore.engine.python.program import BatchFunction
+    from mrcore.engine.operators.program import BatchFunction
 
     if isinstance(code, functools.partial | BatchFunction):
         return show_code(code.func if isinstance(code, functools.partial) else code.function)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from mrcore.engine.column_names import TIMES
 from mrcore.engine.expr.expressions import Call, Col, Lit
-from mrcore.engine.row_spec import TooLate, Windows
+from mrcore.engine.operators.row_spec import TooLate, Windows
 from mrcore.plan.clocks import without_times
 from mrcore.plan.nodes import LateForDays, Node, Where
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import functools
 
-from mrcore.engine import row_spec
 from mrcore.engine.expr.expressions import Call, Col, Lit, columns_in, compact, fold, show
-from mrcore.engine.row_spec import TypesOf, columns_used
+from mrcore.engine.operators import row_spec
+from mrcore.engine.operators.row_spec import TypesOf, columns_used
 from mrcore.errors import UsageError, did_you_mean
 from mrcore.formats.row_form import Column, JsonLines
 from mrcore.plan.nodes import Explode, GroupBy, InSessions, InWindows, Select, Table, Where, cached_in_nodes, rebuild

@@ -33,14 +33,13 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from mrcore.connectors.listen.listener import Listener
-    from mrcore.engine import row_spec
     from mrcore.engine.analytic.steps import AnalyticStep
     from mrcore.engine.expr.expressions import Expression
     from mrcore.engine.keyed.steps import AnyKeyedStep
-    from mrcore.engine.operators import Operator
+    from mrcore.engine.operators import Operator, row_spec
     from mrcore.engine.operators.pairs import KeyOrder
-    from mrcore.engine.python.program import BatchFunction
-    from mrcore.engine.row_spec import Clock, RowAggregate, RowStep, Sampling, TooLate, Windows
+    from mrcore.engine.operators.program import BatchFunction
+    from mrcore.engine.operators.row_spec import Clock, RowAggregate, RowStep, Sampling, TooLate, Windows
     from mrcore.formats.row_form import Column, RowForm
     from mrcore.formats.text.line_order import LineOrder
     from mrcore.formats.text.text_options import TextOptions
@@ -682,7 +681,9 @@ class Delayed(Select, frozen=True, eq=False, kw_only=True):
 
 
 class InWindows(Step, frozen=True, eq=False):
-    """Assigns windows: emits a row once for each window that it is in; see :class:`mrcore.engine.row_spec.Windows`.
+    """Assigns windows: emits a row once for each window that it is in.
+
+    See :class:`mrcore.engine.operators.row_spec.Windows`.
 
     Attributes:
         shown: the windows as the user wrote them.
@@ -707,7 +708,7 @@ class InSessions(Step, frozen=True, eq=False):
     Attributes:
         by: the key columns; each key has its own sessions.
         gap, grace: the session gap and the allowed lateness, in microseconds; see :mod:`mrcore.windowing.sessions`.
-        early: as in :class:`mrcore.engine.row_spec.Windows`.
+        early: as in :class:`mrcore.engine.operators.row_spec.Windows`.
         close_delay: see :data:`mrcore.windowing.times.CLOSE_DELAY`.
         name: as of :class:`Keyed`.
     """

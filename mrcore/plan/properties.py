@@ -8,7 +8,7 @@ from __future__ import annotations
 import codecs
 
 from mrcore.engine.expr import expressions
-from mrcore.engine.row_spec import columns_used
+from mrcore.engine.operators.row_spec import columns_used
 from mrcore.formats.discovery.paths import Operands
 from mrcore.formats.registry import FORMATS
 from mrcore.formats.row_form import WIDE_TYPES, Column, JsonLines, is_native_type

@@ -10,8 +10,8 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from mrcore.engine.python.program import BatchFunction
-from mrcore.engine.udf.trial_state import state_restored
+from mrcore.engine.operators.program import BatchFunction
+from mrcore.engine.python.trial_state import state_restored
 from mrcore.formats.arrow import arrow_types, record_batches
 from mrcore.formats.arrow.arrow_library import import_pyarrow
 from mrcore.formats.arrow.kept_columns import KeptColumn, kept_names, marked_batch

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from mrcore.engine.operators.builtins import Builtin
+from mrcore.engine.functions.builtins import Builtin
 from mrcore.errors import UsageError
 from mrcore.formats.row_form import Column
 from mrcore.plan.nodes import Node, Operate, RowIndex, Slice

@@ -10,10 +10,10 @@ from typing import cast
 
 from msgspec.structs import replace
 
-from mrcore.engine import row_spec
 from mrcore.engine.column_names import BOUNDS, EVENT_TIME, HIDDEN, TIMES
 from mrcore.engine.expr.expressions import ON_CELLS, Call, Col, Lit
-from mrcore.engine.row_spec import Grouping, columns_after, columns_made
+from mrcore.engine.operators import row_spec
+from mrcore.engine.operators.row_spec import Grouping, columns_after, columns_made
 from mrcore.formats.row_form import Column
 from mrcore.kernels.values.cell_types import logical_type
 from mrcore.plan import nodes
@@ -44,7 +44,7 @@ if TYPE_CHECKING:
 
     from mrcore.engine.expr.expressions import Expression
     from mrcore.engine.keyed.steps import AnyKeyedStep
-    from mrcore.engine.row_spec import RowAggregate
+    from mrcore.engine.operators.row_spec import RowAggregate
 
 _NO_VALUES = computed_lineage("json")
 """The lineage of nulls that say nothing of a type: of a diagonal ``concat``, and in 0.10.0's plan of ``agg()``."""

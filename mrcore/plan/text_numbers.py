@@ -28,7 +28,7 @@ from mrcore.engine.expr.expressions import (
     fold,
     literals_of,
 )
-from mrcore.engine.row_spec import TypesOf
+from mrcore.engine.operators.row_spec import TypesOf
 from mrcore.errors import UsageError
 from mrcore.formats.discovery.paths import options_of
 from mrcore.formats.row_form import NUMBERS, JsonLines
@@ -44,7 +44,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
 
     from mrcore.engine.expr.expressions import Expression
-    from mrcore.engine.row_spec import RowAggregate
+    from mrcore.engine.operators.row_spec import RowAggregate
     from mrcore.formats.row_form import Column
     from mrcore.plan.nodes import GroupBy, Node
     from mrcore.plan.schemas import Schema

@@ -6,7 +6,7 @@ from mrcore.base.tuples import NamedTuple
 from mrcore.engine.expr.expressions import Call, Col, Lit
 from mrcore.engine.expr.text_operations import TOKENS, keys_of, tokens_call
 from mrcore.engine.functions.implied_rows import COUNT, WORD, TextRow
-from mrcore.engine.row_spec import RowAggregate
+from mrcore.engine.operators.row_spec import RowAggregate
 from mrcore.errors import UsageError
 from mrcore.plan import nodes
 from mrcore.plan.lists import explode

@@ -17,8 +17,8 @@ import msgspec
 from msgspec.structs import replace
 
 from mrcore.engine.column_names import HIDDEN
+from mrcore.engine.operators.row_spec import Grouping, Pieces, RowStep, Select, Windows, selection_of
 from mrcore.engine.python.user_code import UserCode
-from mrcore.engine.row_spec import Grouping, Pieces, RowStep, Select, Windows, selection_of
 from mrcore.engine.spec import KeyExtraction, RowSource
 from mrcore.errors import CorruptionError
 from mrcore.formats.row_form import Column, TableForm

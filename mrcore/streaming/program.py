@@ -12,7 +12,7 @@ import msgspec
 
 from mrcore.engine.column_names import BOUNDS, HIDDEN, NUMBER, PIECE_KEY
 from mrcore.engine.keyed.steps import AnyKeyedStep, Process
-from mrcore.engine.row_spec import (
+from mrcore.engine.operators.row_spec import (
     Clock,
     Explode,
     Grouping,
@@ -131,8 +131,8 @@ class Aggregate(Operator, frozen=True, tag="aggregate"):
     """Groups rows in native code. With several inputs, the rows of all have the same columns.
 
     Attributes:
-        by, aggregates, shown: as of :class:`mrcore.engine.row_spec.Grouping`. With windows, the key begins with their
-            bounds.
+        by, aggregates, shown: as of :class:`mrcore.engine.operators.row_spec.Grouping`. With windows, the key begins
+            with their bounds.
         windows: puts rows that have times into windows, or into pieces of sessions. None: each epoch gives the groups
             to which rows have come.
         grace: of sessions: microseconds for which late rows change one that is closed.

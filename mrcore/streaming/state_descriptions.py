@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from mrcore.engine.column_names import BOUNDS, HIDDEN
-from mrcore.engine.row_spec import Pieces, columns_after, columns_used
+from mrcore.engine.operators.row_spec import Pieces, columns_after, columns_used
 from mrcore.streaming.program import Aggregate, Count, Keyed, PythonAggregate
 from mrcore.windowing.times import show_duration
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.engine.row_spec import Windows
+    from mrcore.engine.operators.row_spec import Windows
     from mrcore.streaming.program import Operator, Program, Source, Stateful
 
 Description = dict[str, str]

@@ -23,7 +23,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from mrcore.engine.row_spec import Clock
+    from mrcore.engine.operators.row_spec import Clock
     from mrcore.plan.nodes import Node
 
 TIME = f"{HIDDEN}stated time"

@@ -9,7 +9,6 @@ import random
 import time
 from collections import Counter
 
-from mrcore.engine.operators.task_plan import TaskPlan, write_plan
 from mrcore.engine.operators.user_functions import PythonFunction, UserObject
 from mrcore.engine.spec import (
     CountKeys,
@@ -22,6 +21,7 @@ from mrcore.engine.spec import (
     TaskSpec,
     TextSource,
 )
+from mrcore.engine.task_plan import TaskPlan, write_plan
 from mrcore.executors.base import Merge, Step
 from mrcore.executors.job_events import Watcher
 

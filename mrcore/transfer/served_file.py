@@ -1,7 +1,7 @@
 """The file that a data port gives to a reader: all of it, or one partition of a run file as a run file of its own.
 
-A name that is not that of an output is never opened (:mod:`mrcore.base.ids`), so no name leads out of the folder. Neither
-are links and files of other users.
+A name that is not that of an output is never opened (:mod:`mrcore.base.ids`), so no name leads out of the folder.
+Neither are links and files of other users.
 """
 
 from __future__ import annotations

@@ -108,7 +108,7 @@ class JobKey(Field, frozen=True):
 
 
 class RecordPosition(Field, frozen=True):
-    """The name of the record on which a user's function failed, as :mod:`mrcore.engine.python.record_page` describes
+    """The name of the record on which a user's function failed, as :mod:`mrcore.engine.record_page` describes
     it.
     """
 

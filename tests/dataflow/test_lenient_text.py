@@ -9,7 +9,7 @@ import time
 import pytest
 
 import mrcore as mr
-from mrcore.engine.scan import lenient_text
+from mrcore.engine.text import lenient_text
 
 INLINE = mr.Inline()
 PIECES = [

@@ -13,7 +13,7 @@ import pytest
 from each import some
 
 import mrcore as mr
-from mrcore.engine.rows.row_output import RowTaker
+from mrcore.engine.python.row_output import RowTaker
 
 cloudpickle.register_pickle_by_value(sys.modules[__name__])  # workers do not find the tests
 HERE = mr.Inline()

@@ -6,7 +6,7 @@ from task_programs import force_python
 
 import mrcore as mr
 from mrcore.engine.operators import reduce_task
-from mrcore.engine.rows.row_output import RowTaker, write_merged
+from mrcore.engine.python.row_output import RowTaker, write_merged
 from mrcore.plan.physical import partitions
 
 ROWS = [

@@ -12,7 +12,7 @@ import mrcore as mr
 from mrcore.dataflow.executors import options_of
 from mrcore.distributed.worker import job_here
 from mrcore.distributed.worker.start import chosen_data_port, open_data_port
-from mrcore.engine.udf import libraries
+from mrcore.engine.python import libraries
 from mrcore.storage.inputs import attachments
 from tests.distributed.small_cluster import wait_for
 

@@ -24,7 +24,7 @@ LENGTHS = [None if row["text"] is None else len(row["text"].replace(" ", "_" * 2
 @pytest.fixture
 def reserved(monkeypatch: pytest.MonkeyPatch) -> Any:
     """Returns by how many bytes the pages of kernels have grown, at the most, whenever a batch was computed."""
-    from mrcore.engine.rows.row_steps import RowProgram
+    from mrcore.engine.operators.row_steps import RowProgram
 
     run = RowProgram.run
     found = [0]

@@ -28,7 +28,7 @@ def test_a_native_job_loads_nothing_heavy_in_any_of_its_processes(shell, text, w
     shell.command = [shell.command[0], "-P", "-c", "import traceback"]  # on Python 3.15 that loads pathlib
     always = loaded_modules(shell.run())  # an editable installation has a finder, which loads some
     assert {name.partition(".")[0] for name in set(loaded) - set(always)} & HEAVY == set()
-    assert "mrcore.engine.operators.task_plan" not in loaded, "it has no functions of a user's"
+    assert "mrcore.engine.task_plan" not in loaded, "it has no functions of a user's"
 
 
 def test_importing_mrcore_loads_nothing_of_it(shell):

@@ -128,7 +128,7 @@ def job(inputs):
 
 
 def test_the_fingerprint_has_annotations_of_classes_but_neither_lines_nor_whether_they_were_evaluated(tmp_path):
-    show = "from mrcore.engine.udf.fingerprint import fingerprint_of\nprint(fingerprint_of(facts))"
+    show = "from mrcore.engine.python.fingerprint import fingerprint_of\nprint(fingerprint_of(facts))"
     first = run(tmp_path, DEFINED + show)
     assert run(tmp_path, "\n\n" + DEFINED + "Later.__annotations__, Alias\nunrelated = 1\n" + show) == first
     assert run(tmp_path, DEFINED.replace("x: float", "x: str") + show) != first
@@ -142,7 +142,7 @@ def test_lazy_imports_frozen_dicts_and_sentinels(tmp_path):
         LAZY_IMPORTS
         + """
 import mrcore as mr
-from mrcore.engine.udf.fingerprint import fingerprint_of
+from mrcore.engine.python.fingerprint import fingerprint_of
 print(*mr.read_text("in.txt").map(lazily).collect(executor=mr.Local(1)))
 before = fingerprint_of(lazily)
 lazily(b"1")

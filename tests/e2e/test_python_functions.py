@@ -13,7 +13,7 @@ from each import some, thinned
 
 import mrcore as mr
 from mrcore.engine.context import RESERVED
-from mrcore.engine.shuffle import collector
+from mrcore.engine.python import collector
 from mrcore.kernels.python.groups import Values
 
 HERE = Path(__file__).parent

@@ -6,8 +6,8 @@ import sys
 import pytest
 from task_programs import write_program
 
-from mrcore.engine.operators.task_plan import read_plan
-from mrcore.engine.python.program import Program, Shuffle
+from mrcore.engine.operators.program import Program, Shuffle
+from mrcore.engine.task_plan import read_plan
 from mrcore.errors import CorruptionError, SerializationError
 
 

@@ -11,7 +11,7 @@ from task_specs import python_map_spec, reduce_spec
 
 from mrcore import errors
 from mrcore.base.ids import AttemptId, FailureClass, LossReason
-from mrcore.engine.python.program import Program
+from mrcore.engine.operators.program import Program
 from mrcore.engine.spec import RunSource, Span, TaskResult, encode_spec
 from mrcore.engine.task import run_task
 from mrcore.executors.attempt_runner import Runner, class_of

@@ -108,7 +108,7 @@ def test_a_job_with_several_stages_on_rows_loads_few_modules_and_forks_before_it
     assert (program.starts, was_planning) == (["os.fork"], "False")
     assert [event for events in program.workers for event in events if event != "socket.connect"] == []
     assert not {"pyarrow", "numpy", "cloudpickle"} & set((tmp_path / "events").read_text().split())
-    of_tasks = {"mrcore.engine.task", "mrcore.engine.scan.row_reader", "mrcore.engine.shuffle.collector"}
+    of_tasks = {"mrcore.engine.task", "mrcore.engine.scan.row_reader", "mrcore.engine.python.collector"}
     assert not {*of_tasks, "mrcore.formats.csv.csv_schema", "mrcore.kernels.expr.compute"} & set(modules)
     unused = ("mrcore.engine.udf", "mrcore.streaming", "mrcore.corpus", "mrcore.distributed", "mrcore.service")
     assert [name for name in modules if name.startswith(unused)] == []

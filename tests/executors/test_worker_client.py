@@ -13,7 +13,7 @@ from task_specs import python_map_spec, reduce_spec
 
 from mrcore.base.ids import AttemptId, CancelReason, FailureClass
 from mrcore.engine.interruption import INTERRUPT
-from mrcore.engine.python.program import Program
+from mrcore.engine.operators.program import Program
 from mrcore.engine.spec import RunSource, Span, encode_spec
 from mrcore.executors.attach import FREE, Attach
 from mrcore.executors.worker_process import WorkerProcess

@@ -12,7 +12,7 @@ from descriptors import none_left_open
 from each import each
 
 from mrcore import resources
-from mrcore.engine.python.record_page import RecordPage
+from mrcore.engine.record_page import RecordPage
 from mrcore.errors import MrcoreError, UsageError
 from mrcore.executors import worker_process
 from mrcore.executors.attach import FREE, Attach

@@ -7,8 +7,8 @@ from typing import Any
 from mrcore.engine.expr.expression_types import typed
 from mrcore.engine.expr.expressions import Call, Col, Expression, function_of, literal_of
 from mrcore.engine.functions.row_functions import json_row
-from mrcore.engine.row_spec import Select
-from mrcore.engine.rows.row_steps import RowProgram
+from mrcore.engine.operators.row_spec import Select
+from mrcore.engine.operators.row_steps import RowProgram
 from mrcore.formats.row_form import Column
 from mrcore.kernels.formats.json import JsonReader
 from mrcore.kernels.values.columns import Columns

@@ -22,7 +22,7 @@ import pytest
 from parquet_chunks import KINDS, encodings_of, opened, random_chunk, random_values, read_rows, varint
 
 from mrcore import col
-from mrcore.engine.row_spec import Where
+from mrcore.engine.operators.row_spec import Where
 from mrcore.engine.scan.parquet_rows import ParquetReader
 from mrcore.engine.scan.pushdown import Pushdown
 from mrcore.engine.spec import RowSource, Span

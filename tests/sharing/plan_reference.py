@@ -14,11 +14,10 @@ from typing import Any
 import over_reference
 import reference
 
-from mrcore.engine import row_spec
 from mrcore.engine.context import Context
 from mrcore.engine.expr.expressions import function_of
 from mrcore.engine.functions.elements import with_file
-from mrcore.engine.operators import Operator
+from mrcore.engine.operators import Operator, row_spec
 from mrcore.engine.spec import KeyExtraction
 from mrcore.plan import nodes
 from mrcore.plan.nodes import Limit

@@ -12,7 +12,7 @@ import plan_reference
 from plan_reference import Texts, aggregated, called
 
 from mrcore.engine.context import Context
-from mrcore.engine.operators.builtins import Builtin
+from mrcore.engine.functions.builtins import Builtin
 from mrcore.engine.operators.text import ParseLines
 from mrcore.plan import nodes
 from mrcore.plan.physical import reducers

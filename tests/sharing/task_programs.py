@@ -1,8 +1,8 @@
 """Between task plans and programs, for tests that give a task its functions directly, or that look at them."""
 
 from mrcore.engine.operators.pairs import GroupPairs
-from mrcore.engine.operators.task_plan import TaskPlan, write_plan
 from mrcore.engine.operators.user_functions import PythonFunction, wrap
+from mrcore.engine.task_plan import TaskPlan, write_plan
 from mrcore.plan.physical import fusion
 from mrcore.plan.physical.task_plans import task_plans
 

@@ -4,7 +4,7 @@ import msgspec
 
 from mrcore.engine.expr.expressions import Call, Col, Lit
 from mrcore.engine.operators import Operator
-from mrcore.engine.row_spec import Where
+from mrcore.engine.operators.row_spec import Where
 
 python_calls = []
 

@@ -97,7 +97,7 @@ def sink_and_graph(
 def _server_end(elements: Node, arguments: argparse.Namespace) -> DatasetSink:
     from mrcore.cli.servers.datasets import server_sink
     from mrcore.dataflow.dataset import Dataset
-    from mrcore.plan.count_rows import CountRow
+    from mrcore.engine.functions.count_rows import CountRow
 
     if isinstance(elements, Size):
         raise UsageError(f"a single number is no table: {shown(arguments.output)}: add --values, or remove -o")
@@ -182,7 +182,7 @@ def _of_pairs(pairs: Node, arguments: argparse.Namespace, target: Target) -> tup
         if arguments.verb == "run":
             remedy += ", or return rows by calling named()"
         raise UsageError(f"--to {form} requires rows, but the result is pairs: {remedy}")
-    from mrcore.plan.count_rows import CountRow
+    from mrcore.engine.functions.count_rows import CountRow
 
     return Apply(pairs, "map", CountRow(key)), form
 

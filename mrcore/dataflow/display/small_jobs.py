@@ -6,7 +6,7 @@ import time
 from typing import Any
 
 from mrcore.dataflow.executors import Inline, options_of
-from mrcore.engine.row_spec import RowAggregate
+from mrcore.engine.operators.row_spec import RowAggregate
 from mrcore.errors import BudgetError, JobCancelledError
 from mrcore.formats.discovery.inputs import find_inputs
 from mrcore.formats.discovery.paths import messages_of

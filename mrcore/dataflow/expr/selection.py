@@ -20,7 +20,7 @@ from mrcore.dataflow.expr.placeholders import (
 from mrcore.engine.column_names import HIDDEN
 from mrcore.engine.expr.expression_types import type_of
 from mrcore.engine.expr.expressions import Call, Col, Lit
-from mrcore.engine.row_spec import TypesOf
+from mrcore.engine.operators.row_spec import TypesOf
 from mrcore.errors import UsageError, did_you_mean
 from mrcore.plan.coercion import fit_expression
 from mrcore.plan.nodes import Apply, Items, Keyed

@@ -30,7 +30,7 @@ from mrcore.dataflow.methods.row_methods import (
 from mrcore.engine.aggregates.registry import AGGREGATES
 from mrcore.engine.expr.expression_types import type_of
 from mrcore.engine.expr.expressions import Col, Lit, columns_in
-from mrcore.engine.row_spec import TypesOf
+from mrcore.engine.operators.row_spec import TypesOf
 from mrcore.errors import UsageError
 from mrcore.plan.coercion import fit_expression
 from mrcore.plan.properties import columns_of, schema_of

@@ -344,9 +344,9 @@ class CorpusMethods:
             [{'documents': 5, 'bytes': 1229, 'characters': 1229, 'words': 244, 'empty': 0, 'duplicate_share': 0.0,
              'length_p10': 5, 'length_p50': 306, 'length_p90': 314, 'length_p99': 314}]
         """
-        from mrcore.corpus.elements import FOR_NUMBERS, measured
         from mrcore.corpus.planning import ended
         from mrcore.corpus.steps import stats_step
+        from mrcore.engine.functions.document_lines import FOR_NUMBERS, measured
 
         plan = _bounded(self._plan, "stats")
         items = maker_of(plan)

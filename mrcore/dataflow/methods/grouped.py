@@ -17,7 +17,7 @@ from mrcore.dataflow.methods.column_checks import (
 from mrcore.engine.aggregates import Count, Min
 from mrcore.engine.aggregates.registry import identify
 from mrcore.engine.expr.expressions import Col
-from mrcore.engine.row_spec import RowAggregate
+from mrcore.engine.operators.row_spec import RowAggregate
 from mrcore.errors import UsageError
 from mrcore.formats.row_form import NUMBERS, WIDE_DECIMALS
 from mrcore.kernels.values.value import DECIMALS

@@ -7,8 +7,8 @@ from typing import Any
 from mrcore.dataflow.arguments import explains_methods
 from mrcore.dataflow.methods.grouped import Grouped
 from mrcore.engine.column_names import BOUNDS
-from mrcore.engine.row_spec import MonthWindows
-from mrcore.engine.row_spec import Windows as WindowsStep
+from mrcore.engine.operators.row_spec import MonthWindows
+from mrcore.engine.operators.row_spec import Windows as WindowsStep
 from mrcore.errors import UsageError
 from mrcore.plan.nodes import GroupBy, InSessions, InWindows, LateForSessions, Node
 from mrcore.windowing.times import MONDAY

@@ -11,7 +11,7 @@ from typing import Any
 
 from mrcore.dataflow.expr.operands import Operand, call
 from mrcore.dataflow.namespaces import Namespace
-from mrcore.engine.expr.time_zones import check_zone
+from mrcore.engine.operators.time_zones import check_zone
 from mrcore.errors import UsageError
 from mrcore.formats.schemas.polars_formats import has_offset, reading_format, writing_pattern
 from mrcore.windowing.times import DAY, parse_period, show_period

@@ -21,7 +21,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from mrcore.engine.row_spec import Lookup
+    from mrcore.engine.operators.row_spec import Lookup
     from mrcore.kernels.values.columns import Columns
 
 JOB_MEMORY_MIN = 64 << 20

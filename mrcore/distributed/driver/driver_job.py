@@ -340,7 +340,7 @@ class DriverJob:
 
     def _warn_of_library(self, note: said.AttemptNoted, worker: str, stamp: int) -> None:
         """Warns once for each other version of a library, and names the first worker that has it."""
-        from mrcore.engine.udf.libraries import warning
+        from mrcore.engine.python.libraries import warning
 
         if note.text in self._warned or len(self._warned) == WARNINGS_MAX:
             return

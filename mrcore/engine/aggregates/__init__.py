@@ -154,14 +154,14 @@ def _result_of(aggregate: Aggregation, stored: Iterable[Any], /) -> Any:
 
 
 def _encode(values: Iterable[Any]) -> bytes:
-    from mrcore.engine.python.value_pickles import dumps
+    from mrcore.engine.value_pickles import dumps
     from mrcore.kernels.python.codec import encode_values
 
     return encode_values(values, dumps)
 
 
 def _decode(data: bytes) -> list[Any]:
-    from mrcore.engine.python.value_pickles import loads
+    from mrcore.engine.value_pickles import loads
     from mrcore.kernels.python.codec import decode_values
 
     return decode_values(data, loads)
@@ -186,7 +186,7 @@ class _Native(Folded):
             self.column = column
 
     def _folder(self) -> Folder:
-        from mrcore.engine.python.value_pickles import dumps, loads
+        from mrcore.engine.value_pickles import dumps, loads
         from mrcore.kernels.python.codec import ValueCodec
         from mrcore.kernels.python.fold import Folder
 

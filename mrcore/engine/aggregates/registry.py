@@ -1,8 +1,8 @@
 """The table of column aggregates: the functions of ``group_by().agg()`` and of ``mrcore aggregate --agg``.
 
 A plan names an aggregate by its key in :data:`AGGREGATES`, and reaches the entry through
-:attr:`mrcore.engine.row_spec.RowAggregate.definition`. Names and native layouts are part of the stored state of streams
-and views, so existing entries must not change.
+:attr:`mrcore.engine.operators.row_spec.RowAggregate.definition`. Names and native layouts are part of the stored state
+of streams and views, so existing entries must not change.
 """
 
 from __future__ import annotations

@@ -242,8 +242,8 @@ class Distinct(Several):
 
 def _ranks_of(values: Iterable[Any]) -> dict[int, int]:
     """Returns the largest rank of each register. Values of columns have the same bytes as in native code."""
-    from mrcore.engine.python.value_pickles import dumps
     from mrcore.engine.text.sketch import PRECISION
+    from mrcore.engine.value_pickles import dumps
     from mrcore.kernels.python.codec import encode_values
     from mrcore.kernels.values.columns import encode_key
 

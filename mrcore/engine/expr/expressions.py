@@ -1,7 +1,7 @@
 """Expressions of the columns of a row: what they are, which type they have, and what they mean.
 
-:func:`function_of` is the meaning: it makes a Python function of a row. :mod:`mrcore.engine.rows.row_steps` has native
-code compute the same for whole batches. What each operation does with nulls, zeros and NaN is in
+:func:`function_of` is the meaning: it makes a Python function of a row. :mod:`mrcore.engine.operators.row_steps` has
+native code compute the same for whole batches. What each operation does with nulls, zeros and NaN is in
 ``docs/reference/expressions.md``.
 
 Operations that are not here, such as ``between``, are made of these by :mod:`mrcore.dataflow.expr.expressions`.

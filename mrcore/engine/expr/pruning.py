@@ -30,14 +30,14 @@ from mrcore.engine.expr.expressions import (
     literal_of,
     literals_of,
 )
-from mrcore.engine.row_spec import Select, Where
+from mrcore.engine.operators.row_spec import Select, Where
 from mrcore.formats.schemas.column_ranges import Range
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Mapping
 
-    from mrcore.engine.row_spec import RowStep
+    from mrcore.engine.operators.row_spec import RowStep
 
 COLUMNS_MAX = 4  # of a condition; with more, the combinations would be too many
 SINGLE_COLUMNS_MAX = 16  # of such a condition that are tried one by one

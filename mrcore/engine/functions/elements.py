@@ -1,4 +1,4 @@
-"""Functions of single elements, pairs and text. Plans name them through :mod:`mrcore.engine.operators.builtins`."""
+"""Functions of single elements, pairs and text. Plans name them through :mod:`mrcore.engine.functions.builtins`."""
 
 from __future__ import annotations
 

@@ -11,7 +11,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from mrcore.engine.row_spec import Explode
+    from mrcore.engine.operators.row_spec import Explode
 
 
 class Exploded:

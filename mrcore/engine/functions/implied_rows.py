@@ -42,7 +42,7 @@ class TextRow(RowMaker):
                 try:
                     value = value.decode()
                 except UnicodeDecodeError:
-                    from mrcore.engine.text.key_rows import not_utf8
+                    from mrcore.engine.parts.key_rows import not_utf8
 
                     raise not_utf8(column.name, value) from None
             row[column.name] = list(value) if type(value) is Values else value

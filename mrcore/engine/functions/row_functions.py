@@ -14,7 +14,7 @@ from mrcore.engine.aggregates.value_aggregates import plain
 from mrcore.engine.expr.expressions import INT_MAX, Expression, function_of
 from mrcore.engine.expr.wide_values import key_of
 from mrcore.engine.python.literals import literal
-from mrcore.engine.python.value_pickles import dumps, loads
+from mrcore.engine.value_pickles import dumps, loads
 from mrcore.errors import UsageError
 from mrcore.formats.arrow.arrow_types import TEXT, is_text_in_output
 from mrcore.formats.csv.csv_header import encode_below_header
@@ -30,7 +30,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
 
-    from mrcore.engine.row_spec import RowAggregate
+    from mrcore.engine.operators.row_spec import RowAggregate
     from mrcore.formats.row_form import Column
 
 ROWS_A_STATE = 8192

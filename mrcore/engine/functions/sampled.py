@@ -11,7 +11,7 @@ from typing import Any
 import msgspec
 from xxhash import xxh3_64_intdigest
 
-from mrcore.engine.python.value_pickles import dumps
+from mrcore.engine.value_pickles import dumps
 from mrcore.kernels.base.hash import draw
 
 TYPE_CHECKING = False
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
 
     from mrcore.engine.context import Context, RecordInput
-    from mrcore.engine.row_spec import Sampling
+    from mrcore.engine.operators.row_spec import Sampling
 
 _encode = msgspec.msgpack.Encoder(enc_hook=dumps).encode
 

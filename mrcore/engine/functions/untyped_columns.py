@@ -24,8 +24,8 @@ from mrcore.engine.column_names import HIDDEN
 from mrcore.engine.expr.expressions import INT_MAX
 from mrcore.engine.expr.wide_values import key_of
 from mrcore.engine.functions.row_functions import RowOfGroup, value_of_column
+from mrcore.engine.operators.row_spec import RowAggregate
 from mrcore.engine.python.user_code import shown_value
-from mrcore.engine.row_spec import RowAggregate
 from mrcore.formats.row_form import Column
 from mrcore.kernels.values.columns import encode_key
 from mrcore.kernels.values.value import counted

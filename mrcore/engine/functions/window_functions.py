@@ -15,8 +15,8 @@ from mrcore.base.findings import example_of
 from mrcore.engine.column_names import BOUNDS, HIDDEN, TIMES
 from mrcore.engine.expr.conversions import failures_of, report_failures
 from mrcore.engine.expr.expressions import OPERATIONS, Col, show
-from mrcore.engine.expr.time_zones import days_of
 from mrcore.engine.functions.row_functions import KeyOfRow, Packed, value_of_column
+from mrcore.engine.operators.time_zones import days_of
 from mrcore.engine.rows.untimed import report_timed, report_untimed
 from mrcore.kernels.values.columns import encode_key
 from mrcore.windowing.lattice import Lattice, Layout
@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
     from mrcore.engine.context import Context
-    from mrcore.engine.row_spec import Clock, Windows
+    from mrcore.engine.operators.row_spec import Clock, Windows
 
     Row = dict[str, Any]
 

@@ -17,13 +17,13 @@ import os
 import msgspec
 
 from mrcore.base.findings import now_reading
-from mrcore.engine.expr.failing_rows import SoundRows
 from mrcore.engine.keyed import operators
 from mrcore.engine.keyed.event_queue import BLOCK_BYTES_MAX, BLOCK_BYTES_MIN, time_key, time_of
 from mrcore.engine.keyed.runs import Run, RunFolder
 from mrcore.engine.keyed.steps import AnyKeyedStep
+from mrcore.engine.operators.row_spec import Clock, columns_after
 from mrcore.engine.parts import open_part
-from mrcore.engine.row_spec import Clock, columns_after
+from mrcore.engine.rows.failing_rows import SoundRows
 from mrcore.engine.rows.row_pipeline import memory_of_ids, pipeline_of, tables_of
 from mrcore.engine.scan.row_reader import held_by_reader, reader_of
 from mrcore.engine.scan.unpacking import held_by_unpacking, plain
@@ -139,7 +139,7 @@ def _evaluate(spec: TaskSpec, env: TaskEnv, work: KeyedTask, step: AnyKeyedStep,
     function = None
     if work.code is not None:
         from mrcore.engine.keyed.user_calls import function_in
-        from mrcore.engine.operators.task_plan import read_plan
+        from mrcore.engine.task_plan import read_plan
 
         function = function_in(read_plan(work.code, env.file(work.code.name), env.definitions))
         env.contain(work.code)

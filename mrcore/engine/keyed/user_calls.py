@@ -10,7 +10,7 @@ import msgspec
 from mrcore.engine.functions.row_makers import Named
 from mrcore.engine.keyed.steps import PICKLED
 from mrcore.engine.python.user_code import UserCode, UserErrors, shown_value
-from mrcore.engine.python.value_pickles import dumps, loads
+from mrcore.engine.value_pickles import dumps, loads
 from mrcore.errors import MrcoreError, SerializationError, UserCodeError
 from mrcore.kernels.python.codec import ValueCodec
 from mrcore.kernels.streaming.keyed_process import ProcessContext, RowEncoder, plain_datetime
@@ -20,8 +20,8 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
     from mrcore.engine.keyed.operators import Skip
-    from mrcore.engine.operators.task_plan import TaskPlan
     from mrcore.engine.operators.user_functions import PythonFunction
+    from mrcore.engine.task_plan import TaskPlan
     from mrcore.formats.row_form import Column
 
 

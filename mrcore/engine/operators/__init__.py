@@ -19,21 +19,21 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Mapping
     from typing import Any, TypeAlias
 
-    from mrcore.engine.row_spec import RowStep
+    from mrcore.engine.operators.row_spec import RowStep
     from mrcore.formats.row_form import Column
 
     Step: TypeAlias = tuple[str, Callable[..., Any]]
     """A kind of :data:`mrcore.kernels.python.chain.STEPS`, such as ``map`` or ``filter``, and its function."""
 
 OPERATORS: dict[str, str] = {
-    "where": "mrcore.engine.row_spec.Where",
-    "select": "mrcore.engine.row_spec.Select",
-    "explode": "mrcore.engine.row_spec.Explode",
-    "lookup": "mrcore.engine.row_spec.Lookup",
-    "clock": "mrcore.engine.row_spec.Clock",
-    "windows": "mrcore.engine.row_spec.Windows",
-    "months": "mrcore.engine.row_spec.MonthWindows",
-    "late": "mrcore.engine.row_spec.TooLate",
+    "where": "mrcore.engine.operators.row_spec.Where",
+    "select": "mrcore.engine.operators.row_spec.Select",
+    "explode": "mrcore.engine.operators.row_spec.Explode",
+    "lookup": "mrcore.engine.operators.row_spec.Lookup",
+    "clock": "mrcore.engine.operators.row_spec.Clock",
+    "windows": "mrcore.engine.operators.row_spec.Windows",
+    "months": "mrcore.engine.operators.row_spec.MonthWindows",
+    "late": "mrcore.engine.operators.row_spec.TooLate",
     "shuffle key": "mrcore.engine.operators.row_shuffles.ShuffleKey",
     "sort": "mrcore.engine.operators.row_shuffles.RowSort",
     "top": "mrcore.engine.operators.row_shuffles.GroupTopN",
@@ -47,7 +47,7 @@ OPERATORS: dict[str, str] = {
     "sort key": "mrcore.engine.operators.sort_keys.SortKey",
     "tokenize": "mrcore.engine.operators.text.Tokenize",
     "parse lines": "mrcore.engine.operators.text.ParseLines",
-    "builtin": "mrcore.engine.operators.builtins.Builtin",
+    "builtin": "mrcore.engine.functions.builtins.Builtin",
     "function": "mrcore.engine.operators.user_functions.PythonFunction",
     "row batches": "mrcore.engine.operators.user_functions.MapRowBatches",
 }

@@ -16,15 +16,13 @@ from typing import cast
 from mrcore.base.findings import PYTHON_ROWS, report
 from mrcore.engine.context import Context
 from mrcore.engine.least_memory import top_filter_bytes
-from mrcore.engine.operators.task_plan import read_plan
+from mrcore.engine.operators.program import BatchFunction
 from mrcore.engine.operators.user_functions import MAP_PARTITIONS, PythonFunction
 from mrcore.engine.parts import open_part
-from mrcore.engine.python.program import BatchFunction
 from mrcore.engine.python.python_output import PythonOutput
-from mrcore.engine.python.record_page import RecordPage, offsets_of
 from mrcore.engine.python.record_progress import RecordProgress, SteppedElementFeed, row_places
 from mrcore.engine.python.user_code import Enough, UserCode, UserErrors, leave_if_forked, set_up
-from mrcore.engine.python.value_pickles import dumps, loads
+from mrcore.engine.record_page import RecordPage, offsets_of
 from mrcore.engine.scan.unpacking import held_by_unpacking, plain
 from mrcore.engine.skipped_rows import OFFSET, SkippedRow
 from mrcore.engine.spec import (
@@ -37,6 +35,8 @@ from mrcore.engine.spec import (
     TaskResult,
     TextSource,
 )
+from mrcore.engine.task_plan import read_plan
+from mrcore.engine.value_pickles import dumps, loads
 from mrcore.errors import shown
 from mrcore.formats.discovery.message_ranges import unit_of
 from mrcore.formats.row_form import Columnar, Csv, Parquet
@@ -51,11 +51,11 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from mrcore.engine.environment import TaskEnv
-    from mrcore.engine.python.program import Program, RowPairing, RowShuffle, RowWriting
+    from mrcore.engine.operators.program import Program, RowPairing, RowShuffle, RowWriting
     from mrcore.engine.python.row_batches import RowBatches
     from mrcore.engine.python.row_feed import RowFeed
+    from mrcore.engine.python.row_output import RowTaker
     from mrcore.engine.python.text_records import TextFeed
-    from mrcore.engine.rows.row_output import RowTaker
     from mrcore.engine.scan.parquet_rows import ParquetReader
     from mrcore.engine.spec import Span, TaskSpec
     from mrcore.kernels.groupby.top_rows import TopPacker
@@ -158,7 +158,7 @@ def run_operator_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     try:
         with task.ctx.as_current(), contextlib.ExitStack() as stack:
             if any(isinstance(operator, PythonFunction) and operator.teardown for operator in task.plan.operators):
-                from mrcore.engine.udf.task_globals import globals_emitted_once
+                from mrcore.engine.python.task_globals import globals_emitted_once
 
                 teardown = stack.enter_context(globals_emitted_once(task.program.teardown, env.definitions))
                 task.program = task.program._replace(teardown=teardown)
@@ -181,7 +181,7 @@ def _run_part(task: MapTask, target: PartWrite) -> TaskResult:
         output = PythonOutput(part, task.plan.columns)
         sink = output.sink
         if (writing := task.plan.writing) is not None and (rows := task.native_rows()):
-            from mrcore.engine.rows.row_output import RowTaker, writer_to
+            from mrcore.engine.python.row_output import RowTaker, writer_to
 
             take = writer_to(writing, output)
             ctx = task.ctx if writing.leaves_keys else None
@@ -221,7 +221,7 @@ def _held_by_input(spec: TaskSpec) -> int:
 
 def _run_pairs(task: MapTask, target: ShuffleWrite) -> TaskResult:
     """Collects the key-value pairs that Python functions produce, and writes them to a run file."""
-    from mrcore.engine.shuffle.collector import Collector, PairStore, scheme_of
+    from mrcore.engine.python.collector import Collector, PairStore, scheme_of
 
     spec = task.spec
     env = task.env
@@ -267,7 +267,7 @@ def _run_pairs(task: MapTask, target: ShuffleWrite) -> TaskResult:
 
 def _run_flat(task: MapTask, target: ShuffleWrite, shuffle: RowShuffle) -> TaskResult:
     """Packs the rows of a sort, a top-N or a join into shuffle records, and writes them to a run file by partition."""
-    from mrcore.engine.rows.row_output import RowTaker
+    from mrcore.engine.python.row_output import RowTaker
     from mrcore.kernels.shuffle.buckets import BucketWriter
     from mrcore.kernels.shuffle.flat_rows import PairPacker, RowLayout, RowPacker
 

@@ -10,22 +10,22 @@ from msgspec.structs import replace
 
 from mrcore.base.findings import PYTHON_ROWS, report
 from mrcore.engine.aggregates import folder_of
-from mrcore.engine.aggregates.verification import is_tried, tried_again
 from mrcore.engine.context import Context
 from mrcore.engine.functions.folder_rows import FolderRow
 from mrcore.engine.operators.pairs import GroupPairs
-from mrcore.engine.operators.task_plan import read_plan
+from mrcore.engine.operators.program import Shuffle
 from mrcore.engine.operators.user_functions import MAP_PARTITIONS, unwrap
 from mrcore.engine.parts import open_part
-from mrcore.engine.python.program import Shuffle
 from mrcore.engine.python.program_input import open_input
 from mrcore.engine.python.python_output import PythonOutput
-from mrcore.engine.python.record_page import RecordPage
+from mrcore.engine.python.row_output import write_merged
 from mrcore.engine.python.user_code import Enough, UserCode, report_second_loop, set_up, shown_value
-from mrcore.engine.python.value_pickles import dumps, loads
-from mrcore.engine.rows.row_output import write_merged
+from mrcore.engine.python.verification import is_tried, tried_again
+from mrcore.engine.record_page import RecordPage
 from mrcore.engine.rows.spilled_rows import HeldRows, HoldsRows
 from mrcore.engine.spec import PartWrite, RunSource, TaskResult
+from mrcore.engine.task_plan import read_plan
+from mrcore.engine.value_pickles import dumps, loads
 from mrcore.kernels.python.chain import Calls, Chain
 from mrcore.kernels.python.codec import KeyCodec, ValueCodec
 from mrcore.kernels.python.pairs import PREFIX_BYTES
@@ -37,10 +37,10 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from mrcore.engine.environment import TaskEnv
-    from mrcore.engine.operators.task_plan import TaskPlan
-    from mrcore.engine.python.program import Program
+    from mrcore.engine.operators.program import Program
     from mrcore.engine.python.program_input import ProgramInput
     from mrcore.engine.spec import TaskSpec
+    from mrcore.engine.task_plan import TaskPlan
 
 GROUPS_A_CALL = 1000  # groups that are reduced between two reports of progress
 
@@ -111,7 +111,7 @@ def write_rows(
 def _teardown_of(plan: TaskPlan, env: TaskEnv) -> contextlib.AbstractContextManager[Callable[[Context], Any] | None]:
     if plan.reducer is None or plan.reducer.teardown is None:
         return contextlib.nullcontext()
-    from mrcore.engine.udf.task_globals import globals_emitted_once
+    from mrcore.engine.python.task_globals import globals_emitted_once
 
     return globals_emitted_once(unwrap(plan.reducer.teardown), env.definitions)
 

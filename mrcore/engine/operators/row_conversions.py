@@ -10,7 +10,7 @@ import msgspec
 
 from mrcore.engine.expr.expressions import Lit
 from mrcore.engine.operators import Operator
-from mrcore.engine.row_spec import Select, selection_of
+from mrcore.engine.operators.row_spec import Select, selection_of
 from mrcore.formats.row_form import Column
 from mrcore.kernels.values.cell_types import is_cell
 

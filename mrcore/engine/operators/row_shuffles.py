@@ -17,8 +17,8 @@ from functools import partial
 import msgspec
 
 from mrcore.engine.operators import Operator
-from mrcore.engine.python.program import RowMerging, RowPairing
-from mrcore.engine.row_spec import Lookup, show_join
+from mrcore.engine.operators.program import RowMerging, RowPairing
+from mrcore.engine.operators.row_spec import Lookup, show_join
 from mrcore.formats.row_form import Column
 from mrcore.kernels.values.cell_types import is_cell
 
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
     from mrcore.engine.operators import Step
-    from mrcore.engine.row_spec import RowStep
+    from mrcore.engine.operators.row_spec import RowStep
 
 Columns = tuple[Column, ...]
 

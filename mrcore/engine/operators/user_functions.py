@@ -97,7 +97,7 @@ class MapRowBatches(Operator, msgspec.Struct, frozen=True, array_like=True, tag=
     """Calls a function of the user's with Arrow record batches. Only native steps stand between it and the scan.
 
     Attributes:
-        function: a :class:`mrcore.engine.python.program.BatchFunction`.
+        function: a :class:`mrcore.engine.operators.program.BatchFunction`.
         columns: of the batches that it returns.
     """
 

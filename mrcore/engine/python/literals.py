@@ -9,7 +9,7 @@ import sys
 import types
 from typing import Any
 
-from mrcore.engine.python.value_pickles import dumps
+from mrcore.engine.value_pickles import dumps
 from mrcore.formats.typed_text import find_named
 from mrcore.kernels.python.output import escape
 

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
     from mrcore.engine.environment import TaskEnv
-    from mrcore.engine.python.program import RowMerging, RowShuffle
+    from mrcore.engine.operators.program import RowMerging, RowShuffle
     from mrcore.engine.shuffle.merging import Merging
     from mrcore.engine.spec import TaskSpec
 

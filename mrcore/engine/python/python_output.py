@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 
 from mrcore.engine.python.user_code import Enough, leave_if_forked
-from mrcore.engine.python.value_pickles import dumps, loads
+from mrcore.engine.value_pickles import dumps, loads
 from mrcore.kernels.python.codec import ValueCodec
 from mrcore.kernels.python.output import Output
 

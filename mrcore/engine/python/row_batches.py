@@ -36,9 +36,9 @@ if TYPE_CHECKING:
     from collections.abc import Set
 
     from mrcore.engine.context import Context
-    from mrcore.engine.python.program import BatchFunction
+    from mrcore.engine.operators.program import BatchFunction
     from mrcore.engine.python.record_progress import RecordProgress
-    from mrcore.engine.rows.row_output import RowTaker
+    from mrcore.engine.python.row_output import RowTaker
     from mrcore.engine.scan.row_reader import Reader
     from mrcore.engine.spec import RowSource
     from mrcore.formats.arrow.arrow_arrays import Batch

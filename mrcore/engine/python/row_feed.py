@@ -1,7 +1,7 @@
 """Feeds functions with the rows that are left when native code has taken the first steps.
 
 A batch that has something which native code does not know goes through all functions, as in
-:mod:`mrcore.engine.rows.row_output`.
+:mod:`mrcore.engine.python.row_output`.
 """
 
 from __future__ import annotations
@@ -11,9 +11,9 @@ from typing import Any, cast
 import msgspec
 
 from mrcore.engine.expr.expressions import Col
+from mrcore.engine.operators.row_spec import Select, Where, columns_after
+from mrcore.engine.operators.row_steps import RowProgram
 from mrcore.engine.python.record_progress import RecordProgress, SteppedElementFeed
-from mrcore.engine.row_spec import Select, Where, columns_after
-from mrcore.engine.rows.row_steps import RowProgram
 from mrcore.formats.row_form import Column, JsonLines
 from mrcore.kernels.base.memory import NoRoom
 
@@ -21,7 +21,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Set
 
-    from mrcore.engine.python.program import RowFeeding
+    from mrcore.engine.operators.program import RowFeeding
     from mrcore.engine.scan.parquet_rows import ParquetReader
     from mrcore.engine.scan.row_reader import Reader
     from mrcore.engine.spec import RowSource

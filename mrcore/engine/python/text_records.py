@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from mrcore.engine.python.program import BatchFunction
-from mrcore.engine.python.record_page import offsets_of
+from mrcore.engine.operators.program import BatchFunction
 from mrcore.engine.python.user_code import raised_by_us
+from mrcore.engine.record_page import offsets_of
 from mrcore.engine.scan.unpacking import feed_text
 from mrcore.engine.spec import NO_DOCUMENT
 from mrcore.engine.text.combiner import WINDOW
@@ -20,8 +20,8 @@ if TYPE_CHECKING:
     from mrcore.engine.context import Context
     from mrcore.engine.operators import Step
     from mrcore.engine.operators.map_task import MapTask
+    from mrcore.engine.operators.program import Program
     from mrcore.engine.python.batches import BatchFeed
-    from mrcore.engine.python.program import Program
     from mrcore.engine.python.record_progress import RecordProgress
     from mrcore.engine.spec import KeyExtraction, Span, TextSource
     from mrcore.engine.text.delimited import DelimitedFeed

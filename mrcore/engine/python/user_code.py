@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from types import TracebackType
 
     from mrcore.engine.context import Context
-    from mrcore.engine.python.record_page import Record
+    from mrcore.engine.record_page import Record
 
 OURS = os.path.abspath(os.path.join(__file__, "../../..")) + os.sep
 TEXT_MAX = 500  # characters of an exception's text

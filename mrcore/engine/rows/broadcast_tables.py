@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
     from mrcore.engine.environment import TaskEnv
-    from mrcore.engine.row_spec import Lookup
+    from mrcore.engine.operators.row_spec import Lookup
     from mrcore.engine.spec import RowSource
     from mrcore.kernels.join.lookup import LookupTable
     from mrcore.kernels.values.columns import Columns

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
     from mrcore.engine.environment import TaskEnv
-    from mrcore.engine.row_spec import Lookup
+    from mrcore.engine.operators.row_spec import Lookup
     from mrcore.engine.spec import RowSource
 
 HELD_BYTES_MAX = 8 << 20  # of values; the files of a larger input are opened once for many batches

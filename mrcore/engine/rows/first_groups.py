@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from mrcore.engine.expr.expressions import Col
-from mrcore.engine.row_spec import Select, columns_after
-from mrcore.engine.rows.row_steps import CompiledSteps, RowProgram
+from mrcore.engine.operators.row_spec import Select, columns_after
+from mrcore.engine.operators.row_steps import CompiledSteps, RowProgram
 from mrcore.kernels.base.memory import NoRoom
 from mrcore.kernels.groupby.top_filter import TopFilter, numbered_rows
 from mrcore.kernels.values.columns import Columns

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from mrcore.base.tuples import NamedTuple
 from mrcore.engine.column_names import BOUNDS, NUMBER, WITHIN
-from mrcore.engine.row_spec import Windows
+from mrcore.engine.operators.row_spec import Windows
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.engine.row_spec import Grouping, RowAggregate, RowStep
+    from mrcore.engine.operators.row_spec import Grouping, RowAggregate, RowStep
 
 
 class Result(NamedTuple):

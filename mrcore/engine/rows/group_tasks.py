@@ -7,10 +7,10 @@ import os
 from typing import cast
 
 from mrcore.base.findings import now_reading
-from mrcore.engine.expr.failing_rows import SoundRows
 from mrcore.engine.least_memory import MERGE_LEAST, top_filter_bytes
+from mrcore.engine.operators.row_spec import columns_after, columns_used
 from mrcore.engine.parts import open_part
-from mrcore.engine.row_spec import columns_after, columns_used
+from mrcore.engine.rows.failing_rows import SoundRows
 from mrcore.engine.rows.first_groups import first_groups
 from mrcore.engine.rows.group_distributor import GroupDistributor
 from mrcore.engine.rows.group_layout import is_distributed, layout_of, overlap_of
@@ -34,8 +34,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
 
     from mrcore.engine.environment import TaskEnv
+    from mrcore.engine.operators.row_spec import Grouping, Select
     from mrcore.engine.parts import Part
-    from mrcore.engine.row_spec import Grouping, Select
     from mrcore.engine.scan.parquet_rows import ParquetReader
     from mrcore.engine.shuffle.merging import Merging
     from mrcore.engine.spec import TaskSpec

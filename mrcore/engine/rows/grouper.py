@@ -15,7 +15,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from mrcore.engine.column_names import NUMBER, PIECE_KEY
-from mrcore.engine.row_spec import Grouping
+from mrcore.engine.operators.row_spec import Grouping
 from mrcore.engine.rows.group_layout import layout_of
 from mrcore.errors import BudgetError
 from mrcore.kernels.groupby.grouping import GroupTable, SeriesTable, States

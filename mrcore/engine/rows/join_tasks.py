@@ -5,10 +5,10 @@ from __future__ import annotations
 import os
 
 from mrcore.base.findings import now_reading
-from mrcore.engine.expr.failing_rows import SoundRows
+from mrcore.engine.operators.row_spec import Lookup
 from mrcore.engine.parts import open_part
-from mrcore.engine.row_spec import Lookup
 from mrcore.engine.rows.broadcast_tables import table_of, too_large
+from mrcore.engine.rows.failing_rows import SoundRows
 from mrcore.engine.rows.row_pipeline import memory_of_ids, pipeline_of, tables_of
 from mrcore.engine.scan.row_reader import held_by_reader, reader_of
 from mrcore.engine.scan.unpacking import held_by_unpacking, plain

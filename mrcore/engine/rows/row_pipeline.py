@@ -9,8 +9,18 @@ from typing import cast
 
 from mrcore.base.findings import Findings
 from mrcore.engine.column_names import BOUNDS, TIMES
-from mrcore.engine.row_spec import Clock, Explode, Lookup, Pieces, Select, TooLate, Where, Windows, columns_after
-from mrcore.engine.rows.row_steps import RowProgram
+from mrcore.engine.operators.row_spec import (
+    Clock,
+    Explode,
+    Lookup,
+    Pieces,
+    Select,
+    TooLate,
+    Where,
+    Windows,
+    columns_after,
+)
+from mrcore.engine.operators.row_steps import RowProgram
 from mrcore.engine.rows.untimed import run_clock
 from mrcore.kernels.join import lookup
 from mrcore.kernels.streaming import sessions, windows
@@ -23,7 +33,7 @@ if TYPE_CHECKING:
     from typing import TypeAlias
 
     from mrcore.engine.environment import TaskEnv
-    from mrcore.engine.row_spec import RowStep
+    from mrcore.engine.operators.row_spec import RowStep
     from mrcore.engine.rows.cross_sides import CrossSide
     from mrcore.engine.scan.parquet_rows import ParquetReader
     from mrcore.engine.scan.pushdown import Pushdown
@@ -318,7 +328,7 @@ def _stage(
 
 
 def _days_of(step: Windows) -> DayTable:
-    from mrcore.engine.expr.time_zones import days_of
+    from mrcore.engine.operators.time_zones import days_of
     from mrcore.windowing.calendar_days import DayTable
 
     return DayTable(days_of(step))

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from mrcore.engine.expr.expressions import Call, Lit
-from mrcore.engine.row_spec import Select
+from mrcore.engine.operators.row_spec import Select
 from mrcore.engine.rows.row_pipeline import RowPipeline
 from mrcore.kernels.values.columns import Columns
 
@@ -12,7 +12,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
     from mrcore.engine.expr.expressions import Expression
-    from mrcore.engine.row_spec import Grouping
+    from mrcore.engine.operators.row_spec import Grouping
 
 _EMPTY_LIST_CELL = "\0\0\0\0"  # a count of 0; see csrc/values/mr_cell.h
 

@@ -9,7 +9,7 @@ import contextlib
 import os
 from typing import Any
 
-from mrcore.engine.python.value_pickles import dumps, loads
+from mrcore.engine.value_pickles import dumps, loads
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

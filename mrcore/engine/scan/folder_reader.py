@@ -7,8 +7,8 @@ from typing import Any, cast
 import msgspec
 
 from mrcore.engine.expr.expressions import Call, Col, Expression, Lit, literal_of
-from mrcore.engine.row_spec import Select
-from mrcore.engine.rows.row_steps import RowProgram
+from mrcore.engine.operators.row_spec import Select
+from mrcore.engine.operators.row_steps import RowProgram
 from mrcore.errors import InputError, shown
 from mrcore.formats.discovery.folders import columns_in, value_of
 from mrcore.formats.row_form import Column, JsonLines

@@ -23,8 +23,8 @@ from mrcore.engine.expr.expression_types import typed
 from mrcore.engine.expr.expressions import LET, Call, Col, Expression, Lit, columns_in, compact, fold
 from mrcore.engine.expr.predicates import conjunction, conjuncts
 from mrcore.engine.expr.pruning import is_always_true, renamed
-from mrcore.engine.row_spec import Lookup, Select, Where, prune, take_step
-from mrcore.engine.rows.row_steps import CompiledSteps, RowProgram
+from mrcore.engine.operators.row_spec import Lookup, Select, Where, prune, take_step
+from mrcore.engine.operators.row_steps import CompiledSteps, RowProgram
 from mrcore.formats.parquet.parquet_statistics import counts_of
 from mrcore.formats.row_form import PLAIN_TYPES, Column
 from mrcore.kernels.formats.scan_filter import Condition, Filter
@@ -35,7 +35,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Mapping, Sequence
 
-    from mrcore.engine.row_spec import RowStep
+    from mrcore.engine.operators.row_spec import RowStep
     from mrcore.formats.parquet.parquet_footer import Footer, RowGroup
     from mrcore.kernels.groupby.top_filter import TopFilter
     from mrcore.kernels.join.lookup import LookupTable

@@ -31,7 +31,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
-    from mrcore.engine.row_spec import Sampling
+    from mrcore.engine.operators.row_spec import Sampling
     from mrcore.engine.scan.line_rows import LineRows
     from mrcore.kernels.values.columns import Columns, TextReader
 

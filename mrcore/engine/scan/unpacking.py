@@ -155,12 +155,12 @@ def feed_text(
     copied: bool,
     on_open: Callable[[int, int], None] = lambda start, stop: None,
 ) -> int:
-    """Feeds the keys of a span, compressed or not; see :func:`mrcore.engine.text.text_feed.feed_span`.
+    """Feeds the keys of a span, compressed or not; see :func:`mrcore.engine.scan.text_feed.feed_span`.
 
     Args:
         on_open: is told the offsets at which the plain text begins and ends, before any of it is fed.
     """
-    from mrcore.engine.text.text_feed import check_window, feed_bytes, feed_span
+    from mrcore.engine.scan.text_feed import check_window, feed_bytes, feed_span
 
     try:
         if source.rows is None and not source.keys.recoding and (small := _small_text(span)) is not None:
@@ -182,8 +182,8 @@ def feed_text(
 def _feed_column(feed: KeyFeed, span: Span, source: RowSource, env: TaskEnv, *, crosses: bool) -> int:
     """Feeds the keys that the values of a column have, in the rows of a plain file."""
     from mrcore.engine.scan.row_reader import reader_of
+    from mrcore.engine.scan.text_feed import too_long
     from mrcore.engine.text.combiner import TokenTooLong
-    from mrcore.engine.text.text_feed import too_long
 
     source = msgspec.structs.replace(source, spans=(span,))
     reader = reader_of(source, feed.sink.memory, env.progress, env.left_out, env.folder)

@@ -2,7 +2,7 @@
 
 The splitters decide how even the partitions are. They never change the output, because the partitions, one after the
 other, always hold all keys in order. :mod:`mrcore.engine.shuffle.bucket_sampling` makes the buckets of words and lines
-from the same places, and :mod:`mrcore.engine.shuffle.row_sampling` reads rows there.
+from the same places, and :mod:`mrcore.engine.rows.row_sampling` reads rows there.
 
 A resumed job samples again, and must find the splitters of its first run. So whatever changes the sample of a plain
 file must raise ``TEXT_REVISION`` in :mod:`mrcore.runtime.identity`.

@@ -129,7 +129,7 @@ class KeyFeed:
         self._held = [0] * len(self._stages)  # bytes at the front of each buffer that wait for more text
         self._lenient = None
         if keys.decoding:
-            from mrcore.engine.scan.lenient_text import LenientFeed
+            from mrcore.engine.text.lenient_text import LenientFeed
 
             locate = getattr(sink, "locate", None) if is_plain(keys) else None
             self._lenient = LenientFeed(keys.decoding, self._feed, locate, has_lines=keys.tokenizer == "lines")

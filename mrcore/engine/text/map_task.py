@@ -1,6 +1,6 @@
 """A native map task: counts or indexes the keys of some spans, and writes them as runs of one run file.
 
-:mod:`mrcore.engine.text.text_feed` decides which keys belong to a span, and feeds its text.
+:mod:`mrcore.engine.scan.text_feed` decides which keys belong to a span, and feeds its text.
 """
 
 from __future__ import annotations
@@ -9,11 +9,11 @@ import contextlib
 
 import msgspec
 
+from mrcore.engine.scan.text_feed import feed_span
 from mrcore.engine.scan.unpacking import feed_text, held_by_unpacking, plain
 from mrcore.engine.spec import IndexKeys, ShuffleWrite, SketchWrite, TaskResult, TextSource
 from mrcore.engine.text.combiner import Combiner, Scheme
 from mrcore.engine.text.keys import KeyFeed, expander_bytes, is_copied, table_keys
-from mrcore.engine.text.text_feed import feed_span
 from mrcore.formats.codecs.compressed import CompressedError
 from mrcore.storage.intermediate.runfile import RunWriter
 from mrcore.storage.outputs.partfile import PartWriter

@@ -83,7 +83,7 @@ def _write_part(spec: TaskSpec, target: PartWrite, chunks: Iterable[bytes | memo
                 part.write(chunk)
                 env.progress(0)
         else:
-            from mrcore.engine.text.key_rows import file_names, write_rows
+            from mrcore.engine.parts.key_rows import file_names, write_rows
 
             files = file_names(env.file(spec.operator.documents)) if isinstance(spec.operator, IndexKeys) else None
             write_rows(part, chunks, files, env.progress)

@@ -27,7 +27,7 @@ from typing import Any
 
 import cloudpickle
 
-from mrcore.engine.python.flag_pickles import intern_flag
+from mrcore.engine.flag_pickles import intern_flag
 from mrcore.engine.udf.annotations import LAZY_TYPES, annotations_of, lazy_type_parts
 from mrcore.engine.udf.enum_parts import enum_parts
 from mrcore.engine.udf.job_file import job_modules

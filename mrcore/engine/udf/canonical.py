@@ -1,6 +1,7 @@
 """Hashes Python values, so that equal values have equal digests in every process: atoms and containers.
 
-:mod:`mrcore.engine.udf.fingerprint` adds functions, classes and objects. The walk distinguishes three kinds of values:
+:mod:`mrcore.engine.python.fingerprint` adds functions, classes and objects. The walk distinguishes three kinds of
+values:
 
 - Values that can be changed in place, or can lead back to themselves, are numbered when the walk meets them. If it
   meets one again, it writes the number. So cycles end, and shared values are walked once.

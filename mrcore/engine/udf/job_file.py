@@ -21,7 +21,7 @@ from typing import Any
 from xxhash import xxh3_128
 
 from mrcore.base.tuples import NamedTuple
-from mrcore.engine.python.flag_pickles import repair_flag_pickles
+from mrcore.engine.flag_pickles import repair_flag_pickles
 from mrcore.engine.udf.beside import set_up, with_own_imports
 
 TYPE_CHECKING = False

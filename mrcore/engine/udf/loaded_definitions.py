@@ -14,7 +14,7 @@ from mrcore.engine.udf.user_main import forget_main, keep_main
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.engine.udf.task_globals import InitialState
+    from mrcore.engine.python.task_globals import InitialState
 
 
 class LoadedDefinitions:
@@ -52,7 +52,7 @@ class LoadedDefinitions:
         self._phase = phase
 
     def reset(self) -> None:
-        """Undoes what tasks have stored in the globals; see :mod:`mrcore.engine.udf.task_globals`."""
+        """Undoes what tasks have stored in the globals; see :mod:`mrcore.engine.python.task_globals`."""
         while self.initial_states:
             self.initial_states.popitem()[1].restore()  # the oldest last
         self.load_again()

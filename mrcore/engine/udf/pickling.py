@@ -16,7 +16,7 @@ from typing import Any
 
 from xxhash import xxh3_128_digest
 
-from mrcore.engine.python.flag_pickles import repair_flag_pickles
+from mrcore.engine.flag_pickles import repair_flag_pickles
 from mrcore.engine.udf.interpreter_settings import interpreter_settings
 from mrcore.engine.udf.loaded_definitions import LoadedDefinitions
 from mrcore.errors import SerializationError, UsageError, shown

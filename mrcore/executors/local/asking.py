@@ -24,7 +24,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from mrcore.engine.shuffle.row_sampling import RowKeys
+    from mrcore.engine.rows.row_sampling import RowKeys
     from mrcore.executors.questions import Answer, Question
     from mrcore.formats.discovery.inputs import Input
     from mrcore.formats.row_form import Column, ColumnarForm
@@ -69,7 +69,7 @@ def find_columns(
 
 def find_splitters(wanted: RowKeys) -> tuple[bytes, ...]:
     """Returns the keys at which ranges of others begin; see
-    :func:`mrcore.engine.shuffle.row_sampling.plan_row_splitters`.
+    :func:`mrcore.engine.rows.row_sampling.plan_row_splitters`.
 
     This process looks at the files itself if it need not load pyarrow for it, or if no worker is idle.
     """
@@ -80,7 +80,7 @@ def find_splitters(wanted: RowKeys) -> tuple[bytes, ...]:
         found = _ask(Question(keys=msgspec.msgpack.encode(wanted)), may_start=False)
         if found:
             return found.keys
-    from mrcore.engine.shuffle.row_sampling import plan_row_splitters
+    from mrcore.engine.rows.row_sampling import plan_row_splitters
 
     return plan_row_splitters(wanted)
 

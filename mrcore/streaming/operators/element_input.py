@@ -15,7 +15,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from mrcore.engine.context import Context
-from mrcore.engine.python.program import BatchFunction
+from mrcore.engine.operators.program import BatchFunction
 from mrcore.engine.python.text_records import RecordSink, record_feed, record_steps
 from mrcore.engine.python.user_code import UserCode
 from mrcore.engine.text.keys import KeyFeed, is_plain
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
     from mrcore.engine.operators import Step
-    from mrcore.engine.python.program import Program
+    from mrcore.engine.operators.program import Program
     from mrcore.engine.spec import KeyExtraction, RowSource
 
 WORDS_MAX = 100

@@ -15,7 +15,7 @@ from mrcore.engine.column_names import BOUNDS, HIDDEN
 from mrcore.engine.functions.row_makers import Named
 from mrcore.engine.python.literals import literal
 from mrcore.engine.python.user_code import UserCode, shown_value
-from mrcore.engine.python.value_pickles import dumps, loads
+from mrcore.engine.value_pickles import dumps, loads
 from mrcore.errors import UserCodeError
 from mrcore.kernels.python.chain import Chain
 from mrcore.kernels.python.codec import ValueCodec

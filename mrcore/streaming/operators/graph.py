@@ -13,7 +13,7 @@ from typing import Any, Protocol
 
 from msgspec.structs import replace
 
-from mrcore.engine.row_spec import Clock, Lookup, Pieces
+from mrcore.engine.operators.row_spec import Clock, Lookup, Pieces
 from mrcore.engine.rows.row_pipeline import IDS_SHARE
 from mrcore.errors import MrcoreError
 from mrcore.streaming import program as spec

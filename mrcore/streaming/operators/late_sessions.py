@@ -37,7 +37,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Sequence
 
-    from mrcore.engine.row_spec import Clock
+    from mrcore.engine.operators.row_spec import Clock
     from mrcore.storage.epochs.epoch_records import StateRun
 
 WAITING = b"-waiting.run"

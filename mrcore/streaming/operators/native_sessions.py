@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from mrcore.engine import row_spec
 from mrcore.engine.column_names import BOUNDS
+from mrcore.engine.operators import row_spec
 from mrcore.engine.rows.row_pipeline import RowPipeline
 from mrcore.errors import MrcoreError
 from mrcore.streaming.operators.base import Operator
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
     from typing_extensions import Buffer
 
-    from mrcore.engine.row_spec import RowStep
+    from mrcore.engine.operators.row_spec import RowStep
     from mrcore.formats.row_form import Column
     from mrcore.kernels.streaming.windows import Clock
     from mrcore.kernels.values.columns import Columns

@@ -1,6 +1,6 @@
 """Runs the native steps between two operators of a stream, and skips the rows on which an expression fails.
 
-The worker finds the failing rows of a source beforehand (:mod:`mrcore.engine.expr.failing_rows`), so that it can name
+The worker finds the failing rows of a source beforehand (:mod:`mrcore.engine.rows.failing_rows`), so that it can name
 their place in the file. It cannot do so behind a join, a test for lateness or another operator. There the steps
 themselves find them, and the dead letter has the row.
 """
@@ -9,8 +9,8 @@ from __future__ import annotations
 
 import itertools
 
-from mrcore.engine.expr.failing_rows import FailingRows
-from mrcore.engine.row_spec import Clock, Explode, Lookup, Select, Where, columns_after
+from mrcore.engine.operators.row_spec import Clock, Explode, Lookup, Select, Where, columns_after
+from mrcore.engine.rows.failing_rows import FailingRows
 from mrcore.engine.rows.row_pipeline import RowPipeline
 from mrcore.streaming.worker import bad_rows
 
@@ -18,7 +18,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
 
-    from mrcore.engine.row_spec import RowStep
+    from mrcore.engine.operators.row_spec import RowStep
     from mrcore.formats.row_form import Column
     from mrcore.kernels.join.lookup import LookupTable
     from mrcore.kernels.streaming import windows

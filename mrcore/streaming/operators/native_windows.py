@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from mrcore.engine.column_names import BOUNDS, NUMBER, TIMES
-from mrcore.engine.row_spec import Clock, Windows, columns_after
+from mrcore.engine.operators.row_spec import Clock, Windows, columns_after
 from mrcore.engine.rows.group_layout import layout_of, overlap_of
 from mrcore.engine.rows.row_pipeline import RowPipeline
 from mrcore.errors import BudgetError, MrcoreError
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
     from typing_extensions import Buffer
 
-    from mrcore.engine.row_spec import RowStep
+    from mrcore.engine.operators.row_spec import RowStep
     from mrcore.kernels.streaming import windows as windows_kernel
     from mrcore.kernels.values.columns import Columns
     from mrcore.storage.epochs.epoch_records import StateRun

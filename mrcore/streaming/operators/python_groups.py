@@ -10,9 +10,9 @@ import itertools
 import pickle
 from typing import Any, NamedTuple
 
-from mrcore.engine import row_spec
+from mrcore.engine.operators import row_spec
+from mrcore.engine.operators.row_spec import columns_after
 from mrcore.engine.python.user_code import UserCode, UserErrors
-from mrcore.engine.row_spec import columns_after
 from mrcore.engine.rows.row_pipeline import RowPipeline
 from mrcore.errors import UserCodeError
 from mrcore.kernels.python.groups import read_groups

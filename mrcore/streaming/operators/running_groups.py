@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from mrcore.engine import row_spec
 from mrcore.engine.least_memory import grouper_least
+from mrcore.engine.operators import row_spec
 from mrcore.engine.rows.group_layout import layout_of
 from mrcore.engine.rows.grouper import Grouper, GroupScheme
 from mrcore.engine.rows.row_pipeline import RowPipeline
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
     from typing_extensions import Buffer
 
-    from mrcore.engine.row_spec import RowStep
+    from mrcore.engine.operators.row_spec import RowStep
     from mrcore.formats.row_form import Column
     from mrcore.kernels.streaming.windows import Clock
     from mrcore.kernels.values.columns import Columns

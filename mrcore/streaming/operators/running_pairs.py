@@ -15,11 +15,11 @@ from mrcore.engine.aggregates import folder_of
 from mrcore.engine.aggregates.list_aggregates import Collect
 from mrcore.engine.aggregates.value_aggregates import Quantile
 from mrcore.engine.context import Context
+from mrcore.engine.operators.program import Shuffle
+from mrcore.engine.python.collector import Collector, PairStore, scheme_of
 from mrcore.engine.python.literals import literal
-from mrcore.engine.python.program import Shuffle
 from mrcore.engine.python.user_code import UserCode, shown_value
-from mrcore.engine.python.value_pickles import dumps, loads
-from mrcore.engine.shuffle.collector import Collector, PairStore, scheme_of
+from mrcore.engine.value_pickles import dumps, loads
 from mrcore.errors import UserCodeError
 from mrcore.kernels.python.chain import Chain
 from mrcore.kernels.python.codec import KeyCodec, ValueCodec

@@ -5,7 +5,7 @@ from __future__ import annotations
 import functools
 from typing import Any
 
-from mrcore.engine.expr.failing_rows import FailingRows
+from mrcore.engine.rows.failing_rows import FailingRows
 from mrcore.kernels.streaming.windows import Clock
 from mrcore.streaming.operators.repeated_rows import KnownIds
 from mrcore.windowing.times import TIME_MIN

@@ -11,7 +11,7 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from mrcore.engine.expr.expressions import Lit
-from mrcore.engine.row_spec import Select, Windows
+from mrcore.engine.operators.row_spec import Select, Windows
 from mrcore.engine.rows.row_pipeline import RowPipeline
 from mrcore.kernels.shuffle.merge import Merge
 from mrcore.storage.intermediate.runfile import BLOCK_SIZE, RunReader, RunWriter
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 
     from typing_extensions import Buffer
 
-    from mrcore.engine.row_spec import RowStep
+    from mrcore.engine.operators.row_spec import RowStep
     from mrcore.formats.row_form import Column
     from mrcore.kernels.values.columns import Columns
     from mrcore.storage.epochs.epoch_records import StateRun

@@ -14,7 +14,7 @@ from mrcore.engine.expr.expressions import Col
 from mrcore.engine.functions.row_functions import value_of_column, wide_names
 from mrcore.engine.functions.untyped_columns import UntypedGroups
 from mrcore.engine.functions.window_functions import id_of, time_of
-from mrcore.engine.row_spec import Where, columns_used
+from mrcore.engine.operators.row_spec import Where, columns_used
 from mrcore.formats.row_form import Column
 from mrcore.windowing.times import EVENT_MAX, EVENT_MIN
 
@@ -22,7 +22,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from mrcore.engine.row_spec import Clock, RowAggregate, RowStep
+    from mrcore.engine.operators.row_spec import Clock, RowAggregate, RowStep
     from mrcore.plan.nodes import GroupBy
     from mrcore.streaming.planner.python_steps import Run
 

@@ -11,10 +11,18 @@ from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
-from mrcore.engine import row_spec
 from mrcore.engine.column_names import BOUNDS, HIDDEN, TIMES
 from mrcore.engine.expr.expressions import Call, Col
-from mrcore.engine.row_spec import Lookup, Pieces, RowStep, columns_after, columns_used, prune, with_last_named
+from mrcore.engine.operators import row_spec
+from mrcore.engine.operators.row_spec import (
+    Lookup,
+    Pieces,
+    RowStep,
+    columns_after,
+    columns_used,
+    prune,
+    with_last_named,
+)
 from mrcore.engine.rows.group_layout import has_series
 from mrcore.errors import UsageError
 from mrcore.formats.row_form import PLAIN_TYPES, WIDE_TYPES, Column, Columnar

@@ -11,7 +11,7 @@ from typing import Any
 
 from mrcore.engine.functions.row_functions import KeyOfRow, RowOfGroup, value_of_column, wide_names
 from mrcore.engine.functions.window_functions import visible
-from mrcore.engine.row_spec import columns_used
+from mrcore.engine.operators.row_spec import columns_used
 from mrcore.engine.rows.group_layout import has_series
 from mrcore.errors import UsageError
 from mrcore.formats.row_form import PLAIN_TYPES, WIDE_TYPES, Columnar

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import msgspec
 
-from mrcore.engine import row_spec
 from mrcore.engine.expr.expressions import Col
+from mrcore.engine.operators import row_spec
 from mrcore.plan.nodes import Apply, Clocked, Select, Table, Where
 from mrcore.streaming.worker.partition_time import StreamClock
 

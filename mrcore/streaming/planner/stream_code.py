@@ -7,7 +7,7 @@ from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
-from mrcore.engine.udf.fingerprint import fingerprint_of
+from mrcore.engine.python.fingerprint import fingerprint_of
 from mrcore.errors import UsageError
 from mrcore.formats.discovery.paths import messages_of
 from mrcore.formats.registry import COLUMNAR
@@ -42,7 +42,7 @@ if TYPE_CHECKING:
 
     from mrcore.connectors.listen.listener import Listener
     from mrcore.connectors.messages.message_input import MessageInput
-    from mrcore.engine.row_spec import Clock
+    from mrcore.engine.operators.row_spec import Clock
     from mrcore.formats.row_form import Column
     from mrcore.streaming.planner.graph_builder import Flow
     from mrcore.streaming.planner.planned_sources import NumberOf

@@ -25,7 +25,7 @@ from mrcore.plan.nodes import (
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.connectors.files.cut import Cut
-    from mrcore.engine.row_spec import Clock
+    from mrcore.engine.operators.row_spec import Clock
     from mrcore.storage.epochs.epoch_records import FutureRows
 
 

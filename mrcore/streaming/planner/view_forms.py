@@ -14,8 +14,8 @@ import msgspec
 
 from mrcore.engine.column_names import BOUNDS
 from mrcore.engine.expr.expressions import Col
+from mrcore.engine.python.fingerprint import fingerprint_of
 from mrcore.engine.rows.group_layout import has_series, layout_of
-from mrcore.engine.udf.fingerprint import fingerprint_of
 from mrcore.plan.explain import show_chain
 from mrcore.plan.nodes import (
     Changes,
@@ -42,7 +42,7 @@ from mrcore.windowing.times import TIME_MAX
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.engine.row_spec import Grouping
+    from mrcore.engine.operators.row_spec import Grouping
     from mrcore.plan.options import Options
     from mrcore.plan.physical.stages import StageGraph
     from mrcore.streaming.program import Program

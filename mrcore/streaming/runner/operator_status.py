@@ -9,7 +9,7 @@ import os
 import msgspec
 from msgspec.structs import replace
 
-from mrcore.engine.row_spec import Lookup
+from mrcore.engine.operators.row_spec import Lookup
 from mrcore.storage.epochs.epoch_records import split_partition_name
 from mrcore.streaming.program import Aggregate, Functions, Keyed, Sink, Source, source_name
 from mrcore.streaming.runner.stored import RUNS

@@ -28,7 +28,7 @@ class Begin(NamedTuple):
     Attributes:
         sources: by their numbers. If they may have code of the user, they are dumped as the functions are.
         functions: as :func:`mrcore.engine.udf.pickling.dump_program` returns them; empty: the program has none.
-        places: where their modules are; see :func:`mrcore.engine.python.program.find_modules`.
+        places: where their modules are; see :func:`mrcore.engine.operators.program.find_modules`.
     """
 
     program: Program

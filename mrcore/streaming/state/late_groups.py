@@ -5,7 +5,7 @@ from __future__ import annotations
 from mrcore.engine.column_names import TIMES
 from mrcore.engine.expr.expressions import Call, Col
 from mrcore.engine.least_memory import grouper_least
-from mrcore.engine.row_spec import Where
+from mrcore.engine.operators.row_spec import Where
 from mrcore.engine.rows.grouper import Grouper, GroupScheme
 from mrcore.engine.rows.row_pipeline import RowPipeline
 from mrcore.streaming.state.sorted_runs import RunsInMemory
@@ -13,7 +13,7 @@ from mrcore.windowing.times import TIME_MAX
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.engine.row_spec import Grouping, Windows
+    from mrcore.engine.operators.row_spec import Grouping, Windows
     from mrcore.formats.row_form import Column
     from mrcore.kernels.values.columns import Columns
     from mrcore.streaming.state.kept_groups import KeptGroups

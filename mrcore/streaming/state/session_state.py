@@ -12,7 +12,7 @@ import os
 
 from mrcore.engine.column_names import PIECE_KEY
 from mrcore.engine.least_memory import grouper_least
-from mrcore.engine.row_spec import Pieces
+from mrcore.engine.operators.row_spec import Pieces
 from mrcore.engine.rows.group_layout import Result, layout_of
 from mrcore.engine.rows.grouper import Grouper, GroupScheme
 from mrcore.errors import BudgetError
@@ -32,7 +32,7 @@ if TYPE_CHECKING:
 
     from typing_extensions import Buffer
 
-    from mrcore.engine.row_spec import Grouping
+    from mrcore.engine.operators.row_spec import Grouping
     from mrcore.formats.row_form import Column
     from mrcore.kernels.values.columns import Columns
     from mrcore.streaming.program import Aggregate

@@ -10,7 +10,7 @@ import os
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.engine.row_spec import Lookup
+    from mrcore.engine.operators.row_spec import Lookup
 
 TABLES = b"tables"
 """The folder in the state."""

@@ -7,8 +7,8 @@ others by window, as a map task does it. In between are sorted runs: what had no
 
 from __future__ import annotations
 
-from mrcore.engine.expr.time_zones import days_of
 from mrcore.engine.least_memory import grouper_least
+from mrcore.engine.operators.time_zones import days_of
 from mrcore.engine.rows.group_layout import layout_of
 from mrcore.engine.rows.grouper import Grouper, GroupScheme
 from mrcore.kernels.groupby.gather import GroupReader
@@ -36,7 +36,7 @@ if TYPE_CHECKING:
 
     from typing_extensions import Buffer
 
-    from mrcore.engine.row_spec import Grouping, Windows
+    from mrcore.engine.operators.row_spec import Grouping, Windows
     from mrcore.kernels.values.columns import Columns
     from mrcore.storage.epochs.epoch_records import StateRun
     from mrcore.windowing.lattice import Layout

@@ -1,8 +1,8 @@
 """Decides whether a worker may skip a bad row, and writes the dead letter if so.
 
 A row is bad if it cannot be parsed, or if an expression or a function fails on it. Readers and operators ask the
-:func:`current` :class:`BadRows`, which is a context variable as :mod:`mrcore.base.findings` has one. If a row may not be
-skipped, they stop before it; the stream then publishes what it has read, and ends with :attr:`BadRows.error`.
+:func:`current` :class:`BadRows`, which is a context variable as :mod:`mrcore.base.findings` has one. If a row may not
+be skipped, they stop before it; the stream then publishes what it has read, and ends with :attr:`BadRows.error`.
 
 To skip a row, an operator must take rows one by one, and hold back what it makes of each: it must be *careful*. That
 takes time, so a stream without ``skip_bad`` is not. When one of its operators fails, it goes back to the last snapshot,

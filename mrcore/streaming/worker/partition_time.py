@@ -20,7 +20,7 @@ from mrcore.windowing.times import TIME_MAX, TIME_MIN
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.connectors.partitions import PartitionReader
-    from mrcore.engine.row_spec import RowStep
+    from mrcore.engine.operators.row_spec import RowStep
     from mrcore.formats.row_form import Column
     from mrcore.storage.epochs.epoch_records import PartitionCut, Times
     from mrcore.streaming.operators.source_entry import SourceEntry

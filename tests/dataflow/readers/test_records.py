@@ -8,7 +8,7 @@ import re
 import pytest
 
 import mrcore as mr
-from mrcore.engine.text import text_feed
+from mrcore.engine.scan import text_feed
 
 HERE = mr.Inline()
 

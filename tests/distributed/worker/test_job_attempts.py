@@ -12,7 +12,7 @@ from task_specs import map_spec, python_map_spec
 from mrcore.base.ids import AttemptId, CancelReason, FailureClass
 from mrcore.distributed.worker import coordinator_proxy
 from mrcore.distributed.worker.job_attempts import JobAttempts
-from mrcore.engine.python.program import Program
+from mrcore.engine.operators.program import Program
 from mrcore.engine.spec import Span, encode_spec
 from mrcore.executors.job_events import Watcher
 from mrcore.executors.local.pool import ProcessEnvironment, worker_pool

@@ -17,7 +17,7 @@ import mrcore as mr
 from mrcore.engine.aggregates import check_aggregate
 from mrcore.engine.aggregates.function_aggregates import Reduce
 from mrcore.engine.aggregates.value_aggregates import bucket_of
-from mrcore.engine.python.value_pickles import dumps, loads
+from mrcore.engine.value_pickles import dumps, loads
 from mrcore.errors import UsageError
 from mrcore.kernels.python.chain import Chain, YieldError
 from mrcore.kernels.python.codec import KeyCodec, ValueCodec, decode_values, encode_values

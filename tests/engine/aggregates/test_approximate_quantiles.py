@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 import mrcore as mr
 from mrcore.engine.aggregates.value_aggregates import bucket_of
 from mrcore.engine.functions.row_functions import RowOfGroup
-from mrcore.engine.row_spec import RowAggregate
+from mrcore.engine.operators.row_spec import RowAggregate
 from mrcore.kernels.python.chain import YieldError
 
 PLACES = (0, 0.01, 0.25, 0.5, 0.9, 1)

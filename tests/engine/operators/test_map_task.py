@@ -10,8 +10,8 @@ from task_programs import write_program
 from task_specs import Placed, python_map_spec
 
 from mrcore.engine.environment import TaskEnv
-from mrcore.engine.python.program import Program, Shuffle
-from mrcore.engine.python.record_page import RECORD_PAGE_BYTES, RecordPage
+from mrcore.engine.operators.program import Program, Shuffle
+from mrcore.engine.record_page import RECORD_PAGE_BYTES, RecordPage
 from mrcore.engine.spec import Elements, KeyExtraction, Span
 from mrcore.errors import BadRecordError, UserCodeError
 from mrcore.storage.intermediate.budget import DiskBudget

@@ -10,8 +10,8 @@ from task_specs import Placed, python_map_spec, python_reduce_spec, run_spec
 
 from mrcore.engine.aggregates import Sum
 from mrcore.engine.environment import TaskEnv
-from mrcore.engine.python.program import Program, Shuffle
-from mrcore.engine.python.record_page import RECORD_PAGE_BYTES, RecordPage
+from mrcore.engine.operators.program import Program, Shuffle
+from mrcore.engine.record_page import RECORD_PAGE_BYTES, RecordPage
 from mrcore.engine.spec import Span
 from mrcore.errors import UserCodeError
 from mrcore.storage.outputs.partfile import file_check

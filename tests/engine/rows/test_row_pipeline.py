@@ -4,8 +4,8 @@ import pytest
 
 from mrcore.engine.environment import TaskEnv
 from mrcore.engine.expr.expressions import Call, Col, Lit
+from mrcore.engine.operators.row_spec import Lookup, Select, Where, columns_after, prune
 from mrcore.engine.parts import open_part
-from mrcore.engine.row_spec import Lookup, Select, Where, columns_after, prune
 from mrcore.engine.rows.row_pipeline import RowPipeline, tables_of
 from mrcore.engine.scan.text_rows import RowReader
 from mrcore.engine.spec import PartWrite, RowSource, Span

@@ -14,7 +14,7 @@ import pytest
 from each import each
 
 import mrcore as mr
-from mrcore.engine.row_spec import Sampling
+from mrcore.engine.operators.row_spec import Sampling
 from mrcore.engine.scan.parquet_rows import ParquetReader
 from mrcore.engine.spec import RowSource, Span
 from mrcore.formats.discovery.inputs import find_inputs

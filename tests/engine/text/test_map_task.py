@@ -14,8 +14,9 @@ from task_specs import map_spec, run_spec
 
 from mrcore.engine.environment import TaskEnv
 from mrcore.engine.least_memory import combiner_least
+from mrcore.engine.scan import text_feed
 from mrcore.engine.spec import KeyExtraction, Span
-from mrcore.engine.text import combiner, map_task, text_feed
+from mrcore.engine.text import combiner, map_task
 from mrcore.engine.text.combiner import GIANT_SHARE, Combiner
 from mrcore.errors import BudgetError, InputError, MrcoreError
 from mrcore.kernels.shuffle.merge import decode

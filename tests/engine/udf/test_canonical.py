@@ -8,9 +8,9 @@ from each import each
 from hypothesis import given
 from hypothesis import strategies as st
 
+from mrcore.engine.python.fingerprint import fingerprint_of
 from mrcore.engine.udf import canonical
 from mrcore.engine.udf.canonical import BULK_ITEMS, BYTES_LARGE, CanonicalHasher, SetTooLargeError
-from mrcore.engine.udf.fingerprint import fingerprint_of
 
 DEEP = 20_000  # some two times what C's stack holds
 

@@ -4,9 +4,9 @@ import enum
 
 import pytest
 
+from mrcore.engine.python.fingerprint import fingerprint_of
 from mrcore.engine.python.literals import dump_by_name
-from mrcore.engine.python.value_pickles import dumps, loads
-from mrcore.engine.udf.fingerprint import fingerprint_of
+from mrcore.engine.value_pickles import dumps, loads
 
 ENUMS = {
     "value": "class A(enum.Enum):\n X = 'NUMBER'",

@@ -8,10 +8,10 @@ import pytest
 from each import each
 
 import mrcore as mr
+from mrcore.engine.operators.program import Program
 from mrcore.engine.python.literals import dump_by_name
-from mrcore.engine.python.program import Program
-from mrcore.engine.python.value_pickles import dumps, loads
 from mrcore.engine.udf.pickling import dump_program, load_program
+from mrcore.engine.value_pickles import dumps, loads
 from mrcore.errors import SerializationError
 
 LOCK = threading.Lock()

@@ -5,9 +5,9 @@ import sys
 
 import pytest
 
-from mrcore.engine.row_spec import Grouping, RowAggregate
-from mrcore.engine.shuffle import row_sampling
-from mrcore.engine.shuffle.row_sampling import RowKeys
+from mrcore.engine.operators.row_spec import Grouping, RowAggregate
+from mrcore.engine.rows import row_sampling
+from mrcore.engine.rows.row_sampling import RowKeys
 from mrcore.engine.spec import RowSource
 from mrcore.executors.local import asking
 from mrcore.formats.row_form import Column, Parquet

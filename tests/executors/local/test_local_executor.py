@@ -12,7 +12,7 @@ from each import some
 from task_programs import write_program
 from task_specs import map_spec, python_map_spec
 
-from mrcore.engine.python.program import Program
+from mrcore.engine.operators.program import Program
 from mrcore.engine.spec import Span
 from mrcore.errors import DiskFullError, MrcoreError, UserCodeError, WorkerLostError
 from mrcore.executors.base import Merge, Step

@@ -16,8 +16,8 @@ import pytest
 from each import each
 
 from mrcore import resources
-from mrcore.engine.row_spec import Grouping, RowAggregate
-from mrcore.engine.shuffle.row_sampling import RowKeys, plan_row_splitters
+from mrcore.engine.operators.row_spec import Grouping, RowAggregate
+from mrcore.engine.rows.row_sampling import RowKeys, plan_row_splitters
 from mrcore.engine.spec import RowSource
 from mrcore.errors import InputError
 from mrcore.executors.attach import Attach

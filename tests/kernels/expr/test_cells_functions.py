@@ -11,8 +11,8 @@ import pytest
 
 from mrcore.engine.expr.expression_types import typed
 from mrcore.engine.expr.expressions import Call, Col, Lit
-from mrcore.engine.row_spec import Select
-from mrcore.engine.rows.row_steps import RowProgram
+from mrcore.engine.operators.row_spec import Select
+from mrcore.engine.operators.row_steps import RowProgram
 from mrcore.formats.row_form import Column
 from mrcore.kernels.expr.cells_functions import LIMB_BITS
 from mrcore.kernels.values.arrow import ArrowReader

@@ -16,8 +16,8 @@ from mrcore.dataflow.expr.expressions import expression_of
 from mrcore.engine.expr.expression_types import type_of, typed
 from mrcore.engine.expr.expressions import OPERATIONS, Call, Col, Expression, Lit, function_of
 from mrcore.engine.functions.row_functions import json_row
-from mrcore.engine.row_spec import RowStep, Select, Where, columns_after
-from mrcore.engine.rows.row_steps import RowProgram
+from mrcore.engine.operators.row_spec import RowStep, Select, Where, columns_after
+from mrcore.engine.operators.row_steps import RowProgram
 from mrcore.errors import UsageError
 from mrcore.formats.row_form import Column
 from mrcore.kernels.base import cpu

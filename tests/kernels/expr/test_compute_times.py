@@ -12,8 +12,8 @@ from mrcore.dataflow.expr.expressions import expression_of
 from mrcore.engine.expr.expression_types import type_of, typed
 from mrcore.engine.expr.expressions import TIME_PARTS, function_of
 from mrcore.engine.functions.row_functions import json_line
-from mrcore.engine.row_spec import Select
-from mrcore.engine.rows.row_steps import RowProgram
+from mrcore.engine.operators.row_spec import Select
+from mrcore.engine.operators.row_steps import RowProgram
 from mrcore.errors import UsageError
 from mrcore.formats.row_form import Column
 from mrcore.kernels.formats.json import JsonReader

@@ -11,8 +11,8 @@ import mrcore as mr
 from mrcore.dataflow.expr.time_functions import from_epoch
 from mrcore.engine.expr.expressions import function_of
 from mrcore.engine.functions.row_functions import json_line
-from mrcore.engine.row_spec import Select
-from mrcore.engine.rows.row_steps import RowProgram
+from mrcore.engine.operators.row_spec import Select
+from mrcore.engine.operators.row_steps import RowProgram
 from mrcore.formats.row_form import Column
 from mrcore.kernels.base import cpu
 from mrcore.kernels.formats.json import JsonReader

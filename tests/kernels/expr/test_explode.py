@@ -9,7 +9,7 @@ from list_cases import CALLS, VALUES, rows_with_lists
 from row_batches import json_batches
 
 from mrcore.engine.functions.exploded import Exploded
-from mrcore.engine.row_spec import Explode
+from mrcore.engine.operators.row_spec import Explode
 from mrcore.formats.row_form import Column
 from mrcore.kernels.expr.explode import Exploder
 from mrcore.kernels.values.columns import BATCH

@@ -10,9 +10,9 @@ from regex_cases import random_pattern, random_texts, use_library
 
 import mrcore as mr
 from mrcore.engine.expr.expressions import Call, Col, Lit, function_of
+from mrcore.engine.operators.row_spec import Select
+from mrcore.engine.operators.row_steps import RowProgram
 from mrcore.engine.regex.search import matcher_of
-from mrcore.engine.row_spec import Select
-from mrcore.engine.rows.row_steps import RowProgram
 from mrcore.formats.row_form import Column
 from mrcore.kernels.expr.regex_functions import MatchFunction
 from mrcore.kernels.python.chain import Chain

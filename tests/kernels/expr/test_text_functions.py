@@ -8,8 +8,8 @@ from msgspec import UNSET
 
 from mrcore.engine.expr.expressions import Col, function_of
 from mrcore.engine.expr.text_operations import tokens_call
-from mrcore.engine.row_spec import Select
-from mrcore.engine.rows.row_steps import RowProgram
+from mrcore.engine.operators.row_spec import Select
+from mrcore.engine.operators.row_steps import RowProgram
 from mrcore.engine.scan.csv_pieces import CsvPieces
 from mrcore.engine.spec import KeyExtraction
 from mrcore.formats.csv.csv_header import encode_row

@@ -11,9 +11,9 @@ import mrcore as mr
 from mrcore import col
 from mrcore.engine.expr.expression_types import typed
 from mrcore.engine.expr.expressions import function_of
-from mrcore.engine.row_spec import Select, Where
-from mrcore.engine.rows.row_steps import CompiledSteps, RowProgram
-from mrcore.engine.rows.value_maps import VALUE_MAP
+from mrcore.engine.operators.row_spec import Select, Where
+from mrcore.engine.operators.row_steps import CompiledSteps, RowProgram
+from mrcore.engine.operators.value_maps import VALUE_MAP
 from mrcore.formats.row_form import Column
 
 VALUES = {

@@ -7,7 +7,7 @@ import pyarrow.parquet as pq
 import pytest
 from each import each
 
-from mrcore.engine.row_spec import Sampling
+from mrcore.engine.operators.row_spec import Sampling
 from mrcore.engine.scan.parquet_rows import ParquetReader
 from mrcore.engine.spec import RowSource, Span
 from mrcore.formats.row_form import Column, Parquet

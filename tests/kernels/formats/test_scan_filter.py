@@ -15,9 +15,9 @@ import mrcore as mr
 from mrcore import col
 from mrcore.base.findings import Findings
 from mrcore.engine.expr.expressions import Call, Col, function_of
-from mrcore.engine.row_spec import Lookup, Sampling, Select, Where
+from mrcore.engine.operators.row_spec import Lookup, Sampling, Select, Where
+from mrcore.engine.operators.row_steps import RowProgram
 from mrcore.engine.rows.row_pipeline import RowPipeline
-from mrcore.engine.rows.row_steps import RowProgram
 from mrcore.engine.scan.parquet_rows import ParquetReader
 from mrcore.engine.scan.pushdown import Pushdown
 from mrcore.engine.spec import RowSource, Span

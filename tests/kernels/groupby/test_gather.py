@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 from row_batches import FLOATS, TYPES, batches
 from rows_reference import Row
 
-from mrcore.engine.row_spec import Grouping, RowAggregate
+from mrcore.engine.operators.row_spec import Grouping, RowAggregate
 from mrcore.engine.rows.group_layout import Layout, layout_of
 from mrcore.errors import CorruptionError
 from mrcore.formats.row_form import Column

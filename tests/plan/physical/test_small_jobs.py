@@ -7,7 +7,7 @@ import sys
 import pytest
 
 import mrcore as mr
-from mrcore.engine.operators.task_plan import EncodedPlan
+from mrcore.engine.task_plan import EncodedPlan
 from mrcore.plan.nodes import Collect
 from mrcore.plan.physical.lower import graph_of
 from mrcore.plan.physical.task_plans import task_plans
@@ -89,7 +89,7 @@ def test_a_collected_aggregation_loads_no_sink_and_no_python_operator(rows, tmp_
             "engine.operators.row_shuffles",
             "engine.python.literals",
             "engine.python.text_records",
-            "engine.shuffle.collector",
+            "engine.python.collector",
             "runtime.finished",
             "runtime.sinks.dataset",
             "runtime.sinks.single",

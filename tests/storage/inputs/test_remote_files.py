@@ -6,10 +6,10 @@ import random
 import pytest
 from data_ports import DataPort, relay
 
+from mrcore.engine.scan.text_feed import _align
 from mrcore.engine.shuffle.sampling import KeyCollector
 from mrcore.engine.spec import KeyExtraction
 from mrcore.engine.text.keys import KeyFeed
-from mrcore.engine.text.text_feed import _align
 from mrcore.errors import InputError
 from mrcore.formats.discovery.inputs import find_inputs
 from mrcore.storage.inputs.mapped import open_input, state_of

@@ -33,8 +33,8 @@ from mrcore.engine.expr.expressions import (
     not_a_number,
     out_of_range,
 )
-from mrcore.engine.row_spec import RowStep, Select, Where
-from mrcore.engine.rows.value_maps import MAPPED_MIN, VALUE_MAP, bind_value_map, with_value_maps
+from mrcore.engine.operators.row_spec import RowStep, Select, Where
+from mrcore.engine.operators.value_maps import MAPPED_MIN, VALUE_MAP, bind_value_map, with_value_maps
 from mrcore.errors import BudgetError
 from mrcore.formats.row_form import WIDE_TYPES
 from mrcore.kernels.base.memory import BATCH_ROOM, ROOM, TASK_MEMORY, NoRoom

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
 
     from mrcore.engine.context import Context
-    from mrcore.engine.python.program import Shuffle
+    from mrcore.engine.operators.program import Shuffle
 
 VALUES_MAX = 6  # values of a group that are tested
 STATES_MAX = 1000  # states that a reduce task holds while it looks for samples

@@ -13,8 +13,8 @@ from task_programs import programs_of
 
 import mrcore as mr
 from mrcore.dataflow.mapreduce import plan_of
-from mrcore.engine.python.program import Program, Shuffle
-from mrcore.engine.udf.fingerprint import fingerprint, fingerprint_of
+from mrcore.engine.operators.program import Program, Shuffle
+from mrcore.engine.python.fingerprint import fingerprint, fingerprint_of
 from mrcore.plan.nodes import Write
 from mrcore.plan.physical.lower import graph_of
 
@@ -38,7 +38,7 @@ JOB = """
 import dataclasses, enum, functools, helpers_of_job, json, typing
 import mrcore as mr
 from helpers_of_job import Foundation
-from mrcore.engine.python.program import Program
+from mrcore.engine.operators.program import Program
 
 LIMIT = 10
 STOP = {"a", "the", "of", "and", "to", "in", "is"}
@@ -143,7 +143,7 @@ PROGRAM = Program((("map", made(9, ("o", {"s", "t", "u"}))),))
 CHILD = """
 import importlib.util, sys
 from mrcore.dataflow.mapreduce import plan_of
-from mrcore.engine.udf.fingerprint import fingerprint, fingerprint_of
+from mrcore.engine.python.fingerprint import fingerprint, fingerprint_of
 from mrcore.plan.physical.lower import graph_of
 from mrcore.plan.nodes import Write
 from mrcore.plan.physical.task_plans import task_plans

@@ -38,7 +38,7 @@ from typing import Any
 from xxhash import xxh3_128_hexdigest
 
 from mrcore.base.tuples import NamedTuple
-from mrcore.engine.python.flag_pickles import repair_flag_pickles
+from mrcore.engine.flag_pickles import repair_flag_pickles
 from mrcore.engine.udf.annotations import annotations_of
 from mrcore.engine.udf.canonical import CanonicalHasher, SetTooLargeError
 from mrcore.engine.udf.enum_parts import unpickled_member_state
@@ -52,7 +52,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from mrcore.engine.python.program import Program
+    from mrcore.engine.operators.program import Program
 
 OBJECTS_MAX = 20_000_000  # objects that are examined at most, because the pickle of one may have ever new ones
 

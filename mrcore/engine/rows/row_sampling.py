@@ -11,7 +11,7 @@ import msgspec
 
 from mrcore.base.tuples import NamedTuple
 from mrcore.engine.environment import TaskEnv
-from mrcore.engine.row_spec import Grouping
+from mrcore.engine.operators.row_spec import Grouping
 from mrcore.engine.rows.group_layout import layout_of
 from mrcore.engine.rows.row_pipeline import RowPipeline, tables_of
 from mrcore.engine.scan.row_boundaries import LOOK_AHEAD, LOOK_BEHIND

@@ -17,9 +17,9 @@ import contextlib
 import types
 from typing import Any
 
+from mrcore.engine.python.trial_state import Snapshot
 from mrcore.engine.udf.canonical import address_of
 from mrcore.engine.udf.loaded_definitions import LoadedDefinitions
-from mrcore.engine.udf.trial_state import Snapshot
 from mrcore.kernels.python.pull import elements_returned
 
 TYPE_CHECKING = False

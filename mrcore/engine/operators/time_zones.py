@@ -13,7 +13,7 @@ from mrcore.windowing.times import DAY, EVENT_MAX, EVENT_MIN
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.engine.row_spec import Windows
+    from mrcore.engine.operators.row_spec import Windows
 
 _EPOCH = datetime.datetime(1970, 1, 1)
 _MICROSECOND = datetime.timedelta(microseconds=1)

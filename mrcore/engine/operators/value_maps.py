@@ -1,7 +1,7 @@
 """Turns a long chain of ``if x == key then value``, which ``replace()`` and ``when()`` make, into a hash table lookup.
 
-It works on the steps of :class:`mrcore.engine.rows.row_steps.CompiledSteps`, while each register is written only once.
-Plans keep the chain, so their types, their text and the Python implementation need no further operation.
+It works on the steps of :class:`mrcore.engine.operators.row_steps.CompiledSteps`, while each register is written only
+once. Plans keep the chain, so their types, their text and the Python implementation need no further operation.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from mrcore.engine.rows.row_steps import Step
+    from mrcore.engine.operators.row_steps import Step
     from mrcore.kernels.expr.value_map import ValueMap
 
 VALUE_MAP = "map"  # the operation of the step that replaces a chain

@@ -11,9 +11,9 @@ from each import each
 from mrcore.engine.aggregates import Count, Max, Mean, Sum
 from mrcore.engine.aggregates.list_aggregates import Collect
 from mrcore.engine.context import Context
-from mrcore.engine.python.program import Program, Shuffle
-from mrcore.engine.python.value_pickles import loads
-from mrcore.engine.shuffle.collector import Collector, PairStore, scheme_of, value_of
+from mrcore.engine.operators.program import Program, Shuffle
+from mrcore.engine.python.collector import Collector, PairStore, scheme_of, value_of
+from mrcore.engine.value_pickles import loads
 from mrcore.errors import UserCodeError
 from mrcore.kernels.python.chain import Chain
 from mrcore.kernels.python.codec import decode_key

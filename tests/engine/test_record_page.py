@@ -9,7 +9,7 @@ from each import each
 from hypothesis import given
 from hypothesis import strategies as st
 
-from mrcore.engine.python.record_page import PATH_BYTES_MAX, RECORD_PAGE_BYTES, RecordPage, offsets_of
+from mrcore.engine.record_page import PATH_BYTES_MAX, RECORD_PAGE_BYTES, RecordPage, offsets_of
 
 
 @each("path", [b"a", b"\xff\0\n", b"x" * PATH_BYTES_MAX])

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pickle
 from typing import Any
 
-from mrcore.engine.python.flag_pickles import repair_flag_pickles
+from mrcore.engine.flag_pickles import repair_flag_pickles
 
 repair_flag_pickles()  # here, because every process that pickles users' values imports this module first
 

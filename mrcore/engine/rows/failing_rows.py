@@ -8,7 +8,7 @@ from __future__ import annotations
 import itertools
 
 from mrcore.base.findings import Findings
-from mrcore.engine.row_spec import Clock, Explode, Select, Where
+from mrcore.engine.operators.row_spec import Clock, Explode, Select, Where
 from mrcore.engine.rows.row_pipeline import RowPipeline
 from mrcore.engine.skipped_rows import OFFSET, SkippedRow
 from mrcore.formats.row_form import Columnar
@@ -18,7 +18,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from mrcore.engine.row_spec import RowStep
+    from mrcore.engine.operators.row_spec import RowStep
     from mrcore.engine.scan.row_reader import Reader
     from mrcore.engine.skipped_rows import SkipLog
     from mrcore.engine.spec import RowSource, Span

@@ -2,9 +2,9 @@
 
 import pytest
 
-from mrcore.engine.udf.fingerprint import fingerprint_of
+from mrcore.engine.python.fingerprint import fingerprint_of
+from mrcore.engine.python.trial_state import state_restored
 from mrcore.engine.udf.pickling import dump_program
-from mrcore.engine.udf.trial_state import state_restored
 
 HEAD = "import collections, functools, threading, types\nload = lambda: (threading.Lock(), 1)\n"
 SCRIPTS = {

@@ -7,9 +7,9 @@ from each import each
 
 import mrcore as mr
 from mrcore.engine.aggregates.function_aggregates import Reduce
-from mrcore.engine.aggregates.verification import STATES_MAX, VALUES_MAX, is_tried, tried, tried_again
 from mrcore.engine.context import Context
-from mrcore.engine.python.program import Shuffle
+from mrcore.engine.operators.program import Shuffle
+from mrcore.engine.python.verification import STATES_MAX, VALUES_MAX, is_tried, tried, tried_again
 from mrcore.errors import UserCodeError
 from mrcore.kernels.python.codec import State
 

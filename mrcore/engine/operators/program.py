@@ -1,6 +1,6 @@
 """A task's operators in the forms in which it runs them: Python functions, and the arguments of the row kernels.
 
-:meth:`mrcore.engine.operators.task_plan.TaskPlan.compile` makes a :class:`Program`. Streams pickle programs into their
+:meth:`mrcore.engine.task_plan.TaskPlan.compile` makes a :class:`Program`. Streams pickle programs into their
 state, and jobs compare their fingerprints when they resume, so the names and fields here are a stored format.
 """
 
@@ -11,7 +11,7 @@ from typing import Any
 import msgspec
 
 from mrcore.base.tuples import NamedTuple
-from mrcore.engine.row_spec import RowStep
+from mrcore.engine.operators.row_spec import RowStep
 from mrcore.formats.row_form import Column
 
 TYPE_CHECKING = False

@@ -18,8 +18,8 @@ import numpy as np
 import pytest
 from each import each
 
-from mrcore.engine.udf import fingerprint as module
-from mrcore.engine.udf.fingerprint import fingerprint_of
+from mrcore.engine.python import fingerprint as module
+from mrcore.engine.python.fingerprint import fingerprint_of
 
 
 class Mine:

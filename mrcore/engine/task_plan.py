@@ -15,8 +15,8 @@ import msgspec
 
 from mrcore.engine.operators import OPERATORS, Operator
 from mrcore.engine.operators.pairs import GroupPairs
+from mrcore.engine.operators.program import Program, RowFeeding, RowMerging, RowPairing, RowShuffle, RowWriting, Shuffle
 from mrcore.engine.operators.user_functions import MapRowBatches, PythonFunction, UserObject, unwrap
-from mrcore.engine.python.program import Program, RowFeeding, RowMerging, RowPairing, RowShuffle, RowWriting, Shuffle
 from mrcore.engine.spec import Code
 from mrcore.storage.outputs.partfile import PartWriter, read_part
 

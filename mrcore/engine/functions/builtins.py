@@ -11,7 +11,7 @@ import msgspec
 
 from mrcore.base.tuples import NamedTuple
 from mrcore.engine.operators import Operator
-from mrcore.engine.row_spec import RowAggregate, Sampling
+from mrcore.engine.operators.row_spec import RowAggregate, Sampling
 from mrcore.formats.row_form import Column
 from mrcore.formats.text.line_order import LineOrder
 
@@ -92,7 +92,7 @@ BUILTINS: dict[str, Definition] = {
     # Rows of other elements, and back.
     "Named": Definition(_MAKERS, {"columns": _Columns}, "named", is_shown=True),
     "Extracted": Definition(_MAKERS, {"pattern": str, "types": dict[str, str]}, "extract", is_shown=True),
-    "CountRow": Definition("mrcore.plan.count_rows", {"key": str}, "named", is_shown=True),
+    "CountRow": Definition("mrcore.engine.functions.count_rows", {"key": str}, "named", is_shown=True),
     "TextRow": Definition(_IMPLIED, {"parts": _Columns, "is_typed": bool}, is_shown=True),
     "PostingRows": Definition(_IMPLIED, {"parts": _Columns, "is_typed": bool}, is_shown=True),
     "PairOf": Definition(_ROWS, {"name": str, "number": str}),
@@ -105,8 +105,8 @@ BUILTINS: dict[str, Definition] = {
     "PickleRow": Definition(_ROWS, {"column": str}),
     "UnpickleRow": Definition(_ROWS, {"column": str, "index": str}),
     # Elements of any type, as the documents of corpus steps.
-    "line_of": Definition("mrcore.corpus.elements"),
-    "element_of": Definition("mrcore.corpus.elements"),
+    "line_of": Definition("mrcore.engine.functions.document_lines"),
+    "element_of": Definition("mrcore.engine.functions.document_lines"),
     # Values that the kernels of window functions do not know.
     "EncodeValues": Definition(_ANALYTIC, _ENCODINGS),
     "DecodeValues": Definition(_ANALYTIC, _ENCODINGS),

@@ -16,11 +16,11 @@ from mrcore.base.tuples import NamedTuple
 from mrcore.engine.aggregates import folder_of
 from mrcore.engine.aggregates.list_aggregates import Collect
 from mrcore.engine.aggregates.value_aggregates import Quantile
-from mrcore.engine.aggregates.verification import is_tried, tried
-from mrcore.engine.python.program import Shuffle
+from mrcore.engine.operators.program import Shuffle
 from mrcore.engine.python.user_code import UserErrors, leave_if_forked, report_second_loop, shown_value
-from mrcore.engine.python.value_pickles import dumps, loads
+from mrcore.engine.python.verification import is_tried, tried
 from mrcore.engine.text.combiner import BUFFER_BYTES, BYPASS_RATIO, TABLE_BYTES
+from mrcore.engine.value_pickles import dumps, loads
 from mrcore.errors import UserCodeError
 from mrcore.kernels.python.adder import AccumulatorTable, FloatAdder
 from mrcore.kernels.python.chain import YieldError, elements_of_group
@@ -37,7 +37,7 @@ if TYPE_CHECKING:
     from typing import TypeAlias
 
     from mrcore.engine.context import Context
-    from mrcore.engine.python.program import Program
+    from mrcore.engine.operators.program import Program
     from mrcore.engine.text.combiner import Runs
 
     Fold: TypeAlias = Folder | Callable[[bytes, Iterable[Any]], Iterable[Any]]

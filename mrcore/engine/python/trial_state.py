@@ -5,7 +5,7 @@ attributes or closures would be pickled for the workers, and would be part of th
 
 The state that is restored is what the function can reach through the user's own modules, classes, objects and
 functions, and through the standard containers and arrays. Objects of libraries are not entered, because their insides
-may have to agree with threads and native code. :mod:`mrcore.engine.udf.task_globals` restores the same state after a
+may have to agree with threads and native code. :mod:`mrcore.engine.python.task_globals` restores the same state after a
 task.
 
 The call does not run in a fork, which could deadlock on the threads of a library, nor in a worker, which would have to

@@ -9,8 +9,8 @@ from __future__ import annotations
 from typing import Any
 
 from mrcore.engine.expr.expressions import Call, Col, literal_of
-from mrcore.engine.python.program import RowWriting
-from mrcore.engine.row_spec import Lookup, Select, Where, columns_after
+from mrcore.engine.operators.program import RowWriting
+from mrcore.engine.operators.row_spec import Lookup, Select, Where, columns_after
 from mrcore.engine.rows.row_pipeline import RowPipeline, pipeline_of
 from mrcore.errors import MrcoreError
 from mrcore.formats.discovery.folders import folder_of
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from mrcore.engine.context import Context
     from mrcore.engine.environment import TaskEnv
     from mrcore.engine.expr.expressions import Expression
-    from mrcore.engine.python.program import RowPairing
+    from mrcore.engine.operators.program import RowPairing
     from mrcore.engine.python.python_output import PythonOutput
     from mrcore.engine.scan.row_reader import Reader
     from mrcore.engine.spec import RowSource
