@@ -408,13 +408,13 @@ class _Empty:
 
 def _names(code: types.CodeType) -> tuple[str, ...]:
     """Returns the names of globals, attributes and modules in some code and in the code nested in it, sorted."""
-    names = set(code.co_names)
+    all_names = set(code.co_names)
     left = [code]
     while left:
         inner = [constant for constant in left.pop().co_consts if isinstance(constant, types.CodeType)]
-        names.update(*(one.co_names for one in inner))
+        all_names.update(*(one.co_names for one in inner))
         left += inner
-    return tuple(sorted(names))
+    return tuple(sorted(all_names))
 
 
 def _without_lines(code: types.CodeType) -> tuple[bytes, tuple[Any, ...]]:

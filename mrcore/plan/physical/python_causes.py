@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from typing import Any
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.engine.expr.expressions import Call, Lit, is_native, show
-from mrcore.engine.operators.builtins import Builtin
-from mrcore.engine.row_spec import Select, Where
+from mrcore.engine.functions.builtins import Builtin
+from mrcore.engine.operators.row_spec import Select, Where
 from mrcore.formats.row_form import JsonLines, is_native_type
 from mrcore.kernels.values.cell_types import is_wide_cell
 from mrcore.plan.physical.fusion import native_map, native_reduce, scanned
 from mrcore.plan.physical.outputs import Lines, Runs
 from mrcore.plan.physical.scans import LeftRows, Rows, Shuffled, Text
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

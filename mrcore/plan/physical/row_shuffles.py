@@ -6,7 +6,7 @@ import sys
 
 import msgspec
 
-from mrcore.engine.operators.builtins import Builtin
+from mrcore.engine.functions.builtins import Builtin
 from mrcore.engine.operators.row_shuffles import GroupTopN, KeyColumn, RowSort, ShuffleKey, SortMergeJoin, cells_among
 from mrcore.plan.joins import renamed
 from mrcore.plan.nodes import Best, FirstOfOrder, Group, Join, Operate, Order, PositionOrder, Union, walk
