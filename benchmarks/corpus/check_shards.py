@@ -2,10 +2,10 @@
 
     pip install torch datatrove 'tokenizers<1' && pip install --no-deps megatron-core
     python benchmarks/corpus/check_shards.py read SHARDS KEPT TOKENIZER
-    python benchmarks/corpus/check_shards.py golden tests/corpus/golden
+    python benchmarks/corpus/check_shards.py golden tests/corpus/tokens/golden
 
 `read` opens the shards with their readers, and compares each document with the one in KEPT, a folder of JSON lines,
-that its map names. `golden` writes the files of tests/corpus/test_shards.py with their writers.
+that its map names. `golden` writes the files of tests/corpus/tokens/test_shards.py with their writers.
 """
 
 import csv

@@ -23,11 +23,13 @@ from pathlib import Path
 import pytest
 from warm_command import CLUSTER, send_to_cluster
 
-_OF_DATAFLOW = (
-    "cache", "column_values", "left_rows", "mapreduce", "python_dataset", "regex_words", "regrouped_rows",
-    "row_making", "row_objects", "rows_as_tsv", "samples", "unions",
-)  # fmt: skip
-MODULES = (*[f"tests/dataflow/test_{name}.py" for name in _OF_DATAFLOW], "tests/e2e/test_window_jobs.py")
+_NAMES_BY_FOLDER = {
+    "dataflow": "cache left_rows mapreduce python_dataset regex_words regrouped_rows row_objects rows_as_tsv unions",
+    "dataflow/methods": "row_making",
+    "e2e": "window_jobs",
+    "plan/rewrite": "column_values samples",
+}
+MODULES = [f"tests/{folder}/test_{name}.py" for folder, names in _NAMES_BY_FOLDER.items() for name in names.split()]
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

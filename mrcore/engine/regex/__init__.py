@@ -24,5 +24,5 @@ The reasons for this design:
 - Nothing that can be empty may be repeated, because ``re``, RE2 and Polars end such loops differently.
 
 ``tests/kernels/expr/test_matcher.py`` compares random patterns with ``re``, and
-``tests/dataflow/test_regex_methods.py`` with Polars.
+``tests/dataflow/namespaces/test_regex_methods.py`` with Polars.
 """
