@@ -7,6 +7,7 @@ import importlib
 
 import msgspec
 
+from mrcore.base.findings import Findings
 from mrcore.engine.skipped_rows import SkipLog
 from mrcore.engine.spec import (
     NO_KEYS,
@@ -30,7 +31,6 @@ from mrcore.engine.spec import (
     WriteRows,
 )
 from mrcore.errors import BudgetError
-from mrcore.findings import Findings
 from mrcore.kernels.base.memory import TASK_MEMORY
 from mrcore.storage.filesystem.files import write_error
 from mrcore.storage.inputs.remote_files import is_object

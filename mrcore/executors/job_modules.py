@@ -35,7 +35,7 @@ BY_PYARROW = (PYARROW, *COLUMNAR, "engine.scan.table_rows", "formats.parquet.pya
 FUNCTIONS = (
     "engine.operators.map_task", "engine.operators.reduce_task", "engine.shuffle.line_merge",
     "storage.intermediate.run_index",
-    "engine.parts.run_part", "engine.python.text_records", "engine.shuffle.collector", "engine.python.literals",
+    "engine.parts.run_part", "engine.python.text_records", "engine.python.collector", "engine.python.literals",
 )  # fmt: skip
 ROW_STAGES = (
     *FUNCTIONS,
@@ -74,8 +74,8 @@ def warm_up() -> None:
 
     import msgspec
 
+    from mrcore.base.ids import parse_attempt
     from mrcore.engine.spec import TaskSpec
-    from mrcore.ids import parse_attempt
 
     msgspec.msgpack.Decoder(TaskSpec)  # evaluates the annotations of all its classes, which keep the result
     hmac.digest(b"key", b"", "sha256")

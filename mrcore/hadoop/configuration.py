@@ -11,13 +11,13 @@ import re
 
 import msgspec
 
-from mrcore.config import PARTITIONS_LIMIT
+from mrcore.base.config import PARTITIONS_LIMIT
+from mrcore.base.notes import note
+from mrcore.base.tuples import NamedTuple
 from mrcore.errors import UsageError, shown
 from mrcore.hadoop.job import KeyField, KeySplit, StreamingJob, Words
 from mrcore.hadoop.properties import Properties
 from mrcore.hadoop.syntax import key_fields_of, words_of
-from mrcore.notes import note
-from mrcore.tuples import NamedTuple
 
 REDUCERS = "mapreduce.job.reduces"
 PARTITIONER = "mapred.partitioner.class"

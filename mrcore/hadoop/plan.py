@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import shlex
 
-from mrcore.config import MIB
+from mrcore.base.config import MIB
 from mrcore.engine.least_memory import MERGE_LEAST, combiner_least
 from mrcore.errors import shown
 from mrcore.formats.discovery.inputs import Input, find_inputs

@@ -5,6 +5,7 @@ from __future__ import annotations
 import itertools
 from collections.abc import Callable, Iterator
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.engine.context import Context
 from mrcore.engine.environment import TaskEnv
 from mrcore.engine.parts import open_part
@@ -13,7 +14,6 @@ from mrcore.engine.shuffle.reduce_input import open_merge
 from mrcore.engine.spec import PartWrite, TaskResult, TaskSpec
 from mrcore.hadoop.task_programs import TaskPrograms
 from mrcore.kernels.shuffle.hadoop_lines import LineJoiner
-from mrcore.tuples import NamedTuple
 
 _BLOCK_BYTES = 192 << 10  # of merged records; with their lines, they stay in the cache
 

@@ -6,6 +6,7 @@ import contextlib
 import os
 import re
 
+from mrcore.base.urls import is_url
 from mrcore.engine.programs.program import find_program
 from mrcore.errors import InputError, UsageError, shown
 from mrcore.hadoop.job import Words
@@ -13,7 +14,6 @@ from mrcore.hadoop.syntax import path_of
 from mrcore.storage.filesystem.files import reading
 from mrcore.storage.inputs.attachments import FILES_BYTES_MAX, FILES_MAX
 from mrcore.storage.inputs.remote_files import local_copy
-from mrcore.urls import is_url
 
 
 class ShippedFiles:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from mrcore.config import GIB, MIB
+from mrcore.base.config import GIB, MIB
 from mrcore.engine.spec import Span
 from mrcore.errors import UsageError, shown
 from mrcore.formats.codecs.compressed import UNICODE

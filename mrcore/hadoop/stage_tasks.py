@@ -6,13 +6,13 @@ import os
 
 import msgspec
 
+from mrcore.base.urls import is_url, without_secrets
 from mrcore.engine.spec import PartWrite, RunSource, ShuffleWrite, StreamingTask, TaskResult, TaskSpec, TextSource
 from mrcore.executors.base import Merge, Step
 from mrcore.hadoop.plan import StreamingStage
 from mrcore.hadoop.splits import extents_of
 from mrcore.runtime.stages.runner import StageRunner, StageTasks
 from mrcore.storage.inputs.remote_files import host_and_place
-from mrcore.urls import is_url, without_secrets
 
 
 class StreamingTasks(StageTasks):

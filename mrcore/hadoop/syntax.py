@@ -6,9 +6,9 @@ import glob
 import os
 import re
 
+from mrcore.base.urls import is_url
 from mrcore.errors import UsageError, shown
 from mrcore.hadoop.job import KeyField, Words
-from mrcore.urls import is_url
 
 _WORD = re.compile(r"""'([^']*)'?|"([^"]*)"?|([^ '"]+)""")
 _POSITION = r"([0-9]{1,9})(?:\.([0-9]{1,9}))?([nr]*)"

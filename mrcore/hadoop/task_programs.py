@@ -11,12 +11,12 @@ from collections.abc import Iterator
 
 import msgspec
 
+from mrcore.base.findings import Kind, report
 from mrcore.engine.context import Context
 from mrcore.engine.environment import TaskEnv
 from mrcore.engine.programs.program import LOG_BYTES_MAX, Command, Program, Remedies
 from mrcore.engine.programs.program_log import ProgramLog
 from mrcore.engine.spec import StreamingTask, TaskSpec
-from mrcore.findings import Kind, report
 from mrcore.hadoop.job import FRAMEWORK, VARIABLES, StreamingJob, Words
 from mrcore.hadoop.properties import variables_of
 from mrcore.kernels.system.process import end_children

@@ -15,6 +15,8 @@ from __future__ import annotations
 import contextlib
 import os
 
+from mrcore.base.importing import PausedGC
+from mrcore.base.notes import note
 from mrcore.errors import (
     BadRecordError,
     CorruptionError,
@@ -28,8 +30,6 @@ from mrcore.executors.job_events import Planned
 from mrcore.formats.discovery.growing import IncompleteLineError, Snapshots
 from mrcore.formats.discovery.inputs import Found
 from mrcore.formats.discovery.paths import messages_of
-from mrcore.gc_pause import PausedGC
-from mrcore.notes import note
 from mrcore.plan.physical.describe import describe, describe_folders, describe_inputs
 from mrcore.plan.physical.outputs import Records, Runs
 from mrcore.plan.physical.reducers import KeyedByTime, LineSort, MultiPass, OwnTasks
@@ -129,8 +129,8 @@ def _with_skips_of_cuts(graph: StageGraph, options: Options) -> Options:
     cuts = [files.cut for files in graph.inputs if files.cut]
     if not cuts or options.retries.skip_bad != 0:
         return options
+    from mrcore.base.skip_limit import SKIPS_MAX
     from mrcore.connectors.files.cut import Cut
-    from mrcore.skip_limit import SKIPS_MAX
 
     skipped = min(SKIPS_MAX, sum([Cut.decode(cut).skipped for cut in cuts]))
     return options._replace(retries=options.retries.skipping(skipped))

@@ -22,6 +22,7 @@ from typing import Any
 import msgspec
 from xxhash import xxh3_128_hexdigest
 
+from mrcore.base.urls import is_url
 from mrcore.engine.operators.pairs import GroupPairs
 from mrcore.engine.operators.text import ParseLines, Tokenize
 from mrcore.engine.operators.user_functions import PythonFunction
@@ -47,7 +48,6 @@ from mrcore.plan.physical.scans import Earlier, Files, LeftRows, Rows, Stored, T
 from mrcore.storage.filesystem.sealed import HEAD_SIZE, read_sealed, seal, write_sealed
 from mrcore.storage.inputs.mapped import shown_name
 from mrcore.storage.outputs.partfile import file_check
-from mrcore.urls import is_url
 from mrcore.version import __version__
 
 TYPE_CHECKING = False
@@ -190,7 +190,7 @@ def _texts_of_scan(read: Scan, digests: Sequence[str]) -> list[str]:
         return [digests[read.stage], repr(read.columns)]
     if isinstance(read, Earlier):
         return [digests[read.stage]]
-    from mrcore.engine.udf.fingerprint import fingerprint_of
+    from mrcore.engine.python.fingerprint import fingerprint_of
 
     return [fingerprint_of(read.items)]
 
@@ -199,7 +199,7 @@ def _texts_of_messages(read: Text | Rows) -> list[str]:
     """Returns how messages become rows; nothing for files."""
     if (messages := messages_of(read.paths)) is None:
         return []
-    from mrcore.engine.udf.fingerprint import fingerprint_of
+    from mrcore.engine.python.fingerprint import fingerprint_of
 
     name, decode, metadata = messages.format
     is_users = decode is not None and name == "jsonl"  # a decoder of ours has only a cache and a password
@@ -227,7 +227,7 @@ def _texts_of_operators(graph: StageGraph, index: int) -> list[str]:
             return ["None"]
         case HadoopStreaming():
             return [repr(stage.reducer)]
-    from mrcore.engine.udf.fingerprint import fingerprint
+    from mrcore.engine.python.fingerprint import fingerprint
     from mrcore.plan.physical.task_plans import task_plans
 
     # The steps before a function of batches are the scan's, and in no program. Nor are the steps around a model.
@@ -276,7 +276,7 @@ def _has_rows(stage: Stage) -> bool:
         return True
     if stage.is_fused:
         return stage.grouping is not None
-    from mrcore.engine.operators.builtins import AGGREGATES, ELEMENTS, Builtin
+    from mrcore.engine.functions.builtins import AGGREGATES, ELEMENTS, Builtin
 
     operators = [*[operator for source in stage.sources for operator in source.operators], *stage.after]
     if isinstance(stage.reducer, GroupPairs) and stage.reducer.aggregate is not None:

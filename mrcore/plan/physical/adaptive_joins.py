@@ -6,9 +6,10 @@ as native steps on one of its inputs. Inputs are numbered as in ``JOIN_INPUTS``:
 
 from __future__ import annotations
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.engine.expr.expressions import Col
 from mrcore.engine.operators.row_shuffles import JOIN_INPUTS, LEFT, RIGHT
-from mrcore.engine.row_spec import Lookup, Select, columns_after, selection_of
+from mrcore.engine.operators.row_spec import Lookup, Select, columns_after, selection_of
 from mrcore.formats.row_form import CARRIED_KEYS, Column, JsonLines
 from mrcore.kernels.join.lookup import FILTER
 from mrcore.plan.joins import SPARED
@@ -17,12 +18,11 @@ from mrcore.plan.physical.outputs import Lines, Runs
 from mrcore.plan.physical.scans import LeftRows, Rows, Shuffled
 from mrcore.plan.physical.task_bounds import has_visible_parts
 from mrcore.plan.properties import can_be_left
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.engine.operators.row_shuffles import SortMergeJoin
-    from mrcore.engine.row_spec import RowStep
+    from mrcore.engine.operators.row_spec import RowStep
     from mrcore.plan.physical.stages import Source, Stage, StageGraph
 
 BUILD_SIDES = {"inner": (RIGHT, LEFT), "left": (RIGHT,), "semi": (RIGHT,), "anti": (RIGHT,), "right": (LEFT,)}

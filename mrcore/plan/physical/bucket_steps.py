@@ -7,12 +7,12 @@ value occurs. See :func:`mrcore.engine.aggregates.value_aggregates.bucket_of`, w
 from __future__ import annotations
 
 from mrcore.engine.expr.expressions import Call, Col, Lit
-from mrcore.engine.row_spec import Select, Sessions, Windows, columns_after, columns_used
+from mrcore.engine.operators.row_spec import Select, Sessions, Windows, columns_after, columns_used
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.engine.expr.expressions import Expression
-    from mrcore.engine.row_spec import RowStep
+    from mrcore.engine.operators.row_spec import RowStep
     from mrcore.formats.row_form import Column
     from mrcore.plan.nodes import GroupBy
 

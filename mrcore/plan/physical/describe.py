@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import itertools
 
+from mrcore.base.urls import without_secrets
 from mrcore.plan.physical.outputs import Number, Top
 from mrcore.plan.physical.reducers import FusedReducer, MultiPass, OwnTasks
 from mrcore.plan.physical.scans import Rows, Text
-from mrcore.urls import without_secrets
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from mrcore.config import show_size
+from mrcore.base.config import show_size
 from mrcore.kernels.values.cell_types import logical_type
 from mrcore.plan.physical.fusion import scanned
 from mrcore.plan.physical.outputs import Number, Runs, Top

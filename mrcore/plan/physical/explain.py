@@ -7,14 +7,14 @@ from __future__ import annotations
 
 import msgspec
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.engine.expr.expressions import show
+from mrcore.engine.operators.row_spec import Lookup
 from mrcore.engine.operators.user_functions import MapRowBatches
-from mrcore.engine.row_spec import Lookup
 from mrcore.plan.physical.outputs import Runs
 from mrcore.plan.physical.reducers import Analytic, Count, HadoopStreaming, HashAggregate, KeyedByTime, OwnTasks
 from mrcore.plan.physical.scan_conditions import conditions_on
 from mrcore.plan.physical.scans import Rows, Shuffled, Stored
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -168,7 +168,7 @@ def _remarks(graph: StageGraph, index: int) -> list[tuple[str, str]]:
     if stage.exchange is not None and stage.exchange.is_optional:
         remarks.append(("or", "no shuffle after a broadcast join, because its input is partitioned by the key"))
     if stage.calls_user:
-        from mrcore.engine.udf.fingerprint import opaque_type
+        from mrcore.engine.python.fingerprint import opaque_type
         from mrcore.plan.physical.task_plans import task_plans
 
         opaque_types = [opaque_type(plan.compile()) for plan in task_plans(graph, index)]

@@ -7,7 +7,7 @@ The kernels run a map task's operators in one of three ways, or not at all:
 - *feeding*: the first ones, whose rows then become Python objects for the rest.
 
 They run a reduce task's operators if they can merge the shuffled rows and write the result. In each case the task
-keeps the Python steps as a fallback for batches that the kernels reject; see :mod:`mrcore.engine.rows.row_output`.
+keeps the Python steps as a fallback for batches that the kernels reject; see :mod:`mrcore.engine.python.row_output`.
 """
 
 from __future__ import annotations
@@ -15,7 +15,9 @@ from __future__ import annotations
 import functools
 from typing import cast
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.engine.expr.expressions import Call, Col, Lit
+from mrcore.engine.operators.program import RowFeeding, RowPairing, RowWriting
 from mrcore.engine.operators.row_conversions import (
     ON_OTHER_KEYS,
     ColumnValues,
@@ -23,14 +25,12 @@ from mrcore.engine.operators.row_conversions import (
     EncodeRows,
     RestoreOtherKeys,
 )
-from mrcore.engine.python.program import RowFeeding, RowPairing, RowWriting
-from mrcore.engine.row_spec import Explode, Lookup, Select, Where, columns_after, take_step, with_last_named
+from mrcore.engine.operators.row_spec import Explode, Lookup, Select, Where, columns_after, take_step, with_last_named
 from mrcore.formats.arrow.arrow_types import LIST_OF, TEXT, is_text_in_output
 from mrcore.formats.row_form import Column, Columnar, JsonLines, is_native_type, logical_column
 from mrcore.kernels.values.cell_types import is_cell
 from mrcore.plan.physical.outputs import Lines
 from mrcore.plan.physical.scans import LeftRows, Rows, Shuffled
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -39,8 +39,8 @@ if TYPE_CHECKING:
 
     from mrcore.engine.expr.expressions import Expression
     from mrcore.engine.operators import Operator
-    from mrcore.engine.python.program import RowMerging
-    from mrcore.engine.row_spec import RowStep
+    from mrcore.engine.operators.program import RowMerging
+    from mrcore.engine.operators.row_spec import RowStep
     from mrcore.plan.physical.outputs import Emit
     from mrcore.plan.physical.stages import Source, Stage
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import msgspec
 
-from mrcore.engine.row_spec import Pieces
+from mrcore.engine.operators.row_spec import Pieces
 from mrcore.engine.spec import GroupRows
 from mrcore.plan.physical.outputs import Lines
 from mrcore.plan.physical.scans import LeftRows, Shuffled

@@ -8,8 +8,9 @@ from collections import Counter
 
 from msgspec.structs import replace
 
-from mrcore import config
-from mrcore.engine.row_spec import Select, Where
+from mrcore.base import config
+from mrcore.base.tuples import NamedTuple
+from mrcore.engine.operators.row_spec import Select, Where
 from mrcore.engine.scan.splits import FILE_COST, plan_equal_splits, plan_splits
 from mrcore.engine.spec import Span
 from mrcore.errors import InputError, UsageError, shown
@@ -22,7 +23,6 @@ from mrcore.plan.physical.scan_conditions import conditions_on
 from mrcore.plan.physical.scans import Documents, LeftRows, RawDocuments, Rows, Text
 from mrcore.storage.inputs import streams
 from mrcore.storage.inputs.mapped import FileState, shown_name
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -15,8 +15,7 @@ import msgspec
 from mrcore.engine.expr.expressions import Call, Col, Lit
 from mrcore.engine.operators import Operator
 from mrcore.engine.operators.pairs import GroupPairs, KeyOrder
-from mrcore.engine.operators.user_functions import MAP_PARTITIONS, PythonFunction, wrap
-from mrcore.engine.row_spec import (
+from mrcore.engine.operators.row_spec import (
     EventTimeStep,
     Grouping,
     Lookup,
@@ -30,6 +29,7 @@ from mrcore.engine.row_spec import (
     selection_of,
     with_last_named,
 )
+from mrcore.engine.operators.user_functions import MAP_PARTITIONS, PythonFunction, wrap
 from mrcore.errors import UsageError
 from mrcore.formats.registry import COLUMNAR
 from mrcore.formats.row_form import ROW_NUMBER, WIDE_TYPES, Column, ColumnFiles, Parquet, logical_column

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from mrcore.engine import row_spec
+from mrcore.engine.operators import row_spec
 from mrcore.engine.operators.user_functions import MapRowBatches, PythonFunction, UserObject, wrap
 from mrcore.plan import nodes
 
@@ -47,7 +47,7 @@ def operator_for(kind: str, function: Any, hooks: nodes.Hooks = nodes.Hooks()) -
 
 
 def _own_operator(kind: str, function: Any) -> Operator | None:
-    from mrcore.engine.operators.builtins import builtin_for
+    from mrcore.engine.functions.builtins import builtin_for
 
     if (builtin := builtin_for(kind, function)) is not None or kind == "aggregate":
         return builtin

@@ -10,7 +10,8 @@ from __future__ import annotations
 
 import msgspec
 
-from mrcore.engine.row_spec import Clock
+from mrcore.base.tuples import NamedTuple
+from mrcore.engine.operators.row_spec import Clock
 from mrcore.plan.nodes import (
     Clocked,
     End,
@@ -27,7 +28,6 @@ from mrcore.plan.nodes import (
 from mrcore.plan.ordering import SHUFFLES, Required, required_of_inputs
 from mrcore.plan.physical.operator_choice import operator_of
 from mrcore.plan.properties import is_native
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

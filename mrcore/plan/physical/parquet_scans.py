@@ -5,6 +5,7 @@ Tasks decide again for each row group, so a wrong forecast costs only time or me
 
 from __future__ import annotations
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.engine.scan.parquet_columns import AS_BATCHES, leaves_of, why_unreadable
 from mrcore.errors import InputError, suppress_unless_outage
 from mrcore.formats.discovery.inputs import sampled, spread
@@ -14,7 +15,6 @@ from mrcore.formats.row_form import Parquet
 from mrcore.plan.physical.scans import Rows, Text
 from mrcore.storage.filesystem.files import reading
 from mrcore.storage.inputs.mapped import open_input
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from mrcore import config
+from mrcore.base import config
 from mrcore.plan.physical.outputs import Number, Runs, Top
 from mrcore.plan.physical.reducers import Index
 

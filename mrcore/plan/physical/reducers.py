@@ -11,17 +11,17 @@ import msgspec
 from mrcore.engine.column_names import HIDDEN, PIECE_KEY
 from mrcore.engine.least_memory import COMBINER_LEAST, MERGE_LEAST, combiner_least, grouper_least
 from mrcore.engine.operators import Operator
+from mrcore.engine.operators.row_spec import Grouping, Select, columns_after
 from mrcore.engine.operators.text import ParseLines, show_stop_words
-from mrcore.engine.row_spec import Grouping, Select, columns_after
 from mrcore.formats.text.line_order import LineOrder
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.engine.analytic.steps import AnalyticStep
     from mrcore.engine.keyed.steps import AnyKeyedStep
-    from mrcore.engine.operators.task_plan import TaskPlan
     from mrcore.engine.operators.user_functions import UserObject
     from mrcore.engine.spec import FirstRows, KeyExtraction
+    from mrcore.engine.task_plan import TaskPlan
     from mrcore.formats.row_form import Column, RowForm
     from mrcore.plan.physical.input_splits import Splits
     from mrcore.plan.physical.scans import Files
@@ -335,8 +335,8 @@ class KeyedByTime(FusedReducer, frozen=True):
 
     def task_plans(self) -> tuple[TaskPlan, ...]:
         """Returns a plan that only carries the user's function to the tasks; none if there is no function."""
-        from mrcore.engine.operators.task_plan import TaskPlan
         from mrcore.engine.operators.user_functions import PythonFunction
+        from mrcore.engine.task_plan import TaskPlan
 
         return () if self.function is None else (TaskPlan(operators=(PythonFunction("map", self.function),)),)
 

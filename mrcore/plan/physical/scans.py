@@ -8,8 +8,8 @@ import msgspec
 
 from mrcore.engine.column_names import HIDDEN
 from mrcore.engine.operators import Operator
+from mrcore.engine.operators.row_spec import Sampling
 from mrcore.engine.operators.text import ParseLines, Tokenize
-from mrcore.engine.row_spec import Sampling
 from mrcore.engine.spec import LINES, KeyExtraction
 from mrcore.formats.row_form import ROW_NUMBER, Column, ColumnFiles, RowForm, file_format
 from mrcore.kernels.values.cell_types import logical_type

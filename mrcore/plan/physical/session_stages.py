@@ -9,7 +9,7 @@ from __future__ import annotations
 import msgspec
 
 from mrcore.engine.column_names import PIECE_KEY
-from mrcore.engine.row_spec import Grouping, Pieces, Sessions, columns_after
+from mrcore.engine.operators.row_spec import Grouping, Pieces, Sessions, columns_after
 from mrcore.engine.spec import GroupRows
 from mrcore.plan.physical.outputs import Lines
 from mrcore.plan.physical.reducers import HashAggregate

@@ -11,12 +11,12 @@ from collections import Counter
 
 import msgspec
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.plan.digests import Identity, digest_of
 from mrcore.plan.physical.outputs import Runs
 from mrcore.plan.physical.reducers import Count, Distinct, Index, Size
 from mrcore.plan.physical.scans import Objects, Shuffled
 from mrcore.plan.physical.stages import Exchange, Source, Stage, StageGraph
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

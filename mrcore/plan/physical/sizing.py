@@ -11,7 +11,9 @@ refused here, and the error names the smallest budget with which it could.
 
 from __future__ import annotations
 
-from mrcore import config, resources
+from mrcore import resources
+from mrcore.base import config
+from mrcore.base.tuples import NamedTuple
 from mrcore.engine.least_memory import (
     MERGE_LEAST,
     UPLOAD_BYTES,
@@ -44,7 +46,6 @@ from mrcore.plan.physical.scan_conditions import conditions_on
 from mrcore.plan.physical.scans import Files, Objects, Rows, Stored, Text
 from mrcore.plan.physical.stages import Exchange
 from mrcore.storage.intermediate.budget import STEP
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -22,8 +22,8 @@ from typing import Any, Protocol, cast
 import msgspec
 
 from mrcore.engine.operators import Operator
+from mrcore.engine.operators.row_spec import Clock, RowStep
 from mrcore.engine.operators.user_functions import MapRowBatches, UserObject
-from mrcore.engine.row_spec import Clock, RowStep
 from mrcore.plan.physical.outputs import Elements, Lines, Runs, Top
 from mrcore.plan.physical.reducers import Distinct, FusedReducer, HashAggregate, LineSort
 from mrcore.plan.physical.scans import Earlier, Files, LeftRows, Rows, Shuffled, Text
@@ -34,8 +34,8 @@ if TYPE_CHECKING:
 
     from mrcore.engine.operators.pairs import GroupPairs
     from mrcore.engine.operators.row_shuffles import RowMerge, ShuffleKey, SortMergeJoin
+    from mrcore.engine.operators.row_spec import Grouping
     from mrcore.engine.operators.text import ParseLines
-    from mrcore.engine.row_spec import Grouping
     from mrcore.formats.discovery.inputs import Found
     from mrcore.formats.row_form import Column, TableForm
     from mrcore.formats.text.line_order import LineOrder

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from mrcore.engine.expr.expressions import SET, Call, Col, Lit
-from mrcore.engine.row_spec import Select, Where
+from mrcore.engine.operators.row_spec import Select, Where
 from mrcore.plan.physical.scans import LeftRows, Rows
 
 TYPE_CHECKING = False

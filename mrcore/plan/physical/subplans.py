@@ -11,9 +11,9 @@ import os
 
 import msgspec
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.plan.physical.scans import Files
 from mrcore.plan.physical.stages import Stage, StageGraph
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -5,9 +5,9 @@ from __future__ import annotations
 import msgspec
 
 from mrcore.engine.operators.pairs import GroupPairs
-from mrcore.engine.operators.task_plan import TaskPlan
-from mrcore.engine.python.program import RowPairing, RowShuffle, RowWriting
-from mrcore.engine.row_spec import columns_after
+from mrcore.engine.operators.program import RowPairing, RowShuffle, RowWriting
+from mrcore.engine.operators.row_spec import columns_after
+from mrcore.engine.task_plan import TaskPlan
 from mrcore.plan.physical import fusion
 from mrcore.plan.physical.outputs import Lines, Runs
 from mrcore.plan.physical.reducers import KeyedByTime, MultiPass

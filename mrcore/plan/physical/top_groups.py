@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import msgspec
 
-from mrcore.engine.row_spec import Select, Where, columns_after, is_native_step
+from mrcore.engine.operators.row_spec import Select, Where, columns_after, is_native_step
 from mrcore.engine.spec import FirstRows
 from mrcore.formats.row_form import PLAIN_TYPES, ROW_NUMBER
 from mrcore.plan.physical.outputs import Lines

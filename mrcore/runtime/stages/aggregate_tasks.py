@@ -7,7 +7,7 @@ import os
 
 from msgspec.structs import replace
 
-from mrcore.engine.row_spec import Pieces, selection_of
+from mrcore.engine.operators.row_spec import Pieces, selection_of
 from mrcore.engine.spec import (
     FindSessions,
     GroupRows,
@@ -111,7 +111,7 @@ class AggregateTasks(StageTasks):
             return None
         if (partitions := steps.sizing.partitions[self.index]) == 1:
             return ()
-        from mrcore.engine.shuffle.row_sampling import RowKeys, SampledFile
+        from mrcore.engine.rows.row_sampling import RowKeys, SampledFile
         from mrcore.executors.local.asking import find_splitters
 
         read = self._source.read

@@ -20,7 +20,7 @@ import os
 import msgspec
 from msgspec.structs import replace
 
-from mrcore import config
+from mrcore.base import config
 from mrcore.engine.analytic.steps import Over
 from mrcore.engine.rows.broadcast_tables import TABLES_SHARE
 from mrcore.engine.spec import AnalyticTask, PartWrite, RowSource, ShuffleWrite, TaskSpec

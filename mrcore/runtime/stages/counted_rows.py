@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.engine.spec import PartWrite, RowSource, TaskSpec, WriteRows
 from mrcore.errors import InputError, StoreUnavailableError
 from mrcore.executors.base import Step
@@ -12,7 +13,6 @@ from mrcore.kernels.values.cell_types import is_cell
 from mrcore.plan.physical.scans import LeftRows, Rows
 from mrcore.runtime.stages.left_parts import left_part, span_of
 from mrcore.runtime.stages.scan_sources import row_sources
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

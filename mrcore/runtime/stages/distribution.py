@@ -8,7 +8,8 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from mrcore import config, resources
+from mrcore import resources
+from mrcore.base import config
 from mrcore.engine.shuffle.bucket_sampling import Layout, buckets_of_lines, buckets_of_words
 from mrcore.engine.spec import PartWrite, RunSource, ShuffleWrite
 from mrcore.executors.base import Merge, Step

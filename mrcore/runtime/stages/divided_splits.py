@@ -10,7 +10,7 @@ import heapq
 
 from msgspec.structs import replace
 
-from mrcore import config
+from mrcore.base import config
 from mrcore.engine.spec import PartWrite, RowSource, Span, TextSource
 from mrcore.formats.discovery.inputs import LOOK_BYTES
 from mrcore.plan.physical.input_splits import PYTHON_SPLIT_MIN

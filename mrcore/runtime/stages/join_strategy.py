@@ -26,7 +26,7 @@ import functools
 from msgspec.structs import replace
 
 from mrcore.engine.expr.expressions import Col
-from mrcore.engine.row_spec import Select, Where, selection_of
+from mrcore.engine.operators.row_spec import Select, Where, selection_of
 from mrcore.engine.spec import PartWrite, RowSource, TaskSpec, WriteRows
 from mrcore.executors.base import Step
 from mrcore.plan.physical.adaptive_joins import adaptive_join, join_input, may_defer
@@ -42,7 +42,7 @@ from mrcore.runtime.stages.table_steps import build_table, table_limit
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.engine.row_spec import Lookup, RowStep
+    from mrcore.engine.operators.row_spec import Lookup, RowStep
     from mrcore.plan.physical.adaptive_joins import AdaptiveJoin, JoinInput
     from mrcore.plan.physical.input_splits import Splits
     from mrcore.runtime.stages.left_parts import LeftPart

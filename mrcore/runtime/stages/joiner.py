@@ -135,7 +135,7 @@ class PartJoiner:
             if columns is None:
                 best.write(text)
             else:
-                from mrcore.engine.text.key_rows import write_rows
+                from mrcore.engine.parts.key_rows import write_rows
 
                 write_rows(best, [text])
         self._steps.left.put(self._index, [_left_of(best)])

@@ -6,7 +6,7 @@ import os
 
 import msgspec
 
-from mrcore import config
+from mrcore.base import config
 from mrcore.engine.spec import KeyedTask, PartWrite, RowSource, ShuffleWrite, TaskSpec
 from mrcore.executors.base import Step
 from mrcore.formats.row_form import ColumnFiles

@@ -8,10 +8,10 @@ import os
 
 from msgspec.structs import replace
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.engine.spec import NO_DOCUMENT, Span
 from mrcore.formats.row_form import ROW_NUMBER
 from mrcore.plan.physical.scans import OrderedOutput
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from mrcore.engine.row_spec import Clock
+from mrcore.engine.operators.row_spec import Clock
 from mrcore.plan.physical.input_splits import equal_count, is_read_natively
 from mrcore.plan.physical.task_bounds import has_visible_splits
 from mrcore.runtime.stages.left_parts import ranges_of, span_of

@@ -12,9 +12,9 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from mrcore import config
-from mrcore.engine.python.value_pickles import loads
+from mrcore.base import config
 from mrcore.engine.spec import MergeLines, PartWrite, RunSource, TaskSpec
+from mrcore.engine.value_pickles import loads
 from mrcore.executors.base import Step
 from mrcore.kernels.python.output import elements_of, first_elements, lines_of, put_typed
 from mrcore.runtime.stages.left_parts import LeftPart, remove_file

@@ -26,7 +26,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from mrcore.engine.row_spec import Lookup
+    from mrcore.engine.operators.row_spec import Lookup
     from mrcore.engine.spec import Code, Operator, RowSource, Target, TaskResult, TextSource
     from mrcore.runtime.stages.pipelines import Pipeline
     from mrcore.runtime.stages.runner import StageRunner

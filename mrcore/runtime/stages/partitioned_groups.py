@@ -16,7 +16,7 @@ import itertools
 from msgspec.structs import replace
 
 from mrcore.engine.expr.expressions import Col
-from mrcore.engine.row_spec import Lookup, Select, Where
+from mrcore.engine.operators.row_spec import Lookup, Select, Where
 from mrcore.engine.spec import GroupPartitions, TaskSpec
 from mrcore.executors.base import Step
 

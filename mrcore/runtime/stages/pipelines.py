@@ -4,20 +4,20 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.engine.expr.expressions import Col
-from mrcore.engine.row_spec import Lookup, Select, Where, columns_after
+from mrcore.engine.operators.row_spec import Lookup, Select, Where, columns_after
 from mrcore.engine.spec import RowSource
 from mrcore.formats.row_form import ColumnFiles
 from mrcore.plan.selectivity import selectivity
 from mrcore.runtime.stages.left_parts import spans_of
 from mrcore.runtime.stages.left_splits import equal_splits
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from mrcore.engine.row_spec import RowStep
+    from mrcore.engine.operators.row_spec import RowStep
     from mrcore.engine.spec import Span
     from mrcore.formats.row_form import Column
     from mrcore.plan.table_statistics import Bounds, TableStatistics

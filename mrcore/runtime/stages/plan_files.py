@@ -8,8 +8,8 @@ from typing import Any
 
 import msgspec
 
-from mrcore.engine.operators.task_plan import EncodedPlan
 from mrcore.engine.spec import Elements
+from mrcore.engine.task_plan import EncodedPlan
 from mrcore.plan.digests import digest_of
 from mrcore.plan.physical.scans import Objects, Stored
 from mrcore.plan.physical.task_plans import task_plans
@@ -19,8 +19,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
-    from mrcore.engine.operators.task_plan import TaskPlan
     from mrcore.engine.spec import Code, Library
+    from mrcore.engine.task_plan import TaskPlan
     from mrcore.engine.udf.pickling import ProgramPickler
     from mrcore.plan.physical.stages import StageGraph
     from mrcore.runtime.stages.stage_steps import StageSteps
@@ -68,7 +68,7 @@ class PlanFiles:
         # All stages are pickled together, so that they share the globals of the user's script.
         self._pickler = ProgramPickler([EncodedPlan(plan).user_objects for plan in plans], self._named.values())
         if self._steps.options.cluster is not None:
-            from mrcore.engine.udf.libraries import imported_libraries
+            from mrcore.engine.python.libraries import imported_libraries
 
             self._libraries = imported_libraries(self._pickler.files, sys.path, of_main=True)
         for plan in plans:
@@ -112,7 +112,7 @@ class PlanFiles:
 
     def _pickler_of(self, read: Objects) -> Callable[[Any], bytes]:
         if read.is_plain_row:
-            from mrcore.engine.python.value_pickles import dumps
+            from mrcore.engine.value_pickles import dumps
 
             return dumps
         from mrcore.engine.udf.pickling import dump_item

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from mrcore.engine.expr.expressions import Col
 from mrcore.engine.operators.row_shuffles import RowSort
-from mrcore.engine.row_spec import Lookup, Select, Where, selection_of
+from mrcore.engine.operators.row_spec import Lookup, Select, Where, selection_of
 from mrcore.engine.spec import PartWrite, TaskSpec, WriteRows
 from mrcore.executors.base import Step
 from mrcore.formats.row_form import ROW_NUMBER

@@ -30,13 +30,13 @@ import math
 import msgspec
 from msgspec.structs import replace
 
-from mrcore import config
+from mrcore.base import config
+from mrcore.base.tuples import NamedTuple
 from mrcore.engine.operators.pairs import GroupPairs, KeyOrder
 from mrcore.engine.spec import NO_KEYS, KeyRange, PartWrite, RunSource, ShuffleWrite
 from mrcore.errors import CorruptionError, shown
 from mrcore.executors.base import Merge
 from mrcore.plan.physical.scans import Earlier, Files, Shuffled, Stored
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -12,7 +12,7 @@ import itertools
 from msgspec.structs import replace
 
 from mrcore.engine.expr.expressions import Col
-from mrcore.engine.row_spec import Select
+from mrcore.engine.operators.row_spec import Select
 from mrcore.engine.spec import PartWrite, RowSource, TaskSpec, WriteRows
 from mrcore.errors import InputError, StoreUnavailableError
 from mrcore.executors.base import Step

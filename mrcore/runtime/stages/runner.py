@@ -9,8 +9,8 @@ from __future__ import annotations
 import functools
 import importlib
 
+from mrcore.base.notes import note
 from mrcore.executors.base import Step
-from mrcore.notes import note
 from mrcore.plan.physical.outputs import Lines, Runs
 from mrcore.plan.physical.reducers import (
     Analytic,

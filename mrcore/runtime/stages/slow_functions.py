@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import os
 
-from mrcore import config
+from mrcore.base import config
 from mrcore.errors import BudgetError, InputError, suppress_unless_outage
 from mrcore.formats.discovery.inputs import STREAM
 from mrcore.formats.row_form import Columnar

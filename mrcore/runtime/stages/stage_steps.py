@@ -7,6 +7,7 @@ import os
 
 from msgspec.structs import replace
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.engine.parts import open_part
 from mrcore.engine.spec import CopyText, PartWrite
 from mrcore.errors import BadRecordError
@@ -14,7 +15,6 @@ from mrcore.runtime.counters import Counters
 from mrcore.runtime.stages.delivery import Delivery
 from mrcore.runtime.stages.left_parts import LeftParts, remove_file
 from mrcore.runtime.stages.step_numbers import StepNumbers
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -5,7 +5,8 @@ A very small table is built by each process instead, which takes less time than 
 
 from __future__ import annotations
 
-from mrcore.engine.row_spec import Lookup
+from mrcore.base.tuples import NamedTuple
+from mrcore.engine.operators.row_spec import Lookup
 from mrcore.engine.rows.broadcast_tables import TABLES_SHARE, too_large
 from mrcore.engine.spec import BuildTable, PartWrite, RowSource, TaskSpec
 from mrcore.executors.base import Step
@@ -13,7 +14,6 @@ from mrcore.formats.row_form import TableFile
 from mrcore.runtime.stages.left_parts import left_part, span_of
 from mrcore.runtime.stages.pipelines import stored_rows
 from mrcore.storage.filesystem.small_files import read_own_file, replace_file
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -90,7 +90,7 @@ class TextTasks(StageTasks):
             return ()
         if text.column is None:
             return plan_splitters(self.splits.inputs, partitions, text.keys)
-        from mrcore.engine.shuffle.row_sampling import RowKeys, SampledFile
+        from mrcore.engine.rows.row_sampling import RowKeys, SampledFile
         from mrcore.executors.local.asking import find_splitters
 
         assert text.form is not None
