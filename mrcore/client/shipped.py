@@ -6,8 +6,8 @@ import contextlib
 import os
 
 from mrcore.client.bundle import bundle_of_files
-from mrcore.hadoop.shipped_files import ShippedFiles
-from mrcore.hadoop.syntax import words_of
+from mrcore.stages.hadoop.shipped_files import ShippedFiles
+from mrcore.stages.hadoop.syntax import words_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -426,7 +426,7 @@ class StreamingTask(msgspec.Struct, frozen=True, array_like=True, tag="streaming
     """Runs the programs of a Hadoop Streaming job. The other fields are what they are told.
 
     Attributes:
-        job: a :class:`mrcore.hadoop.job.StreamingJob` in MessagePack, whose module other jobs do not load.
+        job: a :class:`mrcore.stages.hadoop.job.StreamingJob` in MessagePack, whose module other jobs do not load.
         number: of the task, as Hadoop counts them.
         maps: how many map tasks the job has.
         output, input: URLs of the job's output and of the file of a map task.

@@ -142,7 +142,7 @@ def parse(parser: Parser, words: Sequence[str]) -> argparse.Namespace:
     for flag, is_missing in (("-input PATH", not arguments.inputs), ("-output DIR", not arguments.output)):
         if is_missing:
             parser.error(f"add {flag}")
-    from mrcore.hadoop.syntax import input_paths_of, path_of
+    from mrcore.stages.hadoop.syntax import input_paths_of, path_of
 
     arguments.paths = [path for text in arguments.inputs for path in input_paths_of(text)]
     arguments.output = path_of(arguments.output)

@@ -17,13 +17,13 @@ from mrcore.cli.arguments.options import options_of
 from mrcore.cli.jobs.graph_run import perform, report, sink_of
 from mrcore.cli.printing.output import check_open, write_note
 from mrcore.errors import UsageError, shown
-from mrcore.hadoop import configuration
-from mrcore.hadoop.job import FRAMEWORK, VARIABLES, StreamingJob
-from mrcore.hadoop.plan import StreamingStage, graph_of
-from mrcore.hadoop.properties import Properties
-from mrcore.hadoop.remedies import with_remedies
-from mrcore.hadoop.shipped_files import ShippedFiles
 from mrcore.plan.options import ATTEMPTS_MAX, Options
+from mrcore.stages.hadoop import configuration
+from mrcore.stages.hadoop.job import FRAMEWORK, VARIABLES, StreamingJob
+from mrcore.stages.hadoop.plan import StreamingStage, graph_of
+from mrcore.stages.hadoop.properties import Properties
+from mrcore.stages.hadoop.remedies import with_remedies
+from mrcore.stages.hadoop.shipped_files import ShippedFiles
 from mrcore.storage.inputs.attachments import Attachments, variables_of
 from mrcore.storage.inputs.remote_files import dataset_of
 

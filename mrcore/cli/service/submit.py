@@ -245,7 +245,7 @@ def _variables_of(arguments: argparse.Namespace) -> dict[str, str]:
 def _uploaded(arguments: argparse.Namespace, options: dict[str, object], *, is_local: bool) -> list[str]:
     """Returns the shipped files of a streaming job that are uploaded, and leaves only the others in its options."""
     from mrcore.base.urls import is_url
-    from mrcore.hadoop.syntax import path_of
+    from mrcore.stages.hadoop.syntax import path_of
 
     lists = [[text] if os.path.lexists(text) else text.split(",") for text in arguments.files]
     shipped = [path_of(path) for paths in (arguments.file, *lists) for path in paths if path]

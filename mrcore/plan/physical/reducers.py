@@ -389,7 +389,7 @@ class MultiPass(OwnTasks, frozen=True):
 
 
 class HadoopStreaming(OwnTasks, frozen=True):
-    """Runs the user's programs as mapper and reducer; see :class:`mrcore.hadoop.plan.StreamingStage`."""
+    """Runs the user's programs as mapper and reducer; see :class:`mrcore.stages.hadoop.plan.StreamingStage`."""
 
     def split(self, found: Splits, read: Files, split: int | None) -> Splits:
         """Divides the inputs among tasks. Mappers see their splits, so these do not follow the workers."""

@@ -8,7 +8,7 @@ import re
 import pytest
 
 from mrcore.engine.programs.pipe_lines import BUFFER_BYTES, LineTooLong, PipeLines
-from mrcore.hadoop.mapper_input import MapperInput
+from mrcore.stages.hadoop.mapper_input import MapperInput
 
 BOM = b"\xef\xbb\xbf"
 

@@ -8,10 +8,10 @@ from decimal import Decimal
 import pytest
 
 from mrcore.errors import CorruptionError
-from mrcore.hadoop.job import KeyField, KeySplit, StreamingJob
 from mrcore.kernels.shuffle.hadoop_lines import LineJoiner, LineSorter
 from mrcore.kernels.shuffle.merge import Merge, encode_bytes_record
 from mrcore.kernels.shuffle.radix import SortBuffer, bytes_min
+from mrcore.stages.hadoop.job import KeyField, KeySplit, StreamingJob
 
 PIECES = [
     b"a",

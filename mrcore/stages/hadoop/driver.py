@@ -9,9 +9,9 @@ import msgspec
 from mrcore.base.urls import is_url, without_secrets
 from mrcore.engine.spec import PartWrite, RunSource, ShuffleWrite, StreamingTask, TaskResult, TaskSpec, TextSource
 from mrcore.executors.base import Merge, Step
-from mrcore.hadoop.plan import StreamingStage
-from mrcore.hadoop.splits import extents_of
 from mrcore.runtime.stages.runner import StageRunner, StageTasks
+from mrcore.stages.hadoop.plan import StreamingStage
+from mrcore.stages.hadoop.splits import extents_of
 from mrcore.storage.inputs.remote_files import host_and_place
 
 

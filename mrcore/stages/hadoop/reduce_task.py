@@ -12,8 +12,8 @@ from mrcore.engine.parts import open_part
 from mrcore.engine.parts.write_behind import write_behind
 from mrcore.engine.shuffle.reduce_input import open_merge
 from mrcore.engine.spec import PartWrite, TaskResult, TaskSpec
-from mrcore.hadoop.task_programs import TaskPrograms
 from mrcore.kernels.shuffle.hadoop_lines import LineJoiner
+from mrcore.stages.hadoop.task_programs import TaskPrograms
 
 _BLOCK_BYTES = 192 << 10  # of merged records; with their lines, they stay in the cache
 
@@ -46,7 +46,7 @@ def run_streaming_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
                 env.progress(0)
 
             if job.aggregates:
-                from mrcore.hadoop.aggregate import write_aggregates
+                from mrcore.stages.hadoop.aggregate import write_aggregates
 
                 counts = _Counts(*write_aggregates(job, blocks, write, place, memory))
             elif not job.reducer:

@@ -8,7 +8,7 @@ import re
 
 from mrcore.base.urls import is_url
 from mrcore.errors import UsageError, shown
-from mrcore.hadoop.job import KeyField, Words
+from mrcore.stages.hadoop.job import KeyField, Words
 
 _WORD = re.compile(r"""'([^']*)'?|"([^"]*)"?|([^ '"]+)""")
 _POSITION = r"([0-9]{1,9})(?:\.([0-9]{1,9}))?([nr]*)"

@@ -9,7 +9,7 @@ import shlex
 from collections.abc import Iterator, Mapping
 
 from mrcore.errors import UserCodeError, shown
-from mrcore.hadoop.job import StreamingJob, Words
+from mrcore.stages.hadoop.job import StreamingJob, Words
 
 _SHELL_SIGNS = (b"|", b"||", b"&&", b";", b"<", b">", b">>")
 _MISSING_MODULE = re.compile(r"No module named '(\w+)")

@@ -15,9 +15,9 @@ from mrcore.base.config import PARTITIONS_LIMIT
 from mrcore.base.notes import note
 from mrcore.base.tuples import NamedTuple
 from mrcore.errors import UsageError, shown
-from mrcore.hadoop.job import KeyField, KeySplit, StreamingJob, Words
-from mrcore.hadoop.properties import Properties
-from mrcore.hadoop.syntax import key_fields_of, words_of
+from mrcore.stages.hadoop.job import KeyField, KeySplit, StreamingJob, Words
+from mrcore.stages.hadoop.properties import Properties
+from mrcore.stages.hadoop.syntax import key_fields_of, words_of
 
 REDUCERS = "mapreduce.job.reduces"
 PARTITIONER = "mapred.partitioner.class"

@@ -14,8 +14,8 @@ import re
 from collections.abc import Callable, Iterable, Iterator
 
 from mrcore.errors import BudgetError, UserCodeError, shown
-from mrcore.hadoop.job import StreamingJob
 from mrcore.kernels.shuffle.hadoop_lines import LineJoiner
+from mrcore.stages.hadoop.job import StreamingJob
 
 _LONG_MAX = (1 << 63) - 1
 _LONGS = re.compile(rb"(?:[-+]?[0-9]{1,100}\n)*")

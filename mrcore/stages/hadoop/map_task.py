@@ -17,11 +17,11 @@ from mrcore.engine.shuffle.merging import Limits, Merging
 from mrcore.engine.spec import PartWrite, ShuffleWrite, StreamingTask, TaskResult, TaskSpec, TextSource
 from mrcore.engine.text.combiner import BUFFER_BYTES
 from mrcore.errors import shown
-from mrcore.hadoop.job import KeySplit, StreamingJob
-from mrcore.hadoop.mapper_input import MapperInput
-from mrcore.hadoop.task_programs import TaskPrograms
 from mrcore.kernels.shuffle.hadoop_lines import LineJoiner, LineSorter
 from mrcore.kernels.shuffle.radix import SortBuffer, bytes_min
+from mrcore.stages.hadoop.job import KeySplit, StreamingJob
+from mrcore.stages.hadoop.mapper_input import MapperInput
+from mrcore.stages.hadoop.task_programs import TaskPrograms
 from mrcore.storage.intermediate.runfile import BLOCK_SIZE, RunWriter
 
 _SAMPLE_BYTES = 256 << 10  # of a program's first lines, from which the key ranges of the sort are chosen

@@ -11,13 +11,13 @@ from mrcore.errors import shown
 from mrcore.formats.discovery.inputs import Input, find_inputs
 from mrcore.formats.discovery.paths import Paths, like
 from mrcore.formats.text.text_options import TextOptions
-from mrcore.hadoop.job import StreamingJob, Words
-from mrcore.hadoop.splits import spans_of, split_bytes_of
 from mrcore.plan.physical.input_splits import Splits
 from mrcore.plan.physical.outputs import Lines
 from mrcore.plan.physical.reducers import HadoopStreaming
 from mrcore.plan.physical.scans import Files, Text
 from mrcore.plan.physical.stages import Source, Stage, StageGraph
+from mrcore.stages.hadoop.job import StreamingJob, Words
+from mrcore.stages.hadoop.splits import spans_of, split_bytes_of
 
 _PIPE_BUFFERS_BYTES = 4 * MIB  # of the input, and of two programs' pipes and lines
 
@@ -26,7 +26,7 @@ class StreamingStage(HadoopStreaming, frozen=True):
     """The reducer of the stage. Its ``repr`` is a part of the digest by which the job resumes.
 
     Attributes:
-        maps, split_bytes_least: see :func:`mrcore.hadoop.splits.split_bytes_of`.
+        maps, split_bytes_least: see :func:`mrcore.stages.hadoop.splits.split_bytes_of`.
         surroundings: a digest of what else the programs see: their variables, and scripts that are not shipped.
         name: of the job, for people; may be empty.
     """

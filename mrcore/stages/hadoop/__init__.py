@@ -1,6 +1,6 @@
 """Runs the jobs of Hadoop Streaming: any programs as mapper, combiner and reducer, with Hadoop's partitions and order.
 
-The driver makes a :class:`~mrcore.hadoop.job.StreamingJob` of the options (:mod:`.configuration`), and one stage of
+The driver makes a :class:`~mrcore.stages.hadoop.job.StreamingJob` of the options (:mod:`.configuration`), and one stage of
 that (:mod:`.plan`, :mod:`.stage_tasks`). Its tasks (:mod:`.map_task`, :mod:`.reduce_task`) use the sort buffer, the run
 files and the merge of all other jobs.
 

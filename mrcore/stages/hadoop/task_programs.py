@@ -17,9 +17,9 @@ from mrcore.engine.environment import TaskEnv
 from mrcore.engine.programs.program import LOG_BYTES_MAX, Command, Program, Remedies
 from mrcore.engine.programs.program_log import ProgramLog
 from mrcore.engine.spec import StreamingTask, TaskSpec
-from mrcore.hadoop.job import FRAMEWORK, VARIABLES, StreamingJob, Words
-from mrcore.hadoop.properties import variables_of
 from mrcore.kernels.system.process import end_children
+from mrcore.stages.hadoop.job import FRAMEWORK, VARIABLES, StreamingJob, Words
+from mrcore.stages.hadoop.properties import variables_of
 from mrcore.storage.filesystem.files import writing
 from mrcore.storage.filesystem.removal import remove_tree
 from mrcore.storage.inputs.attachments import data_file

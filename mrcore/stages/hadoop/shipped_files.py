@@ -9,8 +9,8 @@ import re
 from mrcore.base.urls import is_url
 from mrcore.engine.programs.program import find_program
 from mrcore.errors import InputError, UsageError, shown
-from mrcore.hadoop.job import Words
-from mrcore.hadoop.syntax import path_of
+from mrcore.stages.hadoop.job import Words
+from mrcore.stages.hadoop.syntax import path_of
 from mrcore.storage.filesystem.files import reading
 from mrcore.storage.inputs.attachments import FILES_BYTES_MAX, FILES_MAX
 from mrcore.storage.inputs.remote_files import local_copy

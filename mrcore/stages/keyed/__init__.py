@@ -1,0 +1,1 @@
+"""Event time in batch jobs: ``process()``, joins by time, and rows that get their times or windows."""
