@@ -43,9 +43,9 @@ if TYPE_CHECKING:
     from mrcore.engine.spec import TaskSpec
 
 RUNNERS: dict[tuple[object, ...], str] = {
-    ("map", CountKeys): "mrcore.engine.text.map_task.run_map",
-    ("map", IndexKeys): "mrcore.engine.text.map_task.run_map",
-    ("map", SortLines): "mrcore.engine.text.sort_map.run_sort_map",
+    ("map", CountKeys): "mrcore.stages.text.tasks.run_map",
+    ("map", IndexKeys): "mrcore.stages.text.tasks.run_map",
+    ("map", SortLines): "mrcore.stages.text.sort_map.run_sort_map",
     ("map", GroupRows): "mrcore.engine.rows.group_tasks.run_group_map",
     ("map", GroupPartitions, GroupRows): "mrcore.engine.rows.partition_groups.run_partition_groups",
     ("map", RunOperators): "mrcore.engine.operators.map_task.run_operator_map",
@@ -58,9 +58,9 @@ RUNNERS: dict[tuple[object, ...], str] = {
     ("map", CorpusTask): "mrcore.corpus.runner.run_corpus_task",
     ("map", StreamingTask): "mrcore.stages.hadoop.map_task.run_streaming_map",
     ("reduce", StreamingTask): "mrcore.stages.hadoop.reduce_task.run_streaming_reduce",
-    ("reduce", CountKeys): "mrcore.engine.text.reduce_task.run_reduce",
-    ("reduce", IndexKeys): "mrcore.engine.text.reduce_task.run_reduce",
-    ("reduce", SortLines): "mrcore.engine.text.reduce_task.run_reduce",
+    ("reduce", CountKeys): "mrcore.stages.text.reduce_task.run_reduce",
+    ("reduce", IndexKeys): "mrcore.stages.text.reduce_task.run_reduce",
+    ("reduce", SortLines): "mrcore.stages.text.reduce_task.run_reduce",
     ("reduce", MergeLines): "mrcore.engine.shuffle.line_merge.run_line_merge",
     ("reduce", GroupRows): "mrcore.engine.rows.group_tasks.run_group_reduce",
     ("reduce", GroupRows, FindSessions): "mrcore.engine.rows.session_merge.run_session_merge",

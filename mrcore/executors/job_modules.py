@@ -113,7 +113,7 @@ def modules_of(
     if any(isinstance(read, Text) and read.keys.ngrams for read in graph.inputs):
         names += ["kernels.text.ngrams"]
     if any(map(is_index, graph.stages)):
-        names += ["engine.text.indexer", "storage.outputs.documents"]
+        names += ["stages.text.indexer", "storage.outputs.documents"]
     if any(isinstance(stage.reducer, KeyedByTime) for stage in graph.stages):
         names += ["engine.keyed.tasks"]
     if any(isinstance(stage.reducer, Analytic) for stage in graph.stages):
@@ -127,7 +127,7 @@ def modules_of(
     if any(stage.table for stage in graph.stages):
         names += [PYARROW, "engine.parts.table_part", "formats.parquet.pyarrow_reader"]
     if any(stage.line_order is not None for stage in graph.stages):
-        names += ["engine.text.sort_map"]
+        names += ["stages.text.sort_map"]
     if not all(stage.is_fused for stage in graph.stages):
         names += ROW_STAGES if ROWS[0] in names else FUNCTIONS
     if any(stage.merge or stage.sources[0].sides for stage in graph.stages):

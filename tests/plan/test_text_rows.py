@@ -66,7 +66,7 @@ def test_counts_and_indexes_have_columns_in_both_tiers(corpus, tmp_path):
 
 @pytest.mark.parametrize("reducers", [1, 3])
 def test_files_of_rows_do_not_depend_on_the_workers(corpus, tmp_path, monkeypatch, reducers):
-    monkeypatch.setattr("mrcore.runtime.stages.distribution.TASK_BYTES_MIN", 1000)
+    monkeypatch.setattr("mrcore.stages.text.distribution.TASK_BYTES_MIN", 1000)
     found = []
     for number, executor in enumerate([INLINE, mr.Local(workers=2)]):
         folder = tmp_path / str(number)

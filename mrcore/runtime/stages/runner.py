@@ -45,7 +45,7 @@ STAGE_TASKS: dict[type, str] = {
     Analytic: "mrcore.runtime.stages.analytic_tasks.AnalyticTasks",
     KeyedByTime: "mrcore.runtime.stages.keyed_tasks.KeyedTasks",
     TimedRows: "mrcore.runtime.stages.timed_row_tasks.TimedRowTasks",
-    FusedReducer: "mrcore.runtime.stages.text_tasks.TextTasks",
+    FusedReducer: "mrcore.stages.text.driver.TextTasks",
     object: "mrcore.runtime.stages.operator_tasks.OperatorTasks",
 }
 """The class of a stage's tasks, by the first class that its reducer is an instance of. A job imports only its own."""

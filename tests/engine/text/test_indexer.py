@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from mrcore.engine.least_memory import combiner_least
 from mrcore.engine.text.combiner import Scheme, TokenTooLong
-from mrcore.engine.text.indexer import Indexer
+from mrcore.stages.text.indexer import Indexer
 from mrcore.storage.intermediate.runfile import RunReader, RunWriter
 
 MIB = 1 << 20

@@ -16,10 +16,11 @@ from mrcore.engine.environment import TaskEnv
 from mrcore.engine.least_memory import combiner_least
 from mrcore.engine.scan import text_feed
 from mrcore.engine.spec import KeyExtraction, Span
-from mrcore.engine.text import combiner, map_task
+from mrcore.engine.text import combiner
 from mrcore.engine.text.combiner import GIANT_SHARE, Combiner
 from mrcore.errors import BudgetError, InputError, MrcoreError
 from mrcore.kernels.shuffle.merge import decode
+from mrcore.stages.text import tasks as map_task
 from mrcore.storage.intermediate.budget import DiskBudget
 from mrcore.storage.intermediate.runfile import RunReader
 from mrcore.storage.outputs.partfile import file_check

@@ -14,9 +14,9 @@ from mrcore.engine.environment import TaskEnv
 from mrcore.engine.least_memory import MERGE_LEAST
 from mrcore.engine.shuffle import merging, reduce_input
 from mrcore.engine.spec import Span
-from mrcore.engine.text import reduce_task
 from mrcore.errors import BudgetError, CorruptionError, DiskFullError, InputError, MrcoreError, OutputExistsError
 from mrcore.kernels.shuffle.merge import decode
+from mrcore.stages.text import reduce_task
 from mrcore.storage.intermediate.budget import DiskBudget
 from mrcore.storage.intermediate.runfile import RunReader, RunWriter
 

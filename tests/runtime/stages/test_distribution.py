@@ -10,7 +10,7 @@ from xxhash import xxh3_64_intdigest
 import mrcore as mr
 from mrcore.engine.shuffle import bucket_sampling
 from mrcore.executors.local.executor import LocalExecutor
-from mrcore.runtime.stages import distribution
+from mrcore.stages.text import distribution
 
 
 @pytest.fixture

@@ -13,7 +13,7 @@ from mrcore.engine.shuffle import reduce_input
 from mrcore.engine.shuffle.merging import Limits
 from mrcore.engine.spec import KeyExtraction
 from mrcore.plan.options import Options
-from mrcore.runtime.stages import text_tasks
+from mrcore.stages.text import driver as text_tasks
 
 WORD = 13  # bytes of a word of 12 letters and a space
 

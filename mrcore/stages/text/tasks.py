@@ -22,7 +22,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.engine.environment import TaskEnv
     from mrcore.engine.spec import TaskSpec
-    from mrcore.engine.text.indexer import Indexer
+    from mrcore.stages.text.indexer import Indexer
 
 
 def run_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
@@ -80,13 +80,13 @@ def _feed_all(source: TextSource, feed: KeyFeed, env: TaskEnv) -> int:
 
 
 def _take_indexer(scheme: Scheme, env: TaskEnv) -> Indexer:
-    from mrcore.engine.text.indexer import Indexer
+    from mrcore.stages.text.indexer import Indexer
 
     return env.take(Indexer, scheme)
 
 
 def _index(source: TextSource, sink: Indexer, feed: KeyFeed, env: TaskEnv) -> int:
-    from mrcore.engine.text.indexer import SAMPLE_BYTES
+    from mrcore.stages.text.indexer import SAMPLE_BYTES
 
     left = SAMPLE_BYTES  # the first text is fed twice: before it is indexed, it is a sample for the sort's key ranges
     sink.begin_sample()

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
     from mrcore.engine.spec import Target, TaskResult, TaskSpec
     from mrcore.runtime.stages.stage_steps import StageSteps
-    from mrcore.runtime.stages.text_tasks import TextTasks
+    from mrcore.stages.text.driver import TextTasks
 
 TASK_BYTES_MIN = 2 * config.MIB  # of the input, for each reduce task
 

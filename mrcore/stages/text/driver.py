@@ -23,11 +23,11 @@ from mrcore.plan.physical.partitions import decides_parts
 from mrcore.plan.physical.reducers import Count, Index, LineSort
 from mrcore.plan.physical.sizing import size_reduce
 from mrcore.plan.physical.stages import Exchange
-from mrcore.runtime.stages.distribution import is_distributed, run_distribution
 from mrcore.runtime.stages.left_parts import run_parts
 from mrcore.runtime.stages.reduce_ranges import run_reduce_step
 from mrcore.runtime.stages.runner import StageTasks
 from mrcore.runtime.stages.scan_sources import text_sources
+from mrcore.stages.text.distribution import is_distributed, run_distribution
 from mrcore.storage.inputs.mapped import shown_name
 
 TYPE_CHECKING = False
