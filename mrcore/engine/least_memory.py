@@ -45,7 +45,7 @@ def grouped_merge_least(partitions: int) -> int:
 
 
 def session_merge_least(partitions: int) -> int:
-    """Returns that of a task of :mod:`mrcore.engine.rows.session_merge`."""
+    """Returns that of a task of :mod:`mrcore.stages.aggregate.session_merge`."""
     return SESSION_SHARES * max(bytes_min(partitions), MERGE_LEAST)
 
 

@@ -26,7 +26,7 @@ _DECOMPRESSORS = {
 """By compression. All names but these and that of pyarrow are relative to ``mrcore``."""
 EVERY_JOB = ("executors.attempt_runner", "executors.worker_client", "engine.copy_task", "engine.parts.text_part")
 ROWS = (
-    "engine.rows.group_tasks", "engine.scan.boundary_task", "engine.aggregates.registry",
+    "stages.aggregate.tasks", "engine.scan.boundary_task", "engine.aggregates.registry",
     "storage.intermediate.run_index",
     "engine.parts.column_part", "engine.aggregates.value_aggregates",
 )  # fmt: skip

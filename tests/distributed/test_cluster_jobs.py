@@ -20,7 +20,8 @@ from mrcore.executors.base import Merge, Step
 from mrcore.executors.job_events import AttemptBegan, Watcher
 from mrcore.executors.local.pool import worker_pool
 from mrcore.plan.rewrite import broadcast_joins, loop_inputs
-from mrcore.runtime.stages import partitioned_groups, table_steps
+from mrcore.runtime.stages import table_steps
+from mrcore.stages.aggregate import partitioned_groups
 from mrcore.testing.executor_contract import ExecutorContract
 from mrcore.testing.executor_work import PARTITIONS, Work, lines_of
 from mrcore.transfer import fetch_asking

@@ -8,11 +8,11 @@ import pytest
 
 import mrcore as mr
 from mrcore import col
-from mrcore.engine.rows import partition_groups
 from mrcore.engine.spec import GroupPartitions
 from mrcore.plan.rewrite import broadcast_joins, loop_inputs
 from mrcore.runtime.stages import table_steps
 from mrcore.runtime.stages.stage_steps import StageSteps
+from mrcore.stages.aggregate import partition_groups
 
 ROUNDS = 3
 NODES = {"dense": lambda n: n * 97, "negative": lambda n: (n - 150) << 40, "text": lambda n: f"page {n}"}

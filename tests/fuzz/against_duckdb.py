@@ -16,10 +16,10 @@ import two_languages
 from random_tables import FORMS, Field, make_table, write_table
 
 import mrcore as mr
-from mrcore.engine.rows.group_distributor import GroupDistributor
 from mrcore.plan.properties import columns_of
 from mrcore.plan.rewrite import broadcast_joins, build_sides, loop_inputs
 from mrcore.runtime.stages import table_steps
+from mrcore.stages.aggregate.group_distributor import GroupDistributor
 
 MAY_NOT_COMPUTE = re.compile(
     "CASE|coalesce| AND | OR | IN |WHERE|LIMIT|JOIN|QUALIFY|GROUP|DISTINCT|_floor|_remainder|DECIMAL"

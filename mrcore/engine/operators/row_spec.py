@@ -461,7 +461,7 @@ class TooLate(EventTimeStep, msgspec.Struct, frozen=True, array_like=True, tag="
 class Sessions(EventTimeStep, msgspec.Struct, frozen=True, array_like=True, tag="sessions"):
     """Puts rows that a :class:`Clock` gives into the sessions of their key. Only groups by these and the key follow.
 
-    A stage of its own finds them; see :mod:`mrcore.plan.physical.session_stages`.
+    A stage of its own finds them; see :mod:`mrcore.stages.aggregate.session_stages`.
 
     Attributes:
         by: the columns of the key.

@@ -14,13 +14,13 @@ from mrcore.engine.operators.reduce_task import write_rows
 from mrcore.engine.operators.row_spec import columns_after, selection_of
 from mrcore.engine.python.program_input import open_input
 from mrcore.engine.rows.group_layout import overlap_of
-from mrcore.engine.rows.group_tasks import open_runs, run_group_map, take_grouper
 from mrcore.engine.rows.grouper import GroupScheme
 from mrcore.engine.rows.row_pipeline import RowPipeline
 from mrcore.engine.spec import GroupRows, PartWrite, RowSource, ShuffleWrite, Span, TaskResult
 from mrcore.engine.task_plan import read_plan
 from mrcore.formats.row_form import ColumnFiles
 from mrcore.kernels.python.rows import NotRows
+from mrcore.stages.aggregate.tasks import open_runs, run_group_map, take_grouper
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

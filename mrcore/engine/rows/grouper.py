@@ -1,6 +1,6 @@
 """Groups rows within a budget: a group table in front of a sort buffer, whose sorted runs hold states of aggregates.
 
-It serves streams, sessions and overlapping windows; :mod:`mrcore.engine.rows.group_distributor` serves other batch
+It serves streams, sessions and overlapping windows; :mod:`mrcore.stages.aggregate.group_distributor` serves other batch
 jobs.
 
 When the table is full, its groups go to the sort buffer, and when that is full, it is written as a sorted run. The

@@ -33,7 +33,7 @@ QUESTION_BYTES = 64 << 10
 """The limit for a question. The thread that sends it cannot wait, and a socket has room for so many bytes at once."""
 _LOOK_S = 1.0
 _LATER = (
-    "plan.tables", "dataflow.dataset", "runtime.driver", "runtime.stages.aggregate_tasks", "executors.local.executor",
+    "plan.tables", "dataflow.dataset", "runtime.driver", "stages.aggregate.driver", "executors.local.executor",
     "plan.physical.lower", "runtime.sinks.places", "runtime.progress.history_writer", "storage.job_history.history",
     "engine.aggregates.column_aggregates", "plan.rewrite.predicate_pushdown", "plan.rewrite.projection_pushdown",
 )  # fmt: skip

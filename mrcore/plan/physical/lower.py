@@ -38,12 +38,10 @@ from mrcore.plan import nodes
 from mrcore.plan.nodes import Node, walk
 from mrcore.plan.ordering import SHUFFLES, Required, required_of_inputs, required_orders
 from mrcore.plan.physical import reducers
-from mrcore.plan.physical.grouped_stages import group_where_made
 from mrcore.plan.physical.operator_choice import operator_for, operator_of
 from mrcore.plan.physical.orders import below_clocks, part_orders
 from mrcore.plan.physical.outputs import ElementParts, Elements, Lines, Number, RowSlice, Top
 from mrcore.plan.physical.scans import LeftRows, Objects, OrderedOutput, Output, Rows, Text
-from mrcore.plan.physical.session_stages import find_sessions
 from mrcore.plan.physical.shared_shuffles import share_shuffles
 from mrcore.plan.physical.stages import Exchange, Source, Stage, StageGraph
 from mrcore.plan.properties import ROW_FORMATS, can_be_left, columns_of, fields_of, is_native
@@ -51,6 +49,8 @@ from mrcore.plan.rewrite import prepare
 from mrcore.plan.rewrite.caches import choose_cells
 from mrcore.plan.rewrite.rules import share
 from mrcore.plan.rewrite.tiers import choose_tiers
+from mrcore.stages.aggregate.grouped_stages import group_where_made
+from mrcore.stages.aggregate.session_stages import find_sessions
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

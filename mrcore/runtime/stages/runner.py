@@ -41,7 +41,7 @@ QUIET_PYTHON_ROWS_MAX = 1_000_000  # that may fall back to Python in a stage wit
 STAGE_TASKS: dict[type, str] = {
     MultiPass: "mrcore.corpus.passes.Passes",
     HadoopStreaming: "mrcore.stages.hadoop.driver.StreamingTasks",
-    HashAggregate: "mrcore.runtime.stages.aggregate_tasks.AggregateTasks",
+    HashAggregate: "mrcore.stages.aggregate.driver.AggregateTasks",
     Analytic: "mrcore.runtime.stages.analytic_tasks.AnalyticTasks",
     KeyedByTime: "mrcore.runtime.stages.keyed_tasks.KeyedTasks",
     TimedRows: "mrcore.runtime.stages.timed_row_tasks.TimedRowTasks",

@@ -6,8 +6,8 @@ import random
 import pytest
 
 import mrcore as mr
-from mrcore.engine.rows import clustered_keys, group_distributor
-from mrcore.engine.rows.clustered_keys import ClusterTrial
+from mrcore.stages.aggregate import clustered_keys, group_distributor
+from mrcore.stages.aggregate.clustered_keys import ClusterTrial
 
 ROWS = 40_000
 KEYS = {  # and how often the table is emptied early

@@ -7,8 +7,9 @@ import random
 import pytest
 
 import mrcore as mr
-from mrcore.engine.rows import group_distributor, group_tasks, spilled_values
-from mrcore.engine.rows.group_distributor import GroupDistributor
+from mrcore.stages.aggregate import group_distributor, spilled_values
+from mrcore.stages.aggregate import tasks as group_tasks
+from mrcore.stages.aggregate.group_distributor import GroupDistributor
 
 KEYS = {
     "distinct": lambda rng, at: f"{rng.getrandbits(40)}",

@@ -80,7 +80,7 @@ def test_a_collected_aggregation_loads_no_sink_and_no_python_operator(rows, tmp_
     command = [sys.executable, "-P", "-c", program]
     done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, timeout=120, check=True)
     loaded = {name.removeprefix("mrcore.") for name in done.stdout.split()}
-    assert "engine.rows.group_tasks" in loaded
+    assert "stages.aggregate.tasks" in loaded
     assert loaded.isdisjoint(
         [
             "engine.aggregates.column_fallbacks",

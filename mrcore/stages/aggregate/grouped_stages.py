@@ -13,7 +13,7 @@ from mrcore.engine.spec import GroupRows
 from mrcore.plan.physical.outputs import Lines
 from mrcore.plan.physical.scans import LeftRows, Shuffled
 from mrcore.plan.physical.stages import Source
-from mrcore.plan.physical.top_groups import limit_groups
+from mrcore.stages.aggregate.top_groups import limit_groups
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

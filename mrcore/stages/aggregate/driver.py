@@ -171,8 +171,8 @@ class AggregateTasks(StageTasks):
         exchange = self.stage.exchange
         if exchange is None or not exchange.is_optional or self.stage.left_columns is None:
             return None
-        from mrcore.runtime.stages.partitioned_groups import run_in_place
         from mrcore.runtime.stages.pipelines import stored_rows
+        from mrcore.stages.aggregate.partitioned_groups import run_in_place
 
         rows = self._joined
         read = self._source.read

@@ -6,7 +6,6 @@ import contextlib
 
 from mrcore.engine.parts import open_part
 from mrcore.engine.rows.group_layout import layout_of
-from mrcore.engine.rows.group_tasks import write_groups
 from mrcore.engine.rows.row_pipeline import pipeline_of, tables_of
 from mrcore.engine.scan.row_reader import held_by_reader
 from mrcore.engine.spec import GroupPartitions, GroupRows, PartWrite, RowSource, TaskResult
@@ -14,6 +13,7 @@ from mrcore.errors import MrcoreError
 from mrcore.kernels.groupby.gather import GroupReader
 from mrcore.kernels.groupby.grouping import GroupTable, States
 from mrcore.kernels.values.columns import Columns
+from mrcore.stages.aggregate.tasks import write_groups
 from mrcore.storage.intermediate.column_file import ColumnFile
 
 TYPE_CHECKING = False

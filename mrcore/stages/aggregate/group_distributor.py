@@ -4,7 +4,7 @@ If nearly every row has a new key, rows bypass the table, and each becomes a rec
 the table would pay again. Exact quantiles of numbers need no series table: their values are logged, and sent in packs.
 Distinct values are counted in a group table of their own for each column, if the memory allows it.
 While the keys ascend, the table is emptied after each trial: its groups will not come again, and it stays in the cache.
-So it is while they are clustered (:mod:`mrcore.engine.rows.clustered_keys`).
+So it is while they are clustered (:mod:`mrcore.stages.aggregate.clustered_keys`).
 
 All decisions follow from the rows and the spec, so a repeated attempt writes the same file.
 """
@@ -12,13 +12,13 @@ All decisions follow from the rows and the spec, so a repeated attempt writes th
 from __future__ import annotations
 
 from mrcore.engine.column_names import NUMBER
-from mrcore.engine.rows.clustered_keys import ClusterTrial
 from mrcore.engine.rows.group_layout import layout_of
 from mrcore.engine.rows.grouper import SERIES_BYTES, TRIAL_ROWS, VALUE_BYTES, SeriesTrial
 from mrcore.errors import BudgetError
 from mrcore.kernels.groupby.group_shuffle import GroupWriter, ValueLogs
 from mrcore.kernels.groupby.grouping import GroupTable, SeriesTable, States
 from mrcore.kernels.shuffle.buckets import BucketWriter
+from mrcore.stages.aggregate.clustered_keys import ClusterTrial
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -1,6 +1,6 @@
 """Lets the reduce tasks of an aggregation drop the groups that the sort and limit behind it would not take.
 
-The sort stays, and gets few rows. See :mod:`mrcore.engine.rows.first_groups`.
+The sort stays, and gets few rows. See :mod:`mrcore.stages.aggregate.first_groups`.
 """
 
 from __future__ import annotations

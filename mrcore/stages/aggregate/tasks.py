@@ -11,8 +11,6 @@ from mrcore.engine.least_memory import MERGE_LEAST, top_filter_bytes
 from mrcore.engine.operators.row_spec import columns_after, columns_used
 from mrcore.engine.parts import open_part
 from mrcore.engine.rows.failing_rows import SoundRows
-from mrcore.engine.rows.first_groups import first_groups
-from mrcore.engine.rows.group_distributor import GroupDistributor
 from mrcore.engine.rows.group_layout import is_distributed, layout_of, overlap_of
 from mrcore.engine.rows.grouper import Grouper, GroupScheme
 from mrcore.engine.rows.row_pipeline import memory_of_ids, pipeline_of, tables_of
@@ -27,6 +25,8 @@ from mrcore.kernels.groupby.gather import GroupReader, Selection
 from mrcore.kernels.groupby.group_shuffle import blocks_of
 from mrcore.kernels.groupby.grouping import States
 from mrcore.kernels.shuffle.merge import Merge
+from mrcore.stages.aggregate.first_groups import first_groups
+from mrcore.stages.aggregate.group_distributor import GroupDistributor
 from mrcore.storage.intermediate.runfile import RunWriter
 
 TYPE_CHECKING = False
@@ -163,7 +163,7 @@ def run_group_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     with contextlib.ExitStack() as stack:
         selection = None
         if layout.selected and kind == "buckets":
-            from mrcore.engine.rows.spilled_values import SpilledValues
+            from mrcore.stages.aggregate.spilled_values import SpilledValues
 
             spilled = SpilledValues(env.output + _VALUES, env.disk, env.progress)
             selection = Selection(memory // SELECTION_SHARE, stack.enter_context(contextlib.closing(spilled)))
@@ -227,7 +227,7 @@ def write_groups(
     form = "tsv" if part.target.form == "typed lines" else part.target.form
     part.line_format = (form, [column.name for column in columns_after(grouping.results, projections)])
     if not grouping.by:
-        from mrcore.engine.rows.scalar_aggregates import scalar_row
+        from mrcore.stages.aggregate.scalar_aggregates import scalar_row
 
         batches = scalar_row(batches, grouping, projections)
     rows = 0
