@@ -40,7 +40,7 @@ def grouper_least(partitions: int) -> int:
 
 
 def grouped_merge_least(partitions: int) -> int:
-    """Returns that of a task of :mod:`mrcore.engine.rows.grouped_merge`."""
+    """Returns that of a task of :mod:`mrcore.stages.operators.grouped_merge`."""
     return GROUPS_SHARE * max(grouper_least(partitions), MERGE_LEAST)
 
 

@@ -48,7 +48,7 @@ RUNNERS: dict[tuple[object, ...], str] = {
     ("map", SortLines): "mrcore.stages.text.sort_map.run_sort_map",
     ("map", GroupRows): "mrcore.stages.aggregate.tasks.run_group_map",
     ("map", GroupPartitions, GroupRows): "mrcore.stages.aggregate.partition_groups.run_partition_groups",
-    ("map", RunOperators): "mrcore.engine.operators.map_task.run_operator_map",
+    ("map", RunOperators): "mrcore.stages.operators.map_task.run_operator_map",
     ("map", WriteRows): "mrcore.engine.rows.join_tasks.run_write_rows",
     ("map", BuildTable): "mrcore.engine.rows.join_tasks.run_build_table",
     ("map", AnalyticTask): "mrcore.engine.analytic.tasks.run_analytic_task",
@@ -64,8 +64,8 @@ RUNNERS: dict[tuple[object, ...], str] = {
     ("reduce", MergeLines): "mrcore.engine.shuffle.line_merge.run_line_merge",
     ("reduce", GroupRows): "mrcore.stages.aggregate.tasks.run_group_reduce",
     ("reduce", GroupRows, FindSessions): "mrcore.stages.aggregate.session_merge.run_session_merge",
-    ("reduce", RunOperators): "mrcore.engine.operators.reduce_task.run_operator_reduce",
-    ("reduce", RunOperators, GroupRows): "mrcore.engine.rows.grouped_merge.run_grouped_merge",
+    ("reduce", RunOperators): "mrcore.stages.operators.reduce_task.run_operator_reduce",
+    ("reduce", RunOperators, GroupRows): "mrcore.stages.operators.grouped_merge.run_grouped_merge",
 }
 """The function that runs a task, by the task's phase and the types of its operators.
 

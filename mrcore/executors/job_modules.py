@@ -33,7 +33,7 @@ ROWS = (
 COLUMNAR = (*ROWS, "engine.scan.parquet_rows", "engine.scan.pushdown", "engine.expr.expression_types")
 BY_PYARROW = (PYARROW, *COLUMNAR, "engine.scan.table_rows", "formats.parquet.pyarrow_reader")
 FUNCTIONS = (
-    "engine.operators.map_task", "engine.operators.reduce_task", "engine.shuffle.line_merge",
+    "stages.operators.map_task", "stages.operators.reduce_task", "engine.shuffle.line_merge",
     "storage.intermediate.run_index",
     "engine.parts.run_part", "engine.python.text_records", "engine.python.collector", "engine.python.literals",
 )  # fmt: skip
@@ -41,7 +41,7 @@ ROW_STAGES = (
     *FUNCTIONS,
     "engine.functions.operator_functions",
     "engine.scan.column_rows",
-    "engine.rows.grouped_merge",
+    "stages.operators.grouped_merge",
     "engine.rows.join_tasks",
     "engine.shuffle.least_keys",
     "engine.aggregates.column_fallbacks",

@@ -228,7 +228,7 @@ def _texts_of_operators(graph: StageGraph, index: int) -> list[str]:
         case HadoopStreaming():
             return [repr(stage.reducer)]
     from mrcore.engine.python.fingerprint import fingerprint
-    from mrcore.plan.physical.task_plans import task_plans
+    from mrcore.stages.operators.task_plans import task_plans
 
     # The steps before a function of batches are the scan's, and in no program. Nor are the steps around a model.
     other_steps = [repr(source.leading_steps) for source in stage.sources if source.row_batches is not None]
@@ -251,7 +251,7 @@ def _strategies(graph: StageGraph, index: int) -> list[str]:
     joins = graph.readers[index] if isinstance(stage.emit, Runs) else [index]
     if all(graph.stages[one].join is None for one in joins):
         return []
-    from mrcore.plan.physical.adaptive_joins import adaptive_join, may_defer
+    from mrcore.stages.operators.adaptive_joins import adaptive_join, may_defer
 
     found = adaptive_join(graph, index)
     return [repr((found and (found.build_sides, found.filters), may_defer(graph, index)))]

@@ -7,10 +7,10 @@ from each import some
 from task_programs import force_python
 
 import mrcore as mr
-from mrcore.engine.operators import reduce_task
 from mrcore.engine.python import program_input
 from mrcore.engine.rows.spilled_rows import SpilledRows
 from mrcore.plan.joins import HOWS
+from mrcore.stages.operators import reduce_task
 
 
 @pytest.fixture(scope="module")

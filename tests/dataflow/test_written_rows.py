@@ -5,9 +5,9 @@ from each import thinned
 from task_programs import force_python
 
 import mrcore as mr
-from mrcore.engine.operators import reduce_task
 from mrcore.engine.python.row_output import RowTaker, write_merged
 from mrcore.plan.physical import partitions
+from mrcore.stages.operators import reduce_task
 
 ROWS = [
     {"k": -7, "v": 0.1, "t": "plain", "b": True},

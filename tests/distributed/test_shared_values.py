@@ -17,8 +17,8 @@ from mrcore.executors.base import NOBODY
 from mrcore.executors.inline import Inline
 from mrcore.plan.physical import sizing
 from mrcore.runtime.job_scope import JobScope
-from mrcore.runtime.stages import operator_tasks
 from mrcore.runtime.stages.stage_steps import StageSteps
+from mrcore.stages.operators import driver as operator_tasks
 
 FEW = 12
 MANY = 36

@@ -4,7 +4,7 @@ from mrcore.engine.operators.pairs import GroupPairs
 from mrcore.engine.operators.user_functions import PythonFunction, wrap
 from mrcore.engine.task_plan import TaskPlan, write_plan
 from mrcore.plan.physical import fusion
-from mrcore.plan.physical.task_plans import task_plans
+from mrcore.stages.operators.task_plans import task_plans
 
 
 def programs_of(graph, index):

@@ -19,7 +19,6 @@ if TYPE_CHECKING:
 
     from mrcore.engine.context import Context
     from mrcore.engine.operators import Step
-    from mrcore.engine.operators.map_task import MapTask
     from mrcore.engine.operators.program import Program
     from mrcore.engine.python.batches import BatchFeed
     from mrcore.engine.python.record_progress import RecordProgress
@@ -27,6 +26,7 @@ if TYPE_CHECKING:
     from mrcore.engine.text.delimited import DelimitedFeed
     from mrcore.engine.text.keys import KeySink
     from mrcore.kernels.python.chain import Chain
+    from mrcore.stages.operators.map_task import MapTask
 
     TextFeed = RecordFeed | BatchFeed | DelimitedFeed
 

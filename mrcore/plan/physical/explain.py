@@ -162,14 +162,14 @@ def _remarks(graph: StageGraph, index: int) -> list[tuple[str, str]]:
     if not stage.is_fused and any(_may_fall_back(stage, source) for source in stage.sources):
         remarks.append(("fallback", "Python takes the batches that have a JSON key outside the schema"))
     if stage.join is not None:
-        from mrcore.plan.physical.adaptive_joins import show_choices
+        from mrcore.stages.operators.adaptive_joins import show_choices
 
         remarks += show_choices(graph, index)
     if stage.exchange is not None and stage.exchange.is_optional:
         remarks.append(("or", "no shuffle after a broadcast join, because its input is partitioned by the key"))
     if stage.calls_user:
         from mrcore.engine.python.fingerprint import opaque_type
-        from mrcore.plan.physical.task_plans import task_plans
+        from mrcore.stages.operators.task_plans import task_plans
 
         opaque_types = [opaque_type(plan.compile()) for plan in task_plans(graph, index)]
         if opaque := next(filter(None, opaque_types), ""):

@@ -101,7 +101,7 @@ def native_partitions(graph: StageGraph, index: int, splits: Splits, slots: int,
             return STREAM_RANGES if is_stream(splits) and not is_index(stage) and stage.line_order is None else 1
         if stage.grouping is not None and work < 2 * slots * RANGE_BYTES and _is_plain_result(graph, index):
             return 1  # the samples of map tasks divide it evenly among the slots, and the driver need not take any
-        from mrcore.plan.physical.task_bounds import has_visible_parts
+        from mrcore.stages.operators.task_bounds import has_visible_parts
 
         if has_visible_parts(graph, index):
             return min(RANGES_MAX, max(1, total // RANGE_BYTES))
@@ -117,7 +117,7 @@ def native_partitions(graph: StageGraph, index: int, splits: Splits, slots: int,
         wished = stage.lines.parts if stage.lines is not None else None
         return min(RANGES_MAX, wished or config.reducers(splits.text_bytes))
     if work < total:
-        from mrcore.plan.physical.task_bounds import has_visible_parts
+        from mrcore.stages.operators.task_bounds import has_visible_parts
 
         if has_visible_parts(graph, index):
             work = total
@@ -148,7 +148,7 @@ def fixed_ranges(graph: StageGraph, index: int) -> int | None:
 
     That is 0 if their size has to decide it, and None if no result can tell.
     """
-    from mrcore.plan.physical.task_bounds import has_visible_parts
+    from mrcore.stages.operators.task_bounds import has_visible_parts
 
     return (parts_of(graph.files_of(index)) or 0) if has_visible_parts(graph, index) else None
 

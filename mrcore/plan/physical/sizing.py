@@ -2,7 +2,7 @@
 
 Everything that determines the bytes of the answer follows from the inputs and the plan alone: how many part files there
 are, and which key is in which. Workers and memory follow from the machine and the user's options. The number of tasks
-follows from the workers, except where it shows in the answer (:mod:`mrcore.plan.physical.task_bounds`).
+follows from the workers, except where it shows in the answer (:mod:`mrcore.stages.operators.task_bounds`).
 
 The memory budget is divided before the job starts. The coordinator's list of inputs is taken off first. Each worker
 gets an equal share of the rest, and runs its tasks inside it, one at a time. A job that cannot run in these shares is
@@ -378,7 +378,7 @@ def _samples(graph: StageGraph, index: int, splits: dict[tuple[int, int], Splits
 def _has_visible_splits(graph: StageGraph, index: int) -> bool:
     if graph.stages[index].is_fused:
         return isinstance(graph.stages[index].reducer, TimedRows)  # whose parts later stages get as they are
-    from mrcore.plan.physical.task_bounds import has_visible_splits
+    from mrcore.stages.operators.task_bounds import has_visible_splits
 
     return has_visible_splits(graph, index)
 

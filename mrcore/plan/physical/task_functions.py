@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from mrcore.engine.operators.user_functions import MAP_PARTITIONS, PythonFunction
 from mrcore.plan import nodes
-from mrcore.plan.physical.task_bounds import sees_task
+from mrcore.stages.operators.task_bounds import sees_task
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -6,8 +6,8 @@ from msgspec.structs import replace
 
 from mrcore.engine.operators.row_spec import Clock
 from mrcore.plan.physical.input_splits import equal_count, is_read_natively
-from mrcore.plan.physical.task_bounds import has_visible_splits
 from mrcore.runtime.stages.left_parts import ranges_of, span_of
+from mrcore.stages.operators.task_bounds import has_visible_splits
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -12,8 +12,8 @@ from mrcore.engine.spec import Elements
 from mrcore.engine.task_plan import EncodedPlan
 from mrcore.plan.digests import digest_of
 from mrcore.plan.physical.scans import Objects, Stored
-from mrcore.plan.physical.task_plans import task_plans
 from mrcore.runtime.stages.slow_functions import expected_input_bytes
+from mrcore.stages.operators.task_plans import task_plans
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -14,7 +14,7 @@ The samples come from the map output, so this also works behind Python functions
 one task:
 
 - if its pieces could not be joined: in Parquet and Arrow parts, with ``partition_by``, and under ``--tmp-limit``;
-- if a result could show the tasks (:mod:`mrcore.plan.physical.task_bounds`);
+- if a result could show the tasks (:mod:`mrcore.stages.operators.task_bounds`);
 - before a limit behind a Python shuffle, where every range would compute the whole limit.
 
 On a cluster, a task fetches only its range. With result verification it fetches its whole partition, because only
@@ -99,7 +99,7 @@ def run_reduce_step(
     partitions = len(step.tasks) if step.merge is None else step.merge.tasks
     tasks = partitions * -(-_tasks_wanted(steps, _input_bytes(steps, index)) // partitions)
     if tasks > partitions and all(run.samples is not None for run in runs):
-        from mrcore.plan.physical.task_bounds import has_visible_parts, reducers_see_tasks
+        from mrcore.stages.operators.task_bounds import has_visible_parts, reducers_see_tasks
 
         is_joined = isinstance(target, PartWrite) and (target.is_result or has_visible_parts(steps.graph, index))
         if not reducers_see_tasks(steps.graph.stages[index]) and _can_divide(steps, target, is_joined=is_joined):

@@ -18,8 +18,8 @@ from mrcore.errors import InputError, StoreUnavailableError
 from mrcore.executors.base import Step
 from mrcore.formats.row_form import ColumnFiles, Parquet
 from mrcore.plan.physical.scans import LeftRows, Rows
-from mrcore.plan.physical.task_bounds import has_visible_parts
 from mrcore.runtime.stages.left_parts import LeftPart, left_part, span_of
+from mrcore.stages.operators.task_bounds import has_visible_parts
 from mrcore.storage.intermediate.column_slices import rows_within
 
 TYPE_CHECKING = False

@@ -46,7 +46,7 @@ STAGE_TASKS: dict[type, str] = {
     KeyedByTime: "mrcore.runtime.stages.keyed_tasks.KeyedTasks",
     TimedRows: "mrcore.runtime.stages.timed_row_tasks.TimedRowTasks",
     FusedReducer: "mrcore.stages.text.driver.TextTasks",
-    object: "mrcore.runtime.stages.operator_tasks.OperatorTasks",
+    object: "mrcore.stages.operators.driver.OperatorTasks",
 }
 """The class of a stage's tasks, by the first class that its reducer is an instance of. A job imports only its own."""
 

@@ -12,8 +12,8 @@ from mrcore.plan.nodes import Apply, Clocked, Collect, FollowedScan, FollowedTab
 from mrcore.plan.physical.fusion import scanned
 from mrcore.plan.physical.lower import lower
 from mrcore.plan.physical.scans import Rows, Text
-from mrcore.plan.physical.task_plans import task_plans
 from mrcore.plan.rewrite import prepare
+from mrcore.stages.operators.task_plans import task_plans
 from mrcore.streaming.operators.element_input import Reading
 from mrcore.streaming.program import OF_OBJECTS
 

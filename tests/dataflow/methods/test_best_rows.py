@@ -8,7 +8,7 @@ from rows_reference import best
 from task_programs import force_python
 
 import mrcore as mr
-from mrcore.engine.operators import reduce_task
+from mrcore.stages.operators import reduce_task
 
 HERE = mr.Inline()
 NAMES = ("g", "v", "t", "n")

@@ -146,7 +146,7 @@ from mrcore.dataflow.mapreduce import plan_of
 from mrcore.engine.python.fingerprint import fingerprint, fingerprint_of
 from mrcore.plan.physical.lower import graph_of
 from mrcore.plan.nodes import Write
-from mrcore.plan.physical.task_plans import task_plans
+from mrcore.stages.operators.task_plans import task_plans
 sys.path.insert(0, sys.argv[1])
 import the_job as job
 program = task_plans(graph_of(Write(plan_of(job.Job(), ()))), 0)[0].compile()

@@ -10,7 +10,7 @@ import mrcore as mr
 from mrcore.engine.task_plan import EncodedPlan
 from mrcore.plan.nodes import Collect
 from mrcore.plan.physical.lower import graph_of
-from mrcore.plan.physical.task_plans import task_plans
+from mrcore.stages.operators.task_plans import task_plans
 
 QUERIES = """
 c = mr.col

@@ -39,8 +39,8 @@ from mrcore.plan.physical.lower import lower
 from mrcore.plan.physical.outputs import Elements, Lines, Number, Top
 from mrcore.plan.physical.scans import Output, Text
 from mrcore.plan.physical.stages import Exchange, Source, Stage
-from mrcore.plan.physical.task_plans import task_plans
 from mrcore.plan.rewrite import rewrite
+from mrcore.stages.operators.task_plans import task_plans
 
 TEXT = Scan(("in",))
 WORDS = Tokens(TEXT, KeyExtraction(lower=True))

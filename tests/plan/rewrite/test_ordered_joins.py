@@ -14,7 +14,7 @@ from mrcore.engine.rows import cross_sides
 from mrcore.plan.physical import partitions
 from mrcore.plan.physical.lower import graph_of
 from mrcore.plan.rewrite import broadcast_joins
-from mrcore.runtime.stages import presorted_joins
+from mrcore.stages.operators import presorted_joins
 
 HERE = mr.Inline()
 HOWS = ("inner", "left", "right", "outer", "semi", "anti")

@@ -14,9 +14,10 @@ from mrcore.base import config
 from mrcore.executors.job_events import AttemptBegan
 from mrcore.plan.physical import sizing
 from mrcore.runtime.job_control import JobControl
-from mrcore.runtime.stages import divided_splits, joined_parts
+from mrcore.runtime.stages import joined_parts
 from mrcore.runtime.stages.stage_steps import StageSteps
 from mrcore.runtime.stages.step_numbers import KeptSteps
+from mrcore.stages.operators import divided_splits
 
 HERE = mr.Inline()
 

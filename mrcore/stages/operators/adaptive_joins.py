@@ -1,4 +1,4 @@
-"""What the plan says about a join whose strategy is chosen at run time (:mod:`mrcore.runtime.stages.join_strategy`).
+"""What the plan says about a join whose strategy is chosen at run time (:mod:`mrcore.stages.operators.join_strategy`).
 
 Such a join is planned as a stage that shuffles both inputs. The functions here say what else it may do, and express it
 as native steps on one of its inputs. Inputs are numbered as in ``JOIN_INPUTS``: the right one is the first.
@@ -16,8 +16,8 @@ from mrcore.plan.joins import SPARED
 from mrcore.plan.physical.fusion import native_reduce, pairing_of, scanned
 from mrcore.plan.physical.outputs import Lines, Runs
 from mrcore.plan.physical.scans import LeftRows, Rows, Shuffled
-from mrcore.plan.physical.task_bounds import has_visible_parts
 from mrcore.plan.properties import can_be_left
+from mrcore.stages.operators.task_bounds import has_visible_parts
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -10,7 +10,6 @@ import os
 import msgspec
 
 from mrcore.engine.least_memory import GROUPS_SHARE
-from mrcore.engine.operators.reduce_task import write_rows
 from mrcore.engine.operators.row_spec import columns_after, selection_of
 from mrcore.engine.python.program_input import open_input
 from mrcore.engine.rows.group_layout import overlap_of
@@ -21,6 +20,7 @@ from mrcore.engine.task_plan import read_plan
 from mrcore.formats.row_form import ColumnFiles
 from mrcore.kernels.python.rows import NotRows
 from mrcore.stages.aggregate.tasks import open_runs, run_group_map, take_grouper
+from mrcore.stages.operators.reduce_task import write_rows
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -14,13 +14,13 @@ from mrcore.plan.physical.outputs import Lines, RowSlice, Runs
 from mrcore.plan.physical.partitions import python_partitions, shuffle_of
 from mrcore.plan.physical.scans import LeftRows, Objects, Shuffled, Stored
 from mrcore.plan.physical.stages import Source
-from mrcore.plan.physical.task_plans import task_plans
 from mrcore.runtime.stages.key_types import guess_key_type, key_type_of
 from mrcore.runtime.stages.left_parts import LeftPart, left_part
 from mrcore.runtime.stages.reduce_ranges import with_samples
 from mrcore.runtime.stages.runner import StageTasks
 from mrcore.runtime.stages.scan_sources import row_sources, task_sources
 from mrcore.runtime.stages.slow_functions import split_advice
+from mrcore.stages.operators.task_plans import task_plans
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -182,7 +182,7 @@ class OperatorTasks(StageTasks):
         limit = self.stage.limit
         specs = self._specs_writing(self.target)
         if len(specs) < steps.sizing.slots and not self.stage.partition_by:
-            from mrcore.runtime.stages.divided_splits import divide_splits
+            from mrcore.stages.operators.divided_splits import divide_splits
 
             if (groups := divide_splits(steps, self.index, specs)) is not None:
                 return self._run_divided(groups)
@@ -266,12 +266,12 @@ class OperatorTasks(StageTasks):
             return self._run_slice_alone(self.stage.emit)
         joined = self.steps.left.deferred(read.stage) if isinstance(read, LeftRows) else None
         if joined is not None and self.stage.merge is not None and self.stage.join is None:
-            from mrcore.runtime.stages.presorted_joins import write_presorted
+            from mrcore.stages.operators.presorted_joins import write_presorted
 
             return write_presorted(self.steps, self.index, joined)
         if not any(source.key is not None and source.key.is_of_join for source in self.stage.sources):
             return None
-        from mrcore.runtime.stages.join_strategy import JoinStrategy
+        from mrcore.stages.operators.join_strategy import JoinStrategy
 
         return JoinStrategy(self).run()
 

@@ -29,25 +29,25 @@ from mrcore.engine.expr.expressions import Col
 from mrcore.engine.operators.row_spec import Select, Where, selection_of
 from mrcore.engine.spec import PartWrite, RowSource, TaskSpec, WriteRows
 from mrcore.executors.base import Step
-from mrcore.plan.physical.adaptive_joins import adaptive_join, join_input, may_defer
 from mrcore.plan.physical.fusion import scanned
 from mrcore.plan.physical.outputs import Runs
 from mrcore.plan.physical.scans import LeftRows, Rows, Shuffled
 from mrcore.plan.table_statistics import statistics_of_files
 from mrcore.runtime.stages.left_parts import left_part
 from mrcore.runtime.stages.pipelines import VALUE_BYTES, Pipeline, stored_rows
-from mrcore.runtime.stages.presorted_joins import is_presorted
 from mrcore.runtime.stages.scan_sources import row_sources
 from mrcore.runtime.stages.table_steps import build_table, table_limit
+from mrcore.stages.operators.adaptive_joins import adaptive_join, join_input, may_defer
+from mrcore.stages.operators.presorted_joins import is_presorted
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.engine.operators.row_spec import Lookup, RowStep
-    from mrcore.plan.physical.adaptive_joins import AdaptiveJoin, JoinInput
     from mrcore.plan.physical.input_splits import Splits
     from mrcore.runtime.stages.left_parts import LeftPart
-    from mrcore.runtime.stages.operator_tasks import OperatorTasks
     from mrcore.runtime.stages.table_steps import Table
+    from mrcore.stages.operators.adaptive_joins import AdaptiveJoin, JoinInput
+    from mrcore.stages.operators.driver import OperatorTasks
 
 CHAIN_MAX = 32  # joins in one pipeline; each takes a batch of all columns
 STALE_MAX = 8  # deferred stages whose files are kept although their rows have been written again

@@ -16,7 +16,7 @@ from mrcore.formats.discovery.inputs import LOOK_BYTES
 from mrcore.plan.physical.input_splits import PYTHON_SPLIT_MIN
 from mrcore.plan.physical.outputs import Lines
 from mrcore.plan.physical.scans import Text
-from mrcore.plan.physical.task_bounds import functions_see_tasks
+from mrcore.stages.operators.task_bounds import functions_see_tasks
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
