@@ -338,7 +338,7 @@ class BuildTable(msgspec.Struct, frozen=True, array_like=True, tag="build"):
 
 
 class AnalyticTask(msgspec.Struct, frozen=True, array_like=True, tag="analytic"):
-    """A phase of window functions or of a single join; see :mod:`mrcore.engine.analytic.tasks`.
+    """A phase of window functions or of a single join; see :mod:`mrcore.stages.analytic.tasks`.
 
     The right rows of a join are the only side of the source.
 
@@ -359,7 +359,7 @@ class AnalyticTask(msgspec.Struct, frozen=True, array_like=True, tag="analytic")
 
 
 class KeyedTask(msgspec.Struct, frozen=True, array_like=True, tag="keyed"):
-    """A phase of ``process()`` or of a join by time; see :mod:`mrcore.engine.keyed.tasks`.
+    """A phase of ``process()`` or of a join by time; see :mod:`mrcore.stages.keyed.tasks`.
 
     Attributes:
         step: a :data:`mrcore.engine.keyed.steps.AnyKeyedStep` in MessagePack, whose module other jobs do not load.

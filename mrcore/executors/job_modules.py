@@ -115,9 +115,9 @@ def modules_of(
     if any(map(is_index, graph.stages)):
         names += ["stages.text.indexer", "storage.outputs.documents"]
     if any(isinstance(stage.reducer, KeyedByTime) for stage in graph.stages):
-        names += ["engine.keyed.tasks"]
+        names += ["stages.keyed.tasks"]
     if any(isinstance(stage.reducer, Analytic) for stage in graph.stages):
-        names += ["engine.analytic.tasks"]
+        names += ["stages.analytic.tasks"]
     elif any(stage.is_fused and stage.is_sketched for stage in graph.stages):
         names += ["engine.text.sketch"]
     if any(read.form is not None for read in graph.inputs) or any(stage.grouping for stage in graph.stages):

@@ -10,8 +10,9 @@ from each import some
 import mrcore as mr
 from mrcore import col
 from mrcore.bench.measure import measure
-from mrcore.runtime.stages import analytic_tasks, counted_rows
 from mrcore.runtime.stages.stage_steps import StageSteps
+from mrcore.stages.analytic import counted_rows
+from mrcore.stages.analytic import driver as analytic_tasks
 
 arrow = pytest.importorskip("pyarrow")
 

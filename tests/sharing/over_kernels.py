@@ -4,12 +4,12 @@ import math
 import mmap
 from decimal import Decimal
 
-from mrcore.engine.analytic.evaluation import Batches, build_join, compute_window
 from mrcore.engine.scan.csv_pieces import CsvPieces
 from mrcore.formats.csv.csv_header import encode_row
 from mrcore.formats.row_form import Column
 from mrcore.kernels.analytic.arrays import ArrayReader, Workspace
 from mrcore.kernels.values.columns import BATCH
+from mrcore.stages.analytic.evaluation import Batches, build_join, compute_window
 
 VALUES = {
     "int": [*range(-3, 9), 255, 256, -(2**40), 2**52],

@@ -264,7 +264,7 @@ class HashAggregate(FusedReducer, frozen=True):
 class Analytic(FusedReducer, frozen=True):
     """Computes window functions, or joins each row with one partner. It shuffles by itself, if it has to.
 
-    Its sources are scans without operators; see :mod:`mrcore.runtime.stages.analytic_tasks`.
+    Its sources are scans without operators; see :mod:`mrcore.stages.analytic.driver`.
     """
 
     step: AnalyticStep
@@ -310,7 +310,7 @@ class TimedRows(FusedReducer, frozen=True):
 
 
 class KeyedByTime(FusedReducer, frozen=True):
-    """Runs ``process()`` or a join by time. It shuffles by itself; see :mod:`mrcore.runtime.stages.keyed_tasks`.
+    """Runs ``process()`` or a join by time. It shuffles by itself; see :mod:`mrcore.stages.keyed.driver`.
 
     Attributes:
         function: the user's :class:`mrcore.KeyedProcess`, if the step has one.

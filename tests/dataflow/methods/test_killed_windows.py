@@ -12,7 +12,8 @@ JOB = """
 import os, signal, sys
 import mrcore as mr
 from mrcore import col
-from mrcore.runtime.stages import analytic_tasks, stage_steps
+from mrcore.runtime.stages import stage_steps
+from mrcore.stages.analytic import driver as analytic_tasks
 
 output, steps_left = sys.argv[1], int(sys.argv[2])
 analytic_tasks.MEMORY_MIN = 1 << 18  # so that a small input needs all three phases

@@ -6,7 +6,7 @@ from stream_pipelines import Inputs, Quiet, expected, processed, random_sources,
 
 import mrcore as mr
 from mrcore.plan.physical import lower
-from mrcore.runtime.stages import keyed_tasks
+from mrcore.stages.keyed import driver as keyed_tasks
 
 TUMBLING = mr.Tumbling("200ms")
 SESSIONS = mr.Sessions("100ms")

@@ -1,4 +1,4 @@
-"""Plans the two steps of a stage of ``process()`` or of a join by time; see :mod:`mrcore.engine.keyed.tasks`."""
+"""Plans the two steps of a stage of ``process()`` or of a join by time; see :mod:`mrcore.stages.keyed.tasks`."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Plans the steps of a stage of window functions or of a single join; see :mod:`mrcore.engine.analytic.tasks`.
+"""Plans the steps of a stage of window functions or of a single join; see :mod:`mrcore.stages.analytic.tasks`.
 
 The rows are in column files or in Parquet, so their number is known. It decides how many phases the stage needs:
 
@@ -29,9 +29,9 @@ from mrcore.formats.row_form import ColumnFiles
 from mrcore.kernels.analytic.partition_order import TASKS_MAX
 from mrcore.plan.physical.partitions import fixed_ranges
 from mrcore.plan.physical.reducers import Analytic
-from mrcore.runtime.stages.counted_rows import NO_ROWS, count_rows
 from mrcore.runtime.stages.runner import StageTasks
 from mrcore.runtime.stages.table_steps import table_limit
+from mrcore.stages.analytic.counted_rows import NO_ROWS, count_rows
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

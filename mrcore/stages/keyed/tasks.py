@@ -1,4 +1,4 @@
-"""The tasks of a keyed operator in a batch job; :mod:`mrcore.runtime.stages.keyed_tasks` plans them.
+"""The tasks of a keyed operator in a batch job; :mod:`mrcore.stages.keyed.driver` plans them.
 
 They are the two halves of :mod:`mrcore.engine.keyed.operators`, with the end of the input as the only watermark:
 

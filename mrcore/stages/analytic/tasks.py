@@ -1,4 +1,4 @@
-"""The tasks of a stage of window functions or of a single join; :mod:`mrcore.runtime.stages.analytic_tasks` plans them.
+"""The tasks of a stage of window functions or of a single join; :mod:`mrcore.stages.analytic.driver` plans them.
 
 The input is in column files or in Parquet, and is divided into *ranges* of consecutive rows. There are three phases:
 
@@ -23,8 +23,6 @@ import tempfile
 
 import msgspec
 
-from mrcore.engine.analytic.batch_runs import BlockWriter, read_partition
-from mrcore.engine.analytic.evaluation import Batches, build_join, compute_window
 from mrcore.engine.analytic.steps import AnalyticStep, Over, SingleJoin
 from mrcore.engine.parts import open_part
 from mrcore.engine.scan.row_reader import held_by_reader, reader_of
@@ -36,6 +34,8 @@ from mrcore.kernels.analytic.arrays import Array, ArrayReader, RowNumbers, Works
 from mrcore.kernels.analytic.partition_order import PartitionKeys
 from mrcore.kernels.formats.chunks import BatchEncoder
 from mrcore.kernels.values.columns import BATCH
+from mrcore.stages.analytic.batch_runs import BlockWriter, read_partition
+from mrcore.stages.analytic.evaluation import Batches, build_join, compute_window
 from mrcore.storage.filesystem.files import writing
 from mrcore.storage.intermediate.runfile import RunWriter
 
