@@ -409,7 +409,7 @@ class CopyText(msgspec.Struct, frozen=True, array_like=True, tag="copy"):
 
 
 class CorpusTask(msgspec.Struct, frozen=True, array_like=True, tag="corpus"):
-    """Runs a function of :mod:`mrcore.corpus.runner`, which decodes the arguments.
+    """Runs a function of :mod:`mrcore.stages.corpus.tasks`, which decodes the arguments.
 
     Attributes:
         reads: its inputs beside the source: a name, files in the job's folder, and their partition, or -1 for all.

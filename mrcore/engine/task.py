@@ -55,7 +55,7 @@ RUNNERS: dict[tuple[object, ...], str] = {
     ("map", KeyedTask): "mrcore.stages.keyed.tasks.run_keyed_task",
     ("map", CopyText): "mrcore.engine.copy_task.run_copy",
     ("map", FindRows): "mrcore.engine.scan.boundary_task.run_find_rows",
-    ("map", CorpusTask): "mrcore.corpus.runner.run_corpus_task",
+    ("map", CorpusTask): "mrcore.stages.corpus.tasks.run_corpus_task",
     ("map", StreamingTask): "mrcore.stages.hadoop.map_task.run_streaming_map",
     ("reduce", StreamingTask): "mrcore.stages.hadoop.reduce_task.run_streaming_reduce",
     ("reduce", CountKeys): "mrcore.stages.text.reduce_task.run_reduce",

@@ -104,7 +104,7 @@ def modules_of(
     if any(isinstance(stage.reducer, HadoopStreaming) for stage in graph.stages):
         return (*names, "hadoop.map_task", "hadoop.reduce_task")
     if any(isinstance(stage.reducer, MultiPass) for stage in graph.stages):
-        names += ["corpus.runner", "storage.intermediate.run_index", "engine.parts.list_part"]
+        names += ["stages.corpus.tasks", "storage.intermediate.run_index", "engine.parts.list_part"]
         names += [PYARROW, "corpus.tables"] if needs_pyarrow else []
         if len(graph.stages) == 1:
             return tuple(names)

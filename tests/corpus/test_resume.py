@@ -19,7 +19,7 @@ pytestmark = [pytest.mark.usefixtures("here"), pytest.mark.slow]
 KILLED = f"""
 import runpy, sys
 from mrcore.cli.main import main
-from mrcore.corpus import passes
+from mrcore.stages.corpus import driver as passes
 
 runpy.run_path({killed_crawl.__file__!r})["kill_in"](sys.argv[1])
 passes.TABLE_MAX = int(sys.argv[2])

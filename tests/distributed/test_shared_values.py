@@ -8,7 +8,6 @@ import pickle
 import pytest
 
 import mrcore as mr
-from mrcore.corpus import passes
 from mrcore.distributed.driver.task_packer import TaskPacker
 from mrcore.distributed.sent_tasks import decode_context, decode_task, read_task
 from mrcore.distributed.shared_values import ITEMS_MAX, decode_with_values
@@ -18,6 +17,7 @@ from mrcore.executors.inline import Inline
 from mrcore.plan.physical import sizing
 from mrcore.runtime.job_scope import JobScope
 from mrcore.runtime.stages.stage_steps import StageSteps
+from mrcore.stages.corpus import driver as passes
 from mrcore.stages.operators import driver as operator_tasks
 
 FEW = 12

@@ -21,8 +21,8 @@ from corpus_reference import (
 )
 
 import mrcore as mr
-from mrcore.corpus import passes
 from mrcore.kernels.base import cpu
+from mrcore.stages.corpus import driver as passes
 
 
 @pytest.fixture(autouse=True)

@@ -39,7 +39,7 @@ if TYPE_CHECKING:
 QUIET_PYTHON_ROWS_MAX = 1_000_000  # that may fall back to Python in a stage without a note; they take some seconds
 
 STAGE_TASKS: dict[type, str] = {
-    MultiPass: "mrcore.corpus.passes.Passes",
+    MultiPass: "mrcore.stages.corpus.driver.Passes",
     HadoopStreaming: "mrcore.stages.hadoop.driver.StreamingTasks",
     HashAggregate: "mrcore.stages.aggregate.driver.AggregateTasks",
     Analytic: "mrcore.stages.analytic.driver.AnalyticTasks",

@@ -190,11 +190,11 @@ class Passes(StageTasks):
         """Runs the passes that write the output and the reports."""
         job = self.job
         if job.tokenizer:
-            from mrcore.corpus.tokens.driver import shared_tokenizer
+            from mrcore.stages.corpus.token_shards import shared_tokenizer
 
             self._tokenizer = [shared_tokenizer(self)]
         if isinstance(job.shuffle, Mix):
-            from mrcore.corpus.mix_shares import plan_epochs
+            from mrcore.stages.corpus.mix_shares import plan_epochs
 
             self._counts, self._epochs = plan_epochs(self, job.shuffle, self._tokenizer[0])
         needs_pass = job.has_reports
@@ -722,7 +722,7 @@ class Passes(StageTasks):
 
     def _tokenize(self, step: Tokenize) -> bool:
         """Writes token shards. Returns whether the reports need a pass of their own."""
-        from mrcore.corpus.tokens.driver import write_shards
+        from mrcore.stages.corpus.token_shards import write_shards
 
         target = self.runs(FIRST + self._partitions)
         if isinstance(self.job.shuffle, Mix):

@@ -17,9 +17,9 @@ from mrcore.storage.outputs.partfile import read_part
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.corpus.passes import Passes
     from mrcore.corpus.steps import Tokenize
     from mrcore.corpus.task import Read, Results
+    from mrcore.stages.corpus.driver import Passes
 
     Offset = tuple[int, int]  # how many documents and how many tokens are before a place in the final order
 

@@ -13,9 +13,9 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from mrcore.corpus.passes import Passes
     from mrcore.corpus.steps import Mix
     from mrcore.corpus.task import Read, Results
+    from mrcore.stages.corpus.driver import Passes
 
 
 def plan_epochs(passes: Passes, step: Mix, tokenizer: Read) -> tuple[Results, tuple[int, ...]]:
