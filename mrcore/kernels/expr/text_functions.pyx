@@ -118,11 +118,13 @@ cdef class Tokens(Function):
                     return _c.MR_CORRUPT
 
     cdef mr_status match(self, mr_string *text) noexcept with gil:
+        cdef bytes found
         try:
             self.found = self.find((<const char *>text.at)[:text.size])
             self.found.decode()  # a pattern for bytes may have cut a character
-            text.at = <bytes?>self.found
-            text.size = len(self.found)
+            found = <bytes?>self.found
+            text.at = found
+            text.size = len(found)
         except UnicodeDecodeError:
             self.error = UsageError(CUT_CHARACTER)
             return _c.MR_CORRUPT
