@@ -128,7 +128,7 @@ cdef class BlockWriter:
 
     cdef int64_t add(self, Records records) except -1:
         cdef Document head
-        cdef Origin origin
+        cdef Origin origin = Origin(0, 0)
         cdef size_t ids_start = self.ids.used
         cdef size_t origin_start = self.origins.used
         cdef size_t taken

@@ -4,8 +4,8 @@
 A large bucket is sorted by the codes of its words even if many sampled words share one. Testing for that made sorts
 slower.
 """
-from cpython.exc cimport PyErr_CheckSignals
-
+from cpython.exc cimport cimport PyErr_CheckSignals
+from libc.stdint cimport INT64_MIN
 from mrcore.errors import CorruptionError, MrcoreError
 from mrcore.kernels.base._c cimport int64_t, uint8_t, uint64_t
 from mrcore.kernels.base.memory cimport Pages
@@ -147,7 +147,7 @@ cdef class BucketSorter:
             least: keys with a smaller count are left out.
         """
         cdef int how = EMITS.index(emit)
-        cdef int64_t bound = -(1 << 63) if least is None else least
+        cdef int64_t bound = INT64_MIN if least is None else least
         cdef size_t written = 0
         cdef size_t want = 0
         cdef size_t room = size

@@ -8,6 +8,7 @@ in chunks of text lines, or of records again. Memory: one block per run, and one
 """
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize
 from cpython.exc cimport PyErr_CheckSignals
+from libc.stdint cimport INT64_MIN
 from libc.string cimport memcmp, memcpy, memset
 
 from mrcore.errors import CorruptionError, MrcoreError
@@ -74,7 +75,7 @@ cdef class Merge:
         self.merge.emit = <_c.mr_emit>how
         self.merge.kind = <_c.mr_value_kind>what
         self.merge.keeps_first = keeps_first
-        self.merge.value_min = -(1 << 63) if value_min is None else value_min
+        self.merge.value_min = INT64_MIN if value_min is None else value_min
         self.states = states
         self.merge.changed_from = changed_from
         self.merge.folder = NULL if states is None else &states.folder
@@ -256,7 +257,7 @@ def chunks_in_range(const uint8_t[::1] block not None, bytes start not None, byt
     cdef const uint8_t *at = &block[0] if block.shape[0] else NULL
     cdef const uint8_t *end = at + block.shape[0]
     cdef const uint8_t *low = start
-    cdef const uint8_t *high = NULL if stop is None else <const uint8_t *>PyBytes_AS_STRING(stop)
+    cdef const uint8_t *high = <const uint8_t *>(NULL if stop is None else PyBytes_AS_STRING(stop))
     cdef size_t low_size = len(start)
     cdef size_t high_size = 0 if stop is None else len(stop)
     cdef const uint8_t *chunk

@@ -3,6 +3,7 @@
 Changes come as blocks of sorted records, as merges and sort buffers give them. The new totals go out in the same order.
 """
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize
+from libc.stdint cimport INT64_MIN
 from libc.string cimport memcmp, memcpy, memset
 
 from mrcore.errors import CorruptionError, MrcoreError
@@ -48,7 +49,7 @@ cdef class Totals:
     cdef readonly size_t added, records
 
     def __init__(self, size_t bytes_max, str kind="sum", *, States states=None, bint lines=False,
-                 int64_t least=-(1 << 63)):
+                 int64_t least=INT64_MIN):
         if kind not in ("sum", "states") or (states is None) != (kind == "sum") or (lines and kind != "sum"):
             raise ValueError(f"totals of {kind}")
         cdef int what = KINDS.index(kind)
