@@ -175,6 +175,7 @@ RENAMED_MODULES: dict[str, str] = {
     "mrcore.runtime.stages.partitioned_groups": "mrcore.stages.aggregate.partitioned_groups",
     "mrcore.runtime.stages.presorted_joins": "mrcore.stages.operators.presorted_joins",
     "mrcore.runtime.stages.text_tasks": "mrcore.stages.text.driver",
+    "mrcore.engine.operators.sort_keys": "mrcore.engine.functions.sort_keys",
 }
 """Modules that have another name, and that name. Fingerprints read this table backwards, so a merge is not listed."""
 MERGED_MODULES = {

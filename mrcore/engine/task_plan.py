@@ -13,7 +13,8 @@ from typing import Any, cast
 
 import msgspec
 
-from mrcore.engine.operators import OPERATORS, Operator
+from mrcore.engine.functions import OPERATORS, python_step
+from mrcore.engine.operators import Operator
 from mrcore.engine.operators.pairs import GroupPairs
 from mrcore.engine.operators.program import Program, RowFeeding, RowMerging, RowPairing, RowShuffle, RowWriting, Shuffle
 from mrcore.engine.operators.user_functions import MapRowBatches, PythonFunction, UserObject, unwrap
@@ -80,7 +81,7 @@ class TaskPlan(msgspec.Struct, frozen=True, omit_defaults=True):
 
     def compile(self) -> Program:
         """Returns the Python implementation of all operators, with the hooks of map tasks."""
-        steps = [operator.python_step() for operator in self.operators]
+        steps = [python_step(operator) for operator in self.operators]
         batches = steps.pop(0)[1] if steps and steps[0][0] == "batches" else None
         setup = None
         teardown = None
@@ -94,7 +95,7 @@ class TaskPlan(msgspec.Struct, frozen=True, omit_defaults=True):
             steps=tuple(steps),
             batches=batches,
             shuffle=self.row_shuffle or self._shuffle(),
-            after=tuple([operator.python_step() for operator in self.after]),
+            after=tuple([python_step(operator) for operator in self.after]),
             setup=unwrap(setup),
             teardown=unwrap(teardown),
             encoding=self.encoding,
@@ -114,7 +115,7 @@ class TaskPlan(msgspec.Struct, frozen=True, omit_defaults=True):
     def _shuffle(self) -> Shuffle | None:
         if (reducer := self.reducer) is None:
             return None
-        aggregate: Any = None if reducer.aggregate is None else reducer.aggregate.python_step()[1]
+        aggregate: Any = None if reducer.aggregate is None else python_step(reducer.aggregate)[1]
         reduce = unwrap(reducer.reduce)
         place = unwrap(self.partitioner)
         if fields := reducer.order.grouping_fields:
@@ -203,7 +204,7 @@ def read_plan(code: Code, path: bytes, definitions: LoadedDefinitions | None = N
     def decode(wanted: type, value: Any) -> Any:
         if wanted is UserObject:
             return UserObject(user_objects[value])
-        module, _, name = OPERATORS[value[0]].rpartition(".")  # a struct is a list that begins with its tag
+        module, _, name = OPERATORS[value[0]].struct.rpartition(".")  # a struct is a list that begins with its tag
         return msgspec.convert(value, getattr(importlib.import_module(module), name), dec_hook=decode)
 
     fields = msgspec.msgpack.decode(data, ext_hook=lambda _, text: str(text, "utf-8", "surrogatepass"))

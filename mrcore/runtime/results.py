@@ -267,13 +267,13 @@ def _read_table(table: TableForm, path: str) -> Iterator[Any]:
 
 
 def _read_native(stage: Stage, path: str) -> Iterator[Any]:
-    from mrcore.engine.functions.native_lines import read_lines
+    from mrcore.engine.functions.native_lines import parser_of, read_lines
 
     is_json = stage.lines is not None and stage.lines.format == "jsonl"
     parse: Callable[[bytes], Any] = msgspec.json.decode
     if not is_json:
         assert stage.parser is not None
-        parse = stage.parser.parser()
+        parse = parser_of(stage.parser)
     with open(path, "rb") as file:
         while lines := file.readlines(BYTES_AT_ONCE):
             try:

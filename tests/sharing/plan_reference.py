@@ -16,6 +16,7 @@ import reference
 
 from mrcore.engine.context import Context
 from mrcore.engine.expr.expressions import function_of
+from mrcore.engine.functions import python_step
 from mrcore.engine.functions.elements import with_file
 from mrcore.engine.operators import Operator, row_spec
 from mrcore.engine.spec import KeyExtraction
@@ -89,7 +90,7 @@ def _apply(node: nodes.Apply, inputs: list[Any], texts: Texts) -> list[Any]:
 
 
 def _operate(node: nodes.Operate, inputs: list[Any], texts: Texts) -> list[Any]:
-    return _apply(nodes.Apply(node.input, *node.operator.python_step()), inputs, texts)
+    return _apply(nodes.Apply(node.input, *python_step(node.operator)), inputs, texts)
 
 
 def called(kind: str, code: Any, element: Any, ctx: Context) -> list[Any]:
@@ -135,7 +136,7 @@ def _first(values: list[Any]) -> Any:
 def aggregated(aggregate: Any, values: list[Any]) -> Any:
     """The aggregate of some values."""
     if isinstance(aggregate, Operator):
-        aggregate = aggregate.python_step()[1]
+        aggregate = python_step(aggregate)[1]
     plain: dict[str, Any] = {"Sum": sum, "Count": len, "Min": min, "Max": max, "First": _first, "Collect": list}
     if type(aggregate).__name__ in plain:
         return plain[type(aggregate).__name__](values)

@@ -9,6 +9,7 @@ import pickle
 from typing import Any, NamedTuple
 
 from mrcore.engine.column_names import BOUNDS, TIMES
+from mrcore.engine.functions import python_step
 from mrcore.engine.functions.row_functions import KeyOfRow, RowOfGroup, line_of, value_of_column, wide_names
 from mrcore.engine.functions.window_functions import bounds_of, id_of, layout_of, time_of
 from mrcore.plan import nodes
@@ -59,7 +60,7 @@ def steps_behind(plan, kind):
         if isinstance(plan, nodes.Apply):
             steps.insert(0, (plan.kind, plan.code))
         elif not isinstance(plan, nodes.EventTime):
-            steps.insert(0, operator_of(plan).python_step())
+            steps.insert(0, python_step(operator_of(plan)))
         plan = plan.input
     return steps, plan
 

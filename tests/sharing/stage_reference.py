@@ -12,6 +12,7 @@ import plan_reference
 from plan_reference import Texts, aggregated, called
 
 from mrcore.engine.context import Context
+from mrcore.engine.functions import python_step
 from mrcore.engine.functions.builtins import Builtin
 from mrcore.engine.operators.text import ParseLines
 from mrcore.plan import nodes
@@ -64,7 +65,7 @@ def _chained(operators: tuple[Any, ...], elements: list[Any]) -> list[Any]:
     ctx = Context(0, "map", lambda kind, text: None)
     for operator in operators:
         if not isinstance(operator, ParseLines):  # here a fused stage leaves elements, and no lines
-            kind, function = operator.python_step()
+            kind, function = python_step(operator)
             elements = [one for element in elements for one in called(kind, function, element, ctx)]
     return elements
 
@@ -85,7 +86,7 @@ def _shuffled(stage: Stage, made: list[list[Any]]) -> list[Any]:
         return sorted(elements, key=lambda pair: (place.value(pair[0], many) % many if place else 0, pair[0]))
     if reducer.aggregate is None:
         return sorted(_grouped(elements).items())
-    aggregate = reducer.aggregate.python_step()[1]
+    aggregate = python_step(reducer.aggregate)[1]
     if not reducer.combines or getattr(aggregate, "native", None):  # native ones add up values in any grouping
         return [(key, aggregated(aggregate, values)) for key, values in sorted(_grouped(elements).items())]
     states: dict[Any, list[Any]] = defaultdict(list)

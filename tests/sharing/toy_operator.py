@@ -28,9 +28,10 @@ class Multiples(Operator, msgspec.Struct, frozen=True, array_like=True, tag="mul
         remainder = Call("remainder", (Col(self.column), Lit(self.divisor)))
         return Where(Call("equal", (remainder, Lit(0))))
 
-    def python_step(self):
-        def is_multiple(row):
-            python_calls.append(row)
-            return row[self.column] % self.divisor == 0
 
-        return "filter", is_multiple
+def python_step(operator):
+    def is_multiple(row):
+        python_calls.append(row)
+        return row[operator.column] % operator.divisor == 0
+
+    return "filter", is_multiple

@@ -14,6 +14,7 @@ from typing import Any
 
 from mrcore.dataflow.diagnostics.counts_as_numbers import COUNTS_ARE_NO_TOTAL, is_counts
 from mrcore.dataflow.display.terminal_table import fit_table, terminal_width
+from mrcore.engine.functions import python_step
 from mrcore.engine.operators.text import Tokenize
 from mrcore.engine.scan.row_reader import MEMORY, Doubt, reader_of
 from mrcore.engine.spec import RowSource, Span
@@ -225,7 +226,7 @@ def _step_of(node: Node) -> Step | Limit | None:
     operator = Tokenize(node.keys) if isinstance(node, Tokens) and not node.document else operator_of(node)
     if operator is None or operator.calls_user:
         return None
-    step = operator.python_step()
+    step = python_step(operator)
     return None if step[0] == "map_record" else step
 
 

@@ -146,6 +146,7 @@ class Builtin(Operator, msgspec.Struct, frozen=True, array_like=True, tag="built
         return f"{self.method}()" if isinstance(function, functools.partial | FunctionType) else repr(function)
 
     def python_step(self) -> Step:
+        """Returns its Python implementation."""
         module, parameters, *_ = self.definition
         defined = getattr(importlib.import_module(module), self.name)
         if parameters is None:

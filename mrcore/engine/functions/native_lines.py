@@ -23,12 +23,22 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
+    from mrcore.engine.operators.text import ParseLines
+
     Columns = tuple[tuple[str, str], ...]  # names and types
 
 OTHER_ENCODING = "give another encoding, or omit it to read bytes, or pass errors='replace' to read_text()"
 NULL = rb"\N"
 LINES_AT_ONCE = 8192
 _FILE = rb"(?s)(?:[^\\,]|\\.)+"
+
+
+def parser_of(operator: ParseLines) -> Callable[[bytes], Any]:
+    """Returns the function that makes an element of a line without its LF."""
+    if operator.content == "row":
+        return functools.partial(read_row, operator.columns)
+    parse = PARSERS[operator.content]
+    return parse if operator.encoding is None else functools.partial(decoded, parse, operator.encoding)
 
 
 def read_count(line: bytes) -> tuple[bytes, int]:

@@ -5,11 +5,13 @@ compare it, ``explain()`` can print it, and a task gets it as MessagePack. It ha
 the same elements in the same order:
 
 - :meth:`Operator.native_step` says what the kernels do with a batch of columns.
-- :meth:`Operator.python_step` makes a function of one element. It defines what the operator means, and a task falls
-  back to it for a batch that the kernels cannot take, such as JSON lines with a key outside the schema.
+- :func:`mrcore.engine.functions.python_step` makes a function of one element. It defines what the operator means, and
+  a task falls back to it for a batch that the kernels cannot take, such as JSON lines with a key outside the schema.
+  It is no method, because task specs hold operators, and these functions need the specs and contexts of tasks.
 
 The function of a user is one more operator, :class:`~mrcore.engine.operators.user_functions.PythonFunction`, and the
-only thing in a plan that is pickled. To add an operator, define it in a module and name that in :data:`OPERATORS`.
+only thing in a plan that is pickled. To add an operator, define it in a module, and name it with its Python
+implementation in :data:`mrcore.engine.functions.OPERATORS`.
 """
 
 from __future__ import annotations
@@ -24,34 +26,6 @@ if TYPE_CHECKING:
 
     Step: TypeAlias = tuple[str, Callable[..., Any]]
     """A kind of :data:`mrcore.kernels.python.chain.STEPS`, such as ``map`` or ``filter``, and its function."""
-
-OPERATORS: dict[str, str] = {
-    "where": "mrcore.engine.operators.row_spec.Where",
-    "select": "mrcore.engine.operators.row_spec.Select",
-    "explode": "mrcore.engine.operators.row_spec.Explode",
-    "lookup": "mrcore.engine.operators.row_spec.Lookup",
-    "clock": "mrcore.engine.operators.row_spec.Clock",
-    "windows": "mrcore.engine.operators.row_spec.Windows",
-    "months": "mrcore.engine.operators.row_spec.MonthWindows",
-    "late": "mrcore.engine.operators.row_spec.TooLate",
-    "shuffle key": "mrcore.engine.operators.row_shuffles.ShuffleKey",
-    "sort": "mrcore.engine.operators.row_shuffles.RowSort",
-    "top": "mrcore.engine.operators.row_shuffles.GroupTopN",
-    "join": "mrcore.engine.operators.row_shuffles.SortMergeJoin",
-    "column values": "mrcore.engine.operators.row_conversions.ColumnValues",
-    "drop other keys": "mrcore.engine.operators.row_conversions.DropOtherKeys",
-    "pack other keys": "mrcore.engine.operators.row_conversions.PackOtherKeys",
-    "restore other keys": "mrcore.engine.operators.row_conversions.RestoreOtherKeys",
-    "folders": "mrcore.engine.operators.row_conversions.DivideIntoFolders",
-    "encode rows": "mrcore.engine.operators.row_conversions.EncodeRows",
-    "sort key": "mrcore.engine.operators.sort_keys.SortKey",
-    "tokenize": "mrcore.engine.operators.text.Tokenize",
-    "parse lines": "mrcore.engine.operators.text.ParseLines",
-    "builtin": "mrcore.engine.functions.builtins.Builtin",
-    "function": "mrcore.engine.operators.user_functions.PythonFunction",
-    "row batches": "mrcore.engine.operators.user_functions.MapRowBatches",
-}
-"""The operators that tasks run one after the other, by their tags. A task imports only those that its stage has."""
 
 
 class Operator:
@@ -88,7 +62,3 @@ class Operator:
     def native_step(self, columns: Mapping[str, Column]) -> RowStep | None:
         """Returns the step of the row kernels that does the same to rows of these columns; None if there is none."""
         return None
-
-    def python_step(self) -> Step:
-        """Returns its Python implementation. The function may keep state, so each task asks for a new one."""
-        raise NotImplementedError

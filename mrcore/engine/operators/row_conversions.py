@@ -12,13 +12,10 @@ from mrcore.engine.expr.expressions import Lit
 from mrcore.engine.operators import Operator
 from mrcore.engine.operators.row_spec import Select, selection_of
 from mrcore.formats.row_form import Column
-from mrcore.kernels.values.cell_types import is_cell
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Mapping
-
-    from mrcore.engine.operators import Step
 
 
 class ColumnValues(Operator, msgspec.Struct, frozen=True, array_like=True, tag="column values"):
@@ -41,11 +38,6 @@ class ColumnValues(Operator, msgspec.Struct, frozen=True, array_like=True, tag="
     def describe(self) -> str:
         return f"field({self.name!r})"
 
-    def python_step(self) -> Step:
-        from mrcore.engine.functions.row_functions import ColumnOf
-
-        return "flat_map", ColumnOf(self.name)
-
 
 class DropOtherKeys(Operator, msgspec.Struct, frozen=True, array_like=True, tag="drop other keys"):
     """Keeps only the known columns. The task notes the first key that it leaves out."""
@@ -61,11 +53,6 @@ class DropOtherKeys(Operator, msgspec.Struct, frozen=True, array_like=True, tag=
 
     def native_step(self, columns: Mapping[str, Column]) -> Select:
         return selection_of(self.columns)
-
-    def python_step(self) -> Step:
-        from mrcore.engine.functions.known_columns import KnownColumns
-
-        return "map_record", KnownColumns(self.columns)
 
 
 class PackOtherKeys(Operator, msgspec.Struct, frozen=True, array_like=True, tag="pack other keys"):
@@ -86,11 +73,6 @@ class PackOtherKeys(Operator, msgspec.Struct, frozen=True, array_like=True, tag=
         *known, packed = self.columns
         return Select((*selection_of(known).columns, (packed.name, Lit(None, "string"))))
 
-    def python_step(self) -> Step:
-        from mrcore.engine.functions.other_keys import CarriedKeys, KeysAsText
-
-        return "map", CarriedKeys(self.columns[:-1]) if self.is_reversible else KeysAsText(self.columns)
-
 
 class RestoreOtherKeys(Operator, msgspec.Struct, frozen=True, array_like=True, tag="restore other keys"):
     """Undoes a reversible :class:`PackOtherKeys`. ``columns`` are the known ones."""
@@ -102,11 +84,6 @@ class RestoreOtherKeys(Operator, msgspec.Struct, frozen=True, array_like=True, t
 
     def native_step(self, columns: Mapping[str, Column]) -> Select:
         return selection_of(self.columns)
-
-    def python_step(self) -> Step:
-        from mrcore.engine.functions.other_keys import RestoredKeys
-
-        return "map", RestoredKeys(self.columns)
 
 
 ON_OTHER_KEYS = (DropOtherKeys, PackOtherKeys, RestoreOtherKeys)
@@ -122,11 +99,6 @@ class DivideIntoFolders(Operator, msgspec.Struct, frozen=True, array_like=True, 
             return None
         return selection_of([column for column in columns.values() if column.name not in self.by])
 
-    def python_step(self) -> Step:
-        from mrcore.engine.functions.folder_rows import FolderRow
-
-        return "map", FolderRow(self.by)
-
 
 class EncodeRows(Operator, msgspec.Struct, frozen=True, array_like=True, tag="encode rows"):
     """Makes the bytes that a writer of a format takes. It is the last operator of a stage that writes rows.
@@ -139,12 +111,3 @@ class EncodeRows(Operator, msgspec.Struct, frozen=True, array_like=True, tag="en
 
     format: str
     columns: tuple[Column, ...]
-
-    def python_step(self) -> Step:
-        from mrcore.engine.functions.row_functions import line_of
-
-        if any(is_cell(column.type) for column in self.columns):  # only column files state such types
-            from mrcore.engine.functions.cell_lines import CellLine
-
-            return "map", CellLine(self.columns)
-        return "map", line_of(self.format, self.columns)

@@ -12,8 +12,6 @@ share the shuffle of a common input. A broadcast hash join has no shuffle; see :
 
 from __future__ import annotations
 
-from functools import partial
-
 import msgspec
 
 from mrcore.engine.operators import Operator
@@ -26,7 +24,6 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
-    from mrcore.engine.operators import Step
     from mrcore.engine.operators.row_spec import RowStep
 
 Columns = tuple[Column, ...]
@@ -81,24 +78,6 @@ class ShuffleKey(Operator, msgspec.Struct, frozen=True, array_like=True, tag="sh
     def method(self) -> str:
         return {"sorted": "sort", "grouped": "top"}.get(self.role, "join")
 
-    def python_step(self) -> Step:
-        from mrcore.engine.functions import operator_functions as functions
-        from mrcore.engine.shuffle.least_keys import LeastKeys
-
-        names = [column.name for column in self.by]
-        packed = functions.packing_of(self)
-        if self.is_of_join:
-            positions = [index for index, column in enumerate(self.by) if column.as_float]
-            return "map", partial(functions.join_record, self.side, names, positions, packed)
-        sorted_by = self.order if self.role == "grouped" else self.by
-        order = tuple([(column.name, column.descends) for column in sorted_by])
-        floats = tuple([column.name for column in (*self.by, *self.order) if column.as_float])
-        if self.role == "grouped":
-            return "map", partial(functions.group_record, names, order, packed, floats=floats)
-        if self.limit is None:
-            return "map", partial(functions.sort_record, order, packed, floats=floats)
-        return "flat_map", partial(functions.limited_record, order, packed, LeastKeys(self.limit), floats=floats)
-
     def pairing(self, scanned: Columns, steps: tuple[RowStep, ...], keyed: Columns) -> RowPairing | None:
         """Returns how the kernels make its records; None if they cannot.
 
@@ -151,11 +130,6 @@ class RowSort(RowMerge, msgspec.Struct, frozen=True, array_like=True, tag="sort"
         limit = "" if self.key.limit is None else f", limit {self.key.limit}"
         return f"sort by {_show_key(self.key.by)}{limit}"
 
-    def python_step(self) -> Step:
-        from mrcore.engine.functions.operator_functions import packing_of, sorted_rows
-
-        return "flat_map", partial(sorted_rows, packing_of(self.key))
-
     def merging(self, inputs: Sequence[Columns]) -> tuple[RowMerging, Columns] | None:
         if len(inputs) != 1:
             return None
@@ -173,11 +147,6 @@ class GroupTopN(RowMerge, msgspec.Struct, frozen=True, array_like=True, tag="top
 
     def describe(self) -> str:
         return f"top {self.key.limit} by {_show_key(self.key.order)} per {_show_key(self.key.by)}"
-
-    def python_step(self) -> Step:
-        from mrcore.engine.functions.operator_functions import packing_of, top_rows
-
-        return "flat_map", partial(top_rows, packing_of(self.key))
 
     def merging(self, inputs: Sequence[Columns]) -> tuple[RowMerging, Columns] | None:
         if len(set(map(_types, inputs))) != 1:
@@ -215,11 +184,6 @@ class SortMergeJoin(RowMerge, msgspec.Struct, frozen=True, array_like=True, tag=
 
     def describe(self) -> str:
         return f"sort-merge {show_join(self.how, self.on)}"
-
-    def python_step(self) -> Step:
-        from mrcore.engine.functions.operator_functions import JoinedRows
-
-        return "flat_map", JoinedRows(self)
 
     def merging(self, inputs: Sequence[Columns]) -> tuple[RowMerging, Columns] | None:
         if len(inputs) != len(JOIN_INPUTS):

@@ -30,7 +30,6 @@ if TYPE_CHECKING:
 
     from mrcore.engine.aggregates.registry import Definition
     from mrcore.engine.expr.expressions import Lit
-    from mrcore.engine.operators import Step
 
 
 class RowAggregate(msgspec.Struct, frozen=True, array_like=True):
@@ -180,11 +179,6 @@ class Where(Operator, msgspec.Struct, frozen=True, array_like=True, tag="where")
     def native_step(self, columns: Mapping[str, Column]) -> Where | None:
         return self if is_native_step(self) else None
 
-    def python_step(self) -> Step:
-        from mrcore.engine.functions.row_functions import Condition
-
-        return "filter", Condition(self.condition)
-
 
 class Select(
     Operator, msgspec.Struct, frozen=True, array_like=True, omit_defaults=True, repr_omit_defaults=True, tag="select"
@@ -224,11 +218,6 @@ class Select(
 
     def native_step(self, columns: Mapping[str, Column]) -> Select | None:
         return self if is_native_step(self) else None
-
-    def python_step(self) -> Step:
-        from mrcore.engine.functions.row_functions import Computed
-
-        return "map", Computed(self.columns, self.keeps)
 
 
 def selection_of(columns: Iterable[Column]) -> Select:
@@ -280,11 +269,6 @@ class Explode(Operator, msgspec.Struct, frozen=True, array_like=True, tag="explo
     def native_step(self, columns: Mapping[str, Column]) -> Explode:
         return self
 
-    def python_step(self) -> Step:
-        from mrcore.engine.functions.exploded import Exploded
-
-        return "flat_map", Exploded(self)
-
 
 class Lookup(Operator, msgspec.Struct, frozen=True, array_like=True, tag="lookup"):
     """Joins each row with the rows of a table in memory: a broadcast hash join, or a runtime filter.
@@ -317,12 +301,6 @@ class Lookup(Operator, msgspec.Struct, frozen=True, array_like=True, tag="lookup
 
     def native_step(self, columns: Mapping[str, Column]) -> Lookup:
         return self
-
-    def python_step(self) -> Step:
-        from mrcore.engine.functions.operator_functions import native_only, unfiltered
-        from mrcore.kernels.join.lookup import FILTER
-
-        return ("filter", unfiltered) if self.how == FILTER else ("flat_map", native_only)
 
 
 def show_join(how: str, on: Iterable[tuple[str, str]]) -> str:
@@ -397,11 +375,6 @@ class Clock(EventTimeStep, msgspec.Struct, frozen=True, array_like=True, tag="cl
     def describe(self) -> str:
         return f"with_time({self.time.rpartition(HIDDEN)[2]})"
 
-    def python_step(self) -> Step:
-        from mrcore.engine.functions.window_functions import ClockOfRows
-
-        return "map_record", ClockOfRows(self)
-
 
 class Windows(EventTimeStep, msgspec.Struct, frozen=True, array_like=True, tag="windows"):
     """Puts rows that a :class:`Clock` gives into their windows, of which each gets a row with its start and end.
@@ -423,11 +396,6 @@ class Windows(EventTimeStep, msgspec.Struct, frozen=True, array_like=True, tag="
     def first_month(self) -> int | None:
         """The ``month`` of :class:`MonthWindows`; None if the windows do not count months."""
         return None
-
-    def python_step(self) -> Step:
-        from mrcore.engine.functions.window_functions import RowsInWindows
-
-        return "map_record", RowsInWindows(self)
 
 
 class MonthWindows(Windows, frozen=True, array_like=True, tag="months"):
@@ -451,11 +419,6 @@ class TooLate(EventTimeStep, msgspec.Struct, frozen=True, array_like=True, tag="
 
     def describe(self) -> str:
         return "late rows"
-
-    def python_step(self) -> Step:
-        from mrcore.engine.functions.window_functions import IsLate
-
-        return "filter", IsLate(self.windows)
 
 
 class Sessions(EventTimeStep, msgspec.Struct, frozen=True, array_like=True, tag="sessions"):

@@ -2,20 +2,11 @@
 
 from __future__ import annotations
 
-import functools
-
 import msgspec
 from xxhash import xxh3_64_hexdigest
 
 from mrcore.engine.operators import Operator
 from mrcore.engine.spec import KeyExtraction
-
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from collections.abc import Callable
-    from typing import Any
-
-    from mrcore.engine.operators import Step
 
 
 class Tokenize(Operator, msgspec.Struct, frozen=True, array_like=True, tag="tokenize"):
@@ -44,11 +35,6 @@ class Tokenize(Operator, msgspec.Struct, frozen=True, array_like=True, tag="toke
             arguments.append(f"stop_words={show_stop_words(keys.stop_words)}")
         return f"{self.method or 'lines'}({', '.join(arguments)})"
 
-    def python_step(self) -> Step:
-        from mrcore.engine.functions.elements import TokensOf
-
-        return "flat_map", TokensOf(self.keys)
-
 
 def show_stop_words(words: tuple[bytes, ...]) -> str:
     """Returns a short text that differs between lists."""
@@ -68,15 +54,3 @@ class ParseLines(Operator, msgspec.Struct, frozen=True, array_like=True, tag="pa
     content: str
     columns: tuple[tuple[str, str], ...] = ()
     encoding: str | None = None
-
-    def parser(self) -> Callable[[bytes], Any]:
-        """Returns the function that makes an element of a line without its LF."""
-        from mrcore.engine.functions import native_lines
-
-        if self.content == "row":
-            return functools.partial(native_lines.read_row, self.columns)
-        parse = native_lines.PARSERS[self.content]
-        return parse if self.encoding is None else functools.partial(native_lines.decoded, parse, self.encoding)
-
-    def python_step(self) -> Step:
-        return "map", self.parser()

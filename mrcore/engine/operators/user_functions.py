@@ -10,10 +10,6 @@ import msgspec
 from mrcore.engine.operators import Operator
 from mrcore.formats.row_form import Column
 
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from mrcore.engine.operators import Step
-
 MAP_PARTITIONS = "map_partitions"  # the kind of a function that gets an iterator of its task's elements
 _METHODS = {"map_record": "map", "batches": "map_batches"}  # kinds of steps that the API calls otherwise
 
@@ -89,9 +85,6 @@ class PythonFunction(Operator, msgspec.Struct, frozen=True, array_like=True, tag
             return str(self.function)
         return f"{self.method}({self.function})"
 
-    def python_step(self) -> Step:
-        return self.kind, self.function.value
-
 
 class MapRowBatches(Operator, msgspec.Struct, frozen=True, array_like=True, tag="row batches"):
     """Calls a function of the user's with Arrow record batches. Only native steps stand between it and the scan.
@@ -114,6 +107,3 @@ class MapRowBatches(Operator, msgspec.Struct, frozen=True, array_like=True, tag=
 
     def describe(self) -> str:
         return f"map_batches({UserObject(self.function.value.function)})"
-
-    def python_step(self) -> Step:
-        return "batches", self.function.value

@@ -206,12 +206,12 @@ class Delivery:
             self.write((head,), 0)
 
     def _keep_lines(self, lines: Iterable[bytes]) -> None:
-        from mrcore.engine.functions.native_lines import read_lines
+        from mrcore.engine.functions.native_lines import parser_of, read_lines
 
         limit = self._stage.limit
         wanted = None if limit is None else limit - len(self.elements)
         assert self._stage.parser is not None
-        self.elements += read_lines(self._stage.parser.parser(), itertools.islice(lines, wanted))
+        self.elements += read_lines(parser_of(self._stage.parser), itertools.islice(lines, wanted))
 
 
 def listed_parts(result: TaskResult) -> list[tuple[bytes, FolderPart]]:

@@ -7,6 +7,7 @@ from typing import Any
 
 from mrcore.engine.column_names import TIMES
 from mrcore.engine.expr.pruning import may_fail
+from mrcore.engine.functions import python_step
 from mrcore.engine.operators.row_spec import Clock, RowStep, Select, TooLate, Where, is_native_step
 from mrcore.errors import UsageError
 from mrcore.plan import nodes
@@ -73,7 +74,7 @@ def run_of(steps: Sequence[Node], first: Callable[[Any], Any] | None = None) -> 
         if isinstance(node, nodes.Apply) and node.kind in ("map", "filter", "flat_map"):
             functions.append((node.kind, node.code))
         elif isinstance(node, EXPRESSION_STEPS) and (operator := operator_of(node)) is not None:
-            functions.append(operator.python_step())
+            functions.append(python_step(operator))
         else:
             call = show_node(node).partition("(")[0]
             raise UsageError(f"{call}() of a stream must come before with_time(), join() and group_by(): move it there")
@@ -106,7 +107,7 @@ def trial_of(steps: Iterable[RowStep]) -> tuple[tuple[str, Callable[[Any], bool]
     computed += [value for step in tried if isinstance(step, Select) for _, value in step.columns]
     if not any(map(may_fail, computed)):
         return ()
-    return (("filter", functools.partial(_try_steps, [step.python_step() for step in tried])),)
+    return (("filter", functools.partial(_try_steps, [python_step(step) for step in tried])),)
 
 
 def _try_steps(functions: Sequence[tuple[str, Callable[[Any], Any]]], row: dict[str, Any]) -> bool:

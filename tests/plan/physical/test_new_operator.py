@@ -4,7 +4,7 @@ import pytest
 import toy_operator
 
 import mrcore as mr
-from mrcore.engine.operators import OPERATORS
+from mrcore.engine.functions import OPERATORS, Implementation
 from mrcore.plan.nodes import Operate
 
 HERE = mr.Inline()
@@ -12,7 +12,7 @@ HERE = mr.Inline()
 
 @pytest.fixture
 def rows(tmp_path, monkeypatch):
-    monkeypatch.setitem(OPERATORS, "multiples", "toy_operator.Multiples")
+    monkeypatch.setitem(OPERATORS, "multiples", Implementation("toy_operator.Multiples", toy_operator.python_step))
     monkeypatch.setattr(toy_operator, "python_calls", [])
     (tmp_path / "in.csv").write_text("whole,real\n" + "".join(f"{number},{number}.0\n" for number in range(10)))
     return mr.read_csv(tmp_path / "in.csv")

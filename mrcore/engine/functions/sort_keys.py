@@ -45,6 +45,7 @@ class SortKey(Operator, msgspec.Struct, frozen=True, array_like=True, tag="sort 
         return f"sort key({', '.join(details)})"
 
     def python_step(self) -> Step:
+        """Returns its Python implementation. Stored fingerprints have the qualified names of the inner functions."""
         from mrcore.kernels.python.sort_keys import sort_key
 
         descending = self.descending
