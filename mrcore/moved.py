@@ -175,6 +175,8 @@ RENAMED_MODULES: dict[str, str] = {
     "mrcore.runtime.stages.partitioned_groups": "mrcore.stages.aggregate.partitioned_groups",
     "mrcore.runtime.stages.presorted_joins": "mrcore.stages.operators.presorted_joins",
     "mrcore.runtime.stages.text_tasks": "mrcore.stages.text.driver",
+    "mrcore.engine.expr.pruning": "mrcore.engine.scan.pruning",
+    "mrcore.runtime.stages.step_numbers": "mrcore.runtime.step_numbers",
     "mrcore.engine.operators.sort_keys": "mrcore.engine.functions.sort_keys",
 }
 """Modules that have another name, and that name. Fingerprints read this table backwards, so a merge is not listed."""
@@ -185,6 +187,7 @@ MERGED_MODULES = {
     "mrcore.distributed.worker.worker_link": "mrcore.distributed.worker.coordinator_link",
     "mrcore.distributed.known_holders": "mrcore.distributed.coordinator.cluster_members",
     "mrcore.distributed.datasets.told_datasets": "mrcore.distributed.datasets.dataset_catalog",
+    "mrcore.engine.expr.refused_value": "mrcore.engine.expr.expressions",
     "mrcore.engine.python.flag_pickles": "mrcore.engine.flag_pickles",
     "mrcore.engine.python.record_page": "mrcore.engine.record_page",
     "mrcore.engine.python.value_pickles": "mrcore.engine.value_pickles",
@@ -200,6 +203,8 @@ MERGED_MODULES = {
     "mrcore.runtime.stages.timed_row_tasks": "mrcore.stages.keyed.driver",
 }
 """Modules that were merged into others, or went back to their first names, and the modules that have their classes."""
+MOVED_DEFINITIONS = {"mrcore.formats.text.key_extraction.KeyExtraction": "mrcore.engine.spec"}
+"""Classes and functions that have left a module, and that module. It still imports them, for the sake of pickles."""
 
 
 def find_moved(name: str) -> ModuleSpec | None:
@@ -224,6 +229,11 @@ def original_name(name: str) -> str:
     earlier_names = [old for old, new in RENAMED_MODULES.items() if new == name]
     earlier_names += [f"{old}.{last}" for old, places in SPLIT_PACKAGES.items() if package in places]
     return original_name(earlier_names[0]) if earlier_names else name
+
+
+def original_module(module: str, name: str) -> str:
+    """Returns the first name of the module that first had a class or function."""
+    return original_name(MOVED_DEFINITIONS.get(f"{module}.{name}", module))
 
 
 class _AliasLoader:

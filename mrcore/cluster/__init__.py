@@ -1,6 +1,7 @@
-"""What machines need to agree on causes, state and places without one that knows everything.
+"""A library of protocols, which does no I/O. The running cluster, which uses them, is :mod:`mrcore.distributed`.
 
-Nothing here reads a clock, a socket or a file. Each block can be used alone:
+With these protocols, machines agree on causes, state and places without one that knows everything. Nothing here reads a
+clock, a socket or a file. Each block can be used alone:
 
 >>> from mrcore.cluster import HybridClock
 >>> clock = HybridClock()

@@ -1,1 +1,4 @@
-"""Jobs on several machines: the driver, coordinator and worker of a cluster, and its Raft, PBFT, Dask and Ray hosts."""
+"""The running cluster, with its sockets and processes. The library of its protocols is :mod:`mrcore.cluster`.
+
+It has the driver, coordinator and worker of jobs on several machines, and their Raft, PBFT, Dask and Ray hosts.
+"""

@@ -36,8 +36,7 @@ if TYPE_CHECKING:
     from mrcore.base.urls import StoredObject
     from mrcore.engine.environment import TaskEnv
     from mrcore.engine.spec import TaskResult, TaskSpec
-    from mrcore.formats.parquet.parquet_footer import Footer, RowGroup
-    from mrcore.formats.row_form import Column
+    from mrcore.formats.parquet.parquet_footer import Footer, Leaf, RowGroup
     from mrcore.storage.stores.read_ahead import Range
 
 MARK = b"mrstaged"
@@ -89,14 +88,11 @@ def _ranges_of(spec: TaskSpec, *, is_columnar: bool) -> list[Range]:
 
 
 def expect_chunks(
-    one: StoredObject, footer: Footer, groups: Sequence[RowGroup], columns: Sequence[Column]
+    one: StoredObject, footer: Footer, groups: Sequence[RowGroup], leaves: Sequence[Leaf]
 ) -> contextlib.AbstractContextManager[None]:
     """Announces the chunks of some columns in row groups of a Parquet object."""
-    from mrcore.engine.scan.parquet_splits import leaves_under
-
     if one.size <= WHOLE_BYTES:
         return contextlib.nullcontext()
-    leaves = leaves_under(footer, columns)
     window = 2 * min([ahead.window for ahead in announced.get()], default=0)
     chunks = [[footer.chunk(group, leaf) for leaf in leaves] for group in groups]
     ranges = [[(one, chunk.start, chunk.start + chunk.size) for chunk in some] for some in chunks]

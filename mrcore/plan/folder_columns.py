@@ -12,7 +12,7 @@ import msgspec
 
 from mrcore.base.urls import is_url
 from mrcore.engine.expr.expressions import Col, Lit, literal_of
-from mrcore.engine.expr.pruning import UNKNOWN, may_be_true, may_fail, substituted
+from mrcore.engine.scan.pruning import UNKNOWN, may_be_true, may_fail, substituted
 from mrcore.errors import InputError, StoreUnavailableError, UsageError, shown
 from mrcore.formats.discovery.folders import columns_in, value_of
 from mrcore.formats.discovery.inputs import OUTPUT_MANIFEST

@@ -43,7 +43,6 @@ if TYPE_CHECKING:
     from mrcore.formats.row_form import Column, RowForm
     from mrcore.formats.text.line_order import LineOrder
     from mrcore.formats.text.text_options import TextOptions
-    from mrcore.plan.physical.subplans import Subplans
 
 T = TypeVar("T")
 
@@ -339,7 +338,8 @@ class Curate(Step, frozen=True, eq=False):
     """Removes, changes or reorders documents by a step of :mod:`mrcore.corpus.steps`."""
 
     step: Any
-    lower: Callable[[Node], Subplans]  # cuts the whole plan at such steps; the planner cannot import their package
+    # Cuts the whole plan at such steps, whose package the planner cannot import. Only lowering uses the result.
+    lower: Callable[[Node], Any]
     against: Node | None = None  # the reference documents
 
 
@@ -765,7 +765,7 @@ class CorpusEnd(End, frozen=True, eq=False):
     """Copies records or computes their statistics. The fields are as in :class:`Curate`."""
 
     step: Any
-    lower: Callable[[Node], Subplans]
+    lower: Callable[[Node], Any]
 
 
 class Size(End, frozen=True, eq=False):

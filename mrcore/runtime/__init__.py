@@ -1,1 +1,1 @@
-"""Runs one batch job: its stages, sinks, progress and trace."""
+"""The driver side of a batch job: its stages, sinks, progress and trace. The worker side is :mod:`mrcore.engine`."""

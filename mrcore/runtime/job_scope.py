@@ -24,7 +24,7 @@ from mrcore.resources import make_stack
 from mrcore.runtime.consumed_input import consume_standard_input
 from mrcore.runtime.sinks.group import resumable
 from mrcore.runtime.sinks.spelling import COMMAND
-from mrcore.runtime.stages.step_numbers import KeptSteps
+from mrcore.runtime.step_numbers import KeptSteps
 from mrcore.runtime.trace.context import names_collector
 from mrcore.storage.inputs.remote_files import find_remote
 from mrcore.storage.intermediate.budget import RAISE, DiskBudget

@@ -8,6 +8,7 @@ import pytest
 import mrcore as mr
 from mrcore import moved
 from mrcore.engine.functions import elements, row_functions
+from mrcore.engine.udf.installed import LibraryModules
 from mrcore.streaming.operators import row_windows
 
 
@@ -28,6 +29,20 @@ def test_a_renamed_or_merged_module_is_the_one_of_today():
     for old, new in (moved.RENAMED_MODULES | moved.MERGED_MODULES).items():
         if old not in moved.SPLIT_PACKAGES:
             assert importlib.import_module(old) is importlib.import_module(new)
+
+
+def test_a_moved_class_keeps_its_old_module_in_pickles_and_fingerprints():
+    for dotted_name, old_module in moved.MOVED_DEFINITIONS.items():
+        module, _, name = dotted_name.rpartition(".")
+        today = getattr(importlib.import_module(module), name)
+        assert pickle.loads(f"c{old_module}\n{name}\n.".encode()) is today
+        assert LibraryModules().place(today)[:2] == (moved.original_name(old_module), name)
+
+
+def test_each_module_has_one_first_name():
+    """A module that goes back to an earlier name would send ``original_name`` round in a circle."""
+    for old, new in moved.RENAMED_MODULES.items():
+        assert moved.original_name(new) == moved.original_name(old)
 
 
 def test_a_package_that_is_gone_has_its_names_and_its_modules():

@@ -1,1 +1,1 @@
-"""Column expressions: their types, their evaluation, and pruning by statistics."""
+"""Column expressions: their types, and their evaluation in Python."""

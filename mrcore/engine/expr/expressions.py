@@ -28,7 +28,6 @@ from xxhash import xxh3_64_hexdigest
 from mrcore.base.tuples import NamedTuple
 from mrcore.engine.expr import json_values
 from mrcore.engine.expr.conversions import CONVERSIONS, failures_of, parser_of, report_failures
-from mrcore.engine.expr.refused_value import RefusedValue
 from mrcore.engine.expr.wide_values import ARITHMETIC, WIDEN, widen
 from mrcore.errors import UsageError
 from mrcore.kernels.text.unicode import change_case
@@ -72,6 +71,13 @@ ANNOTATE = "dt.annotate"
 ON_CELLS = "cells.typed"
 """The operation that gives its first argument in the type that the second one names, which may be one of cells. The
 kernels compute all calls inside it, also those that are not ``native``; see :mod:`mrcore.plan.rewrite.cells`."""
+
+
+class RefusedValue(OverflowError):
+    """An operation that Python computes, such as a strict conversion, does not take a value.
+
+    The fault is the data's, and the text says all. As with an overflow, a job may be allowed to skip the row.
+    """
 
 
 class Col(msgspec.Struct, frozen=True, array_like=True, tag="col"):

@@ -9,10 +9,10 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from mrcore.engine.expr.expressions import Call, Expression, Lit, Operation
-from mrcore.engine.spec import KeyExtraction
 from mrcore.engine.text.keys import folded_stop_words, folding_of
 from mrcore.engine.text.splitter import splitter
 from mrcore.errors import UsageError
+from mrcore.formats.text.key_extraction import KeyExtraction
 from mrcore.formats.text.token_counts import named_counter
 from mrcore.kernels.expr.text_functions import CUT_CHARACTER
 from mrcore.kernels.text.unicode import FOLD_DOTTED_I

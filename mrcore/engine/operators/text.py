@@ -6,7 +6,7 @@ import msgspec
 from xxhash import xxh3_64_hexdigest
 
 from mrcore.engine.operators import Operator
-from mrcore.engine.spec import KeyExtraction
+from mrcore.formats.text.key_extraction import KeyExtraction
 
 
 class Tokenize(Operator, msgspec.Struct, frozen=True, array_like=True, tag="tokenize"):

@@ -1,1 +1,1 @@
-"""Map and reduce tasks that call Python functions."""
+"""Calls users' Python functions in tasks: feeds them, guards them, fingerprints them, and collects their output."""

@@ -16,7 +16,7 @@ from typing import Any
 
 from mrcore.base.findings import Kind, report
 from mrcore.base.terminal import escape_controls
-from mrcore.engine.expr.refused_value import RefusedValue
+from mrcore.engine.expr.expressions import RefusedValue
 from mrcore.engine.interruption import Interrupted, take_no_notice
 from mrcore.errors import BadRecordError, BudgetError, DiskFullError, MrcoreError, UserCodeError, plain_text, shown
 from mrcore.kernels.base.memory import others_limit

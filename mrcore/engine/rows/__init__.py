@@ -1,1 +1,1 @@
-"""Native tasks over rows: filters, projections, grouping and output."""
+"""What native tasks do with rows: the pipeline of their steps, joins with broadcast tables, and grouping."""

@@ -272,7 +272,7 @@ class ParquetReader:
             return contextlib.nullcontext()
         from mrcore.engine.store_tasks import expect_chunks
 
-        return expect_chunks(one, footer, [piece.group for piece in pieces], self._wanted)
+        return expect_chunks(one, footer, [piece.group for piece in pieces], leaves_under(footer, self._wanted))
 
     def _leaves_of(self, footer: Footer) -> list[Leaf | None] | str:
         return AS_BATCHES if self._source.whole and self._source.as_batches else leaves_of(footer, self._wanted)

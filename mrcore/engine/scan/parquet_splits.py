@@ -14,7 +14,7 @@ import itertools
 from mrcore.base.tuples import NamedTuple
 from mrcore.engine.expr.expressions import columns_in
 from mrcore.engine.expr.predicates import conjuncts
-from mrcore.engine.expr.pruning import may_be_true
+from mrcore.engine.scan.pruning import may_be_true
 from mrcore.kernels.values.columns import BATCH
 
 TYPE_CHECKING = False

@@ -22,9 +22,9 @@ from typing import NamedTuple
 from mrcore.engine.expr.expression_types import typed
 from mrcore.engine.expr.expressions import LET, Call, Col, Expression, Lit, columns_in, compact, fold
 from mrcore.engine.expr.predicates import conjunction, conjuncts
-from mrcore.engine.expr.pruning import is_always_true, renamed
 from mrcore.engine.operators.row_spec import Lookup, Select, Where, prune, take_step
 from mrcore.engine.operators.row_steps import CompiledSteps, RowProgram
+from mrcore.engine.scan.pruning import is_always_true, renamed
 from mrcore.formats.parquet.parquet_statistics import counts_of
 from mrcore.formats.row_form import PLAIN_TYPES, Column
 from mrcore.kernels.formats.scan_filter import Condition, Filter

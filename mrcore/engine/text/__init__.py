@@ -1,1 +1,1 @@
-"""Native map and reduce tasks over text: tokenizing, counting and indexing."""
+"""Cuts text into keys (``keys``, the tokenizer), and counts them (``combiner``)."""

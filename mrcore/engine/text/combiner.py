@@ -32,7 +32,7 @@ if TYPE_CHECKING:
 
     from typing_extensions import Buffer
 
-    from mrcore.engine.spec import Buckets
+    from mrcore.kernels.shuffle.distribute import Buckets
 
 TABLE_BYTES = 32 << 20  # a larger table loses more by cache misses than it gains by combining
 BUFFER_BYTES = 144 << 20  # holds a default split of distinct tokens; a larger buffer would only touch more fresh memory

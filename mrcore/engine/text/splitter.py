@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
     from typing_extensions import Buffer
 
-    from mrcore.engine.spec import KeyExtraction
+    from mrcore.formats.text.key_extraction import KeyExtraction
 
 _ASCII_WORDS = re.compile(rb"[A-Za-z0-9_]+").findall
 

@@ -1,1 +1,1 @@
-"""User-defined functions: pickling, fingerprints, job files, and the guard around their calls."""
+"""Brings users' functions to the workers: pickling by value, job files, and the modules that they import."""

@@ -12,7 +12,7 @@ import sys
 import types
 from typing import Any
 
-from mrcore.moved import original_name
+from mrcore.moved import original_module
 
 _LIBRARY_FOLDERS = {"site-packages", "dist-packages"}
 _PYTHON_FOLDER = os.path.dirname(os.__file__) + os.sep
@@ -51,7 +51,7 @@ class LibraryModules:
             return None
         if isinstance(value, types.FunctionType) and self.version(value.__globals__.get("__name__")) is None:
             return None  # a user's function, with the name of the one that it wraps or replaces
-        return (original_name(module), name, version) if _found(module, name) is value else None
+        return (original_module(module, name), name, version) if _found(module, name) is value else None
 
 
 def is_installed(path: str | None) -> bool:

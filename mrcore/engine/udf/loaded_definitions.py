@@ -14,7 +14,16 @@ from mrcore.engine.udf.user_main import forget_main, keep_main
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.engine.python.task_globals import InitialState
+    from typing import Protocol
+
+    class InitialState(Protocol):
+        """What a ``teardown`` reaches, as it was before a task; see :mod:`mrcore.engine.python.task_globals`."""
+
+        teardown: Any
+
+        def would_be_emitted(self) -> bool: ...
+
+        def restore(self) -> None: ...
 
 
 class LoadedDefinitions:

@@ -1,12 +1,13 @@
 from collections.abc import Iterator
-from typing import Protocol
+from typing import Protocol, type_check_only
 
 from typing_extensions import Buffer
 
 from mrcore.kernels.shuffle.line_key import LineKeys
 from mrcore.kernels.shuffle.table import CountTable
 
-class _Buckets(Protocol):
+@type_check_only
+class Buckets(Protocol):
     @property
     def splitters(self) -> tuple[bytes, ...]: ...
 
@@ -22,7 +23,7 @@ class Distributor:
     def __init__(
         self,
         bytes_max: int,
-        buckets: _Buckets,
+        buckets: Buckets,
         *,
         tokenizer: str = "whitespace",
         lower: bool = False,

@@ -20,7 +20,6 @@ from mrcore.plan.rewrite.output_types import with_output_types
 from mrcore.plan.schemas import NO_COLUMNS, TIMEDELTA
 from mrcore.runtime.sinks.base import Unresumed
 from mrcore.runtime.sinks.spelling import PYTHON
-from mrcore.runtime.stages import runner
 from mrcore.storage.intermediate.owned_folder import OwnedFolder
 from mrcore.storage.intermediate.workdir import WorkDir, temporary
 from mrcore.storage.outputs.partfile import copy_part
@@ -34,6 +33,8 @@ if TYPE_CHECKING:
     from mrcore.plan.nodes import Node
     from mrcore.runtime.sinks.base import FileId
     from mrcore.runtime.skipped import Skipped
+
+QUIET_OBJECT_ROWS_MAX = 1_000_000  # that may become a table of Python objects without a note; they take some seconds
 
 
 def table_end(rows: Node, columns: Sequence[Column], *, plain_types: bool) -> Write | None:
@@ -60,7 +61,7 @@ def table_end(rows: Node, columns: Sequence[Column], *, plain_types: bool) -> Wr
 
 def table_of_objects(rows: Sequence[Any], columns: Sequence[Column]) -> Any:
     """Returns the table of rows for which :func:`table_end` has no end. A note says so if they are many."""
-    if len(rows) > runner.QUIET_PYTHON_ROWS_MAX:
+    if len(rows) > QUIET_OBJECT_ROWS_MAX:
         names = [column.name for column in columns if column.type not in PLAIN_TYPES or column.unseen]
         note(
             f"the table was built of Python objects, which is many times slower, because only they tell the types of "

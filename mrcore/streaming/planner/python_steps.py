@@ -6,9 +6,9 @@ import functools
 from typing import Any
 
 from mrcore.engine.column_names import TIMES
-from mrcore.engine.expr.pruning import may_fail
 from mrcore.engine.functions import python_step
 from mrcore.engine.operators.row_spec import Clock, RowStep, Select, TooLate, Where, is_native_step
+from mrcore.engine.scan.pruning import may_fail
 from mrcore.errors import UsageError
 from mrcore.plan import nodes
 from mrcore.plan.explain import show_node

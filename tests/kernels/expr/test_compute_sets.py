@@ -14,10 +14,10 @@ import pytest
 import mrcore as mr
 from mrcore.engine.expr.expression_types import typed
 from mrcore.engine.expr.expressions import LET, SHOWN_WHOLE, Call, Col, Expression, function_of, show
-from mrcore.engine.expr.pruning import may_be_true
 from mrcore.engine.functions.row_functions import json_row
 from mrcore.engine.operators.row_spec import Select, Where
 from mrcore.engine.operators.row_steps import RowProgram
+from mrcore.engine.scan.pruning import may_be_true
 from mrcore.formats.row_form import Column
 from mrcore.formats.schemas.column_ranges import Range
 from mrcore.kernels.base.memory import mapped_bytes

@@ -15,6 +15,7 @@ LOOK_BEHIND = r"(?<=w)(\d+)"
 @pytest.fixture
 def notes(monkeypatch, capsys):
     monkeypatch.setattr(runner, "QUIET_PYTHON_ROWS_MAX", 1500)
+    monkeypatch.setattr("mrcore.runtime.sinks.table.QUIET_OBJECT_ROWS_MAX", 1500)
     return lambda: [line for line in capsys.readouterr().err.splitlines() if "ran in Python" in line]
 
 

@@ -16,7 +16,7 @@ from mrcore.plan.physical import sizing
 from mrcore.runtime.job_control import JobControl
 from mrcore.runtime.stages import joined_parts
 from mrcore.runtime.stages.stage_steps import StageSteps
-from mrcore.runtime.stages.step_numbers import KeptSteps
+from mrcore.runtime.step_numbers import KeptSteps
 from mrcore.stages.operators import divided_splits
 
 HERE = mr.Inline()

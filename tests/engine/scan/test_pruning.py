@@ -17,8 +17,8 @@ from hypothesis import strategies as st
 import mrcore as mr
 from mrcore.engine.expr.expression_types import typed
 from mrcore.engine.expr.expressions import Call, Col, Expression, Lit, function_of
-from mrcore.engine.expr.pruning import conditions_of, may_be_true
 from mrcore.engine.operators.row_spec import Select, Where
+from mrcore.engine.scan.pruning import conditions_of, may_be_true
 from mrcore.formats.parquet.parquet_footer import Footer
 from mrcore.formats.row_form import Column
 from mrcore.formats.schemas.column_ranges import Range
