@@ -538,7 +538,7 @@ class NumberOnly(msgspec.Struct, frozen=True, array_like=True, tag="number"):
 
 
 Source = TextSource | ElementSource | RowSource | RunSource
-Operator = (
+TaskKind = (
     CountKeys
     | IndexKeys
     | SortLines
@@ -574,7 +574,7 @@ class TaskSpec(msgspec.Struct, frozen=True):
 
     task: int
     source: Source
-    operators: tuple[Operator, ...]  # one, or functions and what groups their rows
+    operators: tuple[TaskKind, ...]  # one, or functions and what groups their rows
     target: Target
     memory: int
     sync: bool = True
@@ -583,7 +583,7 @@ class TaskSpec(msgspec.Struct, frozen=True):
     upload: str = ""
 
     @property
-    def operator(self) -> Operator:
+    def operator(self) -> TaskKind:
         """The task's first operator."""
         return self.operators[0]
 

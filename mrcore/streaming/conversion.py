@@ -134,7 +134,7 @@ def _operators_of(old: _Program, steps: str) -> Iterator[Any]:
     yield graph.Source(name=_SOURCE, rows=old.source and replace(old.source, steps=()), raw=old.raw)
     given = Input(_SOURCE, () if old.source is None else old.source.steps)
     calls = stateful_calls(steps)
-    made: list[graph.Operator] = []
+    made: list[graph.OperatorSpec] = []
     if isinstance(old, _Groups):
         given = _add_aggregate(made, old, _SOURCE)
     elif isinstance(old, _Python) and old.native is not None:
@@ -152,7 +152,7 @@ def _operators_of(old: _Program, steps: str) -> Iterator[Any]:
         )
 
 
-def _add_aggregate(made: list[graph.Operator], old: _Groups, origin: str) -> Input:
+def _add_aggregate(made: list[graph.OperatorSpec], old: _Groups, origin: str) -> Input:
     """Adds the operators of native groups, and returns the input of their sink."""
     assert old.source is not None
     steps = old.source.steps
@@ -174,7 +174,7 @@ def _add_aggregate(made: list[graph.Operator], old: _Groups, origin: str) -> Inp
     return Input(made[-1].name)
 
 
-def _reader_of(old: _Program, given: Input, calls: tuple[str, ...]) -> graph.Operator:
+def _reader_of(old: _Program, given: Input, calls: tuple[str, ...]) -> graph.OperatorSpec:
     """Returns the operator that makes lines of what is read. Only its steps say what a program of functions did."""
     if isinstance(old, _Count):
         return graph.Count(name=_CHANGES, inputs=(given,), keys=old.keys, least=old.least)

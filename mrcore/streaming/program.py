@@ -91,14 +91,14 @@ class Input(msgspec.Struct, frozen=True):
     delay: int = 0
 
 
-class Operator(msgspec.Struct, frozen=True, kw_only=True):
+class OperatorSpec(msgspec.Struct, frozen=True, kw_only=True):
     """The base class. An upgrade finds the state of an operator by its name."""
 
     name: str
     inputs: tuple[Input, ...] = ()
 
 
-class Source(Operator, frozen=True, tag="source"):
+class Source(OperatorSpec, frozen=True, tag="source"):
     """Reads partitions, all of which have one clock.
 
     Attributes:
@@ -117,7 +117,7 @@ class Source(Operator, frozen=True, tag="source"):
         return f"distinct {self.number + 1}" if self.number else "distinct"
 
 
-class Functions(Operator, frozen=True, tag="functions"):
+class Functions(OperatorSpec, frozen=True, tag="functions"):
     """Runs Python functions on each element of its one input.
 
     Attributes:
@@ -127,7 +127,7 @@ class Functions(Operator, frozen=True, tag="functions"):
     columns: tuple[Column, ...] | None = None
 
 
-class Aggregate(Operator, frozen=True, tag="aggregate"):
+class Aggregate(OperatorSpec, frozen=True, tag="aggregate"):
     """Groups rows in native code. With several inputs, the rows of all have the same columns.
 
     Attributes:
@@ -171,7 +171,7 @@ class Aggregate(Operator, frozen=True, tag="aggregate"):
         return Grouping(columns_after(columns, (self.windows,)), key, self.aggregates)
 
 
-class Count(Operator, frozen=True, tag="count"):
+class Count(OperatorSpec, frozen=True, tag="count"):
     """Gives the line of each key in text whose number has changed, unless that is less than ``least``."""
 
     keys: KeyExtraction
@@ -182,7 +182,7 @@ PYTHON_WINDOWS = "windows"
 """The kind of an operator that only mrcore 0.9.0 ran. A stream that goes on replaces it with an aggregate."""
 
 
-class PythonAggregate(Operator, frozen=True, tag="python aggregate"):
+class PythonAggregate(OperatorSpec, frozen=True, tag="python aggregate"):
     """Keeps state of a source's elements by Python functions, and gives the lines of a sink.
 
     Attributes:
@@ -195,13 +195,13 @@ class PythonAggregate(Operator, frozen=True, tag="python aggregate"):
     calls: tuple[str, ...] = ()
 
 
-class Keyed(Operator, frozen=True, tag="keyed"):
+class Keyed(OperatorSpec, frozen=True, tag="keyed"):
     """Takes the rows of each key in the order of their times."""
 
     step: AnyKeyedStep
 
 
-class Sink(Operator, frozen=True, tag="sink"):
+class Sink(OperatorSpec, frozen=True, tag="sink"):
     """Writes rows for some ends of the stream. Each input has files of its own."""
 
     output: Output
@@ -222,7 +222,7 @@ class Program(msgspec.Struct, frozen=True, dict=True, tag="graph"):
     functions: str = ""
 
     @functools.cached_property
-    def named(self) -> dict[str, Operator]:
+    def named(self) -> dict[str, OperatorSpec]:
         """The operators by their names."""
         return {operator.name: operator for operator in self.operators}
 
@@ -314,7 +314,7 @@ class Program(msgspec.Struct, frozen=True, dict=True, tag="graph"):
                     return given, step
         return None
 
-    def adds_rows(self, operator: Operator, given: Input) -> bool:
+    def adds_rows(self, operator: OperatorSpec, given: Input) -> bool:
         """Whether an input of an aggregate needs other numbers for its rows than those of their records."""
         if not isinstance(operator, Aggregate) or not operator.is_order_sensitive or not self.source_of(given):
             return False

@@ -10,7 +10,7 @@ from mrcore.windowing.times import show_duration
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.engine.operators.row_spec import Windows
-    from mrcore.streaming.program import Operator, Program, Source, Stateful
+    from mrcore.streaming.program import OperatorSpec, Program, Source, Stateful
 
 Description = dict[str, str]
 """Values by subject. Two operators with equal descriptions can take over each other's state."""
@@ -31,7 +31,7 @@ def differences(old: Description, new: Description) -> list[str]:
     return [f"{subject}: {old.get(subject) or 'nothing'} -> {new.get(subject) or 'nothing'}" for subject in changed]
 
 
-def retyped_columns(old: Operator | None, new: Operator | None) -> str:
+def retyped_columns(old: OperatorSpec | None, new: OperatorSpec | None) -> str:
     """Returns the columns of a keyed operator's rows that have another type now, as text; empty if there are none."""
     if not isinstance(old, Keyed) or not isinstance(new, Keyed):
         return ""

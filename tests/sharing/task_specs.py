@@ -24,7 +24,7 @@ from mrcore.engine.task import run_task
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.engine.spec import Code, Elements, Operator, Source, Span, Target, TaskResult
+    from mrcore.engine.spec import Code, Elements, Source, Span, Target, TaskKind, TaskResult
     from mrcore.storage.intermediate.budget import DiskBudget
 
 MEMORY = 64 << 20
@@ -45,7 +45,7 @@ def map_spec(
     samples: bool = False,
 ) -> TaskSpec:
     """Counts the keys of some text, or brings them together with their files, or sketches them."""
-    operator: Operator = IndexKeys() if index else CountKeys()
+    operator: TaskKind = IndexKeys() if index else CountKeys()
     target: Target = SketchWrite() if sketch else ShuffleWrite(partitions, splitters, samples)
     return TaskSpec(task, TextSource(spans, keys), (operator,), target, memory, sync=False)
 
@@ -62,7 +62,7 @@ def reduce_spec(
     is_result: bool = False,
 ) -> TaskSpec:
     """Merges a partition of counted keys; with ``documents`` one of an index."""
-    operator: Operator = IndexKeys(counts, documents) if documents else CountKeys(least)
+    operator: TaskKind = IndexKeys(counts, documents) if documents else CountKeys(least)
     target: Target = NumberOnly() if number else PartWrite(top=top, is_result=is_result)
     return TaskSpec(task, RunSource(), (operator,), target, memory, sync=False)
 

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 ROW_BITS = 40  # of the number of a row in its partition, as of mrcore.kernels.streaming.windows.Numbers
 
 
-class Operator:
+class StatefulOperator:
     """Takes rows at any time, and makes rows at the end of an epoch.
 
     Several workers may have rows of the same key. At the end of an epoch each one closes its part, and the records of a

@@ -183,7 +183,7 @@ class FedRows:
         self._forward(batch, *(divmod(number, 1 << ROW_BITS) if self._numbers_rows else self._place))
 
     def write(self, path: bytes) -> list[StateRun]:
-        """See :class:`mrcore.streaming.operators.base.Operator`, as for the next method."""
+        """See :class:`mrcore.streaming.operators.base.StatefulOperator`, as for the next method."""
         return write_count(path, self.surplus)
 
     def restore(self, path: bytes, segment: int, watermark: int) -> None:

@@ -38,7 +38,7 @@ if TYPE_CHECKING:
     from mrcore.engine.spec import RowSource
     from mrcore.kernels.join.lookup import LookupTable
     from mrcore.storage.epochs.epoch_records import StateRun
-    from mrcore.streaming.operators.base import Operator, Take
+    from mrcore.streaming.operators.base import StatefulOperator, Take
 
     Functions = Mapping[str, Any]
     """What operators call, by their names: functions of the user, and those that do what native code cannot."""
@@ -63,7 +63,7 @@ class Sink(Protocol):
 
 
 class State(Protocol):
-    """Has a part of a checkpoint; see :class:`mrcore.streaming.operators.base.Operator`."""
+    """Has a part of a checkpoint; see :class:`mrcore.streaming.operators.base.StatefulOperator`."""
 
     def write(self, path: bytes) -> Iterable[StateRun | None]: ...
 
@@ -100,7 +100,7 @@ class OperatorGraph:
         self._lines: list[PassedLines] = []
         self._later_clocks: list[Any] = []  # that give the rows of operators new times
         self.entries = {source.number: SourceEntry(source, program) for source in program.sources}
-        self.stateful: dict[str, Operator] = {}
+        self.stateful: dict[str, StatefulOperator] = {}
         self.states: dict[str, State] = {}
         self.fed: dict[str, FedRows] = {}
         self.watermarks = dict.fromkeys([operator.name for operator in program.stateful], TIME_MIN)
@@ -190,7 +190,7 @@ class OperatorGraph:
 
     # ---- building
 
-    def _connect(self, operator: spec.Operator, number: int, take: Take) -> None:
+    def _connect(self, operator: spec.OperatorSpec, number: int, take: Take) -> None:
         """Has the rows of an input go through its steps to a function."""
         given = operator.inputs[number]
         if operator.name in self.taken:
@@ -234,7 +234,7 @@ class OperatorGraph:
         assert isinstance(source, spec.Source)
         return None if source.rows is None else replace(source.rows, steps=given.steps)
 
-    def _with_rows_read(self, operator: spec.Operator) -> Any:
+    def _with_rows_read(self, operator: spec.OperatorSpec) -> Any:
         functions = self._functions[operator.name]
         return functions._replace(reading=functions.reading._replace(source=self._rows_read(operator.inputs[0])))
 
@@ -259,7 +259,7 @@ class OperatorGraph:
         self.states[operator.name] = fed
         self._read_by(given, fed)
 
-    def _add_stateful(self, operator: spec.Stateful) -> Operator:
+    def _add_stateful(self, operator: spec.Stateful) -> StatefulOperator:
         share = len(self._program.stateful)
         whole = self._memory // 2 - self._ids_memory
         memory = min(whole, max(LEAST_BYTES, (whole - RESERVED_BYTES) * 5 // 4))
@@ -276,7 +276,7 @@ class OperatorGraph:
         self._note_clock(operator.inputs[0], made.clock)
         return made
 
-    def _add_keyed(self, operator: spec.Keyed, memory: int) -> Operator:
+    def _add_keyed(self, operator: spec.Keyed, memory: int) -> StatefulOperator:
         from mrcore.streaming.operators.keyed import KeyedRows
 
         columns = [self._program.columns_in(given) for given in operator.inputs]
@@ -285,7 +285,7 @@ class OperatorGraph:
             self._connect(operator, number, functools.partial(keyed.take_input, number))
         return keyed
 
-    def _add_aggregate(self, operator: spec.Aggregate, memory: int) -> Operator:
+    def _add_aggregate(self, operator: spec.Aggregate, memory: int) -> StatefulOperator:
         """An aggregate runs the steps of a single input itself, because its kernel can then be fused with the clock."""
         from mrcore.streaming.operators.native_sessions import NativeSessions
         from mrcore.streaming.operators.native_windows import NativeWindows
@@ -318,7 +318,7 @@ class OperatorGraph:
             self._connect(operator, number, made.take)
         return made
 
-    def _python_aggregate(self, operator: spec.Count | spec.PythonAggregate, memory: int) -> Operator:
+    def _python_aggregate(self, operator: spec.Count | spec.PythonAggregate, memory: int) -> StatefulOperator:
         if isinstance(operator, spec.Count):
             from mrcore.streaming.operators.running_counts import RunningCounts
 

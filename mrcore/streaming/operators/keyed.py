@@ -16,7 +16,7 @@ from mrcore.engine.keyed import operators
 from mrcore.engine.keyed.runs import ARRIVED, TIMERS, RunFile, RunFolder
 from mrcore.engine.keyed.stores import BLOCK_BYTES
 from mrcore.kernels.streaming.sorted_records import divide_by_hash
-from mrcore.streaming.operators.base import ROW_BITS, Operator
+from mrcore.streaming.operators.base import ROW_BITS, StatefulOperator
 from mrcore.streaming.state.sorted_runs import SpillPaths, begun
 from mrcore.streaming.worker import bad_rows
 from mrcore.windowing.times import TIME_MAX, TIME_MIN
@@ -34,8 +34,8 @@ if TYPE_CHECKING:
     from mrcore.storage.epochs.epoch_records import StateRun
 
 
-class KeyedRows(Operator):
-    """The operator; see :class:`mrcore.streaming.operators.base.Operator`.
+class KeyedRows(StatefulOperator):
+    """The operator; see :class:`mrcore.streaming.operators.base.StatefulOperator`.
 
     Args:
         function: the user's :class:`mrcore.KeyedProcess`, if the step has one.

@@ -21,7 +21,7 @@ from mrcore.kernels.python.chain import Sink
 from mrcore.kernels.python.groups import read_groups
 from mrcore.kernels.shuffle.merge import Merge
 from mrcore.storage.intermediate.runfile import BLOCK_SIZE
-from mrcore.streaming.operators.base import Operator
+from mrcore.streaming.operators.base import StatefulOperator
 from mrcore.streaming.operators.element_input import ElementInput, Reading
 from mrcore.streaming.state.changes import Changes
 from mrcore.streaming.state.running_values import VALUES, RunningValues, record_of
@@ -71,8 +71,8 @@ class LateFunctions(NamedTuple):
     line: Callable[[Any], bytes]
 
 
-class LateSessionRows(Operator):
-    """The operator; see :class:`mrcore.streaming.operators.base.Operator`.
+class LateSessionRows(StatefulOperator):
+    """The operator; see :class:`mrcore.streaming.operators.base.StatefulOperator`.
 
     Args:
         memory: bytes that it may hold.

@@ -1,4 +1,4 @@
-"""Sessions and their groups, in native code; see :class:`mrcore.streaming.operators.base.Operator`."""
+"""Sessions and their groups, in native code; see :class:`mrcore.streaming.operators.base.StatefulOperator`."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from mrcore.engine.column_names import BOUNDS
 from mrcore.engine.operators import row_spec
 from mrcore.engine.rows.row_pipeline import RowPipeline
 from mrcore.errors import MrcoreError
-from mrcore.streaming.operators.base import Operator
+from mrcore.streaming.operators.base import StatefulOperator
 from mrcore.streaming.state.session_state import SessionState
 from mrcore.streaming.state.sorted_runs import run_of, runs_in, spill_path
 from mrcore.streaming.worker.pace import Pace
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from mrcore.streaming.program import Aggregate
 
 
-class NativeSessions(Operator):
+class NativeSessions(StatefulOperator):
     """The operator. Its arguments are as of :class:`mrcore.streaming.operators.native_windows.WindowedRows`."""
 
     keeps_keys = True
@@ -54,7 +54,7 @@ class NativeSessions(Operator):
 
     @property
     def due(self) -> int:
-        """See :class:`mrcore.streaming.operators.base.Operator`, as for the other methods.
+        """See :class:`mrcore.streaming.operators.base.StatefulOperator`, as for the other methods.
 
         A look takes as long as there are open sessions, so there is a rest behind it.
         """

@@ -1,4 +1,4 @@
-"""Windows of a fixed size and their groups, in native code; see :class:`mrcore.streaming.operators.base.Operator`."""
+"""Windows of a fixed size and their groups, in native code; see :class:`StatefulOperator`."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from mrcore.engine.rows.row_pipeline import RowPipeline
 from mrcore.errors import BudgetError, MrcoreError
 from mrcore.formats.row_form import Column
 from mrcore.kernels.streaming.windows import Numbers, Places
-from mrcore.streaming.operators.base import Operator
+from mrcore.streaming.operators.base import StatefulOperator
 from mrcore.streaming.state.sorted_runs import SpillPaths, spill_path
 from mrcore.streaming.state.window_state import WindowState
 from mrcore.windowing.lattice import Lattice
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from mrcore.streaming.program import Aggregate
 
 
-class WindowedRows(Operator):
+class WindowedRows(StatefulOperator):
     """The part of an operator that groups rows by window.
 
     Args:
@@ -71,7 +71,7 @@ class WindowedRows(Operator):
         return self._clock
 
     def take(self, batch: Columns, partition: int, first: int) -> None:
-        """See :class:`mrcore.streaming.operators.base.Operator`, as for the other method."""
+        """See :class:`mrcore.streaming.operators.base.StatefulOperator`, as for the other method."""
         try:
             for made in (batch,) if self._before is None else self._before.run(batch):
                 near = None if self._near is None else self._near.take(made)
@@ -124,7 +124,7 @@ class NativeWindows(WindowedRows):
 
     @property
     def due(self) -> int:
-        """See :class:`mrcore.streaming.operators.base.Operator`, as for the other methods."""
+        """See :class:`mrcore.streaming.operators.base.StatefulOperator`, as for the other methods."""
         return self._state.due
 
     def close(self, watermark: int, *, is_early: bool) -> Sequence[Iterable[Buffer]]:

@@ -1,4 +1,4 @@
-"""Groups without windows by Python functions; see :class:`mrcore.streaming.operators.base.Operator`.
+"""Groups without windows by Python functions; see :class:`mrcore.streaming.operators.base.StatefulOperator`.
 
 It does what native code does not: functions of the user, and aggregates that need all values of a group, such as a
 median. A group keeps the states of its aggregates for each partition, because the order of values may matter.
@@ -17,7 +17,7 @@ from mrcore.engine.rows.row_pipeline import RowPipeline
 from mrcore.errors import UserCodeError
 from mrcore.kernels.python.groups import read_groups
 from mrcore.kernels.values.columns import Columns
-from mrcore.streaming.operators.base import Operator
+from mrcore.streaming.operators.base import StatefulOperator
 from mrcore.streaming.state.changes import Changes
 from mrcore.streaming.state.running_values import VALUES, RunningValues, record_of
 from mrcore.streaming.state.state_file import read_state
@@ -55,7 +55,7 @@ class GroupFunctions(NamedTuple):
     line: Callable[[Any], bytes]
 
 
-class PythonGroups(Operator):
+class PythonGroups(StatefulOperator):
     """The operator of any such program.
 
     Args:
@@ -79,7 +79,7 @@ class PythonGroups(Operator):
         return self._pipeline.clock if self._has_clock else None
 
     def take(self, batch: Columns, partition: int, first: int) -> None:
-        """See :class:`mrcore.streaming.operators.base.Operator`, as for the other methods."""
+        """See :class:`mrcore.streaming.operators.base.StatefulOperator`, as for the other methods."""
         functions = self._functions
         groups = dict[bytes, list[Any]]()
         number = first

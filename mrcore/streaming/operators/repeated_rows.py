@@ -87,7 +87,7 @@ class KnownIds:
             ids.forget(watermark)
 
     def write(self, path: bytes) -> list[StateRun]:
-        """See :class:`mrcore.streaming.operators.base.Operator`, as for the next method."""
+        """See :class:`mrcore.streaming.operators.base.StatefulOperator`, as for the next method."""
         stem = os.path.splitext(path)[0]
         self._blocks = [one for one in self._blocks if one.greatest + self._within > self._closed]
         for number, block in enumerate(self._blocks):

@@ -6,7 +6,7 @@ from mrcore.engine.least_memory import combiner_least
 from mrcore.engine.text.combiner import Combiner, Scheme, TokenTooLong, UndecodableText
 from mrcore.engine.text.keys import KeyFeed, table_keys
 from mrcore.errors import BudgetError
-from mrcore.streaming.operators.base import Operator
+from mrcore.streaming.operators.base import StatefulOperator
 from mrcore.streaming.state.changes import Changes
 from mrcore.streaming.state.running_totals import RunningTotals
 
@@ -20,8 +20,8 @@ if TYPE_CHECKING:
     from mrcore.storage.epochs.epoch_records import StateRun
 
 
-class RunningCounts(Operator):
-    """The operator of a word count; see :class:`mrcore.streaming.operators.base.Operator`.
+class RunningCounts(StatefulOperator):
+    """The operator of a word count; see :class:`mrcore.streaming.operators.base.StatefulOperator`.
 
     The words of an epoch are counted as a map task counts them. So text costs as much as in a batch job, and each
     different word of an epoch is looked up once.
@@ -45,7 +45,7 @@ class RunningCounts(Operator):
         self._totals = RunningTotals(memory * 5 // 8, folder, least=least)
 
     def take(self, batch: memoryview, partition: int, first: int) -> None:
-        """See :class:`mrcore.streaming.operators.base.Operator`, as for the other methods."""
+        """See :class:`mrcore.streaming.operators.base.StatefulOperator`, as for the other methods."""
         self._feed.locate(first)
         try:
             self._feed.feed(batch, 0, len(batch), True)

@@ -11,7 +11,7 @@ from mrcore.errors import MrcoreError
 from mrcore.kernels.groupby.gather import GroupReader
 from mrcore.kernels.groupby.grouping import States
 from mrcore.kernels.streaming.windows import Numbers
-from mrcore.streaming.operators.base import Operator
+from mrcore.streaming.operators.base import StatefulOperator
 from mrcore.streaming.state.changes import Changes
 from mrcore.streaming.state.running_totals import RunningTotals
 
@@ -29,8 +29,8 @@ if TYPE_CHECKING:
     from mrcore.streaming.program import Aggregate
 
 
-class RunningGroups(Operator):
-    """The operator of groups whose aggregates have states; see :class:`mrcore.streaming.operators.base.Operator`.
+class RunningGroups(StatefulOperator):
+    """The operator of groups whose aggregates have states; see :class:`StatefulOperator`.
 
     The rows of an epoch are grouped as a map task groups them.
 
@@ -65,7 +65,7 @@ class RunningGroups(Operator):
         return self._pipeline.clock if self._has_clock else None
 
     def take(self, batch: Columns, partition: int, first: int) -> None:
-        """See :class:`mrcore.streaming.operators.base.Operator`, as for the other methods."""
+        """See :class:`mrcore.streaming.operators.base.StatefulOperator`, as for the other methods."""
         try:
             for made in self._pipeline.run(batch):
                 rows = made.rows

@@ -27,7 +27,7 @@ from mrcore.kernels.python.groups import read_groups, read_stored
 from mrcore.kernels.python.output import Output
 from mrcore.kernels.python.reduce import Reducer
 from mrcore.kernels.shuffle.merge import encode_bytes_record, put_before
-from mrcore.streaming.operators.base import Operator
+from mrcore.streaming.operators.base import StatefulOperator
 from mrcore.streaming.operators.element_input import ElementInput, Reading
 from mrcore.streaming.state.changes import Changes
 from mrcore.streaming.state.running_values import VALUES, RunningValues, blocks_of, record_of
@@ -64,8 +64,8 @@ class PairFunctions(NamedTuple):
     types: tuple[str, ...] = ()
 
 
-class RunningPairs(Operator):
-    """The operator of any such program; see :class:`mrcore.streaming.operators.base.Operator`.
+class RunningPairs(StatefulOperator):
+    """The operator of any such program; see :class:`mrcore.streaming.operators.base.StatefulOperator`.
 
     Args:
         memory: bytes that it may hold.
@@ -100,7 +100,7 @@ class RunningPairs(Operator):
     # ---- reading ------------------------------------------------------------------------------------
 
     def take(self, batch: Any, partition: int, first: int) -> None:
-        """See :class:`mrcore.streaming.operators.base.Operator`, as for the other methods."""
+        """See :class:`mrcore.streaming.operators.base.StatefulOperator`, as for the other methods."""
         place = (partition if self._has_order else 0).to_bytes(PLACE_BYTES, "big")
         if place != self._place:
             self._collect()

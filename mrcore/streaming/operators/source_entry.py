@@ -24,7 +24,8 @@ class SourceEntry:
     Each reader runs its own native steps, and so may have its own clock. All clocks of a source see the same rows.
 
     Attributes:
-        take: takes a batch of rows, or lines of text; see :meth:`mrcore.streaming.operators.base.Operator.take`.
+        take: takes a batch of rows, or lines of text; see
+            :meth:`mrcore.streaming.operators.base.StatefulOperator.take`.
         is_forked: whether it has several readers, so that one cannot stop before a row which another has taken.
     """
 

@@ -69,7 +69,7 @@ class WindowChanges(WindowedRows):
 
     @property
     def due(self) -> int:
-        """See :class:`mrcore.streaming.operators.base.Operator`, as for the other methods."""
+        """See :class:`mrcore.streaming.operators.base.StatefulOperator`, as for the other methods."""
         due = self._state.next_due if self._has_early else self._state.due
         return min(due, TIME_MAX if self._pace.rests else self._late.due)
 

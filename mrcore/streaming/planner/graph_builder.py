@@ -45,7 +45,7 @@ from mrcore.streaming.planner.python_steps import (
     trial_of,
 )
 from mrcore.streaming.planner.stream_reading import reading_of
-from mrcore.streaming.program import PANES, Aggregate, Functions, Input, Keyed, Operator, Program, functions_name
+from mrcore.streaming.program import PANES, Aggregate, Functions, Input, Keyed, OperatorSpec, Program, functions_name
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -132,7 +132,7 @@ class GraphBuilder:
         self.tables: dict[int, TableCode] = {}
         self._stored_program = stored
         self._has_fixed_types = has_fixed_types
-        self._operators: dict[str, Operator] = {}
+        self._operators: dict[str, OperatorSpec] = {}
         self._made: dict[object, list[Flow]] = {}  # the flows of operators, which all their readers share
         self._joins: dict[object, tuple[int, TableCode]] = {}  # the number and the whole table of each
         self._taken: dict[int, dict[str, str]] = {}  # by these numbers: what all readers of a join take of its table
@@ -151,7 +151,7 @@ class GraphBuilder:
         ]
         return (*[source.operator for source in self.sources.sources], *operators)
 
-    def add(self, operator: Operator, functions: Any = None) -> str:
+    def add(self, operator: OperatorSpec, functions: Any = None) -> str:
         """Adds an operator whose inputs are there, and returns its name."""
         self._operators[operator.name] = operator
         if functions is not None:
@@ -389,7 +389,7 @@ class GraphBuilder:
         groups: nodes.GroupBy,
         clocked: nodes.Clocked,
         between: list[Node],
-        stored: Operator | None,
+        stored: OperatorSpec | None,
     ) -> Flow:
         if any(isinstance(step, nodes.Explode) for step in between):
             raise UsageError("explode() behind with_time() needs a native stream: move it before with_time()")

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
     from mrcore.storage.epochs.epoch_records import Snapshot
     from mrcore.streaming.epochs.source_marks import SourceProgress
-    from mrcore.streaming.program import Operator, Program
+    from mrcore.streaming.program import OperatorSpec, Program
     from mrcore.streaming.runner.loop import StreamLoop, StreamProgress
     from mrcore.streaming.runner.meter import Totals
     from mrcore.streaming.runner.stored import StoredStream
@@ -155,7 +155,7 @@ def _own_watermark(number: int, progress: StreamProgress, sources: Sequence[Sour
     return min(awake) if awake else max([cut.watermark for cut in cuts], default=TIME_MIN)
 
 
-def _inputs_of(program: Program, operator: Operator) -> list[str]:
+def _inputs_of(program: Program, operator: OperatorSpec) -> list[str]:
     names = []
     for given in operator.inputs:
         origin = program.named[given.origin]
@@ -168,7 +168,7 @@ def _table_name(lookup: Lookup) -> str:
     return f"{TABLE} {lookup.side + 1}" if lookup.side else TABLE
 
 
-def _kind_of(operator: Operator) -> str:
+def _kind_of(operator: OperatorSpec) -> str:
     if isinstance(operator, Keyed):
         return operator.step.method
     if isinstance(operator, Aggregate):

@@ -224,7 +224,7 @@ class PaneTables:
     # ---- snapshots ------------------------------------------------------------------------------------
 
     def write(self, path: bytes) -> Iterator[StateRun | None]:
-        """Writes what has come since the last call; see :meth:`mrcore.streaming.operators.base.Operator.write`."""
+        """Writes what has come since the last call; see :meth:`StatefulOperator.write`."""
         self._finish_writing()
         for pane in self._panes.values():
             pane.set_aside(tables=True)

@@ -188,7 +188,7 @@ class WindowState:
             self._runs = [merged, *(run for run in self._runs if not run.is_empty)]
 
     def write(self, path: bytes) -> Iterator[StateRun | None]:
-        """Writes the state of all open windows; see :meth:`mrcore.streaming.operators.base.Operator.write`.
+        """Writes the state of all open windows; see :meth:`mrcore.streaming.operators.base.StatefulOperator.write`.
 
         Rows that came by pane are written in slices, and all others at once.
         """

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from typing_extensions import Buffer
 
     Divide = Callable[[Buffer, int], tuple[bytes, list[int]]]
-    """See :meth:`mrcore.streaming.operators.base.Operator.divide`."""
+    """See :meth:`mrcore.streaming.operators.base.StatefulOperator.divide`."""
 
 KEPT_BYTES = 16 << 20
 """A file that has grown larger gives its bytes back."""
@@ -29,7 +29,7 @@ KEPT_BYTES = 16 << 20
 Pieces = tuple[tuple[int, int], ...]
 """Places and sizes of blocks in the file of a worker. Their records are in order."""
 Strands = tuple[tuple[Pieces, ...], ...]
-"""What a worker has laid down for a part, by strand; see :meth:`mrcore.streaming.operators.base.Operator.close`."""
+"""What a worker has laid down for a part, by strand; see :meth:`StatefulOperator.close`."""
 
 
 class Laid(NamedTuple):

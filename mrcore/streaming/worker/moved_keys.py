@@ -15,11 +15,11 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
     from mrcore.storage.epochs.epoch_records import StateRun
-    from mrcore.streaming.operators.base import Operator
+    from mrcore.streaming.operators.base import StatefulOperator
 
 
 def move_keys(
-    runs: Sequence[StateRun], before: bytes, stem: bytes, part: int, parts: int, operator: Operator
+    runs: Sequence[StateRun], before: bytes, stem: bytes, part: int, parts: int, operator: StatefulOperator
 ) -> Iterator[tuple[bytes, StateRun]]:
     """Yields the paths of new runs with an operator's state of a part, each with the old run, in the order of these.
 
@@ -37,7 +37,7 @@ def move_keys(
                 os.unlink(path)
 
 
-def _copy(reader: RunReader, number: int, path: bytes, part: int, parts: int, operator: Operator) -> int:
+def _copy(reader: RunReader, number: int, path: bytes, part: int, parts: int, operator: StatefulOperator) -> int:
     """Copies the records of a part. Returns in how many segments they are: one, or none."""
     kind = reader.kind
     segment = reader.segment(number)

@@ -32,7 +32,7 @@ if TYPE_CHECKING:
 
     from mrcore.storage.epochs.epoch_records import Output, StateRun
     from mrcore.streaming.epochs.events import Close, Restore
-    from mrcore.streaming.operators.base import Operator
+    from mrcore.streaming.operators.base import StatefulOperator
     from mrcore.streaming.operators.graph import Functions
     from mrcore.streaming.program import Program
     from mrcore.streaming.worker.worker import Settings
@@ -79,10 +79,10 @@ class PartGraphs:
 
     @property
     def is_full(self) -> bool:
-        """See :attr:`mrcore.streaming.operators.base.Operator.is_full`."""
+        """See :attr:`mrcore.streaming.operators.base.StatefulOperator.is_full`."""
         return any(operator.is_full for operator in self._own.stateful.values())
 
-    def operator(self, name: str) -> Operator:
+    def operator(self, name: str) -> StatefulOperator:
         """Returns a stateful operator."""
         return self._own.stateful[name]
 
@@ -126,7 +126,7 @@ class PartGraphs:
         return outputs
 
     def close_operator(self, name: str, action: Close) -> list[Sequence[Iterable[Any]]]:
-        """Returns what :meth:`mrcore.streaming.operators.base.Operator.close` does in each graph."""
+        """Returns what :meth:`mrcore.streaming.operators.base.StatefulOperator.close` does in each graph."""
         return [graph.close(name, action.watermark, is_early=action.is_early) for graph in self._graphs.values()]
 
     def emit(self, name: str, epoch: int, part: int, closed: Sequence[Sequence[Iterable[Any]]]) -> list[Output]:
@@ -167,7 +167,7 @@ class PartGraphs:
     # ---- checkpoints
 
     def write(self, epoch: int) -> Iterator[StateRun | None]:
-        """Returns the runs of all operators; see :meth:`mrcore.streaming.operators.base.Operator.write`."""
+        """Returns the runs of all operators; see :meth:`mrcore.streaming.operators.base.StatefulOperator.write`."""
         written = []
         for part, graph in self._graphs.items():
             for number, (name, state) in enumerate(graph.states.items()):

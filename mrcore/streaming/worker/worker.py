@@ -204,7 +204,7 @@ class _Writing:
     """A snapshot that a worker writes in slices.
 
     Args:
-        runs: as :meth:`mrcore.streaming.operators.base.Operator.write` yields them.
+        runs: as :meth:`mrcore.streaming.operators.base.StatefulOperator.write` yields them.
     """
 
     def __init__(self, epoch: int, runs: Iterable[StateRun | None]) -> None:
