@@ -36,7 +36,8 @@ if TYPE_CHECKING:
     from mrcore.base.urls import StoredObject
     from mrcore.engine.environment import TaskEnv
     from mrcore.engine.spec import TaskResult, TaskSpec
-    from mrcore.formats.parquet.parquet_footer import Footer, Leaf, RowGroup
+    from mrcore.formats.parquet.parquet_footer import Footer, RowGroup
+    from mrcore.formats.parquet.parquet_schema import Leaf
     from mrcore.storage.stores.read_ahead import Range
 
 MARK = b"mrstaged"
