@@ -7,7 +7,7 @@ after a change of one Python file nothing is compiled. Nothing is compared by ti
 in too much rather than too little: a unit depends on each header whose name occurs in anything that it sees.
 
 Units are built in as many processes as there are processors, the longest first. Then all are linked into one
-shared object, from which ``mrcore/importing.py`` loads each kernel as a module of its own (PEP 489).
+shared object, from which ``mrcore/base/importing.py`` loads each kernel as a module of its own (PEP 489).
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The steps of exact and near deduplication; :mod:`mrcore.corpus.passes` describes their records.
+"""The steps of exact and near deduplication; :mod:`mrcore.stages.corpus.driver` describes their records.
 
 A function that takes :class:`mrcore.kernels.corpus.documents.Records` consumes them, and returns a tuple of counts.
 

@@ -1,6 +1,6 @@
 """A batch of the documents of a corpus: their records, their decoded texts, and the reasons for their removal.
 
-:mod:`mrcore.corpus.passes` describes the records that tasks exchange about them.
+:mod:`mrcore.stages.corpus.driver` describes the records that tasks exchange about them.
 
 JSON is not read by the parser of tables, which builds an index of a line, limits its size and refuses half a surrogate
 pair. The one here (``csrc/corpus/mr_document.h``) decodes the text as it scans.

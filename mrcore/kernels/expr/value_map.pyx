@@ -1,4 +1,4 @@
-"""Replaces the values that a dictionary has as keys; see :mod:`mrcore.engine.rows.value_maps`."""
+"""Replaces the values that a dictionary has as keys; see :mod:`mrcore.engine.operators.value_maps`."""
 from libc.string cimport memcmp, memcpy
 
 from mrcore.kernels.base._c cimport (

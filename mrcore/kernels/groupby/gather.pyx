@@ -38,7 +38,7 @@ cdef class Selection:
 
     Args:
         bytes_max: how much it may hold.
-        file: a :class:`mrcore.engine.rows.spilled_values.SpilledValues`, for groups that need more.
+        file: a :class:`mrcore.stages.aggregate.spilled_values.SpilledValues`, for groups that need more.
     """
 
     cdef mr_selection selection

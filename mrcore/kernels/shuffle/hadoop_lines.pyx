@@ -11,7 +11,7 @@ All text is whole lines that end in LF. In the sort buffer and in run files, a l
               | 1 byte* 0               text, whose bytes below LF are raised by one
               | 1 number                as ``mr_line_key`` writes it for ``sort -n``
 
-The options are the structs of :mod:`mrcore.hadoop.job`.
+The options are the structs of :mod:`mrcore.stages.hadoop.job`.
 """
 from libc.string cimport memchr, memcmp, memcpy, memset
 
@@ -231,7 +231,7 @@ cdef class LineSorter:
     """Adds lines to a sort buffer of values, in the partitions and the order of a job.
 
     Args:
-        job: a :class:`mrcore.hadoop.job.StreamingJob`.
+        job: a :class:`mrcore.stages.hadoop.job.StreamingJob`.
         split: how the program that writes the lines separates keys from values.
 
     Attributes:
