@@ -11,7 +11,7 @@ from mrcore.kernels.python.adder import AccumulatorTable, FloatAdder
 from mrcore.kernels.python.chain import Chain
 from mrcore.kernels.python.codec import TAG_INT, KeyCodec, ValueCodec
 from mrcore.kernels.python.pairs import PairWriter
-from mrcore.kernels.shuffle.radix import SortBuffer
+from mrcore.kernels.shuffle.sort_buffer import SortBuffer
 
 PAIRS = 200_000
 

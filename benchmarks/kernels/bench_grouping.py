@@ -11,7 +11,7 @@ import xxhash
 
 from mrcore.kernels.formats.csv import CsvReader
 from mrcore.kernels.groupby.grouping import GroupTable, SeriesTable, States
-from mrcore.kernels.shuffle.radix import SortBuffer
+from mrcore.kernels.shuffle.sort_buffer import SortBuffer
 from mrcore.kernels.values.columns import BATCH, Columns
 
 ROWS = 100 * BATCH

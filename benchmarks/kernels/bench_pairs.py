@@ -12,8 +12,8 @@ import pytest
 from mrcore.kernels.python.chain import Chain
 from mrcore.kernels.python.codec import TAG_INT, KeyCodec, ValueCodec
 from mrcore.kernels.python.pairs import PairWriter, RecordFeed
-from mrcore.kernels.shuffle.radix import SortBuffer
-from mrcore.kernels.shuffle.table import CountTable
+from mrcore.kernels.shuffle.combiner import CountTable
+from mrcore.kernels.shuffle.sort_buffer import SortBuffer
 
 WORDS = 100_000
 LINES = 10_000

@@ -6,7 +6,7 @@ that code.
 
 from __future__ import annotations
 
-from mrcore.kernels.shuffle.radix import bytes_min
+from mrcore.kernels.shuffle.sort_buffer import bytes_min
 
 MERGE_LEAST = 2 << 20
 COMBINER_LEAST = 4 << 20

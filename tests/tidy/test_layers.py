@@ -212,7 +212,7 @@ RULES: dict[Rule, dict[str, str]] = {  # each rule with sources that break it
     imports_go_downward: {
         "mrcore/storage/intermediate/runfile.py": "from mrcore.engine import spec",
         "mrcore/engine/window.py": "def f():\n    from mrcore.streaming.state import State",
-        "mrcore/kernels/shuffle/table.pyx": "from mrcore.storage.filesystem.files cimport reading",
+        "mrcore/kernels/shuffle/combiner.pyx": "from mrcore.storage.filesystem.files cimport reading",
         "mrcore/cluster/ring.py": "if TYPE_CHECKING:\n    from mrcore.wire.frames import FrameDecoder",
         "mrcore/errors.py": "import mrcore.kernels.base.cpu",
         "mrcore/runtime/driver.py": "from mrcore.runtime.streams.handle import StreamHandle",

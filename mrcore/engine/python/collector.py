@@ -27,8 +27,8 @@ from mrcore.kernels.python.chain import YieldError, elements_of_group
 from mrcore.kernels.python.codec import TAG_INT, KeyCodec, ValueCodec
 from mrcore.kernels.python.fold import Folder, fold_blocks
 from mrcore.kernels.python.pairs import PREFIX_BYTES, PairWriter
-from mrcore.kernels.shuffle.radix import SortBuffer, bytes_min
-from mrcore.kernels.shuffle.table import CountTable
+from mrcore.kernels.shuffle.combiner import CountTable
+from mrcore.kernels.shuffle.sort_buffer import SortBuffer, bytes_min
 from mrcore.storage.intermediate.runfile import BLOCK_SIZE
 
 TYPE_CHECKING = False

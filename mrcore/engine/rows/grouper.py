@@ -19,7 +19,7 @@ from mrcore.engine.operators.row_spec import Grouping
 from mrcore.engine.rows.group_layout import layout_of
 from mrcore.errors import BudgetError
 from mrcore.kernels.groupby.grouping import GroupTable, SeriesTable, States
-from mrcore.kernels.shuffle.radix import SortBuffer, bytes_min
+from mrcore.kernels.shuffle.sort_buffer import SortBuffer, bytes_min
 from mrcore.storage.intermediate.runfile import BLOCK_SIZE
 
 TYPE_CHECKING = False

@@ -24,7 +24,7 @@ from mrcore.engine.text.keys import border_tokenizer
 from mrcore.errors import CorruptionError, shown
 from mrcore.formats.csv.csv_header import Header, read_header
 from mrcore.formats.row_form import Csv
-from mrcore.kernels.shuffle.table import CountTable
+from mrcore.kernels.shuffle.combiner import CountTable
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

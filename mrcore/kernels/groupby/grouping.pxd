@@ -2,7 +2,7 @@ from mrcore.kernels.aggregates._c cimport mr_state_folder, mr_states
 from mrcore.kernels.base._c cimport uint64_t
 from mrcore.kernels.base.memory cimport Pages
 from mrcore.kernels.groupby cimport _c
-from mrcore.kernels.shuffle.radix cimport SortBuffer
+from mrcore.kernels.shuffle.sort_buffer cimport SortBuffer
 
 
 cdef class States:

@@ -1,7 +1,7 @@
 from collections.abc import Sequence
 from typing import Any
 
-from mrcore.kernels.shuffle.radix import SortBuffer
+from mrcore.kernels.shuffle.sort_buffer import SortBuffer
 from mrcore.kernels.values.columns import Columns
 
 KINDS: tuple[str, ...]

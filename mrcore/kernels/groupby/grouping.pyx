@@ -12,7 +12,7 @@ from mrcore.kernels.base._c cimport int64_t, uint8_t, uint32_t, uint64_t
 from mrcore.kernels.base.memory cimport Pages
 from mrcore.kernels.groupby cimport _c
 from mrcore.kernels.shuffle._c cimport MR_RADIX_CHUNK
-from mrcore.kernels.shuffle.radix cimport SortBuffer
+from mrcore.kernels.shuffle.sort_buffer cimport SortBuffer
 from mrcore.kernels.values._c cimport MR_ORDERED_INT, MR_ORDERED_NULL
 from mrcore.kernels.values.columns cimport Columns
 

@@ -5,8 +5,8 @@ from mrcore.kernels.base.memory cimport Pages, Scratch
 from mrcore.kernels.python.chain cimport Chain, Sink
 from mrcore.kernels.python.codec cimport KeyCodec, ValueCodec
 from mrcore.kernels.shuffle._c cimport mr_table
-from mrcore.kernels.shuffle.radix cimport SortBuffer
-from mrcore.kernels.shuffle.table cimport CountTable
+from mrcore.kernels.shuffle.sort_buffer cimport SortBuffer
+from mrcore.kernels.shuffle.combiner cimport CountTable
 
 cdef extern from "shuffle/mr_table_batch.h" nogil:
     enum:

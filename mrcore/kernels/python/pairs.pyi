@@ -5,8 +5,8 @@ from typing_extensions import Buffer
 
 from mrcore.kernels.python.chain import Chain, Sink
 from mrcore.kernels.python.codec import KeyCodec, ValueCodec
-from mrcore.kernels.shuffle.radix import SortBuffer
-from mrcore.kernels.shuffle.table import CountTable
+from mrcore.kernels.shuffle.combiner import CountTable
+from mrcore.kernels.shuffle.sort_buffer import SortBuffer
 
 PREFIX_BYTES: int
 

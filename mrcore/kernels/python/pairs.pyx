@@ -21,8 +21,8 @@ from mrcore.kernels.base.memory cimport Pages, Scratch, room_for
 from mrcore.kernels.python.chain cimport END, Chain, Sink
 from mrcore.kernels.python.codec cimport KeyCodec, ValueCodec, may_imitate_none, utf8_of
 from mrcore.kernels.shuffle._c cimport MR_RADIX_ADD_SLACK, MR_TABLE_ADD_SLACK
-from mrcore.kernels.shuffle.radix cimport SortBuffer
-from mrcore.kernels.shuffle.table cimport CountTable
+from mrcore.kernels.shuffle.sort_buffer cimport SortBuffer
+from mrcore.kernels.shuffle.combiner cimport CountTable
 
 from mrcore.kernels.python.chain import YieldError, unordered_error
 from mrcore.kernels.python.codec import KeyTypeError
@@ -343,7 +343,7 @@ cdef class RecordFeed:
     def feed(self, const uint8_t[::1] data, size_t start, size_t stop, bint final):
         """Runs the records of ``data[start:stop]`` that end inside it.
 
-        Arguments and result are as for :meth:`mrcore.kernels.shuffle.table.CountTable.feed`.
+        Arguments and result are as for :meth:`mrcore.kernels.shuffle.combiner.CountTable.feed`.
 
         Raises what the chain raises, and UnicodeDecodeError. :attr:`offset` then says at which record.
         """

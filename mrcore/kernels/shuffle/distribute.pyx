@@ -17,7 +17,7 @@ from mrcore.kernels.base.fault cimport guard_call, guard_install
 from mrcore.kernels.base.memory cimport Pages
 from mrcore.kernels.shuffle cimport _c
 from mrcore.kernels.shuffle.line_key cimport LineKeys
-from mrcore.kernels.shuffle.table cimport CountTable
+from mrcore.kernels.shuffle.combiner cimport CountTable
 
 from mrcore.kernels.base.fault import TruncatedError
 from mrcore.kernels.text.tokenize import TOKENIZERS

@@ -3,7 +3,7 @@ from typing import Any
 
 from typing_extensions import Buffer
 
-from mrcore.kernels.shuffle.radix import SortBuffer
+from mrcore.kernels.shuffle.sort_buffer import SortBuffer
 
 def count_line_feeds(text: Buffer) -> int: ...
 

@@ -19,7 +19,7 @@ from mrcore.errors import CorruptionError
 from mrcore.kernels.base._c cimport uint8_t, uint32_t, uint64_t
 from mrcore.kernels.base.memory cimport Scratch, room_for
 from mrcore.kernels.shuffle cimport _c
-from mrcore.kernels.shuffle.radix cimport SortBuffer
+from mrcore.kernels.shuffle.sort_buffer cimport SortBuffer
 from mrcore.kernels.text._grep cimport mr_grep_count_lines, mr_string
 
 cdef extern from "base/mr_key.h" nogil:

@@ -3,7 +3,7 @@ from collections.abc import Sequence
 from typing_extensions import Buffer
 
 from mrcore.kernels.groupby.grouping import States
-from mrcore.kernels.shuffle.radix import SortBuffer
+from mrcore.kernels.shuffle.sort_buffer import SortBuffer
 from mrcore.kernels.values.columns import Columns
 
 ADDED: tuple[str, ...]

@@ -10,7 +10,7 @@ from mrcore.kernels.base.memory cimport Pages, Scratch
 from mrcore.kernels.groupby.grouping cimport States
 from mrcore.kernels.groupby.grouping import KINDS
 from mrcore.kernels.shuffle._c cimport MR_RADIX_CHUNK
-from mrcore.kernels.shuffle.radix cimport SortBuffer
+from mrcore.kernels.shuffle.sort_buffer cimport SortBuffer
 from mrcore.kernels.streaming cimport _c
 from mrcore.kernels.values.columns cimport Columns
 from mrcore.kernels.values.value import TYPES

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from collections.abc import Generator, Iterable, Iterator, Sequence
 
     from mrcore.kernels.groupby.grouping import GroupTable, States
-    from mrcore.kernels.shuffle.radix import SortBuffer
+    from mrcore.kernels.shuffle.sort_buffer import SortBuffer
     from mrcore.kernels.streaming.dense import DenseTable
 
 T = TypeVar("T")

@@ -19,7 +19,7 @@ from mrcore.errors import BudgetError
 from mrcore.kernels.groupby.gather import GroupReader
 from mrcore.kernels.groupby.grouping import States
 from mrcore.kernels.shuffle.merge import Merge
-from mrcore.kernels.shuffle.radix import SortBuffer, bytes_min
+from mrcore.kernels.shuffle.sort_buffer import SortBuffer, bytes_min
 from mrcore.kernels.streaming.sessions import PANES, KeptSessions
 from mrcore.storage.intermediate.runfile import BLOCK_SIZE
 from mrcore.streaming.state.changes import Changes

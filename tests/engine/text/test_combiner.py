@@ -16,7 +16,7 @@ from mrcore.engine.text.combiner import GIANT_SHARE, Combiner, Scheme, TokenTooL
 from mrcore.errors import BudgetError
 from mrcore.kernels.shuffle.bucket_sort import BucketSorter
 from mrcore.kernels.shuffle.merge import decode
-from mrcore.kernels.shuffle.radix import SortBuffer
+from mrcore.kernels.shuffle.sort_buffer import SortBuffer
 from mrcore.storage.intermediate.budget import DiskBudget
 from mrcore.storage.intermediate.runfile import RunReader, RunWriter
 

@@ -22,7 +22,7 @@ from hypothesis import strategies as st
 
 from mrcore.kernels.aggregates.hyperloglog import HyperLogLog
 from mrcore.kernels.base import cpu
-from mrcore.kernels.shuffle.table import TruncatedError
+from mrcore.kernels.shuffle.combiner import TruncatedError
 from mrcore.kernels.system.process import memfd_create
 from mrcore.kernels.text.tokenize import TOKENIZERS
 

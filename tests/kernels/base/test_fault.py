@@ -17,9 +17,9 @@ from each import each
 
 from mrcore.kernels.base import cpu
 from mrcore.kernels.base.fault import TruncatedError
+from mrcore.kernels.shuffle.combiner import CountTable
 from mrcore.kernels.shuffle.merge import decode
-from mrcore.kernels.shuffle.radix import SortBuffer
-from mrcore.kernels.shuffle.table import CountTable
+from mrcore.kernels.shuffle.sort_buffer import SortBuffer
 from mrcore.kernels.system.process import memfd_create
 from mrcore.kernels.text.tokenize import TokenCounter
 

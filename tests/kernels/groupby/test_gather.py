@@ -22,7 +22,7 @@ from mrcore.formats.row_form import Column
 from mrcore.kernels.groupby.gather import GroupReader
 from mrcore.kernels.groupby.grouping import TOP_MAX, GroupTable, SeriesTable, States
 from mrcore.kernels.shuffle.merge import Merge, encode_bytes_record
-from mrcore.kernels.shuffle.radix import SortBuffer
+from mrcore.kernels.shuffle.sort_buffer import SortBuffer
 from mrcore.kernels.values.columns import encode_key
 
 COLUMNS = tuple([Column(name, kind) for name, kind in zip("ifs", TYPES, strict=True)])

@@ -16,7 +16,7 @@ from mrcore.errors import CorruptionError
 from mrcore.kernels.groupby.gather import GroupReader
 from mrcore.kernels.groupby.grouping import GroupTable, States
 from mrcore.kernels.shuffle.merge import Merge, encode_bytes_record
-from mrcore.kernels.shuffle.radix import SortBuffer
+from mrcore.kernels.shuffle.sort_buffer import SortBuffer
 from mrcore.kernels.values.columns import encode_key
 
 STATES = [("rows", "int", 0)] + [

@@ -16,7 +16,7 @@ from mrcore.kernels.python.codec import TAG_INT, KeyCodec, ValueCodec, decode_ke
 from mrcore.kernels.python.fold import Folder
 from mrcore.kernels.python.groups import read_groups
 from mrcore.kernels.python.pairs import PairWriter
-from mrcore.kernels.shuffle.radix import SortBuffer
+from mrcore.kernels.shuffle.sort_buffer import SortBuffer
 
 SLOTS_FILLED = 4096 * 66 // 100  # keys that the first slots of a table take
 

@@ -13,8 +13,8 @@ from mrcore.kernels.python.chain import Chain, YieldError
 from mrcore.kernels.python.codec import TAG_INT, KeyCodec, ValueCodec, decode_key, encode_key
 from mrcore.kernels.python.groups import read_groups
 from mrcore.kernels.python.pairs import ElementFeed, PairWriter, RecordFeed
-from mrcore.kernels.shuffle.radix import SortBuffer
-from mrcore.kernels.shuffle.table import CountTable
+from mrcore.kernels.shuffle.combiner import CountTable
+from mrcore.kernels.shuffle.sort_buffer import SortBuffer
 
 I64 = 2**63 - 1
 Groups = list[tuple[Any, list[Any]]]

@@ -13,10 +13,10 @@ from mrcore.engine.spec import Buckets
 from mrcore.formats.text.sort_options import line_order
 from mrcore.kernels.base import cpu
 from mrcore.kernels.base.fault import TruncatedError
+from mrcore.kernels.shuffle.combiner import CountTable
 from mrcore.kernels.shuffle.distribute import Distributor
 from mrcore.kernels.shuffle.line_key import LineKeys
 from mrcore.kernels.shuffle.merge import decode, encode_record
-from mrcore.kernels.shuffle.table import CountTable
 
 MIB = 1 << 20
 ONE = Buckets(1, (), (), (), MIB)

@@ -10,7 +10,7 @@ import pytest
 from mrcore.errors import CorruptionError
 from mrcore.kernels.shuffle.hadoop_lines import LineJoiner, LineSorter
 from mrcore.kernels.shuffle.merge import Merge, encode_bytes_record
-from mrcore.kernels.shuffle.radix import SortBuffer, bytes_min
+from mrcore.kernels.shuffle.sort_buffer import SortBuffer, bytes_min
 from mrcore.stages.hadoop.job import KeyField, KeySplit, StreamingJob
 
 PIECES = [

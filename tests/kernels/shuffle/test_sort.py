@@ -7,8 +7,8 @@ from each import each
 from hypothesis import given
 from hypothesis import strategies as st
 
-from mrcore.kernels.shuffle.radix import SortBuffer
-from mrcore.kernels.shuffle.table import CountTable
+from mrcore.kernels.shuffle.combiner import CountTable
+from mrcore.kernels.shuffle.sort_buffer import SortBuffer
 
 SMALL = 24  # mr_sort.c: up to so many keys, insertion sort
 WORD = 7  # MR_WORD_BYTES: key bytes of one prefix word

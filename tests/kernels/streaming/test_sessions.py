@@ -15,7 +15,7 @@ from mrcore.errors import CorruptionError
 from mrcore.kernels.groupby.gather import GroupReader
 from mrcore.kernels.groupby.grouping import GroupTable, SeriesTable, States
 from mrcore.kernels.shuffle.merge import Merge, encode_bytes_record
-from mrcore.kernels.shuffle.radix import SortBuffer
+from mrcore.kernels.shuffle.sort_buffer import SortBuffer
 from mrcore.kernels.streaming.sessions import Pieces, SessionWriter
 from mrcore.windowing.times import CLOSE_DELAY
 

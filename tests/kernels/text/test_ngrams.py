@@ -12,7 +12,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from mrcore.kernels.base import cpu
-from mrcore.kernels.shuffle.table import TruncatedError
+from mrcore.kernels.shuffle.combiner import TruncatedError
 from mrcore.kernels.text.ngrams import NGRAMS_MAX, NgramExpander
 from mrcore.kernels.text.tokenize import TOKENIZERS
 

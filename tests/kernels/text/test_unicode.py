@@ -13,7 +13,7 @@ from each import each
 from hypothesis import given
 from hypothesis import strategies as st
 
-from mrcore.kernels.shuffle.table import CountTable, TruncatedError
+from mrcore.kernels.shuffle.combiner import CountTable, TruncatedError
 from mrcore.kernels.system.process import memfd_create
 from mrcore.kernels.text import unicode
 from mrcore.kernels.text.unicode import UnicodeExpander

@@ -7,7 +7,7 @@ import pytest
 
 from mrcore.errors import InputError
 from mrcore.kernels.base.fault import TruncatedError
-from mrcore.kernels.shuffle.table import CountTable
+from mrcore.kernels.shuffle.combiner import CountTable
 from mrcore.storage.inputs.mapped import GROWS, MAP_MIN, FileState, open_bytes, open_input, sample
 
 

@@ -16,8 +16,8 @@ from hypothesis import strategies as st
 from mrcore.kernels.python.chain import Chain
 from mrcore.kernels.python.codec import TAG_INT, KeyCodec, ValueCodec, decode_values, encode_values
 from mrcore.kernels.python.pairs import PairWriter
-from mrcore.kernels.shuffle.radix import SortBuffer, bytes_min
-from mrcore.kernels.shuffle.table import CountTable
+from mrcore.kernels.shuffle.combiner import CountTable
+from mrcore.kernels.shuffle.sort_buffer import SortBuffer, bytes_min
 
 Pair = tuple[bytes, Any]
 Part = list[tuple[bytes, list[Any]]]

@@ -11,7 +11,7 @@ from each import each
 
 from mrcore.kernels.base import cpu
 from mrcore.kernels.shuffle.merge import decode
-from mrcore.kernels.shuffle.radix import SortBuffer
+from mrcore.kernels.shuffle.sort_buffer import SortBuffer
 from mrcore.kernels.text.tokenize import TOKENIZERS
 
 BLOCK = 4096  # MR_TOKEN_BLOCK

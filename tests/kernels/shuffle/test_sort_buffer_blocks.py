@@ -10,9 +10,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 from random_words import random_words
 
+from mrcore.kernels.shuffle.combiner import CountTable
 from mrcore.kernels.shuffle.merge import decode
-from mrcore.kernels.shuffle.radix import SortBuffer, bytes_min
-from mrcore.kernels.shuffle.table import CountTable
+from mrcore.kernels.shuffle.sort_buffer import SortBuffer, bytes_min
 
 Pair = tuple[bytes, int]
 LENGTHS = [1, 2, 6, 7, 8, 9, 14, 15, 16, 17, 31, 32, 33]

@@ -17,7 +17,7 @@ from hypothesis import strategies as st
 from random_words import random_words
 
 from mrcore.kernels.base import cpu
-from mrcore.kernels.shuffle.table import CountTable
+from mrcore.kernels.shuffle.combiner import CountTable
 from mrcore.kernels.text.tokenize import TOKENIZERS
 
 Pair = tuple[bytes, int]

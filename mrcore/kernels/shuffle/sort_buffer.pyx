@@ -15,7 +15,7 @@ from mrcore.kernels.base.cpu cimport dispatch
 from mrcore.kernels.base.fault cimport guard_call, guard_install
 from mrcore.kernels.base.memory cimport Pages
 from mrcore.kernels.shuffle cimport _c
-from mrcore.kernels.shuffle.table cimport CountTable
+from mrcore.kernels.shuffle.combiner cimport CountTable
 
 from mrcore.kernels.base.fault import TruncatedError
 from mrcore.kernels.text.tokenize import TOKENIZERS
@@ -181,7 +181,7 @@ cdef class SortBuffer:
             _c.mr_radix_index(&self.radix)
 
     def feed(self, const uint8_t[::1] data, size_t start, size_t stop, bint final):
-        """Adds the tokens of ``data[start:stop]``, as :meth:`mrcore.kernels.shuffle.table.CountTable.feed` does.
+        """Adds the tokens of ``data[start:stop]``, as :meth:`mrcore.kernels.shuffle.combiner.CountTable.feed` does.
 
         It stops early if the buffer is :attr:`full`, or at a token that the table must count instead. In the second
         case :attr:`long_size` is the length of this token, else 0. With the tokenizer ``lines``, continue after the

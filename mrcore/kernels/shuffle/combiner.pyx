@@ -1,7 +1,7 @@
 """The combiner table: counts the distinct tokens of text.
 
 A map task feeds the text of a split in windows. When the table is full, and at the end, the sort buffer
-(:mod:`mrcore.kernels.shuffle.radix`) takes its keys. One table is used for one task after the other, so that its memory
+(:mod:`mrcore.kernels.shuffle.sort_buffer`) takes its keys. One table is used for one task after the other, so that its memory
 is
 touched only once.
 

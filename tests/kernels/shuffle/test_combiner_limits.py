@@ -7,7 +7,7 @@ import pytest
 from each import each
 from random_words import random_words
 
-from mrcore.kernels.shuffle.table import CountTable
+from mrcore.kernels.shuffle.combiner import CountTable
 
 
 def feed_emptying(table: CountTable, data: bytes, window: int) -> tuple[dict[bytes, int], int]:

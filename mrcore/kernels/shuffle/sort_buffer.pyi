@@ -2,7 +2,7 @@ from collections.abc import Iterator
 
 from typing_extensions import Buffer
 
-from mrcore.kernels.shuffle.table import CountTable
+from mrcore.kernels.shuffle.combiner import CountTable
 
 KINDS: tuple[str, ...]
 

@@ -3,7 +3,7 @@
 Words follow Zipf's law (rank r with weight 1 / r) over 30,000 words of 1-12 letters, in
 lines; the text is the same in every run, and the digest the same on every path.
 
-Run: pytest -o addopts= --import-mode=importlib -s benchmarks/kernels/bench_table.py
+Run: pytest -o addopts= --import-mode=importlib -s benchmarks/kernels/bench_combiner.py
 """
 
 import itertools
@@ -14,7 +14,7 @@ import reference
 import xxhash
 
 from mrcore.kernels.base import cpu
-from mrcore.kernels.shuffle.table import CountTable
+from mrcore.kernels.shuffle.combiner import CountTable
 from mrcore.kernels.text.tokenize import TOKENIZERS
 
 TEXT_BYTES = 8 << 20

@@ -4,7 +4,7 @@ Tokens are nearly all distinct, for which the buffer is made: hexadecimal number
 digits behind a head, of which the longer one leaves every range with the same first bytes.
 The digest is that of all blocks, the same on every path.
 
-Run: pytest -o addopts= --import-mode=importlib -s benchmarks/kernels/bench_radix.py
+Run: pytest -o addopts= --import-mode=importlib -s benchmarks/kernels/bench_sort_buffer.py
 """
 
 import random
@@ -13,8 +13,8 @@ import pytest
 import xxhash
 
 from mrcore.kernels.base import cpu
-from mrcore.kernels.shuffle.radix import SortBuffer
-from mrcore.kernels.shuffle.table import CountTable
+from mrcore.kernels.shuffle.combiner import CountTable
+from mrcore.kernels.shuffle.sort_buffer import SortBuffer
 
 TOKENS = 700_000
 BUFFER_BYTES = 64 << 20

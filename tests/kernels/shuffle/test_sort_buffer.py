@@ -17,9 +17,9 @@ from hypothesis import strategies as st
 from random_words import random_words
 
 from mrcore.kernels.base import cpu
+from mrcore.kernels.shuffle.combiner import CountTable
 from mrcore.kernels.shuffle.merge import Merge, decode
-from mrcore.kernels.shuffle.radix import SortBuffer, bytes_min
-from mrcore.kernels.shuffle.table import CountTable
+from mrcore.kernels.shuffle.sort_buffer import SortBuffer, bytes_min
 from mrcore.kernels.text.tokenize import TOKENIZERS
 
 Pair = tuple[bytes, int]
