@@ -4,8 +4,9 @@
 A large bucket is sorted by the codes of its words even if many sampled words share one. Testing for that made sorts
 slower.
 """
-from cpython.exc cimport cimport PyErr_CheckSignals
+from cpython.exc cimport PyErr_CheckSignals
 from libc.stdint cimport INT64_MIN
+
 from mrcore.errors import CorruptionError, MrcoreError
 from mrcore.kernels.base._c cimport int64_t, uint8_t, uint64_t
 from mrcore.kernels.base.memory cimport Pages
