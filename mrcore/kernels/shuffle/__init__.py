@@ -1,1 +1,1 @@
-"""Both ends of a shuffle: the combiner table, the sort buffer, buckets by key range, and the merge of runs."""
+"""Both ends of a shuffle: the combiner, the sort buffer, buckets by key range, and the merge of runs."""

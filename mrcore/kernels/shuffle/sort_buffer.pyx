@@ -1,9 +1,14 @@
-"""The sort buffer: scatters records into buckets, and returns them as sorted runs (``csrc/shuffle/mr_radix.h``).
+"""The sort buffer: the partitioner and the map-side sort. It turns the output of a map task into sorted runs.
 
-It comes after the combiner table, whose keys it takes when the table is full. If nearly all tokens of a text are
-distinct, the buffer takes the tokens directly, because a table would only miss the cache. The order of calls:
-:meth:`SortBuffer.choose_ranges` while it is empty; ``feed`` and ``take`` until it is full; then the blocks of each
-partition in order, for each run that :meth:`SortBuffer.begin_run` starts, until that returns False; then ``clear``.
+Records are scattered into buckets by partition and key range, and each bucket is sorted in the cache
+(``csrc/shuffle/mr_radix.h``). Reduce tasks merge the runs (:mod:`mrcore.kernels.shuffle.merge`), which completes the
+external sort.
+
+It comes after the combiner (:mod:`mrcore.kernels.shuffle.combiner`), whose keys it takes when that is full. If nearly
+all tokens of a text are distinct, the buffer takes the tokens directly, because a hash table would only miss the cache.
+The order of calls: :meth:`SortBuffer.choose_ranges` while it is empty; ``feed`` and ``take`` until it is full; then the
+blocks of each partition in order, for each run that :meth:`SortBuffer.begin_run` starts, until that returns False; then
+``clear``.
 
 Keys with a common prefix of more than seven bytes share a bucket, which may then exceed the L2 cache.
 """

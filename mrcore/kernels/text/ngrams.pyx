@@ -1,8 +1,8 @@
 """Writes the n-grams of text: every n tokens that follow one another in a line, as lines of text.
 
 ``csrc/text/mr_ngrams.h`` defines what an n-gram is, and where lines end. A
-:class:`mrcore.kernels.shuffle.combiner.CountTable` with
-the tokenizer ``lines`` counts the lines that this module writes.
+:class:`mrcore.kernels.shuffle.combiner.CountTable` with the tokenizer ``lines`` counts the lines that this module
+writes.
 """
 from mrcore.kernels.base._c cimport uint8_t
 from mrcore.kernels.base.cpu cimport dispatch

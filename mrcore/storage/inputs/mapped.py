@@ -2,7 +2,7 @@
 
 The kernels read a mapped file in windows, directly from the page cache. If another process truncates the file
 meanwhile, a touch of the lost pages raises SIGBUS, which the kernels turn into
-:class:`~mrcore.kernels.shuffle.combiner.TruncatedError`. So no Python code here or above may index a map. Small files are
+:class:`~mrcore.kernels.base.fault.TruncatedError`. So no Python code here or above may index a map. Small files are
 read whole, because a map costs more than it saves.
 """
 
