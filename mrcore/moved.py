@@ -105,6 +105,8 @@ RENAMED_MODULES: dict[str, str] = {
     "mrcore.engine.udf.program": "mrcore.engine.python.program",
     "mrcore.executors.beginning": "mrcore.executors.worker_startup",
     "mrcore.executors.departure": "mrcore.executors.worker_shutdown",
+    "mrcore.kernels.shuffle.radix": "mrcore.kernels.shuffle.sort_buffer",
+    "mrcore.kernels.shuffle.table": "mrcore.kernels.shuffle.combiner",
     "mrcore.plan.functions": "mrcore.engine.functions.elements",
     "mrcore.service.job_desk": "mrcore.service.job_controller",
     "mrcore.service.stream_desk": "mrcore.service.stream_controller",
