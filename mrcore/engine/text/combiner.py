@@ -20,10 +20,10 @@ from xxhash import xxh3_64_intdigest
 
 from mrcore.base.tuples import NamedTuple
 from mrcore.errors import BadRecordError, shown
+from mrcore.kernels.shuffle.combiner import CountTable
 from mrcore.kernels.shuffle.distribute import Distributor
 from mrcore.kernels.shuffle.merge import encode_record
-from mrcore.kernels.shuffle.radix import SortBuffer, bytes_min
-from mrcore.kernels.shuffle.table import CountTable
+from mrcore.kernels.shuffle.sort_buffer import SortBuffer, bytes_min
 from mrcore.storage.intermediate.runfile import BLOCK_SIZE
 
 TYPE_CHECKING = False
@@ -178,7 +178,7 @@ class Combiner:
         self._table.long_limited = False
 
     def feed(self, data: Buffer, start: int, stop: int, final: bool) -> int:
-        """Counts the tokens of ``data[start:stop]``, like :meth:`mrcore.kernels.shuffle.table.CountTable.feed`.
+        """Counts the tokens of ``data[start:stop]``, like :meth:`mrcore.kernels.shuffle.combiner.CountTable.feed`.
 
         Raises:
             TokenTooLong: there is no room for a token.

@@ -21,7 +21,7 @@ from typing import Protocol
 from mrcore.engine.least_memory import EXPANDED_BYTES
 from mrcore.engine.text.combiner import TokenTooLong
 from mrcore.formats.text.key_extraction import REGEX, KeyExtraction
-from mrcore.kernels.shuffle.table import CountTable
+from mrcore.kernels.shuffle.combiner import CountTable
 from mrcore.kernels.text.unicode import FOLD_DOTTED_I, UnicodeExpander, fold
 
 TYPE_CHECKING = False

@@ -3,8 +3,8 @@ from typing import Protocol, type_check_only
 
 from typing_extensions import Buffer
 
+from mrcore.kernels.shuffle.combiner import CountTable
 from mrcore.kernels.shuffle.line_key import LineKeys
-from mrcore.kernels.shuffle.table import CountTable
 
 @type_check_only
 class Buckets(Protocol):

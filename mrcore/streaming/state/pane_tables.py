@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from mrcore.kernels.groupby.grouping import GroupTable
 from mrcore.kernels.shuffle.merge import Merge, put_before
-from mrcore.kernels.shuffle.radix import SortBuffer, bytes_min
+from mrcore.kernels.shuffle.sort_buffer import SortBuffer, bytes_min
 from mrcore.kernels.streaming.dense import DenseTable, NearPanes, dense_bytes
 from mrcore.kernels.values.columns import encode_key
 from mrcore.storage.intermediate.runfile import BLOCK_SIZE
