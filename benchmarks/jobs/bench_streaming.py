@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Times ``mrcore streaming`` beside a shell pipeline and Hadoop's local mode.
 
-    tests/hadoop/install DIR
+    tests/stages/hadoop/install DIR
     benchmarks/jobs/bench_streaming.py --hadoop DIR/hadoop-streaming [JOB ...]
 
 wordcount  two Python scripts, against `mapper | mrcore sort -s -t TAB -k1,1 | reducer` and Hadoop

@@ -22,7 +22,7 @@ _CORPUS_NAMES = (
 CORPORA = made_by("corpora", PYTHON, BENCHMARKS / "corpora/make.py", *_CORPUS_NAMES, "--into")
 DOCUMENTS = made_by("documents", PYTHON, BENCHMARKS / "corpus/make.py")
 CRAWL = made_by("crawl", PYTHON, BENCHMARKS / "corpus/make_crawl.py")
-HADOOP = made_by("hadoop", ROOT / "tests/hadoop/install") / "hadoop-streaming"
+HADOOP = made_by("hadoop", ROOT / "tests/stages/hadoop/install") / "hadoop-streaming"
 RIPGREP = (
     made_by(
         "ripgrep",

@@ -4,7 +4,7 @@ import gzip
 
 import pytest
 
-from tests.hadoop.scenarios import BOOKS, WORD_COUNT, sh
+from tests.stages.hadoop.scenarios import BOOKS, WORD_COUNT, sh
 from tests.stores.store_jobs import stored, succeed
 
 pytestmark = pytest.mark.parametrize("server", ["minio", "hdfs"], indirect=True)

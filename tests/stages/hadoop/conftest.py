@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.hadoop.streaming import InProcess, Streaming
+from tests.stages.hadoop.streaming import InProcess, Streaming
 
 
 @pytest.fixture

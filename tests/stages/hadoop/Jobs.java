@@ -1,4 +1,4 @@
-// Runs streaming jobs in Hadoop's local mode, one after the other in one JVM. tests/hadoop/oracle.py starts it.
+// Runs streaming jobs in Hadoop's local mode, one after the other in one JVM. tests/stages/hadoop/oracle.py starts it.
 //
 // A request is a line of standard input: the job's arguments, each in Base64, separated by spaces. The answer is a line
 // `counter GROUP NAME VALUE` for each counter, with the names in Base64, and then `status N`. Logs go to standard error.

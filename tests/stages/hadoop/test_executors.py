@@ -6,10 +6,10 @@ import shutil
 import pytest
 
 from tests.distributed.dask_ray.test_dask_and_ray import engine  # noqa: F401
-from tests.hadoop.jobs import Job, read_parts
-from tests.hadoop.oracle import recorded_answers
-from tests.hadoop.scenarios import SCENARIOS, mapped_by
-from tests.hadoop.streaming import ONE_ATTEMPT, counters_in, wait_until
+from tests.stages.hadoop.jobs import Job, read_parts
+from tests.stages.hadoop.oracle import recorded_answers
+from tests.stages.hadoop.scenarios import SCENARIOS, mapped_by
+from tests.stages.hadoop.streaming import ONE_ATTEMPT, counters_in, wait_until
 from tests.stores.test_executors import Cluster
 
 pytestmark = pytest.mark.slow

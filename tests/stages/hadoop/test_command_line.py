@@ -5,8 +5,8 @@ import os
 
 import pytest
 
-from tests.hadoop.jobs import Job, read_parts
-from tests.hadoop.scenarios import CAT, CODEC, COMPARATOR, LIB, MAP_ONLY, PAIRS, SCENARIOS, mapped_by, python, sh
+from tests.stages.hadoop.jobs import Job, read_parts
+from tests.stages.hadoop.scenarios import CAT, CODEC, COMPARATOR, LIB, MAP_ONLY, PAIRS, SCENARIOS, mapped_by, python, sh
 
 REFUSED = {  # options, and what the error names
     f"{CAT} -io typedbytes": "-io",

@@ -1,17 +1,17 @@
 """Real Hadoop still gives the recorded answers, and agrees with mrcore on random jobs.
 
-They need ``tests/hadoop/install "$MRCORE_TEST_SERVERS"``, and run with ``-m stores``. ``MRCORE_TEST_FIRST_SEED`` moves
-the random jobs on to others.
+They need ``tests/stages/hadoop/install "$MRCORE_TEST_SERVERS"``, and run with ``-m stores``. ``MRCORE_TEST_FIRST_SEED``
+moves the random jobs on to others.
 """
 
 import os
 
 import pytest
 
-from tests.hadoop.jobs import FAILED
-from tests.hadoop.oracle import recorded_answers, started_hadoop
-from tests.hadoop.random_jobs import random_job
-from tests.hadoop.scenarios import SCENARIOS
+from tests.stages.hadoop.jobs import FAILED
+from tests.stages.hadoop.oracle import recorded_answers, started_hadoop
+from tests.stages.hadoop.random_jobs import random_job
+from tests.stages.hadoop.scenarios import SCENARIOS
 
 pytestmark = [pytest.mark.stores, pytest.mark.xdist_group("hadoop")]
 

@@ -12,7 +12,7 @@ import tarfile
 import zipfile
 import zlib
 
-from tests.hadoop.jobs import FRAMEWORK, Job, fields
+from tests.stages.hadoop.jobs import FRAMEWORK, Job, fields
 
 LIB = "org.apache.hadoop.mapred.lib"
 CODECS = "org.apache.hadoop.io.compress"

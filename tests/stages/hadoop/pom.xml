@@ -1,4 +1,4 @@
-<!-- The jars that Jobs.java needs. tests/hadoop/install copies them. -->
+<!-- The jars that Jobs.java needs. tests/stages/hadoop/install copies them. -->
 <project>
   <modelVersion>4.0.0</modelVersion>
   <groupId>mrcore</groupId>

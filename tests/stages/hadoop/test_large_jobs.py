@@ -8,8 +8,8 @@ from collections import Counter
 import pytest
 
 from tests.e2e.conftest import held
-from tests.hadoop.jobs import Job, read_parts
-from tests.hadoop.scenarios import BY_FIRST_OF_TWO, CAT, COMPARATOR, MAP_ONLY, PARTITIONER, WORD_COUNT
+from tests.stages.hadoop.jobs import Job, read_parts
+from tests.stages.hadoop.scenarios import BY_FIRST_OF_TWO, CAT, COMPARATOR, MAP_ONLY, PARTITIONER, WORD_COUNT
 
 MIB = 1 << 20
 SECONDARY = f"{BY_FIRST_OF_TWO} {PARTITIONER} {COMPARATOR} -D 'mapreduce.partition.keycomparator.options=-k1,1 -k2,2nr'"

@@ -5,9 +5,9 @@ import signal
 
 import pytest
 
-from tests.hadoop.jobs import Job, read_parts
-from tests.hadoop.scenarios import MANY_LINES, MAP_ONLY, PAIRS, TOLERANT, mapped_by, python, sh
-from tests.hadoop.streaming import ONE_ATTEMPT, counters_in, wait_until
+from tests.stages.hadoop.jobs import Job, read_parts
+from tests.stages.hadoop.scenarios import MANY_LINES, MAP_ONLY, PAIRS, TOLERANT, mapped_by, python, sh
+from tests.stages.hadoop.streaming import ONE_ATTEMPT, counters_in, wait_until
 
 HANG = "tail -f $NOTES/idle"
 QUIET = "</dev/null >/dev/null 2>&1"

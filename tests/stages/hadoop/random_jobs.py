@@ -9,8 +9,8 @@ from __future__ import annotations
 import random
 import shlex
 
-from tests.hadoop.jobs import FRAMEWORK, Job
-from tests.hadoop.scenarios import COMPARATOR, PARTITIONER
+from tests.stages.hadoop.jobs import FRAMEWORK, Job
+from tests.stages.hadoop.scenarios import COMPARATOR, PARTITIONER
 
 SEPARATORS = ("\t", "\t", ",", "|", " ", "::", "→")
 LETTERS = (b"a", b"b", b"B", b"ab", b"0", b"7", b"\0", b"\x01", b"~", b"\xff", b"\xc3", "é".encode(), "😀".encode())

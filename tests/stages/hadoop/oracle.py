@@ -1,7 +1,7 @@
-"""Real Hadoop, and the file of its answers. ``python -m tests.hadoop.oracle`` records them again.
+"""Real Hadoop, and the file of its answers. ``python -m tests.stages.hadoop.oracle`` records them again.
 
-It needs Java, and the jars that ``tests/hadoop/install "$MRCORE_TEST_SERVERS"`` installs. Local mode has no daemons
-and opens no ports.
+It needs Java, and the jars that ``tests/stages/hadoop/install "$MRCORE_TEST_SERVERS"`` installs. Local mode has no
+daemons and opens no ports.
 """
 
 from __future__ import annotations
@@ -16,13 +16,13 @@ import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
-from tests.hadoop.jobs import FAILED, Job
-from tests.hadoop.scenarios import SCENARIOS
+from tests.stages.hadoop.jobs import FAILED, Job
+from tests.stages.hadoop.scenarios import SCENARIOS
 
 HERE = Path(__file__).parent
 ANSWERS = HERE / "answers.txt"
 LOCALE = {"LC_ALL": "C.UTF-8"}  # in others, Java cannot pass on text that is not ASCII
-HEAD = "What Hadoop 3.4.2 answers to the jobs of scenarios.py. Written by `python -m tests.hadoop.oracle`.\n"
+HEAD = "What Hadoop 3.4.2 answers to the jobs of scenarios.py. Written by `python -m tests.stages.hadoop.oracle`.\n"
 
 
 class Hadoop:
@@ -55,7 +55,7 @@ def started_hadoop(scratch: Path) -> Iterator[Hadoop]:
     """Hadoop with all its files in an empty folder."""
     installed = Path(os.environ.get("MRCORE_TEST_SERVERS", "")).resolve()
     jars = installed / "hadoop-streaming"
-    assert (jars / "pom.xml").exists(), "run `tests/hadoop/install DIR`, and set MRCORE_TEST_SERVERS=DIR"
+    assert (jars / "pom.xml").exists(), "run `tests/stages/hadoop/install DIR`, and set MRCORE_TEST_SERVERS=DIR"
     java = shutil.which("java") or installed / "conda/bin/java"
     for name in "work", "tmp":
         (scratch / name).mkdir()

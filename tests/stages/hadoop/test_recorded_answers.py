@@ -2,10 +2,10 @@
 
 import pytest
 
-from tests.hadoop.jobs import FAILED
-from tests.hadoop.oracle import recorded_answers
-from tests.hadoop.scenarios import SCENARIOS
-from tests.hadoop.streaming import ONE_ATTEMPT
+from tests.stages.hadoop.jobs import FAILED
+from tests.stages.hadoop.oracle import recorded_answers
+from tests.stages.hadoop.scenarios import SCENARIOS
+from tests.stages.hadoop.streaming import ONE_ATTEMPT
 
 ANSWERS = recorded_answers()
 # What Hadoop runs and mrcore does not, with the word that the error must name.
@@ -56,7 +56,7 @@ SAMPLE = SUCCEEDING[::4]
 
 
 def test_each_scenario_is_recorded():
-    assert list(ANSWERS) == list(SCENARIOS), "run `python -m tests.hadoop.oracle`"
+    assert list(ANSWERS) == list(SCENARIOS), "run `python -m tests.stages.hadoop.oracle`"
     assert [name for name in EQUAL if ANSWERS[name] == FAILED] == list(REASONS)
 
 

@@ -12,7 +12,7 @@ from pathlib import Path
 
 from mrcore.cli.main import main
 from tests.conftest import Done
-from tests.hadoop.jobs import FAILED, Counters, Job, read_parts
+from tests.stages.hadoop.jobs import FAILED, Counters, Job, read_parts
 
 PATIENCE_S = 60
 ONE_ATTEMPT = "-D mapreduce.map.maxattempts=1 -D mapreduce.reduce.maxattempts=1"
