@@ -1,4 +1,4 @@
-"""Seeded plans give what they gave in 0.10.0. ``python -m tests.compatibility.plans --help`` has more choices."""
+"""Seeded plans give what earlier releases gave. ``python -m tests.compatibility.plans --help`` has more choices."""
 
 import sys
 
@@ -12,7 +12,7 @@ from tests.compatibility.plans.generator import FAMILIES, plan_names, program_of
 
 def compare(folder, names):
     runner = comparison.Runner(folder)
-    recorded = comparison.load_answers(comparison.RECORDED)
+    recorded = comparison.recorded_answers()
     programs = {name: program_of(name) for name in names}
     if any(runner.key_of(program) not in recorded for program in programs.values()):
         pytest.fail("plans or inputs changed: run python -m tests.compatibility.plans --record --python OLD_PYTHON")
@@ -25,7 +25,7 @@ def assert_no_unexplained_difference(outcomes):
 
 
 def test_the_first_plans_of_the_quick_families_give_the_recorded_answers(tmp_path):
-    quick_families = [family for family in FAMILIES if family not in ("budgets", "workers")]
+    quick_families = [family for family in FAMILIES if family not in ("budgets", "workers", "hadoop")]
     assert_no_unexplained_difference(compare(tmp_path, plan_names(quick_families, range(3))))
 
 

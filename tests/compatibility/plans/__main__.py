@@ -1,7 +1,8 @@
 """Compares seeded plans on an earlier release and on the mrcore of this interpreter.
 
 Each plan that differs is printed as a program, which runs in the folder that --inputs writes. Without --python, the
-earlier answers are those recorded from 0.10.0. Exits with 1 if a difference is not listed in deliberate.py.
+earlier answers are the recorded ones: of each family, those of the first release that could run it. Exits with 1 if a
+difference is not listed in deliberate.py.
 """
 
 import argparse
@@ -10,8 +11,11 @@ import tempfile
 from collections import Counter
 from pathlib import Path
 
+from packaging.version import Version
+
+from tests.compatibility.archives import FIXTURES
 from tests.compatibility.plans import comparison
-from tests.compatibility.plans.generator import FAMILIES, plan_names, program_of
+from tests.compatibility.plans.generator import FAMILIES, FAMILIES_OF_RELEASES, plan_names, program_of
 from tests.compatibility.plans.inputs import Draws, write_inputs
 
 
@@ -43,9 +47,25 @@ def seed_range(text):
     return range(int(first), int(end))
 
 
+def default_families(options):
+    """Returns the families that the earlier release can run; with --record, those that it was the first to run."""
+    if not options.python:
+        return list(FAMILIES)
+    release = comparison.release_of(options.python)
+    if options.record:
+        if release not in FAMILIES_OF_RELEASES:
+            sys.exit(f"No family is recorded from {release}. Use one of {', '.join(sorted(FAMILIES_OF_RELEASES))}.")
+        return FAMILIES_OF_RELEASES[release]
+    too_new = set()
+    for first_release, families in FAMILIES_OF_RELEASES.items():
+        if Version(first_release) > Version(release):
+            too_new.update(families)
+    return [family for family in FAMILIES if family not in too_new]
+
+
 def chosen_programs(options):
     names = []
-    for plan in options.plans or FAMILIES:
+    for plan in options.plans or default_families(options):
         names += plan_names([plan], options.seeds) if plan in FAMILIES else [plan]
     names = [name for name in names if options.matching in program_of(name)]
     if options.sample:
@@ -55,11 +75,14 @@ def chosen_programs(options):
 
 def earlier_answers(runner, programs, options):
     """Returns the answers by the keys of their programs, and runs only the programs that have none yet."""
-    path = options.answers or (None if options.python else comparison.RECORDED)
-    answers = comparison.load_answers(path) if path and path.exists() else {}
+    path = options.answers
+    if path:
+        answers = comparison.load_answers(path) if path.exists() else {}
+    else:
+        answers = {} if options.python else comparison.recorded_answers()
     missing = [program for program in programs.values() if runner.key_of(program) not in answers]
     if missing and not options.python:
-        sys.exit(f"{path} has no answer to {len(missing)} of these plans. Name the earlier release with --python.")
+        sys.exit(f"{len(missing)} of these plans have no answer yet. Name the earlier release with --python.")
     if missing:
         answers |= zip(map(runner.key_of, missing), runner.answers(options.python, missing), strict=True)
         if path:
@@ -97,7 +120,8 @@ def main():
         earlier = earlier_answers(runner, programs, options)
         if options.record:
             keys = map(runner.key_of, programs.values())
-            comparison.save_answers(comparison.RECORDED, {key: earlier[key] for key in keys})
+            path = FIXTURES / comparison.release_of(options.python) / comparison.RECORDED_NAME
+            comparison.save_answers(path, {key: earlier[key] for key in keys})
             return 0
         return report(runner.compare(sys.executable, programs, earlier, with_work=options.work))
 

@@ -14,7 +14,7 @@ from tests.compatibility.archives import FIXTURES
 from tests.compatibility.plans.deliberate import DELIBERATE
 from tests.compatibility.plans.inputs import write_inputs
 
-RECORDED = FIXTURES / "0.10.0" / "plans.json.xz"
+RECORDED_NAME = "plans.json.xz"  # in the fixtures of a release
 ABSENT = "(absent)"
 SHOWN_MAX = 8
 WORK = re.compile(
@@ -100,6 +100,20 @@ class Runner:
             text=True,
             check=False,
         )
+
+
+def recorded_answers():
+    """Returns the answers of all releases, each to the plans that it was the first to run."""
+    answers = {}
+    for path in sorted(FIXTURES.glob(f"*/{RECORDED_NAME}")):
+        answers |= load_answers(path)
+    return answers
+
+
+def release_of(python):
+    """Returns the version of an interpreter's mrcore."""
+    words = [python, "-P", "-c", "import mrcore; print(mrcore.__version__)"]
+    return subprocess.run(words, capture_output=True, text=True, check=True).stdout.strip()
 
 
 def load_answers(path):

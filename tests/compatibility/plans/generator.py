@@ -1,4 +1,4 @@
-"""Seeded plans, each the text of a short program that uses only the public API of 0.10.0.
+"""Seeded plans, each the text of a short program that uses only the public API of an earlier release.
 
 A plan is named ``FAMILY-SEED``. Its program runs in the folder of the inputs, builds the dataset ``rows``, writes below
 ``out/`` if it writes at all, and leaves what the last call returned in ``result``. The generator imports no mrcore and
@@ -857,6 +857,94 @@ def corrections_family(program):
     program.lines.append('result = rows.write_csv("out/result.csv", executor=executor)')
 
 
+def analytic_family(program):
+    """Window functions and as-of joins, with steps before and behind them."""
+    draw = program.draw
+    program.read(draw.pick(*SALES_READERS), SALES)
+    program.add_steps([where, sort, python_filter], 0, 1)
+    items = f"mr.read_files({draw.pick(*ITEMS_FILES)!r})"
+    strategy = draw.pick("backward", "forward", "nearest")
+    expressions = [
+        'col("amount").cum_sum().over("shop", order_by="id")',
+        'col("amount").shift(-2).over("item")',
+        'col("amount").rank("dense").over("shop", "paid")',
+        'col("amount").rolling_max(4).over("shop")',
+        'col("item").diff()',
+        'col("item").backward_fill()',
+    ]
+    joins = [
+        f'join_asof({items}, on="item", strategy={strategy!r})',
+        f'join_asof({items}, on="item", by="shop", strategy={strategy!r}, tolerance=3)',
+        'join_asof(rows.filter(col("amount") > 50), on="id", by="item", allow_exact_matches=False)',
+    ]
+    program.apply(program.in_turn([*[f"with_columns(computed={expression})" for expression in expressions], *joins]))
+    if "computed" in program.lines[-1]:
+        program.columns["computed"] = "int"
+    program.add_steps([where, select, group_by, sort, limit], 0, 2)
+    end_rows(program)
+
+
+PROCESS_CLASS = """\
+import datetime
+class Visits(mr.KeyedProcess):
+    def on_row(self, key, row, ctx):
+        ctx.state = (ctx.state or 0) + 1
+        ctx.set_timer("quiet", ctx.time + datetime.timedelta(hours={quiet_hours}))
+    def on_timer(self, key, name, ctx):
+        yield {{"key": str(key), "visits": ctx.state, "end": ctx.time}}
+        ctx.state = None"""
+
+
+def keyed_family(program):
+    """``process()`` and joins by event time. Their rows have no order, so a sort by all columns follows."""
+    draw = program.draw
+    program.read(draw.pick(*SALES_READERS), SALES)
+    program.add_steps([where, python_filter], 0, 1)
+    program.apply(f"with_time({arguments('time', disorder=draw.pick(None, None, '10m'))})")
+    shape = program.in_turn(["process", "interval", "process", "asof"])
+    if shape == "process":
+        program.lines.append(PROCESS_CLASS.format(quiet_hours=draw.between(1, 9)))
+        options = arguments(schema="key string, visits int, end timestamp", ttl=draw.pick(None, "1d"))
+        program.apply(f"group_by({draw.pick('shop', 'item')!r}).process(Visits(), {options})")
+        program.columns = {"key": "text", "visits": "int", "end": "time"}
+    else:
+        other = 'rows.filter(col("amount") > 50)'
+        if shape == "interval":
+            how = draw.pick("inner", "left", "full")
+            program.apply(f'join({other}, on="item", before="5h", after="1h", how={how!r})')
+        else:
+            program.apply(f'join_asof({other}, on="time", by="item")')
+        program.columns = {"id": "int", "id_right": "int", "amount": "int", "amount_right": "int"}
+        program.apply(f"select({arguments(*program.columns)})")
+    program.add_steps([where], 0, 1)
+    program.apply(f"sort({arguments(*program.columns)})")
+    end_rows(program)
+
+
+def hadoop_family(program):
+    """Hadoop Streaming, which only the command has. The result is its exit status."""
+    draw = program.draw
+    words = ["-mapper", "tr -s ' ' '\n'"]
+    fields = ["-D", "stream.map.output.field.separator= ", "-D", "stream.num.map.output.key.fields=2"]
+    fields += ["-D", "mapreduce.map.output.key.field.separator= ", "-partitioner", "KeyFieldBasedPartitioner"]
+    fields += ["-D", "mapreduce.partition.keypartitioner.options=-k1,1"]
+    jobs = [
+        [*words, "-reducer", "uniq -c", "-numReduceTasks", "3"],
+        [*words, "-numReduceTasks", "0"],
+        [*words, "-combiner", "uniq", "-reducer", "uniq", "-numReduceTasks", "2"],
+        [*words, "-reducer", "NONE"],
+        ["-mapper", "cat"],
+        ["-mapper", "sed 's/^\\(...\\).*/\\1/; s/.*/LongValueSum:&\t1/'", "-reducer", "aggregate"],
+        [*fields, "-mapper", "cat", "-reducer", "cat", "-numReduceTasks", "2"],
+        ["-mapper", "false", "--max-attempts", "1"],
+    ]
+    options = ["-input", draw.pick("text", "text/*.txt", "text_0.txt.bz2", "text/2.txt,empty.txt")]
+    options += ["-output", "out/result", "-j", str(draw.between(1, 2)), "--split", draw.pick("2KiB", "file")]
+    program.lines.append("import subprocess, sys")
+    command = f"[sys.executable, '-P', '-m', 'mrcore', 'streaming', {arguments(*program.in_turn(jobs), *options)}]"
+    program.lines.append(f"result = subprocess.run({command}, capture_output=True).returncode")
+
+
 FAMILIES = {
     "formats": (formats_family, 85),
     "rows": (rows_family, 120),
@@ -878,8 +966,14 @@ FAMILIES = {
     "reshapes": (reshapes_family, 40),
     "outputs": (outputs_family, 28),
     "corrections": (corrections_family, 3),
+    "analytic": (analytic_family, 36),
+    "keyed": (keyed_family, 24),
+    "hadoop": (hadoop_family, 16),
 }
 """How each family draws a plan, and how many of its seeds are compared by default."""
+FAMILIES_OF_RELEASES = {"0.11.0": ("analytic", "keyed", "hadoop")}
+"""The families that each release was the first to run. Its answers to them are recorded."""
+FAMILIES_OF_RELEASES["0.10.0"] = tuple(family for family in FAMILIES if family not in FAMILIES_OF_RELEASES["0.11.0"])
 
 
 def plan_names(families=FAMILIES, seeds=None):
