@@ -180,6 +180,9 @@ RENAMED_MODULES: dict[str, str] = {
     "mrcore.engine.expr.pruning": "mrcore.engine.scan.pruning",
     "mrcore.runtime.stages.step_numbers": "mrcore.runtime.step_numbers",
     "mrcore.engine.operators.sort_keys": "mrcore.engine.functions.sort_keys",
+    "mrcore.plan.number_spellings": "mrcore.plan.rewrite.number_spellings",
+    "mrcore.plan.physical.without_combiners": "mrcore.plan.rewrite.without_combiners",
+    "mrcore.plan.physical.row_shuffles": "mrcore.plan.rewrite.row_shuffles",
 }
 """Modules that have another name, and that name. Fingerprints read this table backwards, so a merge is not listed."""
 MERGED_MODULES = {

@@ -27,7 +27,9 @@ from mrcore.engine.expr.expressions import (
     compact,
     fold,
     literals_of,
+    set_of,
 )
+from mrcore.engine.expr.json_values import key_of
 from mrcore.engine.operators.row_spec import TypesOf
 from mrcore.errors import UsageError
 from mrcore.formats.discovery.paths import options_of
@@ -225,7 +227,6 @@ def fit_numbers(rows: Node, expression: Expression) -> Expression:
     has_numbers = any(_may_be_numbers(one) or one.is_empty or why_text(one) for one in used)
     if schema is None or not (has_numbers or any(one.guessed and one.type == "string" for one in used)):
         return expression
-    from mrcore.plan.rewrite.json_columns import plain_operands
     from mrcore.plan.text_samples import first_text
 
     types = TypesOf(schema)
@@ -246,7 +247,7 @@ def fit_numbers(rows: Node, expression: Expression) -> Expression:
         if may_join and any(_is_text(one, schema) for one in arguments):
             call = Call(CONCAT, call.arguments)
             may_join = False
-        arguments = [_Typed(*one) for one in plain_operands(call.operation, arguments, schema)]
+        arguments = [_Typed(*one) for one in _plain_operands(call.operation, arguments, schema)]
         columns = [schema[one.expression.name] if isinstance(one.expression, Col) else None for one in arguments]
         tested = _column_of(schema, columns[0].name) if call.operation == "is_null" and columns[0] else None
         if tested is not None and tested.markers and output_type_of(schema, tested.name):
@@ -277,6 +278,33 @@ def fit_numbers(rows: Node, expression: Expression) -> Expression:
 
 
 _NULL = _Typed(Lit(None), "null")
+
+
+def _plain_operands(
+    operation: str, arguments: Sequence[tuple[Expression, str]], schema: Mapping[str, Column]
+) -> list[tuple[Expression, str]]:
+    """Returns the arguments of a call with their types, in which values of several types are compared or are text."""
+    columns = [schema[one.name] if isinstance(one, Col) and kind == "json" else None for one, kind in arguments]
+    mixed = [one for one in columns if one is not None and (one.numbers or one.unseen) and not one.is_empty]
+    if not mixed:
+        return list(arguments)
+    values = literals_of(arguments[1][0]) if operation == IS_IN else []
+    kinds = {kind for _, kind in arguments[: 1 if operation == IS_IN else None]}
+    kinds |= {"string" for one in values if type(one.value) in (str, bool)} | {one.kind for one in values if one.kind}
+    if operation in ("equal", IS_IN):
+        are_numbers = mixed[0].markers and not kinds & {"string", "bool"}  # then a marker is null
+        if are_numbers or not kinds <= {"json", "int", "float", "string", "bool"}:
+            return list(arguments)
+        keys: list[tuple[Expression, str]] = [(Call("json_key", (one,)), "string") for one, _ in arguments]
+        if operation == IS_IN:
+            made = set_of([None if one.value is None else key_of(one.value) for one in values])
+            keys[1] = made, made.kind
+        return keys
+    texts = ("string", "long", "time", "plain", *(["same"] if "string" in kinds or operation == "to_text" else []))
+    return [
+        (Call("json_text", (one[0],)), "string") if column in mixed and wanted in texts else one
+        for one, column, wanted in zip(arguments, columns, OPERATIONS[operation].takes, strict=True)
+    ]
 
 
 def _truth_places(operation: str, arguments: Sequence[_Typed]) -> list[int]:

@@ -252,7 +252,7 @@ def _adapted(job: LoadedJob, arguments: argparse.Namespace) -> LoadedJob:
     plan = raw(job.plan) if arguments.compression == "none" else job.plan
     plan = all_files(plan) if getattr(arguments, "all_files", False) else plan
     if arguments.combiner == "off":  # then there is nothing to verify
-        from mrcore.plan.physical.without_combiners import without_combiners
+        from mrcore.plan.rewrite.without_combiners import without_combiners
 
         return job._replace(plan=without_combiners(plan))
     return job._replace(plan=Verify(plan) if arguments.verify else plan)

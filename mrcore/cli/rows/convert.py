@@ -80,7 +80,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
 
 def _as_written(rows: Node, arguments: argparse.Namespace) -> Node:
     """Returns the rows for the output. In CSV and TSV, numbers keep the spelling that they have in CSV input."""
-    from mrcore.plan.number_spellings import with_spellings
+    from mrcore.plan.rewrite.number_spellings import with_spellings
     from mrcore.runtime.sinks.names import target_of
     from mrcore.runtime.sinks.spelling import COMMAND
 

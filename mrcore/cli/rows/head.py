@@ -70,7 +70,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     names = [column.name for column in columns]
     is_terminal = needs_escapes(1) and not arguments.raw_control_chars
     if not is_terminal and not names_server(*arguments.paths):
-        from mrcore.plan.number_spellings import with_spellings
+        from mrcore.plan.rewrite.number_spellings import with_spellings
 
         table = Dataset(with_spellings(table.plan, checks_values=bool(arguments.skip_bad)))
     rows = _first_rows(table, count, arguments) if count else []

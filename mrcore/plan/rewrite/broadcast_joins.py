@@ -1,8 +1,8 @@
 """Finds the joins that may be broadcast hash joins, and chooses that strategy if the right input's files are small.
 
 A broadcast join keeps the order of the probing rows, whereas a shuffled join sorts rows by key. Where no result shows
-the order, the strategy may be left to the run (:mod:`mrcore.runtime.stages.join_strategy`). Part files do show it, and
-their number follows from the stages, so the choice here depends only on the sizes of files.
+the order, the strategy may be left to the run (:mod:`mrcore.stages.operators.join_strategy`). Part files do show it,
+and their number follows from the stages, so the choice here depends only on the sizes of files.
 """
 
 from __future__ import annotations

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import msgspec
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.plan.joins import SPARED
 from mrcore.plan.nodes import (
     Explode,
@@ -26,7 +27,6 @@ from mrcore.plan.nodes import (
     rebuild,
 )
 from mrcore.plan.selectivity import selectivity
-from mrcore.tuples import NamedTuple
 
 MOST = 0.5  # the highest selectivity of a build side
 SMALL = 1 / 16  # of the other side: so small a side costs little, even if its keys filter nothing

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.engine.analytic.steps import SingleJoin
 from mrcore.engine.column_names import HIDDEN
 from mrcore.engine.expr.expressions import Col, columns_in
@@ -35,7 +36,6 @@ from mrcore.plan.nodes import (
 )
 from mrcore.plan.properties import columns_of
 from mrcore.plan.unions import union_of
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

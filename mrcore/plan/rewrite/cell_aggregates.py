@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from mrcore.engine.column_names import HIDDEN
 from mrcore.engine.expr.cells_operations import LIMBS
 from mrcore.engine.expr.expressions import Call, Col, Lit, compact, fold
-from mrcore.engine.row_spec import RowAggregate
+from mrcore.engine.operators.row_spec import RowAggregate
 from mrcore.formats.row_form import PLAIN_TYPES
 from mrcore.kernels.values.cell_types import (
     Layout,

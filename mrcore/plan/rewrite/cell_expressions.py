@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.engine.expr.cells_operations import result_type
 from mrcore.engine.expr.expression_types import type_of_leaf, typed_call
 from mrcore.engine.expr.expressions import LET, ON_CELLS, Call, Col, Lit, compact, fold, is_native
 from mrcore.formats.row_form import PLAIN_TYPES, WIDE_TYPES
 from mrcore.kernels.values.cell_types import JSON_TEXT, is_cell, logical_type
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

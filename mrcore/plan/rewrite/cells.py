@@ -21,7 +21,7 @@ from mrcore.engine.analytic.steps import SingleJoin
 from mrcore.engine.expr.expressions import ON_CELLS, Call, Col, Lit, columns_in
 from mrcore.engine.functions.known_columns import KnownColumns, WithoutColumns
 from mrcore.engine.functions.other_keys import KeysAsText
-from mrcore.engine.row_spec import TypesOf, columns_used
+from mrcore.engine.operators.row_spec import TypesOf, columns_used
 from mrcore.formats.arrow.arrow_types import has_own_type, output_type
 from mrcore.formats.registry import COLUMNAR
 from mrcore.formats.row_form import PLAIN_TYPES, WIDE_TYPES, Column, Columnar, JsonLines, is_native_type

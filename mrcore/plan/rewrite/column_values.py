@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from mrcore.engine.column_names import HIDDEN
 from mrcore.engine.expr.expressions import INT_MAX, Call, Col, Lit
-from mrcore.engine.row_spec import RowAggregate
+from mrcore.engine.operators.row_spec import RowAggregate
 from mrcore.formats.row_form import PLAIN_TYPES
 from mrcore.kernels.values.value import DECIMALS
 from mrcore.plan.nodes import (

@@ -6,10 +6,10 @@ the user's functions twice. The reduce tasks still work in parallel: each takes 
 
 from __future__ import annotations
 
+from mrcore.engine.functions.builtins import Builtin
 from mrcore.engine.functions.elements import INDEX
 from mrcore.engine.functions.folds import Fold
-from mrcore.engine.operators.builtins import Builtin
-from mrcore.engine.operators.sort_keys import SortKey
+from mrcore.engine.functions.sort_keys import SortKey
 from mrcore.engine.operators.user_functions import MAP_PARTITIONS, PythonFunction, UserObject, wrap
 from mrcore.plan import nodes
 from mrcore.plan.nodes import Node, Operate

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 
-from mrcore.engine.expr.pruning import may_fail
+from mrcore.engine.scan.pruning import may_fail
 from mrcore.plan import nodes
 from mrcore.plan.ordering import nodes_with_hidden_order
 

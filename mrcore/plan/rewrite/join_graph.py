@@ -7,11 +7,11 @@ keys are floats, of two types, or inside objects. What it reads are its *relatio
 
 from __future__ import annotations
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.engine.expr.expressions import Col, columns_in
 from mrcore.plan import nodes
 from mrcore.plan.joins import renamed
 from mrcore.plan.properties import can_be_left, columns_of
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

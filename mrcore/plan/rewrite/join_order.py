@@ -22,8 +22,9 @@ from __future__ import annotations
 import itertools
 import math
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.engine.expr.expressions import Col
-from mrcore.engine.expr.pruning import renamed
+from mrcore.engine.scan.pruning import renamed
 from mrcore.plan import nodes
 from mrcore.plan.cardinality import Estimator, distinct_left, share_kept
 from mrcore.plan.properties import columns_of, is_native
@@ -33,7 +34,6 @@ from mrcore.plan.rewrite.purity import PurityProver
 from mrcore.plan.rewrite.row_columns import state_columns
 from mrcore.plan.rewrite.semi_join_reduction import SHARE_MAX, find_reducible, reduce_aggregations
 from mrcore.plan.selectivity import selectivity
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

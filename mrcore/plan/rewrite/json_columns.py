@@ -9,9 +9,8 @@ from __future__ import annotations
 import msgspec
 
 from mrcore.engine.column_names import BOUNDS, TIMES
-from mrcore.engine.expr.expressions import IS_IN, OPERATIONS, PARSES, Call, Col, Lit, fold, literals_of, set_of
-from mrcore.engine.expr.json_values import key_of
-from mrcore.engine.row_spec import columns_used
+from mrcore.engine.expr.expressions import PARSES, Call, Col, Lit, fold
+from mrcore.engine.operators.row_spec import columns_used
 from mrcore.formats.row_form import JsonLines
 from mrcore.plan.nodes import (
     Best,
@@ -32,10 +31,9 @@ from mrcore.plan.schemas import NO_COLUMNS, TIMEDELTA
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Mapping, Sequence
+    from collections.abc import Collection, Iterable
 
     from mrcore.engine.expr.expressions import Expression
-    from mrcore.formats.row_form import Column
 
 
 def key_json_values(plan: Node) -> Node:
@@ -55,33 +53,6 @@ def key_json_values(plan: Node) -> Node:
         return _join(node) if isinstance(node, Join) else node
 
     return rebuild(plan, change)
-
-
-def plain_operands(
-    operation: str, arguments: Sequence[tuple[Expression, str]], schema: Mapping[str, Column]
-) -> list[tuple[Expression, str]]:
-    """Returns the arguments of a call with their types, in which values of several types are compared or are text."""
-    columns = [schema[one.name] if isinstance(one, Col) and kind == "json" else None for one, kind in arguments]
-    mixed = [one for one in columns if one is not None and (one.numbers or one.unseen) and not one.is_empty]
-    if not mixed:
-        return list(arguments)
-    values = literals_of(arguments[1][0]) if operation == IS_IN else []
-    kinds = {kind for _, kind in arguments[: 1 if operation == IS_IN else None]}
-    kinds |= {"string" for one in values if type(one.value) in (str, bool)} | {one.kind for one in values if one.kind}
-    if operation in ("equal", IS_IN):
-        are_numbers = mixed[0].markers and not kinds & {"string", "bool"}  # then a marker is null
-        if are_numbers or not kinds <= {"json", "int", "float", "string", "bool"}:
-            return list(arguments)
-        keys: list[tuple[Expression, str]] = [(Call("json_key", (one,)), "string") for one, _ in arguments]
-        if operation == IS_IN:
-            made = set_of([None if one.value is None else key_of(one.value) for one in values])
-            keys[1] = made, made.kind
-        return keys
-    texts = ("string", "long", "time", "plain", *(["same"] if "string" in kinds or operation == "to_text" else []))
-    return [
-        (Call("json_text", (one[0],)), "string") if column in mixed and wanted in texts else one
-        for one, column, wanted in zip(arguments, columns, OPERATIONS[operation].takes, strict=True)
-    ]
 
 
 def _parsed_by_reader(groups: GroupBy) -> GroupBy:

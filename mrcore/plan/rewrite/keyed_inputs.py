@@ -5,11 +5,11 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from mrcore.engine.column_names import TIMES
+from mrcore.engine.functions.builtins import Builtin
 from mrcore.engine.keyed.keyed_process import KeyedProcess
 from mrcore.engine.keyed.steps import LATEST, Process
 from mrcore.engine.keyed.user_calls import WithPickledColumns
-from mrcore.engine.operators.builtins import Builtin
-from mrcore.engine.row_spec import Clock, RowAggregate
+from mrcore.engine.operators.row_spec import Clock, RowAggregate
 from mrcore.formats.row_form import PLAIN_TYPES, Column
 from mrcore.plan import nodes
 

@@ -1,13 +1,14 @@
 """Partitions the constant input of a loop once, by the key of the groups that each round makes of it.
 
 A round such as ``edges.join(ranks, on="source").group_by("target")`` then finds all rows of a group in one partition.
-If the join is a broadcast join, the round needs no shuffle (:mod:`mrcore.runtime.stages.partitioned_groups`).
+If the join is a broadcast join, the round needs no shuffle (:mod:`mrcore.stages.aggregate.partitioned_groups`).
 """
 
 from __future__ import annotations
 
 from collections import Counter
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.engine.expr.expressions import Col
 from mrcore.engine.rows.group_layout import has_series
 from mrcore.plan.joins import renamed
@@ -26,7 +27,6 @@ from mrcore.plan.nodes import (
 )
 from mrcore.plan.ordering import nodes_with_hidden_order
 from mrcore.plan.properties import can_be_left, is_native
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -3,7 +3,7 @@
 A shuffle sorts joined rows by key. So the rows of both inputs are numbered before it, and the result is sorted by these
 numbers. Rows without a partner on the side that decides the order come last, as in Polars.
 
-Whether the right side fits in memory after all is found at run time (:mod:`mrcore.runtime.stages.presorted_joins`).
+Whether the right side fits in memory after all is found at run time (:mod:`mrcore.stages.operators.presorted_joins`).
 Both ways leave the same parts, because output must not depend on memory.
 """
 

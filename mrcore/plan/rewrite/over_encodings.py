@@ -13,13 +13,13 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.engine.analytic.steps import Over
-from mrcore.engine.operators.builtins import Builtin
+from mrcore.engine.functions.builtins import Builtin
 from mrcore.formats.row_form import Column
 from mrcore.plan import nodes
 from mrcore.plan.properties import can_be_left
 from mrcore.plan.schemas import unused_name
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

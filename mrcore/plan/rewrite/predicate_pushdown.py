@@ -22,6 +22,7 @@ import functools
 import itertools
 from collections import Counter, defaultdict
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.engine.expr.expressions import Call, Col, Lit, columns_in
 from mrcore.engine.expr.predicates import (
     conjunction,
@@ -32,12 +33,11 @@ from mrcore.engine.expr.predicates import (
     implied,
     only_compares,
 )
-from mrcore.engine.expr.pruning import may_fail, substituted
+from mrcore.engine.scan.pruning import may_fail, substituted
 from mrcore.plan import nodes
 from mrcore.plan.partition_wise import PartitionsBegin, PartitionsEnd
 from mrcore.plan.properties import columns_of
 from mrcore.plan.rewrite.purity import PurityProver
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -18,10 +18,10 @@ from collections import Counter
 
 from msgspec.structs import replace
 
-from mrcore.engine import row_spec
 from mrcore.engine.column_names import BOUNDS, TIMES
 from mrcore.engine.expr.expressions import Call, Col, columns_in
-from mrcore.engine.row_spec import RowAggregate, columns_used
+from mrcore.engine.operators import row_spec
+from mrcore.engine.operators.row_spec import RowAggregate, columns_used
 from mrcore.formats.row_form import Columnar, Csv
 from mrcore.plan import nodes
 from mrcore.plan.nodes import Node

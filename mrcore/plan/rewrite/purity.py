@@ -13,18 +13,18 @@ import datetime
 import itertools
 from typing import Any
 
+from mrcore.base.findings import Findings
+from mrcore.base.tuples import NamedTuple
 from mrcore.engine.expr.conversions import may_fail_on
 from mrcore.engine.expr.expression_types import type_of_leaf, typed_call
 from mrcore.engine.expr.expressions import INT_MAX, TIME_PARTS, Call, Col, Lit, columns_in, fold, function_of, is_native
-from mrcore.engine.expr.pruning import operation_may_fail
-from mrcore.engine.row_spec import TypesOf
+from mrcore.engine.operators.row_spec import TypesOf
+from mrcore.engine.scan.pruning import operation_may_fail
 from mrcore.errors import InputError, StoreUnavailableError
-from mrcore.findings import Findings
 from mrcore.formats.row_form import Parquet
 from mrcore.kernels.values.value import DECIMALS
 from mrcore.plan import nodes
 from mrcore.plan.properties import schema_of
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -6,8 +6,8 @@ import sys
 
 import msgspec
 
-from mrcore.engine import row_spec
-from mrcore.engine.operators.builtins import Builtin
+from mrcore.engine.functions.builtins import Builtin
+from mrcore.engine.operators import row_spec
 from mrcore.engine.operators.text import Tokenize
 from mrcore.formats.row_form import WIDE_TYPES
 from mrcore.plan import nodes

@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 
 from mrcore.engine.expr.expressions import Col
-from mrcore.engine.row_spec import TypesOf
+from mrcore.engine.operators.row_spec import TypesOf
 from mrcore.plan.nodes import (
     Best,
     Cache,

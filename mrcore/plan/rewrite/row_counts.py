@@ -8,8 +8,8 @@ already, and a key of JSON that a job does not need never stops it.
 from __future__ import annotations
 
 from mrcore.engine.expr.expressions import Col, Lit
-from mrcore.engine.expr.pruning import may_fail
-from mrcore.engine.row_spec import RowAggregate
+from mrcore.engine.operators.row_spec import RowAggregate
+from mrcore.engine.scan.pruning import may_fail
 from mrcore.formats.row_form import Columnar, JsonLines
 from mrcore.plan.nodes import (
     Apply,

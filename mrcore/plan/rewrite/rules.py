@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import msgspec
 
-from mrcore.engine import row_spec
-from mrcore.engine.row_spec import RowStep
+from mrcore.engine.operators import row_spec
+from mrcore.engine.operators.row_spec import RowStep
 from mrcore.plan import nodes
 from mrcore.plan.nodes import Node, walk
 from mrcore.plan.properties import maker_of, partitioned_by
@@ -150,7 +150,7 @@ def keeps_all(aggregate: object) -> bool:
         return False
     from mrcore.engine.aggregates.list_aggregates import Collect
     from mrcore.engine.aggregates.value_aggregates import Quantile
-    from mrcore.plan.physical.without_combiners import Late
+    from mrcore.plan.rewrite.without_combiners import Late
 
     return isinstance(aggregate, Collect | Late) or (isinstance(aggregate, Quantile) and not aggregate.approx)
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from xxhash import xxh3_64_intdigest
 
-from mrcore.engine.row_spec import Sampling
+from mrcore.engine.operators.row_spec import Sampling
 from mrcore.plan.nodes import (
     Apply,
     Explode,

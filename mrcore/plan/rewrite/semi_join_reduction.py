@@ -14,8 +14,9 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.engine.expr.expressions import Col, columns_in
-from mrcore.engine.row_spec import columns_used
+from mrcore.engine.operators.row_spec import columns_used
 from mrcore.formats.row_form import Columnar
 from mrcore.plan import nodes
 from mrcore.plan.joins import SPARED
@@ -23,7 +24,6 @@ from mrcore.plan.ordering import shows_arrival_order
 from mrcore.plan.properties import can_be_left, columns_of, has_all_columns
 from mrcore.plan.rewrite.join_context import expressions_of
 from mrcore.plan.schemas import unused_name
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -11,7 +11,7 @@ from collections import Counter
 from msgspec.structs import replace
 
 from mrcore.engine.expr.expressions import INT_MAX, Call, Col, Lit
-from mrcore.engine.row_spec import RowAggregate, columns_used
+from mrcore.engine.operators.row_spec import RowAggregate, columns_used
 from mrcore.errors import InputError, StoreUnavailableError
 from mrcore.formats.discovery.inputs import find_inputs, sampled
 from mrcore.formats.row_form import Parquet

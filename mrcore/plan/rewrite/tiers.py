@@ -65,7 +65,7 @@ def choose_tiers(plan: Node, *, native: bool = True) -> Node:
 
         plan = materialize_around_times(plan)
     if any(isinstance(node, Join | Order | Best) for node in walk(plan)):
-        from mrcore.plan.physical.row_shuffles import mixed_keys
+        from mrcore.plan.rewrite.row_shuffles import mixed_keys
 
         if not native:
             from mrcore.plan.rewrite.ordered_joins import expand_ordered_joins
@@ -77,7 +77,7 @@ def choose_tiers(plan: Node, *, native: bool = True) -> Node:
         if isinstance(node, Join) and native and node.held:
             return node
         if isinstance(node, Join | Order | Best):
-            from mrcore.plan.physical.row_shuffles import plan_row_shuffle
+            from mrcore.plan.rewrite.row_shuffles import plan_row_shuffle
 
             return plan_row_shuffle(node, mixed)
         if isinstance(node, SortBy | CoGroup | Enumerate | Reduce):

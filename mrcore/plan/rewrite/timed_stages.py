@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from mrcore.engine import row_spec
 from mrcore.engine.column_names import TIMES
+from mrcore.engine.operators import row_spec
 from mrcore.plan import nodes
 from mrcore.plan.clocks import is_window, known_only
 from mrcore.plan.properties import before_steps, can_be_left, columns_of, groups_left_rows, has_all_columns, schema_of
