@@ -27,7 +27,15 @@ import mrcore
 
 MARK = "MRCORE_TEST_MARK"
 _HOME = os.getcwd()
-pytest_plugins = ["soak_counts", "last_skipped", "leftovers", "loaded_modules", "through_cluster", "without_extras"]
+pytest_plugins = [
+    "soak_counts",
+    "extended_tier",
+    "last_skipped",
+    "leftovers",
+    "loaded_modules",
+    "through_cluster",
+    "without_extras",
+]
 pytest.register_assert_rewrite("mrcore.testing.executor_contract", "mrcore.testing.store_contract")
 
 # The suite plays the same examples each time; `make soak` draws others, and forty times as many.

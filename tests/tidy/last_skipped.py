@@ -1,7 +1,7 @@
-"""``pytest --last-skipped`` runs the tests that the last run skipped, as ``--last-failed`` runs those that failed.
+"""``pytest --last-skipped`` runs the tests that were skipped in their last run, as ``--last-failed`` does for failures.
 
-CI first runs the default tier with only the extra ``test``. It then installs DuckDB, Polars and other programs that
-tests need, and uses this option. So no list of such tests has to be kept by hand.
+CI first runs the default and the extended tier with only the extra ``test``. It then installs DuckDB, Polars and other
+programs that tests need, and uses this option. So no list of such tests has to be kept by hand.
 
 All cases of a test run again if one was skipped, because its parameters may depend on what is installed.
 """
@@ -16,7 +16,7 @@ CACHE_KEY = "mrcore/last_skipped"
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addoption("--last-skipped", action="store_true", help="run only the tests that the last run skipped")
+    parser.addoption("--last-skipped", action="store_true", help="run only the tests that were skipped last time")
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -40,17 +40,20 @@ class Recorder:
     def __init__(self, cache: pytest.Cache) -> None:
         self.cache = cache
         self.skipped: set[str] = set()
+        self.reported: set[str] = set()  # the tests of this run, and their files
 
     def pytest_collectreport(self, report: pytest.CollectReport) -> None:
         if report.skipped:
             self.skipped.add(report.nodeid)
 
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
+        self.reported.update([without_parameters(report.nodeid), report.nodeid.partition("::")[0]])
         if report.skipped and not hasattr(report, "wasxfail"):
             self.skipped.add(without_parameters(report.nodeid))
 
     def pytest_sessionfinish(self) -> None:
-        self.cache.set(CACHE_KEY, sorted(self.skipped))
+        earlier = set(self.cache.get(CACHE_KEY, [])) - self.reported  # of other tiers, for example
+        self.cache.set(CACHE_KEY, sorted(earlier | self.skipped))
 
 
 class Selection:

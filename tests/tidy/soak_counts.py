@@ -8,6 +8,8 @@
 - ``stores``: needs the servers that ``tests/stores/install`` installs. Only ``-m stores`` runs them.
 - ``engines``: needs Dask and Ray beside these servers. Only ``-m 'stores and engines'`` runs them.
 
+``extended_tier.py`` divides the other tests by their measured times.
+
 A soak test reports its counts with ``record_property("soak", "10,000 seeds: ...")``; ``--soak-counts=FILE`` lists them.
 """
 

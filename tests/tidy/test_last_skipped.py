@@ -56,5 +56,15 @@ def test_what_the_workers_of_one_run_have_skipped_runs_in_the_next(project):
     result.assert_outcomes(passed=4)
 
 
+def test_a_skip_is_remembered_until_its_test_runs_again(project):
+    project.runpytest("test_some.py", "-k", "in_body or in_fixture").assert_outcomes(skipped=2)
+    project.runpytest("test_whole.py").assert_outcomes(skipped=1)
+    project.makepyfile(peer="")
+    project.syspathinsert()
+    project.runpytest("test_some.py", "-k", "in_body").assert_outcomes(passed=1)
+    calls = project.inline_run("--last-skipped").getcalls("pytest_runtest_setup")
+    assert [call.item.name for call in calls] == ["test_in_fixture", "test_in_module"]
+
+
 def test_the_option_is_refused_without_an_earlier_run(project):
     assert project.runpytest_subprocess("--last-skipped").ret == pytest.ExitCode.USAGE_ERROR
