@@ -1,4 +1,4 @@
-"""Plans corpus steps: each chain of them becomes one stage, whose reducer is a :class:`CorpusJob`.
+"""Plans corpus steps: each chain of them becomes one stage, whose reducer has a :class:`CorpusJob`.
 
 Such a stage reads files and writes files. Other steps before it leave their elements in an intermediate file, and
 steps behind it scan the files that it leaves; see :mod:`mrcore.plan.physical.subplans`.
@@ -24,6 +24,7 @@ from mrcore.plan.physical.scans import Documents, RawDocuments
 from mrcore.plan.physical.stages import Source, Stage
 from mrcore.plan.physical.subplans import Subplans
 from mrcore.plan.properties import columns_of, element_type, has_all_columns, is_native, schema_of
+from mrcore.stages.corpus.plan import CorpusStage
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -286,13 +287,13 @@ def _stage(end: steps.Write | steps.Stats, chain: Sequence[Link], files: Sequenc
     check_job(job)
     sources = tuple(map(Source, scans))
     if isinstance(end, steps.Stats):
-        return Stage(sources, reducer=job, emit=Elements())
+        return Stage(sources, reducer=CorpusStage(job), emit=Elements())
     if isinstance(end, steps.Tokenize):
         from mrcore.corpus.tokens.layouts import emit_of
 
-        return Stage(sources, reducer=job, emit=emit_of(end))
+        return Stage(sources, reducer=CorpusStage(job), emit=emit_of(end))
     # Its readers look at the files again when a job resumes, to sample them.
-    return Stage(sources, reducer=job, emit=Records(job.form), kept=end.is_stored)
+    return Stage(sources, reducer=CorpusStage(job), emit=Records(job.form), kept=end.is_stored)
 
 
 def _where(node: nodes.Where, files: Files) -> steps.Where:

@@ -397,6 +397,18 @@ class StreamingTask(msgspec.Struct, frozen=True, array_like=True, tag="streaming
     length: int = 0
 
 
+class CustomTask(msgspec.Struct, frozen=True, array_like=True, tag="custom"):
+    """A task of a kind of stage that has no struct of its own here, so that a new kind needs no change of this module.
+
+    Attributes:
+        folder: the kind's key in :data:`mrcore.stages.KINDS`.
+        arguments: whatever its driver tells its tasks. Only the files of the task's source reach other machines.
+    """
+
+    folder: str
+    arguments: bytes = b""
+
+
 # ---- where the result goes --------------------------------------------------------------------
 
 
@@ -555,6 +567,7 @@ TaskKind = (
     | AnalyticTask
     | KeyedTask
     | StreamingTask
+    | CustomTask
 )
 Target = ShuffleWrite | PartWrite | SketchWrite | NumberOnly
 

@@ -4,33 +4,25 @@ from __future__ import annotations
 
 import errno
 import importlib
+from typing import cast
 
 import msgspec
 
+from mrcore import stages
 from mrcore.base.findings import Findings
 from mrcore.engine.skipped_rows import SkipLog
 from mrcore.engine.spec import (
     NO_KEYS,
-    AnalyticTask,
     BuildTable,
     CopyText,
-    CorpusTask,
-    CountKeys,
+    CustomTask,
     FindRows,
-    FindSessions,
-    GroupPartitions,
-    GroupRows,
-    IndexKeys,
-    KeyedTask,
     MergeLines,
-    RunOperators,
     RunSource,
-    SortLines,
-    StreamingTask,
     TaskResult,
     WriteRows,
 )
-from mrcore.errors import BudgetError
+from mrcore.errors import BudgetError, UsageError
 from mrcore.kernels.base.memory import TASK_MEMORY
 from mrcore.storage.filesystem.files import write_error
 from mrcore.storage.inputs.remote_files import is_object
@@ -42,35 +34,17 @@ if TYPE_CHECKING:
     from mrcore.engine.environment import TaskEnv
     from mrcore.engine.spec import TaskSpec
 
-RUNNERS: dict[tuple[object, ...], str] = {
-    ("map", CountKeys): "mrcore.stages.text.tasks.run_map",
-    ("map", IndexKeys): "mrcore.stages.text.tasks.run_map",
-    ("map", SortLines): "mrcore.stages.text.sort_map.run_sort_map",
-    ("map", GroupRows): "mrcore.stages.aggregate.tasks.run_group_map",
-    ("map", GroupPartitions, GroupRows): "mrcore.stages.aggregate.partition_groups.run_partition_groups",
-    ("map", RunOperators): "mrcore.stages.operators.map_task.run_operator_map",
-    ("map", WriteRows): "mrcore.engine.rows.join_tasks.run_write_rows",
-    ("map", BuildTable): "mrcore.engine.rows.join_tasks.run_build_table",
-    ("map", AnalyticTask): "mrcore.stages.analytic.tasks.run_analytic_task",
-    ("map", KeyedTask): "mrcore.stages.keyed.tasks.run_keyed_task",
-    ("map", CopyText): "mrcore.engine.copy_task.run_copy",
-    ("map", FindRows): "mrcore.engine.scan.boundary_task.run_find_rows",
-    ("map", CorpusTask): "mrcore.stages.corpus.tasks.run_corpus_task",
-    ("map", StreamingTask): "mrcore.stages.hadoop.map_task.run_streaming_map",
-    ("reduce", StreamingTask): "mrcore.stages.hadoop.reduce_task.run_streaming_reduce",
-    ("reduce", CountKeys): "mrcore.stages.text.reduce_task.run_reduce",
-    ("reduce", IndexKeys): "mrcore.stages.text.reduce_task.run_reduce",
-    ("reduce", SortLines): "mrcore.stages.text.reduce_task.run_reduce",
-    ("reduce", MergeLines): "mrcore.engine.shuffle.line_merge.run_line_merge",
-    ("reduce", GroupRows): "mrcore.stages.aggregate.tasks.run_group_reduce",
-    ("reduce", GroupRows, FindSessions): "mrcore.stages.aggregate.session_merge.run_session_merge",
-    ("reduce", RunOperators): "mrcore.stages.operators.reduce_task.run_operator_reduce",
-    ("reduce", RunOperators, GroupRows): "mrcore.stages.operators.grouped_merge.run_grouped_merge",
-}
-"""The function that runs a task, by the task's phase and the types of its operators.
+    Runner = Callable[[TaskSpec, TaskEnv], TaskResult]
 
-A runner is imported when its first task runs, so that a job loads only the code that it needs.
-"""
+COMMON_RUNNERS: dict[type, str] = {
+    CopyText: "mrcore.engine.copy_task.run_copy",
+    FindRows: "mrcore.engine.scan.boundary_task.run_find_rows",
+    WriteRows: "mrcore.engine.rows.join_tasks.run_write_rows",
+    BuildTable: "mrcore.engine.rows.join_tasks.run_build_table",
+    MergeLines: "mrcore.engine.shuffle.line_merge.run_line_merge",
+}
+"""The functions for the tasks that a stage of any kind may have. Each is imported when its first task runs."""
+_FOLDER_OF_TAG: dict[object, str] = {tag: folder for folder, kind in stages.KINDS.items() for tag in kind.tags}
 
 
 def run_task(spec: TaskSpec, env: TaskEnv) -> TaskResult:
@@ -114,9 +88,16 @@ def _with_intermediate_files(spec: TaskSpec, env: TaskEnv) -> TaskSpec:
     return with_spans(spec, lambda span: msgspec.structs.replace(span, copy=checked_path(span.left, span.size, env)))
 
 
-def _runner_of(spec: TaskSpec) -> Callable[[TaskSpec, TaskEnv], TaskResult]:
-    module, _, name = RUNNERS[_phase_of(spec), *map(type, spec.operators)].rpartition(".")
-    return getattr(importlib.import_module(module), name)  # type: ignore[no-any-return]
+def _runner_of(spec: TaskSpec) -> Runner:
+    """Returns the function that runs a task: one of the common ones, or ``run`` of its kind of stage."""
+    operator = spec.operator
+    if type(operator) in COMMON_RUNNERS:
+        module, _, name = COMMON_RUNNERS[type(operator)].rpartition(".")
+        return cast("Runner", getattr(importlib.import_module(module), name))
+    folder = operator.folder if isinstance(operator, CustomTask) else _FOLDER_OF_TAG[operator.__struct_config__.tag]
+    if folder not in stages.KINDS:
+        raise UsageError(f"unknown kind of stage: {folder!r}: install the same mrcore on the driver and the workers")
+    return cast("Runner", stages.load(folder, "tasks").run)
 
 
 def _phase_of(spec: TaskSpec) -> str:

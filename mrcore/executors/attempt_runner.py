@@ -29,8 +29,6 @@ from mrcore.errors import (
     class_name,
     plain_text,
 )
-from mrcore.stages.text import reduce_task  # noqa: F401  # so that a worker has them before its first task
-from mrcore.stages.text import tasks as map_task  # noqa: F401  # so that a worker has them before its first task
 from mrcore.storage.filesystem.files import open_standard, skip_syncs_for, take_sync_times
 from mrcore.storage.inputs.remote_files import set_reader
 from mrcore.storage.intermediate.budget import DiskBudget

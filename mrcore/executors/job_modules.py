@@ -9,6 +9,8 @@ import contextlib
 import importlib
 import sys
 
+from mrcore.stages import KINDS
+
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -24,24 +26,22 @@ _DECOMPRESSORS = {
     "lz4": "lz4.frame",
 }
 """By compression. All names but these and that of pyarrow are relative to ``mrcore``."""
-EVERY_JOB = ("executors.attempt_runner", "executors.worker_client", "engine.copy_task", "engine.parts.text_part")
-ROWS = (
-    "stages.aggregate.tasks", "engine.scan.boundary_task", "engine.aggregates.registry",
-    "storage.intermediate.run_index",
-    "engine.parts.column_part", "engine.aggregates.value_aggregates",
-)  # fmt: skip
+EVERY_JOB = (
+    "executors.attempt_runner",
+    "executors.worker_client",
+    "engine.copy_task",
+    "engine.parts.text_part",
+    *KINDS["text"].modules,  # the readers and the shuffles of all other kinds use most of what these import
+)
+ROWS = KINDS["aggregate"].modules
 COLUMNAR = (*ROWS, "engine.scan.parquet_rows", "engine.scan.pushdown", "engine.expr.expression_types")
 BY_PYARROW = (PYARROW, *COLUMNAR, "engine.scan.table_rows", "formats.parquet.pyarrow_reader")
-FUNCTIONS = (
-    "stages.operators.map_task", "stages.operators.reduce_task", "engine.shuffle.line_merge",
-    "storage.intermediate.run_index",
-    "engine.parts.run_part", "engine.python.text_records", "engine.python.collector", "engine.python.literals",
-)  # fmt: skip
+FUNCTIONS = KINDS["operators"].modules
 ROW_STAGES = (
     *FUNCTIONS,
+    "stages.operators.grouped_merge",
     "engine.functions.operator_functions",
     "engine.scan.column_rows",
-    "stages.operators.grouped_merge",
     "engine.rows.join_tasks",
     "engine.shuffle.least_keys",
     "engine.aggregates.column_fallbacks",
@@ -94,42 +94,30 @@ def modules_of(
     """
     from mrcore.engine.spec import REGEX
     from mrcore.formats.row_form import Columnar
-    from mrcore.plan.physical.partitions import is_index
-    from mrcore.plan.physical.reducers import Analytic, HadoopStreaming, KeyedByTime, MultiPass
-    from mrcore.plan.physical.scans import Text
+    from mrcore.plan.physical.scans import Documents, Text
 
     names = [*EVERY_JOB]
     for packing in sorted(_DECOMPRESSORS.keys() & packings):
         names += ["engine.scan.pieces", _DECOMPRESSORS[packing]]
-    if any(isinstance(stage.reducer, HadoopStreaming) for stage in graph.stages):
-        return (*names, "hadoop.map_task", "hadoop.reduce_task")
-    if any(isinstance(stage.reducer, MultiPass) for stage in graph.stages):
-        names += ["stages.corpus.tasks", "storage.intermediate.run_index", "engine.parts.list_part"]
-        names += [PYARROW, "corpus.tables"] if needs_pyarrow else []
-        if len(graph.stages) == 1:
+    for stage in graph.stages:
+        names += stage.kind.worker_modules(stage)
+    if any(isinstance(source.read, Documents) for stage in graph.stages for source in stage.sources):
+        if needs_pyarrow:
+            names += [PYARROW, "corpus.tables"]
+        if len(graph.stages) == 1:  # documents have readers of their own
             return tuple(names)
     if any(isinstance(read, Text) and read.keys.tokenizer.startswith(REGEX) for read in graph.inputs):
         names += ["engine.text.regex"]
     if any(isinstance(read, Text) and read.keys.ngrams for read in graph.inputs):
         names += ["kernels.text.ngrams"]
-    if any(map(is_index, graph.stages)):
-        names += ["stages.text.indexer", "storage.outputs.documents"]
-    if any(isinstance(stage.reducer, KeyedByTime) for stage in graph.stages):
-        names += ["stages.keyed.tasks"]
-    if any(isinstance(stage.reducer, Analytic) for stage in graph.stages):
-        names += ["stages.analytic.tasks"]
-    elif any(stage.is_fused and stage.is_sketched for stage in graph.stages):
-        names += ["engine.text.sketch"]
-    if any(read.form is not None for read in graph.inputs) or any(stage.grouping for stage in graph.stages):
+    if any(read.form is not None for read in graph.inputs):
         names += ROWS
     if any(isinstance(read.form, Columnar) for read in graph.inputs):
         names += BY_PYARROW if needs_pyarrow else COLUMNAR
     if any(stage.table for stage in graph.stages):
         names += [PYARROW, "engine.parts.table_part", "formats.parquet.pyarrow_reader"]
-    if any(stage.line_order is not None for stage in graph.stages):
-        names += ["stages.text.sort_map"]
-    if not all(stage.is_fused for stage in graph.stages):
-        names += ROW_STAGES if ROWS[0] in names else FUNCTIONS
+    if FUNCTIONS[0] in names and ROWS[0] in names:
+        names += ROW_STAGES
     if any(stage.merge or stage.sources[0].sides for stage in graph.stages):
         names += ["engine.rows.join_tasks"]
     if has_user_code:  # which needs pyarrow with NumPy, whose threads prevent cloning

@@ -20,7 +20,6 @@ from mrcore.formats.registry import FORMATS
 from mrcore.formats.row_form import Csv, file_format
 from mrcore.plan import nodes
 from mrcore.plan.nodes import Node
-from mrcore.plan.physical.reducers import LineSort
 from mrcore.windowing.times import UNITS, show_duration
 
 TYPE_CHECKING = False
@@ -192,7 +191,7 @@ def show_node(node: Node, most: int = EXPRESSION_MAX) -> str:
     if isinstance(node, nodes.CoGroup):
         return f"join(how={node.how!r})" if node.how else f"cogroup({len(node.branches)})"
     if isinstance(node, nodes.SortLines):
-        return LineSort(node.order).describe()
+        return node.order.describe()
     if isinstance(node, nodes.Limit | nodes.Best | nodes.Sample):
         return _show_part(node)
     if isinstance(node, nodes.Slice):

@@ -17,6 +17,7 @@ ATTEMPTS_MAX = 1000
 REPLICAS_MAX = 3
 VERIFY_TASKS_MAX = 5
 TIMEOUT_MAX_S = 10_000_000
+COUNT_MAX = (1 << 63) - 1  # of a minimum count or a top: the kernels count in int64
 
 
 class RetryPolicy(NamedTuple):

@@ -31,9 +31,8 @@ from mrcore.formats.discovery.growing import IncompleteLineError, Snapshots
 from mrcore.formats.discovery.inputs import Found
 from mrcore.formats.discovery.paths import messages_of
 from mrcore.plan.physical.describe import describe, describe_folders, describe_inputs
-from mrcore.plan.physical.outputs import Records, Runs
-from mrcore.plan.physical.reducers import KeyedByTime, LineSort, MultiPass, OwnTasks
-from mrcore.plan.physical.scans import Files, Shuffled, Stored, Text
+from mrcore.plan.physical.outputs import Records
+from mrcore.plan.physical.scans import Files, Stored, Text
 from mrcore.plan.physical.sizing import LEGACY, size_for_cluster, size_graph
 from mrcore.runtime.job_control import JobControl
 from mrcore.runtime.job_scope import JobScope, earlier_identity
@@ -50,12 +49,13 @@ if TYPE_CHECKING:
     from mrcore.formats.discovery.inputs import Input
     from mrcore.plan.options import Options
     from mrcore.plan.physical.sizing import Sizing
-    from mrcore.plan.physical.stages import Stage, StageGraph
+    from mrcore.plan.physical.stages import StageGraph
     from mrcore.runtime.finished import Finished
     from mrcore.runtime.identity import Identity
     from mrcore.runtime.sinks.base import Sink
 
 RERUNS_MAX = 3  # each is for other files
+_EVENT_TIME_COUNTERS = ("rows_late", "rows_untimed")  # of mrcore.engine.rows.untimed, which most jobs do not load
 
 
 class Rerun(JobCancelledError):
@@ -109,7 +109,7 @@ def run_ends(
 
             skipped_file = stack.enter_context(SkippedFile(options.skipped, options.tmp))
         skipped_sink = None if skipped_file is None else skipped_file.sink
-        if any(isinstance(stage.reducer, LineSort | MultiPass) for stage in graph.stages):  # they read input twice
+        if any(stage.kind.reads_input_twice for stage in graph.stages):
             from mrcore.runtime.spooled_inputs import without_pipes
 
             graph, options = stack.enter_context(without_pipes(graph, options, control, sinks))
@@ -179,7 +179,7 @@ def _run_ends(
         from mrcore.formats.json import json_words
 
         json_words.note_json_inputs(word_inputs)
-    control.say(Planned(sizing.input_bytes, sum(map(_halves, graph.stages))))
+    control.say(Planned(sizing.input_bytes, sum([stage.kind.phases(stage) for stage in graph.stages])))
     control.check()
     about = _about(graph, sizing)
     with JobScope(about, options, group, sizing.inputs, snapshots, identity, control, graph) as execution:
@@ -198,13 +198,11 @@ def _run_ends(
             raise
         counters = [steps.counters.counted(delivery.records, delivery.bytes) for delivery in steps.deliveries.values()]
         findings = [*steps.counters.findings.take()]
-        has_keyed = any(isinstance(stage.reducer, KeyedByTime) for stage in graph.stages)
-        may_have_windows = any(stage.grouping is not None or not stage.is_fused for stage in graph.stages)
-        if has_keyed or may_have_windows:
+        if findings or any(map(counters[0].get, _EVENT_TIME_COUNTERS)):
             from mrcore.engine.rows.untimed import check_times, left_out_of_windows
 
             check_times(findings)
-            findings += left_out_of_windows(counters[0], has_keyed=has_keyed)
+            findings += left_out_of_windows(counters[0], has_keyed=steps.has_keyed_operators)
         if word_inputs:
             json_words.note_json_pipes(findings)
         for finding in findings:
@@ -407,7 +405,7 @@ def _inputs_of(graph: StageGraph, sizing: Sizing) -> list[Found]:
             if isinstance(source.read, Files) and source.files_of is None:
                 splits = sizing.splits[index, number]
                 inputs = splits.found or tuple(splits.inputs)
-                if isinstance(stage.reducer, LineSort | MultiPass):
+                if stage.kind.reads_input_twice:
                     from mrcore.runtime.spooled_inputs import as_pipes
 
                     inputs = as_pipes(inputs)
@@ -425,7 +423,7 @@ def _located(error: BadRecordError, graph: StageGraph, sizing: Sizing) -> BadRec
         text = graph.stages[index].sources[number].read
         if not isinstance(text, Text) or not str(error).startswith(f"not {text.encoding}: "):
             continue
-        if not graph.stages[index].is_fused:
+        if graph.stages[index].parser is None:  # Python has read the text, and its error names the place
             continue
         from mrcore.formats.text.encodings import find_undecodable
 
@@ -434,11 +432,3 @@ def _located(error: BadRecordError, graph: StageGraph, sizing: Sizing) -> BadRec
         if location is not None:
             return BadRecordError(f"not {text.encoding}: {shown(location[0])}, byte {location[1]}: {OTHER_ENCODING}")
     return None
-
-
-def _halves(stage: Stage) -> int:
-    """Returns 1 for a stage with map tasks or reduce tasks alone, and 2 for a stage with both."""
-    if isinstance(stage.reducer, OwnTasks):
-        return stage.reducer.phases
-    is_merge = stage.is_fused and isinstance(stage.sources[0].read, Shuffled)
-    return 1 if is_merge or stage.is_sketched or isinstance(stage.emit, Runs) else 2

@@ -23,27 +23,12 @@ import msgspec
 from xxhash import xxh3_128_hexdigest
 
 from mrcore.base.urls import is_url
-from mrcore.engine.operators.pairs import GroupPairs
-from mrcore.engine.operators.text import ParseLines, Tokenize
-from mrcore.engine.operators.user_functions import PythonFunction
 from mrcore.errors import CorruptionError, InputError, OutputExistsError, plain_text, shown
 from mrcore.formats.discovery.growing import Snapshot
 from mrcore.formats.discovery.message_ranges import SourceRanges
 from mrcore.formats.discovery.paths import INFER_ALL, messages_of, options_of
 from mrcore.plan.physical.describe import describe
-from mrcore.plan.physical.outputs import Lines, Runs
-from mrcore.plan.physical.partitions import decides_parts
-from mrcore.plan.physical.reducers import (
-    Analytic,
-    Count,
-    Distinct,
-    HadoopStreaming,
-    Index,
-    KeyedByTime,
-    LineSort,
-    MultiPass,
-    Size,
-)
+from mrcore.plan.physical.outputs import Lines
 from mrcore.plan.physical.scans import Earlier, Files, LeftRows, Rows, Stored, Text
 from mrcore.storage.filesystem.sealed import HEAD_SIZE, read_sealed, seal, write_sealed
 from mrcore.storage.inputs.mapped import shown_name
@@ -57,7 +42,7 @@ if TYPE_CHECKING:
     from mrcore.formats.discovery.inputs import Input
     from mrcore.plan.options import Options
     from mrcore.plan.physical.scans import Scan
-    from mrcore.plan.physical.stages import Stage, StageGraph
+    from mrcore.plan.physical.stages import StageGraph
 
 STREAM = -1
 VALUE_CHARS = 60  # longest value of an option in a message
@@ -126,7 +111,9 @@ def identity_of(graph: StageGraph, options: Options, inputs: Sequence[Input], sl
     written = [graph.stages[end].lines for end in graph.ends]
     parts = [None if lines is None else lines.parts for lines in written]
     about |= {"reducers": parts if len(parts) > 1 else parts[0], "split": options.split}
-    if any(files.form is not None for files in graph.inputs) or not all(stage.is_fused for stage in graph.stages):
+    if any(files.form is not None for files in graph.inputs) or any(
+        stage.kind.may_run_python for stage in graph.stages
+    ):
         about["skip_bad"] = options.retries.skip_bad
     if options.attachments is not None and options.attachments.files:
         about["files"] = options.attachments.checksums()
@@ -156,26 +143,24 @@ def check_not_narrower(old: Identity, graph: StageGraph, path: bytes) -> None:
 
 def stage_digests(graph: StageGraph) -> tuple[str, ...]:
     """Returns the digest of each stage: XXH3-128 of what it does and of the digests of the stages that it reads."""
-    made: list[str] = []
+    digests: list[str] = []
     for index, stage in enumerate(graph.stages):
+        identity = stage.kind.identity(graph, index)
         exchange = stage.exchange and (stage.exchange.by, stage.exchange.partitions)
         parts = [f"({exchange!r}, {_text_of(stage.emit)}, {stage.ordered!r})"]
-        revisions = TEXT_REVISION, ROWS_REVISION if _has_rows(stage) else 0
+        revisions = TEXT_REVISION, ROWS_REVISION if identity.has_rows else 0
         if any(revisions):
             parts.append(f"revisions {revisions}")
-        parts += _strategies(graph, index)
-        if _has_state_of_functions(stage):
-            parts.append("whole groups, globals emitted once")
-        if stage.is_fused and stage.left_columns is not None and decides_parts(graph, index):
-            parts.append("measures its rows")
+        parts += identity.choices
         for source in stage.sources:
-            parts += _texts_of_scan(source.read, made)
-            parts += [made[side.stage] for side in source.sides]
+            parts += _texts_of_scan(source.read, digests)
+            parts += [digests[side.stage] for side in source.sides]
             if source.files_of is not None:
-                parts += [made[source.files_of], repr(source.read.paths[0]) if isinstance(source.read, Files) else ""]
-        parts += _texts_of_operators(graph, index)
-        made.append(xxh3_128_hexdigest("\0".join(parts).encode("utf-8", "surrogatepass")))
-    return tuple(made)
+                first_path = repr(source.read.paths[0]) if isinstance(source.read, Files) else ""
+                parts += [digests[source.files_of], first_path]
+        parts += identity.work
+        digests.append(xxh3_128_hexdigest("\0".join(parts).encode("utf-8", "surrogatepass")))
+    return tuple(digests)
 
 
 def _texts_of_scan(read: Scan, digests: Sequence[str]) -> list[str]:
@@ -204,90 +189,6 @@ def _texts_of_messages(read: Text | Rows) -> list[str]:
     name, decode, metadata = messages.format
     is_users = decode is not None and name == "jsonl"  # a decoder of ours has only a cache and a password
     return [repr((name, metadata)), fingerprint_of(decode) if is_users else ""]
-
-
-def _texts_of_operators(graph: StageGraph, index: int) -> list[str]:
-    """Returns what a stage does between its scans and its output.
-
-    For stages without rows these are the texts of mrcore 0.9.0, so that its interrupted jobs keep their finished tasks.
-    """
-    stage = graph.stages[index]
-    if _has_rows(stage) and not stage.calls_user:
-        return [repr(([source.operators for source in stage.sources], stage.reducer, stage.after))]
-    match stage.reducer:
-        case Count(least):
-            return [f"Counting(least={least!r})"]
-        case Index(counts):
-            return [f"Postings(counts={counts!r})"]
-        case Distinct(approx):
-            return [f"Different(approx={approx!r})"]
-        case LineSort(order):
-            return [repr(order)]
-        case Size():
-            return ["None"]
-        case HadoopStreaming():
-            return [repr(stage.reducer)]
-    from mrcore.engine.python.fingerprint import fingerprint
-    from mrcore.stages.operators.task_plans import task_plans
-
-    # The steps before a function of batches are the scan's, and in no program. Nor are the steps around a model.
-    other_steps = [repr(source.leading_steps) for source in stage.sources if source.row_batches is not None]
-    if isinstance(stage.reducer, MultiPass):
-        other_steps.append(repr(stage.reducer))
-    if isinstance(stage.reducer, KeyedByTime):
-        other_steps.append(repr(([source.operators for source in stage.sources], stage.reducer.step)))
-    return [*other_steps, *[fingerprint(plan.compile()) for plan in task_plans(graph, index)]]
-
-
-def _strategies(graph: StageGraph, index: int) -> list[str]:
-    """Returns what a stage may do instead of its plain shuffle. That decides its steps, and later stages decide it."""
-    stage = graph.stages[index]
-    if stage.exchange is not None and stage.exchange.is_optional:
-        return ["optional shuffle"]
-    if isinstance(stage.reducer, Analytic):
-        from mrcore.plan.physical.partitions import fixed_ranges
-
-        return [f"ranges {fixed_ranges(graph, index)}"]
-    joins = graph.readers[index] if isinstance(stage.emit, Runs) else [index]
-    if all(graph.stages[one].join is None for one in joins):
-        return []
-    from mrcore.stages.operators.adaptive_joins import adaptive_join, may_defer
-
-    found = adaptive_join(graph, index)
-    return [repr((found and (found.build_sides, found.filters), may_defer(graph, index)))]
-
-
-def _has_state_of_functions(stage: Stage) -> bool:
-    """Whether a stage has a ``teardown``, or passes groups to further functions. In 0.11.0, either could miscount."""
-    if any(isinstance(operator, PythonFunction | GroupPairs) and operator.teardown for operator in stage.operators):
-        return True
-    reducer = stage.reducer
-    if not isinstance(reducer, GroupPairs) or reducer.is_ungrouped or (reducer.aggregate and not reducer.reduce):
-        return False
-    return any(operator.calls_user for operator in stage.after)
-
-
-def _has_rows(stage: Stage) -> bool:
-    """Whether a stage reads, computes or writes rows. Text, pairs and other objects of Python are no rows."""
-    for read in [source.read for source in stage.sources]:
-        if isinstance(read, Rows | LeftRows) or (isinstance(read, Text) and read.form is not None):
-            return True
-    if stage.lines is not None and stage.lines.format not in ("tsv", "text"):
-        return True
-    if stage.is_fused:
-        return stage.grouping is not None
-    from mrcore.engine.functions.builtins import AGGREGATES, ELEMENTS, Builtin
-
-    operators = [*[operator for source in stage.sources for operator in source.operators], *stage.after]
-    if isinstance(stage.reducer, GroupPairs) and stage.reducer.aggregate is not None:
-        operators.append(stage.reducer.aggregate)
-    for operator in operators:
-        if isinstance(operator, Builtin):
-            if operator.definition.module not in (ELEMENTS, AGGREGATES):
-                return True
-        elif not isinstance(operator, PythonFunction | Tokenize | ParseLines):
-            return True
-    return False
 
 
 def _text_of(value: object) -> str:
@@ -435,15 +336,15 @@ def _changed_inputs(old: tuple[InputState, ...], new: tuple[InputState, ...]) ->
             return f"input cannot be read again: {shown(state.path)}: it is a pipe"
     if old == new:
         return None
-    before = {state.path for state in old}
-    now = {state.path for state in new}
+    old_paths = {state.path for state in old}
+    new_paths = {state.path for state in new}
     for was, found in zip(old, new, strict=False):
         if was.path == found.path:
             if was != found:
                 return f"input changed: {shown(found.path)}: {_change(was, found)}"
-        elif found.path not in before:
+        elif found.path not in old_paths:
             return f"input was added: {shown(found.path)}"
-        elif was.path not in now:
+        elif was.path not in new_paths:
             return f"input was removed: {shown(was.path)}"
         else:
             return f"input order changed: {shown(found.path)} is where {shown(was.path)} was"

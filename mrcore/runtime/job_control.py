@@ -12,7 +12,6 @@ from mrcore.base.ids import parse_step
 from mrcore.base.urls import stop_checks
 from mrcore.engine.spec import SLOW_FUNCTION
 from mrcore.executors.job_events import Noted, StageBegan, Watcher
-from mrcore.plan.physical.describe import operators_of
 from mrcore.runtime.progress.meter import ProgressMeter
 from mrcore.runtime.trace.context import current_parent
 
@@ -69,7 +68,8 @@ class JobControl(Watcher):
         """Passes an event to all readers. Executors know no plan, so stages get their operators here."""
         if isinstance(event, StageBegan) and (step := parse_step(event.step)) and step[0] in self.steps:
             graph, index = self.steps[step[0]]
-            event = msgspec.structs.replace(event, operators=operators_of(graph, index, event.name), plan_stage=index)
+            operators = graph.stages[index].kind.name_tasks(graph, index, event.name)
+            event = msgspec.structs.replace(event, operators=operators, plan_stage=index)
         with self.lock:
             if isinstance(event, Noted) and event.text == SLOW_FUNCTION:
                 if self._has_advised or not self.slow_advice:

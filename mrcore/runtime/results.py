@@ -168,7 +168,7 @@ def readers_of(stage: Stage, types: Iterable[tuple[str | None, ...]]) -> tuple[R
     if stage.lines is not None and stage.lines.columns:
         delimiter = "\t" if stage.lines.format == "tabs" else ","
         return tuple(functools.partial(_read_rows, stage.lines.columns, delimiter) for _ in types)
-    if stage.is_fused:
+    if stage.parser is not None:
         return tuple(functools.partial(_read_native, stage) for _ in types)
     return tuple(functools.partial(_read_typed, each) for each in types)
 

@@ -12,7 +12,7 @@ from mrcore.errors import MrcoreError, UsageError, shown
 from mrcore.formats.discovery.inputs import Input, find_inputs
 from mrcore.formats.discovery.paths import HELD, PIPE_COPY, like
 from mrcore.formats.discovery.spool import Spool, name_of
-from mrcore.plan.physical.scans import Documents, Files
+from mrcore.plan.physical.scans import Documents, Files, Text
 from mrcore.plan.physical.stages import Source
 from mrcore.runtime.sinks.spelling import PYTHON
 from mrcore.storage.filesystem.files import reading
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
     from mrcore.plan.options import Options
-    from mrcore.plan.physical.stages import StageGraph
+    from mrcore.plan.physical.stages import Stage, StageGraph
     from mrcore.runtime.job_control import JobControl
     from mrcore.runtime.sinks.base import Sink
 
@@ -46,7 +46,7 @@ def without_pipes(
             if any(getattr(sink, "may_resume", False) for sink in sinks):
                 raise UsageError("corpus steps on a pipe cannot be resumed: save it as a file, or run without resuming")
             graph = copies.enter_context(_with_corpus_copies(graph, options, control))
-        if any(stage.line_order is not None for stage in graph.stages):
+        if any(map(_samples_text, graph.stages)):
             graph, options = copies.enter_context(_with_sort_copies(graph, options))
         yield graph, options
 
@@ -84,6 +84,11 @@ def _with_corpus_copies(graph: StageGraph, options: Options, control: JobControl
             raise
 
 
+def _samples_text(stage: Stage) -> bool:
+    """Whether a stage reads plain text twice, as a sort of lines does."""
+    return stage.kind.reads_input_twice and isinstance(stage.sources[0].read, Text)
+
+
 def _is_pipe(path: str | bytes) -> bool:
     return path in ("-", b"-") or (os.path.exists(path) and not os.path.isfile(path) and not os.path.isdir(path))
 
@@ -99,17 +104,17 @@ def _with_sort_copies(graph: StageGraph, options: Options) -> Iterator[tuple[Sta
     for stage in graph.stages:
         for source in stage.sources:
             if isinstance(source.read, Files) and source.files_of is None:
-                (other_names if stage.line_order is None else sorted_names).update(map(name_of, source.read.paths))
+                (sorted_names if _samples_text(stage) else other_names).update(map(name_of, source.read.paths))
     candidates = [name for name in sorted_names - other_names if name == STDIN or _is_file_or_pipe(name)]
     found = find_inputs(sorted(candidates), raw=True) if options.cluster is None else []
     pipes = [source.path for source in found if source.is_stream]
     with Spool(options.tmp, PYTHON.tmp, MIB, options.tmp_limit) as spool:
-        stages = [
-            stage
-            if stage.line_order is None or not stage.sources[0].reads_input
-            else replace(stage, sources=(Source(replace(stage.text, paths=spool.replace(stage.text.paths, pipes))),))
-            for stage in graph.stages
-        ]
+        stages = list(graph.stages)
+        for index, stage in enumerate(stages):
+            text = stage.sources[0].read
+            if _samples_text(stage) and isinstance(text, Text) and stage.sources[0].reads_input:
+                copied = replace(text, paths=spool.replace(text.paths, pipes))
+                stages[index] = replace(stage, sources=(Source(copied),))
         limit = None if options.tmp_limit is None else options.tmp_limit - spool.disk_bytes
         yield replace(graph, stages=tuple(stages)), options._replace(tmp_limit=limit)
 

@@ -1,1 +1,101 @@
-"""One folder for each kind of stage."""
+"""The kinds of stages, one in each folder. General code knows them only by :data:`KINDS` and :mod:`mrcore.stages.kind`.
+
+Every folder has the same three entry files, and whatever else only its kind needs:
+
+- ``plan.py`` has the reducer, a :class:`~mrcore.stages.kind.StageKind`. It answers what the planner asks before the job
+  runs: splits, partitions, memory, identity and the text of ``explain()``.
+- ``driver.py`` has a :class:`~mrcore.runtime.stages.runner.StageTasks`. It makes the specs of tasks, and runs the steps
+  of the stage in order.
+- ``tasks.py`` has ``run(spec, env)``, which a worker calls for each task.
+
+A word count, such as ``read_text(path).words().count()``, takes this way to the kernels:
+
+1. **Plan.** Lowering makes one stage with the reducer ``Count`` of :mod:`mrcore.stages.text.plan`, which divides the
+   input into splits and chooses the number of partitions.
+2. **Tasks.** ``TextTasks`` of :mod:`mrcore.stages.text.driver` makes a map task for each split.
+   :mod:`mrcore.stages.text.distribution` samples the input to choose key ranges, and adds the reduce tasks.
+3. **Scheduler.** :mod:`mrcore.scheduler.scheduler` gives each task to a worker, retries it if it fails, and commits one
+   attempt. A small job runs in the calling process instead.
+4. **Map.** ``run_map`` of :mod:`mrcore.stages.text.tasks` feeds the text of its split to the ``Combiner`` of
+   :mod:`mrcore.engine.text.combiner`, which keeps the next three kernels within the task's memory.
+5. **Tokenizer.** ``csrc/text/mr_tokenize.h`` finds the words in each block of text.
+6. **Combiner.** The hash table of :mod:`mrcore.kernels.shuffle.combiner` calls the tokenizer, and counts equal words.
+7. **Partitioner.** When the table is full, :mod:`mrcore.kernels.shuffle.distribute` appends each word with its count to
+   the bucket of its partition and key range. Full buckets are spilled to the task's run file.
+8. **Sort and reduce.** ``run_reduce`` of :mod:`mrcore.stages.text.tasks` reads its partition of all run files.
+   :mod:`mrcore.engine.shuffle.bucket_sorting` sorts each bucket, on disk if it is too large, and adds up the counts.
+
+A pipe cannot be sampled beforehand. Its map task therefore partitions and sorts the words in
+:mod:`mrcore.kernels.shuffle.sort_buffer`, and the reduce tasks merge the sorted runs.
+"""
+
+from __future__ import annotations
+
+import importlib
+
+from mrcore.base.tuples import NamedTuple
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from types import ModuleType
+
+
+class Kind(NamedTuple):
+    """What general code has to know of a kind before it imports any of its modules.
+
+    Attributes:
+        driver: the name of the subclass of ``StageTasks`` in its ``driver.py``.
+        tags: of the structs in :mod:`mrcore.engine.spec` whose tasks its ``tasks.py`` runs. A kind without any uses
+            ``CustomTask``.
+        modules: that its tasks always need, relative to ``mrcore``; see :mod:`mrcore.executors.job_modules`.
+    """
+
+    driver: str
+    tags: tuple[str, ...] = ()
+    modules: tuple[str, ...] = ()
+
+
+KINDS: dict[str, Kind] = {
+    "text": Kind("TextTasks", tags=("count", "index", "sort"), modules=("stages.text.tasks",)),
+    "aggregate": Kind(
+        "AggregateTasks",
+        tags=("group", "partitions"),
+        modules=(
+            "stages.aggregate.tasks",
+            "engine.aggregates.registry",
+            "engine.aggregates.value_aggregates",
+            "engine.parts.column_part",
+            "engine.scan.boundary_task",
+            "storage.intermediate.run_index",
+        ),
+    ),
+    "operators": Kind(
+        "OperatorTasks",
+        tags=("functions",),
+        modules=(
+            "stages.operators.tasks",
+            "stages.operators.map_task",
+            "stages.operators.reduce_task",
+            "engine.parts.run_part",
+            "engine.python.collector",
+            "engine.python.literals",
+            "engine.python.text_records",
+            "engine.shuffle.line_merge",
+            "storage.intermediate.run_index",
+        ),
+    ),
+    "analytic": Kind("AnalyticTasks", tags=("analytic",), modules=("stages.analytic.tasks",)),
+    "keyed": Kind("KeyedTasks", tags=("keyed",), modules=("stages.keyed.tasks",)),
+    "corpus": Kind(
+        "Passes",
+        tags=("corpus",),
+        modules=("stages.corpus.tasks", "engine.parts.list_part", "storage.intermediate.run_index"),
+    ),
+    "hadoop": Kind("StreamingTasks", tags=("streaming",), modules=("stages.hadoop.tasks",)),
+}
+"""The only table of kinds, by the names of their folders."""
+
+
+def load(folder: str, entry: str) -> ModuleType:
+    """Imports ``plan``, ``driver`` or ``tasks`` of a kind. A job thus loads only the kinds that it has."""
+    return importlib.import_module(f"{__name__}.{folder}.{entry}")

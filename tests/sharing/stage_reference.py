@@ -16,10 +16,10 @@ from mrcore.engine.functions import python_step
 from mrcore.engine.functions.builtins import Builtin
 from mrcore.engine.operators.text import ParseLines
 from mrcore.plan import nodes
-from mrcore.plan.physical import reducers
 from mrcore.plan.physical.outputs import Elements, Lines, Number, Runs, Top
 from mrcore.plan.physical.scans import Objects, Output, Shuffled, Text
 from mrcore.plan.physical.stages import Source, Stage, StageGraph
+from mrcore.stages.text import plan as reducers
 
 
 def run(graph: StageGraph, texts: Texts, tasks: int = 1) -> Any:
@@ -106,7 +106,7 @@ def _grouped(pairs: list[Any]) -> dict[Any, list[Any]]:
 def _emitted(stage: Stage, found: list[Any]) -> Any:
     emit = stage.emit
     if isinstance(emit, Number):
-        return len(found) if stage.is_fused else sum(found)
+        return sum(found) if stage.kind.folder == "operators" else len(found)
     if isinstance(emit, Top):
         found = sorted(found, key=lambda pair: (-pair[1], pair[0]))[: emit.limit]
         emit = emit.then

@@ -21,15 +21,24 @@ LAYERS = {
     "distributed": 9,
     "runtime": 10,
     "streaming": 11, "bench": 11,
-    "corpus": 12, "hadoop": 12,
-    "dataflow": 13,
-    "testing": 14, "service": 14,
-    "client": 15,
-    "cli": 16,
-    "__main__": 17,
+    "corpus": 12,
+    "stages": 13,
+    "dataflow": 14,
+    "testing": 15, "service": 15,
+    "client": 16,
+    "cli": 17,
+    "__main__": 18,
 }  # fmt: skip
 FORWARDING = ("mrcore.runtime.streams.", "mrcore.streaming.sources.")
 """Import paths of earlier releases. They are above all layers: only users' programs import them."""
+
+STAGE_INTERFACE = {"mrcore.stages": "base", "mrcore.stages.kind": "plan"}
+"""The table of the kinds of stages and their interface, each with the layer to which it belongs."""
+STAGE_ENTRIES = {"plan": "plan", "driver": "runtime", "tasks": "engine"}
+"""The entry files of each kind, and the highest layer that they may reach, also through the kind's other modules."""
+LOWERING = ("mrcore/plan/physical/lower.py", "mrcore/plan/physical/shared_shuffles.py", "mrcore/corpus/planning.py")
+LOWERING += ("mrcore/plan/physical/task_functions.py",)
+"""These make stages, so they import the planning side of the kinds."""
 
 NEVER_IMPORTS = {  # further bans, between packages that the layers do not separate
     "scheduler": "engine streaming storage kernels",
@@ -130,10 +139,60 @@ def imports_go_downward(tree: Tree) -> Iterator[Breach]:
             yield Breach(path, f"imports {module}, a forwarding module")
         if not module.startswith("mrcore.") or target == package or module_name(path).startswith(FORWARDING):
             continue
-        if (package and package not in LAYERS) or target not in LAYERS:
+        if target == "stages" and (layer := _layer_of_interface(module)):
+            if package and LAYERS[package] < LAYERS[layer]:
+                yield Breach(path, f"imports {module}, which belongs to the layer of {layer}")
+        elif target == "stages" and path in LOWERING:
+            if _highest_layer(tree, _module_of(module, tree)) > LAYERS["plan"]:
+                yield Breach(path, f"imports {module}, which reaches more than the plan")
+        elif (package and package not in LAYERS) or target not in LAYERS:
             yield Breach(path, f"{module}: no layer is known for {package or 'mrcore'} or {target}")
         elif package and LAYERS[target] >= max(1, LAYERS[package]):  # modules of layer 0 may import each other
             yield Breach(path, f"imports {module}, layer {LAYERS[target]}, from layer {LAYERS[package]}")
+
+
+def _layer_of_interface(imported: str) -> str:
+    """Returns the layer of an import from ``STAGE_INTERFACE``; empty for any other."""
+    module, _, name = imported.rpartition(".")
+    is_folder = module == "mrcore.stages" and name not in ("KINDS", "Kind", "load")
+    return STAGE_INTERFACE.get(imported) or ("" if is_folder else STAGE_INTERFACE.get(module, ""))
+
+
+def _module_of(imported: str, tree: Tree) -> str:
+    """Returns the module of an imported name, which may be a module itself."""
+    path = imported.replace(".", "/")
+    return imported if f"{path}.py" in tree or f"{path}/__init__.py" in tree else imported.rpartition(".")[0]
+
+
+def _highest_layer(tree: Tree, module: str) -> int:
+    """Returns the highest layer that a module of stages/ imports, itself or through other modules there.
+
+    The steps of corpus jobs are a package of their own, which only their kind may use.
+    """
+    highest = 0
+    pending = [module]
+    seen = {module}
+    while pending:
+        importer = pending.pop()
+        path = importer.replace(".", "/") + ".py"
+        path = path if path in tree else path.replace(".py", "/__init__.py")
+        for found in imports(path, tree.get(path, "")):
+            target = package_of(found.module) if found.module.startswith("mrcore.") else "base"
+            if target == "stages" and (other := _module_of(found.module, tree)) not in seen:
+                seen.add(other)
+                pending.append(other)
+            elif target != "stages" and not (target == "corpus" and is_in(importer, ["stages.corpus"])):
+                highest = max(highest, LAYERS[target])
+    return highest
+
+
+def stage_files_keep_to_their_side(tree: Tree) -> Iterator[Breach]:
+    for path, _ in python_files(tree, "mrcore/stages/"):
+        module = module_name(path)
+        entry = module.split(".")[3] if module.count(".") == 3 else ""
+        layer = STAGE_INTERFACE.get(module) or STAGE_ENTRIES.get(entry)
+        if layer and _highest_layer(tree, module) > LAYERS[layer]:
+            yield Breach(path, f"reaches a layer above {layer}, itself or through another module of stages/")
 
 
 def relative_imports(tree: Tree) -> Iterator[Breach]:
@@ -218,6 +277,16 @@ RULES: dict[Rule, dict[str, str]] = {  # each rule with sources that break it
         "mrcore/runtime/driver.py": "from mrcore.runtime.streams.handle import StreamHandle",
         "mrcore/novelty/idea.py": "import mrcore.errors",
         "mrcore/engine/task.py": "from mrcore import read_text",
+        "mrcore/runtime/identity.py": "from mrcore.stages.text.plan import Count",
+        "mrcore/runtime/results.py": "from mrcore.stages import text",
+        "mrcore/engine/needs.py": "from mrcore.stages.kind import StageKind",
+    },
+    stage_files_keep_to_their_side: {
+        "mrcore/stages/__init__.py": "from mrcore.engine.spec import CountKeys",
+        "mrcore/stages/kind.py": "from mrcore.runtime.stages.runner import StageTasks",
+        "mrcore/stages/text/plan.py": "from mrcore.executors.base import Step",
+        "mrcore/stages/text/driver.py": "from mrcore.corpus.job import CorpusJob",
+        "mrcore/stages/text/tasks.py": "if TYPE_CHECKING:\n    from mrcore.plan.physical.stages import Stage",
     },
     relative_imports: {"mrcore/engine/task.py": "from . import spec"},
     banned_imports: {
@@ -284,3 +353,11 @@ def test_a_breach_is_seen_of(rule: Rule) -> None:
     for path, text in RULES[rule].items():
         assert breaches(rule, {path: text}), f"{path}: {text!r}"
     assert breaches(rule, SOUND) == []
+
+
+def test_a_task_may_not_reach_the_driver_through_another_module_of_its_kind() -> None:
+    tree = {
+        "mrcore/stages/text/tasks.py": "from mrcore.stages.text.indexer import Indexer",
+        "mrcore/stages/text/indexer.py": "from mrcore.runtime import driver",
+    }
+    assert [breach.key for breach in stage_files_keep_to_their_side(tree)] == ["mrcore/stages/text/tasks.py"]

@@ -228,7 +228,7 @@ def report(graph: StageGraph, options: Options, arguments: argparse.Namespace, r
         from mrcore.plan.physical.estimate import show_sizing
         from mrcore.plan.physical.sizing import size_graph
 
-        if not all(stage.is_fused for stage in graph.stages):
+        if any(stage.kind.may_run_python for stage in graph.stages):
             from mrcore.plan.physical.explain import show_stages
 
             write_out(show_stages(graph) + "\n")

@@ -63,7 +63,7 @@ def unpickled(row: dict[str, Any]) -> Any:
 
 
 def function_in(plan: TaskPlan) -> Any:
-    """Returns the user's object in the plan of a task; see :class:`mrcore.plan.physical.reducers.KeyedByTime`."""
+    """Returns the user's object in the plan of a task; see :class:`mrcore.stages.keyed.plan.KeyedByTime`."""
     return cast("PythonFunction", plan.operators[0]).function.value
 
 

@@ -3,13 +3,8 @@
 from __future__ import annotations
 
 from mrcore.engine.operators.program import BatchFunction
-from mrcore.engine.python.user_code import raised_by_us
-from mrcore.engine.record_page import offsets_of
-from mrcore.engine.scan.unpacking import feed_text
-from mrcore.engine.spec import NO_DOCUMENT
 from mrcore.engine.text.combiner import WINDOW
-from mrcore.engine.text.keys import KeyFeed, is_plain, table_keys
-from mrcore.errors import BadRecordError, shown
+from mrcore.engine.text.keys import KeyFeed, table_keys
 from mrcore.formats.text.encodings import BOM, is_signed
 from mrcore.kernels.python.pairs import RecordFeed
 
@@ -22,56 +17,14 @@ if TYPE_CHECKING:
     from mrcore.engine.operators.program import Program
     from mrcore.engine.python.batches import BatchFeed
     from mrcore.engine.python.record_progress import RecordProgress
-    from mrcore.engine.spec import KeyExtraction, Span, TextSource
+    from mrcore.engine.spec import KeyExtraction
     from mrcore.engine.text.delimited import DelimitedFeed
     from mrcore.engine.text.keys import KeySink
     from mrcore.kernels.python.chain import Chain
-    from mrcore.stages.operators.map_task import MapTask
 
     TextFeed = RecordFeed | BatchFeed | DelimitedFeed
 
 RECORD_SHARE = 4  # a record of text may take a quarter of the memory
-
-
-def run_text(task: MapTask, source: TextSource, chain: Chain) -> tuple[int, int]:
-    """Runs the text of a task through a chain; returns the bytes and the records that it read."""
-    feed = record_feed(task.program, source.keys, chain, task.page.cell)
-    sink = RecordSink(feed, task.spec.memory, not is_plain(source.keys))
-    keys = SteppedKeyFeed(source.keys, sink, task.progress, is_whole=task.plan.has_batches)
-    bytes_in = 0
-    try:
-        for span in map(task.env.located, source.spans):
-            sink.open(span.path)
-            bytes_in += _run_span(task, feed, keys, span, source)
-    finally:
-        task.skipped = feed.skipped + keys.skipped
-    return bytes_in, feed.records
-
-
-def _run_span(task: MapTask, feed: TextFeed, keys: KeyFeed, span: Span, source: TextSource) -> int:
-    task.open(span, lambda: feed.offset)
-    task.page.open(span.path)
-    feed.skip = offsets_of(span.path, task.env.skip)
-    skipped = feed.skipped
-    # Text is counted when it is read, and rows after they are processed.
-    on_read = task.progress.on_read_ahead if source.rows is None else task.progress.on_processed
-    with task.progress.reading(span, on_read), task.guard():
-        try:
-            size = feed_text(keys, span, source, task.env, copied=True, on_open=task.progress.open)
-        except UnicodeDecodeError as error:
-            if not raised_by_us(error):
-                raise
-            bad = BadRecordError(
-                f"not {task.program.encoding}: {shown(span.path)}, byte {feed.offset + error.start}: give another "
-                "encoding, or omit it to read bytes, or pass errors='replace' to read_text()"
-            )
-            bad.record = task.page.read()
-            raise bad from error
-    if feed.skip and span.document != NO_DOCUMENT:
-        if source.rows is None:
-            task.env.left_out.begin(span.path, goes_on=False)
-        task.note_failed(span.path, feed, skipped)
-    return size
 
 
 def record_feed(program: Program, keys: KeyExtraction, chain: Chain, cell: memoryview | None = None) -> TextFeed:

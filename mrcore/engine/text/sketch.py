@@ -5,15 +5,11 @@ from __future__ import annotations
 from mrcore.engine.text.combiner import WINDOW, TokenTooLong
 from mrcore.kernels.aggregates.hyperloglog import HyperLogLog
 from mrcore.kernels.text.tokenize import TokenCounter
-from mrcore.storage.outputs.partfile import read_part
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterable
-
     from typing_extensions import Buffer
 
-    from mrcore.engine.spec import TaskResult
 
 PRECISION = 14
 """16384 registers: a standard error of 0.81 %."""
@@ -67,15 +63,3 @@ class KeyCounter(TokenCounter):
     def state(self) -> bytes:
         """The number as bytes, on which workers can agree."""
         return self.tokens.to_bytes(8, "little")
-
-
-def merge_sketches(results: Iterable[TaskResult]) -> HyperLogLog:
-    """Returns the sketch of all keys that the tasks have seen.
-
-    Raises:
-        CorruptionError: a file is damaged.
-    """
-    merged = HyperLogLog(PRECISION)
-    for result in results:
-        merged.merge(read_part(result.output, 1 << PRECISION, result.check))
-    return merged

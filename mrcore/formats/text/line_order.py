@@ -72,3 +72,11 @@ class LineOrder(msgspec.Struct, frozen=True, omit_defaults=True):
     def has_last_resort(self) -> bool:
         """Whether lines with equal keys are compared by their bytes. Without keys, they always are."""
         return not self.keys or not (self.stable or self.unique)
+
+    def describe(self) -> str:
+        """Returns the call that asks for this order, for ``explain()``."""
+        arguments = [repr(str(key)) for key in self.keys]
+        if self.separator is not None:
+            arguments.append(f"separator={chr(self.separator)!r}")
+        arguments += [f"{flag}=True" for flag in ("reverse", "stable", "unique") if getattr(self, flag)]
+        return f"sort({', '.join(arguments)})"

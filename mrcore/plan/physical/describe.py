@@ -6,7 +6,6 @@ import itertools
 
 from mrcore.base.urls import without_secrets
 from mrcore.plan.physical.outputs import Number, Top
-from mrcore.plan.physical.reducers import FusedReducer, MultiPass, OwnTasks
 from mrcore.plan.physical.scans import Rows, Text
 
 TYPE_CHECKING = False
@@ -25,10 +24,8 @@ def describe(graph: StageGraph) -> dict[str, object]:
     For a single fused stage this is complete. A job that ends in corpus steps is described by these, and any other by
     its name and its number of stages.
     """
-    last = graph.stages[-1]
-    if isinstance(last.reducer, MultiPass) or (isinstance(last.reducer, FusedReducer) and len(graph.stages) == 1):
-        return last.reducer.manifest(last)
-    return {"verb": "run", "name": graph.name, "stages": len(graph.stages)}
+    manifest = graph.stages[-1].kind.manifest(graph)
+    return manifest or {"verb": "run", "name": graph.name, "stages": len(graph.stages)}
 
 
 def describe_inputs(reads: Iterable[object]) -> list[str]:
@@ -57,14 +54,15 @@ def describe_folders(stage: Stage) -> dict[str, object]:
 OPERATORS_MAX = 8  # in one name
 
 
-def operators_of(graph: StageGraph, index: int, phase: str = "") -> str:
+def operators_of(graph: StageGraph, index: int, phase: str = "", *, combines: bool = False) -> str:
     """Returns what the tasks of one phase of a stage do, or all of its tasks: ``read_csv, filter, group_by``.
 
-    The text has names of methods alone: no path, column or value.
+    The text has names of methods alone: no path, column or value. Callers ask ``stage.kind.name_tasks()``.
+
+    Args:
+        combines: map tasks run the ``combine`` of a class, or its ``reduce`` in that role.
     """
     stage = graph.stages[index]
-    if isinstance(stage.reducer, OwnTasks):  # each of its phases runs all steps so far
-        return f"{stage.sources[0].read.method}, {stage.reducer.method}"
     sources = reversed(stage.sources) if stage.join else stage.sources  # the left input of a join is its last source
     unkeyed = [(source.read, *source.operators[: -1 if source.key else None]) for source in sources]
     distinct = dict.fromkeys([tuple(filter(None, _methods(operators))) for operators in unkeyed])
@@ -83,7 +81,6 @@ def operators_of(graph: StageGraph, index: int, phase: str = "") -> str:
     elif not phase or stage.exchange is None:
         names = before + after
     else:
-        combines = stage.reducer is not None and stage.reducer.combines
         names = [*before, shuffle if shuffle != "reduce" else "combine" if combines else ""]
     names = [name for name, _ in itertools.groupby(filter(None, names))]
     if len(names) > OPERATORS_MAX:
@@ -108,7 +105,7 @@ def _of_emit(stage: Stage, *, is_end: bool) -> list[str]:
     if lines is not None and lines.grouped is not None:
         return [*names, "group_by"]
     if isinstance(emit, Number):
-        return ["size" if stage.is_fused else "sum"]
+        return ["sum" if stage.parser is None else "size"]
     if is_end and lines is not None and lines.format != "rows":
         return [*names, "write_" + {"tabs": "tsv", "arrow": "ipc"}.get(lines.format, lines.format)]
     return [*names, "collect" if is_end else ""]

@@ -5,8 +5,7 @@ from __future__ import annotations
 from mrcore.base.config import show_size
 from mrcore.kernels.values.cell_types import logical_type
 from mrcore.plan.physical.fusion import scanned
-from mrcore.plan.physical.outputs import Number, Runs, Top
-from mrcore.plan.physical.reducers import Count, HadoopStreaming, Index, MultiPass, OwnTasks
+from mrcore.plan.physical.outputs import Runs
 from mrcore.plan.physical.scans import Documents, Objects, Shuffled, Text
 
 TYPE_CHECKING = False
@@ -23,12 +22,10 @@ def show_sizing(graph: StageGraph, sizing: Sizing, *, is_elsewhere: bool = False
     Args:
         is_elsewhere: whether the job runs on a cluster, whose workers have their own number and memory.
     """
-    lines = [*_show_inputs(graph, sizing)]
-    for index, stage in enumerate(graph.stages):
-        if isinstance(stage.reducer, OwnTasks):
-            lines += stage.reducer.dry_run()
-        elif stage.is_fused:
-            lines += _show_fused(graph, index, sizing)
+    dry_runs = [stage.kind.dry_run(graph, index, sizing) for index, stage in enumerate(graph.stages)]
+    lines = _show_inputs(graph, sizing, [dry_run.map_output for dry_run in dry_runs])
+    for dry_run in dry_runs:
+        lines += dry_run.lines
     here = f"{sizing.workers or 'none: in this process'}"
     there = f"those of the cluster; the tasks above assume {sizing.slots}"
     lines.append(f"workers    {there if is_elsewhere else here}")
@@ -41,13 +38,34 @@ def show_sizing(graph: StageGraph, sizing: Sizing, *, is_elsewhere: bool = False
     most = "intermediate files of unknown size"
     if sizing.tmp_estimate is not None:
         unknown = " plus those for streams" if sizing.has_streams else ""
-        bound = "about" if any(isinstance(stage.reducer, MultiPass) for stage in graph.stages) else "at most"
+        bound = "at most" if sizing.is_tmp_bounded else "about"
         most = f"{bound} {show_size(sizing.tmp_estimate)} of intermediate files{unknown}"
     lines.append(f"tmp        {most}, {limit}")
     return "\n".join(lines)
 
 
-def _show_inputs(graph: StageGraph, sizing: Sizing) -> list[str]:
+def show_exchange(stage: Stage, partitions: int, runs: str, tasks: str, work: str) -> list[str]:
+    """Returns the lines about the shuffle and the reduce tasks of a stage, as far as it has them itself.
+
+    Args:
+        runs, tasks, work: what its run files hold, how many reduce tasks it has, and what these do.
+    """
+    assert stage.exchange is not None
+    lines = []
+    if not isinstance(stage.sources[0].read, Shuffled):
+        how = "by key range" if stage.exchange.by == "range" else "by key hash"
+        lines.append(f"shuffle    {partitions:,} partition{'s' if partitions != 1 else ''} {how}: {runs} on disk")
+    if not isinstance(stage.emit, Runs):
+        lines.append(f"reduce     {tasks}: {work}")
+    return lines
+
+
+def show_tasks(count: int) -> str:
+    """Returns a number of tasks with its noun."""
+    return f"{count:,} task{'s' if count != 1 else ''}"
+
+
+def _show_inputs(graph: StageGraph, sizing: Sizing, map_outputs: list[str]) -> list[str]:
     lines = []
     ranges = [source.messages for source in sizing.inputs if source.messages is not None]
     message_bytes = sum([one.size for one in ranges])
@@ -67,9 +85,8 @@ def _show_inputs(graph: StageGraph, sizing: Sizing) -> list[str]:
         bound = "about" if splits.is_equal else "at most"
         size = f"{bound} {splits.split_bytes:,} bytes each" if splits.split_bytes else "one per file"
         source = graph.stages[index].sources[number]
-        map_output = _show_made(graph.stages[index])
-        what = "documents" if isinstance(source.read, Documents) else _show_files(source) + map_output
-        lines.append(f"map        {_tasks(len(splits.tasks))}, {size}: {what}")
+        what = "documents" if isinstance(source.read, Documents) else _show_files(source) + map_outputs[index]
+        lines.append(f"map        {show_tasks(len(splits.tasks))}, {size}: {what}")
         if splits.scan is not None:
             lines.append(f"scan       {_show_scan(splits.scan, len(splits.inputs))}")
     return lines
@@ -90,57 +107,6 @@ def _show_files(source: Source) -> str:
     return f"rows of {', '.join(columns) or 'no column'}"
 
 
-def _show_made(stage: Stage) -> str:
-    if not stage.is_fused or isinstance(stage.reducer, HadoopStreaming):
-        return ""
-    if stage.grouping is not None:
-        return ", grouped"
-    if stage.line_order is not None:
-        return ", partitioned"
-    if stage.exchange is None:
-        return ", only their number"
-    if stage.is_sketched:
-        return ", sketched (HyperLogLog)"
-    return ", with the files they are in" if isinstance(stage.reducer, Index) else ", counted"
-
-
-def _show_fused(graph: StageGraph, index: int, sizing: Sizing) -> list[str]:
-    stage = graph.stages[index]
-    if stage.is_sketched:
-        return []
-    assert stage.exchange is not None
-    partitions = sizing.partitions[index]
-    how = "by key range" if stage.exchange.by == "range" else "by key hash"
-    has_buckets = _has_group_buckets(graph, stage)
-    runs = "buckets" if has_buckets else "sorted runs"
-    shuffle = [f"shuffle    {partitions:,} partition{'s' if partitions != 1 else ''} {how}: {runs} on disk"]
-    if isinstance(stage.emit, Runs):
-        return shuffle
-    is_shuffled = isinstance(stage.sources[0].read, Shuffled)
-    tasks = _tasks(partitions)
-    if stage.grouping is not None and sizing.slots > partitions:  # large partitions are divided into key ranges
-        tasks = f"{partitions:,} to {_tasks(partitions * -(-sizing.slots // partitions))}"
-    work = "sort buckets, fold states" if has_buckets else _show_reduce(stage)
-    return [*([] if is_shuffled else shuffle), f"reduce     {tasks}: {work}"]
-
-
-def _has_group_buckets(graph: StageGraph, stage: Stage) -> bool:
-    if stage.grouping is None:
-        return False
-    from mrcore.engine.rows.group_layout import is_distributed, overlap_of
-
-    read = stage.sources[0].read
-    if isinstance(read, Shuffled):  # the reduce tasks of an earlier stage write the runs
-        writer = graph.stages[read.stage]
-        if writer.grouping is not None:  # which find sessions
-            return False
-        assert writer.lines is not None and writer.lines.grouped is not None
-        steps = writer.lines.grouped.steps
-    else:
-        steps = stage.sources[0].leading_steps
-    return is_distributed(stage.grouping, overlap_of(steps, stage.grouping))
-
-
 def _show_keys(keys: KeyExtraction) -> str:
     if keys.tokenizer == "lines":
         return "lines" + (" (lower)" if keys.lower else "")
@@ -149,23 +115,3 @@ def _show_keys(keys: KeyExtraction) -> str:
         return f"words {about}"
     sizes = f"{keys.n_min}" if keys.n_min == keys.n_max else f"{keys.n_min}-{keys.n_max}"
     return f"{sizes}-grams {about}{', across lines' if keys.cross_lines else ''}"
-
-
-def _tasks(count: int) -> str:
-    return f"{count:,} task{'s' if count != 1 else ''}"
-
-
-def _show_reduce(stage: Stage) -> str:
-    if isinstance(stage.emit, Number):
-        return "merge, count keys"
-    if stage.line_order is not None:
-        keys = " ".join([f"-k{key}" for key in stage.line_order.keys]) or "whole lines"
-        return f"sort by {keys}{', drop duplicates' if stage.line_order.unique else ''}"
-    if stage.grouping is not None:
-        return "merge, find sessions" if stage.grouping.is_of_pieces else "merge, fold states"
-    if isinstance(stage.reducer, Index):
-        return "merge, join lists of files"
-    if isinstance(stage.emit, Top):
-        return f"merge, add, top {stage.emit.limit}"
-    least = stage.reducer.least if isinstance(stage.reducer, Count) else 1
-    return f"merge, add, {f'count >= {least}' if least > 1 else 'all'}"

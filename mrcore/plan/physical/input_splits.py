@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import codecs
 import itertools
-from collections import Counter
 
 from msgspec.structs import replace
 
@@ -16,22 +15,21 @@ from mrcore.engine.spec import Span
 from mrcore.errors import InputError, UsageError, shown
 from mrcore.formats.codecs.compressed import HEAD_BYTES, UNICODE
 from mrcore.formats.discovery.content import check_rows_are_text, packing_of_rows
-from mrcore.formats.discovery.inputs import EXPANSION, LOOK_BYTES, RECODED, STREAM, Input, find_inputs, partial_record
+from mrcore.formats.discovery.inputs import EXPANSION, LOOK_BYTES, RECODED, STREAM, Input, find_inputs
 from mrcore.formats.discovery.paths import Operands, messages_of, options_of
 from mrcore.formats.row_form import Columnar, Csv, Parquet, file_format
 from mrcore.plan.physical.scan_conditions import conditions_on
 from mrcore.plan.physical.scans import Documents, LeftRows, RawDocuments, Rows, Text
 from mrcore.storage.inputs import streams
-from mrcore.storage.inputs.mapped import FileState, shown_name
+from mrcore.storage.inputs.mapped import FileState
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
+    from collections.abc import Collection, Mapping, Sequence
 
     from mrcore.engine.expr.expressions import Expression
     from mrcore.formats.codecs.packed_blocks import Entry
     from mrcore.formats.discovery.growing import Snapshots
-    from mrcore.formats.text.line_order import LineOrder
     from mrcore.plan.options import Options
     from mrcore.plan.physical.parquet_scans import ParquetScan
     from mrcore.plan.physical.stages import Source, Stage
@@ -42,6 +40,7 @@ DENSITY = 2  # as many bytes of text take as long as one of a compressed column
 WORK_MARGIN = 4  # the steps behind a scan may take much longer than it does, and should still keep many cores busy
 STREAM_BYTES = 256 * config.MIB  # what a stream of rows is taken for that does not end soon
 
+PYTHON_COST = 8  # a byte that Python processes counts as so many, where a job is found small or not
 PYTHON_SPLIT_MIN = config.MIB
 PYTHON_SPLIT_MAX = 64 * config.MIB
 """Python takes about a hundred times as long per byte as native code, so its splits are smaller."""
@@ -95,30 +94,40 @@ def equal_count(input_bytes: int, slots: int, *, is_native: bool, is_grouped: bo
 
 def is_read_natively(stage: Stage, source: Source) -> bool:
     """Whether map tasks run no Python function for each record of a source."""
-    if stage.is_fused or not isinstance(source.read, Rows | LeftRows):
-        return stage.is_fused
+    if not stage.kind.may_run_python:
+        return True
+    if not isinstance(source.read, Rows | LeftRows):
+        return False
     from mrcore.plan.physical.fusion import native_map
 
     return source.row_batches is None and native_map(stage, source) is not None
+
+
+def native_work_bytes(splits: Splits, size: int, margin: int = WORK_MARGIN, speedup: int = 1) -> int:
+    """Returns ``size``, or less if the native scan decodes only few columns of local Parquet files.
+
+    Args:
+        margin, speedup: the stage takes ``margin / speedup`` times as long as its scan's estimate says.
+    """
+    if splits.scan is None or splits.needs_pyarrow or any(source.copy for source in splits.inputs):
+        return size
+    size = min(size, splits.scan.value_bytes)
+    return size if splits.work_bytes is None else min(size, margin * splits.work_bytes // speedup)
 
 
 def find_source(
     files: Text | Rows,
     options: Options,
     *,
-    is_index: bool,
     where: tuple[Expression, ...] = (),
     snapshots: Snapshots | None = None,
-    order: LineOrder | None = None,
     looks: bool = False,
 ) -> Splits:
     """Finds the inputs of a source; they have no tasks yet.
 
     Args:
-        is_index: the files are numbered by their names.
         where: conditions on rows, without which nobody needs them.
         snapshots: of the job's files, which may grow; None: the files must stay as they are.
-        order: by which the lines are sorted, if they are.
         looks: the packing of small files has to be known, too.
 
     Raises:
@@ -128,16 +137,16 @@ def find_source(
         from mrcore.connectors.messages.job_ranges import JobRanges
 
         ranges = (None if snapshots is None else snapshots.messages) or JobRanges(is_for_job=False)
-        return splits_of(ranges.inputs_of(messages, files.cut), files, is_index=is_index, where=())
+        return splits_of(ranges.inputs_of(messages, files.cut), files, where=())
     if isinstance(files, RawDocuments):
-        return splits_of(find_inputs(files.paths, raw=files.raw), files, is_index=False, where=())
+        return splits_of(find_inputs(files.paths, raw=files.raw), files, where=())
     is_fine = options.split is not None and options.split < LOOK_BYTES  # then small files may be cut
     logs = _files_of(files.cut) if files.cut else []
     states = {path: state for log in logs for path, state in log.items()}
     stated = files.encoding if isinstance(files, Text) and files.form is None else None
     stated = options_of(files.paths).decoding.partition(":")[0] or stated
     is_foreign = stated is not None and codecs.lookup(stated).name not in ("utf-8", "utf-8-sig", "ascii")
-    look = looks or files.form is not None or order is not None or is_fine or is_foreign or bool(states)
+    look = looks or files.form is not None or is_fine or is_foreign or bool(states)
     inputs = find_inputs(states if files.cut else files.paths, raw=files.raw, look=look)
     other_marks = [mark for mark in UNICODE if is_foreign and not str(stated).startswith(mark)]
     if marked := next((source for source in inputs if source.packing in other_marks), None):
@@ -154,12 +163,10 @@ def find_source(
     if snapshots is not None and not states and not isinstance(files.form, Columnar):
         has_no_lines = isinstance(files, Text) and bool(files.keys.delimiter)
         inputs = snapshots.pin(inputs, files.form, keeps_last=has_no_lines or isinstance(files.paths, Operands))
-    if order is not None and order.record_size:
-        _check_records(inputs, order.record_size)
-    return splits_of(inputs, files, is_index=is_index, where=where)._replace(logs=tuple(logs))
+    return splits_of(inputs, files, where=where)._replace(logs=tuple(logs))
 
 
-def splits_of(inputs: list[Input], files: Text | Rows, *, is_index: bool, where: tuple[Expression, ...]) -> Splits:
+def splits_of(inputs: list[Input], files: Text | Rows, *, where: tuple[Expression, ...]) -> Splits:
     """Does what :func:`find_source` does, for inputs that are known."""
     unpruned: tuple[Input, ...] = ()
     if isinstance(files, Rows) and where and any(column.in_path for column in files.columns):
@@ -168,8 +175,6 @@ def splits_of(inputs: list[Input], files: Text | Rows, *, is_index: bool, where:
         if len(wanted := wanted_inputs(inputs, files.columns, where)) < len(inputs):
             unpruned = tuple(inputs)
             inputs = wanted
-    if is_index:
-        inputs = sorted(inputs, key=lambda source: shown_name(source.path))
     density = EXPANSION if isinstance(files.form, Columnar) and file_format(files.form).is_compressed else 1
     size = sum([source.bytes for source in inputs])
     is_known = not any(source.is_stream for source in inputs)
@@ -183,7 +188,7 @@ def with_scan(splits: Splits, stage: Stage, source: Source) -> Splits:
         return splits._replace(needs_pyarrow=isinstance(source.read.form, Columnar))
     from mrcore.plan.physical.parquet_scans import plan_scan
 
-    scan = plan_scan(source, splits.inputs, is_fused=stage.is_fused)
+    scan = plan_scan(source, splits.inputs, is_pruned=stage.kind.steps_run_in_scan)
     splits = splits._replace(scan=scan, needs_pyarrow=scan.by_pyarrow > 0)
     return splits._replace(work_bytes=_work_bytes(splits, stage, source))
 
@@ -202,7 +207,7 @@ def _work_bytes(splits: Splits, stage: Stage, source: Source) -> int | None:
     from mrcore.plan.physical.scan_work import scan_work
 
     assert isinstance(read.form, Parquet)
-    columns = read.columns if stage.is_fused else scanned(source).columns
+    columns = read.columns if stage.kind.steps_run_in_scan else scanned(source).columns
     return scan_work(splits.inputs, read.form, columns, conditions_on(stage, source))
 
 
@@ -225,10 +230,9 @@ def split_inputs(
     slots: int | None,
     *,
     is_native: bool,
-    is_index: bool,
     in_order: bool = False,
-    order: LineOrder | None = None,
     is_grouped: bool = False,
+    uncut: Collection[bytes] = (),
 ) -> Splits:
     """Divides the inputs that :func:`find_source` found among map tasks.
 
@@ -237,8 +241,8 @@ def split_inputs(
         slots: how many tasks run at a time; None: the splits must not depend on that.
         is_native: native code reads them, so the splits are large.
         in_order: one task reads each file, because rows depend on those before them.
-        order: by which the lines are sorted, if they are.
         is_grouped: the map tasks aggregate rows natively.
+        uncut: the paths of compressed files that must not be read in pieces.
 
     Raises:
         UsageError: the splits would be too many.
@@ -250,8 +254,7 @@ def split_inputs(
     if size and total // size > TASKS_MAX:
         raise UsageError(f"too many map tasks: {total // size:,} splits of {size:,} bytes: write a larger --split")
     whole = in_order or (isinstance(files, Text) and files.keys.cross_lines)
-    continuing = _continuing(inputs, splits.logs) if in_order and splits.logs and not is_index else ()
-    uncut = () if order is None else _uncut(inputs, order)
+    continuing = _continuing(inputs, splits.logs) if in_order and splits.logs else ()
     if isinstance(files, Text) and files.keys.delimiter:  # the pieces of a compressed file end at LF
         uncut = {source.path for source in inputs if source.packing}
 
@@ -301,19 +304,6 @@ def _is_recoded(files: Text | Rows) -> bool:
     if files.form is not None:
         return bool(files.form.encoding)
     return isinstance(files, Text) and bool(files.keys.recoding)
-
-
-def _check_records(inputs: list[Input], record_size: int) -> None:
-    """Refuses a plain file that ends inside a fixed-size record."""
-    for source in inputs:
-        if not source.packing and source.bytes % record_size:
-            raise partial_record(source.path, source.bytes, record_size)
-
-
-def _uncut(inputs: list[Input], order: LineOrder) -> set[bytes]:
-    """Returns the paths that a sort cannot read in pieces, which end at LF and are named by their path."""
-    counts = Counter([source.path for source in inputs])
-    return {path for path, count in counts.items() if count > 1 or order.record_size or order.terminator != ord("\n")}
 
 
 def _files_of(cut: bytes) -> list[dict[bytes, FileState]]:

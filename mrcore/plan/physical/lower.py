@@ -2,6 +2,9 @@
 
 Each node is lowered once, to an operator. Operators after an exchange run in the reduce tasks of the same stage. After
 a fused reducer they start a new stage instead, which reads the output of the fused one.
+
+Lowering is the only code outside :mod:`mrcore.stages` that knows the kinds of stages. It imports the module of a kind
+where it makes a stage of it, so that a job loads no others.
 """
 
 from __future__ import annotations
@@ -37,20 +40,17 @@ from mrcore.kernels.values.cell_types import is_cell
 from mrcore.plan import nodes
 from mrcore.plan.nodes import Node, walk
 from mrcore.plan.ordering import SHUFFLES, Required, required_of_inputs, required_orders
-from mrcore.plan.physical import reducers
 from mrcore.plan.physical.operator_choice import operator_for, operator_of
 from mrcore.plan.physical.orders import below_clocks, part_orders
 from mrcore.plan.physical.outputs import ElementParts, Elements, Lines, Number, RowSlice, Top
 from mrcore.plan.physical.scans import LeftRows, Objects, OrderedOutput, Output, Rows, Text
-from mrcore.plan.physical.shared_shuffles import share_shuffles
 from mrcore.plan.physical.stages import Exchange, Source, Stage, StageGraph
 from mrcore.plan.properties import ROW_FORMATS, can_be_left, columns_of, fields_of, is_native
 from mrcore.plan.rewrite import prepare
 from mrcore.plan.rewrite.caches import choose_cells
 from mrcore.plan.rewrite.rules import share
 from mrcore.plan.rewrite.tiers import choose_tiers
-from mrcore.stages.aggregate.grouped_stages import group_where_made
-from mrcore.stages.aggregate.session_stages import find_sessions
+from mrcore.stages.kind import StageKind
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -58,6 +58,7 @@ if TYPE_CHECKING:
     from mrcore.engine.spec import KeyExtraction
     from mrcore.plan.physical.outputs import Emit
     from mrcore.plan.physical.stages import Cell
+    from mrcore.stages.aggregate.plan import HashAggregate
     from mrcore.storage.inputs.attachments import Attachments
 
 Columns = tuple[Column, ...]
@@ -94,7 +95,7 @@ def graph_of(
         from mrcore.plan.physical.subplans import link
 
         graph = link(corpus_step.lower(plan), stages_of)
-    if not name and (len(graph.stages) > 1 or not graph.stages[0].is_fused):
+    if not name and (len(graph.stages) > 1 or not _is_fused(graph.stages[0])):
         from mrcore.plan.explain import show_steps
 
         name = show_steps(plan.inputs[0] if isinstance(plan, nodes.Ends) else plan)
@@ -113,7 +114,26 @@ def lower(plan: Node, *, native: bool = True) -> StageGraph:
         native: if False, no stage is fused, and no join is a broadcast hash join.
     """
     graph = _Lowering(part_orders(share(choose_tiers(plan, native=native)))).run()
-    return group_where_made(share_shuffles(find_sessions(graph)))
+    has_aggregations = any(map(aggregation_of, graph.stages))
+    if has_aggregations:
+        from mrcore.stages.aggregate.session_stages import find_sessions
+
+        graph = find_sessions(graph)
+    if sum(stage.reducer is not None for stage in graph.stages) > 1:
+        from mrcore.plan.physical.shared_shuffles import share_shuffles
+
+        graph = share_shuffles(graph)
+    if has_aggregations and len(graph.stages) > 1:
+        from mrcore.stages.aggregate.grouped_stages import group_where_made
+
+        graph = group_where_made(graph)
+    return graph
+
+
+def aggregation_of(stage: Stage) -> HashAggregate | None:
+    """Returns the reducer of a stage that groups rows natively; None for any other stage."""
+    reducer = stage.reducer
+    return cast("HashAggregate", reducer) if isinstance(reducer, StageKind) and reducer.folder == "aggregate" else None
 
 
 def scan_of(node: Node) -> Source | None:
@@ -216,9 +236,9 @@ class _Lowering:
                 return self._shuffle(node, stage)
             case nodes.Select() if (projected := _with_projection(stage, node)) is not None:
                 return projected
-            case _ if stage.is_fused and _is_written_by_kernel(node):
+            case _ if _is_fused(stage) and _is_written_by_kernel(node):
                 return self._close_as_rows(stage, columns_of(node) or (), ordered=ordered)
-            case _ if stage.is_fused:
+            case _ if _is_fused(stage):
                 stage = self._close_fused(stage, ordered=ordered)
         operator = operator_of(node)
         assert operator is not None, node
@@ -230,7 +250,7 @@ class _Lowering:
 
     def _is_computed_again(self, node: Node, stage: Stage) -> bool:
         """Whether each consumer of a node gets its open stage, instead of reading one output."""
-        if isinstance(node, _REREAD) or stage.is_fused or _only_scans_rows(stage) or node.digest in self._timed:
+        if isinstance(node, _REREAD) or _is_fused(stage) or _only_scans_rows(stage) or node.digest in self._timed:
             return True
         if (self._has_keyed or _has_times(stage)) and _timed_scan(stage) is not None:
             return True
@@ -248,7 +268,7 @@ class _Lowering:
         if self._consumers[node.digest] == 1:
             return self._open.pop(node.digest)  # so that a long chain does not retain all of its prefixes
         stage = self._open[node.digest]
-        if not stage.is_fused or is_native(consumer) or _is_written_by_kernel(consumer):
+        if not _is_fused(stage) or is_native(consumer) or _is_written_by_kernel(consumer):
             return stage
         ordered = self._takes_in_order(consumer)
         use = node.digest, ordered, consumer.parts if isinstance(consumer, nodes.InParts) else None
@@ -276,10 +296,10 @@ class _Lowering:
         if isinstance(stage.emit, Top):
             assert isinstance(emit, Elements | Lines)
             emit = Top(stage.emit.limit, emit)
-        elif ordered and stage.is_fused and exchange is not None:
+        elif ordered and _is_fused(stage) and exchange is not None:
             exchange = Exchange("range")
         stage = msgspec.structs.replace(stage, exchange=exchange, emit=emit, ordered=ordered, kept=kept, cell=cell)
-        if not stage.is_fused:
+        if not _is_fused(stage):
             if isinstance(emit, Lines) and emit.format in (*ROW_FORMATS, "rows"):
                 stage = _encoded(stage, emit)
             if any(source.sides for source in stage.sources):
@@ -323,9 +343,9 @@ class _Lowering:
 
     def _close_fused(self, stage: Stage, *, ordered: bool, kept: bool = False, cell: Cell | None = None) -> Stage:
         """Closes a stage if it is fused: as rows if column files can hold its groups, else as lines."""
-        if not stage.is_fused:
+        if not _is_fused(stage):
             return stage
-        results = stage.reducer.results if isinstance(stage.reducer, reducers.HashAggregate) else ()
+        results = _aggregated_columns(stage)
         if results and can_be_left(results):
             return self._close_as_rows(stage, results, ordered=ordered, kept=kept, cell=cell)
         return self._close(stage, ordered=ordered, kept=kept, cell=cell)
@@ -341,7 +361,7 @@ class _Lowering:
         partition_by: tuple[str, ...] = (),
     ) -> Stage:
         """Returns a stage that only scans some columns of another one's rows, which may be in column files already."""
-        if stage.is_fused:
+        if _is_fused(stage):
             stage = self._close_fused(stage, ordered=ordered, kept=kept, cell=cell)
             kept = False
         if _only_scans_rows(stage) and not kept and not partition_by:
@@ -364,7 +384,7 @@ class _Lowering:
         for branch in branches:
             # Each source has a copy of all later operators, so nested unions grow with the square of their depth.
             is_nested = len({len(source.operators) for source in branch.sources}) > NESTED_UNIONS_MAX
-            if branch.is_fused:
+            if _is_fused(branch):
                 branch = self._close_fused(branch, ordered=ordered)
             elif branch.exchange is not None or (is_nested and node.digest not in self._timed):
                 branch = self._close(branch, ordered=ordered)
@@ -373,7 +393,7 @@ class _Lowering:
 
     def _broadcast_join(self, node: nodes.Join, probe: Stage, build: Stage) -> Stage:
         """Each process holds the rows of ``build`` in memory. Only the kernels can look rows up in them."""
-        from mrcore.plan.physical.row_shuffles import join_operator_of
+        from mrcore.plan.rewrite.row_shuffles import join_operator_of
 
         assert node.columns is not None
         probe_columns, build_columns = node.columns
@@ -392,6 +412,8 @@ class _Lowering:
 
     def _over(self, node: nodes.Over, inputs: list[Stage]) -> Stage:
         """The rows of each input must be counted and read twice, so they are in column files, or in Parquet."""
+        from mrcore.stages.analytic.plan import Analytic
+
         of_inputs = required_of_inputs(node, self._required[node.digest])
         sources: list[Source] = []
         for rows, columns, required in zip(inputs, node.columns, of_inputs, strict=True):
@@ -399,10 +421,12 @@ class _Lowering:
             sources.append(source or self._materialize(rows, columns, ordered=required is Required.LOGICAL).sources[0])
         given = {column.name: column for column in node.columns[0]}
         columns = (*[given[name] for name in node.step.kept], *node.step.results(*node.columns))
-        return self._close_as_rows(Stage(tuple(sources), reducer=reducers.Analytic(node.step)), columns)
+        return self._close_as_rows(Stage(tuple(sources), reducer=Analytic(node.step)), columns)
 
     def _keyed(self, node: nodes.Keyed, inputs: list[Stage]) -> Stage:
         """The tasks that read an input take its last steps. They know the last event if these begin with its clock."""
+        from mrcore.stages.keyed.plan import KeyedByTime
+
         count = len(node.step.input_sides)
         scans = [_timed_scan(rows, columns) for rows, columns in zip(inputs[:count], node.columns, strict=False)]
         has_clocks = all(scan is not None and isinstance(scan.read, Rows) for scan in scans)
@@ -411,13 +435,13 @@ class _Lowering:
             scan or self._materialize(rows, columns, ordered=True).sources[0]
             for scan, rows, columns in itertools.islice(itertools.zip_longest(scans, inputs, node.columns), taken)
         ]
-        reducer = reducers.KeyedByTime(node.step, wrap(node.code), has_clocks and len(inputs) > count)
+        reducer = KeyedByTime(node.step, wrap(node.code), has_clocks and len(inputs) > count)
         return self._close_as_rows(Stage(tuple(sources), reducer=reducer), node.step.results)
 
     def _limit(self, node: nodes.Limit, stage: Stage) -> Stage:
         """Rows stay rows, unless Python merges them behind a shuffle."""
         columns = node.columns or _sorted_columns(stage)
-        if columns and stage.exchange is not None and stage.grouping is None:
+        if columns and stage.exchange is not None and aggregation_of(stage) is None:
             columns = columns if _is_reduced_natively(_then(stage, selection_of(columns)), columns) else ()
         if not columns:
             return self._close(stage, Elements(node.limit), ordered=True)
@@ -474,7 +498,7 @@ class _Lowering:
             return stage
         if can_be_left(given):
             return self._materialize(stage, given, ordered=ordered)
-        if stage.is_fused:  # it writes lines, which another stage converts to rows
+        if _is_fused(stage):  # it writes lines, which another stage converts to rows
             stage = self._close(stage, ordered=ordered)
         return self._close(stage, ordered=ordered)
 
@@ -492,14 +516,16 @@ class _Lowering:
     def _before_key(self, columns: Columns, stage: Stage) -> Stage:
         """Returns the input of a sort or join. Rows from a shuffle are materialized, so that the kernels key them."""
         is_scan = stage.exchange is None and not isinstance(stage.sources[0].read, Output)
-        if not stage.is_fused and not is_scan and columns and can_be_left(columns):
+        if not _is_fused(stage) and not is_scan and columns and can_be_left(columns):
             return self._close_as_rows(stage, columns)
         return self._close_fused(stage, ordered=False)
 
     def _end(self, node: nodes.End, stage: Stage, *, ordered: bool) -> Stage:
         emit: Emit = Number()
         if isinstance(node, nodes.Size) and stage.reducer is None:
-            stage = msgspec.structs.replace(stage, reducer=reducers.Size())
+            from mrcore.stages.text.plan import Size
+
+            stage = msgspec.structs.replace(stage, reducer=Size())
         elif isinstance(node, nodes.Collect):
             emit = Elements(node.limit)
             is_native_result = _is_reduced_natively(stage, node.columns)  # then Python only builds the objects
@@ -510,7 +536,8 @@ class _Lowering:
         elif isinstance(node, nodes.Write):
             columns = tuple(map(logical_column, node.columns))
             emit = Lines(node.format, node.partitions, columns, node.folders, text=node.text)
-            is_scalar_row = stage.grouping is not None and not stage.grouping.by and node.format in ROW_FORMATS
+            aggregation = aggregation_of(stage)
+            is_scalar_row = aggregation is not None and not aggregation.grouping.by and node.format in ROW_FORMATS
             if not is_native(node) and not is_scalar_row:
                 stage = self._close_fused(stage, ordered=ordered)
                 is_table = node.single and node.format in COLUMNAR and can_be_left(node.columns)
@@ -547,14 +574,18 @@ class _Lowering:
         if isinstance(node, nodes.GroupBy):
             return _aggregated(node, self._before_aggregation(node, stage))
         if isinstance(node, nodes.Sort):
-            assert stage.is_fused
+            assert _is_fused(stage)
             return msgspec.structs.replace(stage, emit=Top(node.limit))
         if stage.exchange is not None:
             stage = self._close(stage, ordered=False)
         if isinstance(node, nodes.Distinct):
-            return Stage(stage.sources, Exchange(), reducers.Distinct(node.approx))
+            from mrcore.stages.text.plan import Distinct
+
+            return Stage(stage.sources, Exchange(), Distinct(node.approx))
         if isinstance(node, nodes.SortLines):
-            return Stage(stage.sources, Exchange("range"), reducers.LineSort(node.order))
+            from mrcore.stages.text.plan import LineSort
+
+            return Stage(stage.sources, Exchange("range"), LineSort(node.order))
         assert isinstance(node, nodes.Group | nodes.Repartition)
         exchange = Exchange("hash" if node.partitioner is None else "function", node.partitions, wrap(node.partitioner))
         return Stage(stage.sources, exchange, _reducer_of(node))
@@ -581,6 +612,17 @@ class _Lowering:
         return self._materialize(stage, columns).sources[0]
 
 
+def _is_fused(stage: Stage) -> bool:
+    """Whether kernels do all the work of a stage, so that no operator can follow its reducer."""
+    return isinstance(stage.reducer, StageKind)
+
+
+def _aggregated_columns(stage: Stage) -> Columns:
+    """Returns the columns of the groups that a stage makes natively; none for any other stage."""
+    aggregation = aggregation_of(stage)
+    return () if aggregation is None else aggregation.results
+
+
 def _then(stage: Stage, *operators: Operator) -> Stage:
     """Returns an open stage with further operators: behind its reducer, or else in each of its sources."""
     if stage.exchange is not None:
@@ -603,12 +645,16 @@ def _encoded(stage: Stage, lines: Lines) -> Stage:
     return _then(stage, EncodeRows(lines.format, lines.columns))
 
 
-def _reducer_of(node: nodes.Group | nodes.Repartition) -> reducers.FusedReducer | GroupPairs:
+def _reducer_of(node: nodes.Group | nodes.Repartition) -> StageKind | GroupPairs:
     # choose_tiers() has replaced counts and indexes that the kernels cannot make.
     if isinstance(node, nodes.Group) and isinstance(node.aggregate, nodes.Counting):
-        return reducers.Count(node.aggregate.least)
+        from mrcore.stages.text.plan import Count
+
+        return Count(node.aggregate.least)
     if isinstance(node, nodes.Group) and isinstance(node.aggregate, nodes.Postings):
-        return reducers.Index(node.aggregate.counts)
+        from mrcore.stages.text.plan import Index
+
+        return Index(node.aggregate.counts)
     setup = wrap(node.hooks.setup)
     teardown = wrap(node.hooks.teardown)
     order = node.order or KeyOrder()
@@ -624,6 +670,7 @@ def _reducer_of(node: nodes.Group | nodes.Repartition) -> reducers.FusedReducer 
 def _aggregated(node: nodes.GroupBy, source: Source) -> Stage:
     """Returns the stage that aggregates the rows of a source, which reads and computes only what the groups need."""
     from mrcore.plan.physical.bucket_steps import with_buckets
+    from mrcore.stages.aggregate.plan import HashAggregate
 
     read = source.read
     assert isinstance(read, Rows | LeftRows)
@@ -635,15 +682,15 @@ def _aggregated(node: nodes.GroupBy, source: Source) -> Stage:
     grouping = Grouping(columns_after(columns, steps), node.by, node.aggregates, node.shown)
     source = Source(msgspec.structs.replace(read, columns=columns), steps, source.sides)
     exchange = Exchange(is_optional=isinstance(node, nodes.UnorderedGroupBy))
-    return Stage((source,), exchange, reducers.HashAggregate(grouping))
+    return Stage((source,), exchange, HashAggregate(grouping))
 
 
 def _with_projection(stage: Stage, node: nodes.Select) -> Stage | None:
     """Returns a scalar aggregate that also projects its row; None if the stage is none, or cannot take this step."""
-    reducer = stage.reducer
-    if not isinstance(reducer, reducers.HashAggregate) or reducer.grouping.by:
+    reducer = aggregation_of(stage)
+    if reducer is None or reducer.grouping.by:
         return None
-    from mrcore.engine.expr.pruning import may_fail
+    from mrcore.engine.scan.pruning import may_fail
     from mrcore.plan.physical.fusion import native_steps
 
     if not can_be_left(reducer.grouping.results) or any(may_fail(value) for _, value in node.columns):
@@ -651,12 +698,12 @@ def _with_projection(stage: Stage, node: nodes.Select) -> Stage | None:
     projections = (*reducer.projections, Select(node.columns, node.keeps))
     if native_steps(projections, reducer.grouping.results) is None:
         return None
-    return msgspec.structs.replace(stage, reducer=reducers.HashAggregate(reducer.grouping, projections))
+    return msgspec.structs.replace(stage, reducer=msgspec.structs.replace(reducer, projections=projections))
 
 
 def _takes_cells_of_groups(stage: Stage, emit: Emit) -> bool:
     """Whether a stage can write its groups itself. An aggregation makes no text of cells, so another stage must."""
-    results = stage.reducer.results if isinstance(stage.reducer, reducers.HashAggregate) else ()
+    results = _aggregated_columns(stage)
     cells = {column.name for column in results if is_cell(column.type)}
     if not cells or isinstance(emit, Number):
         return True
@@ -706,9 +753,11 @@ def _with_native_times(stage: Stage, columns: Columns) -> Stage:
     """Returns an open stage that gives some columns as a fused one, if its scans have steps on event time."""
     if stage != Stage(stage.sources) or not _has_times(stage):
         return stage
+    from mrcore.stages.keyed.plan import TimedRows
+
     scans = [_timed_scan(Stage((source.then(selection_of(columns)),)), columns) for source in stage.sources]
     sources = tuple(filter(None, scans))
-    return Stage(sources, reducer=reducers.TimedRows()) if len(sources) == len(scans) else stage
+    return Stage(sources, reducer=TimedRows()) if len(sources) == len(scans) else stage
 
 
 def _timed_scan(stage: Stage, wanted: Columns = ()) -> Source | None:

@@ -7,12 +7,13 @@ from __future__ import annotations
 
 import msgspec
 
+from mrcore.engine.column_names import PIECE_KEY
 from mrcore.engine.operators import Operator
+from mrcore.engine.operators.row_spec import Grouping
 from mrcore.engine.spec import GroupRows
 from mrcore.formats.registry import COLUMNAR
 from mrcore.formats.row_form import Column, RowForm, TableForm
 from mrcore.formats.text.text_options import TextOptions
-from mrcore.plan.physical.reducers import HashAggregate
 
 
 class Elements(Operator, msgspec.Struct, frozen=True):
@@ -63,7 +64,7 @@ class Lines(Operator, msgspec.Struct, frozen=True):
 
     def describe(self) -> str:
         if self.grouped is not None:
-            return f"{HashAggregate(self.grouped.grouping).describe()} in each task"
+            return f"{show_grouping(self.grouped.grouping)} in each task"
         if self.limit is not None:
             return f"first {self.limit} ▸ column file"
         if self.partition_by:
@@ -181,3 +182,15 @@ class TokenShards(Operator, msgspec.Struct, frozen=True):
 
 
 Emit = Elements | Lines | Top | Number | Runs | Records | TokenShards
+
+
+def show_grouping(grouping: Grouping) -> str:
+    """Returns the text of an aggregation in ``explain()``."""
+    by = grouping.by
+    if grouping.is_of_pieces:
+        by = by[: -len(PIECE_KEY)]
+        text = f"session fragments by {', '.join(by)}" if by else "session fragments"
+    else:
+        text = f"group by {', '.join(by)}" if by else "aggregate"
+    aggregates = ", ".join(map(str, grouping.aggregates))
+    return f"{text}: {aggregates}" if aggregates else text

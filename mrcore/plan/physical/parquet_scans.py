@@ -58,17 +58,17 @@ class _Bytes(NamedTuple):
     of_row: float
 
 
-def plan_scan(source: Source, inputs: Sequence[Input], *, is_fused: bool) -> ParquetScan:
+def plan_scan(source: Source, inputs: Sequence[Input], *, is_pruned: bool) -> ParquetScan:
     """Looks at the footers of a sample of the inputs. Cost: about 0.1 ms for each with few row groups.
 
     Args:
-        is_fused: the stage of the source is, so its scan has only the columns that it needs.
+        is_pruned: the scan already has only the columns that the source needs.
     """
     read = source.read
     assert isinstance(read, Text | Rows) and isinstance(read.form, Parquet)
     if isinstance(read, Text):
         columns: Sequence[Column] = () if read.column is None else (read.column,)
-    elif not is_fused:
+    elif not is_pruned:
         from mrcore.plan.physical.fusion import scanned
 
         columns, is_whole = scanned(source)

@@ -56,7 +56,7 @@ def fallback_cause(stage: Stage) -> Cause:
         return of_input
     scans = [scanned(source) for source in stage.sources if isinstance(source.read, Rows | LeftRows)]
     has_wide_numbers = any(is_wide_cell(column.type) for scan in scans for column in scan.columns)
-    if has_wide_numbers and (cause is None or stage.is_fused):
+    if has_wide_numbers and (cause is None or not stage.kind.may_run_python):
         return Cause("native code only compares, adds and multiplies wide numbers", "convert them with cast(float)")
     if cause is not None:
         return cause

@@ -17,10 +17,10 @@ def conditions_on(stage: Stage, source: Source) -> tuple[Expression, ...]:
     has_ranges = isinstance(read, Rows) and isinstance(read.form, Columnar) and file_format(read.form).has_statistics
     if not isinstance(read, Rows) or not (has_ranges or any(column.in_path for column in read.columns)):
         return ()
-    from mrcore.engine.expr.pruning import conditions_of
+    from mrcore.engine.scan.pruning import conditions_of
 
     by_folder = [column.name for column in read.columns if column.in_path]
-    if stage.is_fused or source.row_batches is not None:
+    if stage.kind.steps_run_in_scan or source.row_batches is not None:
         return conditions_of(source.leading_steps, by_folder)
     from mrcore.plan.physical.fusion import native_prefix
 

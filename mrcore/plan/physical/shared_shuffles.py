@@ -14,13 +14,12 @@ import msgspec
 from mrcore.base.tuples import NamedTuple
 from mrcore.plan.digests import Identity, digest_of
 from mrcore.plan.physical.outputs import Runs
-from mrcore.plan.physical.reducers import Count, Distinct, Index, Size
 from mrcore.plan.physical.scans import Objects, Shuffled
-from mrcore.plan.physical.stages import Exchange, Source, Stage, StageGraph
+from mrcore.plan.physical.stages import Source, Stage, StageGraph
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
+    from collections.abc import Iterator
 
 
 class _Shuffle(NamedTuple):
@@ -33,7 +32,11 @@ class _Shuffle(NamedTuple):
 
 def share_shuffles(graph: StageGraph) -> StageGraph:
     """Returns the graph in which stages that shuffle a source alike share one shuffle of it."""
-    fused = dict(_of_fused(graph))
+    fused: dict[int, _Shuffle] = {}
+    if any(stage.kind.folder == "text" for stage in graph.stages):
+        from mrcore.stages.text.shared_counts import count_shuffles
+
+        fused = {index: _Shuffle(digest, stage) for index, digest, stage in count_shuffles(graph)}
     candidates = [
         [fused[index]] if index in fused else list(_of_pairs(graph, index)) for index in range(len(graph.stages))
     ]
@@ -71,39 +74,3 @@ def _of_pairs(graph: StageGraph, index: int) -> Iterator[_Shuffle]:
         same = Identity(source.read.items) if isinstance(source.read, Objects) else source.read  # as in a plan's nodes
         digest = digest_of((same, source.operators, source.sides, stage.exchange, stage.reducer))
         yield _Shuffle(digest, Stage(stage.sources, stage.exchange, stage.reducer, emit=Runs()), number)
-
-
-def _of_fused(graph: StageGraph) -> list[tuple[int, _Shuffle]]:
-    """Returns how fused stages shuffle, each with its index. Those that need the same keys of a text can share.
-
-    Part files need partitions by hash, as many as the user wants. Stages without part files take the partitions that
-    there are. If no stage has part files, the partitions are ranges of keys as soon as one stage needs its keys in
-    order.
-    """
-    alike: dict[bytes, list[int]] = {}
-    for index, stage in enumerate(graph.stages):
-        counts_keys = isinstance(stage.reducer, Count | Distinct | Index | Size)
-        if counts_keys and (stage.exchange is None or not stage.is_sketched):
-            alike.setdefault(digest_of((stage.text, isinstance(stage.reducer, Index))), []).append(index)
-    return [(index, shuffle) for same in alike.values() for index, shuffle in _parted(graph, same)]
-
-
-def _parted(graph: StageGraph, alike: Sequence[int]) -> list[tuple[int, _Shuffle]]:
-    """Returns the shuffles of stages with the same text.
-
-    A stage that only wants the number of keys gets it from the others.
-    """
-    if all(graph.stages[index].exchange is None for index in alike):
-        return []
-    files = {index: outputs[0].parts for index in alike if (outputs := graph.files_of(index))}
-    is_range = any(graph.stages[index].exchange == Exchange("range") for index in alike)
-    others = Exchange("hash", next(iter(files.values()))) if files else Exchange("range" if is_range else "hash")
-    is_index = isinstance(graph.stages[alike[0]].reducer, Index)
-    reducer = Index() if is_index else Count()
-    shuffles = []
-    for index in alike:
-        stage = graph.stages[index]
-        exchange = Exchange("hash", files[index]) if index in files else others
-        shuffled = Stage(stage.sources, exchange, reducer, emit=Runs())
-        shuffles.append((index, _Shuffle(digest_of((stage.text, is_index, exchange)), shuffled)))
-    return shuffles

@@ -15,11 +15,7 @@ from mrcore import resources
 from mrcore.base import config
 from mrcore.base.tuples import NamedTuple
 from mrcore.engine.least_memory import (
-    MERGE_LEAST,
     UPLOAD_BYTES,
-    combiner_least,
-    grouped_merge_least,
-    session_merge_least,
     with_read_ahead,
 )
 from mrcore.errors import BudgetError, UsageError, shown
@@ -28,20 +24,16 @@ from mrcore.formats.discovery.inputs import Input
 from mrcore.formats.registry import ARROW_MEMORY, SCAN_LEAST, SCAN_SHARE
 from mrcore.formats.row_form import Columnar
 from mrcore.plan.key_checks import check_keys
-from mrcore.plan.options import WORKERS_MAX, check_number, check_options, check_reducers, most_workers
+from mrcore.plan.options import COUNT_MAX, WORKERS_MAX, check_number, check_options, check_reducers, most_workers
 from mrcore.plan.physical.input_splits import (
-    WORK_MARGIN,
+    PYTHON_COST,
     Splits,
     find_source,
-    is_read_natively,
-    split_inputs,
     splits_of,
     with_scan,
     with_scan_memory,
 )
 from mrcore.plan.physical.outputs import Lines, Runs, Top
-from mrcore.plan.physical.partitions import is_index, is_stream, native_partitions, parts_of
-from mrcore.plan.physical.reducers import COUNT_MAX, Count, FusedReducer, HadoopStreaming, Index, MultiPass, TimedRows
 from mrcore.plan.physical.scan_conditions import conditions_on
 from mrcore.plan.physical.scans import Files, Objects, Rows, Stored, Text
 from mrcore.plan.physical.stages import Exchange
@@ -54,15 +46,13 @@ if TYPE_CHECKING:
     from mrcore.formats.discovery.growing import Snapshots
     from mrcore.plan.options import Options
     from mrcore.plan.physical.stages import Source, Stage, StageGraph
+    from mrcore.stages.kind import DiskUse
 
 LEGACY = 0  # the slots in the identity of a job that mrcore 0.9.0 or older began
 CLUSTER_SLOTS = 8  # assumed of a cluster that has not been asked, or has no worker yet
 
 INPUT_BYTES = 512  # held by the coordinator for each input, roughly: path, spans, specs
-PYTHON_LEAST = 8 * config.MIB  # least memory of a task with Python functions, besides what these hold
-PYTHON_COST = 8  # a byte that Python processes counts as so many, where a job is found small or not
-SUMS_SPEEDUP = 3  # an aggregate without keys looks nothing up, and takes so many bytes for each that counts there
-ITEM_BYTES = 64  # as which an object of the program counts there
+ITEM_BYTES = 64  # as which an object of the program counts, where a job is found small or not
 FILE_BYTES = 12 << 10  # overhead of an intermediate file: head, trailer, rounding up
 SEGMENT_BYTES = 64  # a run's entry for one partition
 
@@ -71,7 +61,7 @@ class Sizing(NamedTuple):
     """How a job will run, as decided before it starts."""
 
     splits: dict[tuple[int, int], Splits]  # the map tasks of each text, by stage and source
-    partitions: dict[int, int]  # of native stages; Python stages choose theirs by the bytes that they find
+    partitions: dict[int, int]  # except of the stages that choose theirs by the bytes that they find
     samples_splitters: frozenset[int]  # stages of one stream, whose map task chooses key ranges by its first keys
     workers: int  # 0: this process
     memory: int  # bytes for all processes, besides what users' functions hold
@@ -83,6 +73,8 @@ class Sizing(NamedTuple):
     slots: int = 1  # tasks at a time for which the job is planned; a resumed job has the number of its first run
     is_legacy: bool = False  # mrcore 0.9.0 or older began the job, so its tasks are those of that release; slots is 1
     available: int = 0  # bytes of memory that the machine had to give when the job was planned
+    default_parts: int = 1  # part files of a result, unless the user says how many
+    is_tmp_bounded: bool = True  # False: tmp_estimate comes from a sample, and may be exceeded
 
     @property
     def inputs(self) -> list[Input]:
@@ -131,11 +123,9 @@ def size_graph(
             find_source(
                 read,
                 options,
-                is_index=is_index(stage),
                 where=conditions_on(stage, source),
                 snapshots=snapshots,
-                order=stage.line_order,
-                looks=isinstance(stage.reducer, HadoopStreaming),
+                looks=stage.kind.inspects_small_files,
             ),
             stage,
             source,
@@ -160,14 +150,19 @@ def _plan_tasks(graph: StageGraph, options: Options, inputs: dict[tuple[int, int
         splits[at] = _split(graph, at, splits[at], options, slots)
     workers = _workers(graph, splits, options)
     in_process = workers == 0 and _is_small_input(splits)
-    partitions: dict[int, int] = {}
-    for index, stage in enumerate(graph.stages):
-        if stage.is_fused:
-            stage_splits = _splits_of(graph, index, splits)
-            partitions[index] = native_partitions(graph, index, stage_splits, slots, in_process=in_process)
-    samples = frozenset(index for index in partitions if (index, 0) in splits and _samples(graph, index, splits))
+    all_splits = _all_of(splits)
+    partitionings = {
+        index: stage.kind.partitioning(
+            graph, index, _splits_of(graph, index, splits, all_splits), slots, in_process=in_process
+        )
+        for index, stage in enumerate(graph.stages)
+        if not stage.kind.partitions_at_run_time
+    }
+    partitions = {index: partitioning.partitions for index, partitioning in partitionings.items()}
+    samples = frozenset(index for index, partitioning in partitionings.items() if partitioning.is_sampled_online)
+    default_parts = config.reducers(sum(source_splits.text_bytes for source_splits in splits.values()))
     sizing = Sizing(splits, partitions, samples, workers, 0, 0, 0, options.tmp_limit, None, 0)
-    sizing = sizing._replace(slots=max(1, slots), is_legacy=slots == LEGACY)
+    sizing = sizing._replace(slots=max(1, slots), is_legacy=slots == LEGACY, default_parts=default_parts)
     sizing = _divide(graph, options, sizing)
     scan_bytes = SCAN_LEAST + (sizing.memory - sizing.memory_least) // max(1, sizing.workers) // SCAN_SHARE
     return sizing._replace(
@@ -177,27 +172,10 @@ def _plan_tasks(graph: StageGraph, options: Options, inputs: dict[tuple[int, int
 
 def _split(graph: StageGraph, at: tuple[int, int], source_splits: Splits, options: Options, slots: int) -> Splits:
     """Divides the files of a source, given by its stage and its number there, among map tasks."""
-    stage = graph.stages[at[0]]
-    source = stage.sources[at[1]]
-    read = source.read
-    assert isinstance(read, Files)
-    if isinstance(stage.reducer, HadoopStreaming):
-        return stage.reducer.split(source_splits, read, options.split)
-    if isinstance(stage.reducer, MultiPass):
-        assert read.form is not None
-        return stage.reducer.split(source_splits, read.form, options.split, max(1, slots))
-    is_fixed = slots == LEGACY or _has_visible_splits(graph, at[0])
-    return split_inputs(
-        source_splits,
-        read,
-        options.split,
-        None if is_fixed else slots,
-        is_native=is_read_natively(stage, source),
-        is_index=is_index(stage),
-        in_order=source.is_in_order,
-        order=stage.line_order,
-        is_grouped=stage.grouping is not None,
-    )
+    index, number = at
+    stage = graph.stages[index]
+    known_slots = None if slots == LEGACY else slots
+    return stage.kind.split_input(graph, index, stage.sources[number], source_splits, options.split, known_slots)
 
 
 def size_intermediate(
@@ -210,12 +188,14 @@ def size_intermediate(
     stage = graph.stages[index]
     source = stage.sources[number]
     assert isinstance(source.read, Files)
-    undivided = splits_of(inputs, source.read, is_index=is_index(stage), where=conditions_on(stage, source))
+    undivided = splits_of(inputs, source.read, where=conditions_on(stage, source))
     splits = _split(graph, (index, number), undivided._replace(places={}), options, sizing.slots)
     partitions = dict(sizing.partitions)
-    for fused in partitions:
-        if graph.maps_of(fused) == index:
-            partitions[fused] = native_partitions(graph, fused, splits, sizing.slots, in_process=not sizing.workers)
+    for reader in partitions:
+        if graph.maps_of(reader) == index:
+            kind = graph.stages[reader].kind
+            partitioning = kind.partitioning(graph, reader, splits, sizing.slots, in_process=not sizing.workers)
+            partitions[reader] = partitioning.partitions
     return sizing._replace(splits=sizing.splits | {(index, number): splits}, partitions=partitions)
 
 
@@ -229,8 +209,6 @@ def check_graph(graph: StageGraph) -> None:
         for source in stage.sources:
             if isinstance(source.read, Text):
                 check_keys(source.read.keys)
-        if isinstance(stage.reducer, Count):
-            check_number("minimum count", stage.reducer.least, 1, COUNT_MAX)
         if isinstance(stage.emit, Top):
             check_number("top", stage.emit.limit, 1, COUNT_MAX)
         check_reducers(None if stage.lines is None else stage.lines.parts)
@@ -253,7 +231,7 @@ def size_reduce(
         sizing = sizing._replace(partitions=sizing.partitions | chosen)
     if options.workers is not None or sizing.workers or partitions < 2 or read_bytes <= config.SMALL_INPUT:
         return sizing
-    least = _fused_least(graph.stages[index], sizing.splits[index, 0], partitions)
+    least = graph.stages[index].kind.least_memory(graph, index, sizing.splits[index, 0], sizing)
     workers = min(resources.cores(), partitions, (sizing.share + 1) // least)
     return sizing._replace(workers=workers, share=sizing.share // workers) if workers > 1 else sizing
 
@@ -285,7 +263,7 @@ def _workers(graph: StageGraph, splits: dict[tuple[int, int], Splits], options: 
     if options.workers is not None:
         return options.workers
     is_one_stream = sum(len(source_splits.tasks) for source_splits in splits.values()) == 1 and not _all_of(splits).size
-    is_native = all(stage.is_fused for stage in graph.stages) and not _runs_programs(graph)
+    is_native = not any(stage.kind.may_run_python or stage.kind.needs_worker_processes for stage in graph.stages)
     if _is_small(graph, splits, options) or (is_one_stream and is_native):
         return 0  # a stream that turns out to be long gets workers later; see size_reduce()
     return min(resources.cores(), WORKERS_MAX)
@@ -303,11 +281,6 @@ def _memory(options: Options) -> int:
     return resources.available_memory() // 2 if options.memory is None else options.memory
 
 
-def _runs_programs(graph: StageGraph) -> bool:
-    """Only a worker can end all that the programs of a streaming job leave behind."""
-    return any(isinstance(stage.reducer, HadoopStreaming) for stage in graph.stages)
-
-
 def _is_small(graph: StageGraph, splits: dict[tuple[int, int], Splits], options: Options) -> bool:
     """Whether the calling process is done with a job in about the time that workers take to start.
 
@@ -315,39 +288,22 @@ def _is_small(graph: StageGraph, splits: dict[tuple[int, int], Splits], options:
     """
     if graph.calls_user or not all(source_splits.is_known for source_splits in splits.values()):
         return False
-    if _runs_programs(graph):
+    if any(stage.kind.needs_worker_processes for stage in graph.stages):
         return False
     work_bytes = 0
-    slowdowns = [stage.reducer.slowdown for stage in graph.stages if isinstance(stage.reducer, MultiPass)]
     for index, stage in enumerate(graph.stages):
-        if options.task.memory is not None and not stage.is_fused:  # only a process can be limited
+        if options.task.memory is not None and stage.kind.may_run_python:  # only a process can be limited
             return False
         for number, source in enumerate(stage.sources):
             read = source.read
             if source.reads_input:
-                size = splits[index, number].size if stage.is_fused else splits[index, number].text_bytes
-                is_native = is_read_natively(stage, source)
-                work_bytes += _of_read_columns(splits[index, number], size, stage) if is_native else PYTHON_COST * size
+                work_bytes += stage.kind.work_bytes(stage, source, splits[index, number])
             elif isinstance(read, Stored):
                 size = sum(part.raw_bytes or part.payload for part in read.parts)
                 work_bytes += size if read.columns else PYTHON_COST * size
             elif isinstance(read, Objects):
                 work_bytes += PYTHON_COST * ITEM_BYTES * len(read.items)
-    return work_bytes * max(slowdowns, default=1) <= config.SMALL_INPUT
-
-
-def _of_read_columns(splits: Splits, size: int, stage: Stage) -> int:
-    """Returns less than the size of some inputs if the native scan decodes only few columns of local Parquet files."""
-    if splits.scan is None or splits.needs_pyarrow or any(source.copy for source in splits.inputs):
-        return size
-    size = min(size, splits.scan.value_bytes)
-    if splits.work_bytes is None:
-        return size
-    grouping = stage.grouping
-    if grouping is None:  # it may write each row
-        return min(size, WORK_MARGIN * splits.work_bytes)
-    only_adds_up = not grouping.by and not any(aggregate.needs_series for aggregate in grouping.aggregates)
-    return min(size, splits.work_bytes // SUMS_SPEEDUP if only_adds_up else splits.work_bytes)
+    return work_bytes * max(stage.kind.slowdown for stage in graph.stages) <= config.SMALL_INPUT
 
 
 def _is_small_input(splits: dict[tuple[int, int], Splits]) -> bool:
@@ -355,10 +311,9 @@ def _is_small_input(splits: dict[tuple[int, int], Splits]) -> bool:
     return inputs.is_known and inputs.size <= config.SMALL_INPUT
 
 
-def _splits_of(graph: StageGraph, index: int, splits: dict[tuple[int, int], Splits]) -> Splits:
-    """Returns what a native stage reads; if functions leave it, that is as much as all inputs."""
-    stage_splits = splits.get((graph.maps_of(index), 0))
-    return _all_of(splits) if stage_splits is None else stage_splits
+def _splits_of(graph: StageGraph, index: int, splits: dict[tuple[int, int], Splits], all_splits: Splits) -> Splits:
+    """Returns what a stage reads first; if earlier stages leave it, that is taken to be as much as all inputs."""
+    return splits.get((graph.maps_of(index), 0), all_splits)
 
 
 def _all_of(splits: dict[tuple[int, int], Splits]) -> Splits:
@@ -366,21 +321,6 @@ def _all_of(splits: dict[tuple[int, int], Splits]) -> Splits:
     size = sum([each.size for each in splits.values()])
     is_known = all(each.is_known for each in splits.values())
     return Splits([file for each in splits.values() for file in each.inputs], [], 0, size, is_known, density=density)
-
-
-def _samples(graph: StageGraph, index: int, splits: dict[tuple[int, int], Splits]) -> bool:
-    """Whether the input of the stage is one stream, whose keys are to be partitioned by ranges."""
-    stage = graph.stages[index]
-    by_range = stage.exchange is not None and stage.exchange.by == "range"
-    return by_range and is_stream(splits[index, 0]) and not is_index(stage) and stage.line_order is None
-
-
-def _has_visible_splits(graph: StageGraph, index: int) -> bool:
-    if graph.stages[index].is_fused:
-        return isinstance(graph.stages[index].reducer, TimedRows)  # whose parts later stages get as they are
-    from mrcore.stages.operators.task_bounds import has_visible_splits
-
-    return has_visible_splits(graph, index)
 
 
 # ---- workers and memory ---------------------------------------------------------------------
@@ -394,14 +334,12 @@ def _divide(graph: StageGraph, options: Options, sizing: Sizing) -> Sizing:
     held += max(_read_bytes(graph, index, sizing) for index in range(len(graph.stages)))  # the driver reads files, too
     (steps, wanted) = _steps_bytes(graph)
     all_splits = _all_of(sizing.splits)
-    parts = config.reducers(sum(splits.text_bytes for splits in sizing.splits.values()))
-    least = steps + max(_least(graph, index, sizing, all_splits, parts) for index in range(len(graph.stages)))
+    least = steps + max(_least(graph, index, sizing, all_splits) for index in range(len(graph.stages)))
     if any(source.copy for source in all_splits.inputs):
         least = with_read_ahead(least)
     least = max(least, UPLOAD_BYTES if options.uploads else 0)
     workers = sizing.workers
-    is_native = all(stage.is_fused for stage in graph.stages)
-    if not workers and options.task.memory is not None and not is_native:
+    if not workers and options.task.memory is not None and any(stage.kind.may_run_python for stage in graph.stages):
         raise UsageError(
             "a task's memory can be limited only in a worker process: run with workers, or remove memory from resources"
         )
@@ -425,13 +363,7 @@ def _divide(graph: StageGraph, options: Options, sizing: Sizing) -> Sizing:
     ceiling = max(2 * config.GIB, available // max(1, workers)) + share + config.GIB // 2
     share -= steps + min(wanted, (share - least) // 2)
     sizing = sizing._replace(workers=workers, memory=memory, share=share, memory_least=memory_least, ceiling=ceiling)
-    sizing = sizing._replace(available=available)
-    if not is_native or any(source.files_of is not None for stage in graph.stages for source in stage.sources):
-        return sizing
-    if any(isinstance(stage.reducer, HadoopStreaming) for stage in graph.stages):
-        return sizing
-    estimates = [_estimate_tmp(graph, index, sizing) for index in range(len(graph.stages))]
-    return sizing._replace(tmp_estimate=sum(estimates))
+    return _with_tmp_estimate(graph, sizing._replace(available=available), all_splits)
 
 
 def _steps_bytes(graph: StageGraph) -> tuple[int, int]:
@@ -445,29 +377,10 @@ def _steps_bytes(graph: StageGraph) -> tuple[int, int]:
     return needed + (most if most > config.MIB else 0), wanted - needed
 
 
-def _least(graph: StageGraph, index: int, sizing: Sizing, all_splits: Splits, parts: int) -> int:
-    """Returns the least memory, in bytes, with which a task of this stage can run.
-
-    Args:
-        all_splits, parts: all inputs of the job, and the part files that they make unless the user says how many.
-    """
-    stage = graph.stages[index]
-    read = _read_bytes(graph, index, sizing)
-    if stage.is_fused:
-        least = _fused_least(stage, sizing.splits.get((graph.maps_of(index), 0), all_splits), sizing.partitions[index])
-        if stage.lines is not None and stage.lines.grouped is not None:
-            (reader,) = graph.readers[index]
-            least = max(least, session_merge_least(sizing.partitions[reader]))
-        return read + least
-    files = graph.files_of(index)
-    most = parts_of(files) or parts
-    if stage.exchange is not None and stage.exchange.partitions is not None:
-        most = max(most, stage.exchange.partitions)
-    least = max(PYTHON_LEAST, combiner_least(most), MERGE_LEAST)
-    if stage.lines is not None and stage.lines.grouped is not None:
-        (reader,) = graph.readers[index]
-        least = max(least, grouped_merge_least(sizing.partitions[reader]))
-    return read + least
+def _least(graph: StageGraph, index: int, sizing: Sizing, all_splits: Splits) -> int:
+    """Returns the least memory, in bytes, with which a task of this stage can run."""
+    splits = _splits_of(graph, index, sizing.splits, all_splits)
+    return _read_bytes(graph, index, sizing) + graph.stages[index].kind.least_memory(graph, index, splits, sizing)
 
 
 def _read_bytes(graph: StageGraph, index: int, sizing: Sizing) -> int:
@@ -496,42 +409,48 @@ def _read_bytes(graph: StageGraph, index: int, sizing: Sizing) -> int:
     return most + graph.stages[index].writer_bytes
 
 
-def _fused_least(stage: Stage, splits: Splits, partitions: int) -> int:
-    assert isinstance(stage.reducer, FusedReducer)
-    by_range = stage.exchange is not None and stage.exchange.by == "range"  # which are cut out of one sorted run
-    return stage.reducer.least_memory(stage, splits, 1 if by_range else partitions)
+# ---- intermediate files ---------------------------------------------------------------------
 
 
-def _estimate_tmp(graph: StageGraph, index: int, sizing: Sizing) -> int:
-    """Returns an upper bound for the bytes of intermediate files, as if each key were a record and nothing compressed.
+def _with_tmp_estimate(graph: StageGraph, sizing: Sizing, all_splits: Splits) -> Sizing:
+    """Returns the sizing with the bytes of intermediate files, if every stage can tell its own."""
+    if any(source.files_of is not None for stage in graph.stages for source in stage.sources):
+        return sizing
+    total = 0
+    is_bounded = True
+    for index, stage in enumerate(graph.stages):
+        splits = _splits_of(graph, index, sizing.splits, all_splits)
+        disk_use = stage.kind.disk_use(stage, splits)
+        if disk_use is None:
+            return sizing
+        total += _estimate_tmp(graph, index, sizing, splits, disk_use)
+        is_bounded = is_bounded and disk_use.is_upper_bound
+    return sizing._replace(tmp_estimate=total, is_tmp_bounded=is_bounded)
+
+
+def _estimate_tmp(graph: StageGraph, index: int, sizing: Sizing, splits: Splits, disk_use: DiskUse) -> int:
+    """Returns the bytes of a stage's intermediate files, with the overhead of the files and of the merge.
 
     If there are too many runs for one merge, a pass writes them anew before it removes them. Disk space is taken in
     steps, and files have heads and footers.
     """
     stage = graph.stages[index]
-    maps = graph.maps_of(index)
-    splits = _splits_of(graph, index, sizing.splits)
     partitions = sizing.partitions[index]
-    fixed = 2 * STEP * max(1, sizing.workers) + FILE_BYTES * (len(splits.tasks) + partitions + 2)
-    assert isinstance(stage.reducer, FusedReducer)
-    records = stage.reducer.shuffled_bytes(stage, splits)
-    if stage.is_sketched:
-        return fixed + records
+    estimate = 2 * STEP * max(1, sizing.workers) + FILE_BYTES * (len(splits.tasks) + partitions + 2)
+    estimate += disk_use.other_bytes
+    if disk_use.run_bytes is None:
+        return estimate
     from mrcore.engine.shuffle import merging
     from mrcore.storage.intermediate.runfile import BLOCK_SIZE
 
-    runs = len(splits.tasks) + records // max(1, sizing.share // 8)
-    estimate = fixed + (records + SEGMENT_BYTES * runs * partitions if maps == index else 0)
+    runs = len(splits.tasks) + disk_use.run_bytes // max(1, sizing.share // 8)
+    if graph.maps_of(index) == index:
+        estimate += disk_use.run_bytes + SEGMENT_BYTES * runs * partitions
     if runs * (BLOCK_SIZE + merging.RUN_BYTES) > sizing.share // 2 or runs > merging.FAN_IN_MAX:
-        estimate += 2 * records
+        estimate += 2 * disk_use.run_bytes
     is_left = isinstance(stage.emit, Lines) and stage.emit.format == "rows"
     has_pieces = isinstance(stage.emit, Lines) and sizing.slots > partitions and sizing.tmp_limit is None
-    if (stage.exchange != Exchange("range") and not is_left and not has_pieces) or isinstance(stage.emit, Runs):
-        return estimate
-    if isinstance(stage.reducer, Index):
-        counts = stage.reducer.counts  # the parts are intermediate too: each word with its files' names
-        return estimate + sum(
-            source.bytes * 5 // 4 + (source.bytes // 2 + 1) * (len(source.path) + 2 + (20 if counts else 0))
-            for source in splits.inputs
-        )
-    return estimate + records
+    are_parts_intermediate = stage.exchange == Exchange("range") or is_left or has_pieces
+    if are_parts_intermediate and not isinstance(stage.emit, Runs):
+        estimate += disk_use.part_bytes
+    return estimate

@@ -11,7 +11,8 @@ earlier ones. The driver also decides about splits, numbers of tasks, memory, wo
 
 A stage is *fused* if one kernel does all of its work, from the scan to the output, as for a word count, an
 aggregation of rows or a chain of corpus steps. The tasks of any other stage get its operators, of which the row
-kernels run what they can; see :mod:`mrcore.plan.physical.fusion`.
+kernels run what they can; see :mod:`mrcore.plan.physical.fusion`. All that differs between the kinds of stages is
+behind :attr:`Stage.kind`.
 """
 
 from __future__ import annotations
@@ -25,8 +26,8 @@ from mrcore.engine.operators import Operator
 from mrcore.engine.operators.row_spec import Clock, RowStep
 from mrcore.engine.operators.user_functions import MapRowBatches, UserObject
 from mrcore.plan.physical.outputs import Elements, Lines, Runs, Top
-from mrcore.plan.physical.reducers import Distinct, FusedReducer, HashAggregate, LineSort
 from mrcore.plan.physical.scans import Earlier, Files, LeftRows, Rows, Shuffled, Text
+from mrcore.stages.kind import StageKind, kind_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -34,11 +35,9 @@ if TYPE_CHECKING:
 
     from mrcore.engine.operators.pairs import GroupPairs
     from mrcore.engine.operators.row_shuffles import RowMerge, ShuffleKey, SortMergeJoin
-    from mrcore.engine.operators.row_spec import Grouping
     from mrcore.engine.operators.text import ParseLines
     from mrcore.formats.discovery.inputs import Found
     from mrcore.formats.row_form import Column, TableForm
-    from mrcore.formats.text.line_order import LineOrder
     from mrcore.formats.text.text_options import TextOptions
     from mrcore.plan.physical.outputs import Emit
     from mrcore.plan.physical.scans import Scan
@@ -154,7 +153,7 @@ class Stage(msgspec.Struct, frozen=True, dict=True):
 
     sources: tuple[Source, ...]
     exchange: Exchange | None = None
-    reducer: FusedReducer | GroupPairs | None = None
+    reducer: StageKind | GroupPairs | None = None
     after: tuple[Operator, ...] = ()
     emit: Emit = Elements()
     ordered: bool = False
@@ -169,24 +168,14 @@ class Stage(msgspec.Struct, frozen=True, dict=True):
         return [*mapped, *shuffled, *self.after, self.emit]
 
     @property
-    def is_fused(self) -> bool:
-        """Whether one kernel does all of its work."""
-        return isinstance(self.reducer, FusedReducer)
+    def kind(self) -> StageKind:
+        """Answers the questions that depend on the kind of stage."""
+        return kind_of(self)
 
     @property
     def calls_user(self) -> bool:
         """Whether it runs code of the user's."""
         return any(operator.calls_user for operator in self.operators)
-
-    @property
-    def grouping(self) -> Grouping | None:
-        """The groups that a fused stage makes of rows; None for any other stage."""
-        return self.reducer.grouping if isinstance(self.reducer, HashAggregate) else None
-
-    @property
-    def line_order(self) -> LineOrder | None:
-        """The order by which a fused stage sorts the lines of its text; None for any other stage."""
-        return self.reducer.order if isinstance(self.reducer, LineSort) else None
 
     @property
     def merge(self) -> RowMerge | None:
@@ -207,29 +196,26 @@ class Stage(msgspec.Struct, frozen=True, dict=True):
         return self.after[0] if isinstance(self.after[0], SortMergeJoin) else None
 
     @property
-    def is_sketched(self) -> bool:
-        """Whether the map tasks of a fused stage do all of its work, by a sketch of the keys or by counting them."""
-        return self.exchange is None or self.reducer == Distinct(approx=True)
-
-    @property
     def reads(self) -> tuple[int, ...]:
         """The earlier stages that this one reads."""
         return tuple([stage for source in self.sources for stage in source.reads])
 
     @property
-    def text(self) -> Text:
-        """The text whose keys a fused stage counts, or lets another stage count."""
-        (source,) = self.sources
-        read = source.read
-        if isinstance(read, Shuffled) and read.source is not None:
-            read = read.source.read
-        assert isinstance(read, Text)
-        return read
+    def parser(self) -> ParseLines | None:
+        """What makes elements of the lines that a fused stage writes; None if its elements need no parser."""
+        return self.kind.parser(self)
 
     @property
-    def parser(self) -> ParseLines | None:
-        """What makes elements of the lines that a fused stage writes; None for any other stage."""
-        return self.reducer.parser(self) if isinstance(self.reducer, FusedReducer) else None
+    def has_row_files(self) -> bool:
+        """Whether it reads or writes rows, and not only text, pairs and other objects of Python."""
+        for read in [source.read for source in self.sources]:
+            if isinstance(read, Rows | LeftRows) or (isinstance(read, Text) and read.form is not None):
+                return True
+        return self.lines is not None and self.lines.format not in ("tsv", "text")
+
+    def work_repr(self, reducer: object) -> str:
+        """Returns the text of its operators in its digest, if they are all plain data."""
+        return repr(([source.operators for source in self.sources], reducer, self.after))
 
     @property
     def lines(self) -> Lines | None:
@@ -329,10 +315,9 @@ class StageGraph(msgspec.Struct, frozen=True, dict=True):
         return replace(self, stages=renumbered, ends=kept_ends, writers=sum(index < self.writers for index in numbers))
 
     def maps_of(self, index: int) -> int:
-        """Returns the stage whose map tasks read a fused stage's text: itself, or the one whose shuffle it shares."""
+        """Returns the stage whose map tasks read a stage's first source: itself, or one whose shuffle it shares."""
         read = self.stages[index].sources[0].read
-        is_shared = isinstance(read, Shuffled) and read.source is not None and self.stages[index].is_fused
-        return read.stage if isinstance(read, Shuffled) and is_shared else index
+        return read.stage if isinstance(read, Shuffled) and read.source is not None else index
 
     def files_of(self, index: int) -> list[Lines]:
         """Returns what ends write to part files that are this stage's partitions: no other exchange is in between."""

@@ -5,8 +5,7 @@ from __future__ import annotations
 import re
 
 from mrcore.base.urls import without_secrets
-from mrcore.plan.physical.describe import describe_inputs, operators_of
-from mrcore.plan.physical.explain import stage_text
+from mrcore.plan.physical.describe import describe_inputs
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -26,7 +25,7 @@ def recorded_plan(graph: StageGraph) -> list[dict[str, object]]:
 
 def _stage(graph: StageGraph, index: int) -> dict[str, object]:
     stage = graph.stages[index]
-    text = stage_text(stage, SOURCES_MAX)
+    text = stage.kind.explain(graph, index, SOURCES_MAX)
     more = len(stage.sources) - SOURCES_MAX
     return {
         "tier": _masked(text.tier),
@@ -34,7 +33,7 @@ def _stage(graph: StageGraph, index: int) -> dict[str, object]:
         "reduce": text.reduce and _masked(text.reduce),
         "emit": _masked(text.emit),
         "reads": sorted(set(stage.reads)),
-        "operators": operators_of(graph, index),
+        "operators": stage.kind.name_tasks(graph, index),
         "paths": [_cut(path) for path in describe_inputs([one.read for one in stage.sources])],
     }
 

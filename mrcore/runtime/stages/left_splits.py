@@ -7,7 +7,6 @@ from msgspec.structs import replace
 from mrcore.engine.operators.row_spec import Clock
 from mrcore.plan.physical.input_splits import equal_count, is_read_natively
 from mrcore.runtime.stages.left_parts import ranges_of, span_of
-from mrcore.stages.operators.task_bounds import has_visible_splits
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -59,6 +58,7 @@ def equal_splits(files: Sequence[Span], work_bytes: int, slots: int, *, is_nativ
 
 
 def _may_divide(graph: StageGraph, index: int, source: Source) -> bool:
+    kind = graph.stages[index].kind
     has_clock = any(isinstance(operator, Clock) for operator in source.operators)
-    is_in_order = source.is_in_order or (has_clock and graph.stages[index].is_fused)
-    return not is_in_order and not has_visible_splits(graph, index)
+    is_in_order = source.is_in_order or (has_clock and kind.steps_run_in_scan)
+    return not is_in_order and not kind.has_visible_splits(graph, index)

@@ -44,7 +44,7 @@ def sampled_for_merge(steps: StageSteps, index: int, specs: Sequence[TaskSpec]) 
     slots = steps.sizing.slots
     if not isinstance(target, PartWrite) or target.form != "keyed lines" or slots < 2:
         return specs
-    from mrcore.stages.operators.task_bounds import has_visible_parts
+    from mrcore.plan.physical.partitions import has_visible_parts
 
     # On a cluster, every machine would fetch all lines. A resumed job would need the ranges of its first run.
     if steps.options.cluster is not None or steps.execution.is_resumable or has_visible_parts(steps.graph, index):

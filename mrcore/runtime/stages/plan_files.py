@@ -13,7 +13,6 @@ from mrcore.engine.task_plan import EncodedPlan
 from mrcore.plan.digests import digest_of
 from mrcore.plan.physical.scans import Objects, Stored
 from mrcore.runtime.stages.slow_functions import expected_input_bytes
-from mrcore.stages.operators.task_plans import task_plans
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -64,7 +63,7 @@ class PlanFiles:
         graph = self._steps.graph
         plans: list[TaskPlan] = []
         for index, stage in enumerate(graph.stages):
-            plans += () if stage.is_fused and not stage.calls_user else task_plans(graph, index)
+            plans += stage.kind.task_plans(graph, index)
         # All stages are pickled together, so that they share the globals of the user's script.
         self._pickler = ProgramPickler([EncodedPlan(plan).user_objects for plan in plans], self._named.values())
         if self._steps.options.cluster is not None:

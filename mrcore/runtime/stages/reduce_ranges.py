@@ -32,10 +32,11 @@ from msgspec.structs import replace
 
 from mrcore.base import config
 from mrcore.base.tuples import NamedTuple
-from mrcore.engine.operators.pairs import GroupPairs, KeyOrder
+from mrcore.engine.operators.pairs import KeyOrder
 from mrcore.engine.spec import NO_KEYS, KeyRange, PartWrite, RunSource, ShuffleWrite
 from mrcore.errors import CorruptionError, shown
 from mrcore.executors.base import Merge
+from mrcore.plan.physical.partitions import has_visible_parts
 from mrcore.plan.physical.scans import Earlier, Files, Shuffled, Stored
 
 TYPE_CHECKING = False
@@ -44,8 +45,8 @@ if TYPE_CHECKING:
 
     from mrcore.engine.spec import KeySample, Target, TaskResult, TaskSpec
     from mrcore.executors.base import Step
-    from mrcore.plan.physical.stages import Stage
     from mrcore.runtime.stages.left_parts import LeftPart
+    from mrcore.runtime.stages.runner import StageTasks
     from mrcore.runtime.stages.stage_steps import StageSteps
 
     Take = Callable[[TaskResult], None]
@@ -74,9 +75,20 @@ class Reduced(NamedTuple):
     parts: list[TaskResult]
 
 
+class KeyGroups(NamedTuple):
+    """Which different keys must not be divided among tasks.
+
+    Attributes:
+        columns: keys of rows that agree in so many leading columns; ``ALL_COLUMNS``: only equal keys stay together.
+        order: of a secondary sort, whose groups stay together.
+    """
+
+    columns: int = ALL_COLUMNS
+    order: KeyOrder = KeyOrder()
+
+
 def run_reduce_step(
-    steps: StageSteps,
-    index: int,
+    stage_tasks: StageTasks,
     step: Step,
     target: Target,
     take: Take | None = None,
@@ -87,7 +99,6 @@ def run_reduce_step(
     """Runs a step whose last half has a reduce task for each partition, with more tasks if there are more slots.
 
     Args:
-        index: of the stage.
         target: of the reduce tasks.
         take: gets each of the parts, in order.
         runs: the run files of earlier stages that the reduce tasks read.
@@ -96,14 +107,15 @@ def run_reduce_step(
     Raises:
         CorruptionError: the job is resumed, and the file with its ranges is damaged or missing.
     """
+    steps = stage_tasks.steps
+    index = stage_tasks.index
     partitions = len(step.tasks) if step.merge is None else step.merge.tasks
     tasks = partitions * -(-_tasks_wanted(steps, _input_bytes(steps, index)) // partitions)
     if tasks > partitions and all(run.samples is not None for run in runs):
-        from mrcore.stages.operators.task_bounds import has_visible_parts, reducers_see_tasks
-
         is_joined = isinstance(target, PartWrite) and (target.is_result or has_visible_parts(steps.graph, index))
-        if not reducers_see_tasks(steps.graph.stages[index]) and _can_divide(steps, target, is_joined=is_joined):
-            ranges = _Ranges(steps, index, partitions, tasks, runs, target, is_joined=is_joined)
+        groups = stage_tasks.key_groups()
+        if groups is not None and _can_divide(steps, target, is_joined=is_joined):
+            ranges = _Ranges(steps, index, partitions, tasks, runs, target, groups, is_joined=is_joined)
             return ranges.run(step, take, may_guess=may_guess)
     first, second = steps.run(index, step, take, may_guess=may_guess)
     return Reduced([], first, first) if step.merge is None else Reduced(first, second, second)
@@ -192,6 +204,7 @@ class _Ranges:
         tasks: int,
         runs: Sequence[LeftPart],
         target: Target,
+        groups: KeyGroups,
         *,
         is_joined: bool,
     ) -> None:
@@ -203,9 +216,8 @@ class _Ranges:
         self._tasks = tasks
         self._target = target
         self._path = steps.execution.work.file(f"ranges-{index}")
-        self._scheme = partitions, tasks, _group_columns(steps.graph.stages[index])
-        reducer = steps.graph.stages[index].reducer
-        self._order = reducer.order if isinstance(reducer, GroupPairs) else KeyOrder()
+        self._scheme = partitions, tasks, groups.columns
+        self._order = groups.order
         self._code = ""
         if self._order.grouping_fields and steps.execution.is_resumable:
             from mrcore.runtime.identity import stage_digests
@@ -321,19 +333,6 @@ class _Ranges:
                 "and run the job again"
             )
         return parts[:-1]
-
-
-def _group_columns(stage: Stage) -> int:
-    """Returns how many leading columns the keys have in common that one task must merge, or ``ALL_COLUMNS``."""
-    grouping = stage.grouping
-    if grouping is None:
-        return ALL_COLUMNS
-    from mrcore.engine.column_names import PIECE_KEY
-    from mrcore.engine.rows.group_layout import layout_of
-
-    if grouping.is_of_pieces:
-        return len(grouping.by) - len(PIECE_KEY)
-    return len(grouping.by) if layout_of(grouping).series else ALL_COLUMNS
 
 
 def choose_ranges(samples: Sequence[KeySample], partitions: int, tasks: int, columns: int) -> tuple[KeyRange, ...]:

@@ -17,9 +17,9 @@ from mrcore.engine.spec import PartWrite, RowSource, TaskSpec, WriteRows
 from mrcore.errors import InputError, StoreUnavailableError
 from mrcore.executors.base import Step
 from mrcore.formats.row_form import ColumnFiles, Parquet
+from mrcore.plan.physical.partitions import has_visible_parts
 from mrcore.plan.physical.scans import LeftRows, Rows
 from mrcore.runtime.stages.left_parts import LeftPart, left_part, span_of
-from mrcore.stages.operators.task_bounds import has_visible_parts
 from mrcore.storage.intermediate.column_slices import rows_within
 
 TYPE_CHECKING = False

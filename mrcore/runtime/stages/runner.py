@@ -1,29 +1,20 @@
 """The stage runner. It runs every stage in the same way: map tasks, then reduce tasks, then the parts go on.
 
-What the tasks of a stage are depends on its reducer, and a subclass of :class:`StageTasks` says it. That class may also
-know a faster way than the planned one, such as a broadcast instead of a shuffle.
+What the tasks of a stage are depends on its kind, whose ``driver.py`` has a subclass of :class:`StageTasks` (see
+:mod:`mrcore.stages`). That class may also know a faster way than the planned one, such as a broadcast join.
 """
 
 from __future__ import annotations
 
 import functools
-import importlib
 
+from mrcore import stages
 from mrcore.base.notes import note
 from mrcore.executors.base import Step
 from mrcore.plan.physical.outputs import Lines, Runs
-from mrcore.plan.physical.reducers import (
-    Analytic,
-    FusedReducer,
-    HadoopStreaming,
-    HashAggregate,
-    KeyedByTime,
-    MultiPass,
-    TimedRows,
-)
 from mrcore.plan.physical.scans import Earlier, Shuffled
 from mrcore.runtime.stages.joiner import PartJoiner
-from mrcore.runtime.stages.reduce_ranges import run_reduce_step, with_samples
+from mrcore.runtime.stages.reduce_ranges import KeyGroups, run_reduce_step, with_samples
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -37,18 +28,6 @@ if TYPE_CHECKING:
     from mrcore.runtime.stages.stage_steps import StageSteps
 
 QUIET_PYTHON_ROWS_MAX = 1_000_000  # that may fall back to Python in a stage without a note; they take some seconds
-
-STAGE_TASKS: dict[type, str] = {
-    MultiPass: "mrcore.stages.corpus.driver.Passes",
-    HadoopStreaming: "mrcore.stages.hadoop.driver.StreamingTasks",
-    HashAggregate: "mrcore.stages.aggregate.driver.AggregateTasks",
-    Analytic: "mrcore.stages.analytic.driver.AnalyticTasks",
-    KeyedByTime: "mrcore.stages.keyed.driver.KeyedTasks",
-    TimedRows: "mrcore.runtime.stages.timed_row_tasks.TimedRowTasks",
-    FusedReducer: "mrcore.stages.text.driver.TextTasks",
-    object: "mrcore.stages.operators.driver.OperatorTasks",
-}
-"""The class of a stage's tasks, by the first class that its reducer is an instance of. A job imports only its own."""
 
 
 class StageRunner:
@@ -65,7 +44,7 @@ class StageRunner:
         self.steps = steps
         self.plan_files: PlanFiles | None = None
         self._tasks: dict[int, StageTasks] = {}
-        if steps.graph.calls_user or not all(stage.is_fused for stage in steps.graph.stages):
+        if steps.graph.calls_user or any(stage.kind.may_run_python for stage in steps.graph.stages):
             from mrcore.runtime.stages import plan_files
 
             self.plan_files = plan_files.PlanFiles(steps)
@@ -77,10 +56,9 @@ class StageRunner:
     def tasks(self, index: int) -> StageTasks:
         """Returns the tasks of a stage."""
         if index not in self._tasks:
-            reducer = self.steps.graph.stages[index].reducer
-            path = next(path for kind, path in STAGE_TASKS.items() if isinstance(reducer, kind))
-            module, _, name = path.rpartition(".")
-            self._tasks[index] = getattr(importlib.import_module(module), name)(self, index)
+            folder = self.steps.graph.stages[index].kind.folder
+            tasks_class = getattr(stages.load(folder, "driver"), stages.KINDS[folder].driver)
+            self._tasks[index] = tasks_class(self, index)
         return self._tasks[index]
 
     def run(self, index: int) -> int:
@@ -123,7 +101,7 @@ class StageRunner:
             maps, reduces, parts = tasks.run_special_shuffle() or tasks.run_shuffle()
             if tasks.has_map_tasks:
                 tasks.count_maps(maps)
-            self.steps.counters.add_reduces(reduces, native=tasks.stage.is_fused)
+            self.steps.counters.add_reduces(reduces, native=tasks.is_native)
         return tasks.joiner.finish(parts)
 
 
@@ -132,9 +110,11 @@ class StageTasks:
 
     Attributes:
         last_phase: the name under which the time behind its last map task is reported.
+        is_native: its tasks have the counters of the kernels, and a part is final as soon as its task is done.
     """
 
     last_phase = "reduce"
+    is_native = True
 
     def __init__(self, runner: StageRunner, index: int) -> None:
         self.runner = runner
@@ -202,9 +182,13 @@ class StageTasks:
         """Returns the half of a step that follows its map tasks, given the specs of :meth:`reduce_specs`."""
         raise NotImplementedError
 
+    def key_groups(self) -> KeyGroups | None:
+        """Returns which keys one reduce task must get together; None: a task must get its whole partition."""
+        return KeyGroups()
+
     def count_maps(self, maps: Sequence[TaskResult]) -> None:
         """Adds the results of map tasks to the job's counters."""
-        self.steps.counters.add_maps(maps, native=self.stage.is_fused, reads_input=self.counts_input)
+        self.steps.counters.add_maps(maps, native=self.is_native, reads_input=self.counts_input)
 
     # ---- how they run
 
@@ -234,5 +218,5 @@ class StageTasks:
         if self.has_map_tasks:
             step = Step("map", self.map_specs(), self.reduce_half(specs), reads_input=self.reads_input)
         # Reduce tasks that run Python may still skip too many records, so their parts wait until all are done.
-        take = self.joiner.take if self.stage.is_fused else None
-        return run_reduce_step(self.steps, self.index, step, specs[0].target, take, runs=runs)
+        take = self.joiner.take if self.is_native else None
+        return run_reduce_step(self, step, specs[0].target, take, runs=runs)

@@ -8,7 +8,6 @@ from msgspec.structs import replace
 
 from mrcore.engine.spec import NO_DOCUMENT, Elements, ElementSource, RowSource, Span, TextSource
 from mrcore.formats.row_form import Columnar, JsonLines
-from mrcore.plan.physical.reducers import Analytic
 from mrcore.plan.physical.scan_conditions import conditions_on
 from mrcore.plan.physical.scans import LeftRows, Output, Rows, Stored, Text
 
@@ -39,7 +38,7 @@ def task_sources(
         return row_sources(steps, index, number)
     if isinstance(read, Output):
         parts = [(os.path.basename(part.path), part) for part in steps.left.read_by(index, read.stage)]
-        return _element_sources(steps, index, source, parts, is_text=steps.graph.stages[read.stage].is_fused)
+        return _element_sources(steps, index, source, parts, is_text=steps.graph.stages[read.stage].parser is not None)
     if isinstance(read, Stored):
         cached = [(part.path, part) for part in read.parts]
         return _element_sources(steps, index, source, cached, is_text=read.parser is not None)
@@ -62,12 +61,13 @@ def row_sources(steps: StageSteps, index: int, number: int) -> list[RowSource]:
     read = source.read
     assert isinstance(read, Rows | LeftRows)
     # The reader runs the steps of an aggregation, and those before a function of batches. A plan has all others.
-    has_steps = stage.is_fused or source.row_batches is not None
+    has_plan = not stage.kind.steps_run_in_scan
+    has_steps = not has_plan or source.row_batches is not None
     rows = RowSource((), read.form, read.columns, steps=source.leading_steps if has_steps else ())
     rows = replace(rows, sides=steps.left.sides(index, number))
-    if not stage.is_fused:
+    if has_plan:
         rows = _with_scanned_columns(rows, steps, index, source)
-    if isinstance(read, Rows) or stage.is_fused:
+    if isinstance(read, Rows) or not has_plan:
         rows = replace(rows, skips=steps.grant.skips)
     if isinstance(read, Rows):
         rows = replace(rows, where=conditions_on(stage, source), sample=read.sample)
@@ -76,8 +76,8 @@ def row_sources(steps: StageSteps, index: int, number: int) -> list[RowSource]:
 
     parts = steps.left.read_by(index, read.stage)
     writer = steps.graph.stages[read.stage]
-    keeps_empty_parts = writer.limit is not None or isinstance(writer.reducer, Analytic)
-    if not stage.is_fused and not keeps_empty_parts:
+    keeps_empty_parts = writer.limit is not None or writer.kind.keeps_empty_parts
+    if has_plan and not keeps_empty_parts:
         # A result without rows keeps one part file, from which readers learn its columns.
         parts = parts[:1] if number == 0 and _writes_no_rows(steps, index) else [part for part in parts if part.rows]
     return [replace(rows, spans=spans) for spans in split_rows(parts, steps.graph, index, source, steps.sizing.slots)]

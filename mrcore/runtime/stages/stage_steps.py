@@ -14,7 +14,7 @@ from mrcore.errors import BadRecordError
 from mrcore.runtime.counters import Counters
 from mrcore.runtime.stages.delivery import Delivery
 from mrcore.runtime.stages.left_parts import LeftParts, remove_file
-from mrcore.runtime.stages.step_numbers import StepNumbers
+from mrcore.runtime.step_numbers import StepNumbers
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -66,6 +66,7 @@ class StageSteps:
         report_sink: takes the reports of a corpus job, if they do not go to the sink of its records.
         read: the stages whose output this run needs.
         tokens: by stage, how many keys its map tasks found in text that it shuffled for other stages.
+        has_keyed_operators: ``process()`` or a join by time has run, for which rows can be late as for a window.
         stage: the index of the one that began last.
         executor: runs the tasks.
         numbers: of its steps.
@@ -96,6 +97,7 @@ class StageSteps:
         self.grant = Grant(sizing.share, survives, skips)
         self.read = set(range(len(graph.stages)))
         self.tokens: dict[int, int] = {}
+        self.has_keyed_operators = False
         self.stage = 0
         self.executor: Executor
         self.numbers: StepNumbers

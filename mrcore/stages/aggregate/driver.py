@@ -7,6 +7,7 @@ import os
 
 from msgspec.structs import replace
 
+from mrcore.engine.column_names import PIECE_KEY
 from mrcore.engine.operators.row_spec import Pieces, selection_of
 from mrcore.engine.spec import (
     FindSessions,
@@ -21,17 +22,17 @@ from mrcore.engine.spec import (
 from mrcore.executors.base import Merge, Step
 from mrcore.plan.physical.outputs import Lines
 from mrcore.plan.physical.partitions import decides_parts, shuffle_of
-from mrcore.plan.physical.reducers import HashAggregate
 from mrcore.plan.physical.scans import LeftRows, Rows, Shuffled
-from mrcore.runtime.stages.reduce_ranges import Reduced, run_reduce_step, with_samples
+from mrcore.runtime.stages.reduce_ranges import KeyGroups, Reduced, run_reduce_step, with_samples
 from mrcore.runtime.stages.runner import StageTasks
 from mrcore.runtime.stages.scan_sources import row_sources
+from mrcore.stages.aggregate.plan import HashAggregate
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from mrcore.engine.spec import Operator, Target, TaskResult
+    from mrcore.engine.spec import Target, TaskKind, TaskResult
     from mrcore.runtime.stages.left_parts import LeftPart
     from mrcore.runtime.stages.pipelines import Pipeline
     from mrcore.runtime.stages.runner import StageRunner
@@ -39,12 +40,13 @@ if TYPE_CHECKING:
 
 
 class AggregateTasks(StageTasks):
-    """See the module."""
+    """Makes a map task for each split of the rows, and a reduce task for each partition of the groups."""
 
     def __init__(self, runner: StageRunner, index: int) -> None:
         super().__init__(runner, index)
-        assert self.stage.grouping is not None
-        self._grouping = self.stage.grouping
+        assert isinstance(self.stage.reducer, HashAggregate)
+        self._reducer = self.stage.reducer
+        self._grouping = self._reducer.grouping
         (self._source,) = self.stage.sources
 
     @property
@@ -139,11 +141,18 @@ class AggregateTasks(StageTasks):
 
         return Merge("reduce", len(specs), checked, guess=lambda maps: specs)
 
+    def key_groups(self) -> KeyGroups:
+        """The pieces of one key's sessions stay together, and so do the records with the values of one group."""
+        from mrcore.engine.rows.group_layout import layout_of
+
+        grouping = self._grouping
+        if grouping.is_of_pieces:
+            return KeyGroups(len(grouping.by) - len(PIECE_KEY))
+        return KeyGroups(len(grouping.by)) if layout_of(grouping).series else KeyGroups()
+
     def _reduce_spec(self, task: int, source: RunSource) -> TaskSpec:
-        reducer = self.stage.reducer
-        assert isinstance(reducer, HashAggregate)
-        groups = GroupRows(self._grouping, projections=reducer.projections, first=reducer.first)
-        operators: tuple[Operator, ...] = (groups,)
+        groups = GroupRows(self._grouping, projections=self._reducer.projections, first=self._reducer.first)
+        operators: tuple[TaskKind, ...] = (groups,)
         if self._grouping.is_of_pieces:
             pieces = self._source.operators[-1]
             assert isinstance(pieces, Pieces)
@@ -209,7 +218,7 @@ class AggregateTasks(StageTasks):
 
         merge = Merge("reduce", len(reduces), reduces_if_right, guess=lambda maps: reduces)
         step = Step("map", specs, merge, reads_input=self.reads_input)
-        reduced = run_reduce_step(self.steps, self.index, step, reduces[0].target, take_if_right, may_guess=True)
+        reduced = run_reduce_step(self, step, reduces[0].target, take_if_right, may_guess=True)
         if not reduced.parts[0].doubt:
             return reduced
         maps = reduced.maps

@@ -13,6 +13,7 @@ from mrcore.engine.spec import GroupRows
 from mrcore.plan.physical.outputs import Lines
 from mrcore.plan.physical.scans import LeftRows, Shuffled
 from mrcore.plan.physical.stages import Source
+from mrcore.stages.aggregate.plan import grouping_of
 from mrcore.stages.aggregate.top_groups import limit_groups
 
 TYPE_CHECKING = False
@@ -25,7 +26,8 @@ def group_where_made(graph: StageGraph) -> StageGraph:
     stages = list(graph.stages)
     for index, stage in enumerate(stages):
         read = stage.sources[0].read
-        if stage.grouping is None or not isinstance(read, LeftRows) or stage.sources[0].sides:
+        grouping = grouping_of(stage)
+        if grouping is None or not isinstance(read, LeftRows) or stage.sources[0].sides:
             continue
         if any(isinstance(step, Pieces) for step in stage.sources[0].operators):  # its reduce tasks need that step
             continue
@@ -33,7 +35,7 @@ def group_where_made(graph: StageGraph) -> StageGraph:
         if graph.readers[read.stage] != [index] or read.stage in graph.ends or not _can_group(maker):
             continue
         assert isinstance(maker.emit, Lines)
-        groups = GroupRows(stage.grouping, read.columns, stage.sources[0].leading_steps)
+        groups = GroupRows(grouping, read.columns, stage.sources[0].leading_steps)
         emit = msgspec.structs.replace(maker.emit, grouped=groups)
         stages[read.stage] = msgspec.structs.replace(maker, emit=emit)
         stages[index] = msgspec.structs.replace(stage, sources=(Source(Shuffled(read.stage)),))

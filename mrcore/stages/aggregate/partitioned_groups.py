@@ -19,6 +19,7 @@ from mrcore.engine.expr.expressions import Col
 from mrcore.engine.operators.row_spec import Lookup, Select, Where
 from mrcore.engine.spec import GroupPartitions, TaskSpec
 from mrcore.executors.base import Step
+from mrcore.stages.aggregate.plan import grouping_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -38,7 +39,7 @@ def run_in_place(steps: StageSteps, index: int, rows: Pipeline, reduce: TaskSpec
     Args:
         reduce: a reduce task of that shuffle, whose operators and target say what becomes of the groups.
     """
-    grouping = steps.graph.stages[index].grouping
+    grouping = grouping_of(steps.graph.stages[index])
     assert grouping is not None
     if rows.origin is None or steps.options.retries.skip_bad:
         return None

@@ -14,7 +14,7 @@ from mrcore.engine.spec import FindSessions, GroupRows, NumberOnly, ShuffleWrite
 from mrcore.engine.text.combiner import BUFFER_BYTES
 from mrcore.errors import BudgetError
 from mrcore.kernels.groupby.grouping import States
-from mrcore.kernels.shuffle.radix import SortBuffer, bytes_min
+from mrcore.kernels.shuffle.sort_buffer import SortBuffer, bytes_min
 from mrcore.kernels.streaming.sessions import SessionWriter
 from mrcore.storage.intermediate.runfile import BLOCK_SIZE, RunWriter
 

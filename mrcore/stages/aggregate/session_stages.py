@@ -12,9 +12,9 @@ from mrcore.engine.column_names import PIECE_KEY
 from mrcore.engine.operators.row_spec import Grouping, Pieces, Sessions, columns_after
 from mrcore.engine.spec import GroupRows
 from mrcore.plan.physical.outputs import Lines
-from mrcore.plan.physical.reducers import HashAggregate
 from mrcore.plan.physical.scans import LeftRows, Rows, Shuffled
 from mrcore.plan.physical.stages import Exchange, Source, Stage
+from mrcore.stages.aggregate.plan import HashAggregate, grouping_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -46,8 +46,9 @@ def _finding(stage: Stage) -> Stage:
     """Returns the stage that finds the sessions by which this one groups rows."""
     (source,) = stage.sources
     *before, sessions = source.leading_steps
-    assert isinstance(source.read, Rows | LeftRows) and isinstance(sessions, Sessions) and stage.grouping is not None
+    grouping = grouping_of(stage)
+    assert isinstance(source.read, Rows | LeftRows) and isinstance(sessions, Sessions) and grouping is not None
     steps = (*before, Pieces(sessions.gap, sessions.grace, sessions.close_delay))
-    pieces = Grouping(columns_after(source.read.columns, steps), (*sessions.by, *PIECE_KEY), stage.grouping.aggregates)
-    emit = Lines("rows", grouped=GroupRows(stage.grouping))
+    pieces = Grouping(columns_after(source.read.columns, steps), (*sessions.by, *PIECE_KEY), grouping.aggregates)
+    emit = Lines("rows", grouped=GroupRows(grouping))
     return Stage((Source(source.read, steps, source.sides),), Exchange(), HashAggregate(pieces), emit=emit)

@@ -17,14 +17,26 @@ from mrcore.engine.rows.row_pipeline import memory_of_ids, pipeline_of, tables_o
 from mrcore.engine.scan.row_reader import Doubt, held_by_reader, reader_of
 from mrcore.engine.scan.unpacking import held_by_unpacking, plain
 from mrcore.engine.shuffle.reduce_input import kind_of_runs, open_merge
-from mrcore.engine.spec import NO_DOCUMENT, GroupRows, NumberOnly, PartWrite, RowSource, ShuffleWrite, TaskResult
+from mrcore.engine.spec import (
+    NO_DOCUMENT,
+    FindSessions,
+    GroupPartitions,
+    GroupRows,
+    NumberOnly,
+    PartWrite,
+    RowSource,
+    RunSource,
+    ShuffleWrite,
+    TaskResult,
+)
 from mrcore.errors import BudgetError, MrcoreError, shown
 from mrcore.formats.registry import ARROW_MEMORY
 from mrcore.formats.row_form import Parquet
 from mrcore.kernels.groupby.gather import GroupReader, Selection
 from mrcore.kernels.groupby.group_shuffle import blocks_of
-from mrcore.kernels.groupby.grouping import States
+from mrcore.kernels.groupby.grouping import GroupTable, States
 from mrcore.kernels.shuffle.merge import Merge
+from mrcore.kernels.values.columns import Columns
 from mrcore.stages.aggregate.first_groups import first_groups
 from mrcore.stages.aggregate.group_distributor import GroupDistributor
 from mrcore.storage.intermediate.runfile import RunWriter
@@ -40,12 +52,25 @@ if TYPE_CHECKING:
     from mrcore.engine.shuffle.merging import Merging
     from mrcore.engine.spec import TaskSpec
     from mrcore.kernels.shuffle.buckets import BucketReader
-    from mrcore.kernels.values.columns import Columns
+    from mrcore.storage.intermediate.column_file import ColumnFile
 
 
 LIST_SHARE = 10  # the lists of a row may take a tenth of the memory
 SELECTION_SHARE = 2  # the values of a group whose quantiles are selected may take half of it
 _VALUES = b".merge-999999998"  # the name of the file for more values, behind that of the attempt
+
+
+def run(spec: TaskSpec, env: TaskEnv) -> TaskResult:
+    """Runs a task of any phase; see :func:`mrcore.engine.task.run_task`."""
+    if isinstance(spec.operator, GroupPartitions):
+        return run_partition_groups(spec, env)
+    if not isinstance(spec.source, RunSource):
+        return run_group_map(spec, env)
+    if isinstance(spec.operators[-1], FindSessions):
+        from mrcore.stages.aggregate.session_merge import run_session_merge
+
+        return run_session_merge(spec, env)
+    return run_group_reduce(spec, env)
 
 
 def run_group_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
@@ -263,4 +288,79 @@ def _too_long(grouping: Grouping, result: int, most: int) -> BudgetError:
     return BudgetError(
         f"lists and strings exceed {most:,} bytes in one row: {grouping.results[result].name}: a task needs "
         f"{LIST_SHARE} times as much memory: raise --memory, or lower -j"
+    )
+
+
+# ---- tasks without a shuffle
+
+
+class _TableFull(Exception):
+    """The groups of a partition do not fit the memory."""
+
+
+def run_partition_groups(spec: TaskSpec, env: TaskEnv) -> TaskResult:
+    """Aggregates partitions of column files one by one, because no group has rows in two of them.
+
+    If its table gets full, the task only reports a doubt.
+    """
+    from mrcore.storage.intermediate.column_file import ColumnFile
+
+    source = spec.source
+    (wanted, operator) = spec.operators
+    target = spec.target
+    assert isinstance(source, RowSource) and isinstance(wanted, GroupPartitions) and isinstance(operator, GroupRows)
+    assert isinstance(target, PartWrite) and target.columns is not None
+    env.free_kept()
+    grouping = operator.grouping
+    layout = layout_of(operator.grouping)
+    memory = spec.memory - held_by_reader(source.form, source.spans, spec.memory)
+    tables = tables_of(source.steps, source.sides, memory, env)
+    held = sum(table.memory_bytes for table in tables)
+    pipeline = pipeline_of(source.columns, source.steps, source.sides, tables, env)
+    by = [grouping.index_of(name) for name in grouping.by]
+    states = States(layout.states)
+    table = GroupTable(by, states, memory - held, partials=True)
+    reader = GroupReader([grouping.columns[at].type for at in by], states, layout.results)
+    names = [column.name for column in source.columns]
+    batch = Columns([column.type for column in source.columns])
+    rows_in = 0
+    table_bytes = 0
+
+    def groups(files: list[ColumnFile]) -> Iterator[Columns]:
+        nonlocal rows_in, table_bytes
+        for partition in range(wanted.start, wanted.stop):
+            try:
+                for file in files:
+                    for rows in file.read_partition(partition):
+                        rows_in += rows
+                        for made in pipeline.run(batch):
+                            if table.add(made) < made.rows:
+                                raise _TableFull
+                    env.progress(0)
+            except OverflowError as error:
+                raise MrcoreError(str(error)) from error
+            except MemoryError as error:
+                raise _TableFull from error
+            table_bytes = max(table_bytes, table.memory_bytes)
+            yield from reader.read_table(table)
+            table.clear()
+
+    try:
+        with contextlib.ExitStack() as stack:
+            files = [stack.enter_context(ColumnFile(env.file(span.path), names, batch)) for span in source.spans]
+            with open_part(env.output, target, sync=spec.sync, disk=env.disk) as part:
+                write_groups(part, groups(files), grouping, memory)
+    except _TableFull:
+        return TaskResult(spec.task, env.output, 0, 0, 0, 0, doubt="memory")
+    return TaskResult(
+        spec.task,
+        env.output,
+        sum(file.bytes_read for file in files),
+        part.size,
+        rows_in,
+        part.rows,
+        part.check,
+        memory=held + table_bytes,
+        payload=part.payload,
+        raw_bytes=part.raw_bytes,
     )

@@ -12,8 +12,8 @@ from mrcore.engine.spec import FirstRows
 from mrcore.formats.row_form import PLAIN_TYPES, ROW_NUMBER
 from mrcore.plan.physical.outputs import Lines
 from mrcore.plan.physical.partitions import decides_parts
-from mrcore.plan.physical.reducers import HashAggregate
 from mrcore.plan.physical.scans import LeftRows
+from mrcore.stages.aggregate.plan import HashAggregate
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

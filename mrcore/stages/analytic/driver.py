@@ -27,11 +27,10 @@ from mrcore.engine.spec import AnalyticTask, PartWrite, RowSource, ShuffleWrite,
 from mrcore.executors.base import Step
 from mrcore.formats.row_form import ColumnFiles
 from mrcore.kernels.analytic.partition_order import TASKS_MAX
-from mrcore.plan.physical.partitions import fixed_ranges
-from mrcore.plan.physical.reducers import Analytic
 from mrcore.runtime.stages.runner import StageTasks
 from mrcore.runtime.stages.table_steps import table_limit
 from mrcore.stages.analytic.counted_rows import NO_ROWS, count_rows
+from mrcore.stages.analytic.plan import Analytic, fixed_ranges
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

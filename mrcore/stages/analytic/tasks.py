@@ -52,7 +52,7 @@ BUFFER_BYTES = 2 << 20  # of a task's memory, for the batches that it reads and 
 BLOCKS_SHARE = 4  # the blocks of a shuffle may take a quarter of the memory, beside the encoder's batches
 
 
-def run_analytic_task(spec: TaskSpec, env: TaskEnv) -> TaskResult:
+def run(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     """Runs a task of any phase; see :func:`mrcore.engine.task.run_task`."""
     env.drop()  # frees the buffers that were kept for other map tasks
     with contextlib.ExitStack() as cleanup:

@@ -39,7 +39,7 @@ from mrcore.base.notes import note
 from mrcore.corpus.corpus_files import files_of_stage, note_doubtful_files
 from mrcore.corpus.fields import parts_of
 from mrcore.corpus.intermediate import IntermediateOutput
-from mrcore.corpus.job import TASKS_MAX, CorpusJob
+from mrcore.corpus.job import TASKS_MAX
 from mrcore.corpus.output import Output
 from mrcore.corpus.report import Report, check_groups
 from mrcore.corpus.sources import note_text_files
@@ -69,6 +69,7 @@ from mrcore.plan.physical.scans import Documents
 from mrcore.runtime.skipped import AllSkipped, skipped_of
 from mrcore.runtime.stages.delivery import listed_parts
 from mrcore.runtime.stages.runner import StageTasks
+from mrcore.stages.corpus.plan import CorpusStage, tmp_bytes
 from mrcore.storage.filesystem.sealed import read_sealed, write_sealed
 from mrcore.storage.inputs.mapped import open_input
 from mrcore.storage.inputs.remote_files import is_remote
@@ -103,15 +104,15 @@ def _partitions_of(name: str, results: Results, partitions: range) -> list[list[
 
 
 class Passes(StageTasks):
-    """The tasks of a stage whose reducer is a :class:`CorpusJob`. Mixes and token shards run theirs through it."""
+    """The tasks of a stage whose reducer is a :class:`CorpusStage`. Mixes and token shards run theirs through it."""
 
     last_phase = "commit"
 
     def __init__(self, runner: StageRunner, index: int) -> None:
         super().__init__(runner, index)
         steps = self.steps
-        assert isinstance(self.stage.reducer, CorpusJob)
-        self.job = self.stage.reducer
+        assert isinstance(self.stage.reducer, CorpusStage)
+        self.job = self.stage.reducer.job
         self._work = steps.execution.work
         reads: list[Any] = [source.read for source in self.stage.sources]
         splits = [steps.sizing.splits[index, number] for number in range(len(reads))]
@@ -220,11 +221,12 @@ class Passes(StageTasks):
         if self.steps.execution.is_resumed or options.cluster is not None or splits.places is not None:
             return
         # The size is an estimate, so only a fraction of it counts: a job that might fit must not be refused.
-        least = job.tmp_bytes(splits, job.steps[:1]) // (4 if self._compress else 2)
+        least = tmp_bytes(job, splits, job.steps[:1]) // (4 if self._compress else 2)
         # A shuffle alone needs little space if it can send references to lines instead of the lines.
-        least *= bool(job.filters) or not self._can_read_again()
+        if not job.filters and self._can_read_again():
+            least = 0
         if options.tmp_limit is not None and least > options.tmp_limit:
-            sizes = map(config.show_size, (job.tmp_bytes(splits), options.tmp_limit))
+            sizes = map(config.show_size, (tmp_bytes(job, splits, job.steps), options.tmp_limit))
             raise BudgetError(
                 "intermediate files would take about {}, but the limit is {}: raise --tmp-limit".format(*sizes)
             )
@@ -233,9 +235,8 @@ class Passes(StageTasks):
         output = sum(file.size or 0 for file in splits.inputs) if keeps_all and not options.uploads else 0
         disk = os.statvfs(self._work.path)
         if disk.f_blocks and least + output > (free := disk.f_bavail * disk.f_frsize):
-            what = (
-                f"the job needs about {config.show_size(job.tmp_bytes(splits) + output)}, and {config.show_size(free)}"
-            )
+            needed = tmp_bytes(job, splits, job.steps) + output
+            what = f"the job needs about {config.show_size(needed)}, and {config.show_size(free)}"
             raise DiskFullError(f"not enough space: {shown(self._work.path)}: {what} are free: write to another disk")
 
     def _paths(self, source: int) -> str:

@@ -26,7 +26,7 @@ _FUNCTIONS = {
 """The tasks that live with their steps. Each is imported when it first runs."""
 
 
-def run_corpus_task(spec: TaskSpec, env: TaskEnv) -> TaskResult:
+def run(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     """Runs any task of a corpus job; see :func:`mrcore.engine.task.run_task`."""
     try:
         with contextlib.ExitStack() as stack:

@@ -1,7 +1,7 @@
 """Runs the jobs of Hadoop Streaming: any programs as mapper, combiner and reducer, with Hadoop's partitions and order.
 
-The driver makes a :class:`~mrcore.stages.hadoop.job.StreamingJob` of the options (:mod:`.configuration`), and one stage of
-that (:mod:`.plan`, :mod:`.stage_tasks`). Its tasks (:mod:`.map_task`, :mod:`.reduce_task`) use the sort buffer, the run
+The driver makes a :class:`~mrcore.stages.hadoop.job.StreamingJob` of the options (:mod:`.configuration`), and one stage
+of that (:mod:`.plan`, :mod:`.driver`). Its tasks (:mod:`.map_task`, :mod:`.reduce_task`) use the sort buffer, the run
 files and the merge of all other jobs.
 
 Map tasks write sorted runs, because no sample of the keys exists before the mapper has run. They call the combiner

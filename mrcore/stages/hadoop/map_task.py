@@ -18,7 +18,7 @@ from mrcore.engine.spec import PartWrite, ShuffleWrite, StreamingTask, TaskResul
 from mrcore.engine.text.combiner import BUFFER_BYTES
 from mrcore.errors import shown
 from mrcore.kernels.shuffle.hadoop_lines import LineJoiner, LineSorter
-from mrcore.kernels.shuffle.radix import SortBuffer, bytes_min
+from mrcore.kernels.shuffle.sort_buffer import SortBuffer, bytes_min
 from mrcore.stages.hadoop.job import KeySplit, StreamingJob
 from mrcore.stages.hadoop.mapper_input import MapperInput
 from mrcore.stages.hadoop.task_programs import TaskPrograms

@@ -13,16 +13,17 @@ from mrcore.formats.discovery.paths import Paths, like
 from mrcore.formats.text.text_options import TextOptions
 from mrcore.plan.physical.input_splits import Splits
 from mrcore.plan.physical.outputs import Lines
-from mrcore.plan.physical.reducers import HadoopStreaming
 from mrcore.plan.physical.scans import Files, Text
+from mrcore.plan.physical.sizing import Sizing
 from mrcore.plan.physical.stages import Source, Stage, StageGraph
 from mrcore.stages.hadoop.job import StreamingJob, Words
 from mrcore.stages.hadoop.splits import spans_of, split_bytes_of
+from mrcore.stages.kind import DryRun, StageIdentity, StageKind
 
 _PIPE_BUFFERS_BYTES = 4 * MIB  # of the input, and of two programs' pipes and lines
 
 
-class StreamingStage(HadoopStreaming, frozen=True):
+class StreamingStage(StageKind, frozen=True):
     """The reducer of the stage. Its ``repr`` is a part of the digest by which the job resumes.
 
     Attributes:
@@ -36,42 +37,58 @@ class StreamingStage(HadoopStreaming, frozen=True):
     split_bytes_least: int = 1
     surroundings: str = ""
     name: str = ""
+    folder = "hadoop"
+    inspects_small_files = True
+    needs_worker_processes = True  # only a worker can end all that the programs leave behind
 
     @property
     def method(self) -> str:
         return "streaming"
 
-    @property
-    def phases(self) -> int:
+    def phases(self, stage: Stage) -> int:
         return 2 if self.job.reducers else 1
 
     def describe(self) -> str:
         job = self.job
         steps = [f"mapper {_show(job.mapper)}"]
-        steps += [f"combiner {_show(job.combiner)}"] if job.combiner else []
-        steps += [f"by key hash in {job.reducers}", self._show_reducer()] if job.reducers else []
+        if job.combiner:
+            steps.append(f"combiner {_show(job.combiner)}")
+        if job.reducers:
+            steps += [f"by key hash in {job.reducers}", self._show_reducer()]
         return " ▸ ".join(steps)
 
-    def manifest(self, stage: Stage) -> dict[str, object]:
+    def manifest(self, graph: StageGraph) -> dict[str, object]:
         return {"verb": "streaming"} | ({"name": shown(self.name)} if self.name else {})
 
-    def split(self, found: Splits, read: Files, split: int | None) -> Splits:
-        inputs = _as_often_as_named(found.inputs, read)
-        if self.job.record_delimiter:  # a task could not tell where a record begins
-            split = 0
-        elif split is None:
-            split = split_bytes_of(sum([source.size or 0 for source in inputs]), self.maps, self.split_bytes_least)
-        return found._replace(tasks=[(span,) for span in spans_of(inputs, split)], split_bytes=split)
+    def identity(self, graph: StageGraph, index: int) -> StageIdentity:
+        return StageIdentity(has_rows=False, choices=[], work=[repr(self)])
 
-    def dry_run(self) -> list[str]:
+    def name_tasks(self, graph: StageGraph, index: int, phase: str = "") -> str:
+        return f"{graph.stages[index].sources[0].read.method}, {self.method}"
+
+    def split_input(
+        self, graph: StageGraph, index: int, source: Source, inputs: Splits, split_bytes: int | None, slots: int | None
+    ) -> Splits:
+        """Mappers see their splits, so these do not follow the workers."""
+        assert isinstance(source.read, Files)
+        files = _as_often_as_named(inputs.inputs, source.read)
+        if self.job.record_delimiter:  # a task could not tell where a record begins
+            split_bytes = 0
+        elif split_bytes is None:
+            split_bytes = split_bytes_of(sum([file.size or 0 for file in files]), self.maps, self.split_bytes_least)
+        return inputs._replace(tasks=[(span,) for span in spans_of(files, split_bytes)], split_bytes=split_bytes)
+
+    def dry_run(self, graph: StageGraph, index: int, sizing: Sizing) -> DryRun:
         job = self.job
         lines = [f"mapper     {_show(job.mapper)}"]
-        lines += [f"combiner   {_show(job.combiner)}"] if job.combiner else []
+        if job.combiner:
+            lines.append(f"combiner   {_show(job.combiner)}")
         if job.reducers > 0:
             lines.append(f"reduce     {job.reducers:,} task{'s' if job.reducers > 1 else ''}: {self._show_reducer()}")
-        return lines + [f"ships      {shown(path)}" for path, _ in job.files]
+        lines += [f"ships      {shown(path)}" for path, _ in job.files]
+        return DryRun("", lines)
 
-    def least_memory(self, stage: Stage, splits: Splits, partitions: int) -> int:
+    def least_memory(self, graph: StageGraph, index: int, splits: Splits, sizing: Sizing) -> int:
         sorting = combiner_least(self.job.reducers) if self.job.reducers else 0
         return _PIPE_BUFFERS_BYTES + max(sorting, (4 if self.job.combiner else 2) * MERGE_LEAST)
 

@@ -1,4 +1,4 @@
-"""Plans the two steps of a stage of ``process()`` or of a join by time; see :mod:`mrcore.stages.keyed.tasks`."""
+"""Plans the steps of the stages that depend on event time; see :mod:`mrcore.stages.keyed.tasks`."""
 
 from __future__ import annotations
 
@@ -7,16 +7,18 @@ import os
 import msgspec
 
 from mrcore.base import config
-from mrcore.engine.spec import KeyedTask, PartWrite, RowSource, ShuffleWrite, TaskSpec
+from mrcore.engine.spec import KeyedTask, PartWrite, RowSource, ShuffleWrite, TaskSpec, WriteRows
 from mrcore.executors.base import Step
 from mrcore.formats.row_form import ColumnFiles
-from mrcore.plan.physical.reducers import KeyedByTime
 from mrcore.plan.physical.scans import LeftRows
 from mrcore.runtime.stages.runner import StageTasks
 from mrcore.runtime.stages.scan_sources import row_sources
+from mrcore.stages.keyed.plan import KeyedByTime
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from collections.abc import Sequence
+
     from mrcore.engine.spec import Target, TaskResult
 
 PARTITION_BYTES = 32 * config.MIB  # of input
@@ -25,7 +27,10 @@ PARTITIONS_MAX = 64
 
 
 class KeyedTasks(StageTasks):
-    """Shuffles rows by key, and runs the keyed step on each partition in time order."""
+    """Shuffles rows by key, and runs the keyed step on each partition in time order.
+
+    A stage that only gives rows their times or windows has no shuffle.
+    """
 
     last_phase = "map"
 
@@ -34,10 +39,31 @@ class KeyedTasks(StageTasks):
         return PartWrite(columns=self.stage.left_columns)
 
     def run_without_shuffle(self) -> list[TaskResult]:
+        reducer = self.stage.reducer
+        return self._run_keyed(reducer) if isinstance(reducer, KeyedByTime) else self._write_rows()
+
+    def count_maps(self, maps: Sequence[TaskResult]) -> None:
+        if self.counts_input:
+            self.steps.counters.add_row_maps(maps)
+        else:
+            super().count_maps(maps)
+
+    def _write_rows(self) -> list[TaskResult]:
         steps = self.steps
         grant = steps.grant
-        reducer = self.stage.reducer
-        assert isinstance(reducer, KeyedByTime)
+        sources = [source for number in range(len(self.sources)) for source in row_sources(steps, self.index, number)]
+        specs = [
+            TaskSpec(task, source, (WriteRows(),), self.target, grant.memory, grant.survives)
+            for task, source in enumerate(sources)
+        ]
+        parts, _ = steps.run(self.index, Step("map", specs, reads_input=self.reads_input, stays=True))
+        self.count_maps(parts)
+        return parts
+
+    def _run_keyed(self, reducer: KeyedByTime) -> list[TaskResult]:
+        steps = self.steps
+        steps.has_keyed_operators = True
+        grant = steps.grant
         encoded = msgspec.msgpack.encode(reducer.step)
         partitions = self._count_partitions()
         target = ShuffleWrite(partitions, compress=steps.sizing.compresses_buckets(steps.options))
@@ -48,12 +74,11 @@ class KeyedTasks(StageTasks):
                 specs.append(TaskSpec(len(specs), source, (work,), target, grant.memory, grant.survives))
         runs, _ = steps.run(self.index, Step("map", specs, reads_input=self.reads_input, stays=True))
         steps.left.hold(self.index, [run.output for run in runs])
-        if self.counts_input:
-            steps.counters.add_row_maps(runs)
-        else:
-            self.count_maps(runs)
+        self.count_maps(runs)
         files = self.runner.plan_files
-        codes = [files.code_of(plan) for plan in reducer.task_plans()] if files is not None else []
+        codes = (
+            [files.code_of(plan) for plan in reducer.task_plans(self.graph, self.index)] if files is not None else []
+        )
         names = tuple([os.path.basename(run.output) for run in runs])
         work = KeyedTask("evaluate", encoded, runs=names, code=codes[0] if codes else None)
         nothing = RowSource((), ColumnFiles(), (), skips=grant.skips)

@@ -46,7 +46,7 @@ MEMORY_MIN = 1 << 20
 PARTITIONS_SHARE = 8  # the blocks that wait for their partitions may take an eighth of the memory
 
 
-def run_keyed_task(spec: TaskSpec, env: TaskEnv) -> TaskResult:
+def run(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     """Runs a task of either phase; see :func:`mrcore.engine.task.run_task`."""
     work = spec.operator
     assert isinstance(work, KeyedTask)

@@ -15,9 +15,9 @@ from mrcore.kernels.join.lookup import FILTER
 from mrcore.plan.joins import SPARED
 from mrcore.plan.physical.fusion import native_reduce, pairing_of, scanned
 from mrcore.plan.physical.outputs import Lines, Runs
+from mrcore.plan.physical.partitions import has_visible_parts
 from mrcore.plan.physical.scans import LeftRows, Rows, Shuffled
 from mrcore.plan.properties import can_be_left
-from mrcore.stages.operators.task_bounds import has_visible_parts
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -153,7 +153,7 @@ def may_defer(graph: StageGraph, index: int) -> bool:
     reader = graph.stages[readers[0]]
     if reader.reads.count(index) != 1 or any(side.stage == index for source in reader.sources for side in source.sides):
         return False
-    if reader.grouping is not None:
+    if reader.kind.folder == "aggregate":
         return True
     return (join := adaptive_join(graph, readers[0])) is not None and join.after is not None
 

@@ -7,19 +7,22 @@ import os
 
 from msgspec.structs import replace
 
+from mrcore.engine.operators.pairs import GroupPairs
 from mrcore.engine.spec import ElementSource, PartWrite, RunOperators, RunSource, ShuffleWrite, TaskSpec
 from mrcore.executors.base import Merge, Step
 from mrcore.formats.row_form import ColumnFiles
 from mrcore.plan.physical.outputs import Lines, RowSlice, Runs
-from mrcore.plan.physical.partitions import python_partitions, shuffle_of
+from mrcore.plan.physical.partitions import shuffle_of
 from mrcore.plan.physical.scans import LeftRows, Objects, Shuffled, Stored
 from mrcore.plan.physical.stages import Source
 from mrcore.runtime.stages.key_types import guess_key_type, key_type_of
 from mrcore.runtime.stages.left_parts import LeftPart, left_part
-from mrcore.runtime.stages.reduce_ranges import with_samples
+from mrcore.runtime.stages.reduce_ranges import KeyGroups, with_samples
 from mrcore.runtime.stages.runner import StageTasks
 from mrcore.runtime.stages.scan_sources import row_sources, task_sources
 from mrcore.runtime.stages.slow_functions import split_advice
+from mrcore.stages.operators.plan import python_partitions
+from mrcore.stages.operators.task_bounds import reducers_see_tasks
 from mrcore.stages.operators.task_plans import task_plans
 
 TYPE_CHECKING = False
@@ -27,7 +30,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from mrcore.engine.operators.row_spec import Lookup
-    from mrcore.engine.spec import Code, Operator, RowSource, Target, TaskResult, TextSource
+    from mrcore.engine.spec import Code, RowSource, Target, TaskKind, TaskResult, TextSource
     from mrcore.runtime.stages.pipelines import Pipeline
     from mrcore.runtime.stages.runner import StageRunner
     from mrcore.runtime.stages.table_steps import Table
@@ -35,6 +38,8 @@ if TYPE_CHECKING:
 
 class OperatorTasks(StageTasks):
     """Builds the specs of a stage's map and reduce tasks. :class:`JoinStrategy` may change its sources beforehand."""
+
+    is_native = False
 
     def __init__(self, runner: StageRunner, index: int) -> None:
         super().__init__(runner, index)
@@ -225,7 +230,7 @@ class OperatorTasks(StageTasks):
         steps = self.steps
         names = tuple([os.path.basename(run.path) for run in runs])
         source = RunSource(names=names) if isinstance(self.stage.sources[0].read, Shuffled) else RunSource(behind=names)
-        operators: tuple[Operator, ...] = (RunOperators(self._codes[0]),)
+        operators: tuple[TaskKind, ...] = (RunOperators(self._codes[0]),)
         if self.stage.lines is not None and self.stage.lines.grouped is not None:
             operators = (*operators, self.stage.lines.grouped)
         memory = steps.grant.memory - self.stage.writer_bytes
@@ -244,6 +249,10 @@ class OperatorTasks(StageTasks):
             return typed(key_type) if (key_type := guess_key_type(runs, maps)) else None
 
         return Merge("reduce", len(specs), lambda maps: typed(key_type_of(runs, maps)), guess=guess)
+
+    def key_groups(self) -> KeyGroups | None:
+        assert isinstance(self.stage.reducer, GroupPairs)
+        return None if reducers_see_tasks(self.stage) else KeyGroups(order=self.stage.reducer.order)
 
     # ---- other ways to run
 

@@ -21,9 +21,9 @@ from mrcore.engine.operators.user_functions import MAP_PARTITIONS, PythonFunctio
 from mrcore.engine.parts import open_part
 from mrcore.engine.python.python_output import PythonOutput
 from mrcore.engine.python.record_progress import RecordProgress, SteppedElementFeed, row_places
-from mrcore.engine.python.user_code import Enough, UserCode, UserErrors, leave_if_forked, set_up
+from mrcore.engine.python.user_code import Enough, UserCode, UserErrors, leave_if_forked, raised_by_us, set_up
 from mrcore.engine.record_page import RecordPage, offsets_of
-from mrcore.engine.scan.unpacking import held_by_unpacking, plain
+from mrcore.engine.scan.unpacking import feed_text, held_by_unpacking, plain
 from mrcore.engine.skipped_rows import OFFSET, SkippedRow
 from mrcore.engine.spec import (
     NO_DOCUMENT,
@@ -37,7 +37,7 @@ from mrcore.engine.spec import (
 )
 from mrcore.engine.task_plan import read_plan
 from mrcore.engine.value_pickles import dumps, loads
-from mrcore.errors import shown
+from mrcore.errors import BadRecordError, shown
 from mrcore.formats.discovery.message_ranges import unit_of
 from mrcore.formats.row_form import Columnar, Csv, Parquet
 from mrcore.kernels.python.chain import Chain
@@ -58,6 +58,7 @@ if TYPE_CHECKING:
     from mrcore.engine.python.text_records import TextFeed
     from mrcore.engine.scan.parquet_rows import ParquetReader
     from mrcore.engine.spec import Span, TaskSpec
+    from mrcore.engine.text.keys import KeyFeed
     from mrcore.kernels.groupby.top_rows import TopPacker
     from mrcore.kernels.join.lookup import LookupTable
     from mrcore.kernels.python.chain import Sink
@@ -369,9 +370,7 @@ def _scan(task: MapTask, program: Program, sink: Sink) -> tuple[int, int]:
     source = task.spec.source
     ctx = task.ctx
     if isinstance(source, TextSource):
-        from mrcore.engine.python.text_records import record_steps, run_text
-
-        return run_text(task, source, Chain(record_steps(program, ctx), sink, ctx))
+        return _run_text(task, source, sink)
     chain = Chain(program.steps, sink, ctx)
     if not isinstance(source, RowSource):
         return _run_elements(task, chain)
@@ -509,6 +508,51 @@ def _finish(task: MapTask, feed: ElementFeed | RowBatches | RowFeed) -> None:
     if task.plan.row_batches is not None:
         with task.guard():
             cast("RowBatches", feed).finish()
+
+
+def _run_text(task: MapTask, source: TextSource, output: Sink) -> tuple[int, int]:
+    """Runs the text of a task through a chain; returns the bytes and the records that it read."""
+    from mrcore.engine.python.text_records import RecordSink, SteppedKeyFeed, record_feed, record_steps
+    from mrcore.engine.text.keys import is_plain
+
+    chain = Chain(record_steps(task.program, task.ctx), output, task.ctx)
+    feed = record_feed(task.program, source.keys, chain, task.page.cell)
+    sink = RecordSink(feed, task.spec.memory, not is_plain(source.keys))
+    keys = SteppedKeyFeed(source.keys, sink, task.progress, is_whole=task.plan.has_batches)
+    bytes_in = 0
+    try:
+        for span in map(task.env.located, source.spans):
+            sink.open(span.path)
+            bytes_in += _run_span(task, feed, keys, span, source)
+    finally:
+        task.skipped = feed.skipped + keys.skipped
+    return bytes_in, feed.records
+
+
+def _run_span(task: MapTask, feed: TextFeed, keys: KeyFeed, span: Span, source: TextSource) -> int:
+    task.open(span, lambda: feed.offset)
+    task.page.open(span.path)
+    feed.skip = offsets_of(span.path, task.env.skip)
+    skipped = feed.skipped
+    # Text is counted when it is read, and rows after they are processed.
+    on_read = task.progress.on_read_ahead if source.rows is None else task.progress.on_processed
+    with task.progress.reading(span, on_read), task.guard():
+        try:
+            size = feed_text(keys, span, source, task.env, copied=True, on_open=task.progress.open)
+        except UnicodeDecodeError as error:
+            if not raised_by_us(error):
+                raise
+            bad = BadRecordError(
+                f"not {task.program.encoding}: {shown(span.path)}, byte {feed.offset + error.start}: give another "
+                "encoding, or omit it to read bytes, or pass errors='replace' to read_text()"
+            )
+            bad.record = task.page.read()
+            raise bad from error
+    if feed.skip and span.document != NO_DOCUMENT:
+        if source.rows is None:
+            task.env.left_out.begin(span.path, goes_on=False)
+        task.note_failed(span.path, feed, skipped)
+    return size
 
 
 def _run_elements(task: MapTask, chain: Chain) -> tuple[int, int]:

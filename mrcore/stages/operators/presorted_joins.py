@@ -17,9 +17,9 @@ from mrcore.executors.base import Step
 from mrcore.formats.row_form import ROW_NUMBER
 from mrcore.plan.physical.fusion import native_map, native_reduce, scanned
 from mrcore.plan.physical.outputs import Lines
+from mrcore.plan.physical.partitions import has_visible_parts
 from mrcore.plan.physical.scans import LeftRows
 from mrcore.runtime.stages.left_parts import left_part
-from mrcore.stages.operators.task_bounds import has_visible_parts
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

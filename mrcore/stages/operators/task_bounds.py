@@ -20,29 +20,10 @@ from mrcore.plan.physical.outputs import Lines
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.engine.operators import Operator
-    from mrcore.plan.physical.stages import Stage, StageGraph
+    from mrcore.plan.physical.stages import Stage
 
 _USER_AGGREGATES = "mrcore.engine.aggregates.function_aggregates"  # ours, around functions of the user's
 _REPORTS = ("counter", "log", "status")  # attributes of ctx that reveal nothing about the task
-
-
-def has_visible_splits(graph: StageGraph, index: int) -> bool:
-    """Whether a result of the job can depend on how the input of a stage is divided among its map tasks."""
-    pending = [index]
-    seen = {index}
-    while pending:
-        index = pending.pop()
-        stage = graph.stages[index]
-        if stage.is_fused:
-            continue
-        if functions_see_tasks(stage):
-            return True
-        if stage.exchange is None:  # each task leaves a part, and each part is the split of a reader
-            if stage.cell is not None or stage.limit is not None or _shows_parts(stage):
-                return True
-            pending += [reader for reader in graph.readers[index] if reader not in seen]
-            seen.update(graph.readers[index])
-    return False
 
 
 def functions_see_tasks(stage: Stage) -> bool:
@@ -56,12 +37,6 @@ def functions_see_tasks(stage: Stage) -> bool:
         return True
     # A combiner may be associative only up to rounding, as the addition of floats is.
     return reducer.combines and (reducer.combine is not None or not _is_exact(reducer.aggregate))
-
-
-def has_visible_parts(graph: StageGraph, index: int) -> bool:
-    """Whether a later stage or job can tell into how many files a stage divides its output."""
-    readers = graph.readers[index]
-    return graph.stages[index].cell is not None or any(has_visible_splits(graph, reader) for reader in readers)
 
 
 def reducers_see_tasks(stage: Stage) -> bool:
@@ -78,7 +53,7 @@ def reducers_see_tasks(stage: Stage) -> bool:
     return reducer.reduce is not None and not _ignores_task(reducer.reduce.value, 4)
 
 
-def _shows_parts(stage: Stage) -> bool:
+def shows_parts(stage: Stage) -> bool:
     """Whether the parts of a result are files, or may begin the compressed blocks of one."""
     emit = stage.emit
     if not isinstance(emit, Lines) or emit.format == "rows":

@@ -10,7 +10,6 @@ from mrcore.engine.operators.row_spec import columns_after
 from mrcore.engine.task_plan import TaskPlan
 from mrcore.plan.physical import fusion
 from mrcore.plan.physical.outputs import Lines, Runs
-from mrcore.plan.physical.reducers import KeyedByTime, MultiPass
 from mrcore.plan.physical.scans import Shuffled, Text
 
 TYPE_CHECKING = False
@@ -27,8 +26,6 @@ _TEXT_COLUMNS = {"tsv": 2, "text": 1}  # as mrcore.kernels.python.output.Output 
 def task_plans(graph: StageGraph, index: int) -> tuple[TaskPlan, ...]:
     """Returns a plan for each source of a stage. What reduce tasks do is the same in all of them."""
     stage = graph.stages[index]
-    if isinstance(stage.reducer, MultiPass | KeyedByTime):
-        return stage.reducer.task_plans()
     assert stage.reducer is None or isinstance(stage.reducer, GroupPairs)
     common = TaskPlan(
         reducer=stage.reducer,

@@ -14,8 +14,8 @@ from mrcore.engine.shuffle.bucket_sampling import Layout, buckets_of_lines, buck
 from mrcore.engine.spec import PartWrite, RunSource, ShuffleWrite
 from mrcore.executors.base import Merge, Step
 from mrcore.plan.physical.outputs import Number, Top
-from mrcore.plan.physical.partitions import is_index
 from mrcore.runtime.stages.reduce_ranges import Reduced
+from mrcore.stages.text.plan import Index, LineSort
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -28,32 +28,29 @@ if TYPE_CHECKING:
 TASK_BYTES_MIN = 2 * config.MIB  # of the input, for each reduce task
 
 
-def is_distributed(steps: StageSteps, index: int) -> bool:
+def is_distributed(tasks: TextTasks) -> bool:
     """Whether a stage with map and reduce tasks uses this shuffle. A count needs plain text that can be sampled."""
-    stage = steps.graph.stages[index]
-    sizing = steps.sizing
-    if stage.line_order is not None:
+    if isinstance(tasks.reducer, LineSort):
         return True
-    is_sampled = stage.text.column is None and sizing.splits[index, 0].is_known
-    return is_sampled and not is_index(stage) and not sizing.is_legacy
+    is_sampled = tasks.text.column is None and tasks.splits.is_known
+    return is_sampled and not isinstance(tasks.reducer, Index) and not tasks.steps.sizing.is_legacy
 
 
 def run_distribution(tasks: TextTasks) -> Reduced:
     """Runs the map and reduce tasks of a stage, and joins their pieces."""
     steps = tasks.steps
     index = tasks.index
-    stage = tasks.stage
     splits = tasks.splits
     delivery = tasks.delivery
     take = tasks.joiner.take
     (whole,) = tasks.specs_reading(RunSource(), 1)
-    order = stage.line_order
+    order = tasks.reducer.order if isinstance(tasks.reducer, LineSort) else None
     has_parts = _has_parts(steps, index)
     layout = _layout(steps, index, whole.target, has_parts=has_parts)
     if order is None:
-        buckets = buckets_of_words(steps.local_inputs(splits), stage.text.keys, layout)
+        buckets = buckets_of_words(steps.local_inputs(splits), tasks.text.keys, layout)
     else:
-        buckets = buckets_of_lines(steps.local_inputs(splits), order, layout, stage.text.keys.recoding or "")
+        buckets = buckets_of_lines(steps.local_inputs(splits), order, layout, tasks.text.keys.recoding or "")
     count = buckets.partitions
     is_joined = has_parts and count > layout.parts
     spec = replace(whole, source=RunSource(is_unsorted=True))

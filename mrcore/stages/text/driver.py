@@ -20,7 +20,6 @@ from mrcore.engine.spec import (
 from mrcore.executors.base import Merge, Step
 from mrcore.plan.physical.outputs import Number, Runs, Top
 from mrcore.plan.physical.partitions import decides_parts
-from mrcore.plan.physical.reducers import Count, Index, LineSort
 from mrcore.plan.physical.sizing import size_reduce
 from mrcore.plan.physical.stages import Exchange
 from mrcore.runtime.stages.left_parts import run_parts
@@ -28,20 +27,22 @@ from mrcore.runtime.stages.reduce_ranges import run_reduce_step
 from mrcore.runtime.stages.runner import StageTasks
 from mrcore.runtime.stages.scan_sources import text_sources
 from mrcore.stages.text.distribution import is_distributed, run_distribution
+from mrcore.stages.text.plan import Count, Index, LineSort, TextReducer, text_of
 from mrcore.storage.inputs.mapped import shown_name
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Iterable, Sequence
 
-    from mrcore.engine.spec import Operator, Target, TaskResult
+    from mrcore.engine.spec import Target, TaskKind, TaskResult
+    from mrcore.kernels.aggregates.hyperloglog import HyperLogLog
     from mrcore.runtime.stages.left_parts import LeftPart
     from mrcore.runtime.stages.reduce_ranges import Reduced
     from mrcore.runtime.stages.runner import StageRunner
 
 
 class TextTasks(StageTasks):
-    """See the module.
+    """Makes a map task for each split of the text, and a reduce task for each partition of its keys.
 
     Attributes:
         splits: of the text, which the map tasks of an earlier stage read if the stage shares their shuffle.
@@ -49,6 +50,9 @@ class TextTasks(StageTasks):
 
     def __init__(self, runner: StageRunner, index: int) -> None:
         super().__init__(runner, index)
+        assert isinstance(self.stage.reducer, TextReducer)
+        self.reducer = self.stage.reducer
+        self.text = text_of(self.stage)
         self._mapping_stage = self.graph.maps_of(index)
         self.splits = self.steps.sizing.splits[self._mapping_stage, 0]
         self._splitters: tuple[bytes, ...] | None = None
@@ -65,11 +69,11 @@ class TextTasks(StageTasks):
 
     def specs_writing(self, target: Target) -> list[TaskSpec]:
         """Returns the specs of map tasks with this target, one for each split."""
-        operator: Operator = IndexKeys() if isinstance(self.stage.reducer, Index) else CountKeys()
-        if isinstance(self.stage.reducer, LineSort):
-            operator = SortLines(self.stage.reducer.order)
+        operator: TaskKind = IndexKeys() if isinstance(self.reducer, Index) else CountKeys()
+        if isinstance(self.reducer, LineSort):
+            operator = SortLines(self.reducer.order)
         grant = self.steps.grant
-        sources = text_sources(self.splits.tasks, self.stage.text, grant.skips)
+        sources = text_sources(self.splits.tasks, self.text, grant.skips)
         return [
             TaskSpec(task, source, (operator,), target, grant.memory, grant.survives)
             for task, source in enumerate(sources)
@@ -85,7 +89,7 @@ class TextTasks(StageTasks):
         return self._partitions
 
     def _sample_splitters(self, partitions: int) -> tuple[bytes, ...]:
-        text = self.stage.text
+        text = self.text
         if partitions == 1:
             return ()
         if text.column is None:
@@ -136,8 +140,8 @@ class TextTasks(StageTasks):
     def reduce_half(self, specs: list[TaskSpec]) -> Merge:
         return Merge("reduce", len(specs), lambda maps: specs, is_known=True)
 
-    def _reduce_operator(self) -> Operator:
-        match self.stage.reducer:
+    def _reduce_operator(self) -> TaskKind:
+        match self.reducer:
             case Index(counts):
                 return IndexKeys(counts, self._write_documents())
             case LineSort(order):
@@ -171,7 +175,7 @@ class TextTasks(StageTasks):
 
     def run_instead(self) -> int | None:
         """Finds a number of keys by map tasks alone, unless those of an earlier stage have found it already."""
-        if not self.stage.is_sketched:
+        if not self.reducer.is_sketch:
             return None
         steps = self.steps
         assert self.delivery is not None
@@ -187,15 +191,13 @@ class TextTasks(StageTasks):
         if counts_all:
             self.delivery.take_number(sum(result.tokens for result in maps))
         else:
-            from mrcore.engine.text.sketch import merge_sketches
-
             self.delivery.take_number(round(merge_sketches(maps).estimate()))
         return 1
 
     def run_special_shuffle(self) -> Reduced | None:
         if not self.has_map_tasks:
             return None
-        if is_distributed(self.steps, self.index):
+        if is_distributed(self):
             return run_distribution(self)
         if self.index not in self.steps.sizing.samples_splitters:
             return None
@@ -203,6 +205,22 @@ class TextTasks(StageTasks):
         maps = self.run_maps_alone()
         runs = run_parts(maps, self._count_partitions())
         step = Step("reduce", self.reduce_specs(runs))
-        reduced = run_reduce_step(self.steps, self.index, step, self.target, self.joiner.take, runs=runs)
+        reduced = run_reduce_step(self, step, self.target, self.joiner.take, runs=runs)
         self.steps.executor.remove([run.path for run in runs])
         return reduced._replace(maps=maps)
+
+
+def merge_sketches(results: Iterable[TaskResult]) -> HyperLogLog:
+    """Returns the sketch of all keys that the tasks have seen.
+
+    Raises:
+        CorruptionError: a file is damaged.
+    """
+    from mrcore.engine.text.sketch import PRECISION
+    from mrcore.kernels.aggregates.hyperloglog import HyperLogLog
+    from mrcore.storage.outputs.partfile import read_part
+
+    merged = HyperLogLog(PRECISION)
+    for result in results:
+        merged.merge(read_part(result.output, 1 << PRECISION, result.check))
+    return merged

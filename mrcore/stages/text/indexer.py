@@ -8,9 +8,9 @@ a key ascend within a run, and from run to run.
 from __future__ import annotations
 
 from mrcore.engine.text.combiner import WINDOW, Scheme, TokenTooLong, partition_of
+from mrcore.kernels.shuffle.combiner import CountTable
 from mrcore.kernels.shuffle.merge import encode_bytes_record
-from mrcore.kernels.shuffle.radix import SortBuffer
-from mrcore.kernels.shuffle.table import CountTable
+from mrcore.kernels.shuffle.sort_buffer import SortBuffer
 from mrcore.kernels.text.postings import encode
 from mrcore.storage.intermediate.runfile import BLOCK_SIZE
 

@@ -13,7 +13,6 @@ from mrcore.plan.physical.fusion import scanned
 from mrcore.plan.physical.lower import lower
 from mrcore.plan.physical.scans import Rows, Text
 from mrcore.plan.rewrite import prepare
-from mrcore.stages.operators.task_plans import task_plans
 from mrcore.streaming.operators.element_input import Reading
 from mrcore.streaming.program import OF_OBJECTS
 
@@ -82,7 +81,7 @@ def reading_of(plan: Node, *, has_keys: bool = False) -> Reading:
             "batch job over its output, or over its input with upto(stream.cut())"
         )
     (scan,) = stage.sources
-    (plan_of_tasks,) = task_plans(graph, 0)
+    (plan_of_tasks,) = stage.kind.task_plans(graph, 0)
     program = plan_of_tasks.compile()
     read = scan.read
     if isinstance(read, Text):

@@ -33,7 +33,7 @@ from mrcore.plan.nodes import (
     rebuild,
     walk,
 )
-from mrcore.plan.physical.lower import graph_of
+from mrcore.plan.physical.lower import aggregation_of, graph_of
 from mrcore.plan.physical.outputs import Lines
 from mrcore.plan.properties import columns_of, is_native
 from mrcore.streaming.program import Aggregate, Count
@@ -164,15 +164,15 @@ def added_batch(plan: Node, options: Options, *, natively: bool) -> Batch | None
         form = Form("counts", least=plan.aggregate.least)
         plan = msgspec.structs.replace(plan, aggregate=Counting())  # a word that is too rare may come again
         graph = _graph_of(Write(plan, "tsv"), options)
-        if is_native(plan) and graph.stages[-1].is_fused:
+        if is_native(plan) and not graph.stages[-1].kind.may_run_python:
             return Batch(form, _with_records(graph), "records")
         return None if natively else Batch(form, graph, "tsv")
     columns = columns_of(plan)
     if not isinstance(plan, GroupBy) or columns is None or BOUNDS[0] in plan.by:
         return None
     graph = _graph_of(Write(plan, "csv", columns=columns), options)
-    grouping = graph.stages[-1].grouping
-    found = None if grouping is None or grouping.by != plan.by else _form_of_groups(grouping)
+    aggregation = aggregation_of(graph.stages[-1])
+    found = None if aggregation is None or aggregation.grouping.by != plan.by else _form_of_groups(aggregation.grouping)
     is_same = found is not None and [name for name, _ in found.columns] == [one.name for one in columns]
     return Batch(found, _with_records(graph), "records") if found is not None and is_same else None
 

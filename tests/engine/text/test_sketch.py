@@ -8,9 +8,10 @@ import reference
 from task_specs import map_spec, run_spec
 
 from mrcore.engine.spec import KeyExtraction, Span
-from mrcore.engine.text.sketch import PRECISION, Sketch, merge_sketches
+from mrcore.engine.text.sketch import PRECISION, Sketch
 from mrcore.errors import CorruptionError, InputError
 from mrcore.kernels.aggregates.hyperloglog import HyperLogLog
+from mrcore.stages.text.driver import merge_sketches
 
 STANDARD_ERROR = 1.04 / 2 ** (PRECISION / 2)
 

@@ -17,8 +17,9 @@ from mrcore.plan.options import Options, TaskResources, check_options
 from mrcore.plan.physical.describe import describe
 from mrcore.plan.physical.estimate import show_sizing
 from mrcore.plan.physical.input_splits import PYTHON_SPLIT_MAX, PYTHON_SPLIT_MIN, python_split
-from mrcore.plan.physical.partitions import STREAM_RANGES, python_partitions
+from mrcore.plan.physical.partitions import STREAM_RANGES
 from mrcore.plan.physical.sizing import size_graph, size_reduce
+from mrcore.stages.operators.plan import python_partitions
 
 DEFAULT = Options()
 

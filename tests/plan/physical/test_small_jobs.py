@@ -103,7 +103,7 @@ def test_workers_that_are_asked_for_are_started(rows, tmp_path):
 
 def pickled_objects(dataset):
     graph = graph_of(Collect(dataset.plan))
-    stages = [index for index, stage in enumerate(graph.stages) if not stage.is_fused]
+    stages = [index for index, stage in enumerate(graph.stages) if stage.kind.folder == "operators"]
     return [value for index in stages for plan in task_plans(graph, index) for value in EncodedPlan(plan).user_objects]
 
 

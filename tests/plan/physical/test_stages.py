@@ -33,7 +33,6 @@ from mrcore.plan.nodes import (
     rebuild,
     walk,
 )
-from mrcore.plan.physical import reducers
 from mrcore.plan.physical.explain import show_stages
 from mrcore.plan.physical.lower import lower
 from mrcore.plan.physical.outputs import Elements, Lines, Number, Top
@@ -41,6 +40,7 @@ from mrcore.plan.physical.scans import Output, Text
 from mrcore.plan.physical.stages import Exchange, Source, Stage
 from mrcore.plan.rewrite import rewrite
 from mrcore.stages.operators.task_plans import task_plans
+from mrcore.stages.text import plan as reducers
 
 TEXT = Scan(("in",))
 WORDS = Tokens(TEXT, KeyExtraction(lower=True))
@@ -69,12 +69,12 @@ def stages(plan, **how):
 )
 def test_native_verbs_are_one_stage(plan, stage):
     assert stages(plan) == (stage,)
-    assert not any(made.is_fused for made in stages(plan, native=False))
+    assert {stage.kind.folder for stage in stages(plan, native=False)} == {"operators"}
 
 
 def test_behind_a_fused_stage_python_functions_have_a_stage_of_their_own():
     fused, python = stages(Collect(Apply(COUNTS, "map", repr), 3))
-    assert fused.is_fused and fused.ordered
+    assert fused.kind.folder == "text" and fused.ordered
     assert (fused.emit, fused.exchange) == (Elements(), Exchange("range"))
     assert python.operators == [Output(0), ParseLines("count"), PythonFunction("map", UserObject(repr)), Elements(3)]
     (one,) = stages(Collect(Apply(COUNTS, "map", repr)), native=False)

@@ -15,6 +15,7 @@ from mrcore.plan.physical import partitions
 from mrcore.plan.physical.lower import graph_of
 from mrcore.plan.rewrite import broadcast_joins
 from mrcore.stages.operators import presorted_joins
+from mrcore.stages.operators.plan import python_partitions
 
 HERE = mr.Inline()
 HOWS = ("inner", "left", "right", "outer", "semi", "anti")
@@ -94,7 +95,7 @@ def test_part_files_that_would_be_several_cost_no_order_and_no_merge_in_python(t
         assert list(result.read()) == interpret(rows.plan, tables)
         graph = graph_of(rows.write_jsonl(tmp_path / "other", run=False).end)
         shuffles = [index for index, stage in enumerate(graph.stages) if stage.ordered and stage.exchange]
-        assert {partitions.python_partitions(graph, index, 1 << 30, known=True) for index in shuffles} == {1}
+        assert {python_partitions(graph, index, 1 << 30, known=True) for index in shuffles} == {1}
 
 
 def test_rows_that_a_broadcast_at_run_time_leaves_in_order_are_not_sorted(tables, sides, tmp_path, monkeypatch):

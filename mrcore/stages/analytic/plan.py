@@ -1,0 +1,45 @@
+"""The reducer of stages of window functions and of joins that give each row one partner."""
+
+from __future__ import annotations
+
+from mrcore.plan.physical.partitions import has_visible_parts, parts_of
+from mrcore.stages.kind import DiskUse, StageIdentity, StageKind
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.engine.analytic.steps import AnalyticStep
+    from mrcore.plan.physical.input_splits import Splits
+    from mrcore.plan.physical.stages import Stage, StageGraph
+
+
+class Analytic(StageKind, frozen=True):
+    """Computes window functions, or joins each row with one partner. It shuffles by itself, if it has to.
+
+    Its sources are scans without operators. It needs little memory, because its arrays are files if they have to be.
+    """
+
+    step: AnalyticStep
+    folder = "analytic"
+    keeps_empty_parts = True
+
+    @property
+    def method(self) -> str:
+        return self.step.method
+
+    def describe(self) -> str:
+        return str(self.step)
+
+    def disk_use(self, stage: Stage, splits: Splits) -> DiskUse:
+        return DiskUse(other_bytes=2 * splits.size)
+
+    def identity(self, graph: StageGraph, index: int) -> StageIdentity:
+        identity = super().identity(graph, index)
+        return identity._replace(choices=[f"ranges {fixed_ranges(graph, index)}", *identity.choices])
+
+
+def fixed_ranges(graph: StageGraph, index: int) -> int | None:
+    """Returns into how many files a stage has to divide its rows.
+
+    That is 0 if their size has to decide it, and None if no result can tell.
+    """
+    return (parts_of(graph.files_of(index)) or 0) if has_visible_parts(graph, index) else None

@@ -1,0 +1,213 @@
+"""The reducer of a stage of corpus steps: how its input is split, and what it needs."""
+
+from __future__ import annotations
+
+import itertools
+
+from msgspec.structs import replace
+
+from mrcore.base.config import GIB, MIB
+from mrcore.corpus.job import EXTRACTION_BYTES, FRAME, TASK_LEAST, TASKS_MAX, CorpusJob
+from mrcore.corpus.steps import Classify, Decontaminate, Dedup, Mix, Score, Step, Tokenize, Write, share_found
+from mrcore.engine.scan.splits import plan_splits
+from mrcore.errors import UsageError
+from mrcore.formats.codecs.compressed import READABLE, kind_of
+from mrcore.formats.codecs.compression import MEMORY
+from mrcore.formats.row_form import Columnar, RowForm
+from mrcore.plan.physical.scans import Documents
+from mrcore.stages.kind import DiskUse, DryRun, StageIdentity, StageKind
+from mrcore.storage.inputs.mapped import open_input
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+
+    from mrcore.engine.spec import Span
+    from mrcore.engine.task_plan import TaskPlan
+    from mrcore.plan.physical.explain import StageText
+    from mrcore.plan.physical.input_splits import Splits
+    from mrcore.plan.physical.sizing import Sizing
+    from mrcore.plan.physical.stages import Source, Stage, StageGraph
+
+SPLIT_LEAST = 4 * MIB
+SPLIT_MOST = 256 * MIB
+FILE_MOST = 16 * GIB
+SCORE_SPLIT_MOST = 16 * MIB  # a neural model takes minutes for that, and a resumed job repeats whole tasks
+WARC_SLOWDOWN = 16  # of extracting the text of web pages, against a word count
+_SAMPLED_FILES = 4
+_SAMPLED_BYTES = 256 << 10
+
+
+class CorpusStage(StageKind, frozen=True):
+    """Reads the same splits in several passes, and runs the shuffles between them by itself."""
+
+    job: CorpusJob
+    folder = "corpus"
+    reads_input_twice = True
+
+    @property
+    def method(self) -> str:
+        job = self.job
+        is_stored = isinstance(job.end, Write) and job.end.is_stored
+        return ", ".join([step.name for step in (job.steps[:-1] if is_stored else job.steps)]) or "extract"
+
+    @property
+    def calls_user(self) -> bool:
+        return any(isinstance(step, Score) for step in self.job.filters)
+
+    @property
+    def slowdown(self) -> int:
+        return max([WARC_SLOWDOWN if self.job.extracts == "warc" else 1, *[step.slowdown for step in self.job.steps]])
+
+    def describe(self) -> str:
+        steps = " ▸ ".join([step.describe() for step in self.job.shown_steps])
+        return steps or ("extract()" if self.job.extracts else "")
+
+    def split_input(
+        self, graph: StageGraph, index: int, source: Source, inputs: Splits, split_bytes: int | None, slots: int | None
+    ) -> Splits:
+        """Pieces have to be joined, so a file is cut only if workers would be idle."""
+        from mrcore.formats.codecs.packed_blocks import find_entries
+
+        assert isinstance(source.read, Documents)
+        job = self.job
+        slots = slots or 1
+        if job.extracts:
+            from mrcore.corpus.extraction.splits import split_files
+
+            return split_files(inputs, job.extracts, slots, TASKS_MAX)
+        share = max(SPLIT_LEAST, -(-inputs.size // (2 * slots if slots > 1 else 1)))
+        if self.calls_user:
+            share = max(FRAME, min(SCORE_SPLIT_MOST, inputs.size // (8 * slots)))
+        elif self.slowdown > 1:
+            share = max(FRAME, -(-inputs.size // (4 * slots if slots > 1 else 1)))
+        size = split_bytes or max(min(share, SPLIT_MOST), 4 * inputs.size // TASKS_MAX)
+        if getattr(job.end, "compression", "") or self.calls_user or job.extracted:
+            size += -size % FRAME  # compressed frames and the batches of models end there
+        if inputs.size // size > TASKS_MAX:
+            raise UsageError(f"too many map tasks: splits of {size:,} bytes: write a larger --split")
+        is_per_file = split_bytes == 0
+        largest = inputs.size if is_per_file else split_bytes or min(share + share // 2, FILE_MOST)
+        tasks = list[tuple["Span", ...]]()
+        first = 0
+        for large, group in itertools.groupby(inputs.inputs, lambda file: file.bytes > largest and file.path):
+            files = list(group)
+            can_enter = kind_of(files[0].packing) in READABLE and not source.read.form.encoding
+            planned = plan_splits(
+                files,
+                size,
+                per_file=is_per_file,
+                whole=not large,
+                entries_of=find_entries if can_enter else lambda file: (),
+            )
+            tasks += filter(None, [tuple(_aligned(spans, first)) for spans in planned])
+            first += len(files)
+        return inputs._replace(tasks=tasks, split_bytes=0 if is_per_file else size, is_equal=split_bytes is None)
+
+    def least_memory(self, graph: StageGraph, index: int, splits: Splits, sizing: Sizing) -> int:
+        job = self.job
+        writer_bytes = max([MEMORY[job.compression_of(file)] for file in splits.inputs], default=0)
+        reserved_bytes = max([EXTRACTION_BYTES.get(job.extracts, 0), *[step.reserved_bytes for step in job.steps]])
+        return TASK_LEAST + 2 * MIB * len(job.filters) + writer_bytes + reserved_bytes
+
+    def disk_use(self, stage: Stage, splits: Splits) -> DiskUse:
+        return DiskUse(other_bytes=tmp_bytes(self.job, splits, self.job.steps), is_upper_bound=False)
+
+    def phases(self, stage: Stage) -> int:
+        job = self.job
+        count = 1
+        if isinstance(job.end, Tokenize) or job.partition_by:
+            count = 4 if job.filters and not job.partition_by else 3
+        elif job.shuffle:
+            count = 3 if job.filters else 2
+        if isinstance(job.shuffle, Mix):
+            count += 3
+        for step in job.filters:
+            if isinstance(step, Classify | Score):
+                count += 1
+            elif isinstance(step, Dedup):
+                count += (5 if step.near else 2) + bool(step.against_field)
+            elif isinstance(step, Decontaminate):
+                count += 6 if step.ignore_common else 4
+        return count
+
+    def task_plans(self, graph: StageGraph, index: int) -> tuple[TaskPlan, ...]:
+        return tuple([step.model.task_plan for step in self.job.filters if isinstance(step, Score)])
+
+    def identity(self, graph: StageGraph, index: int) -> StageIdentity:
+        if not self.calls_user:
+            return StageIdentity(has_rows=True, choices=[], work=[graph.stages[index].work_repr(self.job)])
+        from mrcore.engine.python.fingerprint import fingerprint
+
+        models = [fingerprint(plan.compile()) for plan in self.task_plans(graph, index)]
+        return StageIdentity(has_rows=True, choices=[], work=[repr(self.job), *models])
+
+    def manifest(self, graph: StageGraph) -> dict[str, object]:
+        """The steps describe the job, whatever stages make their input."""
+        return self.job.manifest()
+
+    def name_tasks(self, graph: StageGraph, index: int, phase: str = "") -> str:
+        """Each pass runs all steps so far, so the phases have one name."""
+        return f"{graph.stages[index].sources[0].read.method}, {self.method}"
+
+    def explain(self, graph: StageGraph, index: int, sources_max: int | None = None) -> StageText:
+        from mrcore.plan.physical.explain import fused_text, joined
+
+        return fused_text(graph.stages[index], sources_max, reduce=joined(["in passes", self.describe()]))
+
+    def dry_run(self, graph: StageGraph, index: int, sizing: Sizing) -> DryRun:
+        lines = []
+        for step in self.job.shown_steps:
+            lines.append(f"step       {step}")
+            if isinstance(step, Dedup) and step.near:
+                similarities = [tenths / 10 for tenths in range(max(1, min(5, round(10 * step.near) - 2)), 10)]
+                curve = [f"{share_found(value, step.bands, step.rows):.1%} at {value}" for value in similarities]
+                lines.append(f"minhash    {step.bands} bands of {step.rows} rows find {', '.join(curve)}")
+        return DryRun("", lines)
+
+
+def tmp_bytes(job: CorpusJob, splits: Splits, steps: Sequence[Step]) -> int:
+    """Estimates the intermediate files of some steps of a job, from the beginnings of a few inputs."""
+    dedups = [step for step in steps if isinstance(step, Dedup)]
+    documents, lines = _estimate_counts(splits, job.form) if dedups else (0, 0)
+    is_divided = job.end in steps and (isinstance(job.end, Tokenize) or bool(job.partition_by))
+    total = splits.text_bytes if job.shuffle in steps or is_divided else 0
+    for step in dedups:
+        if step.near:
+            total += documents * (16 + step.bands * (18 + 2 * step.rows))
+        else:
+            total += 32 * (lines if step.of == "lines" else documents)
+    return total
+
+
+def _aligned(spans: Sequence[Span], first: int) -> Iterator[Span]:
+    """Yields the spans with the numbers of their inputs, and with pieces that begin where a frame does."""
+    for span in spans:
+        piece = span.piece and tuple([end if end < 0 else end + -end % FRAME for end in span.piece])
+        if span.size and (not piece or piece[0] != piece[1]):
+            yield replace(span, document=first + span.document, piece=piece)
+
+
+def _estimate_counts(splits: Splits, form: RowForm) -> tuple[int, int]:
+    """Returns about how many documents there are, and how many lines their texts have at least."""
+    from mrcore.formats.codecs.decompression import open_start
+    from mrcore.formats.discovery.inputs import spread
+    from mrcore.formats.json.json_documents import read_up_to
+    from mrcore.formats.parquet.parquet_footer import open_footer
+    from mrcore.formats.row_form import Parquet
+
+    size = 0
+    documents = 0
+    lines = 0
+    for source in spread([file for file in splits.inputs if file.size and not file.is_stream], _SAMPLED_FILES):
+        if isinstance(form, Parquet):
+            with open_input(source.path) as fd:
+                documents += sum(group.rows for group in open_footer(fd, source.path).row_groups)
+            size += source.bytes
+        elif not isinstance(form, Columnar) and not form.encoding:
+            with open_start(source, _SAMPLED_BYTES) as read:
+                text = read_up_to(read, _SAMPLED_BYTES)
+            size += len(text)
+            documents += text.count(b"\n")
+            lines += text.count(b"\\n") - text.count(b"\\n\\n")
+    return documents * splits.size // max(1, size), (documents + lines) * splits.size // max(1, size)

@@ -1,0 +1,259 @@
+"""Answers for the stages that are not fused: chains of operators, around the shuffle of pairs or without a shuffle.
+
+The reducer of such a stage is a :class:`GroupPairs`, which its tasks get as a part of their plan. So unlike the other
+kinds, :class:`OperatorChain` is no reducer, and has no fields.
+"""
+
+from __future__ import annotations
+
+import msgspec
+
+from mrcore.base import config
+from mrcore.engine.least_memory import MERGE_LEAST, combiner_least, grouped_merge_least
+from mrcore.engine.operators.pairs import GroupPairs
+from mrcore.engine.operators.text import ParseLines, Tokenize
+from mrcore.engine.operators.user_functions import PythonFunction
+from mrcore.plan.physical import fusion
+from mrcore.plan.physical.describe import operators_of
+from mrcore.plan.physical.input_splits import PYTHON_COST, is_read_natively, native_work_bytes, split_inputs
+from mrcore.plan.physical.outputs import Runs
+from mrcore.plan.physical.partitions import (
+    ROWS_PART_BYTES,
+    STREAM_RANGES,
+    inner_parts,
+    leaves_merged_rows,
+    parts_of,
+)
+from mrcore.plan.physical.scans import Files, Rows, Stored
+from mrcore.stages.kind import DryRun, StageIdentity, StageKind
+from mrcore.stages.operators.task_bounds import functions_see_tasks, shows_parts
+from mrcore.stages.operators.task_plans import task_plans
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.engine.task_plan import TaskPlan
+    from mrcore.plan.physical.explain import StageText
+    from mrcore.plan.physical.input_splits import Splits
+    from mrcore.plan.physical.sizing import Sizing
+    from mrcore.plan.physical.stages import Source, Stage, StageGraph
+
+PYTHON_LEAST = 8 * config.MIB  # least memory of a task with Python functions, besides what these hold
+PART_BYTES = 16 * config.MIB  # input bytes per partition that does not become a part file, for functions
+
+
+class OperatorChain(StageKind, frozen=True):
+    """See the module."""
+
+    folder = "operators"
+    may_run_python = True
+    steps_run_in_scan = False
+    partitions_at_run_time = True
+
+    def split_input(
+        self, graph: StageGraph, index: int, source: Source, inputs: Splits, split_bytes: int | None, slots: int | None
+    ) -> Splits:
+        assert isinstance(source.read, Files)
+        if slots is not None and self.has_visible_splits(graph, index):
+            slots = None
+        is_native = is_read_natively(graph.stages[index], source)
+        return split_inputs(inputs, source.read, split_bytes, slots, is_native=is_native, in_order=source.is_in_order)
+
+    def has_visible_splits(self, graph: StageGraph, index: int) -> bool:
+        """See :mod:`mrcore.stages.operators.task_bounds`. Chains of stages may be too long for a recursion."""
+        pending = [index]
+        seen = {index}
+        while pending:
+            index = pending.pop()
+            stage = graph.stages[index]
+            if stage.kind is not self:
+                if stage.kind.has_visible_splits(graph, index):
+                    return True
+            elif functions_see_tasks(stage):
+                return True
+            elif stage.exchange is None:  # each task leaves a part, and each part is the split of a reader
+                if stage.cell is not None or stage.limit is not None or shows_parts(stage):
+                    return True
+                pending += [reader for reader in graph.readers[index] if reader not in seen]
+                seen.update(graph.readers[index])
+        return False
+
+    def work_bytes(self, stage: Stage, source: Source, splits: Splits) -> int:
+        if is_read_natively(stage, source):
+            return native_work_bytes(splits, splits.text_bytes)
+        return PYTHON_COST * splits.text_bytes
+
+    def least_memory(self, graph: StageGraph, index: int, splits: Splits, sizing: Sizing) -> int:
+        stage = graph.stages[index]
+        partitions_max = parts_of(graph.files_of(index)) or sizing.default_parts
+        if stage.exchange is not None and stage.exchange.partitions is not None:
+            partitions_max = max(partitions_max, stage.exchange.partitions)
+        least = max(PYTHON_LEAST, combiner_least(partitions_max), MERGE_LEAST)
+        if stage.lines is not None and stage.lines.grouped is not None:
+            (reader,) = graph.readers[index]
+            least = max(least, grouped_merge_least(sizing.partitions[reader]))
+        return least
+
+    def task_plans(self, graph: StageGraph, index: int) -> tuple[TaskPlan, ...]:
+        return task_plans(graph, index)
+
+    def identity(self, graph: StageGraph, index: int) -> StageIdentity:
+        stage = graph.stages[index]
+        choices = _join_strategies(graph, index)
+        if _has_state_of_functions(stage):
+            choices.append("whole groups, globals emitted once")
+        has_rows = stage.has_row_files or _computes_rows(stage)
+        if has_rows and not stage.calls_user:
+            return StageIdentity(has_rows, choices, [stage.work_repr(stage.reducer)])
+        from mrcore.engine.python.fingerprint import fingerprint
+
+        # The steps before a function of batches are the scan's, and in no program.
+        scan_steps = [repr(source.leading_steps) for source in stage.sources if source.row_batches is not None]
+        programs = [fingerprint(plan.compile()) for plan in task_plans(graph, index)]
+        return StageIdentity(has_rows, choices, scan_steps + programs)
+
+    def name_tasks(self, graph: StageGraph, index: int, phase: str = "") -> str:
+        reducer = graph.stages[index].reducer
+        return operators_of(graph, index, phase, combines=isinstance(reducer, GroupPairs) and reducer.combines)
+
+    def explain(self, graph: StageGraph, index: int, sources_max: int | None = None) -> StageText:
+        from mrcore.plan.physical.explain import IN_PYTHON, StageText, marked
+
+        stage = graph.stages[index]
+        maps = [_show_source(stage, source) for source in stage.sources[:sources_max]]
+        reduce = None if stage.exchange is None or isinstance(stage.emit, Runs) else _show_reduce(stage)
+        tier = _show_tier(stage)
+        # If the kernels run all operators, Python only makes the objects or lines of the output.
+        is_output_alone = tier.startswith("python") and not any(IN_PYTHON in text for text in (*maps, reduce or ""))
+        return StageText(tier, maps, reduce, marked(stage.emit.describe(), is_output_alone), _remarks(graph, index))
+
+    def dry_run(self, graph: StageGraph, index: int, sizing: Sizing) -> DryRun:
+        return DryRun("", [])
+
+
+def python_partitions(graph: StageGraph, index: int, read_bytes: int, *, known: bool, density: int = 1) -> int:
+    """Returns the number of partitions of a stage, once the driver knows how much it reads.
+
+    The number of part files follows from the bytes alone. Other partitions are as many as keep the workers busy.
+
+    Args:
+        read_bytes: that the stage reads; only valid if ``known``.
+        density: bytes of text for each of them, about.
+    """
+    stage = graph.stages[index]
+    assert stage.exchange is not None
+    if stage.exchange.partitions is not None:
+        return stage.exchange.partitions
+    if leaves_merged_rows(stage):
+        return 1
+    if files := graph.files_of(index):
+        return parts_of(files) or config.reducers(read_bytes * density)
+    if stage.ordered and stage.exchange.partitioner is not None:
+        return 1  # the result must be sorted by key as a whole, not partition by partition
+    is_native = fusion.native_reduce(stage) is not None
+    if stage.ordered and stage.lines is not None and is_native:
+        return 1  # native code writes no keys to merge by; the reduce tasks divide the partition into key ranges
+    return inner_parts(read_bytes, ROWS_PART_BYTES if is_native else PART_BYTES) if known else STREAM_RANGES
+
+
+# ---- identity
+
+
+def _join_strategies(graph: StageGraph, index: int) -> list[str]:
+    """Returns what a stage may do instead of its plain shuffle. That decides its steps, and later stages decide it."""
+    joins = graph.readers[index] if isinstance(graph.stages[index].emit, Runs) else [index]
+    if all(graph.stages[join].join is None for join in joins):
+        return []
+    from mrcore.stages.operators.adaptive_joins import adaptive_join, may_defer
+
+    join = adaptive_join(graph, index)
+    return [repr((join and (join.build_sides, join.filters), may_defer(graph, index)))]
+
+
+def _has_state_of_functions(stage: Stage) -> bool:
+    """Whether a stage has a ``teardown``, or passes groups to further functions. In 0.11.0, either could miscount."""
+    if any(isinstance(operator, PythonFunction | GroupPairs) and operator.teardown for operator in stage.operators):
+        return True
+    reducer = stage.reducer
+    if not isinstance(reducer, GroupPairs) or reducer.is_ungrouped or (reducer.aggregate and not reducer.reduce):
+        return False
+    return any(operator.calls_user for operator in stage.after)
+
+
+def _computes_rows(stage: Stage) -> bool:
+    """Whether an operator of a stage works on rows. Text, pairs and other objects of Python are no rows."""
+    from mrcore.engine.functions.builtins import AGGREGATES, ELEMENTS, Builtin
+
+    operators = [*[operator for source in stage.sources for operator in source.operators], *stage.after]
+    if isinstance(stage.reducer, GroupPairs) and stage.reducer.aggregate is not None:
+        operators.append(stage.reducer.aggregate)
+    for operator in operators:
+        if isinstance(operator, Builtin):
+            if operator.definition.module not in (ELEMENTS, AGGREGATES):
+                return True
+        elif not isinstance(operator, PythonFunction | Tokenize | ParseLines):
+            return True
+    return False
+
+
+# ---- explain()
+
+
+def _show_source(stage: Stage, source: Source) -> str:
+    from mrcore.plan.physical.explain import marked, show_source
+
+    read = source.read
+    if isinstance(read, Rows):
+        read = msgspec.structs.replace(read, columns=fusion.scanned(source).columns)
+    native_count = _count_native(stage, source)
+    combiner = ""
+    if isinstance(stage.reducer, GroupPairs) and stage.reducer.combines:
+        has_pairs = source.key is None  # only the records of a shuffle key are combined natively
+        in_python = has_pairs or native_count < len(source.operators)
+        combiner = marked(f"{stage.reducer.describe()} in each task", in_python)
+    return show_source(stage, source, read.describe(), native_count, combiner)
+
+
+def _count_native(stage: Stage, source: Source) -> int:
+    """Returns how many first operators of a source the kernels run, counting a function of batches among them."""
+    if fusion.native_map(stage, source) is not None:
+        return len(source.operators)
+    if source.row_batches is not None:
+        return len(source.leading_steps)
+    feeding = fusion.feeding(source)
+    return 0 if feeding is None else len(feeding.steps)
+
+
+def _show_reduce(stage: Stage) -> str:
+    from mrcore.plan.physical.explain import joined, marked
+
+    assert stage.exchange is not None and stage.reducer is not None
+    in_python = fusion.native_reduce(stage) is None
+    if stage.merge is None and stage.after and stage.after[0].method == "sort":  # whose one partition is divided
+        texts = ["sort", *[operator.describe() for operator in stage.after]]
+        return joined(["by key range", *[marked(text, in_python) for text in texts]])
+    operators = stage.after if stage.merge is not None else (stage.reducer, *stage.after)
+    return joined([stage.exchange.describe(), *[marked(operator.describe(), in_python) for operator in operators]])
+
+
+def _show_tier(stage: Stage) -> str:
+    if isinstance(stage.sources[0].read, Stored) and stage.sources[0].read.columns:
+        return "no tasks: the rows are already available"
+    from mrcore.plan.physical.python_causes import planned_cause
+
+    cause = planned_cause(stage)
+    return "native" if cause is None else f"python: {cause.reason}"
+
+
+def _remarks(graph: StageGraph, index: int) -> tuple[tuple[str, str], ...]:
+    """Returns the lines about what may happen at run time, each with its label."""
+    from mrcore.plan.physical.python_causes import reads_unknown_keys
+
+    stage = graph.stages[index]
+    remarks = []
+    if any(reads_unknown_keys(source) and _count_native(stage, source) > 0 for source in stage.sources):
+        remarks.append(("fallback", "Python takes the batches that have a JSON key outside the schema"))
+    if stage.join is not None:
+        from mrcore.stages.operators.adaptive_joins import show_choices
+
+        remarks += show_choices(graph, index)
+    return tuple(remarks)

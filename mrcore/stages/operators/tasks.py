@@ -1,0 +1,25 @@
+"""Runs the tasks of a chain of operators. Each phase has a module of its own, because many jobs have no shuffle."""
+
+from __future__ import annotations
+
+from mrcore.engine.spec import RunSource
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.engine.environment import TaskEnv
+    from mrcore.engine.spec import TaskResult, TaskSpec
+
+
+def run(spec: TaskSpec, env: TaskEnv) -> TaskResult:
+    """Runs a task of either phase; see :func:`mrcore.engine.task.run_task`."""
+    if not isinstance(spec.source, RunSource):
+        from mrcore.stages.operators.map_task import run_operator_map
+
+        return run_operator_map(spec, env)
+    if len(spec.operators) > 1:  # the second one groups its rows for the next stage
+        from mrcore.stages.operators.grouped_merge import run_grouped_merge
+
+        return run_grouped_merge(spec, env)
+    from mrcore.stages.operators.reduce_task import run_operator_reduce
+
+    return run_operator_reduce(spec, env)

@@ -1,0 +1,47 @@
+"""Finds the stages that need the same keys of the same text, so that lowering can give them one shuffle.
+
+Part files need partitions by hash, as many as the user wants. Stages without part files take the partitions that there
+are. If no stage has part files, the partitions are ranges of keys as soon as one stage needs its keys in order.
+"""
+
+from __future__ import annotations
+
+from mrcore.plan.digests import digest_of
+from mrcore.plan.physical.outputs import Runs
+from mrcore.plan.physical.stages import Exchange, Stage
+from mrcore.stages.text.plan import Count, Distinct, Index, Size, text_of
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+
+    from mrcore.plan.physical.stages import StageGraph
+
+
+def count_shuffles(graph: StageGraph) -> Iterator[tuple[int, bytes, Stage]]:
+    """Yields the index of each such stage, a digest of its shuffle, and the stage that would only do that shuffle."""
+    by_keys: dict[bytes, list[int]] = {}
+    for index, stage in enumerate(graph.stages):
+        reducer = stage.reducer
+        if isinstance(reducer, Count | Index | Size) or (isinstance(reducer, Distinct) and not reducer.approx):
+            by_keys.setdefault(digest_of((text_of(stage), isinstance(reducer, Index))), []).append(index)
+    for indexes in by_keys.values():
+        yield from _shuffles_of_one_text(graph, indexes)
+
+
+def _shuffles_of_one_text(graph: StageGraph, indexes: Sequence[int]) -> Iterator[tuple[int, bytes, Stage]]:
+    """A stage that only wants the number of keys gets it from the others, if there are any."""
+    if all(graph.stages[index].exchange is None for index in indexes):
+        return
+    part_counts = {index: outputs[0].parts for index in indexes if (outputs := graph.files_of(index))}
+    if part_counts:
+        default_exchange = Exchange("hash", next(iter(part_counts.values())))
+    else:
+        needs_order = any(graph.stages[index].exchange == Exchange("range") for index in indexes)
+        default_exchange = Exchange("range" if needs_order else "hash")
+    is_index = isinstance(graph.stages[indexes[0]].reducer, Index)
+    for index in indexes:
+        stage = graph.stages[index]
+        exchange = Exchange("hash", part_counts[index]) if index in part_counts else default_exchange
+        shuffle = Stage(stage.sources, exchange, Index() if is_index else Count(), emit=Runs())
+        yield index, digest_of((text_of(stage), is_index, exchange)), shuffle
