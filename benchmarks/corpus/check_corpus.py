@@ -36,9 +36,8 @@ def closest_kept(texts, kept):
     shared = (sets @ sets[kept].T).tocoo()
     others = np.array(kept)[shared.col]
     best = np.zeros(len(texts))
-    np.maximum.at(
-        best, shared.row, (shared.row != others) * shared.data / (sizes[shared.row] + sizes[others] - shared.data)
-    )
+    similarities = shared.data / (sizes[shared.row] + sizes[others] - shared.data)
+    np.maximum.at(best, shared.row, np.where(shared.row != others, similarities, 0.0))
     return best
 
 

@@ -222,7 +222,8 @@ def _remedy(column: Column, fault: str, value: bytes) -> str:
     if fault == "inexact":
         return f"write {state('float')} to round it, or {keeps}"
     if column.type in NUMBERS and is_number and (column.type == "int" or type(made) is str) and len(text) < 300:
-        keeps *= type(made) is str or fault == "too large"
+        if type(made) is not str and fault != "too large":
+            keeps = ""
         return f"write {state('float')} to read all values as floats{', or ' if keeps else ''}{keeps}"
     if column.type in TIMES and type(made) is str and re.search(r"\d", text):
         return f"write {remedy_for_time(column.name, column.type, text)}, or {as_text}"
