@@ -9,7 +9,7 @@ from __future__ import annotations
 import ast
 import functools
 import re
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Container, Iterator, Mapping
 from pathlib import Path
 from typing import NamedTuple
 
@@ -76,6 +76,35 @@ def imports(path: str, text: str) -> tuple[Import, ...]:
     """Everything that a Python or Cython file imports, wherever in it."""
     is_python = path.endswith((".py", ".pyi"))
     return tuple(_python_imports(ast.parse(text).body) if is_python else _cython_imports(text))
+
+
+def longest_module(dotted_name: str, modules: Container[str]) -> str:
+    """Returns the module that a dotted name begins with; an empty text if there is none."""
+    while dotted_name and dotted_name not in modules:
+        dotted_name = dotted_name.rpartition(".")[0]
+    return dotted_name
+
+
+def modules_in_strings(text: str, modules: Container[str]) -> Iterator[str]:
+    """Yields the modules that string literals name, as lazy tables, preload lists and ``import_module`` do.
+
+    A name may be relative to ``mrcore``, or to a package that an f-string in the same file begins with.
+    """
+    packages = _COMPUTED_NAME.findall(text)
+    yield from (package for package in packages if package != "mrcore" and package in modules)
+    for name in _DOTTED_STRING.findall(text):
+        if name.startswith("mrcore."):
+            if (module := longest_module(name, modules)) not in ("", "mrcore"):
+                yield module
+            continue
+        for package in dict.fromkeys(["mrcore", *packages]):
+            module = longest_module(f"{package}.{name}", modules)
+            if module.count(".") >= package.count(".") + 2:  # or it is a file name, such as "corpus.jsonl"
+                yield module
+
+
+_DOTTED_STRING = re.compile(r'"(\w+(?:\.\w+)+)(?::\w+)?\.?"')
+_COMPUTED_NAME = re.compile(r'\bf"(mrcore[\w.]*)\.\{')
 
 
 def _python_imports(statements: list[ast.stmt], typing_only: bool = False) -> Iterator[Import]:
