@@ -52,7 +52,7 @@ ORDERS = {
 CYCLES = {
     "mrcore.cli": ("arguments/ -> rows/", "arguments/ -> servers/", "jobs/ -> parsing", "parser -> guesses/"),
     "mrcore.connectors": ("files/ -> messages/", "sources -> messages/"),
-    "mrcore.corpus": ("extraction/ -> scan", "job -> extraction/", "tokens/ -> planning", "tokens/ -> scan"),
+    "mrcore.corpus": ("extraction/ -> scan", "tokens/ -> planning", "tokens/ -> scan"),
     "mrcore.dataflow": (
         "arguments -> diagnostics/",
         "dataset -> methods/",
@@ -94,6 +94,7 @@ CYCLES = {
         "text/ -> shuffle/",
         "text/ -> strings/",
     ),
+    "mrcore.stages": ("kind -> __init__",),  # on purpose: the interface finds the kinds through their table
     "mrcore.storage": ("intermediate/ -> inputs/", "intermediate/ -> outputs/", "stores/ -> inputs/"),
     "mrcore.streaming": (
         "failover/ -> runner/",
@@ -120,6 +121,7 @@ KINDS_OF_TESTS = (
     "service/browser",
     "sharing",
     "simulation",
+    "stages/toy_kind",  # a kind of stage that a test adds
     "stores",
     "tidy",
 )

@@ -6,7 +6,7 @@ import sys
 from collections.abc import Iterable, Iterator
 
 import pytest
-from source_tree import Breach, Rule, Tree, breaches, imports, module_name, python_files, read_tree
+from source_tree import Breach, Rule, Tree, breaches, imports, module_name, modules_in_strings, python_files, read_tree
 
 LAYERS = {
     "base": 0, "errors": 0, "moved": 0, "resources": 0, "version": 0,
@@ -39,6 +39,14 @@ STAGE_ENTRIES = {"plan": "plan", "driver": "runtime", "tasks": "engine"}
 LOWERING = ("mrcore/plan/physical/lower.py", "mrcore/plan/physical/shared_shuffles.py", "mrcore/corpus/planning.py")
 LOWERING += ("mrcore/plan/physical/task_functions.py",)
 """These make stages, so they import the planning side of the kinds."""
+
+NAMES_UPWARD = {
+    "mrcore/executors/job_modules.py": "preloads the modules of tasks in workers, and uses none of them",
+    "mrcore/executors/local/asking.py": "loads the driver's modules while it waits, and uses none of them",
+    "mrcore/service/job_watch.py": "starts a process with this module",
+    "mrcore/service/stream_controller.py": "starts a process with this module",
+}
+"""Files with strings that name a module of a higher layer, and why."""
 
 NEVER_IMPORTS = {  # further bans, between packages that the layers do not separate
     "scheduler": "engine streaming storage kernels",
@@ -149,6 +157,19 @@ def imports_go_downward(tree: Tree) -> Iterator[Breach]:
             yield Breach(path, f"{module}: no layer is known for {package or 'mrcore'} or {target}")
         elif package and LAYERS[target] >= max(1, LAYERS[package]):  # modules of layer 0 may import each other
             yield Breach(path, f"imports {module}, layer {LAYERS[target]}, from layer {LAYERS[package]}")
+
+
+def strings_go_downward(tree: Tree) -> Iterator[Breach]:
+    """A lazy table, a preload list or ``import_module`` makes a dependency, as an import statement does."""
+    modules = {module_name(path) for path in tree if path.startswith("mrcore/")}
+    for path, text in python_files(tree):
+        package = package_of(module_name(path))
+        if package in ("", "moved"):  # the tables of public names and of moved modules
+            continue
+        for module in modules_in_strings(text, modules):
+            target = package_of(module)
+            if target != package and LAYERS[target] >= max(1, LAYERS[package]):
+                yield Breach(path, f"names {module}, layer {LAYERS[target]}, from layer {LAYERS[package]}")
 
 
 def _layer_of_interface(imported: str) -> str:
@@ -341,6 +362,16 @@ SOUND = {  # what the rules must leave alone
 def test_modules_need_each_other_one_way_only() -> None:
     assert breaches(no_circles, read_tree()) == []
     assert [line.partition(":")[0] for line in breaches(no_circles, CIRCLE)] == list(CIRCLE)[:2]
+
+
+def test_strings_name_only_modules_of_lower_layers() -> None:
+    assert breaches(strings_go_downward, read_tree(), NAMES_UPWARD) == []
+    tree = {
+        "mrcore/engine/task.py": 'RUNNERS = {"corpus": "mrcore.corpus.scan.run"}',
+        "mrcore/executors/preload.py": 'MODULES = ("engine.task", "corpus.scan")',
+        "mrcore/corpus/scan.py": 'importlib.import_module("mrcore.engine.task")',
+    }
+    assert [breach.key for breach in strings_go_downward(tree)] == list(tree)[:2]
 
 
 @pytest.mark.parametrize("rule", RULES)
