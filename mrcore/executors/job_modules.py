@@ -39,7 +39,6 @@ BY_PYARROW = (PYARROW, *COLUMNAR, "engine.scan.table_rows", "formats.parquet.pya
 FUNCTIONS = KINDS["operators"].modules
 ROW_STAGES = (
     *FUNCTIONS,
-    "stages.operators.grouped_merge",
     "engine.functions.operator_functions",
     "engine.scan.column_rows",
     "engine.rows.join_tasks",
@@ -101,18 +100,14 @@ def modules_of(
         names += ["engine.scan.pieces", _DECOMPRESSORS[packing]]
     for stage in graph.stages:
         names += stage.kind.worker_modules(stage)
-    if any(isinstance(source.read, Documents) for stage in graph.stages for source in stage.sources):
-        if needs_pyarrow:
-            names += [PYARROW, "corpus.tables"]
-        if len(graph.stages) == 1:  # documents have readers of their own
-            return tuple(names)
-    if any(isinstance(read, Text) and read.keys.tokenizer.startswith(REGEX) for read in graph.inputs):
+    reads = [read for read in graph.inputs if not isinstance(read, Documents)]  # these have readers of their own
+    if any(isinstance(read, Text) and read.keys.tokenizer.startswith(REGEX) for read in reads):
         names += ["engine.text.regex"]
-    if any(isinstance(read, Text) and read.keys.ngrams for read in graph.inputs):
+    if any(isinstance(read, Text) and read.keys.ngrams for read in reads):
         names += ["kernels.text.ngrams"]
-    if any(read.form is not None for read in graph.inputs):
+    if any(read.form is not None for read in reads):
         names += ROWS
-    if any(isinstance(read.form, Columnar) for read in graph.inputs):
+    if any(isinstance(read.form, Columnar) for read in reads):
         names += BY_PYARROW if needs_pyarrow else COLUMNAR
     if any(stage.table for stage in graph.stages):
         names += [PYARROW, "engine.parts.table_part", "formats.parquet.pyarrow_reader"]

@@ -168,7 +168,7 @@ class StageKind(Operator, msgspec.Struct, frozen=True):
         return ()
 
     def worker_modules(self, stage: Stage) -> tuple[str, ...]:
-        """Returns the modules that workers load before its first task, relative to ``mrcore``."""
+        """Returns the modules that workers load before its first task, relative to ``mrcore``, or ``pyarrow``."""
         return stages.KINDS[self.folder].modules
 
     def parser(self, stage: Stage) -> ParseLines | None:

@@ -134,6 +134,12 @@ class CorpusStage(StageKind, frozen=True):
     def task_plans(self, graph: StageGraph, index: int) -> tuple[TaskPlan, ...]:
         return tuple([step.model.task_plan for step in self.job.filters if isinstance(step, Score)])
 
+    def worker_modules(self, stage: Stage) -> tuple[str, ...]:
+        modules = super().worker_modules(stage)
+        reads = [source.read for source in stage.sources if isinstance(source.read, Documents)]
+        has_tables = any(isinstance(read.form, Columnar) for read in reads)
+        return (*modules, "pyarrow", "corpus.tables") if has_tables else modules
+
     def identity(self, graph: StageGraph, index: int) -> StageIdentity:
         if not self.calls_user:
             return StageIdentity(has_rows=True, choices=[], work=[graph.stages[index].work_repr(self.job)])

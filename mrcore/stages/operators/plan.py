@@ -96,6 +96,11 @@ class OperatorChain(StageKind, frozen=True):
     def task_plans(self, graph: StageGraph, index: int) -> tuple[TaskPlan, ...]:
         return task_plans(graph, index)
 
+    def worker_modules(self, stage: Stage) -> tuple[str, ...]:
+        modules = super().worker_modules(stage)
+        groups_its_rows = stage.lines is not None and stage.lines.grouped is not None
+        return (*modules, "stages.operators.grouped_merge") if groups_its_rows else modules
+
     def identity(self, graph: StageGraph, index: int) -> StageIdentity:
         stage = graph.stages[index]
         choices = _join_strategies(graph, index)
