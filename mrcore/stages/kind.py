@@ -199,7 +199,7 @@ class StageKind(Operator, msgspec.Struct, frozen=True):
 
     def dry_run(self, graph: StageGraph, index: int, sizing: Sizing) -> DryRun:
         """Returns how the stage will run on this machine."""
-        return DryRun(", only their number", [])
+        return DryRun("", [])
 
 
 def kind_of(stage: Stage) -> StageKind:

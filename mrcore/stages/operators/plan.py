@@ -25,7 +25,7 @@ from mrcore.plan.physical.partitions import (
     parts_of,
 )
 from mrcore.plan.physical.scans import Files, Rows, Stored
-from mrcore.stages.kind import DryRun, StageIdentity, StageKind
+from mrcore.stages.kind import StageIdentity, StageKind
 from mrcore.stages.operators.task_bounds import functions_see_tasks, shows_parts
 from mrcore.stages.operators.task_plans import task_plans
 
@@ -130,9 +130,6 @@ class OperatorChain(StageKind, frozen=True):
         # If the kernels run all operators, Python only makes the objects or lines of the output.
         is_output_alone = tier.startswith("python") and not any(IN_PYTHON in text for text in (*maps, reduce or ""))
         return StageText(tier, maps, reduce, marked(stage.emit.describe(), is_output_alone), _remarks(graph, index))
-
-    def dry_run(self, graph: StageGraph, index: int, sizing: Sizing) -> DryRun:
-        return DryRun("", [])
 
 
 def python_partitions(graph: StageGraph, index: int, read_bytes: int, *, known: bool, density: int = 1) -> int:
