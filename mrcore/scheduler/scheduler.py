@@ -13,6 +13,9 @@ driver
 
 Receivers must tolerate duplicates: after a recovery the scheduler repeats actions, and each names a unique attempt or
 job.
+
+The scheduler never looks into a task. The worker to which it assigns an attempt gets the task's spec, and passes it to
+:func:`mrcore.engine.task.run_task`, which calls ``run`` in the ``tasks.py`` of its kind of stage.
 """
 
 from __future__ import annotations

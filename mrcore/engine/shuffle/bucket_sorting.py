@@ -2,6 +2,7 @@
 
 Normally each bucket is sorted once, in memory, and written. If a bucket is too large, or if there are too many runs to
 hold a block of each, the rest of the partition goes to a temporary file as sorted runs, which are then merged.
+The kernel :mod:`mrcore.kernels.shuffle.bucket_sort` sorts a bucket, and adds up the counts of its equal keys.
 """
 
 from __future__ import annotations

@@ -10,7 +10,7 @@ import functools
 
 from mrcore import stages
 from mrcore.base.notes import note
-from mrcore.executors.base import Step
+from mrcore.executors.base import Merge, Step
 from mrcore.plan.physical.outputs import Lines, Runs
 from mrcore.plan.physical.scans import Earlier, Shuffled
 from mrcore.runtime.stages.joiner import PartJoiner
@@ -21,7 +21,6 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from mrcore.engine.spec import Target, TaskResult, TaskSpec
-    from mrcore.executors.base import Merge
     from mrcore.runtime.stages.left_parts import LeftPart
     from mrcore.runtime.stages.plan_files import PlanFiles
     from mrcore.runtime.stages.reduce_ranges import Reduced
@@ -180,7 +179,7 @@ class StageTasks:
 
     def reduce_half(self, specs: list[TaskSpec]) -> Merge:
         """Returns the half of a step that follows its map tasks, given the specs of :meth:`reduce_specs`."""
-        raise NotImplementedError
+        return Merge("reduce", len(specs), lambda maps: specs, is_known=True)
 
     def key_groups(self) -> KeyGroups | None:
         """Returns which keys one reduce task must get together; None: a task must get its whole partition."""

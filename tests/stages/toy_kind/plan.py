@@ -17,6 +17,7 @@ class ReverseLines(StageKind, frozen=True):
         return "reverse each line"
 
     def split_input(self, graph, index, source, inputs, split_bytes, slots):
+        """Makes one task of each file, because the tasks cannot find the boundaries of splits."""
         return super().split_input(graph, index, source, inputs, 0, None)
 
     def dry_run(self, graph, index, sizing):
