@@ -9,6 +9,7 @@ Only a run that selects nothing leaves the tier out. Any path, ``-k``, ``-m``, `
 
 from __future__ import annotations
 
+import functools
 from pathlib import Path
 
 import pytest
@@ -22,12 +23,20 @@ def listed_name(node_id: str) -> str:
     return node_id.partition("[")[0].rpartition("/")[2]
 
 
+@functools.cache
 def listed_tests() -> set[str]:
     return {line for line in LIST.read_text().splitlines() if not line.startswith("#")}
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--extended", action="store_true", help="also run the extended tier, as any selection does")
+
+
+def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
+    """Saves ``-m extended`` the time to import the files that have no test of the tier."""
+    if config.getoption("markexpr") == "extended" and collection_path.match("test_*.py"):
+        return None if any(name.startswith(f"{collection_path.name}::") for name in listed_tests()) else True
+    return None
 
 
 @pytest.hookimpl(tryfirst=True)  # before pytest applies -m
