@@ -2,8 +2,8 @@
 
 Switches, as environment variables: ``MRCORE_DEBUG=1`` builds for a debugger, without
 optimisation; ``MRCORE_SANITIZE=address,undefined`` adds those sanitizers (preload their
-run-time libraries to use the result); ``MRCORE_WERROR=1`` makes a warning in our own C an error, as CI does. A user's
-build must not fail because a newer compiler has a new warning.
+run-time libraries to use the result); ``MRCORE_WERROR=1`` makes a warning in our own C an error, and shows
+all warnings about Cython's C, as CI does. A user's build must not fail because a newer compiler has a new warning.
 """
 
 import os
@@ -24,15 +24,18 @@ WERROR = os.environ.get("MRCORE_WERROR") == "1"
 # time, so each kernel gets the level that its hottest code needs. -O2 takes twice as long as -O1, and -Og about half.
 # A kernel in neither set gets -O1.
 INNER_LOOPS = {  # these spend their time in the .pyx itself, a record or a row at a time
-    "accumulate", "adder", "arrow_builder", "best", "cells", "chain", "codec", "contamination", "dedup", "documents",
-    "flat_rows", "fold", "groups", "hadoop_lines", "key_groups", "key_index", "key_scalars", "line_merge", "line_rows",
-    "matcher", "memory", "merge", "ordered_rows", "output", "pairs", "pull", "reduce", "regex_functions", "rows",
-    "shards", "sort_keys", "token_ids", "value_map",
+    "adder", "arrow_builder", "best", "cells", "chain", "codec", "contamination", "dedup", "documents", "flat_rows",
+    "fold", "groups", "hadoop_lines", "key_groups", "key_index", "key_scalars", "line_merge", "line_rows", "matcher",
+    "memory", "merge", "ordered_rows", "output", "pairs", "pull", "reduce", "regex_functions", "rows", "shards",
+    "sort_keys", "token_ids", "value_map",
 }  # fmt: skip
 ONLY_GLUE = {  # these hand each batch to csrc, and have no loop over its rows
-    "cpu", "dense", "fault", "function", "group_shuffle", "grouping", "hyperloglog", "json", "list_functions",
-    "math_functions", "ngrams", "process", "quality", "stop_words", "unicode", "warc",
+    "asof_join", "combiner", "cpu", "dense", "distribute", "dt_functions", "fault", "finders", "function", "gather",
+    "group_shuffle", "grouping", "hyperloglog", "json", "line_key", "line_printer", "list_functions", "lookup",
+    "math_functions", "ngrams", "over_functions", "process", "quality", "stop_words", "unicode", "warc",
 }  # fmt: skip
+# These passes take a sixth of the time of -O2 on Cython's C, and jobs run as many instructions without them.
+PASSES_LEFT_OUT = ("-fno-gcse", "-fno-schedule-insns2", "-fno-expensive-optimizations")
 
 DIRECTIVES = {
     "language_level": "3",
@@ -46,7 +49,9 @@ DIRECTIVES = {
 LIBRARY = "mrcore.kernels._library"  # the one shared object, which holds csrc and all kernels
 SHARED = "mrcore.kernels.memoryviews"  # Cython's code for memoryviews, once: in each kernel it was half of the build
 
-flags = ["-std=c11", "-Wall", "-Wextra", "-Wno-unused-parameter", "-fvisibility=hidden", "-D_GNU_SOURCE"]
+WARNINGS = ("-Wall", "-Wextra", "-Wno-unused-parameter")
+
+flags = ["-std=c11", "-fvisibility=hidden", "-D_GNU_SOURCE"]
 link_flags: list[str] = []
 if SANITIZE:
     flags += [f"-fsanitize={SANITIZE}", "-fno-omit-frame-pointer", "-g1", "-UNDEBUG"]
@@ -61,17 +66,20 @@ def c_unit(path: str, *defines: str) -> Unit:
     """A C file, which is compiled from the baseline instruction set up."""
     level = "-O1" if SANITIZE else "-O0" if DEBUG else "-O3"
     strict = ["-Werror"] if WERROR else []  # not for what Cython writes, which changes with its releases
-    return Unit(stem(path), path, (*flags, *strict, *defines, level))
+    return Unit(stem(path), path, (*flags, *WARNINGS, *strict, *defines, level))
 
 
 def kernel_unit(name: str, path: str) -> Unit:
     if SANITIZE or DEBUG:
-        level = "-O0"
+        optimization = ["-O0"]
     elif name in INNER_LOOPS:
-        level = "-O2"
+        optimization = ["-O2", *PASSES_LEFT_OUT]
     else:
-        level = "-Og" if name in ONLY_GLUE else "-O1"
-    return Unit(name, path, (*flags, "-Wno-sign-compare", level))  # Cython compares lengths of both kinds
+        optimization = ["-Og" if name in ONLY_GLUE else "-O1"]
+    # Looking for warnings takes a twentieth of the time, and is of no use to a user. Python's flags have -Wall.
+    warnings = WARNINGS if WERROR else ("-Wno-all",)
+    # Cython compares signed with unsigned lengths.
+    return Unit(name, path, (*flags, *warnings, "-Wno-sign-compare", *optimization))
 
 
 def all_units() -> list[Unit]:
