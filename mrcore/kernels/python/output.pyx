@@ -450,7 +450,7 @@ def first_elements(const uint8_t[::1] block not None, int64_t count):
     cdef const uint8_t *end = at + block.shape[0]
     cdef const uint8_t *record
     cdef const uint8_t *key
-    cdef const uint8_t *value
+    cdef const uint8_t *value = NULL
     cdef const uint8_t *next
     cdef size_t key_size, size
     cdef int64_t elements = 0
