@@ -1,7 +1,8 @@
 /* The module mrcore.kernels._library, after which the shared object with all kernels is named.
  *
- * It lists the kernels for the finder of mrcore/base/importing.py. The build defines MR_KERNELS as their full module names,
- * separated by spaces. Cython cannot write this module, because its modules import one of the kernels as they start.
+ * It lists the kernels for the finder of mrcore/base/importing.py. The build defines MR_KERNELS as their full module
+ * names, separated by spaces. Cython cannot write this module, because its modules import one of the kernels as they
+ * start.
  */
 #include <Python.h>
 
