@@ -45,9 +45,10 @@ class Kind(NamedTuple):
 
     Attributes:
         driver: the name of the subclass of ``StageTasks`` in its ``driver.py``.
-        tags: of the structs in :mod:`mrcore.engine.spec` whose tasks its ``tasks.py`` runs. A kind without any uses
-            ``CustomTask``.
-        modules: that its tasks always need, relative to ``mrcore``; see :mod:`mrcore.executors.job_modules`.
+        tags: the tags of the structs in :mod:`mrcore.engine.spec` whose tasks its ``tasks.py`` runs. A kind without
+            any uses ``CustomTask``.
+        modules: the modules that its tasks always need, relative to ``mrcore``; see
+            :mod:`mrcore.executors.job_modules`.
     """
 
     driver: str

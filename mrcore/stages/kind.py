@@ -48,10 +48,10 @@ class DiskUse(NamedTuple):
     """The bytes of a stage's intermediate files, if nothing is combined or compressed.
 
     Attributes:
-        run_bytes: of the records that go through its exchange; None: none do.
-        part_bytes: of the parts that its reduce tasks make of these.
-        other_bytes: of the files that its tasks write besides.
-        is_upper_bound: False: the numbers come from a sample.
+        run_bytes: the size of the records that go through its exchange; None if there are none.
+        part_bytes: the size of the parts that its reduce tasks write from these records.
+        other_bytes: the size of all other files that its tasks write.
+        is_upper_bound: False if the numbers come from a sample.
     """
 
     run_bytes: int | None = None
@@ -81,7 +81,7 @@ class DryRun(NamedTuple):
 
     Attributes:
         map_output: ends the line about its map tasks, as in ``", counted"``.
-        lines: about its later steps.
+        lines: the lines about its later steps.
     """
 
     map_output: str
@@ -144,7 +144,7 @@ class StageKind(Operator, msgspec.Struct, frozen=True):
         """Returns the partitions of the stage's exchange. It is not called if ``partitions_at_run_time``.
 
         Args:
-            splits: of the input that the stage reads, or of all inputs if it reads the output of other stages.
+            splits: the splits of the stage's input, or of all inputs if it reads the output of other stages.
             in_process: the job runs in the calling process, because its input is small.
         """
         return Partitioning(1)
@@ -154,7 +154,7 @@ class StageKind(Operator, msgspec.Struct, frozen=True):
         return COMBINER_LEAST
 
     def disk_use(self, stage: Stage, splits: Splits) -> DiskUse | None:
-        """Returns the size of the stage's intermediate files; None if code of the user's decides it."""
+        """Returns the size of the stage's intermediate files; None if user code determines it."""
         return None
 
     # ---- running
@@ -192,7 +192,7 @@ class StageKind(Operator, msgspec.Struct, frozen=True):
         return operators_of(graph, index, phase)
 
     def explain(self, graph: StageGraph, index: int, sources_max: int | None = None) -> StageText:
-        """Returns the stage's text in ``explain()``, with at most so many of its sources."""
+        """Returns the stage's text in ``explain()``, with at most ``sources_max`` of its sources."""
         from mrcore.plan.physical.explain import fused_text
 
         return fused_text(graph.stages[index], sources_max, reduce=self.describe() or None)
@@ -203,7 +203,7 @@ class StageKind(Operator, msgspec.Struct, frozen=True):
 
 
 def kind_of(stage: Stage) -> StageKind:
-    """Returns what answers for a stage; see the module."""
+    """Returns the kind of a stage: its reducer if the stage is fused, else the one shared ``OperatorChain``."""
     return stage.reducer if isinstance(stage.reducer, StageKind) else _operator_chain()
 
 

@@ -9,12 +9,12 @@ from __future__ import annotations
 from mrcore.engine.rows.grouper import TRIAL_ROWS
 from mrcore.kernels.groupby.group_shuffle import KeySketch
 
-CACHED_GROUPS = 24 << 10  # beyond which a table of clustered keys is emptied
-JUDGED_GROUPS = 64 << 10  # that a table must have to be compared with the empty one
+CACHED_GROUPS = 24 << 10  # a table of clustered keys is emptied when it has this many groups
+COMPARED_GROUPS_MIN = 64 << 10  # a table needs this many groups before it is compared with the empty one
 # Keys without any clusters never meet both of these, whatever their number.
 FIRST_NEW_MAX = 0.8  # new groups per row in the empty table
 STILL_NEW_MIN = 0.75  # the same in the large table, as a share of that
-DISTINCT_MIN = 0.7  # of the groups that were sent; with fewer, a large table would have paid after all
+DISTINCT_MIN = 0.7  # share of distinct keys among the groups sent; below it, a large table would have been faster
 
 
 class ClusterTrial:
@@ -28,19 +28,19 @@ class ClusterTrial:
         self.sketch: KeySketch | None = None
         self._is_refuted = False
         self._first_new = 0.0  # groups per row in the trial that began with an empty table
-        self._rows = 0  # of this trial
+        self._rows = 0  # rows in the current trial
         self._groups_before = 0
 
     def should_empty(self, rows: int, groups: int) -> bool:
-        """Notes that the table has taken some rows, and how many groups it has now."""
+        """Records that the table took ``rows`` rows and now has ``groups`` groups; returns whether to empty it."""
         self._rows += rows
         if self._rows < TRIAL_ROWS or self._is_refuted:
             return False
-        new = (groups - self._groups_before) / self._rows
+        new_per_row = (groups - self._groups_before) / self._rows
         if not self._groups_before:
-            self._first_new = new
-        is_clustered = self._first_new <= FIRST_NEW_MAX and new >= STILL_NEW_MIN * self._first_new
-        if self.sketch is None and self._groups_before >= JUDGED_GROUPS and is_clustered:
+            self._first_new = new_per_row
+        is_clustered = self._first_new <= FIRST_NEW_MAX and new_per_row >= STILL_NEW_MIN * self._first_new
+        if self.sketch is None and self._groups_before >= COMPARED_GROUPS_MIN and is_clustered:
             self.sketch = KeySketch()
         self._rows = 0
         self._groups_before = groups

@@ -67,7 +67,7 @@ class AggregateTasks(StageTasks):
 
     @functools.cached_property
     def _joined(self) -> Pipeline | None:
-        """What map tasks read and do before they group, if a broadcast join has left its work to them."""
+        """The pipeline that map tasks run before they group, if a broadcast join has deferred its work to them."""
         read = self._source.read
         rows = self.steps.left.deferred(read.stage) if isinstance(read, LeftRows | Shuffled) else None
         if rows is None or not isinstance(read, LeftRows):
@@ -135,11 +135,11 @@ class AggregateTasks(StageTasks):
         return with_samples(self.steps, [self._reduce_spec(task, source) for task in range(self._partitions)])
 
     def reduce_half(self, specs: list[TaskSpec]) -> Merge:
-        def checked(maps: Sequence[TaskResult]) -> list[TaskSpec]:
+        def checked_specs(maps: Sequence[TaskResult]) -> list[TaskSpec]:
             self.steps.check_skipped(maps)  # before a part of the result can go out
             return specs
 
-        return Merge("reduce", len(specs), checked, guess=lambda maps: specs)
+        return Merge("reduce", len(specs), checked_specs, guess=lambda maps: specs)
 
     def key_groups(self) -> KeyGroups:
         """The pieces of one key's sessions stay together, and so do the records with the values of one group."""
@@ -223,6 +223,6 @@ class AggregateTasks(StageTasks):
             return reduced
         maps = reduced.maps
         verified = count_verified(specs, maps) if len(maps) == len(specs) else 0  # a journal may know only some
-        if verified and maps[verified - 1].doubt:  # its guess was right, so its error is one of the input
+        if verified and maps[verified - 1].doubt:  # its guess was right, so the error is in the input
             self.steps.run(self.index, Step("map", [confirmed(specs[verified - 1], maps[verified - 1])]))
         return None

@@ -30,15 +30,15 @@ def first_groups(
     keys = columns_after(columns, steps)
     names = [column.name for column in keys]
     order = [(names.index(name), descends) for name, descends in first.order]
-    top = TopFilter([*[column.type for column in keys], "int"], order, first.limit, bytes_max)
-    taken = Columns([column.type for column in columns])
+    top_filter = TopFilter([*[column.type for column in keys], "int"], order, first.limit, bytes_max)
+    kept_rows = Columns([column.type for column in columns])
     for batch in batches:
         try:
-            candidates = top.keep(program.run(batch))
+            candidates = top_filter.keep(program.run(batch))
         except NoRoom:
             yield batch
             continue
         if candidates.rows == batch.rows:
             yield batch
         elif candidates.rows:
-            yield numbered_rows(batch, candidates, taken)
+            yield numbered_rows(batch, candidates, kept_rows)

@@ -4,7 +4,7 @@ If nearly every row has a new key, rows bypass the table, and each becomes a rec
 the table would pay again. Exact quantiles of numbers need no series table: their values are logged, and sent in packs.
 Distinct values are counted in a group table of their own for each column, if the memory allows it.
 While the keys ascend, the table is emptied after each trial: its groups will not come again, and it stays in the cache.
-So it is while they are clustered (:mod:`mrcore.stages.aggregate.clustered_keys`).
+The same happens while they are clustered (:mod:`mrcore.stages.aggregate.clustered_keys`).
 
 All decisions follow from the rows and the spec, so a repeated attempt writes the same file.
 """
@@ -26,15 +26,15 @@ if TYPE_CHECKING:
     from mrcore.kernels.values.columns import Columns
     from mrcore.storage.intermediate.runfile import RunWriter
 
-BUCKETS_BYTES = 512 << 20  # most memory of the bucket writer, which touches much only for a very large record
-NEW_MAX = 0.6  # new groups per row up to which the table pays
+BUCKETS_BYTES = 512 << 20  # the bucket writer's memory limit; it touches that much only for a very large record
+NEW_GROUPS_PER_ROW_MAX = 0.6  # new groups per row up to which the table pays
 GROUPS_MAX = 2 << 20  # expected groups up to which a task that has just begun will probably see repeats
-# approximate memory of a group, of each column and state of it
+# The approximate memory of a group, and of each of its key columns and states.
 GROUP_BYTES = 32
 KEY_BYTES = 16
 STATE_BYTES = 24
 VALUE_TABLE_LEAST = 2 << 20  # memory of a table for one sorted series; with less, all series share one
-# logs are emptied at the larger of these: in the cache, or as long packs
+# Logs are emptied at the larger of two sizes: the rows that fit the cache, and the rows that make long packs.
 LOG_ROWS = 1 << 19
 LOG_ROWS_PER_GROUP = 32
 
@@ -59,23 +59,28 @@ class GroupDistributor:
         self._logs = None
         self._series = None
         if layout.selected:
-            series_bytes //= 2 if self._counted else 1
+            if self._counted:
+                series_bytes //= 2
             columns = {number: layout.series[number][1] for number in layout.selected}
-            logged = [(number, at, grouping.columns[at].type) for number, at in columns.items()]
+            logged = [(number, position, grouping.columns[position].type) for number, position in columns.items()]
             self._logs = ValueLogs(self._groups, logged, series_bytes)
         self._value_tables: dict[int, GroupTable] = {}  # by the number of their series
         values_bytes = series_bytes
-        ordered = [number for number in self._counted if layout.series[number][0] == "sorted"]
-        tables = len(ordered) + (len(ordered) < len(self._counted))
-        if ordered and series_bytes >= (tables + 1) * VALUE_TABLE_LEAST:
-            values_bytes = (series_bytes - VALUE_TABLE_LEAST) // tables
-            series_bytes -= values_bytes * len(ordered)
-            for number in ordered:
+        sorted_series = [number for number in self._counted if layout.series[number][0] == "sorted"]
+        table_count = len(sorted_series)
+        if len(sorted_series) < len(self._counted):  # the other series share one table
+            table_count += 1
+        if sorted_series and series_bytes >= (table_count + 1) * VALUE_TABLE_LEAST:
+            values_bytes = (series_bytes - VALUE_TABLE_LEAST) // table_count
+            series_bytes -= values_bytes * len(sorted_series)
+            for number in sorted_series:
                 key = [*by, layout.series[number][1]]
                 self._value_tables[number] = GroupTable(key, States([("rows", "int", 0)]), values_bytes, partials=True)
         if layout.series:
-            numbers = next((at for at, column in enumerate(grouping.columns) if column.name == NUMBER), -1)
-            self._series = SeriesTable(by, layout.series, series_bytes, numbers=numbers)
+            number_column = next(
+                (position for position, column in enumerate(grouping.columns) if column.name == NUMBER), -1
+            )
+            self._series = SeriesTable(by, layout.series, series_bytes, numbers=number_column)
         self._values_max = values_bytes // VALUE_BYTES
         self._tables_peak = 0
         self._has_int_key = len(by) == 1 and grouping.columns[by[0]].type in ("int", "date", "timestamp")
@@ -99,7 +104,7 @@ class GroupDistributor:
         self._clusters = {table: ClusterTrial() for table in (self._groups, *self._value_tables.values())}
         self._bypasses = False
         self._may_ascend = self._has_int_key
-        self._greatest: int | None = None  # key at the end of the last trial
+        self._greatest_key: int | None = None  # key at the end of the last trial
         self._begin_trial(TRIAL_ROWS)
 
     def add(self, columns: Columns) -> None:
@@ -113,11 +118,11 @@ class GroupDistributor:
             if self._bypasses:
                 self._writer.add_rows(self._groups, columns)
                 for number in range(self._series_count):
-                    self._writer.add_rows(self._choose(number), columns)
+                    self._writer.add_rows(self._select_series(number), columns)
             elif not self._series_count:  # the usual case, in which each call costs as much as the kernel's work
                 added = self._groups.add(columns)
                 while self._groups.full:
-                    self._empty_full()
+                    self._flush_full_groups()
                     added = self._groups.add(columns, added)
             else:
                 self._add_to_groups(columns)
@@ -125,24 +130,27 @@ class GroupDistributor:
                     self._add_to_series(number, trial, columns)
             self._rows += columns.rows
             if self._rows >= self._trial_end:
-                (self._judge_bypass if self._bypasses else self._judge_table)()
+                if self._bypasses:
+                    self._end_bypass_trial()
+                else:
+                    self._end_table_trial()
         except MemoryError as error:
             raise BudgetError(f"{error}: raise --memory, or lower -j") from error
 
     def add_count(self, rows: int) -> None:
-        """Adds some rows to an aggregate that has no key, and no state but the number of its rows."""
+        """Adds ``rows`` rows to an aggregate that has no key, and whose only state is a row count."""
         if rows:
             septets = [rows >> shift & 0x7F for shift in range(0, rows.bit_length(), 7)]  # LEB128, as in mr_state.h
             self._buckets.append(b"", bytes([*[septet | 0x80 for septet in septets[:-1]], septets[-1]]))
 
     def finish(self) -> None:
-        """Writes what is left, after which it is empty."""
+        """Writes the remaining groups, which leaves the distributor empty."""
         try:
             if self._series is not None:
-                self._empty(self._series)
+                self._flush(self._series)
             for number, table in self._value_tables.items():
-                self._empty(table, number)
-            self._empty(self._groups)
+                self._flush(table, number)
+            self._flush(self._groups)
         except MemoryError as error:
             raise BudgetError(f"{error}: raise --memory, or lower -j") from error
         self._buckets.finish()
@@ -153,7 +161,7 @@ class GroupDistributor:
         first = 0
         if logs is not None:
             if table.distinct + columns.rows > logs.room:
-                self._empty_full()
+                self._flush_full_groups()
             elif logs.rows + columns.rows > min(logs.room, max(LOG_ROWS, LOG_ROWS_PER_GROUP * table.distinct)):
                 self._writer.add_logs(table, logs)
         while True:
@@ -162,10 +170,10 @@ class GroupDistributor:
                 logs.add(columns, first, added)
             if added == columns.rows:
                 return
-            self._empty_full()
+            self._flush_full_groups()
             first = added
 
-    def _choose(self, number: int) -> SeriesTable:
+    def _select_series(self, number: int) -> SeriesTable:
         assert self._series is not None
         self._series.choose(number, self._task, self._rows)
         return self._series
@@ -173,31 +181,31 @@ class GroupDistributor:
     def _add_to_series(self, number: int, trial: SeriesTrial, columns: Columns) -> None:
         if trial.bypass > 0:
             trial.bypass -= columns.rows
-            self._writer.add_rows(self._choose(number), columns)
+            self._writer.add_rows(self._select_series(number), columns)
             return
-        table = self._value_tables.get(number) or self._choose(number)
-        before = table.distinct
+        table = self._value_tables.get(number) or self._select_series(number)
+        groups_before = table.distinct
         added = 0
         full = False
         while added < columns.rows:
             try:
                 added = table.add(columns, added)
             except MemoryError:  # a row is too large for the empty table, but perhaps not for the buckets
-                self._writer.add_rows(self._choose(number), columns, added)
+                self._writer.add_rows(self._select_series(number), columns, added)
                 return
             if added < columns.rows:
                 full = True
-                self._empty(table, number)
-        bypasses = trial.note(columns.rows, columns.rows if full else table.distinct - before, full=full)
+                self._flush(table, number)
+        bypasses = trial.note(columns.rows, columns.rows if full else table.distinct - groups_before, full=full)
         if bypasses or (table in self._clusters and self._clusters[table].should_empty(columns.rows, table.distinct)):
-            self._empty(table, number)
+            self._flush(table, number)
 
-    def _empty_full(self) -> None:
-        self._emptied += self._groups.distinct
-        self._empty(self._groups)
+    def _flush_full_groups(self) -> None:
+        self._groups_flushed += self._groups.distinct
+        self._flush(self._groups)
 
-    def _empty(self, table: GroupTable, series: int = -1) -> None:
-        """Sends what a table has to the buckets. ``series`` is the number of the one whose values it has, if any."""
+    def _flush(self, table: GroupTable, series: int = -1) -> None:
+        """Moves a table's groups to the buckets. ``series`` is the number of the series whose values it has, if any."""
         holders = (self._groups, self._series, self._logs, *self._value_tables.values())
         held_bytes = sum([holder.memory_bytes for holder in holders if holder is not None])
         self._tables_peak = max(self._tables_peak, held_bytes)
@@ -218,25 +226,24 @@ class GroupDistributor:
     def _begin_trial(self, rows: int) -> None:
         self._trial_start = self._rows
         self._trial_end = self._rows + rows
-        # groups at the start; those that have left the table
-        self._before = self._groups.distinct
-        self._emptied = 0
+        self._groups_before = self._groups.distinct
+        self._groups_flushed = 0  # groups that have left the full table during this trial
         if self._bypasses:
             self._writer.reset_distinct()
 
-    def _judge_table(self) -> None:
+    def _end_table_trial(self) -> None:
         """Starts to bypass the table if it found few groups, and will not find many more."""
         rows = self._rows - self._trial_start
-        after = self._groups.distinct
-        new = after + self._emptied - self._before
+        groups_after = self._groups.distinct
+        new_groups = groups_after + self._groups_flushed - self._groups_before
         # A row finds its group with the probability that it is among those in the table.
-        expected = (self._before + after) / 2 * rows / max(1, rows - new)
-        most = min(self._groups_max, max(GROUPS_MAX, self._rows))
-        if new > NEW_MAX * rows and (self._emptied or expected > most):
-            self._empty(self._groups)  # so that the states of a group stay in the order of its rows
+        expected_groups = (self._groups_before + groups_after) / 2 * rows / max(1, rows - new_groups)
+        groups_max = min(self._groups_max, max(GROUPS_MAX, self._rows))
+        if new_groups > NEW_GROUPS_PER_ROW_MAX * rows and (self._groups_flushed or expected_groups > groups_max):
+            self._flush(self._groups)  # so that the states of a group stay in the order of its rows
             self._bypasses = True
         elif (self._may_ascend and self._ascends()) or self._is_clustered(rows):
-            self._empty(self._groups)
+            self._flush(self._groups)
         self._begin_trial(TRIAL_ROWS)
 
     def _is_clustered(self, rows: int) -> bool:
@@ -244,19 +251,23 @@ class GroupDistributor:
         return self._logs is None and self._clusters[self._groups].should_empty(rows, self._groups.distinct)
 
     def _ascends(self) -> bool:
-        """Whether the keys of the last trial lie above those before. If they once do not, nobody asks again."""
-        count, least, most = self._groups.bounds()
-        before = self._greatest
-        self._greatest = most
-        if before is not None:  # the table has the groups of the first trial until the end of the second
-            self._may_ascend = most - before > (before - least) // 2 if self._before else least >= before
-        return self._may_ascend and before is not None and count > 0
+        """Whether the keys of the last trial lie above the earlier ones. After one failure, it is not called again."""
+        count, least_key, greatest_key = self._groups.bounds()
+        previous_key = self._greatest_key
+        self._greatest_key = greatest_key
+        if previous_key is not None:  # the table keeps the groups of the first trial until the second ends
+            self._may_ascend = (
+                greatest_key - previous_key > (previous_key - least_key) // 2
+                if self._groups_before
+                else least_key >= previous_key
+            )
+        return self._may_ascend and previous_key is not None and count > 0
 
-    def _judge_bypass(self) -> None:
-        """Returns to the table if it would have paid. It then has as many rows to show that."""
+    def _end_bypass_trial(self) -> None:
+        """Returns to the table if it would have combined enough rows, for a trial that is as long as this one."""
         rows = self._rows - self._trial_start
         distinct = self._writer.distinct
-        if distinct <= NEW_MAX * rows:
+        if distinct <= NEW_GROUPS_PER_ROW_MAX * rows:
             self._bypasses = False
             self._begin_trial(rows)
         elif distinct > self._groups_max:  # the table would have been emptied

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 
 def group_where_made(graph: StageGraph) -> StageGraph:
-    """Returns the graph in which stages group the rows that they make for others, and drop needless groups."""
+    """Returns the graph in which stages pre-aggregate the rows for their readers, and drop groups beyond a top-N."""
     stages = list(graph.stages)
     for index, stage in enumerate(stages):
         read = stage.sources[0].read
@@ -31,13 +31,13 @@ def group_where_made(graph: StageGraph) -> StageGraph:
             continue
         if any(isinstance(step, Pieces) for step in stage.sources[0].operators):  # its reduce tasks need that step
             continue
-        maker = stages[read.stage]
-        if graph.readers[read.stage] != [index] or read.stage in graph.ends or not _can_group(maker):
+        producer = stages[read.stage]
+        if graph.readers[read.stage] != [index] or read.stage in graph.ends or not _can_group(producer):
             continue
-        assert isinstance(maker.emit, Lines)
+        assert isinstance(producer.emit, Lines)
         groups = GroupRows(grouping, read.columns, stage.sources[0].leading_steps)
-        emit = msgspec.structs.replace(maker.emit, grouped=groups)
-        stages[read.stage] = msgspec.structs.replace(maker, emit=emit)
+        emit = msgspec.structs.replace(producer.emit, grouped=groups)
+        stages[read.stage] = msgspec.structs.replace(producer, emit=emit)
         stages[index] = msgspec.structs.replace(stage, sources=(Source(Shuffled(read.stage)),))
     return limit_groups(msgspec.structs.replace(graph, stages=tuple(stages)))
 

@@ -1,11 +1,11 @@
 """Runs an aggregation without a shuffle, if its rows come from files that are partitioned by its key.
 
-Each task takes whole partitions, and finishes their groups. That is given up if the partitions are too unequal to keep
-all workers busy, or if the groups of one do not fit the memory.
+Each task takes whole partitions, and finishes their groups. The driver abandons that if the partitions are too unequal
+to keep all workers busy, or if the groups of one do not fit the memory.
 
-The shuffle is better then, because map tasks combine a frequent key in parallel, and can spill. Groups whose order
-shows take it, too, since part files are partitioned by another hash, and sorted. A partition has ranges of 4,096 ints,
-so that dense keys stay dense and are found in an array, while a million of them fill all partitions.
+The shuffle is better then, because map tasks combine a frequent key in parallel, and can spill. It is also used if the
+order of the groups is visible, since part files are partitioned by another hash, and sorted. A partition has ranges of
+4,096 ints, so that dense keys stay dense and are found in an array, while a million of them fill all partitions.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from mrcore.runtime.stages.stage_steps import StageSteps
 
 FILES_MAX = 256  # a task has all of them open
-SKEW_MAX = 1.5  # the largest task, in equal shares of the slots
+SKEW_MAX = 1.5  # how many times an equal share of the rows the largest task may have
 
 
 def run_in_place(steps: StageSteps, index: int, rows: Pipeline, reduce: TaskSpec) -> list[TaskResult] | None:
@@ -48,7 +48,7 @@ def run_in_place(steps: StageSteps, index: int, rows: Pipeline, reduce: TaskSpec
     if not by or not _scanned_columns(rows.scan, grouping.by).issuperset(by) or len(parts) > FILES_MAX:
         return None
     sizes = [sum(counts) for counts in zip(*[part.sizes for part in parts], strict=True)]
-    if (bounds := _divide(sizes, steps.sizing.slots)) is None:
+    if (bounds := _balanced_bounds(sizes, steps.sizing.slots)) is None:
         return None
     source = replace(rows.scan, spans=tuple([span for spans in rows.splits for span in spans]))
     specs = [
@@ -86,11 +86,11 @@ def _scanned_columns(source: RowSource, names: Sequence[str]) -> set[str]:
     return {scanned.get(name, "") for name in names}
 
 
-def _divide(sizes: Sequence[int], slots: int) -> list[int] | None:
-    """Returns the partitions at which tasks with about equally many rows begin, and the end; None if there are none."""
-    before = [0, *itertools.accumulate(sizes)]
-    share = before[-1] / slots
-    middles = [(start + stop) / 2 for start, stop in itertools.pairwise(before)]
+def _balanced_bounds(sizes: Sequence[int], slots: int) -> list[int] | None:
+    """Returns the bounds of partition ranges with about equally many rows; None if they are empty or too skewed."""
+    rows_before = [0, *itertools.accumulate(sizes)]
+    share = rows_before[-1] / slots
+    middles = [(start + stop) / 2 for start, stop in itertools.pairwise(rows_before)]
     bounds = sorted({0, *[bisect.bisect(middles, share * task) for task in range(1, slots)], len(sizes)})
-    largest = max([before[stop] - before[start] for start, stop in itertools.pairwise(bounds)], default=0)
+    largest = max([rows_before[stop] - rows_before[start] for start, stop in itertools.pairwise(bounds)], default=0)
     return bounds if 0 < largest <= SKEW_MAX * share else None

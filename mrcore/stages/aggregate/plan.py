@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from mrcore.plan.physical.sizing import Sizing
     from mrcore.plan.physical.stages import Source, Stage, StageGraph
 
-SUMS_SPEEDUP = 3  # an aggregate without keys looks nothing up, so it takes this many bytes in the time of one
+SUMS_SPEEDUP = 3  # an aggregate without keys looks nothing up, so it counts as this many times faster
 
 
 class HashAggregate(StageKind, frozen=True):
@@ -39,7 +39,7 @@ class HashAggregate(StageKind, frozen=True):
 
     @property
     def results(self) -> tuple[Column, ...]:
-        """The columns that come out."""
+        """The columns of the stage's output."""
         return columns_after(self.grouping.results, self.projections)
 
     @property
@@ -58,7 +58,7 @@ class HashAggregate(StageKind, frozen=True):
         )
 
     def work_bytes(self, stage: Stage, source: Source, splits: Splits) -> int:
-        """Only groups are written, so the scan is most of the work."""
+        """Counts the scan as most of the work, because only groups are written."""
         has_series = any(aggregate.needs_series for aggregate in self.grouping.aggregates)
         speedup = 1 if self.grouping.by or has_series else SUMS_SPEEDUP
         return native_work_bytes(splits, splits.size, margin=1, speedup=speedup)
@@ -78,11 +78,11 @@ class HashAggregate(StageKind, frozen=True):
 
     def least_memory(self, graph: StageGraph, index: int, splits: Splits, sizing: Sizing) -> int:
         stage = graph.stages[index]
-        least = max(grouper_least(kept_apart(stage, sizing.partitions[index])), MERGE_LEAST)
+        least_bytes = max(grouper_least(kept_apart(stage, sizing.partitions[index])), MERGE_LEAST)
         if stage.lines is not None and stage.lines.grouped is not None:  # it finds sessions for the next stage
             (reader,) = graph.readers[index]
-            least = max(least, session_merge_least(sizing.partitions[reader]))
-        return least
+            least_bytes = max(least_bytes, session_merge_least(sizing.partitions[reader]))
+        return least_bytes
 
     def disk_use(self, stage: Stage, splits: Splits) -> DiskUse:
         record_bytes = 2 * splits.size  # a short number takes less space in a row than its sum in a state

@@ -31,18 +31,18 @@ RECORD_BYTES = 32  # approximate size of a session in the buffer
 def run_session_merge(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     """Runs a reduce task that finds sessions; see :func:`mrcore.engine.task.run_task`."""
     env.drop()
-    groups, find = spec.operators
-    assert isinstance(groups, GroupRows) and isinstance(find, FindSessions)
+    groups, find_sessions = spec.operators
+    assert isinstance(groups, GroupRows) and isinstance(find_sessions, FindSessions)
     if isinstance(spec.target, NumberOnly):  # the map tasks run again, because they were wrong about quotes
         return TaskResult(spec.task, env.output, 0, 0, 0, 0, doubt="quotes")
     layout = layout_of(groups.grouping)
-    share = spec.memory // SESSION_SHARES
+    share_bytes = spec.memory // SESSION_SHARES
     states = States(layout.states)
     by_count = len(groups.grouping.by) - len(PIECE_KEY)
-    writer = SessionWriter(by_count, states, find.gap, share, apart=bool(layout.series))
-    with open_merge(spec, env, share, "states", states) as merged:
-        merge = merged.final("records", None)
-        sessions = _SortedSessions(spec, env, writer, share)
+    writer = SessionWriter(by_count, states, find_sessions.gap, share_bytes, apart=bool(layout.series))
+    with open_merge(spec, env, share_bytes, "states", states) as merging:
+        merge = merging.final("records", None)
+        sessions = _SortedSessions(spec, env, writer, share_bytes)
         with sessions.run as run:
             try:
                 for block in merge:
@@ -52,20 +52,20 @@ def run_session_merge(spec: TaskSpec, env: TaskEnv) -> TaskResult:
             except MemoryError as error:
                 raise BudgetError(f"{error}: raise --memory, or lower -j") from error
             sessions.write()
-    late = (("rows_late", writer.late),) if writer.late else ()
+    counters = (("rows_late", writer.late),) if writer.late else ()
     return TaskResult(
         spec.task,
         env.output,
-        merged.bytes_in,
+        merging.bytes_in,
         run.size,
         merge.records_in,
         run.records,
         run.check,
         spills=sessions.spills,
-        passes=merged.passes,
-        merged_bytes=merged.merged_bytes,
-        memory=merged.memory_peak + writer.memory_bytes + sessions.memory_peak,
-        counters=late,
+        passes=merging.passes,
+        merged_bytes=merging.merged_bytes,
+        memory=merging.memory_peak + writer.memory_bytes + sessions.memory_peak,
+        counters=counters,
         samples=run.samples,
     )
 
@@ -94,7 +94,7 @@ class _SortedSessions:
         self._buffer = SortBuffer(self._buffer_bytes, target.partitions, splitters, kind="values")
 
     def take(self, add: Callable[[SortBuffer], bool]) -> None:
-        """Calls a function that adds sessions, as often as the buffer becomes full."""
+        """Calls a function that adds sessions to the buffer. Whenever that is full, spills it and calls again."""
         while not add(self._buffer):
             self.spills += 1
             self._buffer.choose_largest()
@@ -105,7 +105,7 @@ class _SortedSessions:
             self._has_ranges = True
 
     def write(self) -> None:
-        """Writes what the buffer holds."""
+        """Writes the buffer as sorted runs, and empties it."""
         buffer = self._buffer
         self.memory_peak = max(self.memory_peak, buffer.memory_bytes)
         while buffer.begin_run():

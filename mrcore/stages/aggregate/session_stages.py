@@ -1,7 +1,7 @@
-"""Gives a stage that groups rows by their sessions another one before it, which finds these sessions.
+"""Inserts a stage that finds sessions before each stage that groups rows by their sessions.
 
-Its map tasks group rows into pieces of sessions, in any order, and its reduce tasks make groups of sessions of them.
-The stage itself merges these groups by the ends of the sessions. See ``csrc/streaming/mr_sessions.h``.
+The new stage's map tasks group rows into pieces of sessions, in any order, and its reduce tasks merge the pieces into
+sessions. The original stage merges these by the ends of the sessions. See ``csrc/streaming/mr_sessions.h``.
 """
 
 from __future__ import annotations
@@ -26,15 +26,16 @@ def find_sessions(graph: StageGraph) -> StageGraph:
     if not any(map(_has_sessions, graph.stages)):
         return graph
     stages: list[Stage] = []
-    moved: list[int] = []  # new index of each stage
+    new_indexes: list[int] = []  # by the old index of each stage
     for stage in graph.stages:
-        stage = msgspec.structs.replace(stage, sources=tuple([source.renumbered(moved) for source in stage.sources]))
+        sources = tuple([source.renumbered(new_indexes) for source in stage.sources])
+        stage = msgspec.structs.replace(stage, sources=sources)
         if _has_sessions(stage):
-            stages.append(_finding(stage))
+            stages.append(_session_stage(stage))
             stage = msgspec.structs.replace(stage, sources=(Source(Shuffled(len(stages) - 1)),))
-        moved.append(len(stages))
+        new_indexes.append(len(stages))
         stages.append(stage)
-    return msgspec.structs.replace(graph, stages=tuple(stages), ends=tuple([moved[end] for end in graph.ends]))
+    return msgspec.structs.replace(graph, stages=tuple(stages), ends=tuple([new_indexes[end] for end in graph.ends]))
 
 
 def _has_sessions(stage: Stage) -> bool:
@@ -42,7 +43,7 @@ def _has_sessions(stage: Stage) -> bool:
     return bool(operators) and isinstance(operators[-1], Sessions)
 
 
-def _finding(stage: Stage) -> Stage:
+def _session_stage(stage: Stage) -> Stage:
     """Returns the stage that finds the sessions by which this one groups rows."""
     (source,) = stage.sources
     *before, sessions = source.leading_steps

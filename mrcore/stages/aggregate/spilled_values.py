@@ -41,8 +41,8 @@ class SpilledValues:
             self._writer = RunWriter(self._path, 1, kind="values", sync=False, disk=self._disk, compress=False)
             self._writing.enter_context(self._writer).begin()
             self._reading.callback(self._remove)
-        for at in range(0, len(piece), BLOCK_BYTES):
-            self._writer.block(piece[at : at + BLOCK_BYTES])
+        for start in range(0, len(piece), BLOCK_BYTES):
+            self._writer.block(piece[start : start + BLOCK_BYTES])
         self._progress(0)
 
     def read(self, piece: memoryview, is_first: bool) -> None:
@@ -53,8 +53,8 @@ class SpilledValues:
             self._reader = self._reading.enter_context(RunReader(self._path))
         if is_first:
             self._blocks = self._reader.blocks(self._reader.segment(0))
-        for at in range(0, len(piece), BLOCK_BYTES):
-            piece[at : at + BLOCK_BYTES] = next(self._blocks)
+        for start in range(0, len(piece), BLOCK_BYTES):
+            piece[start : start + BLOCK_BYTES] = next(self._blocks)
         self._progress(0)
 
     def close(self) -> None:

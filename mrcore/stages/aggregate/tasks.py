@@ -57,7 +57,7 @@ if TYPE_CHECKING:
 
 LIST_SHARE = 10  # the lists of a row may take a tenth of the memory
 SELECTION_SHARE = 2  # the values of a group whose quantiles are selected may take half of it
-_VALUES = b".merge-999999998"  # the name of the file for more values, behind that of the attempt
+_VALUES_SUFFIX = b".merge-999999998"  # appended to the attempt's output path to name the file of spilled values
 
 
 def run(spec: TaskSpec, env: TaskEnv) -> TaskResult:
@@ -84,14 +84,14 @@ def run_group_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     memory -= held_by_unpacking(source, spec.memory)
     tables = tables_of(source.steps, source.sides, memory, env)
     memory -= sum(table.memory_bytes for table in tables)
-    ids = memory_of_ids(source.steps, memory)
-    memory -= ids
+    id_bytes = memory_of_ids(source.steps, memory)
+    memory -= id_bytes
     windows = overlap_of(source.steps, operator.grouping)
     grouper = take_grouper(env, GroupScheme(operator.grouping, partitions, target.splitters, memory, windows))
     reader = reader_of(source, spec.memory, env.progress, env.left_out, env.folder)
     pipeline = pipeline_of(source.columns, source.steps, source.sides, tables, env, together=windows != (0, 0))
     pipeline.begin_task(spec.task)
-    pipeline.hold_ids(ids, os.path.dirname(env.output))
+    pipeline.hold_ids(id_bytes, os.path.dirname(env.output))
     if isinstance(source.form, Parquet):  # the search for failing rows takes all steps again
         used = columns_used(operator.grouping.by, operator.grouping.aggregates)
         pipeline.push_down(reader, None if source.skips else used)
@@ -100,7 +100,7 @@ def run_group_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
         cast("ParquetReader", reader).count_from_footers()
     doubt = ""
     bytes_in = 0
-    sound = SoundRows(source, env.left_out)
+    sound_rows = SoundRows(source, env.left_out)
     with open_runs(spec, env, grouper.scheme) as run:
         grouper.begin(run, spec.task)
         try:
@@ -109,9 +109,9 @@ def run_group_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
                 pipeline.begin(span.path, continues=span.continues)
                 with plain(span, source, env) as text:
                     bytes_in += text.stop - text.start
-                    for columns in sound.of(reader, text, span.path):
-                        for made in pipeline.run(columns) if source.steps else (columns,):
-                            grouper.add(made)
+                    for columns in sound_rows.of(reader, text, span.path):
+                        for batch in pipeline.run(columns) if source.steps else (columns,):
+                            grouper.add(batch)
         except Doubt:
             doubt = "row"
         except OverflowError as error:
@@ -126,12 +126,12 @@ def run_group_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
         env.output,
         bytes_in,
         run.size,
-        reader.rows - sound.skipped,
+        reader.rows - sound_rows.skipped,
         run.records,
         run.check,
         spills=grouper.spills,
         memory=grouper.memory_peak,
-        skipped=reader.skipped + sound.skipped,
+        skipped=reader.skipped + sound_rows.skipped,
         row_ranges=tuple(reader.ranges),
         doubt=doubt,
         pruned=reader.pruned,
@@ -143,7 +143,7 @@ def run_group_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
 
 
 def take_grouper(env: TaskEnv, scheme: GroupScheme) -> GroupDistributor | Grouper:
-    """Returns what groups the rows of a task, to be given back to ``env``."""
+    """Returns the grouper for a task's rows. The caller gives it back to ``env`` afterwards."""
     if is_distributed(scheme.grouping, scheme.windows):
         return env.take(GroupDistributor, scheme)
     return env.take(Grouper, scheme)
@@ -183,18 +183,18 @@ def run_group_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
         memory //= 2
     top_bytes = 0 if operator.first is None else top_filter_bytes(memory - MERGE_LEAST)
     memory -= top_bytes
-    keys = [grouping.columns[grouping.index_of(name)].type for name in grouping.by]
+    key_types = [grouping.columns[grouping.index_of(name)].type for name in grouping.by]
     kind = kind_of_runs(spec, env) or "states"
     with contextlib.ExitStack() as stack:
         selection = None
         if layout.selected and kind == "buckets":
             from mrcore.stages.aggregate.spilled_values import SpilledValues
 
-            spilled = SpilledValues(env.output + _VALUES, env.disk, env.progress)
+            spilled = SpilledValues(env.output + _VALUES_SUFFIX, env.disk, env.progress)
             selection = Selection(memory // SELECTION_SHARE, stack.enter_context(contextlib.closing(spilled)))
             memory = max(MERGE_LEAST, memory - memory // SELECTION_SHARE)
         reader = GroupReader(
-            keys,
+            key_types,
             states,
             layout.results,
             apart=bool(layout.series),
@@ -235,7 +235,7 @@ def run_group_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
 def _sorted_groups(
     merging: Merging, states: States, *, folded: bool
 ) -> tuple[Merge | BucketReader, Iterable[memoryview]]:
-    """Returns what reads the runs, and blocks with a record for each key; ``folded``: with its states added up."""
+    """Returns the reader of the runs, and blocks with a record for each key. ``folded`` merges each key's states."""
     if merging.kind == "states":
         merge = merging.final("records", None)
         return merge, merge
@@ -248,7 +248,7 @@ def _sorted_groups(
 def write_groups(
     part: Part, batches: Iterable[Columns], grouping: Grouping, list_max: int, projections: tuple[Select, ...] = ()
 ) -> int:
-    """Writes all rows, and returns how many they are: the merge counts the records of series, too."""
+    """Writes all rows and returns their number, which the merge cannot tell: it also counts the records of series."""
     form = "tsv" if part.target.form == "typed lines" else part.target.form
     part.line_format = (form, [column.name for column in columns_after(grouping.results, projections)])
     if not grouping.by:
@@ -261,11 +261,11 @@ def write_groups(
             part.add(columns)
             rows += columns.rows
     except OverflowError as error:
-        raise _too_large(grouping, error.args[0]) from error
+        raise _overflow_error(grouping, error.args[0]) from error
     except MemoryError as error:
         if not error.args or not isinstance(error.args[0], int):
             raise
-        raise _too_long(grouping, error.args[0], list_max) from error
+        raise _list_size_error(grouping, error.args[0], list_max) from error
     return rows
 
 
@@ -276,7 +276,7 @@ def _rows_of(merge: Iterable[memoryview], reader: GroupReader, progress: Callabl
     yield from reader.finish()
 
 
-def _too_large(grouping: Grouping, result: int) -> MrcoreError:
+def _overflow_error(grouping: Grouping, result: int) -> MrcoreError:
     column = grouping.aggregates[result - len(grouping.by)]
     return MrcoreError(
         f"a sum overflowed int64: {column.name}: read its column as floats, with --type {column.column}=float, "
@@ -284,9 +284,9 @@ def _too_large(grouping: Grouping, result: int) -> MrcoreError:
     )
 
 
-def _too_long(grouping: Grouping, result: int, most: int) -> BudgetError:
+def _list_size_error(grouping: Grouping, result: int, bytes_max: int) -> BudgetError:
     return BudgetError(
-        f"lists and strings exceed {most:,} bytes in one row: {grouping.results[result].name}: a task needs "
+        f"lists and strings exceed {bytes_max:,} bytes in one row: {grouping.results[result].name}: a task needs "
         f"{LIST_SHARE} times as much memory: raise --memory, or lower -j"
     )
 
@@ -306,21 +306,25 @@ def run_partition_groups(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     from mrcore.storage.intermediate.column_file import ColumnFile
 
     source = spec.source
-    (wanted, operator) = spec.operators
+    partition_range, operator = spec.operators
     target = spec.target
-    assert isinstance(source, RowSource) and isinstance(wanted, GroupPartitions) and isinstance(operator, GroupRows)
+    assert (
+        isinstance(source, RowSource)
+        and isinstance(partition_range, GroupPartitions)
+        and isinstance(operator, GroupRows)
+    )
     assert isinstance(target, PartWrite) and target.columns is not None
     env.free_kept()
     grouping = operator.grouping
     layout = layout_of(operator.grouping)
     memory = spec.memory - held_by_reader(source.form, source.spans, spec.memory)
     tables = tables_of(source.steps, source.sides, memory, env)
-    held = sum(table.memory_bytes for table in tables)
+    lookup_bytes = sum(table.memory_bytes for table in tables)
     pipeline = pipeline_of(source.columns, source.steps, source.sides, tables, env)
     by = [grouping.index_of(name) for name in grouping.by]
     states = States(layout.states)
-    table = GroupTable(by, states, memory - held, partials=True)
-    reader = GroupReader([grouping.columns[at].type for at in by], states, layout.results)
+    table = GroupTable(by, states, memory - lookup_bytes, partials=True)
+    reader = GroupReader([grouping.columns[position].type for position in by], states, layout.results)
     names = [column.name for column in source.columns]
     batch = Columns([column.type for column in source.columns])
     rows_in = 0
@@ -328,13 +332,13 @@ def run_partition_groups(spec: TaskSpec, env: TaskEnv) -> TaskResult:
 
     def groups(files: list[ColumnFile]) -> Iterator[Columns]:
         nonlocal rows_in, table_bytes
-        for partition in range(wanted.start, wanted.stop):
+        for partition in range(partition_range.start, partition_range.stop):
             try:
                 for file in files:
                     for rows in file.read_partition(partition):
                         rows_in += rows
-                        for made in pipeline.run(batch):
-                            if table.add(made) < made.rows:
+                        for processed in pipeline.run(batch):
+                            if table.add(processed) < processed.rows:
                                 raise _TableFull
                     env.progress(0)
             except OverflowError as error:
@@ -360,7 +364,7 @@ def run_partition_groups(spec: TaskSpec, env: TaskEnv) -> TaskResult:
         rows_in,
         part.rows,
         part.check,
-        memory=held + table_bytes,
+        memory=lookup_bytes + table_bytes,
         payload=part.payload,
         raw_bytes=part.raw_bytes,
     )

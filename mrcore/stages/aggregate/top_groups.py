@@ -1,4 +1,4 @@
-"""Lets the reduce tasks of an aggregation drop the groups that the sort and limit behind it would not take.
+"""Lets the reduce tasks of an aggregation drop the groups that the sort and limit after it would not take.
 
 The sort stays, and gets few rows. See :mod:`mrcore.stages.aggregate.first_groups`.
 """

@@ -30,7 +30,7 @@ class BlockWriter:
     """Collects the encoded batches of each partition, and writes them as a segment whenever they fill a block.
 
     Args:
-        memory: bytes that all partitions together may hold, about.
+        memory: the approximate bytes that all partitions together may hold.
 
     Attributes:
         sizes: the rows of each partition.
@@ -40,25 +40,25 @@ class BlockWriter:
         self._run = run
         self._block_bytes = min(BLOCK_BYTES_MAX, max(BLOCK_BYTES_MIN, memory // run.partitions))
         self._blocks: dict[int, list[bytes]] = {}
-        self._held = [0] * run.partitions
+        self._held_bytes = [0] * run.partitions
         self.sizes = [0] * run.partitions
 
     def add(self, partition: int, rows: int, batch: memoryview) -> None:
         """Appends a batch; it is the ``take`` of a :class:`mrcore.kernels.formats.chunks.BatchEncoder`."""
         self._blocks.setdefault(partition, []).append(HEADER.pack(rows, len(batch)) + batch)
-        self._held[partition] += len(batch)
+        self._held_bytes[partition] += len(batch)
         self.sizes[partition] += rows
-        if self._held[partition] >= self._block_bytes:
+        if self._held_bytes[partition] >= self._block_bytes:
             self._write(partition)
 
     def flush(self) -> None:
-        """Writes all batches that it holds."""
+        """Writes the batches of all partitions, whether or not they fill a block."""
         for partition in sorted(self._blocks):
             self._write(partition)
 
     def _write(self, partition: int) -> None:
         batches = self._blocks.pop(partition)
-        self._held[partition] = 0
+        self._held_bytes[partition] = 0
         self._run.segment(partition, [b"".join(batches)], batches.__len__)
 
 

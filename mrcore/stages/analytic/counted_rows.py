@@ -25,11 +25,11 @@ if TYPE_CHECKING:
     from mrcore.runtime.stages.stage_steps import StageSteps
 
 VALUE_BYTES = 8  # as in LeftPart.raw_bytes
-FILES_MAX = 1000  # of Parquet, whose footers the driver reads one after the other
+FILES_MAX = 1000  # the most Parquet files to count by their footers, which the driver reads one after the other
 
 
 class CountedRows(NamedTuple):
-    """The rows of some column files, or of some files of Parquet.
+    """The rows of a list of column files or of Parquet files.
 
     Attributes:
         files: the span of each whole file, and its number of rows.
@@ -43,34 +43,34 @@ class CountedRows(NamedTuple):
 
     @property
     def rows(self) -> int:
-        """Their number."""
+        """The number of rows in all files."""
         return sum(rows for _, rows in self.files)
 
     def bytes_of(self, names: Collection[str]) -> int:
-        """Returns about the most bytes that some columns have. Only the text of all columns together is known."""
+        """Returns an estimated upper bound for the bytes of the named columns. Text is only known as a total."""
         has_text = any(_is_text(column) for column in self.columns if column.name in names)
         text_bytes = self.raw_bytes - VALUE_BYTES * self.rows * len(self.columns) if has_text else 0
         return VALUE_BYTES * self.rows * len(names) + max(0, text_bytes)
 
     def ranges(self, count: int) -> list[tuple[Span, ...]]:
-        """Returns the spans of so many ranges with equally many rows. Each says how many rows are before its file."""
+        """Returns the spans of ``count`` ranges with equally many rows. Each span has the rows before its file."""
         total = self.rows
         bounds = [total * number // count for number in range(count + 1)]
         ranges: list[list[Span]] = [[] for _ in range(count)]
         number = 0
-        first = 0
+        rows_before = 0
         for file, rows in self.files:
             start = 0
             while start < rows:
-                while bounds[number + 1] <= first + start:
+                while bounds[number + 1] <= rows_before + start:
                     number += 1
-                stop = min(bounds[number + 1] - first, rows)
-                span = replace(file, rows=first, row_range=(start, stop))
+                stop = min(bounds[number + 1] - rows_before, rows)
+                span = replace(file, rows=rows_before, row_range=(start, stop))
                 if isinstance(self.form, Parquet):  # whose bytes are only the measure of progress here
                     span = replace(span, start=file.size * start // rows, stop=file.size * stop // rows)
                 ranges[number].append(span)
                 start = stop
-            first += rows
+            rows_before += rows
         return [tuple(spans) for spans in ranges]
 
 
@@ -88,7 +88,9 @@ def count_rows(steps: StageSteps, index: int, number: int) -> CountedRows:
     if rows is not None:
         steps.counters.add_own({"bytes_in": splits.size, "records_in": rows.rows})
         return rows
-    return _in_column_files(_copy(steps, index, row_sources(steps, index, number), read.columns), read.columns)
+    return _in_column_files(
+        _copy_to_column_files(steps, index, row_sources(steps, index, number), read.columns), read.columns
+    )
 
 
 def _in_column_files(parts: Sequence[LeftPart], columns: tuple[Column, ...]) -> CountedRows:
@@ -97,7 +99,10 @@ def _in_column_files(parts: Sequence[LeftPart], columns: tuple[Column, ...]) -> 
 
 
 def _in_parquet(splits: Splits, read: Rows) -> CountedRows | None:
-    """Returns None if the files are many or far away, if ranges of them are slow to read, or if a task must fail."""
+    """Returns the rows of Parquet files, counted by their footers.
+
+    Returns None if the files are many or remote, if ranges of them are slow to read, or if a task must report an error.
+    """
     from mrcore.engine.scan.parquet_splits import leaves_under
     from mrcore.formats.parquet.parquet_footer import open_footer
     from mrcore.storage.filesystem.files import reading
@@ -127,7 +132,9 @@ def _in_parquet(splits: Splits, read: Rows) -> CountedRows | None:
     return CountedRows(files, read.form, read.columns, raw_bytes)
 
 
-def _copy(steps: StageSteps, index: int, sources: Sequence[RowSource], columns: tuple[Column, ...]) -> list[LeftPart]:
+def _copy_to_column_files(
+    steps: StageSteps, index: int, sources: Sequence[RowSource], columns: tuple[Column, ...]
+) -> list[LeftPart]:
     grant = steps.grant
     specs = [
         TaskSpec(task, source, (WriteRows(),), PartWrite(columns=columns), grant.memory, grant.survives)

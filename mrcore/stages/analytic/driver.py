@@ -40,17 +40,17 @@ if TYPE_CHECKING:
     from mrcore.runtime.stages.runner import StageRunner
 
 WORD_BYTES = 8
-WORK_WORDS = 5  # that a task holds for each row besides operands and results: its partition, and the arrays of a sort
-MEMORY_MIN = 4 * config.MIB  # that a task is assumed to have, which the smallest budget gives it
-TASK_ROWS_MIN = 1 << 20  # fewer take less time than another step does
+WORK_WORDS = 5  # words that a task holds for each row besides operands and results: its partition, and sort arrays
+MEMORY_MIN = 4 * config.MIB  # the memory that a task is assumed to have at least, as with the smallest budget
+TASK_ROWS_MIN = 1 << 20  # the least rows for another task; fewer take less time than another step does
 PROBE_ROWS_MIN = 1 << 18  # the same for a join that needs no further step
 RANGE_BYTES_MIN = 16 * config.MIB  # the same for the columns that are carried along
-SHUFFLE_SLOTS_MIN = 4  # with fewer, shuffling the operands costs more time than dividing their work saves
-CHUNK_BYTES = 18 << 10  # that a distributing task holds for each column and partition, with its share of a block
+SHUFFLE_SLOTS_MIN = 4  # with fewer slots, shuffling the operands costs more time than dividing their work saves
+CHUNK_BYTES = 18 << 10  # a distributing task's memory for each column and partition, with its share of a block
 
 
 class AnalyticTasks(StageTasks):
-    """See the module."""
+    """Chooses the phases of a stage by its number of rows, and runs each of them as a step of map tasks."""
 
     last_phase = "map"
 
@@ -88,27 +88,28 @@ class AnalyticTasks(StageTasks):
     # ---- choices
 
     def _count_partitions(self, memory: int) -> int:
-        """Returns among how many tasks the keys are divided."""
+        """Returns the number of tasks among which the keys are divided."""
         step = self._step
         if not step.partition_by:
             return 1
         if isinstance(step, Over):
-            held = self._left
+            held_rows = self._left
             names = step.operands
-            held_bytes = held.bytes_of(names) + WORD_BYTES * held.rows * (WORK_WORDS + len(step.functions))
+            held_bytes = held_rows.bytes_of(names) + WORD_BYTES * held_rows.rows * (WORK_WORDS + len(step.functions))
         else:
-            held = self._right
-            names = max(step.operands, tuple([column.name for column in held.columns]), key=len)
-            held_bytes = held.raw_bytes + WORD_BYTES * held.rows * WORK_WORDS
+            held_rows = self._right
+            names = max(step.operands, tuple([column.name for column in held_rows.columns]), key=len)
+            held_bytes = held_rows.raw_bytes + WORD_BYTES * held_rows.rows * WORK_WORDS
         slots = self.steps.sizing.slots
         count = -(-held_bytes // memory)
         if count > 1 or slots >= SHUFFLE_SLOTS_MIN:
-            count = max(count, min(slots, held.rows // TASK_ROWS_MIN))
+            count = max(count, min(slots, held_rows.rows // TASK_ROWS_MIN))
         if count > slots:  # so that the slots end together
             count += -count % slots
         return max(1, min(count, TASKS_MAX, memory // (CHUNK_BYTES * (len(names) + 1))))
 
     def _count_ranges(self, partitions: int, memory: int) -> int:
+        """Returns the number of ranges of left rows, each of which becomes one column file."""
         left = self._left
         count = fixed_ranges(self.graph, self.index)
         if count is not None:
@@ -123,8 +124,8 @@ class AnalyticTasks(StageTasks):
 
     def _is_broadcast(self) -> bool:
         """Whether each task can load all right rows of a join in less time than it takes to shuffle the results."""
-        most = max(PROBE_ROWS_MIN, self._left.rows // self.steps.sizing.slots)
-        return not isinstance(self._step, Over) and self._right.rows <= most
+        right_rows_max = max(PROBE_ROWS_MIN, self._left.rows // self.steps.sizing.slots)
+        return not isinstance(self._step, Over) and self._right.rows <= right_rows_max
 
     # ---- steps
 
@@ -135,7 +136,7 @@ class AnalyticTasks(StageTasks):
             sizes = tuple([sum(len(range(*span.row_range or (0, 0))) for span in spans) for spans in ranges])
             (right_spans,) = self._right.ranges(1)
             tasks = [(replace(evaluate, sizes=sizes), tuple(itertools.chain(*ranges)), right_spans)]
-            return _names(self._shuffle(tasks, len(ranges)))
+            return _file_names(self._shuffle(tasks, len(ranges)))
         distribute = AnalyticTask("distribute", self._encoded_step)
         tasks = [(distribute, spans, ()) for spans in ranges]
         if self._right.columns:
@@ -144,13 +145,13 @@ class AnalyticTasks(StageTasks):
         runs = self._shuffle(tasks, partitions)
         left_runs = runs[: len(ranges)]
         right_runs = runs[len(ranges) :]
-        evaluate = replace(evaluate, runs=_names(left_runs), right_runs=_names(right_runs))
+        evaluate = replace(evaluate, runs=_file_names(left_runs), right_runs=_file_names(right_runs))
         tasks = []
         for partition in range(partitions):
             sizes = tuple([run.sizes[partition] for run in left_runs])
             right_rows = sum(run.sizes[partition] for run in right_runs)
             tasks.append((replace(evaluate, sizes=sizes, right_rows=right_rows), (), ()))
-        return _names(self._shuffle(tasks, len(ranges)))
+        return _file_names(self._shuffle(tasks, len(ranges)))
 
     def _shuffle(
         self, tasks: Sequence[tuple[AnalyticTask, tuple[Span, ...], tuple[Span, ...]]], partitions: int
@@ -176,5 +177,5 @@ class AnalyticTasks(StageTasks):
         return results
 
 
-def _names(runs: Sequence[TaskResult]) -> tuple[bytes, ...]:
+def _file_names(runs: Sequence[TaskResult]) -> tuple[bytes, ...]:
     return tuple([os.path.basename(run.output) for run in runs])

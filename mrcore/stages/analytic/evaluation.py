@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from mrcore.kernels.analytic.arrays import Workspace
     from mrcore.kernels.values.columns import Columns
 
-LOCAL_BYTES_MIN = 256 << 20  # of an array that the page cache is expected to hold, whatever the task's memory is
+LOCAL_BYTES_MIN = 256 << 20  # the page cache is expected to hold an array of this size, whatever the task's memory is
 WORD_BYTES = 8
 
 
@@ -87,14 +87,16 @@ def _compute(function: WindowFunction, partitions: Partitions, order: RowOrder, 
 def build_join(
     join: SingleJoin, right: Batches, left_columns: Sequence[Column], carried: Sequence[str], workspace: Workspace
 ) -> AsofJoin:
-    """Returns what makes, of each batch of left rows, their columns ``carried`` and those of their partners."""
+    """Returns a join that turns each batch of left rows into their ``carried`` columns and their partners' columns."""
     asof = join.asof
-    taken = [old for _, old in join.taken]
-    partitions, arrays = _load(right, join.right_by, taken if asof is None else [*taken, asof.right_on], workspace)
+    right_names = [old for _, old in join.taken]
+    partitions, arrays = _load(
+        right, join.right_by, right_names if asof is None else [*right_names, asof.right_on], workspace
+    )
     names = [column.name for column in left_columns]
     types = [column.type for column in left_columns]
     keys = PartitionKeys(workspace, types, [names.index(name) for name in join.partition_by])
-    reader = ArrayReader([arrays[name] for name in taken], types, [names.index(name) for name in carried])
+    reader = ArrayReader([arrays[name] for name in right_names], types, [names.index(name) for name in carried])
     if asof is None:
         return AsofJoin(RowOrder(partitions, (), _local_rows(workspace)), keys, reader)
     times = arrays[asof.right_on]
@@ -111,13 +113,13 @@ def build_join(
 
 
 def _load(
-    source: Batches, partition_by: Sequence[str], wanted: Iterable[str], workspace: Workspace
+    source: Batches, partition_by: Sequence[str], array_names: Iterable[str], workspace: Workspace
 ) -> tuple[Partitions, dict[str, Array]]:
-    """Returns the partitions of some rows, and an array for each wanted column."""
+    """Returns the partitions of the source's rows, and an array for each column in ``array_names``."""
     names = [column.name for column in source.columns]
     types = [column.type for column in source.columns]
     partitions = Partitions(PartitionKeys(workspace, types, [names.index(name) for name in partition_by]), source.rows)
-    arrays = {name: Array(workspace, types[names.index(name)], source.rows) for name in dict.fromkeys(wanted)}
+    arrays = {name: Array(workspace, types[names.index(name)], source.rows) for name in dict.fromkeys(array_names)}
     targets = [(array, names.index(name)) for name, array in arrays.items()]
     for batch in source.batches:
         partitions.add(batch)

@@ -38,8 +38,8 @@ class Analytic(StageKind, frozen=True):
 
 
 def fixed_ranges(graph: StageGraph, index: int) -> int | None:
-    """Returns into how many files a stage has to divide its rows.
+    """Returns the number of files into which a stage has to divide its rows.
 
-    That is 0 if their size has to decide it, and None if no result can tell.
+    Returns 0 if the size of the rows has to decide it, and None if no result depends on it.
     """
     return (parts_of(graph.files_of(index)) or 0) if has_visible_parts(graph, index) else None

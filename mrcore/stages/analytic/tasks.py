@@ -48,7 +48,7 @@ if TYPE_CHECKING:
     from mrcore.formats.row_form import Column
     from mrcore.kernels.values.columns import Columns
 
-BUFFER_BYTES = 2 << 20  # of a task's memory, for the batches that it reads and writes
+BUFFER_BYTES = 2 << 20  # the memory that a task reserves for the batches that it reads and writes
 BLOCKS_SHARE = 4  # the blocks of a shuffle may take a quarter of the memory, beside the encoder's batches
 
 
@@ -85,7 +85,9 @@ class _Task:
             rows = self._right_rows()
             partition_by = step.right_by
         else:
-            rows = _numbered(self._scan(self._source.spans, self._operands()), _first_position(self._source.spans))
+            rows = _with_positions(
+                self._scan(self._source.spans, self._operands()), _first_position(self._source.spans)
+            )
             partition_by = step.partition_by
         names = [column.name for column in rows.columns]
         keys = PartitionKeys(self._workspace, _types(rows.columns), [names.index(name) for name in partition_by])
@@ -96,7 +98,7 @@ class _Task:
                 encoder.add_to(batch, keys.spread(batch, run.partitions))
             encoder.finish()
             blocks.flush()
-        return self._shuffled(run, blocks)
+        return self._shuffle_result(run, blocks)
 
     def evaluate(self) -> TaskResult:
         ranges = self._ranges()
@@ -114,7 +116,7 @@ class _Task:
                     encoder.add(batch)
                 encoder.finish()
                 blocks.flush()
-        return self._shuffled(run, blocks)
+        return self._shuffle_result(run, blocks)
 
     def attach(self) -> TaskResult:
         spec = self._spec
@@ -205,11 +207,11 @@ class _Task:
         ranges = []
         spans = iter(self._source.spans)
         for rows in work.sizes:  # no span crosses the end of a range
-            taken: list[Span] = []
+            range_spans: list[Span] = []
             while rows > 0:
-                taken.append(next(spans))
-                rows -= _count_rows(taken[-1:])
-            ranges.append(self._scan(taken, self._operands()))
+                range_spans.append(next(spans))
+                rows -= _count_rows(range_spans[-1:])
+            ranges.append(self._scan(range_spans, self._operands()))
         return ranges
 
     def _right_rows(self) -> Batches:
@@ -227,7 +229,7 @@ class _Task:
         return tuple([columns[name] for name in dict.fromkeys(names)])
 
     def _scan(self, spans: Sequence[Span], columns: tuple[Column, ...], *, is_last: bool = False) -> Batches:
-        """Returns some left rows. Only the last scan of a range counts as progress."""
+        """Returns the left rows of these spans. Only the last scan of a range counts as progress."""
         return self._read(RowSource(tuple(spans), self._source.form, columns), is_last=is_last)
 
     def _read(self, source: RowSource, *, is_last: bool = False) -> Batches:
@@ -264,7 +266,7 @@ class _Task:
             compress=target.compress,
         )
 
-    def _shuffled(self, run: RunWriter, blocks: BlockWriter) -> TaskResult:
+    def _shuffle_result(self, run: RunWriter, blocks: BlockWriter) -> TaskResult:
         rows = sum(blocks.sizes)
         return TaskResult(
             self._spec.task,
@@ -292,7 +294,7 @@ def _map_file(size: int, env: TaskEnv, cleanup: contextlib.ExitStack) -> mmap.mm
         return mmap.mmap(file.fileno(), size)
 
 
-def _numbered(source: Batches, first: int) -> Batches:
+def _with_positions(source: Batches, first: int) -> Batches:
     """Returns the rows with their positions in one more column."""
     numbers = RowNumbers(_types(source.columns), first)
     return Batches((*source.columns, ROW_NUMBER), source.rows, map(numbers.add, source.batches))

@@ -84,17 +84,17 @@ if TYPE_CHECKING:
     from mrcore.engine.spec import Code, Span, TaskResult
     from mrcore.runtime.stages.runner import StageRunner
 
-NODE_BYTES = 16  # of a document in union-find
+NODE_BYTES = 16  # the memory of a document in union-find
 TABLE_SHARE = 4  # union-find or an index may take a quarter of a task's memory
 TABLE_MAX = 16 * config.GIB  # the most bytes for either, however much memory there is
-PARTITION_BYTES = config.GIB  # of input for each partition of a shuffle
-PARTITIONS_MAX = 4096  # of a shuffle
+PARTITION_BYTES = config.GIB  # input bytes for each partition of a shuffle
+PARTITIONS_MAX = 4096  # the most partitions of a shuffle
 FEW_PARTITIONS = 4  # even a tiny input gets this many, if there are as many slots
-PARTITION_LEAST = 256 * config.KIB  # of input for each partition, if there are more than a few
+PARTITION_LEAST = 256 * config.KIB  # the least input for each partition, if there are more than a few
 RUN_LEAST = 8 * config.MIB  # the lower bound for the size of a sorted run
 RUNS_AIM = 16  # a small job sorts small runs, because fresh memory costs more than a merge
-FILES_MAX = 256  # that a task of a shuffle keeps open
-_NOTHING = ElementSource(())
+FILES_MAX = 256  # the most input files that a task of a shuffle keeps open
+_NO_SOURCE = ElementSource(())
 
 
 def _partitions_of(name: str, results: Results, partitions: range) -> list[list[Read]]:
@@ -133,9 +133,9 @@ class Passes(StageTasks):
         self._log: Results = ()  # the results of the last pass, whose outputs list the removals so far
         self._verdicts: dict[int, Callable[[int], list[Read]]] = {}  # by filter: gives the files of a task's verdicts
         self._tokenizer: list[Read] = []  # the file with its definition, if the job has one
-        self._counts: Results = ()  # of the tokenizer's pass, while later ones need the lengths of the documents
-        self._epochs: tuple[int, ...] = ()  # of a mix, as Arguments has them
-        self._scanned: list[TaskResult] = []  # of all passes
+        self._counts: Results = ()  # the tokenizer's results, while later passes need the lengths of the documents
+        self._epochs: tuple[int, ...] = ()  # the epochs of a mix, as Arguments has them
+        self._scanned: list[TaskResult] = []  # the results of all passes
         self._unread: list[bytes] = []  # outputs that only this stage reads
         self.report = Report(self.job)
         self._output: Output | IntermediateOutput
@@ -146,7 +146,7 @@ class Passes(StageTasks):
     def run_instead(self) -> int:
         """Runs all passes and shuffles, and returns the number of output files."""
         job = self.job
-        self._check()
+        self._check_before_start()
         for number, source in enumerate(self.stage.sources):
             if isinstance(source.read, Documents) and isinstance(source.read.form, TextLines):
                 note_text_files(source.read.paths, self.steps.sizing.splits[self.index, number].inputs)
@@ -163,8 +163,8 @@ class Passes(StageTasks):
             if isinstance(job.end, Stats):
                 self._measure(job.end)
                 return 0
-            self._end()
-            files = self._output.finish() if isinstance(self._output, Output) else self._leave(self._output)
+            self._write_output_and_reports()
+            files = self._output.finish() if isinstance(self._output, Output) else self._register_output(self._output)
         self.report.warn()
         self.steps.counters.add_own(self.report.counters())
         return files
@@ -187,7 +187,7 @@ class Passes(StageTasks):
                 hashes: Read = f"hashes {self._step}", files, WHOLE
                 self._verdicts[self._step] = lambda task: [hashes]
 
-    def _end(self) -> None:
+    def _write_output_and_reports(self) -> None:
         """Runs the passes that write the output and the reports."""
         job = self.job
         if job.tokenizer:
@@ -209,37 +209,39 @@ class Passes(StageTasks):
         if needs_pass:
             self._write()
 
-    def _check(self) -> None:
+    def _check_before_start(self) -> None:
         """Fails early if there is no input, an option is unsupported, or the disk space will not suffice."""
         job = self.job
         splits = self.corpus.splits
         options = self.steps.options
         if not splits.inputs and splits.places is None:
-            raise InputError(f"no input files: {self._paths(0)}: name the files of the corpus")
+            raise InputError(f"no input files: {self._show_paths(0)}: name the files of the corpus")
         if getattr(options.cluster, "verify_tasks", 0):
             raise UsageError("the tasks of corpus jobs cannot be verified: remove --verify-tasks")
         if self.steps.execution.is_resumed or options.cluster is not None or splits.places is not None:
             return
         # The size is an estimate, so only a fraction of it counts: a job that might fit must not be refused.
-        least = tmp_bytes(job, splits, job.steps[:1]) // (4 if self._compress else 2)
+        tmp_bytes_min = tmp_bytes(job, splits, job.steps[:1]) // (4 if self._compress else 2)
         # A shuffle alone needs little space if it can send references to lines instead of the lines.
         if not job.filters and self._can_read_again():
-            least = 0
-        if options.tmp_limit is not None and least > options.tmp_limit:
+            tmp_bytes_min = 0
+        if options.tmp_limit is not None and tmp_bytes_min > options.tmp_limit:
             sizes = map(config.show_size, (tmp_bytes(job, splits, job.steps), options.tmp_limit))
             raise BudgetError(
                 "intermediate files would take about {}, but the limit is {}: raise --tmp-limit".format(*sizes)
             )
         keeps_all = type(job.end) is Write and (job.mark or not job.filters) and job.end.compression is None
         keeps_all = keeps_all and not isinstance(job.shuffle, Mix)
-        output = sum(file.size or 0 for file in splits.inputs) if keeps_all and not options.uploads else 0
+        output_bytes = sum(file.size or 0 for file in splits.inputs) if keeps_all and not options.uploads else 0
         disk = os.statvfs(self._work.path)
-        if disk.f_blocks and least + output > (free := disk.f_bavail * disk.f_frsize):
-            needed = tmp_bytes(job, splits, job.steps) + output
-            what = f"the job needs about {config.show_size(needed)}, and {config.show_size(free)}"
-            raise DiskFullError(f"not enough space: {shown(self._work.path)}: {what} are free: write to another disk")
+        if disk.f_blocks and tmp_bytes_min + output_bytes > (free_bytes := disk.f_bavail * disk.f_frsize):
+            needed = tmp_bytes(job, splits, job.steps) + output_bytes
+            problem = f"the job needs about {config.show_size(needed)}, and {config.show_size(free_bytes)}"
+            raise DiskFullError(
+                f"not enough space: {shown(self._work.path)}: {problem} are free: write to another disk"
+            )
 
-    def _paths(self, source: int) -> str:
+    def _show_paths(self, source: int) -> str:
         files = self._sources[source]
         if not source and self.job.extracted and not self.job.extracts:  # the stage reads intermediate files
             return shown(files.names[0]) + (", ..." if len(files.names) > 1 else "")
@@ -249,7 +251,7 @@ class Passes(StageTasks):
         """Returns the name of a file that the driver writes for this stage."""
         return f"data-{name}-of-{self.index}" if self.index else f"data-{name}"
 
-    def _decided(self, name: str, number: int) -> int:
+    def _persist_decision(self, name: str, number: int) -> int:
         """Stores a number that decides which steps run, and returns it. A resumed run gets the first run's number."""
         path = self._work.file(self._file_name(name))
         if (data := read_sealed(path)) is None:
@@ -257,7 +259,7 @@ class Passes(StageTasks):
         return int(data)
 
     def _table_bytes(self) -> int:
-        return self._decided("table", min(TABLE_MAX, self.steps.grant.memory // TABLE_SHARE))
+        return self._persist_decision("table", min(TABLE_MAX, self.steps.grant.memory // TABLE_SHARE))
 
     def _can_read_again(self) -> bool:
         """Whether the input is a few plain files that stay in the page cache, so that any line is cheap to read."""
@@ -283,7 +285,7 @@ class Passes(StageTasks):
     def arguments(self, **more: Any) -> bytes:
         """Returns the encoded :class:`Arguments` for the present step, with further fields."""
         run_bytes = max(RUN_LEAST, self._input_bytes // RUNS_AIM)
-        # Models and lists of the user's reach the tasks in files, so here they become empty strings.
+        # The user's models and lists reach the tasks in files, so here they become empty strings.
         arguments = Arguments(self.job, self._step, run_bytes=run_bytes, **more)
         return msgspec.msgpack.encode(arguments, enc_hook=lambda _: "")
 
@@ -320,13 +322,15 @@ class Passes(StageTasks):
         is_synced = getattr(target, "is_result", False)
         return TaskSpec(task, source, (operator,), target, self.steps.grant.memory, is_synced)
 
-    def _run(self, specs: Sequence[TaskSpec], take: Callable[[TaskResult], None] | None = None, **how: Any) -> Results:
+    def _run(
+        self, specs: Sequence[TaskSpec], take: Callable[[TaskResult], None] | None = None, **step_options: Any
+    ) -> Results:
         if not specs:
             return []
         operator = specs[0].operator
         stays = not getattr(specs[0].target, "is_list", False)  # the driver reads lists of files; the rest is for tasks
         assert isinstance(operator, CorpusTask)
-        step = Step(operator.function, specs, stays=stays, **how)
+        step = Step(operator.function, specs, stays=stays, **step_options)
         results, _ = self.steps.run(self.index, step, take, phase=operator.function)
         if not step.is_interim:
             self._unread += [result.output for result in results]
@@ -344,7 +348,9 @@ class Passes(StageTasks):
     ) -> Results:
         """Runs a task for each list of inputs."""
         arguments = self.arguments(**more)  # shared by all tasks, because they may list every input file
-        specs = [self._spec(name, task, _NOTHING, some, target, arguments) for task, some in enumerate(reads)]
+        specs = [
+            self._spec(name, task, _NO_SOURCE, task_reads, target, arguments) for task, task_reads in enumerate(reads)
+        ]
         results = self._run(specs, take, is_interim=is_interim)
         self.steps.counters.add_reduces(results, native=True)
         return results
@@ -352,8 +358,11 @@ class Passes(StageTasks):
     def write_named(self, name: str, reads: Sequence[list[Read]], arguments_of: Callable[[int], bytes]) -> None:
         """Runs a task for each list of inputs, which writes output files under names of its own choice."""
         output = self._output
-        target = self._files(are_results=not output.is_single)
-        specs = [self._spec(name, task, _NOTHING, some, target, arguments_of(task)) for task, some in enumerate(reads)]
+        target = self._files_target(are_results=not output.is_single)
+        specs = [
+            self._spec(name, task, _NO_SOURCE, task_reads, target, arguments_of(task))
+            for task, task_reads in enumerate(reads)
+        ]
         results = self._run(specs, lambda result: output.take(result, are_pieces=False))
         self.steps.counters.add_reduces(results, native=True)
 
@@ -376,13 +385,13 @@ class Passes(StageTasks):
         """Runs a pass: one task for each split of a source.
 
         Args:
-            name: of the function that the tasks run.
+            name: the name of the function that the tasks run.
             target: what the tasks write; None for the output files.
             columns: each of these must occur in at least one document.
             reads: further inputs of every task.
             source: 0 for the corpus; later sources are reference documents, which are scanned only once.
             take: called with the result of each task.
-            code: the model of the user's that the tasks call.
+            code: the user's model that the tasks call.
             more: fields of :class:`Arguments`.
         """
         steps = self.steps
@@ -393,22 +402,24 @@ class Passes(StageTasks):
         shared_arguments = self.arguments(**more)
         for task, spans in enumerate(files.splits.tasks):
             rows = RowSource(spans, files.form_of(task), (), skips=steps.options.retries.skip_bad)
-            own = {} if source else self._own_arguments(name, task)
+            own_arguments = {} if source else self._own_arguments(name, task)
             if target is None:
-                own["outputs"] = tuple(map(self._form_of, self._outputs_of(task)))
-            arguments = self.arguments(**more, **own) if own else shared_arguments
-            written = target or self._files(are_results=not any(is_piece for _, is_piece in own["outputs"]))
-            earlier = [] if source else self._earlier(task)
-            specs.append(self._spec(name, task, rows, [*reads, *earlier], written, arguments, code))
+                own_arguments["outputs"] = tuple(map(self._form_of, self._outputs_of(task)))
+            arguments = self.arguments(**more, **own_arguments) if own_arguments else shared_arguments
+            task_target = target or self._files_target(
+                are_results=not any(is_piece for _, is_piece in own_arguments["outputs"])
+            )
+            earlier = [] if source else self._replay_inputs(task)
+            specs.append(self._spec(name, task, rows, [*reads, *earlier], task_target, arguments, code))
 
-        def took(result: TaskResult) -> None:
+        def take_result(result: TaskResult) -> None:
             if is_first:
                 self._spans += self._spans_of(source, result)
             if take is not None:
                 take(result)
 
         reads_input = is_first and files.splits.places is None
-        results = self._run(specs, took, reads_input=reads_input)
+        results = self._run(specs, take_result, reads_input=reads_input)
         if source or not is_first:
             steps.counters.add_reduces(results, native=False)
         else:
@@ -444,36 +455,36 @@ class Passes(StageTasks):
             if any(result.skipped for result in results):
                 self._refuse_all_skipped(source, results, option)
             if self.job.extracts == "warc" and any(result.bytes_in for result in results):
-                how = "name WET files, or WARC files with responses; WAT files have only metadata"
-                raise InputError(f"no record has a text or a web page: {self._paths(source)}: {how}")
+                remedy = "name WET files, or WARC files with responses; WAT files have only metadata"
+                raise InputError(f"no record has a text or a web page: {self._show_paths(source)}: {remedy}")
             if source:
-                raise InputError(f"no document has a text: {self._paths(source)}: check the path and {option}")
+                raise InputError(f"no document has a text: {self._show_paths(source)}: check the path and {option}")
             return
         for name in columns:
             if name and not any(name in result.types for result in results):
                 is_text = source and name in self.job.filters[self._step].against_field  # type: ignore[union-attr]
-                what = "--against-field (against_field=)" if is_text else "the name"
-                how = f"correct {what}; mrcore schema lists the columns"
+                subject = "--against-field (against_field=)" if is_text else "the name"
+                remedy = f"correct {subject}; mrcore schema lists the columns"
                 if self.job.extracted and not source:
                     added = [column for step in self.job.filters for column, _ in step.new_columns]
-                    how = f"correct {what}; the columns are {', '.join(added)}"
+                    remedy = f"correct {subject}; the columns are {', '.join(added)}"
                 if any(isinstance(step, Classify | Score) and not step.column for step in self.job.filters):
-                    how += "; --column (column=) adds that of a model"
-                raise InputError(f"no document has the column {name!r}: {self._paths(source)}: {how}")
+                    remedy += "; --column (column=) adds that of a model"
+                raise InputError(f"no document has the column {name!r}: {self._show_paths(source)}: {remedy}")
 
     def _refuse_all_skipped(self, source: int, results: Results, option: str) -> None:
         """Raises the error for input that has only malformed records, with their most common reason."""
         options = self.steps.options
         skipped = skipped_of(self.steps.counters.left_out, sum(result.skipped for result in results))
-        what = f"no document has a text, because all records were skipped ({skipped.total:,})"
+        problem = f"no document has a text, because all records were skipped ({skipped.total:,})"
         for reason, _ in collections.Counter([row["reason"] for row in skipped.rows]).most_common(1):
-            what += f", most often as {reason}"
-        how = "--skipped FILE (skipped=) lists them" if options.skipped is None else f"see {shown(options.skipped)}"
+            problem += f", most often as {reason}"
+        remedy = "--skipped FILE (skipped=) lists them" if options.skipped is None else f"see {shown(options.skipped)}"
         if not self.job.extracts:
-            how = f"check the path and {option}; {how}"
-        raise InputError(f"{what}: {self._paths(source)}: {how}") from AllSkipped(skipped)
+            remedy = f"check the path and {option}; {remedy}"
+        raise InputError(f"{problem}: {self._show_paths(source)}: {remedy}") from AllSkipped(skipped)
 
-    def _earlier(self, task: int) -> list[Read]:
+    def _replay_inputs(self, task: int) -> list[Read]:
         """Returns the inputs with which a task replays earlier filters: the last pass's log, and newer verdicts.
 
         Some filters run again in every pass, so their verdicts are always included.
@@ -502,15 +513,15 @@ class Passes(StageTasks):
         position = (self._first_task(source) + result.task) << POSITION_BITS
         spans = []
         for span, count in zip(self._outputs_of(result.task, source), result.sizes, strict=True):
-            before = self._rows.get((source, span.document), 0)
+            rows_before = self._rows.get((source, span.document), 0)
             name = self._sources[source].names[span.document]
-            head = json.dumps(name).encode() + (
-                b',"against":true' if source > 0 and isinstance(self.job.steps[self._step], Dedup) else b""
-            )
+            head = json.dumps(name).encode()
+            if source > 0 and isinstance(self.job.steps[self._step], Dedup):
+                head += b',"against":true'
             if count > 0:
-                spans.append((position, before, head))
-            self._rows[source, span.document] = before + count
-            position = position + count
+                spans.append((position, rows_before, head))
+            self._rows[source, span.document] = rows_before + count
+            position += count
         return spans
 
     def _scan_references(self, step: Dedup | Decontaminate, partitions: int, columns: Sequence[str] = ()) -> Results:
@@ -545,7 +556,7 @@ class Passes(StageTasks):
         self._verdicts[self._step] = lambda task: [read_of(name, [results[task]], OWN)]
 
     def _score(self, step: Score) -> None:
-        """Does the same for a model of the user's, and learns the types of its values."""
+        """Runs the pass of a user's model, registers its scores for later passes, and records their types."""
         from mrcore.corpus.scoring import with_members
 
         assert self.runner.plan_files is not None
@@ -560,16 +571,16 @@ class Passes(StageTasks):
 
     def _deduplicate(self, step: Dedup) -> None:
         """Finds exact or near duplicates, and registers the verdicts for later passes."""
-        others = self._scan_references(step, self._partitions, [step.within]) if step.against_field else []
-        own = self.scan("minhash" if step.near else "hash", self.runs(FIRST + self._partitions), step.columns)
-        keys = self.each_partition([*own, *others], FIRST)
+        reference_runs = self._scan_references(step, self._partitions, [step.within]) if step.against_field else []
+        corpus_runs = self.scan("minhash" if step.near else "hash", self.runs(FIRST + self._partitions), step.columns)
+        keys = self.each_partition([*corpus_runs, *reference_runs], FIRST)
         name = f"verdicts {self._step}"
         to_tasks = self.runs(self._tasks)
         self.share_places()
         if step.near:
-            labels = self._components(keys, sum(result.records_in for result in (*own, *others)))
+            labels = self._components(keys, sum(result.records_in for result in (*corpus_runs, *reference_runs)))
             # Join each document's root with its signature, shuffle by root, and compare within each component.
-            signed = [*enumerate(own), *enumerate(others, self._first_task(self._reference))]
+            signed = [*enumerate(corpus_runs), *enumerate(reference_runs, self._first_task(self._reference))]
             roots = _partitions_of("runs", labels, range(self._first_task(self._reference + 1)))
             reads = [[*roots[task], read_of("signatures", [result], OWN)] for task, result in signed]
             members = self.reduce("gather", reads, self.runs(self._partitions), is_interim=True)
@@ -578,7 +589,7 @@ class Passes(StageTasks):
             self.report.add_components(sum(counts), max(largest), is_checked=bool(step.least))
         else:
             verdicts = self.reduce("compare", keys, to_tasks)
-        repeats = [([read_of(f"repeats {self._step}", [result], OWN)] if step.rewrites else []) for result in own]
+        repeats = [[read_of(f"repeats {self._step}", [result], OWN)] if step.rewrites else [] for result in corpus_runs]
         removals = _partitions_of(name, verdicts, range(self._tasks))
         self._verdicts[self._step] = lambda task: [*removals[task], *repeats[task]]
 
@@ -590,12 +601,14 @@ class Passes(StageTasks):
         to_nodes = self.runs(self._partitions)
         to_tasks = self.runs(self._first_task(self._reference + 1))
         edges = self.reduce("link", bands, to_nodes, is_interim=True)
-        most = self._table_bytes() // NODE_BYTES
+        nodes_max = self._table_bytes() // NODE_BYTES
         # Union-find runs in one task. While the graph is too large for that, parallel rounds turn it into stars.
-        while (nodes := min(documents, sum(result.sizes[0] for result in edges))) > most:
-            small = self.reduce("small-star", self.each_partition(edges), to_nodes, is_interim=True)
-            edges = self.reduce("large-star", self.each_partition(small), to_nodes, is_interim=True)
-            if not any(result.sizes[1] for result in (*small, *edges)):  # no edge has moved: each component is a star
+        while (nodes := min(documents, sum(result.sizes[0] for result in edges))) > nodes_max:
+            small_stars = self.reduce("small-star", self.each_partition(edges), to_nodes, is_interim=True)
+            edges = self.reduce("large-star", self.each_partition(small_stars), to_nodes, is_interim=True)
+            if not any(
+                result.sizes[1] for result in (*small_stars, *edges)
+            ):  # no edge has moved: each component is a star
                 return self.reduce("label", self.each_partition(edges), to_tasks, is_interim=True)
         reads = [[read_of("runs", edges, WHOLE)]]
         return self.reduce("union-find", reads, to_tasks, is_interim=True, numbers=(nodes, self._partitions))
@@ -603,15 +616,18 @@ class Passes(StageTasks):
     def _decontaminate(self, step: Decontaminate) -> None:
         """Finds the documents that share an n-gram with an example, and registers the verdicts for later passes."""
         examples = self._scan_references(step, 1)
-        most = self._table_bytes()
+        index_bytes_max = self._table_bytes()
         name = f"verdicts {self._step}"
-        if not (size := sum(result.payload for result in examples)):
-            what = f"no example has {min(8, step.n)} words or more: {self._paths(self._reference)}"
-            raise InputError(f"{what}: name more fields with --against-field (against_field=), or lower -n")
+        if not (example_bytes := sum(result.payload for result in examples)):
+            problem = f"no example has {min(8, step.n)} words or more: {self._show_paths(self._reference)}"
+            raise InputError(f"{problem}: name more fields with --against-field (against_field=), or lower -n")
         # The examples are divided among indexes that fit in memory, and the corpus is searched once for each.
         passes = []
         for index in self.reduce(
-            "index", [[read_of("runs", examples, OWN)]] * -(-size // most), PartWrite(), numbers=(most,)
+            "index",
+            [[read_of("runs", examples, OWN)]] * -(-example_bytes // index_bytes_max),
+            PartWrite(),
+            numbers=(index_bytes_max,),
         ):
             reads: list[Read] = [("index", (os.path.basename(index.output),), WHOLE)]
             if step.ignore_common:
@@ -634,7 +650,7 @@ class Passes(StageTasks):
 
     # ---- ends
 
-    def _files(self, *, are_results: bool) -> PartWrite:
+    def _files_target(self, *, are_results: bool) -> PartWrite:
         """Returns the target of a task that writes records: a list of files, or one intermediate file with all."""
         return PartWrite() if self.delivery is None else PartWrite("files", are_results)
 
@@ -655,7 +671,7 @@ class Passes(StageTasks):
         with open_input(source.path) as fd:
             return open_table(fd, source.path, self.job.form)[1]
 
-    def _leave(self, output: IntermediateOutput) -> int:
+    def _register_output(self, output: IntermediateOutput) -> int:
         """Registers the output for later stages, deletes the tasks' other files, and returns the number of files."""
         files = output.finish(self._join_tables)
         self.steps.left.put(self.index, files)
@@ -669,7 +685,7 @@ class Passes(StageTasks):
         for number, pieces in tables.items():
             arguments = self.arguments(layout=msgspec.msgpack.encode(self._layout_of(number)))
             reads: list[Read] = [("pieces", tuple(pieces), WHOLE)]
-            specs.append(self._spec("join", len(specs), _NOTHING, reads, PartWrite(), arguments))
+            specs.append(self._spec("join", len(specs), _NO_SOURCE, reads, PartWrite(), arguments))
         return self._run(specs)
 
     def _measure(self, step: Stats) -> None:
@@ -694,15 +710,17 @@ class Passes(StageTasks):
         layout = self._common_layout()
         # Parts of uncompressed lines are written in several pieces, so that every slot has a task.
         pieces = 1 if output.compressions[0] or layout else -(-self.steps.sizing.slots // parts)
-        refers = self.steps.options.cluster is None and self._decided("references", self._can_read_again())
-        inputs = tuple([(file.path, file.state) for file in self.corpus.splits.inputs if refers])
+        sends_references = self.steps.options.cluster is None and self._persist_decision(
+            "references", self._can_read_again()
+        )
+        inputs = tuple([(file.path, file.state) for file in self.corpus.splits.inputs]) if sends_references else ()
         name = "scatter epochs" if isinstance(self.job.shuffle, Mix) else "scatter"
         runs = self.scan(name, self.runs(FIRST + parts * pieces), layout=layout, inputs=inputs)
         is_piece = pieces > 1 or output.is_single
         self.reduce(
             "write",
             _partitions_of("runs", runs, range(FIRST, FIRST + parts * pieces)),
-            self._files(are_results=not is_piece),
+            self._files_target(are_results=not is_piece),
             take=lambda result: output.take(result, are_pieces=is_piece),
             numbers=(pieces,),
             outputs=((output.compressions[0], is_piece),),
@@ -747,18 +765,18 @@ class Passes(StageTasks):
         output = self._output
         by = [self.job.end.by]
         is_first = self._logged < 0
-        known = Places(sorted(self._spans))
+        known_places = Places(sorted(self._spans))
         is_written = bool(self.job.shuffle or self.job.partition_by or isinstance(self.job.end, Tokenize))
         reads = self._tokenizer if self.job.html else []
         if not self.job.html:  # the log has the removals
             self._counts = ()
 
         def take(result: TaskResult) -> None:
-            places = Places(self._spans[-len(result.sizes) :]) if is_first else known
+            places = Places(self._spans[-len(result.sizes) :]) if is_first else known_places
             spans = self.corpus.splits.tasks[result.task]
             output.take(result, places, are_pieces=not is_written and self._form_of(spans[0])[1])
 
         if is_written:
-            self.scan("report", self._files(are_results=False), by, reads, take=take)
+            self.scan("report", self._files_target(are_results=False), by, reads, take=take)
         else:
             self.scan("write", None, by, reads, take=take, layout=self._common_layout() if output.is_single else b"")

@@ -29,11 +29,11 @@ if TYPE_CHECKING:
     from mrcore.plan.physical.sizing import Sizing
     from mrcore.plan.physical.stages import Source, Stage, StageGraph
 
-SPLIT_LEAST = 4 * MIB
-SPLIT_MOST = 256 * MIB
-FILE_MOST = 16 * GIB
-SCORE_SPLIT_MOST = 16 * MIB  # a neural model takes minutes for that, and a resumed job repeats whole tasks
-WARC_SLOWDOWN = 16  # of extracting the text of web pages, against a word count
+SPLIT_BYTES_MIN = 4 * MIB
+SPLIT_BYTES_MAX = 256 * MIB
+WHOLE_FILE_BYTES_MAX = 16 * GIB
+SCORE_SPLIT_BYTES_MAX = 16 * MIB  # a neural model takes minutes for that, and a resumed job repeats whole tasks
+WARC_SLOWDOWN = 16  # how many times longer than a word count it takes to extract the text of web pages
 _SAMPLED_FILES = 4
 _SAMPLED_BYTES = 256 << 10
 
@@ -66,7 +66,7 @@ class CorpusStage(StageKind, frozen=True):
     def split_input(
         self, graph: StageGraph, index: int, source: Source, inputs: Splits, split_bytes: int | None, slots: int | None
     ) -> Splits:
-        """Pieces have to be joined, so a file is cut only if workers would be idle."""
+        """Cuts a file only if workers would otherwise be idle, because its pieces have to be joined afterwards."""
         from mrcore.formats.codecs.packed_blocks import find_entries
 
         assert isinstance(source.read, Documents)
@@ -76,32 +76,34 @@ class CorpusStage(StageKind, frozen=True):
             from mrcore.corpus.extraction.splits import split_files
 
             return split_files(inputs, job.extracts, slots, TASKS_MAX)
-        share = max(SPLIT_LEAST, -(-inputs.size // (2 * slots if slots > 1 else 1)))
+        share = max(SPLIT_BYTES_MIN, -(-inputs.size // (2 * slots if slots > 1 else 1)))
         if self.calls_user:
-            share = max(FRAME, min(SCORE_SPLIT_MOST, inputs.size // (8 * slots)))
+            share = max(FRAME, min(SCORE_SPLIT_BYTES_MAX, inputs.size // (8 * slots)))
         elif self.slowdown > 1:
             share = max(FRAME, -(-inputs.size // (4 * slots if slots > 1 else 1)))
-        size = split_bytes or max(min(share, SPLIT_MOST), 4 * inputs.size // TASKS_MAX)
+        size = split_bytes or max(min(share, SPLIT_BYTES_MAX), 4 * inputs.size // TASKS_MAX)
         if getattr(job.end, "compression", "") or self.calls_user or job.extracted:
             size += -size % FRAME  # compressed frames and the batches of models end there
         if inputs.size // size > TASKS_MAX:
             raise UsageError(f"too many map tasks: splits of {size:,} bytes: write a larger --split")
         is_per_file = split_bytes == 0
-        largest = inputs.size if is_per_file else split_bytes or min(share + share // 2, FILE_MOST)
+        whole_bytes_max = inputs.size if is_per_file else split_bytes or min(share + share // 2, WHOLE_FILE_BYTES_MAX)
         tasks = list[tuple["Span", ...]]()
-        first = 0
-        for large, group in itertools.groupby(inputs.inputs, lambda file: file.bytes > largest and file.path):
+        first_document = 0
+        for is_large, group in itertools.groupby(
+            inputs.inputs, lambda file: file.bytes > whole_bytes_max and file.path
+        ):
             files = list(group)
             can_enter = kind_of(files[0].packing) in READABLE and not source.read.form.encoding
             planned = plan_splits(
                 files,
                 size,
                 per_file=is_per_file,
-                whole=not large,
+                whole=not is_large,
                 entries_of=find_entries if can_enter else lambda file: (),
             )
-            tasks += filter(None, [tuple(_aligned(spans, first)) for spans in planned])
-            first += len(files)
+            tasks += filter(None, [tuple(_aligned(spans, first_document)) for spans in planned])
+            first_document += len(files)
         return inputs._replace(tasks=tasks, split_bytes=0 if is_per_file else size, is_equal=split_bytes is None)
 
     def least_memory(self, graph: StageGraph, index: int, splits: Splits, sizing: Sizing) -> int:
@@ -126,7 +128,9 @@ class CorpusStage(StageKind, frozen=True):
             if isinstance(step, Classify | Score):
                 count += 1
             elif isinstance(step, Dedup):
-                count += (5 if step.near else 2) + bool(step.against_field)
+                count += 5 if step.near else 2
+                if step.against_field:  # the pass over the reference documents
+                    count += 1
             elif isinstance(step, Decontaminate):
                 count += 6 if step.ignore_common else 4
         return count
@@ -149,11 +153,11 @@ class CorpusStage(StageKind, frozen=True):
         return StageIdentity(has_rows=True, choices=[], work=[repr(self.job), *models])
 
     def manifest(self, graph: StageGraph) -> dict[str, object]:
-        """The steps describe the job, whatever stages make their input."""
+        """Returns the manifest of the steps, which describe the job whatever stages make their input."""
         return self.job.manifest()
 
     def name_tasks(self, graph: StageGraph, index: int, phase: str = "") -> str:
-        """Each pass runs all steps so far, so the phases have one name."""
+        """Returns one name for all phases, because each pass runs all steps so far."""
         return f"{graph.stages[index].sources[0].read.method}, {self.method}"
 
     def explain(self, graph: StageGraph, index: int, sources_max: int | None = None) -> StageText:
@@ -186,12 +190,12 @@ def tmp_bytes(job: CorpusJob, splits: Splits, steps: Sequence[Step]) -> int:
     return total
 
 
-def _aligned(spans: Sequence[Span], first: int) -> Iterator[Span]:
+def _aligned(spans: Sequence[Span], first_document: int) -> Iterator[Span]:
     """Yields the spans with the numbers of their inputs, and with pieces that begin where a frame does."""
     for span in spans:
         piece = span.piece and tuple([end if end < 0 else end + -end % FRAME for end in span.piece])
         if span.size and (not piece or piece[0] != piece[1]):
-            yield replace(span, document=first + span.document, piece=piece)
+            yield replace(span, document=first_document + span.document, piece=piece)
 
 
 def _estimate_counts(splits: Splits, form: RowForm) -> tuple[int, int]:
@@ -202,18 +206,18 @@ def _estimate_counts(splits: Splits, form: RowForm) -> tuple[int, int]:
     from mrcore.formats.parquet.parquet_footer import open_footer
     from mrcore.formats.row_form import Parquet
 
-    size = 0
+    sampled_bytes = 0
     documents = 0
     lines = 0
     for source in spread([file for file in splits.inputs if file.size and not file.is_stream], _SAMPLED_FILES):
         if isinstance(form, Parquet):
             with open_input(source.path) as fd:
                 documents += sum(group.rows for group in open_footer(fd, source.path).row_groups)
-            size += source.bytes
+            sampled_bytes += source.bytes
         elif not isinstance(form, Columnar) and not form.encoding:
             with open_start(source, _SAMPLED_BYTES) as read:
                 text = read_up_to(read, _SAMPLED_BYTES)
-            size += len(text)
+            sampled_bytes += len(text)
             documents += text.count(b"\n")
             lines += text.count(b"\\n") - text.count(b"\\n\\n")
-    return documents * splits.size // max(1, size), (documents + lines) * splits.size // max(1, size)
+    return documents * splits.size // max(1, sampled_bytes), (documents + lines) * splits.size // max(1, sampled_bytes)

@@ -1,4 +1,4 @@
-"""Runs the tasks of a corpus job. Those that are no pass only turn shuffled records into others."""
+"""Runs the tasks of a corpus job: passes over the input, and tasks that turn shuffled records into other records."""
 
 from __future__ import annotations
 
@@ -58,20 +58,20 @@ def _deduplicate(task: Task, step: Dedup) -> tuple[int, ...]:
         forest.label(task.writer)
         return ()
     records = task.records("runs")
-    to = task.writer
-    counts = bool(task.job.mark) and not step.rewrites
+    writer = task.writer
+    counts_duplicates = bool(task.job.mark) and not step.rewrites
     match task.function:
         case "compare":
-            return dedup.keep_first(records, to, counts)
+            return dedup.keep_first(records, writer, counts_duplicates)
         case "link":
-            return dedup.link(records, to)
+            return dedup.link(records, writer)
         case "small-star" | "large-star":
-            return dedup.star(records, to, task.function == "large-star")
+            return dedup.star(records, writer, task.function == "large-star")
         case "label":
-            return dedup.label_stars(records, to)
+            return dedup.label_stars(records, writer)
         case "gather":
-            return dedup.gather(records, task.records("signatures"), to)
-    return dedup.Checker(task.allocate, step.bands, step.rows, step.least, counts).check(records, to)
+            return dedup.gather(records, task.records("signatures"), writer)
+    return dedup.Checker(task.allocate, step.bands, step.rows, step.least, counts_duplicates).check(records, writer)
 
 
 def _decontaminate(task: Task, step: Decontaminate) -> None:
@@ -91,7 +91,11 @@ def _decontaminate(task: Task, step: Decontaminate) -> None:
             values = [value for _, value in group]
             documents = sum(int.from_bytes(value[:8]) for value in values)
             name = values[0][8:]
-            more = (name and b',"id":' + name) + (b',"documents":%d' % documents if documents else b"")
-            file.write(places.head_of(int.from_bytes(key)) + more + b"}\n")
+            line = places.head_of(int.from_bytes(key))
+            if name:
+                line += b',"id":' + name
+            if documents:
+                line += b',"documents":%d' % documents
+            file.write(line + b"}\n")
             count += 1
         task.found["records_out"] = count

@@ -44,7 +44,7 @@ def write_shards(passes: Passes, step: Tokenize, scattered: Results) -> None:
     places = passes.share_places()
     reads = [[*runs, places] for runs in passes.each_partition(scattered, FIRST)]
     ordered = passes.reduce("order", reads, passes.runs(STREAMS))
-    starts: list[Offset] = [(0, 0)]  # of each partition, and the end of the last
+    starts: list[Offset] = [(0, 0)]  # the start of each partition, and the end of the last
     for result in ordered:
         starts.append((starts[-1][0] + result.sizes[0], starts[-1][1] + result.sizes[1]))
     documents, tokens = starts[-1]
@@ -59,10 +59,13 @@ def write_shards(passes: Passes, step: Tokenize, scattered: Results) -> None:
     tasks = []
     for partition, group in itertools.groupby(range(len(shards)), partition_of):
         numbers = list(group)
-        behind = bisect.bisect_left(starts, shards[numbers[-1]][1])
-        skipped = [own - before for own, before in zip(shards[numbers[0]][0], starts[partition], strict=True)]
+        partition_stop = bisect.bisect_left(starts, shards[numbers[-1]][1])
+        skipped = [
+            shard_start - partition_start
+            for shard_start, partition_start in zip(shards[numbers[0]][0], starts[partition], strict=True)
+        ]
         counts = [shards[number][1][0] - shards[number][0][0] for number in numbers]
-        tasks.append(([read_of("runs", ordered[partition:behind], WHOLE)], (numbers[0], *skipped, *counts)))
+        tasks.append(([read_of("runs", ordered[partition:partition_stop], WHOLE)], (numbers[0], *skipped, *counts)))
     passes.write_named("shards", [reads for reads, _ in tasks], lambda task: passes.arguments(numbers=tasks[task][1]))
     if not documents:
         note("no document is kept, so there is no shard")
@@ -91,8 +94,8 @@ def _ends_of_full_shards(passes: Passes, step: Tokenize, ordered: Results, total
     if step.single or tokens <= step.shard_tokens:
         return []
     if min(documents, tokens // step.shard_tokens) >= SHARDS_MAX:
-        how = f"raise --shard-tokens (shard_tokens=) to {tokens // (SHARDS_MAX - 1) + 1} or more"
-        raise UsageError(f"{tokens:,} tokens would make more than {SHARDS_MAX:,} shards: {how}")
+        remedy = f"raise --shard-tokens (shard_tokens=) to {tokens // (SHARDS_MAX - 1) + 1} or more"
+        raise UsageError(f"{tokens:,} tokens would make more than {SHARDS_MAX:,} shards: {remedy}")
     (cut,) = passes.reduce("cut", [[read_of("runs", ordered, LENGTHS)]], PartWrite())
     passes.steps.executor.fetch([cut.output])
     numbers = array.array("q", read_part(cut.output, cut.bytes_out, cut.check))

@@ -1,7 +1,7 @@
 """Hadoop's reducer ``aggregate``. A key is ``TYPE:NAME``, and its type says what becomes of its values.
 
-The kernel hands over a key's values in batches, each value with an LF behind it. A result does not depend on where
-the batches end.
+The kernel hands over a key's values in batches, each value followed by an LF. A result does not depend on where the
+batches end.
 """
 
 from __future__ import annotations
@@ -23,14 +23,14 @@ _BLANK = rb"[\0-\t\v- ]"  # as Java trims them
 _DECIMAL = rb"(?:[0-9]+(?:\.[0-9]*)?|\.[0-9]+)(?:[eE][-+]?[0-9]+)?[dDfF]?"
 _DOUBLES = re.compile(rb"(?:%b*[-+]?(?:NaN|Infinity|%b)%b*\n)*" % (_BLANK, _DECIMAL, _BLANK))
 _DOUBLE_SUFFIX = re.compile(rb"(?<=[0-9.])[dDfF]|" + _BLANK)  # and blanks, of which float() knows only some
-_ENTRY_BYTES = 120  # of a set or a dict, beside the bytes of the value
-_LINES_A_WRITE = 1024
+_ENTRY_BYTES = 120  # the memory of an entry in a set or a dict, besides the bytes of the value
+_LINES_PER_WRITE = 1024
 
 Batches = Iterator[bytes]
 
 
 class _BadValue(Exception):
-    """Its arguments are the value, and what it should have been."""
+    """A value does not fit its key's type. The arguments are the value, and what it should have been."""
 
 
 class _TooManyValues(Exception):
@@ -67,14 +67,14 @@ def write_aggregates(
         try:
             lines.append(b"%b%b%b\n" % (name, job.output_separator, aggregator(counted(group), memory)))
         except _BadValue as error:
-            value, wanted = error.args
+            value, expected = error.args
             where = f"{shown(value[:100])!r} of the key {shown(key[:100])!r}, {task}"
-            raise UserCodeError(f"a value is not {wanted}: {where}: correct the mapper") from None
+            raise UserCodeError(f"a value is not {expected}: {where}: correct the mapper") from None
         except _TooManyValues:
             where = f"{shown(key[:100])!r}, {task}"
             raise BudgetError(f"too many distinct values for one key: {where}: raise --memory, or lower -j") from None
         key_count += 1
-        if len(lines) == _LINES_A_WRITE or len(lines[-1]) > _LINES_A_WRITE:
+        if len(lines) == _LINES_PER_WRITE or len(lines[-1]) > _LINES_PER_WRITE:
             write(b"".join(lines))
             lines.clear()
     write(b"".join(lines))
@@ -85,11 +85,11 @@ def _values(batch: bytes) -> list[bytes]:
     return batch[:-1].split(b"\n")
 
 
-def _checked(batch: bytes, pattern: re.Pattern[bytes], wanted: str) -> bytes:
-    valid = pattern.match(batch)
-    assert valid is not None  # it matches no value at worst
-    if valid.end() < len(batch):
-        raise _BadValue(batch[valid.end() :].partition(b"\n")[0], wanted)
+def _checked(batch: bytes, pattern: re.Pattern[bytes], expected: str) -> bytes:
+    valid_prefix = pattern.match(batch)
+    assert valid_prefix is not None  # it matches no value at worst
+    if valid_prefix.end() < len(batch):
+        raise _BadValue(batch[valid_prefix.end() :].partition(b"\n")[0], expected)
     return batch
 
 
@@ -133,15 +133,15 @@ def _occurrences(batches: Batches, memory: int, *, has_counts: bool) -> collecti
     held_bytes = 0
     for batch in batches:
         values = _values(batch)
-        known = len(occurrences)
+        distinct_before = len(occurrences)
         if has_counts and b"\t" in batch:
             for value in values:
                 item, _, count = value.rpartition(b"\t") if b"\t" in value else (value, b"", b"1")
                 occurrences[item] += int(_checked(count + b"\n", _LONGS, "a whole number"))
         else:
             occurrences.update(values)
-        added = itertools.islice(reversed(occurrences), len(occurrences) - known)
-        held_bytes += sum(map(len, added)) + _ENTRY_BYTES * (len(occurrences) - known)
+        added = itertools.islice(reversed(occurrences), len(occurrences) - distinct_before)
+        held_bytes += sum(map(len, added)) + _ENTRY_BYTES * (len(occurrences) - distinct_before)
         if held_bytes > memory:
             raise _TooManyValues
     return occurrences

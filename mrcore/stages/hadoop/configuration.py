@@ -101,7 +101,7 @@ def job_of(programs: Programs, properties: Properties) -> StreamingJob:
 
 
 def compression_of(properties: Properties) -> str:
-    """Returns that of the part files; empty if they are plain."""
+    """Returns the compression of the part files; empty if they are plain."""
     codec = _class_name(properties.text(_CODEC, "GzipCodec"))
     if not properties.switch("mapreduce.output.fileoutputformat.compress", default=False):
         return ""
@@ -123,11 +123,11 @@ def _check_supported(properties: Properties) -> None:
     for name, (harmless, remedy) in _UNSUPPORTED.items():
         if name in properties.values and properties.text(name).strip().lower() not in harmless:
             raise properties.error(name, remedy, "unsupported property")
-    for name, option, wanted in (
+    for name, option, supported in (
         (INPUT_FORMAT, "-inputformat", "TextInputFormat"),
         (OUTPUT_FORMAT, "-outputformat", "TextOutputFormat"),
     ):
-        if _class_name(text := properties.text(name, wanted)) != wanted:
+        if _class_name(text := properties.text(name, supported)) != supported:
             raise UsageError(f"unsupported Java class: {option} {shown(text)}: files are lines of text: remove it")
     properties.switch("mapreduce.input.fileinputformat.input.dir.recursive", default=True)  # directories always are
 
@@ -183,8 +183,8 @@ def _sort_fields_of(properties: Properties) -> tuple[KeyField, ...]:
     if comparator not in ("", "Text$Comparator"):
         raise properties.error(_COMPARATOR, "only KeyFieldBasedComparator is built in", "unsupported Java class")
     if properties.text(_SORT_OPTIONS):
-        how = f"add -D {_COMPARATOR}=org.apache.hadoop.mapreduce.lib.partition.KeyFieldBasedComparator"
-        note(f"{properties.spelling(_SORT_OPTIONS)} has no effect, as in Hadoop, so keys are sorted by bytes: {how}")
+        remedy = f"add -D {_COMPARATOR}=org.apache.hadoop.mapreduce.lib.partition.KeyFieldBasedComparator"
+        note(f"{properties.spelling(_SORT_OPTIONS)} has no effect, as in Hadoop, so keys are sorted by bytes: {remedy}")
     return ()
 
 
@@ -200,8 +200,8 @@ def _partition_fields_of(properties: Properties) -> tuple[KeyField, ...] | None:
         raise UsageError(f"unsupported Java class: -partitioner {shown(text)}: {remedy}")
     for name in (_PARTITION_OPTIONS, _PARTITION_COUNT):
         if properties.text(name):
-            how = "add -partitioner org.apache.hadoop.mapred.lib.KeyFieldBasedPartitioner"
-            note(f"{properties.spelling(name)} has no effect, as in Hadoop, so whole keys are hashed: {how}")
+            advice = "add -partitioner org.apache.hadoop.mapred.lib.KeyFieldBasedPartitioner"
+            note(f"{properties.spelling(name)} has no effect, as in Hadoop, so whole keys are hashed: {advice}")
     return None
 
 
@@ -212,6 +212,6 @@ def _fields_of(properties: Properties, name: str) -> tuple[KeyField, ...]:
         remedy = f"{shown(str(error))} is not -kFIELD[.CHAR][,FIELD[.CHAR]], from 1 on, with the letters n and r"
         raise properties.error(name, remedy) from None
     if ignored:
-        what = f"{shown(' '.join(ignored))} in {properties.spelling(name)}"
-        note(f"{what} is ignored, as in Hadoop: write -n, -r, -nr or -k")
+        subject = f"{shown(' '.join(ignored))} in {properties.spelling(name)}"
+        note(f"{subject} is ignored, as in Hadoop: write -n, -r, -nr or -k")
     return fields

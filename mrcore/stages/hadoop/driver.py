@@ -34,7 +34,7 @@ class StreamingTasks(StageTasks):
         return max(1, len(self._spans), self._job.reducers)
 
     def run_without_shuffle(self) -> list[TaskResult]:
-        """The stage has no exchange, because its programs decide the partitions."""
+        """Runs both phases and returns the parts. The stage has no exchange, because the job decides its partitions."""
         steps = self.steps
         specs = self.reduce_specs(())
         merge = Merge("reduce", len(specs), lambda maps: specs, is_known=True) if specs else None
@@ -44,8 +44,9 @@ class StreamingTasks(StageTasks):
         return parts if specs else maps
 
     def map_specs(self) -> list[TaskSpec]:
-        """Hadoop numbers its splits from the largest on, which shows in variables and in the parts of a map-only job.
+        """Returns the specs of the map tasks.
 
+        Hadoop numbers its splits from the largest on, which shows in variables and in the parts of a map-only job.
         Before a shuffle, the tasks stay in input order, which is that of a key's values.
         """
         steps = self.steps

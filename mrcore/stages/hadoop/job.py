@@ -42,13 +42,13 @@ class StreamingJob(msgspec.Struct, frozen=True):
         aggregates: the reducer is Hadoop's ``aggregate``.
         reducers: 0: map tasks write the parts.
         reduce_input_separator, reduce_output: apply to the combiner, too.
-        output_separator: between key and value in part files.
-        field_separator: between the fields of a key.
+        output_separator: the separator between key and value in part files.
+        field_separator: the separator between the fields of a key.
         sort_fields: empty: keys are sorted by their bytes.
         partition_fields: None: Hadoop's default partitioner; empty: ``KeyFieldBasedPartitioner`` on whole keys.
         record_delimiter: ends the records of the input instead of the ends of lines, unless it is empty.
         files: for each path in the working directory, the name of the data file that is there.
-        timeout_s, checks_status: as of :class:`mrcore.engine.programs.program.Command`.
+        timeout_s, checks_status: see :class:`mrcore.engine.programs.program.Command`.
         limits_log: a flood of standard error fails the attempt.
     """
 

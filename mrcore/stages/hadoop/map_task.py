@@ -24,8 +24,8 @@ from mrcore.stages.hadoop.mapper_input import MapperInput
 from mrcore.stages.hadoop.task_programs import TaskPrograms
 from mrcore.storage.intermediate.runfile import BLOCK_SIZE, RunWriter
 
-_SAMPLE_BYTES = 256 << 10  # of a program's first lines, from which the key ranges of the sort are chosen
-_RECORD_OVERHEAD = 4  # bytes in the buffer beside the line, about
+_SAMPLE_BYTES = 256 << 10  # the sort's key ranges are chosen from this many bytes of a program's first lines
+_RECORD_OVERHEAD = 4  # the approximate bytes that a record takes in the buffer besides its line
 
 
 def run_streaming_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
@@ -39,8 +39,8 @@ def run_streaming_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
         "mapreduce.map.input.length": str(task.length),
     }
     with TaskPrograms(spec, env, "map", f"map task {task.number} of {shown(span.path)}", properties) as programs:
-        mapping = _MapTask(spec, env, programs)
-        return mapping.write_part(spec.target) if isinstance(spec.target, PartWrite) else mapping.write_runs()
+        map_task = _MapTask(spec, env, programs)
+        return map_task.write_part(spec.target) if isinstance(spec.target, PartWrite) else map_task.write_runs()
 
 
 class _MapTask:
@@ -97,16 +97,14 @@ class _MapTask:
                     compress=spec.target.compress,
                 )
             )
-            mappers_run = run
+            mapper_run = run
             with contextlib.ExitStack() as mapping:
                 if job.combiner:
                     path = env.output + b".merge-0"
-                    mappers_run = RunWriter(
-                        path, job.reducers, kind="values", sync=False, disk=env.disk, compress=False
-                    )
+                    mapper_run = RunWriter(path, job.reducers, kind="values", sync=False, disk=env.disk, compress=False)
                     stack.callback(self._remove, path)
-                    mapping.enter_context(mappers_run)
-                mapped = _SortedRuns(buffer, buffer_bytes, job, job.map_output, mappers_run)
+                    mapping.enter_context(mapper_run)
+                mapped = _SortedRuns(buffer, buffer_bytes, job, job.map_output, mapper_run)
                 written = mapped
                 self._run_mapper(mapped.add)
                 mapped.finish()
@@ -223,7 +221,7 @@ class _SortedRuns:
             self._write()
 
     def finish(self) -> None:
-        """Writes what is left."""
+        """Writes the remaining lines."""
         if self._sample is not None:
             lines = self._sample
             self._sample = None

@@ -1,4 +1,4 @@
-"""Turns a split into the standard input of a mapper: its records, each with an LF behind it."""
+"""Turns a split into the standard input of a mapper: its records, each followed by an LF."""
 
 from __future__ import annotations
 
@@ -18,10 +18,10 @@ class MapperInput:
     Args:
         write: takes the next bytes for the mapper.
         is_file_start: the text may begin with a byte order mark, which is dropped.
-        delimiter: of the records; empty: they are lines.
+        delimiter: ends each record; if it is empty, the records are lines.
 
     Attributes:
-        records: how many it has passed on.
+        records: the number of records passed on.
     """
 
     unit = "line"
@@ -44,11 +44,11 @@ class MapperInput:
 
     @property
     def sink(self) -> MapperInput:
-        """Has the limits of a sink: ``memory`` and ``key_share``."""
+        """The input itself, which has the limits of a sink: ``memory`` and ``key_share``."""
         return self
 
     def locate(self, base: int) -> None:
-        """Is told the offset of the next data, which no mapper sees."""
+        """Ignores the offset of the next data, because no mapper sees it."""
 
     def align(self, data: bytes, start: int) -> int:
         """Returns the first offset from ``start`` on at which a line begins, or the size of the data."""
@@ -82,9 +82,9 @@ class MapperInput:
 
     def _feed_records(self, data: bytearray, start: int, stop: int, *, final: bool) -> int:
         *records, last = data[start:stop].split(self._delimiter)
-        held = 0 if final else min(len(last), len(self._delimiter) - 1)  # they may begin a delimiter
-        del last[len(last) - held :]
+        held_bytes = 0 if final else min(len(last), len(self._delimiter) - 1)  # they may begin a delimiter
+        del last[len(last) - held_bytes :]
         self.records += len(records)
         self._is_in_record = bool(last) or (self._is_in_record and not records)
         self._write(memoryview(b"\n".join([*records, last])))
-        return stop - held
+        return stop - held_bytes

@@ -20,7 +20,7 @@ from mrcore.stages.hadoop.job import StreamingJob, Words
 from mrcore.stages.hadoop.splits import spans_of, split_bytes_of
 from mrcore.stages.kind import DryRun, StageIdentity, StageKind
 
-_PIPE_BUFFERS_BYTES = 4 * MIB  # of the input, and of two programs' pipes and lines
+_PIPE_BUFFERS_BYTES = 4 * MIB  # the buffers of the input, and of two programs' pipes and lines
 
 
 class StreamingStage(StageKind, frozen=True):
@@ -29,7 +29,7 @@ class StreamingStage(StageKind, frozen=True):
     Attributes:
         maps, split_bytes_least: see :func:`mrcore.stages.hadoop.splits.split_bytes_of`.
         surroundings: a digest of what else the programs see: their variables, and scripts that are not shipped.
-        name: of the job, for people; may be empty.
+        name: the name that reports show for the job; may be empty.
     """
 
     job: StreamingJob
@@ -58,7 +58,10 @@ class StreamingStage(StageKind, frozen=True):
         return " ▸ ".join(steps)
 
     def manifest(self, graph: StageGraph) -> dict[str, object]:
-        return {"verb": "streaming"} | ({"name": shown(self.name)} if self.name else {})
+        manifest: dict[str, object] = {"verb": "streaming"}
+        if self.name:
+            manifest["name"] = shown(self.name)
+        return manifest
 
     def identity(self, graph: StageGraph, index: int) -> StageIdentity:
         return StageIdentity(has_rows=False, choices=[], work=[repr(self)])
@@ -69,7 +72,7 @@ class StreamingStage(StageKind, frozen=True):
     def split_input(
         self, graph: StageGraph, index: int, source: Source, inputs: Splits, split_bytes: int | None, slots: int | None
     ) -> Splits:
-        """Mappers see their splits, so these do not follow the workers."""
+        """Splits the input as Hadoop does, whatever the number of workers, because mappers see their splits."""
         assert isinstance(source.read, Files)
         files = _as_often_as_named(inputs.inputs, source.read)
         if self.job.record_delimiter:  # a task could not tell where a record begins
@@ -89,8 +92,8 @@ class StreamingStage(StageKind, frozen=True):
         return DryRun("", lines)
 
     def least_memory(self, graph: StageGraph, index: int, splits: Splits, sizing: Sizing) -> int:
-        sorting = combiner_least(self.job.reducers) if self.job.reducers else 0
-        return _PIPE_BUFFERS_BYTES + max(sorting, (4 if self.job.combiner else 2) * MERGE_LEAST)
+        sort_bytes = combiner_least(self.job.reducers) if self.job.reducers else 0
+        return _PIPE_BUFFERS_BYTES + max(sort_bytes, (4 if self.job.combiner else 2) * MERGE_LEAST)
 
     def _show_reducer(self) -> str:
         if self.job.reducer:
@@ -108,7 +111,7 @@ def graph_of(reducer: StreamingStage, paths: Paths, *, raw: bool, compression: s
 
 
 def _as_often_as_named(inputs: list[Input], read: Files) -> list[Input]:
-    """Hadoop reads a file once for each path that stands for it, and mrcore's listing has it once."""
+    """Returns each input once for each path that names it, as Hadoop reads it. mrcore's listing has it only once."""
     if len(read.paths) < 2:
         return inputs
     by_path = {source.path: source for source in inputs}
@@ -117,7 +120,8 @@ def _as_often_as_named(inputs: list[Input], read: Files) -> list[Input]:
     for path in read.paths:
         for listed in find_inputs(like(read.paths, [path]), raw=True):
             source = by_path.get(listed.path) or (listed.state and by_inode.get(listed.state[:2]))
-            named += [source] if source else []
+            if source:
+                named.append(source)
     return named if len(named) > len(inputs) else inputs
 
 

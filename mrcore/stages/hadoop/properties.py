@@ -44,8 +44,8 @@ _OLD_NAMES = {  # by the present name, without its "mapreduce."
     "task.userlog.limit.kb": "mapred.userlog.limit.kb",
 }
 _PRESENT_NAMES = {old: f"mapreduce.{name}" for name, old in _OLD_NAMES.items()}
-_HADOOPS = ("mapreduce.", "mapred.", "stream.", "yarn.", "dfs.", "fs.", "io.", "hadoop.")
-_SUBSTITUTIONS_MAX = 20  # of ${name} inside each other, as in Hadoop
+_HADOOP_PREFIXES = ("mapreduce.", "mapred.", "stream.", "yarn.", "dfs.", "fs.", "io.", "hadoop.")
+_SUBSTITUTIONS_MAX = 20  # the deepest nesting of ${name}, as in Hadoop
 _VALUE_CHARS_MAX = 100_000  # Linux starts no process with a variable of 128 KiB
 
 
@@ -105,8 +105,10 @@ class Properties:
         return UsageError(f"{what}: {self.spelling(name)}={shown(self.values.get(name, ''))}: {remedy}")
 
     def ignored(self) -> list[str]:
-        """Returns the names of Hadoop's own properties that nobody has asked for."""
-        return [self.spelling(name) for name in self.values if name.startswith(_HADOOPS) and name not in self._asked]
+        """Returns the names of Hadoop's own properties that the user has given, and that the job has not read."""
+        return [
+            self.spelling(name) for name in self.values if name.startswith(_HADOOP_PREFIXES) and name not in self._asked
+        ]
 
     def _substituted(self, name: str) -> str:
         def value_of(reference: re.Match[str]) -> str:

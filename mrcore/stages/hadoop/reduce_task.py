@@ -15,7 +15,7 @@ from mrcore.engine.spec import PartWrite, TaskResult, TaskSpec
 from mrcore.kernels.shuffle.hadoop_lines import LineJoiner
 from mrcore.stages.hadoop.task_programs import TaskPrograms
 
-_BLOCK_BYTES = 192 << 10  # of merged records; with their lines, they stay in the cache
+_BLOCK_BYTES = 192 << 10  # a block of merged records, which stays in the cache together with its lines
 
 Write = Callable[[bytes | memoryview], None]
 
@@ -34,8 +34,9 @@ def run_streaming_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     with TaskPrograms(spec, env, "reduce", place, {}) as programs, open_merge(spec, env, memory, "values") as merging:
         job = programs.job
         merge = iter(merging.final("records", None, _BLOCK_BYTES))
-        first = next(merge, None)  # passes over temporary files come before it, and may need every descriptor
-        blocks = itertools.chain([] if first is None else [first], merge)
+        # Passes over temporary files come before the first block, and may need every descriptor.
+        first_block = next(merge, None)
+        blocks = itertools.chain([] if first_block is None else [first_block], merge)
         with (
             open_part(env.output, spec.target, sync=spec.sync, disk=env.disk) as part,
             write_behind(part.write) as write_later,  # by default a job has one reducer
@@ -50,9 +51,9 @@ def run_streaming_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
 
                 counts = _Counts(*write_aggregates(job, blocks, write, place, memory))
             elif not job.reducer:
-                counts = _copy(programs, blocks, write)
-            elif first is None:
-                counts = _run_reducer_in_vain(programs)
+                counts = _copy_lines(programs, blocks, write)
+            elif first_block is None:
+                counts = _run_reducer_on_empty_input(programs)
             else:
                 counts = _run_reducer(programs, blocks, write)
     programs.count("Reduce input groups", counts.groups)
@@ -73,7 +74,7 @@ def run_streaming_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     )
 
 
-def _copy(programs: TaskPrograms, blocks: Iterator[memoryview], write: Write) -> _Counts:
+def _copy_lines(programs: TaskPrograms, blocks: Iterator[memoryview], write: Write) -> _Counts:
     job = programs.job
     joiner = LineJoiner(job.shuffled, job.output_separator, bool(job.sort_fields))
     for block in blocks:
@@ -100,7 +101,7 @@ def _run_reducer(programs: TaskPrograms, blocks: Iterator[memoryview], write: Wr
     return _Counts(to_reducer.groups, to_reducer.lines, to_part.lines)
 
 
-def _run_reducer_in_vain(programs: TaskPrograms) -> _Counts:
+def _run_reducer_on_empty_input(programs: TaskPrograms) -> _Counts:
     """Hadoop starts the reducer of an empty partition, which may fail, but drops its output and its counters."""
     discarded = Context(programs.ctx.task, "reduce", lambda kind, text: None)
     with programs.running("reducer", programs.job.reducer, discarded) as reducer:

@@ -19,15 +19,15 @@ _PATH = re.compile(r"[\w./+-]+")
 
 @contextlib.contextmanager
 def with_remedies(job: StreamingJob, sources: Mapping[str, str]) -> Iterator[None]:
-    """Surrounds the run of a job. ``sources`` has the path of each of its data files, by name."""
+    """Adds a remedy to a program's failure inside the block. ``sources`` has the path of each data file, by name."""
     try:
         yield
     except UserCodeError as error:
         shipped = {path: sources[name] for path, name in job.files}
         for role, words in ("mapper", job.mapper), ("combiner", job.combiner), ("reducer", job.reducer):
             # A program without a log has a remedy already, and so have all failures but that by exit status.
-            is_open = error.user_traceback and re.fullmatch(rf"the {role} failed: .*: exit status \d+", str(error))
-            if is_open and (remedy := _remedy_of(words, error.user_traceback, shipped)):
+            needs_remedy = error.user_traceback and re.fullmatch(rf"the {role} failed: .*: exit status \d+", str(error))
+            if needs_remedy and (remedy := _remedy_of(words, error.user_traceback, shipped)):
                 error.args = (f"{error}: {remedy}",)
         raise
 
@@ -37,16 +37,16 @@ def _remedy_of(words: Words, log: str, shipped: Mapping[bytes, str]) -> str:
         return "its lines end in CR LF: convert the script with dos2unix"
     if (sign := next((word for word in words if word in _SHELL_SIGNS and os.fsdecode(word) in log), None)) is not None:
         return f"no shell runs it, so {shown(sign)} is an argument: write \"sh -c 'COMMAND'\""
-    tops = {path.partition(b"/")[0] for path in shipped}
+    shipped_names = {path.partition(b"/")[0] for path in shipped}
     for path in map(os.path.normpath, _missing_paths(log)):
-        top = path.partition("/")[0]  # -files keeps only the last name of a path
-        if top not in ("", ".", "..") and os.fsencode(top) not in tops and os.path.exists(path):
-            return f"ship {shown(top)} with -files {shown(shlex.quote(top))}"
+        top_name = path.partition("/")[0]  # -files keeps only the last name of a path
+        if top_name not in ("", ".", "..") and os.fsencode(top_name) not in shipped_names and os.path.exists(path):
+            return f"ship {shown(top_name)} with -files {shown(shlex.quote(top_name))}"
     return ""
 
 
 def _missing_paths(log: str) -> Iterator[str]:
-    """Yields all that may be the path of something that a program has not found."""
+    """Yields every word of the log that may be the path of a file or module that a program has not found."""
     for module in _MISSING_MODULE.findall(log):
         yield f"{module}.py"
         yield module

@@ -46,7 +46,7 @@ class ShippedFiles:
         with reading(source):
             for folder, subfolders, names in os.walk(source, onerror=_raise):
                 subfolders[:] = sorted(set(subfolders) - {b"__pycache__"})
-                for file in [os.path.join(folder, each) for each in sorted(names)]:
+                for file in [os.path.join(folder, file_name) for file_name in sorted(names)]:
                     self._add_file(os.path.join(os.fsencode(name), os.path.relpath(file, source)), file)
 
     def for_command(self, words: Words) -> Words:
@@ -61,20 +61,21 @@ class ShippedFiles:
         if b"/" in program and self._sources.get(name) == os.path.abspath(program):
             program = name
         elif b"/" in program or find_program(program) is None:
-            program = self._named(program)
-        return (program, *map(self._named, arguments))
+            program = self._ship_if_file(program)
+        return (program, *map(self._ship_if_file, arguments))
 
     def data_files(self, *, is_local: bool) -> dict[bytes, tuple[str, str]]:
         """Returns for each path in the working directory the name of a data file, and where that is here."""
         size = sum(map(os.path.getsize, self._sources.values()))
         if size > FILES_BYTES_MAX and not is_local:
             largest = max(self._sources.values(), key=os.path.getsize)
-            what = f"more than {FILES_BYTES_MAX >> 20} MiB of shipped files: {shown(largest)} is the largest"
-            raise UsageError(f"{what}: put it where all workers can read it, and name it by its absolute path")
+            problem = f"more than {FILES_BYTES_MAX >> 20} MiB of shipped files: {shown(largest)} is the largest"
+            raise UsageError(f"{problem}: put it where all workers can read it, and name it by its absolute path")
         ordered = sorted(self._sources.items())
         return {path: (_data_name(path, number), os.fsdecode(source)) for number, (path, source) in enumerate(ordered)}
 
-    def _named(self, word: bytes) -> bytes:
+    def _ship_if_file(self, word: bytes) -> bytes:
+        """Ships the file that a word of a command names, if any; returns the word as the program gets it."""
         path = os.path.normpath(word)
         if os.path.isabs(path) or not os.path.isfile(word):
             return word
@@ -91,18 +92,20 @@ class ShippedFiles:
         if not os.path.isfile(source):
             raise InputError(f"cannot ship: {shown(source)}: it is not a regular file: save it as one")
         source = os.path.abspath(source)
-        for other_path, other in self._sources.items():
+        for other_path, other_source in self._sources.items():
             is_inside = (path + b"/").startswith(other_path + b"/") or other_path.startswith(path + b"/")
-            if is_inside and (other_path, other) != (path, source):
-                what = f"two shipped files named {shown(min(path, other_path))}: {shown(other)} and {shown(source)}"
-                raise UsageError(f"{what}: give one another name with -files PATH#NAME")
+            if is_inside and (other_path, other_source) != (path, source):
+                problem = (
+                    f"two shipped files named {shown(min(path, other_path))}: {shown(other_source)} and {shown(source)}"
+                )
+                raise UsageError(f"{problem}: give one another name with -files PATH#NAME")
         self._sources[path] = source
         if len(self._sources) > FILES_MAX:
             raise UsageError(f"more than {FILES_MAX} shipped files: {shown(source)}: ship a zip file, or install them")
 
 
 def _data_name(path: bytes, number: int) -> str:
-    """Messages show this name, so it is the path itself if that is a valid name."""
+    """Returns the name of a data file. Messages show it, so it is the path itself if that is a valid name."""
     return path.decode() if re.fullmatch(rb"\w[\w.-]{0,99}", path) else f"shipped#{number}"
 
 

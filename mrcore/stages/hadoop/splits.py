@@ -11,10 +11,10 @@ from mrcore.formats.codecs.compressed import UNICODE
 from mrcore.formats.discovery.inputs import Input
 from mrcore.plan.physical.input_splits import TASKS_MAX
 
-LOCAL_BLOCK_BYTES = 32 * MIB  # of Hadoop's local mode
-CLUSTER_BLOCK_BYTES = 128 * MIB  # of HDFS
+LOCAL_BLOCK_BYTES = 32 * MIB  # the block size of Hadoop's local mode
+CLUSTER_BLOCK_BYTES = 128 * MIB  # the block size of HDFS
 LARGE_INPUT_BYTES = 8 * GIB  # from here on, the larger blocks keep hundreds of workers busy
-_SLOP = 1.1  # the last split of a file may be so much larger
+_SLOP = 1.1  # the last split of a file may be larger by this factor
 
 
 def split_bytes_of(total_bytes: int, maps: int, least_bytes: int) -> int:
@@ -49,7 +49,7 @@ def spans_of(inputs: Sequence[Input], split_bytes: int) -> list[Span]:
             spans.append(
                 Span(
                     source.path,
-                    start + (start > 0),
+                    start + 1 if start else 0,
                     min(stop + 1, source.size),
                     source.size,
                     document,
@@ -66,5 +66,8 @@ def spans_of(inputs: Sequence[Input], split_bytes: int) -> list[Span]:
 def extents_of(spans: Sequence[Span]) -> list[tuple[int, int]]:
     """Returns the start and the length of each span's split, as Hadoop tells them to a mapper."""
     starts = [max(0, span.start - 1) for span in spans]
-    following = [*starts[1:], 0]
-    return [(start, (later or span.size) - start) for span, start, later in zip(spans, starts, following, strict=False)]
+    next_starts = [*starts[1:], 0]
+    return [
+        (start, (next_start or span.size) - start)
+        for span, start, next_start in zip(spans, starts, next_starts, strict=False)
+    ]

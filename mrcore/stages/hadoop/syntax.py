@@ -14,16 +14,16 @@ _WORD = re.compile(r"""'([^']*)'?|"([^"]*)"?|([^ '"]+)""")
 _POSITION = r"([0-9]{1,9})(?:\.([0-9]{1,9}))?([nr]*)"
 _KEY_FIELD = re.compile(f"{_POSITION}(?:,{_POSITION})?")
 _BRACES = re.compile(r"\{([^{}]*)\}")
-_ALTERNATIVES_MAX = 10_000  # of a pattern with braces
+_ALTERNATIVES_MAX = 10_000  # the most paths into which a pattern with braces may expand
 
 
 def words_of(command: str) -> Words:
     """Splits a command as Hadoop does: at spaces, and at both ends of a quoted text. Empty words vanish."""
-    return tuple([os.fsencode(word) for found in _WORD.findall(command) if (word := "".join(found))])
+    return tuple([os.fsencode(word) for groups in _WORD.findall(command) if (word := "".join(groups))])
 
 
 def key_fields_of(options: str) -> tuple[tuple[KeyField, ...], list[str]]:
-    """Returns the keys of options such as ``-k2,2nr -k1,1``, and the words of which Hadoop takes no notice.
+    """Returns the keys of options such as ``-k2,2nr -k1,1``, and the words that Hadoop ignores.
 
     Raises:
         ValueError: its argument is an invalid ``-k``.
@@ -45,9 +45,9 @@ def key_fields_of(options: str) -> tuple[tuple[KeyField, ...], list[str]]:
 
 
 def _key_field_of(text: str, global_letters: str) -> KeyField:
-    if (found := _KEY_FIELD.fullmatch(text)) is None:
+    if (match := _KEY_FIELD.fullmatch(text)) is None:
         raise ValueError(f"-k{text}")
-    start_field, start_char, start_letters, end_field, end_char, end_letters = found.groups("")
+    start_field, start_char, start_letters, end_field, end_char, end_letters = match.groups("")
     letters = start_letters + end_letters or global_letters
     field = KeyField(
         int(start_field), int(start_char or 1), int(end_field or 0), int(end_char or 0), "n" in letters, "r" in letters
@@ -85,7 +85,10 @@ def _split_at_commas(text: str) -> list[str]:
     pieces = [""]
     depth = 0
     for character in text:
-        depth += (character == "{") - (character == "}")
+        if character == "{":
+            depth += 1
+        elif character == "}":
+            depth -= 1
         if character == "," and depth <= 0:
             pieces.append("")
         else:
@@ -94,14 +97,14 @@ def _split_at_commas(text: str) -> list[str]:
 
 
 def _expanded(pattern: str) -> list[str]:
-    done: list[str] = []
-    waiting = [pattern]
-    while waiting:
-        text = waiting.pop()
-        if (found := _BRACES.search(text)) is None:
-            done.append(text)
+    expanded: list[str] = []
+    pending = [pattern]
+    while pending:
+        text = pending.pop()
+        if (braces := _BRACES.search(text)) is None:
+            expanded.append(text)
         else:
-            waiting += [text[: found.start()] + word + text[found.end() :] for word in reversed(found[1].split(","))]
-        if len(done) > _ALTERNATIVES_MAX:
+            pending += [text[: braces.start()] + word + text[braces.end() :] for word in reversed(braces[1].split(","))]
+        if len(expanded) > _ALTERNATIVES_MAX:
             raise UsageError(f"braces stand for more than {_ALTERNATIVES_MAX:,} paths: {shown(pattern)}: use * or ?")
-    return done
+    return expanded

@@ -27,7 +27,7 @@ from mrcore.storage.intermediate.work_files import PROGRAM_FOLDER
 
 LINE_SHARE = 16
 """A line may take a sixteenth of a task's memory, because a merge holds several, and each is copied on its way."""
-_COPIED_BYTES_MAX = 1 << 20  # of a shipped file
+_COPIED_BYTES_MAX = 1 << 20  # a larger shipped file is linked instead of copied
 _JOB_NUMBER = "0000000000000_0001"  # Hadoop has the time here, on which no output may depend
 _REMEDIES = Remedies(
     missing="ship it with -files, or install it on all workers",
@@ -58,8 +58,8 @@ class TaskPrograms:
         attempt = re.search(rb"\d+$", env.output)
         properties = properties | _properties_of_task(task, phase, int(attempt[0]) if attempt else 0)
         properties["mapreduce.job.reduces"] = str(self.job.reducers)
-        users_properties, users_variables = json.loads(os.environ.get(VARIABLES, "[{}, {}]"))
-        variables = variables_of(users_properties | properties) | users_variables.get(phase, {})
+        user_properties, user_variables = json.loads(os.environ.get(VARIABLES, "[{}, {}]"))
+        variables = variables_of(user_properties | properties) | user_variables.get(phase, {})
         self._variables = {os.fsencode(name): os.fsencode(value) for name, value in variables.items()}
         self._variables[b"PWD"] = self._folder
 

@@ -21,8 +21,8 @@ if TYPE_CHECKING:
 
     from mrcore.engine.spec import Target, TaskResult
 
-PARTITION_BYTES = 32 * config.MIB  # of input
-ROW_BYTES = 64  # for which a row of an earlier stage counts
+PARTITION_BYTES = 32 * config.MIB  # input bytes for each partition
+ROW_BYTES = 64  # the assumed size of a row that an earlier stage has written
 PARTITIONS_MAX = 64
 
 
@@ -64,26 +64,26 @@ class KeyedTasks(StageTasks):
         steps = self.steps
         steps.has_keyed_operators = True
         grant = steps.grant
-        encoded = msgspec.msgpack.encode(reducer.step)
+        encoded_step = msgspec.msgpack.encode(reducer.step)
         partitions = self._count_partitions()
         target = ShuffleWrite(partitions, compress=steps.sizing.compresses_buckets(steps.options))
         specs: list[TaskSpec] = []
         for number in range(len(self.sources)):
-            work = KeyedTask("distribute", encoded, number, reducer.tracks_latest)
+            work = KeyedTask("distribute", encoded_step, number, reducer.tracks_latest)
             for source in row_sources(steps, self.index, number):
                 specs.append(TaskSpec(len(specs), source, (work,), target, grant.memory, grant.survives))
         runs, _ = steps.run(self.index, Step("map", specs, reads_input=self.reads_input, stays=True))
         steps.left.hold(self.index, [run.output for run in runs])
         self.count_maps(runs)
-        files = self.runner.plan_files
-        codes = (
-            [files.code_of(plan) for plan in reducer.task_plans(self.graph, self.index)] if files is not None else []
-        )
+        plan_files = self.runner.plan_files
+        codes = []
+        if plan_files is not None:
+            codes = [plan_files.code_of(plan) for plan in reducer.task_plans(self.graph, self.index)]
         names = tuple([os.path.basename(run.output) for run in runs])
-        work = KeyedTask("evaluate", encoded, runs=names, code=codes[0] if codes else None)
-        nothing = RowSource((), ColumnFiles(), (), skips=grant.skips)
+        work = KeyedTask("evaluate", encoded_step, runs=names, code=codes[0] if codes else None)
+        no_rows = RowSource((), ColumnFiles(), (), skips=grant.skips)
         specs = [
-            TaskSpec(task, nothing, (work,), self.target, grant.memory, grant.survives) for task in range(partitions)
+            TaskSpec(task, no_rows, (work,), self.target, grant.memory, grant.survives) for task in range(partitions)
         ]
         parts, _ = steps.run(self.index, Step("map", specs, stays=True))
         steps.counters.add_reduces(parts, native=True)
@@ -91,11 +91,13 @@ class KeyedTasks(StageTasks):
         return parts
 
     def _count_partitions(self) -> int:
-        """Returns a number that depends on the input alone, because it decides the order of the results."""
-        size = 0
+        """Returns the number of partitions. It depends on the input alone, because it decides the order of results."""
+        input_bytes = 0
         for number, source in enumerate(self.sources):
             if isinstance(source.read, LeftRows):
-                size += ROW_BYTES * sum([part.rows for part in self.steps.left.read_by(self.index, source.read.stage)])
+                input_bytes += ROW_BYTES * sum(
+                    [part.rows for part in self.steps.left.read_by(self.index, source.read.stage)]
+                )
             else:
-                size += self.steps.sizing.splits[self.index, number].size
-        return min(PARTITIONS_MAX, 1 + size // PARTITION_BYTES)
+                input_bytes += self.steps.sizing.splits[self.index, number].size
+        return min(PARTITIONS_MAX, 1 + input_bytes // PARTITION_BYTES)

@@ -20,7 +20,7 @@ class KeyedByTime(StageKind, frozen=True):
 
     Attributes:
         function: the user's :class:`mrcore.KeyedProcess`, if the step has one.
-        tracks_latest: the clocks of its sources tell the time of the last event, which timers need.
+        tracks_latest: the clocks of its sources report the time of the last event, which timers need.
     """
 
     step: AnyKeyedStep
@@ -65,14 +65,14 @@ class KeyedByTime(StageKind, frozen=True):
 
 
 class TimedRows(StageKind, frozen=True):
-    """Leaves rows in column files, after steps on event time, which only the kernels of a fused stage can take."""
+    """Writes rows to column files after steps on event time, which only the kernels of a fused stage can run."""
 
     folder = "keyed"
 
     def split_input(
         self, graph: StageGraph, index: int, source: Source, inputs: Splits, split_bytes: int | None, slots: int | None
     ) -> Splits:
-        """Later stages get its parts as they are, so its splits must not depend on the workers."""
+        """Ignores the number of slots, because later stages read this stage's parts as they are."""
         return super().split_input(graph, index, source, inputs, split_bytes, None)
 
     def disk_use(self, stage: Stage, splits: Splits) -> DiskUse:

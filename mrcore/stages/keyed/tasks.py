@@ -6,7 +6,7 @@ They are the two halves of :mod:`mrcore.engine.keyed.operators`, with the end of
     Reads a split of one input, sorts its events by time, and shuffles them by a hash of their key. The last segment of
     each partition has only the greatest event time that the task has seen.
 ``evaluate``
-    Merges the events of a partition, and writes the rows that come of them.
+    Merges the events of a partition, and writes the resulting rows.
 """
 
 from __future__ import annotations
@@ -40,8 +40,8 @@ if TYPE_CHECKING:
     from mrcore.engine.environment import TaskEnv
     from mrcore.engine.spec import TaskSpec
 
-ROW_BITS = 40  # of a position, for the rows of a task
-BUFFER_BYTES = 2 << 20  # of a task's memory, for the batches that it reads and writes
+ROW_BITS = 40  # the low bits of an event's position, which number the rows within a task
+BUFFER_BYTES = 2 << 20  # the memory that a task reserves for the batches that it reads and writes
 MEMORY_MIN = 1 << 20
 PARTITIONS_SHARE = 8  # the blocks that wait for their partitions may take an eighth of the memory
 
@@ -54,7 +54,9 @@ def run(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     step = msgspec.msgpack.decode(work.step, type=AnyKeyedStep)
     numbers = itertools.count()
     folder = RunFolder(lambda: b"%s.merge-%d" % (env.output, next(numbers)), is_lasting=False, disk=env.disk)
-    return (_distribute if work.phase == "distribute" else _evaluate)(spec, env, work, step, folder)
+    if work.phase == "distribute":
+        return _distribute(spec, env, work, step, folder)
+    return _evaluate(spec, env, work, step, folder)
 
 
 def _distribute(spec: TaskSpec, env: TaskEnv, work: KeyedTask, step: AnyKeyedStep, folder: RunFolder) -> TaskResult:
@@ -66,19 +68,21 @@ def _distribute(spec: TaskSpec, env: TaskEnv, work: KeyedTask, step: AnyKeyedSte
     )
     tables = tables_of(source.steps, source.sides, memory, env)
     memory -= sum([table.memory_bytes for table in tables])
-    ids = memory_of_ids(source.steps, memory)
-    memory = max(MEMORY_MIN, memory - ids - BUFFER_BYTES)
+    id_bytes = memory_of_ids(source.steps, memory)
+    memory = max(MEMORY_MIN, memory - id_bytes - BUFFER_BYTES)
     reader = reader_of(source, spec.memory, env.progress, env.left_out, env.folder)
     pipeline = pipeline_of(source.columns, source.steps, source.sides, tables, env)
     pipeline.begin_task(spec.task)
-    pipeline.hold_ids(ids, os.path.dirname(env.output))
-    clock = pipeline.clock if work.tracks_latest and any(isinstance(one, Clock) for one in source.steps) else None
+    pipeline.hold_ids(id_bytes, os.path.dirname(env.output))
+    clock = (
+        pipeline.clock if work.tracks_latest and any(isinstance(row_step, Clock) for row_step in source.steps) else None
+    )
     if clock is not None:
         clock.tracks_latest = True
     has_rows = work.input < len(step.input_sides)  # the further inputs have the greatest times of clocks
     columns = {work.input: columns_after(source.columns, source.steps)} if has_rows else {}
     buffer = operators.SortBuffer(step, columns, memory * 3 // 4, folder)
-    sound = SoundRows(source, env.left_out)
+    sound_rows = SoundRows(source, env.left_out)
     latest = TIME_MIN
     bytes_in = 0
     for span in map(env.located, source.spans):
@@ -87,14 +91,15 @@ def _distribute(spec: TaskSpec, env: TaskEnv, work: KeyedTask, step: AnyKeyedSte
         try:
             with plain(span, source, env) as text:
                 bytes_in += text.stop - text.start
-                for batch in itertools.chain.from_iterable(map(pipeline.run, sound.of(reader, text, span.path))):
+                for batch in itertools.chain.from_iterable(map(pipeline.run, sound_rows.of(reader, text, span.path))):
                     if has_rows:
                         buffer.add(work.input, batch, spec.task << ROW_BITS)
                     else:
                         latest = max([latest, *[time for time in batch.values(0) if time is not None]])
         except OverflowError as error:
             raise MrcoreError(f"{error}: {shown(span.path)}") from error
-        latest = latest if clock is None else max(latest, clock.latest)
+        if clock is not None:
+            latest = max(latest, clock.latest)
     with RunWriter(
         env.output, target.partitions, kind="values", sync=spec.sync, disk=env.disk, compress=target.compress
     ) as run:
@@ -102,17 +107,17 @@ def _distribute(spec: TaskSpec, env: TaskEnv, work: KeyedTask, step: AnyKeyedSte
         for partition in range(target.partitions):
             run.segment(partition, [time_key(latest)], lambda: 1)
     counters = dict(pipeline.counters())
-    if late := buffer.take_late():
-        counters["rows_late"] = counters.get("rows_late", 0) + late
+    if late_rows := buffer.take_late():
+        counters["rows_late"] = counters.get("rows_late", 0) + late_rows
     return TaskResult(
         spec.task,
         env.output,
         bytes_in,
         run.size,
-        reader.rows - sound.skipped,
+        reader.rows - sound_rows.skipped,
         reader.rows,
         run.check,
-        skipped=reader.skipped + sound.skipped,
+        skipped=reader.skipped + sound_rows.skipped,
         pruned=reader.pruned,
         counters=tuple(counters.items()),
     )
@@ -143,7 +148,7 @@ def _evaluate(spec: TaskSpec, env: TaskEnv, work: KeyedTask, step: AnyKeyedStep,
 
         function = function_in(read_plan(work.code, env.file(work.code.name), env.definitions))
         env.contain(work.code)
-    skips = _Skips(env, spec.source.skips)
+    skips = _SkippedCalls(env, spec.source.skips)
     operator = operators.operator_of(step, function, max(MEMORY_MIN, spec.memory - BUFFER_BYTES), folder, skips.skip)
     latest = TIME_MIN
     bytes_in = 0
@@ -183,8 +188,8 @@ def _blocks_of(path: bytes, partition: int, env: TaskEnv) -> Iterator[bytes | me
             env.progress(0)
 
 
-class _Skips:
-    """Lists the calls of a function that have failed, up to a limit."""
+class _SkippedCalls:
+    """Records the failed calls of a user's function, and raises the error once they exceed the limit."""
 
     def __init__(self, env: TaskEnv, limit: int) -> None:
         self._log = env.left_out

@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
 BUILD_SIDES = {"inner": (RIGHT, LEFT), "left": (RIGHT,), "semi": (RIGHT,), "anti": (RIGHT,), "right": (LEFT,)}
 """For each join, the inputs that a table can hold: their unmatched rows are not in the result."""
-_HELD = "\0"  # before the names of the left columns in a table, until the right ones have their new names
+_BUILD_PREFIX = "\0"  # marks the left columns of a table until the right columns have their new names
 
 
 class JoinInput(NamedTuple):
@@ -60,36 +60,43 @@ class AdaptiveJoin(NamedTuple):
     def has_number_key(self) -> bool:
         """Whether the key is one column that is not text."""
         (name, _), *others = self.join.on
-        kind = next(column.type for column in self.inputs[LEFT].columns if column.name == name)
-        return not others and kind not in ("string", "binary", "json")
+        key_type = next(column.type for column in self.inputs[LEFT].columns if column.name == name)
+        return not others and key_type not in ("string", "binary", "json")
 
     def can_filter(self, number: int) -> bool:
         """Whether the keys of an input may filter the other one."""
-        names = {name for _, name in self._on(number)}
+        names = {name for _, name in self._key_pairs(number)}
         keys = [column for column in self.inputs[number].columns if column.name in names]
         return can_be_left(keys) and JOIN_INPUTS[1 - number] in SPARED[self.join.how]
 
     def runtime_filter(self, number: int) -> Lookup:
         """Returns the step that filters the other input by the keys of one. Its side is 0."""
-        return Lookup(0, self.inputs[number].columns, self._on(number), FILTER)
+        return Lookup(0, self.inputs[number].columns, self._key_pairs(number), FILTER)
 
     def broadcast(self, build: int) -> tuple[Lookup, tuple[RowStep, ...]]:
         """Returns the lookup in a table of one input, whose side is 0, and the steps from there to the output."""
         join = self.join
-        held = self.inputs[build].columns
+        build_columns = self.inputs[build].columns
         assert self.after is not None
         if build == RIGHT:
-            return join.broadcast(0, held), self.after
-        types = {column.name: column.type for column in held}
-        probed = {a: b for a, b in join.on if types[a] != "float"}  # equal floats may differ in the sign of a zero
-        taken = tuple([(_HELD + name, name) for name in types if name not in probed])
-        selected = [(name, Col(probed.get(name, _HELD + name))) for name in types]
+            return join.broadcast(0, build_columns), self.after
+        types = {column.name: column.type for column in build_columns}
+        probed = {
+            left_name: right_name for left_name, right_name in join.on if types[left_name] != "float"
+        }  # equal floats may differ in the sign of a zero
+        taken = tuple([(_BUILD_PREFIX + name, name) for name in types if name not in probed])
+        selected = [(name, Col(probed.get(name, _BUILD_PREFIX + name))) for name in types]
         selected += [(new, Col(old)) for new, old in join.taken]
         how = "left" if join.how == "right" else "inner"
-        return Lookup(0, held, self._on(LEFT), how, taken), (Select(tuple(selected)), *self.after)
+        return Lookup(0, build_columns, self._key_pairs(LEFT), how, taken), (Select(tuple(selected)), *self.after)
 
-    def _on(self, held: int) -> tuple[tuple[str, str], ...]:
-        return self.join.on if held == RIGHT else tuple([(b, a) for a, b in self.join.on])
+    def _key_pairs(self, build: int) -> tuple[tuple[str, str], ...]:
+        """Returns the names of the key columns as pairs of the probe side's and the build side's."""
+        return (
+            self.join.on
+            if build == RIGHT
+            else tuple([(right_name, left_name) for left_name, right_name in self.join.on])
+        )
 
 
 def adaptive_join(graph: StageGraph, index: int) -> AdaptiveJoin | None:
@@ -101,12 +108,15 @@ def adaptive_join(graph: StageGraph, index: int) -> AdaptiveJoin | None:
     right, left = [join_input(stage, source) for source in stage.sources]
     if right is None or left is None:
         return None
-    types = [{column.name: column.type for column in side.columns} for side in (left, right)]
-    if any(types[0][a] != types[1][b] for a, b in join.on):
+    left_types = {column.name: column.type for column in left.columns}
+    right_types = {column.name: column.type for column in right.columns}
+    if any(left_types[left_name] != right_types[right_name] for left_name, right_name in join.on):
         return None  # ints are compared with floats
-    has_floats = join.how == "right" and any(types[0][a] == "float" for a, _ in join.on)
-    is_free = join.is_unordered and join.how in BUILD_SIDES and left.is_native and right.is_native and not has_floats
-    adaptive = AdaptiveJoin(join, (right, left), _steps_after(graph, index) if is_free else None, None)
+    has_floats = join.how == "right" and any(left_types[left_name] == "float" for left_name, _ in join.on)
+    may_broadcast = (
+        join.is_unordered and join.how in BUILD_SIDES and left.is_native and right.is_native and not has_floats
+    )
+    adaptive = AdaptiveJoin(join, (right, left), _steps_after(graph, index) if may_broadcast else None, None)
     is_shared = any(isinstance(source.read, Shuffled) for source in stage.sources)
     if join.build and not is_shared and adaptive.can_filter(JOIN_INPUTS.index(join.build)):
         adaptive = adaptive._replace(filters=JOIN_INPUTS.index(join.build))
@@ -170,5 +180,7 @@ def show_choices(graph: StageGraph, index: int) -> list[tuple[str, str]]:
     if join.build_sides:
         side = "smaller" if len(join.build_sides) > 1 else JOIN_INPUTS[join.build_sides[0]]
         text = f"broadcast hash join if its build side, the {side} input, fits in memory at run time"
-        lines.append(("or", text + (f"; stage {graph.readers[index][0]} probes" if may_defer(graph, index) else "")))
+        if may_defer(graph, index):
+            text += f"; stage {graph.readers[index][0]} probes"
+        lines.append(("or", text))
     return lines

@@ -38,8 +38,8 @@ def divide_splits(steps: StageSteps, index: int, specs: Sequence[TaskSpec]) -> l
     assert isinstance(target, PartWrite)
     if not stage.ordered and not steps.can_join(target):
         return None
-    least = PYTHON_SPLIT_MIN if stage.calls_user else config.EQUAL_SPLIT_MIN
-    counts = _counts([_size(spec.spans) for spec in specs], steps.sizing.slots, least)
+    task_bytes_min = PYTHON_SPLIT_MIN if stage.calls_user else config.EQUAL_SPLIT_MIN
+    counts = _task_counts([_divisible_bytes(spec.spans) for spec in specs], steps.sizing.slots, task_bytes_min)
     if not stage.ordered:
         specs = [replace(spec, target=PartWrite(target.form), sync=False) for spec in specs]
     groups: list[list[TaskSpec]] = []
@@ -47,7 +47,7 @@ def divide_splits(steps: StageSteps, index: int, specs: Sequence[TaskSpec]) -> l
     for spec, count in zip(specs, counts, strict=True):
         sources = [spec.source]
         if count > 1 and isinstance(spec.source, TextSource | RowSource):
-            sources = [replace(spec.source, spans=spans) for spans in _divide(spec.spans, count)]
+            sources = [replace(spec.source, spans=spans) for spans in _divide_spans(spec.spans, count)]
         groups.append([replace(spec, task=task + number, source=source) for number, source in enumerate(sources)])
         task += len(sources)
     return groups if task > len(specs) else None
@@ -68,46 +68,46 @@ def _is_divisible(steps: StageSteps, index: int) -> bool:
     return not reads_whole_files and not functions_see_tasks(stage)
 
 
-def _size(spans: Sequence[Span]) -> int:
+def _divisible_bytes(spans: Sequence[Span]) -> int:
     """Returns the bytes of files that can be divided among tasks."""
     if any(span.is_stream or span.piece is not None for span in spans):
         return 0
     return sum(span.stop - span.start for span in spans)
 
 
-def _counts(sizes: Sequence[int], slots: int, least: int) -> list[int]:
+def _task_counts(sizes: Sequence[int], slots: int, task_bytes_min: int) -> list[int]:
     """Returns the number of tasks for each split: each free slot goes to the split whose tasks are largest."""
     counts = [1] * len(sizes)
-    largest = [(-float(size), at) for at, size in enumerate(sizes)]
+    largest = [(-float(size), split) for split, size in enumerate(sizes)]
     heapq.heapify(largest)
     for _ in range(slots - len(sizes)):
-        while largest and sizes[largest[0][1]] < (counts[largest[0][1]] + 1) * least:
+        while largest and sizes[largest[0][1]] < (counts[largest[0][1]] + 1) * task_bytes_min:
             heapq.heappop(largest)
         if not largest:
             break
-        at = largest[0][1]
-        counts[at] += 1
-        heapq.heapreplace(largest, (-sizes[at] / counts[at], at))
+        split = largest[0][1]
+        counts[split] += 1
+        heapq.heapreplace(largest, (-sizes[split] / counts[split], split))
     return counts
 
 
-def _divide(spans: Sequence[Span], count: int) -> Iterator[tuple[Span, ...]]:
+def _divide_spans(spans: Sequence[Span], count: int) -> Iterator[tuple[Span, ...]]:
     """Yields at most ``count`` consecutive ranges of about equal size. Compressed and small files stay whole."""
-    share = -(-_size(spans) // count)
-    taken: list[Span] = []
-    room = share
+    share_bytes = -(-_divisible_bytes(spans) // count)
+    task_spans: list[Span] = []
+    bytes_left = share_bytes
     for span in spans:
         can_cut = not span.packing and span.size >= LOOK_BYTES  # a smaller file may turn out to be compressed
-        while can_cut and span.stop - span.start > room:
-            yield (*taken, replace(span, stop=span.start + room))
-            span = replace(span, start=span.start + room)
-            taken = []
-            room = share
-        taken.append(span)
-        room -= span.stop - span.start
-        if room <= 0:
-            yield tuple(taken)
-            taken = []
-            room = share
-    if taken:
-        yield tuple(taken)
+        while can_cut and span.stop - span.start > bytes_left:
+            yield (*task_spans, replace(span, stop=span.start + bytes_left))
+            span = replace(span, start=span.start + bytes_left)
+            task_spans = []
+            bytes_left = share_bytes
+        task_spans.append(span)
+        bytes_left -= span.stop - span.start
+        if bytes_left <= 0:
+            yield tuple(task_spans)
+            task_spans = []
+            bytes_left = share_bytes
+    if task_spans:
+        yield tuple(task_spans)

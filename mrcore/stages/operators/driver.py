@@ -47,7 +47,7 @@ class OperatorTasks(StageTasks):
         self._files = runner.plan_files
         self.steps.counters.notes = self.graph.counter_notes
         self._compresses = self.steps.sizing.compresses_buckets(self.steps.options)
-        self._changed: dict[int, Sequence[RowSource]] = {}  # what the tasks of a changed source read
+        self._changed_reads: dict[int, Sequence[RowSource]] = {}  # by the number of a changed source
         self._rewritten: set[int] = set()  # the sources whose input an earlier step has read and counted
         self._recounted: set[int] = set()  # the map tasks of those sources, whose input must not count twice
 
@@ -87,7 +87,7 @@ class OperatorTasks(StageTasks):
         key = self.sources[number].key
         assert key is not None
         self.sources[number] = Source(LeftRows(self.index, ColumnFiles(), rows.columns), (key,))
-        self._changed[number] = rows.sources(self.steps.sizing.slots)
+        self._changed_reads[number] = rows.sources(self.steps.sizing.slots)
         self._rewritten.add(number)
 
     def run_shared_shuffle(self, index: int, rows: Pipeline) -> None:
@@ -100,18 +100,22 @@ class OperatorTasks(StageTasks):
     def add_filter(self, number: int, runtime_filter: Lookup, table: Table) -> None:
         """Inserts a runtime filter into an input of a join, just before its shuffle key."""
         source = self.sources[number]
-        reads = self._changed[number] if number in self._changed else row_sources(self.steps, self.index, number)
+        reads = (
+            self._changed_reads[number]
+            if number in self._changed_reads
+            else row_sources(self.steps, self.index, number)
+        )
         *before, key = source.operators
         runtime_filter = replace(runtime_filter, side=len(source.sides))
         self.sources[number] = replace(source, operators=(*before, runtime_filter, key))
-        self._changed[number] = [replace(read, sides=(*read.sides, table.source)) for read in reads]
+        self._changed_reads[number] = [replace(read, sides=(*read.sides, table.source)) for read in reads]
 
     @functools.cached_property
     def _codes(self) -> list[Code]:
         """The plan file of each source. It is cached, so it must not be read until a join has made its changes."""
         stages = list(self.graph.stages)
         stages[self.index] = replace(self.stage, sources=tuple(self.sources))
-        graph = replace(self.graph, stages=tuple(stages)) if self._changed else self.graph
+        graph = replace(self.graph, stages=tuple(stages)) if self._changed_reads else self.graph
         return [self._files.code_of(plan) for plan in task_plans(graph, self.index)]
 
     # ---- partitions
@@ -148,8 +152,8 @@ class OperatorTasks(StageTasks):
     # ---- map tasks
 
     def _reads(self, number: int) -> Sequence[TextSource | RowSource | ElementSource]:
-        if number in self._changed:
-            return self._changed[number]
+        if number in self._changed_reads:
+            return self._changed_reads[number]
         if isinstance(self.sources[number].read, Objects):
             return [ElementSource((elements,)) for elements in self._files.items[self.index, number]]
         return task_sources(self.steps, self.index, number)
@@ -241,14 +245,14 @@ class OperatorTasks(StageTasks):
     def reduce_half(self, specs: list[TaskSpec]) -> Merge:
         runs = self.earlier_runs
 
-        def typed(key_type: str) -> list[TaskSpec]:
+        def specs_with(key_type: str) -> list[TaskSpec]:
             source = replace(specs[0].source, key_type=key_type)
             return [replace(spec, source=source) for spec in specs]
 
         def guess(maps: Sequence[TaskResult]) -> list[TaskSpec] | None:
-            return typed(key_type) if (key_type := guess_key_type(runs, maps)) else None
+            return specs_with(key_type) if (key_type := guess_key_type(runs, maps)) else None
 
-        return Merge("reduce", len(specs), lambda maps: typed(key_type_of(runs, maps)), guess=guess)
+        return Merge("reduce", len(specs), lambda maps: specs_with(key_type_of(runs, maps)), guess=guess)
 
     def key_groups(self) -> KeyGroups | None:
         assert isinstance(self.stage.reducer, GroupPairs)
@@ -284,14 +288,16 @@ class OperatorTasks(StageTasks):
 
         return JoinStrategy(self).run()
 
-    def _run_slice_alone(self, wanted: RowSlice) -> int | None:
+    def _run_slice_alone(self, row_slice: RowSlice) -> int | None:
         """Reads only the rows of a slice, if the input says where they are."""
         from mrcore.runtime.stages.row_slices import leave_slice, skip_to_slice
 
-        specs = skip_to_slice(self.steps, self.index, self._specs_writing(self.target), wanted)
+        specs = skip_to_slice(self.steps, self.index, self._specs_writing(self.target), row_slice)
         if specs is None:
             return None
         maps = self.steps.run(self.index, Step("map", specs, reads_input=self.reads_input))[0] if specs else []
         self.count_maps(maps)
-        leave_slice(self.steps, self.index, [left_part(result) for result in maps], replace(wanted, start=0, stop=None))
+        leave_slice(
+            self.steps, self.index, [left_part(result) for result in maps], replace(row_slice, start=0, stop=None)
+        )
         return len(maps)

@@ -1,6 +1,6 @@
 """A reduce task that groups the rows that it makes, as the map tasks of the next stage would.
 
-So nobody has to write these rows for that stage to read. Its reduce tasks merge the groups.
+These rows then need not be written to files and read again. The reduce tasks of the next stage merge the groups.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from mrcore.engine.spec import TaskSpec
     from mrcore.engine.task_plan import TaskPlan
 
-_ROWS = b".merge-999999999"  # the name of the file with rows, behind that of the attempt
+_ROWS_SUFFIX = b".merge-999999999"  # appended to the attempt's output path to name the temporary file of rows
 
 
 def run_grouped_merge(spec: TaskSpec, env: TaskEnv) -> TaskResult:
@@ -41,56 +41,58 @@ def run_grouped_merge(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     assert plan.merging is not None
     writing = plan.merging[1]
     try:
-        return _group(spec, groups, target, plan, env)
-    except (NotRows, OverflowError):  # functions make the rows, or the better error
+        return _group_natively(spec, groups, target, plan, env)
+    except (NotRows, OverflowError):  # Python functions then make the rows, or raise a clearer error
         env.drop()
-    path = env.output + _ROWS
+    path = env.output + _ROWS_SUFFIX
     try:
-        rows = PartWrite(columns=columns_after(writing.columns, writing.steps))
-        made = write_rows(spec, rows, msgspec.structs.replace(plan, merging=None), env, path)
-        span = Span(path, 0, made.bytes_out, made.bytes_out, raw=True)
+        rows_target = PartWrite(columns=columns_after(writing.columns, writing.steps))
+        written = write_rows(spec, rows_target, msgspec.structs.replace(plan, merging=None), env, path)
+        span = Span(path, 0, written.bytes_out, written.bytes_out, raw=True)
         source = RowSource((span,), ColumnFiles(), groups.columns, steps=groups.steps)
         operators = (GroupRows(groups.grouping),)
         grouped = run_group_map(msgspec.structs.replace(spec, source=source, operators=operators), env)
-        return msgspec.structs.replace(grouped, bytes_in=made.bytes_in, records_in=made.records_in)
+        return msgspec.structs.replace(grouped, bytes_in=written.bytes_in, records_in=written.records_in)
     finally:
         if os.path.exists(path):
             os.unlink(path)
 
 
-def _group(spec: TaskSpec, groups: GroupRows, target: ShuffleWrite, plan: TaskPlan, env: TaskEnv) -> TaskResult:
+def _group_natively(
+    spec: TaskSpec, groups: GroupRows, target: ShuffleWrite, plan: TaskPlan, env: TaskEnv
+) -> TaskResult:
     assert plan.merging is not None
     rows, writing = plan.merging
-    taken = selection_of(groups.columns)
+    selection = selection_of(groups.columns)
     windows = overlap_of(groups.steps, groups.grouping)  # as in a map task, so that all runs are of one kind
-    pipeline = RowPipeline(writing.columns, (*writing.steps, taken, *groups.steps), together=windows != (0, 0))
+    pipeline = RowPipeline(writing.columns, (*writing.steps, selection, *groups.steps), together=windows != (0, 0))
     memory = spec.memory // GROUPS_SHARE
-    groups_of = take_grouper(env, GroupScheme(groups.grouping, target.partitions, target.splitters, memory, windows))
+    grouper = take_grouper(env, GroupScheme(groups.grouping, target.partitions, target.splitters, memory, windows))
     with (
         open_input(spec, env, spec.memory - memory, plan.row_shuffle) as records,
-        open_runs(spec, env, groups_of.scheme) as run,
+        open_runs(spec, env, grouper.scheme) as run,
     ):
-        groups_of.begin(run, spec.task)
-        read = records.rows(rows)
-        merged = records.merging
-        while read.read():
-            for batch in pipeline.run(read.columns):
-                groups_of.add(batch)
+        grouper.begin(run, spec.task)
+        reader = records.rows(rows)
+        merging = records.merging
+        while reader.read():
+            for batch in pipeline.run(reader.columns):
+                grouper.add(batch)
             env.progress(0)
-        groups_of.finish()
+        grouper.finish()
     result = TaskResult(
         spec.task,
         env.output,
-        merged.bytes_in,
+        merging.bytes_in,
         run.size,
         records.records,
         run.records,
         run.check,
-        spills=groups_of.spills,
-        passes=merged.passes,
-        merged_bytes=merged.merged_bytes,
-        memory=merged.memory_peak + groups_of.memory_peak,
+        spills=grouper.spills,
+        passes=merging.passes,
+        merged_bytes=merging.merged_bytes,
+        memory=merging.memory_peak + grouper.memory_peak,
         samples=run.samples,
     )
-    env.give(groups_of)
+    env.give(grouper)
     return result

@@ -49,13 +49,16 @@ if TYPE_CHECKING:
     from mrcore.stages.operators.adaptive_joins import AdaptiveJoin, JoinInput
     from mrcore.stages.operators.driver import OperatorTasks
 
-CHAIN_MAX = 32  # joins in one pipeline; each takes a batch of all columns
-STALE_MAX = 8  # deferred stages whose files are kept although their rows have been written again
-HOPELESS = 8  # an input whose estimated size is so many times the limit is not tried as a build side
-REDUCTION = 4  # a build side in column files is written again, with fewer rows, if it is so many times the other
-SHUFFLE_COST = 3  # of a row, about, in units of adding it to a table
-TEXT_COST = 6  # of adding a row whose key is text or has several columns, in the same units
-FEW_ROWS = 2_000_000  # a table of so many rows is built in about the time that a shuffle takes to start
+CHAINED_JOINS_MAX = 32  # joins in one pipeline; each takes a batch of all columns
+STALE_STAGES_MAX = 8  # deferred stages whose files are kept although their rows have been written again
+# An input whose estimated size exceeds the table limit by more than this factor is not tried as a build side.
+BUILD_OVERSIZE_FACTOR_MAX = 8
+# A build side in column files is filtered and written again only if it is this many times larger than the other input.
+REWRITE_SIZE_RATIO_MIN = 4
+SHUFFLE_COST = 3  # the approximate cost of shuffling a row, in units of adding it to a table
+TEXT_COST = 6  # the cost of adding a row whose key is text or has several columns, in the same units
+# A table of this many rows is built in about the time that a shuffle takes to start.
+BROADCAST_ALWAYS_ROWS_MAX = 2_000_000
 FILTER_SHARE = 4  # a runtime filter may take a quarter of the limit
 STREAM_ROWS = 1e15  # the row count assumed for a pipe, whose size is unknown
 
@@ -74,18 +77,18 @@ class JoinStrategy:
         stage = self._tasks.stage
         left = self._steps.left
         if isinstance(stage.emit, Runs) and may_defer(self._graph, self._index):  # perhaps no join needs the shuffle
-            read = join_input(stage, stage.sources[0])
-            rows = read and self._pipeline(0, read)
+            side = join_input(stage, stage.sources[0])
+            rows = side and self._pipeline(0, side)
             assert rows is not None
-            left.defer(self._index, self._written(rows))
+            left.defer(self._index, self._materialize(rows))
             return 0
         join = adaptive_join(self._graph, self._index)
         if join is None:
             return None
         inputs: dict[int, Pipeline] = {}
-        for number, read in enumerate(join.inputs):
+        for number, side in enumerate(join.inputs):
             is_wanted = bool(join.build_sides) or number == join.filters
-            if is_wanted and (rows := self._pipeline(number, read)) is not None:
+            if is_wanted and (rows := self._pipeline(number, side)) is not None:
                 inputs[number] = rows
         joined = self._broadcast(join, inputs) if len(inputs) == len(join.inputs) else None
         if joined is None:
@@ -101,7 +104,7 @@ class JoinStrategy:
         return len(parts)
 
     @functools.cached_property
-    def _limit(self) -> int:
+    def _table_limit(self) -> int:
         return table_limit(self._steps)
 
     def _ends_chain(self, joined: Pipeline) -> bool:
@@ -109,45 +112,48 @@ class JoinStrategy:
         left = self._steps.left
         lines = self._tasks.stage.lines
         chain = sum(left.deferred(stage) is not None for stage in dict.fromkeys(left.inputs_of(self._index)))
-        return lines is not None and lines.grouped is None and chain >= len(joined.scan.sides) + STALE_MAX
+        return lines is not None and lines.grouped is None and chain >= len(joined.scan.sides) + STALE_STAGES_MAX
 
     def _broadcast(self, join: AdaptiveJoin, inputs: dict[int, Pipeline]) -> Pipeline | None:
         """Returns the pipeline of a broadcast hash join; None if no table fits in memory or a shuffle is faster.
 
         An input that it writes to column files is replaced in ``inputs``, so that a shuffle need not compute it again.
         """
-        small = min(inputs, key=lambda at: _size(inputs[at]))
-        limit = self._limit
-        if _size(inputs[small]) > HOPELESS * limit:
+        small = min(inputs, key=lambda number: _estimated_bytes(inputs[number]))
+        limit = self._table_limit
+        if _estimated_bytes(inputs[small]) > BUILD_OVERSIZE_FACTOR_MAX * limit:
             return None
         build = small if small in join.build_sides else 1 - small
-        factor = REDUCTION if inputs[build].is_plain else 1
-        if build != small and factor * _size(inputs[small]) < _size(inputs[build]):
+        factor = REWRITE_SIZE_RATIO_MIN if inputs[build].is_plain else 1
+        if build != small and factor * _estimated_bytes(inputs[small]) < _estimated_bytes(inputs[build]):
             # The join's kind rules out the smaller input as the build side, but its keys can shrink the other.
-            inputs[small] = self._written(inputs[small])
-            runtime_filter, table = self._filter(join, small, inputs[small])
+            inputs[small] = self._materialize(inputs[small])
+            runtime_filter, table = self._build_filter(join, small, inputs[small])
             inputs[build] = inputs[build].then((runtime_filter,), (table,))
-        if _size(inputs[build]) > HOPELESS * limit and join.join.how not in ("semi", "anti"):  # these hold only keys
+        holds_only_keys = join.join.how in ("semi", "anti")
+        if not holds_only_keys and _estimated_bytes(inputs[build]) > BUILD_OVERSIZE_FACTOR_MAX * limit:
             return None
-        if not self._pays(join, inputs[build], inputs[1 - build]):
+        if not self._is_broadcast_faster(join, inputs[build], inputs[1 - build]):
             return None
-        inputs[build] = self._written(inputs[build])
-        if len(join.build_sides) > 1 and REDUCTION * _size(inputs[1 - build]) < _size(inputs[build]):
-            inputs[1 - build] = self._written(inputs[1 - build])  # the estimate was wrong
-            build = min(inputs, key=lambda at: _size(inputs[at]))
+        inputs[build] = self._materialize(inputs[build])
+        probe_bytes = _estimated_bytes(inputs[1 - build])
+        if len(join.build_sides) > 1 and REWRITE_SIZE_RATIO_MIN * probe_bytes < _estimated_bytes(inputs[build]):
+            inputs[1 - build] = self._materialize(inputs[1 - build])  # the estimate was wrong
+            build = min(inputs, key=lambda number: _estimated_bytes(inputs[number]))
         lookup, after = join.broadcast(build)
-        held = build_table(self._steps, self._index, inputs[build], lookup, limit)
-        if held is None:
+        hash_table = build_table(self._steps, self._index, inputs[build], lookup, limit)
+        if hash_table is None:
             return None
         probe = inputs[1 - build]
-        if probe.scan.sides and (probe.table_bytes + held.size > limit or len(probe.scan.sides) >= CHAIN_MAX):
-            probe = self._written(probe)  # ends the chain of joins, whose tables a task holds all at once
-        return probe.then((lookup, *after), (held,))
+        is_chain_full = probe.table_bytes + hash_table.size > limit or len(probe.scan.sides) >= CHAINED_JOINS_MAX
+        if probe.scan.sides and is_chain_full:
+            probe = self._materialize(probe)  # ends the chain of joins, whose tables a task holds all at once
+        return probe.then((lookup, *after), (hash_table,))
 
-    def _pays(self, join: AdaptiveJoin, build: Pipeline, probe: Pipeline) -> bool:
+    def _is_broadcast_faster(self, join: AdaptiveJoin, build: Pipeline, probe: Pipeline) -> bool:
         """Whether one task builds a table in less time than all slots take to shuffle both inputs."""
         cost = SHUFFLE_COST if join.has_number_key else SHUFFLE_COST / TEXT_COST
-        return build.rows <= max(FEW_ROWS, cost * (build.rows + probe.rows) / self._steps.sizing.slots)
+        return build.rows <= max(BROADCAST_ALWAYS_ROWS_MAX, cost * (build.rows + probe.rows) / self._steps.sizing.slots)
 
     def _prepare_shuffle(self, join: AdaptiveJoin, inputs: dict[int, Pipeline]) -> None:
         """Points the shuffle's map tasks at the inputs that are written already, and adds the runtime filter."""
@@ -155,28 +161,28 @@ class JoinStrategy:
         left = self._steps.left
         filters = None
         if join.filters is not None and not join.inputs[join.filters].is_native:
-            filters = self._filter_of_keys(join, join.filters, inputs.pop(join.filters))
+            filters = self._build_filter_from_keys(join, join.filters, inputs.pop(join.filters))
         elif join.filters is not None:
-            inputs[join.filters] = self._written(inputs[join.filters])
-            filters = self._filter(join, join.filters, inputs[join.filters])
-        for at, rows in inputs.items():
-            read = sources[at].read
+            inputs[join.filters] = self._materialize(inputs[join.filters])
+            filters = self._build_filter(join, join.filters, inputs[join.filters])
+        for number, rows in inputs.items():
+            read = sources[number].read
             if isinstance(read, Shuffled):
                 if not left.has(read.stage):
                     self._tasks.run_shared_shuffle(read.stage, rows)
             elif (rows.is_plain and rows.origin is None) or (isinstance(read, LeftRows) and not left.has(read.stage)):
-                self._tasks.read_written(at, self._written(rows))
+                self._tasks.read_written(number, self._materialize(rows))
         if filters is not None and join.filters is not None:
             self._tasks.add_filter(1 - join.filters, *filters)
 
-    def _filter(self, join: AdaptiveJoin, number: int, rows: Pipeline) -> tuple[Lookup, Table]:
+    def _build_filter(self, join: AdaptiveJoin, number: int, rows: Pipeline) -> tuple[Lookup, Table]:
         """Builds a runtime filter from the keys of an input; returns the step that applies it, and its table."""
         lookup = join.runtime_filter(number)
-        table = build_table(self._steps, self._index, rows, lookup, self._limit // FILTER_SHARE)
+        table = build_table(self._steps, self._index, rows, lookup, self._table_limit // FILTER_SHARE)
         assert table is not None  # a filter shrinks to any limit
         return lookup, table
 
-    def _filter_of_keys(self, join: AdaptiveJoin, number: int, rows: Pipeline) -> tuple[Lookup, Table] | None:
+    def _build_filter_from_keys(self, join: AdaptiveJoin, number: int, rows: Pipeline) -> tuple[Lookup, Table] | None:
         """Builds a runtime filter from an input that cannot be stored in column files, by writing only its keys.
 
         The shuffle then reads the input a second time, so there is no filter if it may come from a pipe.
@@ -186,7 +192,7 @@ class JoinStrategy:
         names = {name for _, name in join.runtime_filter(number).on}
         keys = selection_of(tuple([column for column in rows.columns if column.name in names]))
         rows = rows._replace(scan=replace(rows.scan, whole=False)).then((keys,))
-        return self._filter(join, number, self._written(rows, is_counted=False))
+        return self._build_filter(join, number, self._materialize(rows, is_counted=False))
 
     def _pipeline(self, number: int, side: JoinInput) -> Pipeline | None:
         """Returns an input of a stage, up to the columns that are shuffled; None if it is shuffled already."""
@@ -216,8 +222,8 @@ class JoinStrategy:
                 rows = stored_rows(left.read_by(self._index, read.stage), columns, read.stage)
         return rows.then(side.steps, left.tables.get((self._index, number), ()), statistics)
 
-    def _written(self, rows: Pipeline, *, is_counted: bool = True) -> Pipeline:
-        """Returns the same rows in column files, which last as long as the stage."""
+    def _materialize(self, rows: Pipeline, *, is_counted: bool = True) -> Pipeline:
+        """Returns the same rows in column files, which last as long as the stage. Writes them if necessary."""
         if rows.is_plain:
             return rows
         parts = self._write(rows, is_counted=is_counted)
@@ -250,6 +256,6 @@ def _is_selection(step: RowStep) -> bool:
     return isinstance(step, Select) and all(expression == Col(name) for name, expression in step.columns)
 
 
-def _size(rows: Pipeline) -> float:
-    """Returns about how many bytes the values of some rows take."""
+def _estimated_bytes(rows: Pipeline) -> float:
+    """Returns the approximate size of the values of a pipeline's rows."""
     return rows.rows * VALUE_BYTES * len(rows.columns)

@@ -65,7 +65,7 @@ if TYPE_CHECKING:
 
     Feed = TextFeed | ElementFeed | RowBatches | RowFeed
 
-TOP_BYTES = 192 << 20  # most memory for the groups of a top-N, of which only the needed part is touched
+TOP_BYTES = 192 << 20  # the memory limit for the groups of a top-N, of which only the needed part is touched
 
 
 class _OwnRunWriter(RunWriter):
@@ -101,15 +101,15 @@ class MapTask:
 
     @property
     def first_offset(self) -> int:
-        """Of a task that reads items of ``from_items()``, the index of its first one; else 0."""
+        """The index of the task's first item if it reads items of ``from_items()``; else 0."""
         source = self.spec.source
         return max(0, source.segments[0].first) if isinstance(source, ElementSource) else 0
 
     def open(self, span: Span, offset: Callable[[], int]) -> None:
         """Tells the context from which span the next records come."""
-        is_stages = span.document == NO_DOCUMENT
-        path = None if is_stages else span.path
-        self.ctx.open(path, offset, continues=span.continues, is_left=is_stages or bool(span.left))
+        is_intermediate = span.document == NO_DOCUMENT
+        path = None if is_intermediate else span.path
+        self.ctx.open(path, offset, continues=span.continues, is_left=is_intermediate or bool(span.left))
 
     def native_rows(self) -> RowSource | None:
         """Returns the source of the rows for native code: files, or the output of a function on batches; else None."""
@@ -119,36 +119,42 @@ class MapTask:
 
     def where(self) -> str:
         """Names the current record, for an error message."""
-        at = self.ctx.input
-        place = "no record yet" if at.path is None else f"{shown(at.path)}, {unit_of(at.path)} {at.position}"
+        record = self.ctx.input
+        place = (
+            "no record yet"
+            if record.path is None
+            else f"{shown(record.path)}, {unit_of(record.path)} {record.position}"
+        )
         if self.spec.spans and self.spec.spans[0].document == NO_DOCUMENT:
             unit = "row" if isinstance(self.spec.source, RowSource) else "byte"
-            place = f"{unit} {at.position} of the previous stage's output"
-        if isinstance(self.spec.source, ElementSource) and at.path is None:
+            place = f"{unit} {record.position} of the previous stage's output"
+        if isinstance(self.spec.source, ElementSource) and record.path is None:
             is_item = self.spec.source.segments[0].first >= 0
-            place = f"item {at.position} of from_items" if is_item else f"element {at.position} of its input"
+            place = f"item {record.position} of from_items" if is_item else f"element {record.position} of its input"
         return f"{place}, map task {self.spec.task}"
 
     def position(self) -> str:
         """Names the current record without the task, if the record comes from an input file."""
-        at = self.ctx.input
-        return self.where() if at.path is None else f"{shown(at.path)}, {unit_of(at.path)} {at.position}"
+        record = self.ctx.input
+        return (
+            self.where() if record.path is None else f"{shown(record.path)}, {unit_of(record.path)} {record.position}"
+        )
 
     def guard(self) -> UserCode:
         """Returns the context in which functions are called with records."""
         return UserCode(self.where, self.spec.memory, self.page.read, self.position)
 
-    def note_failed(self, path: bytes, feed: Feed, before: int) -> None:
-        """Tells which records of a file were left out because functions had failed on them.
+    def note_failed(self, path: bytes, feed: Feed, skipped_before: int) -> None:
+        """Logs the records of a file that were skipped because functions had failed on them.
 
         Args:
-            before: how many the feed had left out before the span.
+            skipped_before: how many records the feed had left out before the span.
         """
-        if feed.skip and feed.skipped - before == len(feed.skip):
+        if feed.skip and feed.skipped - skipped_before == len(feed.skip):
             is_message = any(span.messages is not None for span in self.spec.spans[:1])
-            for at in sorted(feed.skip):
-                byte, unit = (-1, OFFSET) if is_message else (at, "row")
-                self.env.left_out.add(SkippedRow(path, at, byte, -1, unit, "", "a function failed on it", b""))
+            for offset in sorted(feed.skip):
+                byte, unit = (-1, OFFSET) if is_message else (offset, "row")
+                self.env.left_out.add(SkippedRow(path, offset, byte, -1, unit, "", "a function failed on it", b""))
 
 
 def run_operator_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
@@ -332,14 +338,14 @@ def _run_flat(task: MapTask, target: ShuffleWrite, shuffle: RowShuffle) -> TaskR
     )
 
 
-def _tables(task: MapTask, doing: RowPairing | RowWriting) -> Sequence[LookupTable]:
+def _tables(task: MapTask, native: RowPairing | RowWriting) -> Sequence[LookupTable]:
     """Returns the hash tables of the broadcast joins and runtime filters among the native steps."""
     source = task.spec.source
     if not isinstance(source, RowSource) or not source.sides:
         return ()
     from mrcore.engine.rows.row_pipeline import tables_of
 
-    return tables_of(doing.steps, source.sides, task.spec.memory, task.env)
+    return tables_of(native.steps, source.sides, task.spec.memory, task.env)
 
 
 def _run_source(task: MapTask, sink: Sink) -> tuple[int, int]:
@@ -356,13 +362,13 @@ def _run_source(task: MapTask, sink: Sink) -> tuple[int, int]:
     with contextlib.closing(task.page):
         if any(kind == MAP_PARTITIONS for kind, _ in program.steps):
             return _run_partition(task, teardown_index, sink)
-        read = _scan(task, program, sink)
+        counts = _scan(task, program, sink)
     if program.teardown is not None:
         with UserCode(task.where, task.spec.memory):
             last_elements = program.teardown(ctx)
             if last_elements is not None:
                 Chain(program.steps[teardown_index:], sink, ctx).push_all(last_elements, "teardown")
-    return read
+    return counts
 
 
 def _scan(task: MapTask, program: Program, sink: Sink) -> tuple[int, int]:
@@ -409,7 +415,7 @@ def _run_partition(task: MapTask, teardown_index: int, sink: Sink) -> tuple[int,
 
 
 def _native_feed(task: MapTask, source: RowSource, sink: Sink) -> ElementFeed | RowFeed | None:
-    """Returns what takes the rows of a task whose operators are all native; None if it needs their functions."""
+    """Returns the feed for a task whose operators are all native; None if it needs their Python functions."""
     plan = task.plan
     if task.rows is not None and plan.row_batches is None:
         return SteppedElementFeed(_fallback(task, sink), task.progress, cell=task.page.cell)
@@ -468,7 +474,7 @@ def _run_rows(task: MapTask, source: RowSource, feed: ElementFeed | RowBatches |
                             feed.feed(*reader.rows_at())
                         else:
                             feed.take(reader, columns)
-                _finish(task, feed)
+                _finish_batches(task, feed)
             if not is_left:
                 task.note_failed(span.path, feed, skipped)
     finally:
@@ -495,7 +501,7 @@ def _report_python_rows(task: MapTask, feed: ElementFeed | RowBatches | RowFeed)
 
 
 def _row_feed(task: MapTask, chain: Chain) -> ElementFeed | RowBatches:
-    """Returns what takes the rows or elements of a task, one by one or in batches."""
+    """Returns the feed that takes the rows or elements of a task, one by one or in batches."""
     if not isinstance(task.program.batches, BatchFunction):
         return SteppedElementFeed(chain, task.progress, cell=task.page.cell)
     from mrcore.engine.python.row_batches import RowBatches
@@ -504,7 +510,7 @@ def _row_feed(task: MapTask, chain: Chain) -> ElementFeed | RowBatches:
     return RowBatches(task.program.batches, chain, task.rows, source, task.page.cell, task.ctx, task.progress)
 
 
-def _finish(task: MapTask, feed: ElementFeed | RowBatches | RowFeed) -> None:
+def _finish_batches(task: MapTask, feed: ElementFeed | RowBatches | RowFeed) -> None:
     if task.plan.row_batches is not None:
         with task.guard():
             cast("RowBatches", feed).finish()
@@ -542,12 +548,12 @@ def _run_span(task: MapTask, feed: TextFeed, keys: KeyFeed, span: Span, source: 
         except UnicodeDecodeError as error:
             if not raised_by_us(error):
                 raise
-            bad = BadRecordError(
+            bad_record = BadRecordError(
                 f"not {task.program.encoding}: {shown(span.path)}, byte {feed.offset + error.start}: give another "
                 "encoding, or omit it to read bytes, or pass errors='replace' to read_text()"
             )
-            bad.record = task.page.read()
-            raise bad from error
+            bad_record.record = task.page.read()
+            raise bad_record from error
     if feed.skip and span.document != NO_DOCUMENT:
         if source.rows is None:
             task.env.left_out.begin(span.path, goes_on=False)
@@ -575,7 +581,7 @@ def _run_elements(task: MapTask, chain: Chain) -> tuple[int, int]:
                             feed.feed(elements)
                         task.env.progress(len(block))
                     bytes_in += segment.size
-            _finish(task, feed)
+            _finish_batches(task, feed)
     finally:
         task.skipped = feed.skipped
     return bytes_in, feed.records

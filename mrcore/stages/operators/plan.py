@@ -42,7 +42,7 @@ PART_BYTES = 16 * config.MIB  # input bytes per partition that does not become a
 
 
 class OperatorChain(StageKind, frozen=True):
-    """See the module."""
+    """The kind of every stage that is not fused. One instance serves them all; see ``kind_of``."""
 
     folder = "operators"
     may_run_python = True
@@ -59,7 +59,11 @@ class OperatorChain(StageKind, frozen=True):
         return split_inputs(inputs, source.read, split_bytes, slots, is_native=is_native, in_order=source.is_in_order)
 
     def has_visible_splits(self, graph: StageGraph, index: int) -> bool:
-        """See :mod:`mrcore.stages.operators.task_bounds`. Chains of stages may be too long for a recursion."""
+        """Searches the stage and its readers for one that sees the bounds of tasks.
+
+        See :mod:`mrcore.stages.operators.task_bounds`. The search is a loop, because a chain of stages may be too long
+        for recursion.
+        """
         pending = [index]
         seen = {index}
         while pending:
@@ -87,11 +91,11 @@ class OperatorChain(StageKind, frozen=True):
         partitions_max = parts_of(graph.files_of(index)) or sizing.default_parts
         if stage.exchange is not None and stage.exchange.partitions is not None:
             partitions_max = max(partitions_max, stage.exchange.partitions)
-        least = max(PYTHON_LEAST, combiner_least(partitions_max), MERGE_LEAST)
+        least_bytes = max(PYTHON_LEAST, combiner_least(partitions_max), MERGE_LEAST)
         if stage.lines is not None and stage.lines.grouped is not None:
             (reader,) = graph.readers[index]
-            least = max(least, grouped_merge_least(sizing.partitions[reader]))
-        return least
+            least_bytes = max(least_bytes, grouped_merge_least(sizing.partitions[reader]))
+        return least_bytes
 
     def task_plans(self, graph: StageGraph, index: int) -> tuple[TaskPlan, ...]:
         return task_plans(graph, index)
@@ -104,7 +108,7 @@ class OperatorChain(StageKind, frozen=True):
     def identity(self, graph: StageGraph, index: int) -> StageIdentity:
         stage = graph.stages[index]
         choices = _join_strategies(graph, index)
-        if _has_state_of_functions(stage):
+        if _has_stateful_functions(stage):
             choices.append("whole groups, globals emitted once")
         has_rows = stage.has_row_files or _computes_rows(stage)
         if has_rows and not stage.calls_user:
@@ -138,8 +142,8 @@ def python_partitions(graph: StageGraph, index: int, read_bytes: int, *, known: 
     The number of part files follows from the bytes alone. Other partitions are as many as keep the workers busy.
 
     Args:
-        read_bytes: that the stage reads; only valid if ``known``.
-        density: bytes of text for each of them, about.
+        read_bytes: the bytes that the stage reads; only valid if ``known``.
+        density: the approximate bytes of text for each byte read.
     """
     stage = graph.stages[index]
     assert stage.exchange is not None
@@ -171,7 +175,7 @@ def _join_strategies(graph: StageGraph, index: int) -> list[str]:
     return [repr((join and (join.build_sides, join.filters), may_defer(graph, index)))]
 
 
-def _has_state_of_functions(stage: Stage) -> bool:
+def _has_stateful_functions(stage: Stage) -> bool:
     """Whether a stage has a ``teardown``, or passes groups to further functions. In 0.11.0, either could miscount."""
     if any(isinstance(operator, PythonFunction | GroupPairs) and operator.teardown for operator in stage.operators):
         return True
@@ -216,7 +220,7 @@ def _show_source(stage: Stage, source: Source) -> str:
 
 
 def _count_native(stage: Stage, source: Source) -> int:
-    """Returns how many first operators of a source the kernels run, counting a function of batches among them."""
+    """Returns how many leading operators of a source the kernels run, counting a function of batches among them."""
     if fusion.native_map(stage, source) is not None:
         return len(source.operators)
     if source.row_batches is not None:

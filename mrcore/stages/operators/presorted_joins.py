@@ -32,12 +32,12 @@ def is_presorted(graph: StageGraph, index: int, joined: Pipeline) -> bool:
     """Whether the only reader of a join stage sorts by positions, and a broadcast has left the rows in that order."""
     if len(graph.readers[index]) != 1 or index in graph.ends:
         return False
-    return _behind_sort(graph, graph.readers[index][0], joined) is not None
+    return _pipeline_without_sort(graph, graph.readers[index][0], joined) is not None
 
 
 def write_presorted(steps: StageSteps, index: int, joined: Pipeline) -> int:
     """Does the work of a sort stage for which :func:`is_presorted` was true; returns the number of its parts."""
-    rows = _behind_sort(steps.graph, index, joined)
+    rows = _pipeline_without_sort(steps.graph, index, joined)
     assert rows is not None
     sources = rows.sources(steps.sizing.slots)
     if has_visible_parts(steps.graph, index):  # the sort would have left one file
@@ -54,7 +54,7 @@ def write_presorted(steps: StageSteps, index: int, joined: Pipeline) -> int:
     return len(maps)
 
 
-def _behind_sort(graph: StageGraph, index: int, joined: Pipeline) -> Pipeline | None:
+def _pipeline_without_sort(graph: StageGraph, index: int, joined: Pipeline) -> Pipeline | None:
     """Returns the output of a sort stage as steps on the joined rows; None if these have to be sorted."""
     stage = graph.stages[index]
     sort = stage.merge

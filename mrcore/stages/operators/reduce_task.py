@@ -42,7 +42,7 @@ if TYPE_CHECKING:
     from mrcore.engine.spec import TaskSpec
     from mrcore.engine.task_plan import TaskPlan
 
-GROUPS_A_CALL = 1000  # groups that are reduced between two reports of progress
+GROUPS_PER_CALL = 1000  # groups that are reduced between two reports of progress
 
 
 def run_operator_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
@@ -66,7 +66,7 @@ def write_rows(
     """Reduces the partition and writes a part: natively if the plan has ``merging``, else with Python functions.
 
     Args:
-        path: of the file to write; by default the output of this task attempt.
+        path: the file to write; by default the output of this task attempt.
 
     Raises:
         NotRows: the kernels have met a record that only Python can decode. Call it again without ``merging``.
@@ -132,8 +132,8 @@ def _reduce(
     for code in codes:
         if isinstance(code, HoldsRows):
             code.held = HeldRows(records.spill, records.held_max)
-    rows = [code for code in codes if isinstance(code, FolderRow)]
-    for row in rows:
+    folder_rows = [code for code in codes if isinstance(code, FolderRow)]
+    for row in folder_rows:
         row.end_folder = output.end_folder
     is_pulled = any(kind == MAP_PARTITIONS for kind, _ in program.after)
     calls = Calls(len(program.after) + 1) if _passes_groups(plan) else None  # one more step for teardown
@@ -155,21 +155,21 @@ def _reduce(
             from mrcore.engine.python.partition_steps import run_partition, teardown_step
 
             steps = program.after if teardown is None else (teardown_step(teardown, ctx), *program.after)
-            elements = reducer.elements(GROUPS_A_CALL, lambda: env.progress(0))
+            elements = reducer.elements(GROUPS_PER_CALL, lambda: env.progress(0))
             run_partition(elements, steps, output.sink, ctx, page.cell, calls)
         else:
-            while reducer.run(GROUPS_A_CALL):
+            while reducer.run(GROUPS_PER_CALL):
                 env.progress(0)
             if teardown is not None and (last_elements := teardown(ctx)) is not None:
                 chain.push_all(last_elements, "teardown")
-        for row in rows:
+        for row in folder_rows:
             if row.folder:
                 output.end_folder(row.folder)
     return reducer.skipped
 
 
 def _passes_groups(plan: TaskPlan) -> bool:
-    """Whether functions of the user's may get the values of groups."""
+    """Whether the user's functions may get the values of groups."""
     grouping = plan.reducer
     if grouping is None or grouping.is_ungrouped or plan.row_shuffle is not None:
         return False
@@ -198,7 +198,7 @@ def _reducer(
     page: RecordPage,
     calls: Calls | None,
 ) -> Reducer:
-    """Returns what makes the groups of the records, and passes them to the chain."""
+    """Returns the reducer, which groups the records and passes the groups to the chain."""
     shuffle = program.shuffle if isinstance(program.shuffle, Shuffle) else Shuffle()
     assert isinstance(spec.source, RunSource)
     values = ValueCodec(dumps, loads)
@@ -207,8 +207,8 @@ def _reducer(
     if program.verify and is_tried(shuffle):  # map tasks have tested only the values that each of them had
         check = functools.partial(tried_again, shuffle, ctx=ctx)
     fields = grouping.order.grouping_fields
-    make = functools.partial(GroupingReducer, fields) if fields and grouping.reduce is not None else Reducer
-    return make(
+    make_reducer = functools.partial(GroupingReducer, fields) if fields and grouping.reduce is not None else Reducer
+    return make_reducer(
         records.pairs(),
         KeyCodec(spec.source.key_type, grouping.order.descending),
         values,

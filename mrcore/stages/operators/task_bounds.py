@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from mrcore.engine.operators import Operator
     from mrcore.plan.physical.stages import Stage
 
-_USER_AGGREGATES = "mrcore.engine.aggregates.function_aggregates"  # ours, around functions of the user's
+_USER_AGGREGATES = "mrcore.engine.aggregates.function_aggregates"  # mrcore's wrappers of user functions
 _REPORTS = ("counter", "log", "status")  # attributes of ctx that reveal nothing about the task
 
 
@@ -62,7 +62,7 @@ def shows_parts(stage: Stage) -> bool:
 
 
 def sees_task(operator: Operator) -> bool:
-    """Whether an operator runs code of the user's that can tell which elements share a task."""
+    """Whether an operator runs user code that can tell which elements share a task."""
     if not isinstance(operator, PythonFunction):
         return isinstance(operator, MapRowBatches)
     if operator.kind in ("batches", MAP_PARTITIONS) or operator.setup or operator.teardown:
@@ -88,17 +88,17 @@ def _asks_for_task(function: Any) -> bool:
     return any(value is context for value in values) or (has_package and "context" in names)
 
 
-def _ignores_task(method: Any, arguments: int) -> bool:
+def _ignores_task(method: Any, argument_count: int) -> bool:
     """Whether ``map`` or ``reduce`` leaves out ``self``, which lasts for one task, and uses ``ctx`` only to report."""
     function = getattr(method, "__func__", None)
-    if not isinstance(function, types.FunctionType) or function.__code__.co_argcount != arguments:
+    if not isinstance(function, types.FunctionType) or function.__code__.co_argcount != argument_count:
         return False
     if _asks_for_task(function):
         return False
     import dis
 
     code = function.__code__
-    ctx = code.co_varnames[arguments - 1]
+    ctx = code.co_varnames[argument_count - 1]
     used = {*code.co_cellvars, *code.co_freevars, *code.co_names}
     for instruction, following in itertools.pairwise(dis.get_instructions(code)):
         if "FAST" in instruction.opname:  # since Python 3.13, one instruction may name two variables

@@ -1,4 +1,4 @@
-"""Makes what the tasks of a stage that is not fused get: a :class:`TaskPlan` for each source."""
+"""Builds the plans that the tasks of a chain of operators read: a :class:`TaskPlan` for each source."""
 
 from __future__ import annotations
 
@@ -17,9 +17,9 @@ if TYPE_CHECKING:
     from mrcore.plan.physical.stages import Stage, StageGraph
 
     Layout = tuple[tuple[str, ...], str, tuple[tuple[int, bool, bool], ...]]
-    """Of flat rows: the types of the columns, the role of the input, and the key."""
+    """The layout of flat rows: the types of the columns, the role of the input, and the key."""
 
-LAYOUTS_MAX = 32  # of each role in a shuffle, as in mrcore.kernels.shuffle.flat_rows, which the driver does not load
+LAYOUTS_MAX = 32  # for each role in a shuffle, as in mrcore.kernels.shuffle.flat_rows, which the driver does not load
 _TEXT_COLUMNS = {"tsv": 2, "text": 1}  # as mrcore.kernels.python.output.Output takes them
 
 

@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from mrcore.runtime.stages.stage_steps import StageSteps
     from mrcore.stages.text.driver import TextTasks
 
-TASK_BYTES_MIN = 2 * config.MIB  # of the input, for each reduce task
+TASK_BYTES_MIN = 2 * config.MIB  # the least input that justifies another reduce task
 
 
 def is_distributed(tasks: TextTasks) -> bool:
@@ -43,41 +43,43 @@ def run_distribution(tasks: TextTasks) -> Reduced:
     splits = tasks.splits
     delivery = tasks.delivery
     take = tasks.joiner.take
-    (whole,) = tasks.specs_reading(RunSource(), 1)
+    (part_spec,) = tasks.specs_reading(RunSource(), 1)
     order = tasks.reducer.order if isinstance(tasks.reducer, LineSort) else None
     has_parts = _has_parts(steps, index)
-    layout = _layout(steps, index, whole.target, has_parts=has_parts)
+    layout = _layout(steps, index, part_spec.target, has_parts=has_parts)
     if order is None:
         buckets = buckets_of_words(steps.local_inputs(splits), tasks.text.keys, layout)
     else:
         buckets = buckets_of_lines(steps.local_inputs(splits), order, layout, tasks.text.keys.recoding or "")
-    count = buckets.partitions
-    is_joined = has_parts and count > layout.parts
-    spec = replace(whole, source=RunSource(is_unsorted=True))
-    if is_joined and isinstance(whole.target, PartWrite):
-        spec = replace(spec, target=whole.target.piece, sync=False)
+    task_count = buckets.partitions
+    is_joined = has_parts and task_count > layout.parts
+    spec = replace(part_spec, source=RunSource(is_unsorted=True))
+    if is_joined and isinstance(part_spec.target, PartWrite):
+        spec = replace(spec, target=part_spec.target.piece, sync=False)
     may_place = delivery is not None and delivery.is_ordered and delivery.may_place
     is_placed = may_place and order is not None and not order.unique
 
     def reduce_specs(maps: Sequence[TaskResult]) -> list[TaskSpec]:
-        targets: Sequence[Target] = [spec.target] * count
+        targets: Sequence[Target] = [spec.target] * task_count
         if is_placed and delivery is not None and isinstance(spec.target, PartWrite):
-            targets = delivery.place(spec.target, [sum(result.sizes[task] for result in maps) for task in range(count)])
+            sizes = [sum(result.sizes[task] for result in maps) for task in range(task_count)]
+            targets = delivery.place(spec.target, sizes)
         return [replace(spec, task=task, target=target) for task, target in enumerate(targets)]
 
     # Blocks that stay in the page cache are not compressed.
     compress = steps.options.cluster is not None or 2 * splits.size > resources.available_memory()
     compress = compress or steps.options.tmp_limit is not None
-    shuffle = ShuffleWrite(count, buckets=buckets, compress=compress, reports_sizes=is_placed)
-    merge = Merge("reduce", count, reduce_specs, is_known=not is_placed)
+    shuffle = ShuffleWrite(task_count, buckets=buckets, compress=compress, reports_sizes=is_placed)
+    merge = Merge("reduce", task_count, reduce_specs, is_known=not is_placed)
     step = Step("map", tasks.specs_writing(shuffle), merge, reads_input=tasks.reads_input, is_interim=is_joined)
-    steps.executor.grow(min(steps.sizing.workers, count))
-    maps, pieces = steps.run(index, step, None if is_joined else take, pieces_of=whole.target)
+    steps.executor.grow(min(steps.sizing.workers, task_count))
+    maps, pieces = steps.run(index, step, None if is_joined else take, pieces_of=part_spec.target)
     if not is_joined:
         return Reduced(maps, pieces, pieces)
-    assert isinstance(whole.target, PartWrite)
-    each = count // layout.parts
-    parts = steps.join(index, [pieces[at : at + each] for at in range(0, count, each)], whole.target, take)
+    assert isinstance(part_spec.target, PartWrite)
+    pieces_per_part = task_count // layout.parts
+    groups = [pieces[start : start + pieces_per_part] for start in range(0, task_count, pieces_per_part)]
+    parts = steps.join(index, groups, part_spec.target, take)
     return Reduced(maps, pieces, parts)
 
 
@@ -92,13 +94,13 @@ def _has_parts(steps: StageSteps, index: int) -> bool:
 
 
 def _layout(steps: StageSteps, index: int, target: Target, *, has_parts: bool) -> Layout:
-    """Returns the parts, and for each as many tasks as fill all slots."""
+    """Returns the number of parts, and enough reduce tasks for each part to fill all slots."""
     sizing = steps.sizing
     exchange = steps.graph.stages[index].exchange
     assert exchange is not None
-    planned = sizing.partitions[index]
+    part_count = sizing.partitions[index]
     slots = max(1, min(sizing.slots, sizing.splits[index, 0].size // TASK_BYTES_MIN))
     if not has_parts:
-        return Layout(1, False, -(-planned // slots) * slots)
+        return Layout(1, False, -(-part_count // slots) * slots)
     can_join = isinstance(target, PartWrite) and steps.can_join(target)
-    return Layout(planned, exchange.by != "range", -(-slots // planned) if can_join else 1)
+    return Layout(part_count, exchange.by != "range", -(-slots // part_count) if can_join else 1)

@@ -45,7 +45,7 @@ class TextTasks(StageTasks):
     """Makes a map task for each split of the text, and a reduce task for each partition of its keys.
 
     Attributes:
-        splits: of the text, which the map tasks of an earlier stage read if the stage shares their shuffle.
+        splits: the splits of the text. If the stage shares an earlier stage's shuffle, that stage reads them.
     """
 
     def __init__(self, runner: StageRunner, index: int) -> None:
@@ -104,7 +104,7 @@ class TextTasks(StageTasks):
         return find_splitters(RowKeys(files, partitions, rows, text=text.keys, values=values))
 
     def run_maps_alone(self) -> list[TaskResult]:
-        """Also gives the job workers for its reduce tasks, if a stream has turned out to be long."""
+        """Runs the map tasks and returns their results. Starts workers for the reduce tasks if a stream was long."""
         steps = self.steps
         maps = super().run_maps_alone()
         steps.tokens[self.index] = sum(result.tokens for result in maps)
@@ -124,14 +124,14 @@ class TextTasks(StageTasks):
 
     def reduce_specs(self, runs: Sequence[LeftPart]) -> list[TaskSpec]:
         partitions = self._count_partitions() if self.has_map_tasks else self.steps.sizing.partitions[self.index]
-        # If a hash has partitioned what is wanted in order, the only task merges all partitions.
-        is_whole = Exchange("range") == self.stage.exchange != self.graph.stages[self._mapping_stage].exchange
+        # If a shared shuffle is partitioned by hash but this stage needs sorted keys, one task merges all partitions.
+        merges_all = Exchange("range") == self.stage.exchange != self.graph.stages[self._mapping_stage].exchange
         names = tuple([os.path.basename(run.path) for run in runs])
-        source = RunSource(names=names, whole=runs[0].partitions if is_whole and runs else 0)
+        source = RunSource(names=names, whole=runs[0].partitions if merges_all and runs else 0)
         return self.specs_reading(source, partitions)
 
     def specs_reading(self, source: RunSource, count: int) -> list[TaskSpec]:
-        """Returns the specs of so many reduce tasks with this source."""
+        """Returns the specs of ``count`` reduce tasks that read this source."""
         operators = (self._reduce_operator(),)
         target = self.target
         memory = self.steps.grant.memory - self.stage.writer_bytes
@@ -174,14 +174,14 @@ class TextTasks(StageTasks):
     # ---- other ways to run
 
     def run_instead(self) -> int | None:
-        """Finds a number of keys by map tasks alone, unless those of an earlier stage have found it already."""
+        """Counts the keys with map tasks alone, unless the map tasks of an earlier stage have counted them already."""
         if not self.reducer.is_sketch:
             return None
         steps = self.steps
         assert self.delivery is not None
-        if (number := steps.tokens.get(self._mapping_stage)) is not None:
-            steps.run(self.index, Step("map", []))  # tells a resumed job that the stage needs its input no more
-            self.delivery.take_number(number)
+        if (key_count := steps.tokens.get(self._mapping_stage)) is not None:
+            steps.run(self.index, Step("map", []))  # tells a resumed job that the stage no longer needs its input
+            self.delivery.take_number(key_count)
             return 1
         counts_all = self.stage.exchange is None
         specs = self.specs_writing(SketchWrite(counts_all))

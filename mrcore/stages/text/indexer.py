@@ -48,7 +48,7 @@ class Indexer:
         self._buffer = SortBuffer(self._buffer_bytes, scheme.partitions, splitters, kind="posting")
         self._run: RunWriter | None = None
         self._document = 0
-        self._sampling = False
+        self._is_sampling = False
         self.tokens = 0
         self.spills = 0
         self.memory_peak = 0
@@ -64,11 +64,11 @@ class Indexer:
 
     def begin_sample(self) -> None:
         """Begins a sample: text that is fed until :meth:`end_sample` serves only to choose the sort's key ranges."""
-        self._sampling = True
+        self._is_sampling = True
 
     def end_sample(self) -> None:
         """Chooses the key ranges from the sample, and discards the sample."""
-        self._sampling = False
+        self._is_sampling = False
         if self._table.distinct:
             self._buffer.choose_ranges(self._table, self._buffer_bytes // RECORD_BYTES)
         self._table.clear()
@@ -89,41 +89,41 @@ class Indexer:
 
     def feed(self, data: Buffer, start: int, stop: int, final: bool) -> int:
         """Counts keys, like :meth:`mrcore.engine.text.combiner.Combiner.feed`."""
-        at = start
+        offset = start
         while True:
-            at = self._table.feed(data, at, stop, final)
+            offset = self._table.feed(data, offset, stop, final)
             if not self._table.full:
                 if self._table.tokens > TOKENS_MAX:
                     self.end_document()
-                return at
-            if self._sampling:
+                return offset
+            if self._is_sampling:
                 return stop
             if self._table.distinct:
                 self.end_document()
-            elif (after := self._feed_giant(data, at, stop, final)) > at:
-                at = after
+            elif (key_end := self._feed_oversized_key(data, offset, stop, final)) > offset:
+                offset = key_end
             else:
-                return at
+                return offset
 
     def finish(self) -> None:
-        """Writes what is left, after which the indexer is empty."""
+        """Writes the remaining postings, which leaves the indexer empty."""
         self._write_runs()
 
-    def _feed_giant(self, data: Buffer, at: int, stop: int, final: bool) -> int:
-        """Writes one key, for which the empty table is too small, as a run of its own."""
-        end = min(self._table.align(data, at + 1), stop) if at + 1 < stop else stop
-        if end - at > self.scheme.memory // KEY_SHARE:
-            raise TokenTooLong(at, end - at)
+    def _feed_oversized_key(self, data: Buffer, start: int, stop: int, final: bool) -> int:
+        """Writes a key that exceeds the empty table as a run of its own; returns the offset to continue from."""
+        end = min(self._table.align(data, start + 1), stop) if start + 1 < stop else stop
+        if end - start > self.scheme.memory // KEY_SHARE:
+            raise TokenTooLong(start, end - start)
         if end == stop and not final:
-            return at
+            return start
         self.spills += 1
         self._write_runs()
         self._buffer.release()
         # The key gets a table of its own, because a table grows by doubling, here up to four times the key's size.
         self._table = self._new_table(self.scheme.memory)
-        self._table.feed(data, at, end, True)
+        self._table.feed(data, start, end, True)
         if self._table.full:
-            raise TokenTooLong(at, end - at)
+            raise TokenTooLong(start, end - start)
         self.memory_peak = max(self.memory_peak, self._table.memory_bytes + self._buffer.memory_bytes)
         self.tokens += self._table.tokens
         assert self._run is not None
@@ -141,6 +141,6 @@ class Indexer:
         assert run is not None
         self.memory_peak = max(self.memory_peak, self._table.memory_bytes + buffer.memory_bytes)
         while buffer.begin_run():
-            for p in range(buffer.partitions):
-                run.segment(p, buffer.blocks(p, BLOCK_SIZE), lambda: buffer.records)
+            for partition in range(buffer.partitions):
+                run.segment(partition, buffer.blocks(partition, BLOCK_SIZE), lambda: buffer.records)
         buffer.clear()

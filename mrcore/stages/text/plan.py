@@ -31,15 +31,15 @@ if TYPE_CHECKING:
     from mrcore.plan.physical.sizing import Sizing
     from mrcore.plan.physical.stages import Source, Stage, StageGraph
 
-SKETCH_BYTES = 1 << 14  # that a map task writes if the stage has no shuffle
-TOP_LINE_BYTES = 256  # memory for each line among the largest
-NAME_COPIES = 3  # of each file's name in a task of an index
+SKETCH_BYTES = 1 << 14  # the size of the file that a map task writes if the stage has no shuffle
+TOP_LINE_BYTES = 256  # memory for each line that a top-N keeps
+NAME_COPIES = 3  # how often a task of an index holds each file name
 NAME_BYTES = 40  # the overhead of each copy
-COUNT_DIGITS_MAX = 20  # of a count in the text of an index
+COUNT_DIGITS_MAX = 20  # the longest count in the text of an index
 
 
 def text_of(stage: Stage) -> Text:
-    """Returns the text whose keys a stage counts, or lets another stage count."""
+    """Returns the text whose keys a stage counts, also if another stage's map tasks read it."""
     (source,) = stage.sources
     read = source.read
     if isinstance(read, Shuffled) and read.source is not None:
@@ -53,7 +53,7 @@ class TextReducer(StageKind, frozen=True):
 
     Attributes:
         line_content: what a line of its output holds, for :class:`ParseLines`.
-        map_output: see :class:`DryRun`.
+        map_output: the end of the line about map tasks in ``--dry-run``; see :class:`DryRun`.
     """
 
     folder = "text"
@@ -72,10 +72,10 @@ class TextReducer(StageKind, frozen=True):
         if self.is_sketch or exchange is None:
             return Partitioning(1)
         is_stream = len(splits.tasks) == 1 and splits.tasks[0][0].is_stream
-        maps = graph.stages[graph.maps_of(index)]
-        assert maps.exchange is not None
+        map_stage = graph.stages[graph.maps_of(index)]
+        assert map_stage.exchange is not None
         is_sampled_online = is_stream and exchange.by == "range" and graph.maps_of(index) == index
-        if is_stream and not splits.size and maps.exchange.by == "range":
+        if is_stream and not splits.size and map_stage.exchange.by == "range":
             return Partitioning(STREAM_RANGES, is_sampled_online)
         return Partitioning(exchange_partitions(graph, index, splits, in_process=in_process), is_sampled_online)
 
@@ -83,8 +83,9 @@ class TextReducer(StageKind, frozen=True):
         return max(_combiner_bytes(graph.stages[index], sizing.partitions[index]), MERGE_LEAST)
 
     def disk_use(self, stage: Stage, splits: Splits) -> DiskUse:
-        """A token of n bytes and a separator becomes a record of n + 2 bytes, and the shortest tokens are few.
+        """Estimates the run files and parts from the size of the text.
 
+        A token of n bytes and a separator becomes a record of n + 2 bytes, and the shortest tokens are few.
         N-grams hold each token once more for each n.
         """
         if self.is_sketch:

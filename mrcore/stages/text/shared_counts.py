@@ -30,7 +30,10 @@ def count_shuffles(graph: StageGraph) -> Iterator[tuple[int, bytes, Stage]]:
 
 
 def _shuffles_of_one_text(graph: StageGraph, indexes: Sequence[int]) -> Iterator[tuple[int, bytes, Stage]]:
-    """A stage that only wants the number of keys gets it from the others, if there are any."""
+    """Yields the items of :func:`count_shuffles` for the stages that read the same keys.
+
+    A stage that needs only the number of keys takes it from the other stages, if there are any.
+    """
     if all(graph.stages[index].exchange is None for index in indexes):
         return
     part_counts = {index: outputs[0].parts for index in indexes if (outputs := graph.files_of(index))}

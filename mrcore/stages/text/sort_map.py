@@ -27,10 +27,10 @@ class LineFeed:
     """Takes text as :class:`mrcore.engine.text.keys.KeyFeed` does, and writes its lines into a run file.
 
     Args:
-        scheme: the order, the buckets, and the bytes that it may hold. The next task with the same reuses the memory.
+        scheme: the order, the buckets and the memory in bytes. A later task with the same scheme reuses the feed.
 
     Attributes:
-        sizes: bytes of the lines in each partition, with their terminators.
+        sizes: the bytes of the lines in each partition, with their terminators.
     """
 
     unit = "line"
@@ -58,27 +58,29 @@ class LineFeed:
 
     @property
     def sink(self) -> LineFeed:
-        """Has the limits of a sink: ``window``, ``memory`` and ``key_share``."""
+        """The feed itself, which has the limits of a sink: ``window``, ``memory`` and ``key_share``."""
         return self
 
     def distribute(self, source: TextSource, run: RunWriter, env: TaskEnv) -> int:
-        """Writes the lines of all spans; returns the bytes that these have."""
+        """Writes the lines of all spans to the run file; returns the number of bytes read."""
         self._run = run
         self.sizes = [0] * run.partitions
         self.lines = 0
         self.spills = 0
         bytes_in = 0
         for span in source.spans:
-            if (size := self._record_size) and not span.packing and not span.is_stream:
-                span = replace(span, start=span.start + -span.start % size, stop=span.stop + -span.stop % size)
+            if (record_size := self._record_size) and not span.packing and not span.is_stream:
+                span = replace(
+                    span, start=span.start + -span.start % record_size, stop=span.stop + -span.stop % record_size
+                )
             self._span = span
             self.locate(0)
             bytes_in += feed_text(self, span, source, env, copied=False)  # type: ignore[arg-type]  # it acts as one
-        self._write()
+        self._write_buckets()
         return bytes_in
 
     def locate(self, base: int) -> None:
-        """Says at which offset of its input the next data begins."""
+        """Sets the offset in the input at which the next data begins."""
         self._base = base
         self._buckets.locate(max(0, self._span.document), base)
 
@@ -92,7 +94,7 @@ class LineFeed:
         start = buckets.feed(data, start, stop, final)
         while buckets.full:
             self.spills += 1
-            self._write()
+            self._write_buckets()
             start = buckets.feed(data, start, stop, final)
         if buckets.long_size:
             raise TokenTooLong(start, self._record_size or min(stop, buckets.align(data, start + 1)) - start - 1)
@@ -100,7 +102,7 @@ class LineFeed:
             raise partial_record(self._span.path, self._base + stop, self._record_size)
         return start
 
-    def _write(self) -> None:
+    def _write_buckets(self) -> None:
         buckets = self._buckets
         for partition in range(buckets.partitions):
             self._run.segment(partition, buckets.blocks(partition), lambda: buckets.records)

@@ -48,7 +48,7 @@ if TYPE_CHECKING:
     from mrcore.kernels.shuffle.merge import Merge
     from mrcore.stages.text.indexer import Indexer
 
-TOP_BUFFER = 64 << 10
+TOP_BUFFER_BYTES = 64 << 10
 TOP_SPARE = 1000  # lines held beyond twice the wanted number before the smallest counts are dropped
 DOCUMENT_COPIES = 3  # copies of the file names in memory, as objects and as text
 
@@ -80,10 +80,15 @@ def run_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     scheme = Scheme(
         *table_keys(source.keys), partitions, target.splitters, memory, target.sample_splitters_online, target.buckets
     )
-    postings = isinstance(spec.operator, IndexKeys)
-    sink = _take_indexer(scheme, env) if postings else env.take(Combiner, scheme)
+    is_index = isinstance(spec.operator, IndexKeys)
+    sink = _take_indexer(scheme, env) if is_index else env.take(Combiner, scheme)
     feed = KeyFeed(source.keys, sink)
-    kind = "posting" if postings else "sum" if target.buckets is None else "unsorted sum"
+    if is_index:
+        kind = "posting"
+    elif target.buckets is None:
+        kind = "sum"
+    else:
+        kind = "unsorted sum"
     with RunWriter(
         env.output,
         partitions,
@@ -95,7 +100,9 @@ def run_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
         compress=target.compress,
     ) as run_file:
         sink.begin(run_file)
-        bytes_in = _feed_all(source, feed, env) if isinstance(sink, Combiner) else _index(source, sink, feed, env)
+        bytes_in = (
+            _feed_all(source, feed, env) if isinstance(sink, Combiner) else _index_documents(source, sink, feed, env)
+        )
         sink.finish()
     splitters = sink.splitters if isinstance(sink, Combiner) and target.sample_splitters_online else None
     result = TaskResult(
@@ -127,16 +134,19 @@ def _take_indexer(scheme: Scheme, env: TaskEnv) -> Indexer:
     return env.take(Indexer, scheme)
 
 
-def _index(source: TextSource, sink: Indexer, feed: KeyFeed, env: TaskEnv) -> int:
+def _index_documents(source: TextSource, sink: Indexer, feed: KeyFeed, env: TaskEnv) -> int:
+    """Feeds each span to the indexer as a document; returns the number of bytes read."""
     from mrcore.stages.text.indexer import SAMPLE_BYTES
 
-    left = SAMPLE_BYTES  # the first text is fed twice: before it is indexed, it is a sample for the sort's key ranges
+    # The first text is fed twice: before it is indexed, it is a sample for the sort's key ranges.
+    sample_bytes_left = SAMPLE_BYTES
     sink.begin_sample()
     for span in source.spans:
-        if span.size > 0 and left > 0:
-            with contextlib.suppress(CompressedError), plain(span, source, env) as text:  # a small file says it late
-                part = msgspec.structs.replace(text, stop=min(text.stop, text.start + left))
-                left -= feed_span(feed, part, lambda count: None, copied=is_copied(source.keys))
+        if span.size > 0 and sample_bytes_left > 0:
+            # A small file turns out to be compressed only when it is read.
+            with contextlib.suppress(CompressedError), plain(span, source, env) as text:
+                sample = msgspec.structs.replace(text, stop=min(text.stop, text.start + sample_bytes_left))
+                sample_bytes_left -= feed_span(feed, sample, lambda count: None, copied=is_copied(source.keys))
     sink.end_sample()
     bytes_in = 0
     for span in source.spans:
@@ -201,12 +211,12 @@ def run_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
                 pass
     env.give(buffers)
     top = target.top if isinstance(target, PartWrite) else None
-    keys = top if top and top < merge.records_out else merge.records_out
+    key_count = top if top and top < merge.records_out else merge.records_out
     return replace(
         result,
         bytes_in=merging.bytes_in,
         records_in=merge.records_in,
-        records_out=result.records_out or keys,
+        records_out=result.records_out or key_count,
         passes=merging.passes,
         merged_bytes=merging.merged_bytes,
         memory=merging.memory_peak,
@@ -248,9 +258,10 @@ def _plan_chunks(
             documents = [b"%d" % number for number in range(len(documents))]
         text = PostingsText(documents, operator.counts, merging.limits.out_bytes)
         return postings, text.lines(postings)
-    emit, top = (target.form, target.top) if isinstance(target, PartWrite) else ("nothing", None)
+    emit = target.form if isinstance(target, PartWrite) else "nothing"
+    top = target.top if isinstance(target, PartWrite) else None
     least = operator.least if isinstance(operator, CountKeys) else 0
-    out_bytes = TOP_BUFFER if top else None
+    out_bytes = TOP_BUFFER_BYTES if top else None
     merge: Merge | BucketSorting
     if merging.kind.startswith("unsorted"):
         order = operator.order if isinstance(operator, SortLines) else None
