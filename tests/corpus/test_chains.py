@@ -16,8 +16,8 @@ from corpus_reference import contents
 
 import mrcore as mr
 from mrcore import col
-from mrcore.corpus import job
 from mrcore.runtime import driver
+from mrcore.stages.corpus import plan as corpus_plan
 from tests.stores.test_executors import Cluster
 
 pytestmark = pytest.mark.usefixtures("here")
@@ -81,9 +81,9 @@ def test_later_steps_get_the_kept_rows_with_their_partition_columns(documents, f
 def test_samples_and_part_files_do_not_depend_on_the_tasks_of_the_corpus_stage(documents, monkeypatch):
     rows = mr.read_jsonl("in").dedup().select("id").sample(0.5)
     rows.write_csv("whole", executor=HERE)
-    monkeypatch.setattr(job, "SPLIT_LEAST", 1)
-    monkeypatch.setattr(job, "SPLIT_MOST", 4096)
-    monkeypatch.setattr(job, "FILE_MOST", 4096)
+    monkeypatch.setattr(corpus_plan, "SPLIT_BYTES_MIN", 1)
+    monkeypatch.setattr(corpus_plan, "SPLIT_BYTES_MAX", 4096)
+    monkeypatch.setattr(corpus_plan, "WHOLE_FILE_BYTES_MAX", 4096)
     result = rows.write_csv("pieces", executor=HERE)
     assert 100 < result.counters["records_out"] < 400
     assert [path.read_bytes() for path in sorted(Path("pieces").glob("part-*"))] == [

@@ -12,7 +12,7 @@ from mrcore import col
 from mrcore.bench.measure import measure
 from mrcore.runtime.stages.stage_steps import StageSteps
 from mrcore.stages.analytic import counted_rows
-from mrcore.stages.analytic import driver as analytic_tasks
+from mrcore.stages.analytic import driver as analytic_driver
 
 arrow = pytest.importorskip("pyarrow")
 
@@ -49,11 +49,11 @@ QUERIES = {
 
 def divide(monkeypatch, *, shuffles):
     """Makes a small input take the phases of a large one."""
-    monkeypatch.setattr(analytic_tasks, "PROBE_ROWS_MIN", 100)
+    monkeypatch.setattr(analytic_driver, "PROBE_ROWS_MIN", 100)
     if shuffles:
-        monkeypatch.setattr(analytic_tasks, "table_limit", lambda steps: 0)
-        monkeypatch.setattr(analytic_tasks, "MEMORY_MIN", 30_000)
-        monkeypatch.setattr(analytic_tasks, "CHUNK_BYTES", 1)
+        monkeypatch.setattr(analytic_driver, "table_limit", lambda steps: 0)
+        monkeypatch.setattr(analytic_driver, "MEMORY_MIN", 30_000)
+        monkeypatch.setattr(analytic_driver, "CHUNK_BYTES", 1)
 
 
 def watch_steps(monkeypatch, stop=0):
@@ -132,7 +132,7 @@ def test_workers_give_the_same_rows(folder, monkeypatch, shuffles):
         rows = query(rows)
     wanted = rows.collect(HERE)
     divide(monkeypatch, shuffles=shuffles)
-    monkeypatch.setattr(analytic_tasks, "RANGE_BYTES_MIN", 1000)
+    monkeypatch.setattr(analytic_driver, "RANGE_BYTES_MIN", 1000)
     assert rows.collect(mr.Local(workers=2)) == wanted
 
 

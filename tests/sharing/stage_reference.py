@@ -19,7 +19,7 @@ from mrcore.plan import nodes
 from mrcore.plan.physical.outputs import Elements, Lines, Number, Runs, Top
 from mrcore.plan.physical.scans import Objects, Output, Shuffled, Text
 from mrcore.plan.physical.stages import Source, Stage, StageGraph
-from mrcore.stages.text import plan as reducers
+from mrcore.stages.text import plan as text_plan
 
 
 def run(graph: StageGraph, texts: Texts, tasks: int = 1) -> Any:
@@ -38,7 +38,7 @@ def _run(stage: Stage, outputs: list[Any], texts: Texts, tasks: int) -> Any:
             made += outputs[source.read.stage]
             continue
         with_files = source.operators[:1] == (Builtin("map_record", "with_file"),)
-        documents = with_files or isinstance(stage.reducer, reducers.Index)
+        documents = with_files or isinstance(stage.reducer, text_plan.Index)
         elements = _read(source, outputs, texts, documents)
         size = max(1, -(-len(elements) // tasks))
         chain = source.operators[with_files:]
@@ -73,11 +73,11 @@ def _chained(operators: tuple[Any, ...], elements: list[Any]) -> list[Any]:
 def _shuffled(stage: Stage, made: list[list[Any]]) -> list[Any]:
     reducer = stage.reducer
     elements = [element for task in made for element in task]
-    if isinstance(reducer, reducers.Distinct):
+    if isinstance(reducer, text_plan.Distinct):
         return sorted(set(elements))
-    if isinstance(reducer, reducers.Count):
+    if isinstance(reducer, text_plan.Count):
         return [(key, many) for key, many in sorted(Counter(elements).items()) if many >= reducer.least]
-    if isinstance(reducer, reducers.Index):
+    if isinstance(reducer, text_plan.Index):
         listed = (lambda files: sorted(Counter(files).items())) if reducer.counts else (lambda files: sorted({*files}))
         return [(key, listed(files)) for key, files in sorted(_grouped(elements).items())]
     if reducer.is_ungrouped:

@@ -1,7 +1,7 @@
 """Lowers a rewritten plan to stages. A stage ends at a shuffle, or at a node with several consumers.
 
 Each node is lowered once, to an operator. Operators after an exchange run in the reduce tasks of the same stage. After
-a fused reducer they start a new stage instead, which reads the output of the fused one.
+the reducer of a fused stage they start a new stage instead, which reads the output of the fused one.
 
 Lowering is the only code outside :mod:`mrcore.stages` that knows the kinds of stages. It imports the module of a kind
 where it makes a stage of it, so that a job loads no others.
@@ -66,7 +66,7 @@ Columns = tuple[Column, ...]
 FLAT_MAPS_MAX = 5000  # in one task: each takes some hundred bytes of the stack
 BROADCAST_JOINS_MAX = 32  # in one stage; each also takes a batch of all columns
 ONE_TASK_ROWS_MAX = 250_000  # of a limit for which few tasks run and stop early; a larger one is a slice
-FEW_ROWS = 1000  # that Python merges in less time than another stage takes
+PYTHON_MERGE_ROWS_MAX = 1000  # Python merges this many rows in less time than another stage takes
 NESTED_UNIONS_MAX = 32  # with steps between them in one stage, whose size is the square of that
 _REREAD = (nodes.Scan, nodes.Table, nodes.Items, nodes.Tokens, nodes.Cached, nodes.Limit, nodes.RowIndex)
 """Several stages can read these as they are."""
@@ -531,7 +531,7 @@ class _Lowering:
             is_native_result = _is_reduced_natively(stage, node.columns)  # then Python only builds the objects
             if is_native_result and node.limit is None:
                 stage = self._materialize(stage, node.columns, ordered=ordered)
-            elif is_native_result and node.limit is not None and node.limit > FEW_ROWS:
+            elif is_native_result and node.limit is not None and node.limit > PYTHON_MERGE_ROWS_MAX:
                 stage = self._limit(nodes.Limit(node.input, node.limit, node.columns), stage)
         elif isinstance(node, nodes.Write):
             columns = tuple(map(logical_column, node.columns))

@@ -40,7 +40,7 @@ from mrcore.plan.physical.scans import Output, Text
 from mrcore.plan.physical.stages import Exchange, Source, Stage
 from mrcore.plan.rewrite import rewrite
 from mrcore.stages.operators.task_plans import task_plans
-from mrcore.stages.text import plan as reducers
+from mrcore.stages.text import plan as text_plan
 
 TEXT = Scan(("in",))
 WORDS = Tokens(TEXT, KeyExtraction(lower=True))
@@ -55,15 +55,15 @@ def stages(plan, **how):
 @each(
     ("plan", "stage"),
     [
-        (Write(COUNTS, partitions=3), Stage(READ, Exchange(), reducers.Count(), emit=Lines("tsv", 3))),
-        (Write(COUNTS, single=True), Stage(READ, Exchange("range"), reducers.Count(), emit=Lines(), ordered=True)),
-        (Collect(Sort(COUNTS, 5)), Stage(READ, Exchange(), reducers.Count(), emit=Top(5), ordered=True)),
-        (Size(COUNTS), Stage(READ, Exchange(), reducers.Distinct(), emit=Number())),
-        (Size(Distinct(WORDS, True)), Stage(READ, Exchange(), reducers.Distinct(True), emit=Number())),
-        (Size(WORDS), Stage(READ, reducer=reducers.Size(), emit=Number())),
+        (Write(COUNTS, partitions=3), Stage(READ, Exchange(), text_plan.Count(), emit=Lines("tsv", 3))),
+        (Write(COUNTS, single=True), Stage(READ, Exchange("range"), text_plan.Count(), emit=Lines(), ordered=True)),
+        (Collect(Sort(COUNTS, 5)), Stage(READ, Exchange(), text_plan.Count(), emit=Top(5), ordered=True)),
+        (Size(COUNTS), Stage(READ, Exchange(), text_plan.Distinct(), emit=Number())),
+        (Size(Distinct(WORDS, True)), Stage(READ, Exchange(), text_plan.Distinct(True), emit=Number())),
+        (Size(WORDS), Stage(READ, reducer=text_plan.Size(), emit=Number())),
         (
             Write(Group(Tokens(TEXT, document=True), Postings())),
-            Stage((Source(Text(("in",), KeyExtraction())),), Exchange(), reducers.Index(), emit=Lines()),
+            Stage((Source(Text(("in",), KeyExtraction())),), Exchange(), text_plan.Index(), emit=Lines()),
         ),
     ],
 )

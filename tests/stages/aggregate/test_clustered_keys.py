@@ -20,7 +20,7 @@ KEYS = {  # and how often the table is emptied early
 @pytest.mark.parametrize("name", KEYS)
 def test_when_the_tables_are_emptied(tmp_path, monkeypatch, name):
     key, times = KEYS[name]
-    for constant in ("TRIAL_ROWS", "CACHED_GROUPS", "JUDGED_GROUPS"):
+    for constant in ("TRIAL_ROWS", "CACHED_GROUPS", "COMPARED_GROUPS_MIN"):
         monkeypatch.setattr(clustered_keys, constant, getattr(clustered_keys, constant) // 64)
     monkeypatch.setattr(group_distributor, "TRIAL_ROWS", clustered_keys.TRIAL_ROWS)
     emptied = collections.Counter()

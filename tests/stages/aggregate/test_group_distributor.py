@@ -7,8 +7,7 @@ import random
 import pytest
 
 import mrcore as mr
-from mrcore.stages.aggregate import group_distributor, spilled_values
-from mrcore.stages.aggregate import tasks as group_tasks
+from mrcore.stages.aggregate import group_distributor, spilled_values, tasks
 from mrcore.stages.aggregate.group_distributor import GroupDistributor
 
 KEYS = {
@@ -67,7 +66,7 @@ def test_the_same_bytes_as_through_sorted_runs(tmp_path, monkeypatch, bypassed, 
     found = parts_of(groups, tmp_path / "buckets", "9MiB" if name in ("common prefix", "few") else None)
     assert any(bypassed) == (name != "few")
     assert bypassed[-1] == (name not in ("few", "distinct, then few"))
-    monkeypatch.setattr(group_tasks, "is_distributed", lambda grouping, overlap: False)
+    monkeypatch.setattr(tasks, "is_distributed", lambda grouping, overlap: False)
     assert found == parts_of(groups, tmp_path / "sorted")
 
 
@@ -88,7 +87,7 @@ def test_windows_have_the_bytes_of_sorted_runs(tmp_path, monkeypatch, bypassed, 
     parts = parts_of(groups, tmp_path / "first")
     assert bool(bypassed) == has_buckets == ("sort buckets" in groups.explain())
     assert any(bypassed) == (has_buckets and keys == "distinct")
-    monkeypatch.setattr(group_tasks, "is_distributed", lambda grouping, overlap: False)
+    monkeypatch.setattr(tasks, "is_distributed", lambda grouping, overlap: False)
     assert parts == parts_of(groups, tmp_path / "sorted")
 
 
@@ -122,7 +121,7 @@ def test_quantiles_of_a_group_that_exceeds_the_memory(tmp_path, monkeypatch, nam
     rng = random.Random(name)
     write = spilled_values.SpilledValues.write
     files = []
-    monkeypatch.setattr(group_tasks, "SELECTION_SHARE", 16)
+    monkeypatch.setattr(tasks, "SELECTION_SHARE", 16)
     monkeypatch.setattr(spilled_values.SpilledValues, "write", lambda *given: (files.append(given[2]), write(*given)))
     values = [VALUES[name](rng, at) for at in range(300_000 if name == "few, then many" else 60_000)]
     (tmp_path / "x.csv").write_text("k,v\n" + "".join([f"{at % 2},{value}\n" for at, value in enumerate(values)]))
@@ -157,10 +156,10 @@ ORDERS = {
 def test_the_table_is_emptied_while_keys_ascend(tmp_path, monkeypatch, bypassed, name):
     key, times = ORDERS[name]
     emptied = []
-    empty = GroupDistributor._empty
+    empty = GroupDistributor._flush
     monkeypatch.setattr(
         GroupDistributor,
-        "_empty",
+        "_flush",
         lambda self, table, *series: (emptied.append(table is self._groups), empty(self, table, *series)),
     )
     rows_of(tmp_path / "x.csv", lambda rng, at: key(at))
@@ -168,7 +167,7 @@ def test_the_table_is_emptied_while_keys_ascend(tmp_path, monkeypatch, bypassed,
     groups = rows.group_by("key").agg(**every_aggregate())
     found = parts_of(groups, tmp_path / "buckets")
     assert sum(emptied) in times and not any(bypassed)
-    monkeypatch.setattr(group_tasks, "is_distributed", lambda grouping, overlap: False)
+    monkeypatch.setattr(tasks, "is_distributed", lambda grouping, overlap: False)
     assert found == parts_of(groups, tmp_path / "sorted")
 
 

@@ -13,11 +13,11 @@ import os, signal, sys
 import mrcore as mr
 from mrcore import col
 from mrcore.runtime.stages import stage_steps
-from mrcore.stages.analytic import driver as analytic_tasks
+from mrcore.stages.analytic import driver as analytic_driver
 
 output, steps_left = sys.argv[1], int(sys.argv[2])
-analytic_tasks.MEMORY_MIN = 1 << 18  # so that a small input needs all three phases
-analytic_tasks.TABLES_SHARE = 0
+analytic_driver.MEMORY_MIN = 1 << 18  # so that a small input needs all three phases
+analytic_driver.TABLES_SHARE = 0
 run = stage_steps.StageSteps.run
 
 def run_and_die(*arguments, **options):

@@ -6,7 +6,7 @@ from stream_pipelines import Inputs, Quiet, expected, processed, random_sources,
 
 import mrcore as mr
 from mrcore.plan.physical import lower
-from mrcore.stages.keyed import driver as keyed_tasks
+from mrcore.stages.keyed import driver as keyed_driver
 
 TUMBLING = mr.Tumbling("200ms")
 SESSIONS = mr.Sessions("100ms")
@@ -69,7 +69,7 @@ DIVIDED = {
 
 @pytest.mark.parametrize("name", DIVIDED)
 def test_several_partitions_give_the_rows_of_the_reference(tmp_path, monkeypatch, name):
-    monkeypatch.setattr(keyed_tasks, "PARTITION_BYTES", 1000)
+    monkeypatch.setattr(keyed_driver, "PARTITION_BYTES", 1000)
     program, answer = DIVIDED[name]
     sources = random_sources(3, keys=20)
     dataset = program(*Inputs(tmp_path, sources).finish().timed(follow=False))

@@ -20,7 +20,7 @@ from mrcore.engine.text import combiner
 from mrcore.engine.text.combiner import GIANT_SHARE, Combiner
 from mrcore.errors import BudgetError, InputError, MrcoreError
 from mrcore.kernels.shuffle.merge import decode
-from mrcore.stages.text import tasks as map_task
+from mrcore.stages.text import tasks
 from mrcore.storage.intermediate.budget import DiskBudget
 from mrcore.storage.intermediate.runfile import RunReader
 from mrcore.storage.outputs.partfile import file_check
@@ -300,7 +300,7 @@ def test_the_combiner_is_used_again_and_is_clean(folder):
             super().__init__(scheme)
 
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(map_task, "Combiner", Counted)
+        patch.setattr(tasks, "Combiner", Counted)
         for _ in range(3):
             assert run(folder, [whole(path, 5)], env)[1] == [[(b"a", 2), (b"b", 1)]]
         assert len(made) == 1

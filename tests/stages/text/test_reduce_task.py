@@ -161,7 +161,7 @@ def test_top_is_by_count_then_word(tmp_path, top, least):
 
 
 def test_top_over_many_chunks_drops_what_cannot_be_among_them(tmp_path, monkeypatch):
-    monkeypatch.setattr(tasks, "TOP_BUFFER", 64)
+    monkeypatch.setattr(tasks, "TOP_BUFFER_BYTES", 64)
     texts = [b" ".join(b"%d" % i for i in range(5000)), b"4999 4999 0 0 77"]
     _, written = reduce(tmp_path, make_runs(tmp_path, texts), top=4)
     assert written == b"0\t3\n4999\t3\n77\t2\n1\t1\n"
