@@ -77,9 +77,8 @@ class GroupDistributor:
                 key = [*by, layout.series[number][1]]
                 self._value_tables[number] = GroupTable(key, States([("rows", "int", 0)]), values_bytes, partials=True)
         if layout.series:
-            number_column = next(
-                (position for position, column in enumerate(grouping.columns) if column.name == NUMBER), -1
-            )
+            names = [column.name for column in grouping.columns]
+            number_column = names.index(NUMBER) if NUMBER in names else -1
             self._series = SeriesTable(by, layout.series, series_bytes, numbers=number_column)
         self._values_max = values_bytes // VALUE_BYTES
         self._tables_peak = 0
@@ -256,11 +255,10 @@ class GroupDistributor:
         previous_key = self._greatest_key
         self._greatest_key = greatest_key
         if previous_key is not None:  # the table keeps the groups of the first trial until the second ends
-            self._may_ascend = (
-                greatest_key - previous_key > (previous_key - least_key) // 2
-                if self._groups_before
-                else least_key >= previous_key
-            )
+            if self._groups_before:
+                self._may_ascend = greatest_key - previous_key > (previous_key - least_key) // 2
+            else:
+                self._may_ascend = least_key >= previous_key
         return self._may_ascend and previous_key is not None and count > 0
 
     def _end_bypass_trial(self) -> None:

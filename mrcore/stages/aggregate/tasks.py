@@ -308,12 +308,8 @@ def run_partition_groups(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     source = spec.source
     partition_range, operator = spec.operators
     target = spec.target
-    assert (
-        isinstance(source, RowSource)
-        and isinstance(partition_range, GroupPartitions)
-        and isinstance(operator, GroupRows)
-    )
-    assert isinstance(target, PartWrite) and target.columns is not None
+    assert isinstance(partition_range, GroupPartitions) and isinstance(operator, GroupRows)
+    assert isinstance(source, RowSource) and isinstance(target, PartWrite) and target.columns is not None
     env.free_kept()
     grouping = operator.grouping
     layout = layout_of(operator.grouping)

@@ -88,9 +88,8 @@ def count_rows(steps: StageSteps, index: int, number: int) -> CountedRows:
     if rows is not None:
         steps.counters.add_own({"bytes_in": splits.size, "records_in": rows.rows})
         return rows
-    return _in_column_files(
-        _copy_to_column_files(steps, index, row_sources(steps, index, number), read.columns), read.columns
-    )
+    parts = _copy_to_column_files(steps, index, row_sources(steps, index, number), read.columns)
+    return _in_column_files(parts, read.columns)
 
 
 def _in_column_files(parts: Sequence[LeftPart], columns: tuple[Column, ...]) -> CountedRows:

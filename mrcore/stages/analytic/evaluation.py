@@ -90,9 +90,8 @@ def build_join(
     """Returns a join that turns each batch of left rows into their ``carried`` columns and their partners' columns."""
     asof = join.asof
     right_names = [old for _, old in join.taken]
-    partitions, arrays = _load(
-        right, join.right_by, right_names if asof is None else [*right_names, asof.right_on], workspace
-    )
+    array_names = right_names if asof is None else [*right_names, asof.right_on]
+    partitions, arrays = _load(right, join.right_by, array_names, workspace)
     names = [column.name for column in left_columns]
     types = [column.type for column in left_columns]
     keys = PartitionKeys(workspace, types, [names.index(name) for name in join.partition_by])

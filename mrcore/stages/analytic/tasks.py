@@ -85,9 +85,8 @@ class _Task:
             rows = self._right_rows()
             partition_by = step.right_by
         else:
-            rows = _with_positions(
-                self._scan(self._source.spans, self._operands()), _first_position(self._source.spans)
-            )
+            spans = self._source.spans
+            rows = _with_positions(self._scan(spans, self._operands()), _first_position(spans))
             partition_by = step.partition_by
         names = [column.name for column in rows.columns]
         keys = PartitionKeys(self._workspace, _types(rows.columns), [names.index(name) for name in partition_by])

@@ -606,9 +606,8 @@ class Passes(StageTasks):
         while (nodes := min(documents, sum(result.sizes[0] for result in edges))) > nodes_max:
             small_stars = self.reduce("small-star", self.each_partition(edges), to_nodes, is_interim=True)
             edges = self.reduce("large-star", self.each_partition(small_stars), to_nodes, is_interim=True)
-            if not any(
-                result.sizes[1] for result in (*small_stars, *edges)
-            ):  # no edge has moved: each component is a star
+            has_moved_edges = any(result.sizes[1] for result in (*small_stars, *edges))
+            if not has_moved_edges:  # each component is a star
                 return self.reduce("label", self.each_partition(edges), to_tasks, is_interim=True)
         reads = [[read_of("runs", edges, WHOLE)]]
         return self.reduce("union-find", reads, to_tasks, is_interim=True, numbers=(nodes, self._partitions))
@@ -710,9 +709,8 @@ class Passes(StageTasks):
         layout = self._common_layout()
         # Parts of uncompressed lines are written in several pieces, so that every slot has a task.
         pieces = 1 if output.compressions[0] or layout else -(-self.steps.sizing.slots // parts)
-        sends_references = self.steps.options.cluster is None and self._persist_decision(
-            "references", self._can_read_again()
-        )
+        is_local = self.steps.options.cluster is None
+        sends_references = is_local and self._persist_decision("references", self._can_read_again())
         inputs = tuple([(file.path, file.state) for file in self.corpus.splits.inputs]) if sends_references else ()
         name = "scatter epochs" if isinstance(self.job.shuffle, Mix) else "scatter"
         runs = self.scan(name, self.runs(FIRST + parts * pieces), layout=layout, inputs=inputs)

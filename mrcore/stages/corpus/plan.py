@@ -90,16 +90,16 @@ class CorpusStage(StageKind, frozen=True):
         whole_bytes_max = inputs.size if is_per_file else split_bytes or min(share + share // 2, WHOLE_FILE_BYTES_MAX)
         tasks = list[tuple["Span", ...]]()
         first_document = 0
-        for is_large, group in itertools.groupby(
-            inputs.inputs, lambda file: file.bytes > whole_bytes_max and file.path
-        ):
+        # Each large file is a group of its own, and the small files between them are grouped together.
+        groups = itertools.groupby(inputs.inputs, lambda file: file.bytes > whole_bytes_max and file.path)
+        for large_path, group in groups:
             files = list(group)
             can_enter = kind_of(files[0].packing) in READABLE and not source.read.form.encoding
             planned = plan_splits(
                 files,
                 size,
                 per_file=is_per_file,
-                whole=not is_large,
+                whole=not large_path,
                 entries_of=find_entries if can_enter else lambda file: (),
             )
             tasks += filter(None, [tuple(_aligned(spans, first_document)) for spans in planned])

@@ -95,9 +95,8 @@ class KeyedTasks(StageTasks):
         input_bytes = 0
         for number, source in enumerate(self.sources):
             if isinstance(source.read, LeftRows):
-                input_bytes += ROW_BYTES * sum(
-                    [part.rows for part in self.steps.left.read_by(self.index, source.read.stage)]
-                )
+                parts = self.steps.left.read_by(self.index, source.read.stage)
+                input_bytes += ROW_BYTES * sum([part.rows for part in parts])
             else:
                 input_bytes += self.steps.sizing.splits[self.index, number].size
         return min(PARTITIONS_MAX, 1 + input_bytes // PARTITION_BYTES)

@@ -74,9 +74,8 @@ def _distribute(spec: TaskSpec, env: TaskEnv, work: KeyedTask, step: AnyKeyedSte
     pipeline = pipeline_of(source.columns, source.steps, source.sides, tables, env)
     pipeline.begin_task(spec.task)
     pipeline.hold_ids(id_bytes, os.path.dirname(env.output))
-    clock = (
-        pipeline.clock if work.tracks_latest and any(isinstance(row_step, Clock) for row_step in source.steps) else None
-    )
+    has_clock = any(isinstance(row_step, Clock) for row_step in source.steps)
+    clock = pipeline.clock if work.tracks_latest and has_clock else None
     if clock is not None:
         clock.tracks_latest = True
     has_rows = work.input < len(step.input_sides)  # the further inputs have the greatest times of clocks

@@ -92,11 +92,9 @@ class AdaptiveJoin(NamedTuple):
 
     def _key_pairs(self, build: int) -> tuple[tuple[str, str], ...]:
         """Returns the names of the key columns as pairs of the probe side's and the build side's."""
-        return (
-            self.join.on
-            if build == RIGHT
-            else tuple([(right_name, left_name) for left_name, right_name in self.join.on])
-        )
+        if build == RIGHT:
+            return self.join.on
+        return tuple([(right_name, left_name) for left_name, right_name in self.join.on])
 
 
 def adaptive_join(graph: StageGraph, index: int) -> AdaptiveJoin | None:
@@ -113,9 +111,8 @@ def adaptive_join(graph: StageGraph, index: int) -> AdaptiveJoin | None:
     if any(left_types[left_name] != right_types[right_name] for left_name, right_name in join.on):
         return None  # ints are compared with floats
     has_floats = join.how == "right" and any(left_types[left_name] == "float" for left_name, _ in join.on)
-    may_broadcast = (
-        join.is_unordered and join.how in BUILD_SIDES and left.is_native and right.is_native and not has_floats
-    )
+    is_native = left.is_native and right.is_native
+    may_broadcast = join.is_unordered and join.how in BUILD_SIDES and is_native and not has_floats
     adaptive = AdaptiveJoin(join, (right, left), _steps_after(graph, index) if may_broadcast else None, None)
     is_shared = any(isinstance(source.read, Shuffled) for source in stage.sources)
     if join.build and not is_shared and adaptive.can_filter(JOIN_INPUTS.index(join.build)):

@@ -100,11 +100,9 @@ class OperatorTasks(StageTasks):
     def add_filter(self, number: int, runtime_filter: Lookup, table: Table) -> None:
         """Inserts a runtime filter into an input of a join, just before its shuffle key."""
         source = self.sources[number]
-        reads = (
-            self._changed_reads[number]
-            if number in self._changed_reads
-            else row_sources(self.steps, self.index, number)
-        )
+        reads = self._changed_reads.get(number)
+        if reads is None:
+            reads = row_sources(self.steps, self.index, number)
         *before, key = source.operators
         runtime_filter = replace(runtime_filter, side=len(source.sides))
         self.sources[number] = replace(source, operators=(*before, runtime_filter, key))
@@ -297,7 +295,6 @@ class OperatorTasks(StageTasks):
             return None
         maps = self.steps.run(self.index, Step("map", specs, reads_input=self.reads_input))[0] if specs else []
         self.count_maps(maps)
-        leave_slice(
-            self.steps, self.index, [left_part(result) for result in maps], replace(row_slice, start=0, stop=None)
-        )
+        parts = [left_part(result) for result in maps]
+        leave_slice(self.steps, self.index, parts, replace(row_slice, start=0, stop=None))
         return len(maps)

@@ -120,11 +120,9 @@ class MapTask:
     def where(self) -> str:
         """Names the current record, for an error message."""
         record = self.ctx.input
-        place = (
-            "no record yet"
-            if record.path is None
-            else f"{shown(record.path)}, {unit_of(record.path)} {record.position}"
-        )
+        place = "no record yet"
+        if record.path is not None:
+            place = f"{shown(record.path)}, {unit_of(record.path)} {record.position}"
         if self.spec.spans and self.spec.spans[0].document == NO_DOCUMENT:
             unit = "row" if isinstance(self.spec.source, RowSource) else "byte"
             place = f"{unit} {record.position} of the previous stage's output"
