@@ -10,20 +10,24 @@ Every folder has the same three entry files, and whatever else only its kind nee
 
 A word count, such as ``read_text(path).words().count()``, takes this way to the kernels:
 
-1. **Plan.** Lowering makes one stage with the reducer ``Count`` of :mod:`mrcore.stages.text.plan`, which divides the
-   input into splits and chooses the number of partitions.
+1. **Plan.** Lowering makes one stage with the reducer ``Count`` of :mod:`mrcore.stages.text.plan`. It inherits
+   ``StageKind.split_input``, which divides the input into splits, and ``TextReducer.partitioning``, which chooses the
+   number of partitions.
 2. **Tasks.** ``TextTasks`` of :mod:`mrcore.stages.text.driver` makes a map task for each split.
    :mod:`mrcore.stages.text.distribution` samples the input to choose key ranges, and adds the reduce tasks.
 3. **Scheduler.** :mod:`mrcore.scheduler.scheduler` gives each task to a worker, retries it if it fails, and commits one
-   attempt. A small job runs in the calling process instead.
+   attempt. The worker calls ``run`` of :mod:`mrcore.stages.text.tasks` through :func:`mrcore.engine.task.run_task`. A
+   small job runs in the calling process instead.
 4. **Map.** ``run_map`` of :mod:`mrcore.stages.text.tasks` feeds the text of its split to the ``Combiner`` of
    :mod:`mrcore.engine.text.combiner`, which keeps the next three kernels within the task's memory.
 5. **Tokenizer.** ``csrc/text/mr_tokenize.h`` finds the words in each block of text.
 6. **Combiner.** The hash table of :mod:`mrcore.kernels.shuffle.combiner` calls the tokenizer, and counts equal words.
-7. **Partitioner.** When the table is full, :mod:`mrcore.kernels.shuffle.distribute` appends each word with its count to
-   the bucket of its partition and key range. Full buckets are spilled to the task's run file.
+7. **Partitioner.** When the table is full, and at the end of the split, :mod:`mrcore.kernels.shuffle.distribute`
+   appends each word with its count to the bucket of its partition and key range. While nearly all words are distinct,
+   they bypass the table. When the buffer of all buckets is full, it is spilled to the task's run file as a whole.
 8. **Sort and reduce.** ``run_reduce`` of :mod:`mrcore.stages.text.tasks` reads its partition of all run files.
-   :mod:`mrcore.engine.shuffle.bucket_sorting` sorts each bucket, on disk if it is too large, and adds up the counts.
+   :mod:`mrcore.engine.shuffle.bucket_sorting` takes it bucket by bucket, on disk if one is too large, and the kernel
+   :mod:`mrcore.kernels.shuffle.bucket_sort` sorts the words and adds up their counts.
 
 A pipe cannot be sampled beforehand. Its map task therefore partitions and sorts the words in
 :mod:`mrcore.kernels.shuffle.sort_buffer`, and the reduce tasks merge the sorted runs.
@@ -97,6 +101,18 @@ KINDS: dict[str, Kind] = {
 """The only table of kinds, by the names of their folders."""
 
 
+def look_up(folder: str) -> Kind:
+    """Returns a folder's entry in :data:`KINDS`.
+
+    Raises:
+        ValueError: there is no such entry.
+    """
+    if folder not in KINDS:
+        raise ValueError(f"unknown kind of stage: {folder!r}: set `folder` of its StageKind to a key of KINDS")
+    return KINDS[folder]
+
+
 def load(folder: str, entry: str) -> ModuleType:
     """Imports ``plan``, ``driver`` or ``tasks`` of a kind. A job thus loads only the kinds that it has."""
+    look_up(folder)  # so that an unknown folder is not reported as a missing module
     return importlib.import_module(f"{__name__}.{folder}.{entry}")

@@ -4,7 +4,7 @@ A stage is *fused* if kernels do all of its work, from the scan to the output. I
 :class:`StageKind`, and answers for it. Every other stage is a chain of operators around the plain shuffle of pairs, and
 :class:`mrcore.stages.operators.plan.OperatorChain` answers for it.
 
-The defaults here suit a fused stage without an exchange, whose driver runs any shuffles itself.
+The defaults here suit a fused stage that has a plain exchange, or whose driver runs any shuffles itself.
 """
 
 from __future__ import annotations
@@ -92,7 +92,7 @@ class StageKind(Operator, msgspec.Struct, frozen=True):
     """The questions of the planner and the driver. A stage is given either as itself, or by its graph and index.
 
     Attributes:
-        folder: its key in :data:`mrcore.stages.KINDS`.
+        folder: its key in :data:`mrcore.stages.KINDS`. Every subclass must set it.
         reads_input_twice: a pipe has to be copied to a file before the job starts.
         inspects_small_files: it has to know whether each input is compressed, even one that is too small to be split.
         needs_worker_processes: its tasks must not run in the calling process, however small the input is.
@@ -147,7 +147,8 @@ class StageKind(Operator, msgspec.Struct, frozen=True):
             splits: the splits of the stage's input, or of all inputs if it reads the output of other stages.
             in_process: the job runs in the calling process, because its input is small.
         """
-        return Partitioning(1)
+        exchange = graph.stages[index].exchange
+        return Partitioning(1 if exchange is None else exchange.partitions or 1)
 
     def least_memory(self, graph: StageGraph, index: int, splits: Splits, sizing: Sizing) -> int:
         """Returns the bytes with which a task can run, besides those for reading and writing files."""
@@ -169,7 +170,7 @@ class StageKind(Operator, msgspec.Struct, frozen=True):
 
     def worker_modules(self, stage: Stage) -> tuple[str, ...]:
         """Returns the modules that workers load before its first task, relative to ``mrcore``, or ``pyarrow``."""
-        return stages.KINDS[self.folder].modules
+        return stages.look_up(self.folder).modules
 
     def parser(self, stage: Stage) -> ParseLines | None:
         """Returns the operator that makes elements of the lines that the stage writes; None if it needs none."""
@@ -193,9 +194,11 @@ class StageKind(Operator, msgspec.Struct, frozen=True):
 
     def explain(self, graph: StageGraph, index: int, sources_max: int | None = None) -> StageText:
         """Returns the stage's text in ``explain()``, with at most ``sources_max`` of its sources."""
-        from mrcore.plan.physical.explain import fused_text
+        from mrcore.plan.physical.explain import fused_text, joined
 
-        return fused_text(graph.stages[index], sources_max, reduce=self.describe() or None)
+        stage = graph.stages[index]
+        exchange = "" if stage.exchange is None else stage.exchange.describe()
+        return fused_text(stage, sources_max, reduce=joined([exchange, self.describe()]) or None)
 
     def dry_run(self, graph: StageGraph, index: int, sizing: Sizing) -> DryRun:
         """Returns how the stage will run on this machine."""

@@ -134,9 +134,9 @@ class MapTask:
     def position(self) -> str:
         """Names the current record without the task, if the record comes from an input file."""
         record = self.ctx.input
-        return (
-            self.where() if record.path is None else f"{shown(record.path)}, {unit_of(record.path)} {record.position}"
-        )
+        if record.path is None:
+            return self.where()
+        return f"{shown(record.path)}, {unit_of(record.path)} {record.position}"
 
     def guard(self) -> UserCode:
         """Returns the context in which functions are called with records."""

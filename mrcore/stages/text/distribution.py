@@ -73,6 +73,8 @@ def run_distribution(tasks: TextTasks) -> Reduced:
     merge = Merge("reduce", task_count, reduce_specs, is_known=not is_placed)
     step = Step("map", tasks.specs_writing(shuffle), merge, reads_input=tasks.reads_input, is_interim=is_joined)
     steps.executor.grow(min(steps.sizing.workers, task_count))
+    # The executor gives the step to the scheduler (mrcore.scheduler.scheduler). Each worker that gets one of its tasks
+    # calls run() of mrcore.stages.text.tasks.
     maps, pieces = steps.run(index, step, None if is_joined else take, pieces_of=part_spec.target)
     if not is_joined:
         return Reduced(maps, pieces, pieces)

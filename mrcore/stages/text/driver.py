@@ -1,4 +1,9 @@
-"""The tasks of fused stages on text, which make sorted lines, or sorted keys with their counts or postings."""
+"""The tasks of fused stages on text, which make sorted lines, or sorted keys with their counts or postings.
+
+The stage runner first calls ``run_instead``, which serves the stages that need only a number. It then calls
+``run_special_shuffle``, and if that returns None, runs the default shuffle of ``map_specs`` and ``reduce_specs``. A
+word count of files takes the special shuffle, and goes on in :mod:`mrcore.stages.text.distribution`.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +22,7 @@ from mrcore.engine.spec import (
     SortLines,
     TaskSpec,
 )
-from mrcore.executors.base import Merge, Step
+from mrcore.executors.base import Step
 from mrcore.plan.physical.outputs import Number, Runs, Top
 from mrcore.plan.physical.partitions import decides_parts
 from mrcore.plan.physical.sizing import size_reduce
@@ -136,9 +141,6 @@ class TextTasks(StageTasks):
         target = self.target
         memory = self.steps.grant.memory - self.stage.writer_bytes
         return [TaskSpec(task, source, operators, target, memory, self.writes_files) for task in range(count)]
-
-    def reduce_half(self, specs: list[TaskSpec]) -> Merge:
-        return Merge("reduce", len(specs), lambda maps: specs, is_known=True)
 
     def _reduce_operator(self) -> TaskKind:
         match self.reducer:

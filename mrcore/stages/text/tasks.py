@@ -68,7 +68,10 @@ def run(spec: TaskSpec, env: TaskEnv) -> TaskResult:
 
 
 def run_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
-    """Feeds the text of a split to the combiner, or to the indexer, which spills to the task's run file."""
+    """Feeds the text of a split to the combiner, or to the indexer, which spills to the task's run file.
+
+    A word count goes on in :mod:`mrcore.engine.text.combiner`, and an index in :mod:`mrcore.stages.text.indexer`.
+    """
     source = spec.source
     target = spec.target
     assert isinstance(source, TextSource)
@@ -100,9 +103,10 @@ def run_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
         compress=target.compress,
     ) as run_file:
         sink.begin(run_file)
-        bytes_in = (
-            _feed_all(source, feed, env) if isinstance(sink, Combiner) else _index_documents(source, sink, feed, env)
-        )
+        if isinstance(sink, Combiner):
+            bytes_in = _feed_all(source, feed, env)
+        else:
+            bytes_in = _index_documents(source, sink, feed, env)
         sink.finish()
     splitters = sink.splitters if isinstance(sink, Combiner) and target.sample_splitters_online else None
     result = TaskResult(
@@ -182,7 +186,11 @@ def _run_sketch(spec: TaskSpec, source: TextSource, target: SketchWrite, env: Ta
 
 
 def run_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
-    """Brings the equal keys of one partition together, and writes them as a part or only counts them."""
+    """Brings the equal keys of one partition together, and writes them as a part or only counts them.
+
+    :mod:`mrcore.engine.shuffle.bucket_sorting` sorts unsorted buckets, such as those of a word count of files. Sorted
+    runs are merged.
+    """
     buffers = env.take(BlockBuffers, spec.memory)
     env.drop()
     operator = spec.operator
