@@ -70,7 +70,7 @@ PASSES = {  # runs: passes of a merge of 4 at a time, and runs that it merges be
 @pytest.fixture
 def four_at_a_time(monkeypatch):
     """Also makes counts write sorted runs, as they do for a pipe."""
-    monkeypatch.setattr(text_driver, "is_distributed", lambda steps, index: False)
+    monkeypatch.setattr(text_driver, "is_distributed", lambda tasks: False)
     monkeypatch.setattr(reduce_input, "Limits", functools.partial(Limits, runs=4))
 
 
