@@ -1,5 +1,7 @@
 /* Tokenizers: find where tokens begin and end in a block of bytes.
  *
+ * In a word count, the combiner (shuffle/mr_table.h) calls the tokenizer for each block of its text.
+ *
  * A tokenizer is a set of token bytes; every other byte is a separator.
  *   whitespace: every byte outside 0x09-0x0D and 0x20
  *   ascii:      [A-Za-z0-9_]

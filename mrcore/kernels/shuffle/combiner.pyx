@@ -1,8 +1,9 @@
 """The combiner: adds up the counts of equal keys inside a map task, so that the shuffle carries each key only once.
 
 It is a hash table (``csrc/shuffle/mr_table.h``) that tokenizes the text itself: a map task feeds it a split in windows.
-When the table is full, and at the end, the sort buffer (:mod:`mrcore.kernels.shuffle.sort_buffer`) takes its keys. One
-table is used for one task after the other, so that its memory is touched only once.
+When the table is full, and at the end, the partitioner (:mod:`mrcore.kernels.shuffle.distribute`) takes its keys, or
+the sort buffer (:mod:`mrcore.kernels.shuffle.sort_buffer`) if the input could not be sampled. One table is used for one
+task after the other, so that its memory is touched only once.
 
 These alternatives were measured, and are no faster: prefetching the slots of a whole block before probing any, a plain
 multiplication as the hash, growing the table by doubling, and prefetching the next page of mapped text.

@@ -1,4 +1,7 @@
-"""The map side of the distribution shuffle: appends records to buckets by key range (``csrc/shuffle/mr_distribute.h``).
+"""The partitioner: appends the output of a map task to buckets by key range (``csrc/shuffle/mr_distribute.h``).
+
+It is the map side of the distribution shuffle. Its runs are not sorted: reduce tasks sort them, a bucket at a time
+(:mod:`mrcore.engine.shuffle.bucket_sorting`).
 
 The order of calls: ``feed`` and ``take`` until it is ``full``; then the blocks of each partition; then ``clear``.
 

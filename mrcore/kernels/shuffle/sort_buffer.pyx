@@ -1,4 +1,4 @@
-"""The sort buffer: the partitioner and the map-side sort. It turns the output of a map task into sorted runs.
+"""The sort buffer: the map-side sort. It partitions the output of a map task, and turns it into sorted runs.
 
 Records are scattered into buckets by partition and key range, and each bucket is sorted in the cache
 (``csrc/shuffle/mr_radix.h``). Reduce tasks merge the runs (:mod:`mrcore.kernels.shuffle.merge`), which completes the
