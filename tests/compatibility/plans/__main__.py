@@ -29,7 +29,7 @@ def parse_arguments():
     add("--python", help="the interpreter of the earlier release")
     add("--answers", type=Path, metavar="FILE", help="the earlier answers; --python adds those that are missing")
     add("--record", action="store_true", help="replace the recorded answers with those of --python; compare nothing")
-    add("--work", action="store_true", help="also compare the counters of tasks, spills and shuffled bytes")
+    add("--work", action="store_true", help="also compare what shows the plan, such as the counters of stages")
     add("--show", action="store_true", help="print the programs, and run nothing")
     add("--inputs", type=Path, metavar="DIR", help="write the inputs to a new folder, and run nothing")
     options = parser.parse_args()

@@ -12,6 +12,7 @@ import hashlib
 import json
 import lzma
 import os
+import re
 import shutil
 import sys
 import traceback
@@ -55,6 +56,8 @@ def answer_of(program):
         answer["schema"] = schema_of(variables.get("rows"))
         for path in paths:
             answer |= describe_file(path, libraries)
+        has_headers = answer["schema"] not in (None, "unknown") and bool(re.search(r"write_(csv|tsv)\(", program))
+        answer |= describe_parts([path for path in paths if path.name.startswith("part-")], has_headers)
     shutil.rmtree(OUTPUT)
     return answer
 
@@ -90,14 +93,49 @@ def describe_file(path, libraries):
     if encoding is None:
         return {f"content {name}": show_bytes(content)}
     answer = {f"encoding {name}": encoding, f"bytes {name} [{library_of(encoding)}]": digest(content)}
-    if encoding in ("parquet", "arrow"):
-        table = pq.ParquetFile(path).read() if encoding == "parquet" else pa.ipc.open_file(content).read_all()
-        answer[f"arrow schema {name}"] = show_schema(table.schema)
-        answer[f"content {name}"] = show_elements(table.to_pylist())
-    elif encoding == "xz":
-        answer[f"content {name}"] = show_bytes(lzma.decompress(content))
+    decoded = decode(content)
+    if isinstance(decoded, pa.Table):
+        answer[f"arrow schema {name}"] = show_schema(decoded.schema)
+        answer[f"content {name}"] = show_elements(decoded.to_pylist())
     else:
-        answer[f"content {name}"] = show_bytes(pa.CompressedInputStream(pa.BufferReader(content), encoding).read())
+        answer[f"content {name}"] = show_bytes(decoded)
+    return answer
+
+
+def decode(content):
+    """Returns the table or the text in the bytes of a file."""
+    encoding = encoding_of(content)
+    if encoding == "parquet":
+        return pq.ParquetFile(pa.BufferReader(content)).read()
+    if encoding == "arrow":
+        return pa.ipc.open_file(content).read_all()
+    if encoding == "xz":
+        return lzma.decompress(content)
+    return content if encoding is None else pa.CompressedInputStream(pa.BufferReader(content), encoding).read()
+
+
+def describe_parts(paths, has_headers):
+    """Returns what the part files of each folder have together, however the rows are divided among them."""
+    rows = {}
+    columns = {}
+    for path in paths:
+        folder = path.parent.relative_to(OUTPUT)
+        decoded = decode(path.read_bytes())
+        if isinstance(decoded, pa.Table):
+            heads = [show_schema(decoded.schema)]
+            records = [show_elements([row]) for row in decoded.to_pylist()]
+        else:
+            records = [repr(line) for line in decoded.splitlines()]
+            heads = records[:1] if has_headers else []
+            records = records[len(heads) :]
+        if records:
+            rows.setdefault(folder, []).extend(records)
+            columns.setdefault(folder, set()).update(heads)
+    answer = {}
+    for folder, records in rows.items():
+        answer[f"columns of {folder}"] = sorted(columns[folder])
+        answer[f"rows of {folder}"] = show_elements(sorted(records))
+        answer[f"order of {folder}"] = show_elements(records)
     return answer
 
 

@@ -1,4 +1,8 @@
-"""Gets the answers of an interpreter to plans, keeps them in files, and finds the differences between two."""
+"""Gets the answers of an interpreter to plans, keeps them in files, and finds the differences between two.
+
+Two answers are compared by what ``docs/reference/compatibility.md`` promises of a query: its rows, their types, and the
+documented order and partitioning. The plan is not promised, and the patterns below name the aspects that show it.
+"""
 
 import hashlib
 import json
@@ -11,17 +15,27 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from tests.compatibility.archives import FIXTURES
-from tests.compatibility.plans.deliberate import DELIBERATE
+from tests.compatibility.plans.deliberate import DELIBERATE, WINDOWS
 from tests.compatibility.plans.inputs import write_inputs
 
 RECORDED_NAME = "plans.json.xz"  # in the fixtures of a release
 ABSENT = "(absent)"
 SHOWN_MAX = 8
-WORK = re.compile(
-    r"counter (map_tasks|reduce_tasks|map_pairs|map_records|map_bytes|combined_records|spills|fetched_bytes"
-    r"|merged_bytes|merge_passes|adaptive_broadcasts)$|_manifest.json \.job\.stages$"
+STAGES = re.compile(
+    r"counter (map_tasks|reduce_tasks|map_pairs|map_records|map_bytes|combined_records|spills|fetched_bytes|tokens"
+    r"|merged_bytes|merge_passes|adaptive_broadcasts|records_in|bytes_in|row_groups_skipped|values_not_converted)$"
+    r"|_manifest.json \.job\.stages$"
 )
-"""Aspects that tell how a job ran, and not what it gave. They must still be there, with any value."""
+"""Aspects that tell which stages ran, and on how much data."""
+DESCRIPTION = re.compile(r"(.*_manifest.json \.job\.)(name|verb|by|agg)\b")
+"""A manifest describes a query as ``run`` or, if its plan is one aggregation, as ``aggregate``."""
+LAYOUT = re.compile(r"^(?!\w+ of ).*/part-\d+|_manifest.json \.parts\b|counter bytes_out")
+PART_COUNT = re.compile(r"^(sink \d+ )?(files|outputs)$|_manifest.json \.job\.reducers$")
+"""These two tell how the rows are divided among part files. The aspect ``rows of FOLDER`` does not."""
+FREE_STEPS = re.compile(rf"{WINDOWS}|\.(join|join_asof|unique|with_row_index|tail|slice|reverse)\(|head\(-")
+"""Steps of which the manual does not say whether they shuffle, and so which part files follow them."""
+HASHING_STEPS = re.compile(r"\.(join|unique|distinct|group_by|sort|sort_by)\(")
+DATA_ERRORS = ("BadRecordError", "UserCodeError", "MrcoreError")
 MAY_BE_ADDED = re.compile(r"(sink \d+ )?(counter|key) ")
 
 
@@ -67,7 +81,7 @@ class Runner:
         outcomes = []
         for (name, program), today in zip(programs.items(), self.answers(python, [*programs.values()]), strict=True):
             outcome = Outcome(name, program, today, [], set())
-            for difference in differences(earlier_answers[self.key_of(program)], today, with_work=with_work):
+            for difference in differences(program, earlier_answers[self.key_of(program)], today, with_work=with_work):
                 reasons = {change.reason for change in DELIBERATE if change.explains(program, difference)}
                 outcome.reasons.update(reasons)
                 if not reasons:
@@ -124,10 +138,11 @@ def save_answers(path, answers):
     path.write_bytes(lzma.compress(json.dumps(answers).encode()))
 
 
-def differences(earlier, today, *, with_work=False):
-    """Returns the aspects in which today's answer breaks a promise of the earlier one."""
+def differences(program, earlier, today, *, with_work=False):
+    """Returns the aspects in which today's answer breaks a promise of the earlier one; with_work: also its plan."""
     if earlier["error"] != today["error"]:
-        return [Difference("error", earlier["error"], today["error"])]
+        is_free = not with_work and is_error_of_plan(program, earlier, today)
+        return [] if is_free else [Difference("error", earlier["error"], today["error"])]
     broken = []
     for aspect in earlier | today:
         difference = Difference(aspect, earlier.get(aspect, ABSENT), today.get(aspect, ABSENT))
@@ -135,24 +150,39 @@ def differences(earlier, today, *, with_work=False):
             continue
         if aspect not in earlier and MAY_BE_ADDED.match(aspect):
             continue
-        if aspect in earlier and aspect in today:
-            if WORK.search(aspect) and not with_work:
-                continue
-            if is_better_pushdown(difference, earlier, today):
-                continue
-        elif aspect.endswith("]"):  # another version of the library wrote the file; its content is compared too
-            continue
-        broken.append(difference)
+        if aspect.endswith("]") and ABSENT in (difference.earlier, difference.today):
+            continue  # another version of the library wrote the file; its content is compared too
+        if with_work or not shows_plan(program, difference, earlier, today):
+            broken.append(difference)
     return broken
 
 
-def is_better_pushdown(difference, earlier, today):
-    """Tells whether a counter differs because more row groups, folders or columns are skipped."""
-    sink, _, counter = difference.aspect.rpartition("counter ")
-    skipped = f"{sink}counter row_groups_skipped"
-    read = f"{sink}counter bytes_in"
-    if today.get(skipped, 0) <= earlier.get(skipped, 0) and today.get(read, 0) >= earlier.get(read, 0):
+def shows_plan(program, difference, earlier, today):
+    """Tells whether a difference may follow from another plan for the same query."""
+    aspect = difference.aspect
+    if STAGES.search(aspect):
+        return True
+    if description := DESCRIPTION.match(aspect):
+        verbs = {answer.get(f"{description[1]}verb") for answer in (earlier, today)}
+        return verbs <= {"run", "aggregate"}
+    if not FREE_STEPS.search(program) or not any(name.startswith("rows of ") for name in earlier):
         return False
-    if counter == "row_groups_skipped":
-        return difference.today > difference.earlier
-    return counter in ("records_in", "bytes_in") and difference.today < difference.earlier
+    if PART_COUNT.search(aspect):
+        return "reducers=" not in program and without_parts(difference.earlier) == without_parts(difference.today)
+    return bool(HASHING_STEPS.search(program) if aspect.startswith("order of ") else LAYOUT.search(aspect))
+
+
+def without_parts(value):
+    return [name for name in value if "/part-" not in name] if isinstance(value, list) else []
+
+
+def is_error_of_plan(program, earlier, today):
+    """Tells whether the earlier error was one in data that the query may not need, or had the class of its stage."""
+    if earlier["error"] not in DATA_ERRORS:
+        return False
+    if today["error"] is not None:
+        return today["error"] in DATA_ERRORS and all("overflowed" in answer["message"] for answer in (earlier, today))
+    # The message names a column, or an expression. If the result has it and no filter drops rows, it is needed.
+    named = re.search(r"column (\w+)|\((\w+)[ ),]", earlier["message"])
+    columns = re.findall(r"(?:^|, )(\S+) ", today["schema"] or "")
+    return named is not None and ((named[1] or named[2]) not in columns or ".filter(" in program)

@@ -35,12 +35,6 @@ WINDOWS = r"\.(over|cum_\w+|shift|diff|rank|rolling_\w+|forward_fill|backward_fi
 
 DELIBERATE = [
     Change(
-        "a job is named after its steps, and a step parses the times in text by which it sorts",
-        example="rows-24",
-        program=r"\.(sort|sort_by|top|top_k|bottom_k|min|max)\([^)]*'(time|day)\w*'|'(time|day)'\)\.(min|max)\(",
-        aspect=r"_manifest.json \.job\.name",
-    ),
-    Change(
         "a job starts again for a key or a type of JSON from after the sample, where it failed",
         example="faults-18",
         program=r"late_(key|type)\.jsonl",
@@ -49,81 +43,10 @@ DELIBERATE = [
         today="^None$",
     ),
     Change(
-        "a join counts the intermediate rows of one side as input beside the other's scan, and a sort decides on these",
-        example="functions-14",
-        program=r"\.join\(mr\.read_files\('[^']*'\)\.sort\(|\.sort(_by)?\(.*\.join\(",
-        aspect="^counter (records_in|bytes_in)$",
-    ),
-    Change(
-        "a slice of Parquet reads only its own rows",
-        example="pushdown-50",
-        program=r"parquet.*(\.(slice|tail)\(|head\(-)",
-        aspect="^counter (records_in|bytes_in)$",
-    ),
-    Change(
-        "a job is named after its steps, and agg(), a cross join and a slice are one step each now",
-        example="rows-99",
-        program=r"rows\.agg\(|how='cross'|\.(slice|tail|reverse)\(|head\(-",
-        aspect=r"_manifest.json \.job\.(name|stages|verb|by|agg)",
-    ),
-    Change(
-        "null_count() is an agg() of all rows, which is one native step now",
-        example="reshapes-3",
-        program=r"\.null_count\(\)",
-        aspect=r"_manifest.json \.job\.(name|stages|verb|by|agg)",
-    ),
-    Change(
-        "agg() of all rows has no Python stage, and so no counters of one",
-        example="reshapes-23",
-        program=r"rows\.agg\(|\.null_count\(\)",
-        aspect="^counter (map_pairs|combined_records)$",
-        earlier="^0$",
-        today="absent",
-    ),
-    Change(
-        "a cross join or a slice has no shuffle, and a job without one has no counters of reduce tasks",
-        example="joins-31",
-        program=r"how='cross'|\.tail\(|head\(-",
-        aspect="^counter (reduce_tasks|merge_passes|merged_bytes|fetched_bytes)$",
-        today="absent",
-    ),
-    Change(
-        "a job is named after its steps, and the window functions of a key are one step now",
-        example="rows-8",
-        program=WINDOWS,
-        aspect=r"_manifest.json \.job\.(name|stages|verb|by|agg)",
-    ),
-    Change(
-        "the part files after a window have equally many rows, where a sample of the row numbers chose their bounds",
-        example="reshapes-25",
-        program=rf"({WINDOWS}).*reducers=",
-        aspect=r"_manifest.json \.parts\.|^content .*part-",
-    ),
-    Change(
         "a window reads its input once, so it counts a skipped record once",
         example="skips-21",
         program=rf"skip_bad.*({WINDOWS})",
         aspect="^counter records_skipped$",
-    ),
-    Change(
-        "the manifest of a chain with corpus steps describes all of the job, and described only what followed them",
-        example="chains-37",
-        program=r"\.(dedup|quality|decontaminate|shuffle)\(",
-        aspect=r"_manifest.json \.job\.(name|stages|verb|by|agg)",
-    ),
-    Change(
-        "a cache keeps nested values in column files, as it keeps others, and reading these counts as no input",
-        example="rows-95",
-        program=r"'events\..*\.cache\(",
-        aspect="^counter (records_in|bytes_in)$",
-        today="absent",
-    ),
-    Change(
-        "stages with nested values are native, so they lack the counters of tasks that run Python",
-        example="reshapes-38",
-        program=r"'events\.",
-        aspect="^counter (tokens|map_records)$",
-        today="absent",
     ),
     Change(
         "Parquet's INTERVAL is text, and was 12 bytes",
@@ -148,26 +71,6 @@ DELIBERATE = [
         example="functions-3",
         program=r"read_files\('events\..*map_batches\(lambda batch: batch\.append_column",
         aspect=r"^(schema|elements|content|counter bytes_out|bytes )|_manifest.json \.parts\.\d+\.(bytes|xxh3)",
-    ),
-    Change(
-        "part files behind a cross join or a slice from the end are in order, and follow the splits or reducers=",
-        example="",
-        program=r"(how='cross'|\.(tail|reverse)\(|\.slice\(-|head\(-).*(reducers|split)=",
-        aspect=r"^(files$|outputs$|counter bytes_out)|_manifest.json \.(parts\.|job\.reducers)|^(\w+ )+.*part-",
-    ),
-    Change(
-        "a join whose right side needs no sort, or follows a corpus step, may be broadcast, and has no reduce tasks",
-        example="",
-        program=r"\.join\([^\n]*\.sort\([^\n]*how='(semi|anti)'|\.dedup\(.*\.join\(",
-        aspect="^counter (reduce_tasks|merge_passes|merged_bytes|fetched_bytes)$",
-        today="absent",
-    ),
-    Change(
-        "windows need no join, and lists in agg() no Python stage, so they lack the counters of these",
-        example="",
-        program=rf"{WINDOWS}|\.implode\(",
-        aspect="^counter (adaptive_broadcasts|map_pairs)$",
-        today="absent",
     ),
     Change(
         "malformed records before a corpus step are counted and listed",
@@ -204,11 +107,5 @@ DELIBERATE = [
         aspect="^error$",
         earlier="^AttributeError$",
         today="^None$",
-    ),
-    Change(
-        "plain_types= turns the lists of a group_by into text in a stage of its own, so the job is no lone aggregation",
-        example="",
-        program=r"\.group_by\(.*(top_k|collect|implode)\(.*plain_types=True",
-        aspect=r"_manifest.json \.job\.(name|stages|verb|by|agg)",
     ),
 ]
