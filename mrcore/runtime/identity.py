@@ -226,7 +226,10 @@ def difference(old: Identity, new: Identity) -> str | None:
     folder, so after an upgrade only the options and inputs that both know are compared.
     """
     if upgraded_from(old, new):
-        options = [name for name in new.job if name in old.job and name not in ("verb", "name")]
+        of_plan = {"verb", "name"}
+        if not new.job.get("by"):  # a scalar aggregate is described by those of its aggregates that the optimizer keeps
+            of_plan.add("agg")
+        options = [name for name in new.job if name in old.job and name not in of_plan]
         both = {state.path for state in old.inputs} & {state.path for state in new.inputs}
         old, new = [
             msgspec.structs.replace(

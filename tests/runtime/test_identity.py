@@ -328,6 +328,12 @@ def test_after_an_upgrade_changes_of_the_user_are_refused_and_those_of_the_relea
     assert (difference(old, new), kept_stages(old, new)) == (refusal, kept)
 
 
+def test_after_an_upgrade_a_scalar_aggregate_whose_unused_aggregates_are_removed_runs_again(in_folder_of_a):
+    new = Identity("0.12.0", "3.11", {"verb": "aggregate", "by": [], "agg": ["x=sum:n"]}, STAGES, (A,))
+    old = msgspec.structs.replace(new, version="0.11.0", job=new.job | {"agg": ["x=sum:n", "y=max:v"]})
+    assert (difference(old, new), kept_stages(old, new)) == (None, set())
+
+
 def test_every_change_of_an_expression_a_join_or_a_sort_changes_a_digest(tmp_path):
     (tmp_path / "rows.csv").write_text("a,b,c\n1,2,3\n")
     rows = mr.read_csv(tmp_path / "rows.csv")
