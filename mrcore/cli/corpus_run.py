@@ -19,7 +19,7 @@ from mrcore.errors import UsageError, shown
 from mrcore.formats.arrow.arrow_library import NumPy
 from mrcore.formats.row_form import Columnar, file_format
 from mrcore.plan.nodes import Curate, Mixture, Table, walk
-from mrcore.plan.physical.lower import graph_of
+from mrcore.plan.physical.lower import job_graph
 from mrcore.runtime.sinks.spelling import COMMAND
 
 TYPE_CHECKING = False
@@ -53,8 +53,8 @@ def run_verb(arguments: argparse.Namespace, closed: set[int]) -> int:
                 own_process(arguments)
             stdout = stack.enter_context(prints_are_notes())
         end, sink, reports = _plan_of(arguments, stdout)
-        graph = graph_of(end)
         options = options_of(arguments)
+        graph = job_graph(end, options)
         result = None
         if not arguments.dry_run:
             result = perform(graph, options, arguments, sink, report_sink=reports, may_log=is_score)

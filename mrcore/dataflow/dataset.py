@@ -3433,9 +3433,9 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             with PausedGC():
                 start_for_plan(end, options)
                 from mrcore.dataflow.starting import run_now
-                from mrcore.plan.physical.lower import graph_of
+                from mrcore.plan.physical.lower import job_graph
 
-                graph = graph_of(end, "", options.memory, options.attachments)
+                graph = job_graph(end, options)
             return run_now((graph, options, [place()]))[0]
         if executor is not None or split is not None:
             raise UsageError("executor= and split= cannot be combined with run=False: pass them to mr.run()")
@@ -3445,7 +3445,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         self, name: str, path: Path | None, how: WriteOptions, split: int | str | None, executor: Executor | None
     ) -> Job:
         """Returns the job that the method ``name`` runs."""
-        from mrcore.plan.physical.lower import graph_of
+        from mrcore.plan.physical.lower import job_graph
 
         _check_bounded(self._plan)
         options = options_of(executor, parse_split(split))
@@ -3456,7 +3456,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             sink = self._sink(name, "", path, how)
             end = sink.end
             place = sink.place()
-        return graph_of(end, "", options.memory, options.attachments), options, [place]
+        return job_graph(end, options), options, [place]
 
     def _sink(self, name: str, form: str, path: Path, how: WriteOptions) -> Sink:
         """Returns the sink of the method ``name``.

@@ -54,7 +54,7 @@ def write_to(
     """Does what a ``write_`` method does: runs the job or the stream; without ``run``, returns the end."""
     from mrcore.dataflow.starting import run_now
     from mrcore.dataflow.streams import note_unused, stream_to, with_options
-    from mrcore.plan.physical.lower import graph_of
+    from mrcore.plan.physical.lower import job_graph
 
     end = sink_for(sink, plan)
     if not run and (executor is not None or split is not None):
@@ -65,7 +65,7 @@ def write_to(
         note_unused([] if split is None else ["split"])
         return stream_to(end, executor, how).wait()
     options = options_of(executor, parse_split(split))
-    return run_now((graph_of(end.end, "", options.memory, options.attachments), options, [end.place()]))[0]
+    return run_now((job_graph(end.end, options), options, [end.place()]))[0]
 
 
 def staged_write(plan: Node, form: SinkFormat) -> Write:

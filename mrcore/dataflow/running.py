@@ -15,7 +15,7 @@ from mrcore.formats.codecs.compressed import is_raw
 from mrcore.formats.discovery.paths import text_paths
 from mrcore.plan.nodes import Collect, Verify, Write, ends_of
 from mrcore.plan.options import parse_split
-from mrcore.plan.physical.lower import graph_of
+from mrcore.plan.physical.lower import job_graph
 from mrcore.runtime.sinks.names import target_of
 from mrcore.runtime.sinks.places import output_path, sink_at
 from mrcore.runtime.sinks.spelling import PYTHON
@@ -256,7 +256,7 @@ def _planned(job: Any, inputs: Any, output: Path | None, options: Mapping[str, A
     if inputs is not None or output is not None or not said <= {"executor", "split"}:
         raise UsageError("a list of sinks takes only executor= and split=: pass other options to each sink")
     how = options_of(options.get("executor"), parse_split(options.get("split")))
-    graph = graph_of(ends_of([sink.end for sink in sinks]), "", how.memory, how.attachments)
+    graph = job_graph(ends_of([sink.end for sink in sinks]), how)
     return graph, how, [one.place() for one in sinks]
 
 
@@ -307,4 +307,5 @@ def _of_class(made: MapReduce, inputs: Path | Iterable[Path], output: Path | Non
     own: dict[str, Any] = {"resources": made.resources}
     own |= {name: how.get(name) for name in _OF_EXECUTOR if how.get(name) is not None}
     where = where._replace(**{name: value for name, value in own.items() if value is not None})
-    return graph_of(end, type(made).__name__), options_of(where, parse_split(how.get("split"))), [sink]
+    options = options_of(where, parse_split(how.get("split")))
+    return job_graph(end, options, type(made).__name__), options, [sink]

@@ -76,11 +76,11 @@ def explain_end(end: End, executor: Executor | None) -> str:
     from mrcore.plan.explain import show_tree
     from mrcore.plan.physical.estimate import show_sizing
     from mrcore.plan.physical.explain import show_stages
-    from mrcore.plan.physical.lower import graph_of
+    from mrcore.plan.physical.lower import job_graph
     from mrcore.plan.physical.sizing import size_graph
 
     options = options_of(executor)
-    graph = graph_of(end, "", options.memory, options.attachments)
+    graph = job_graph(end, options)
     how = show_sizing(graph, size_graph(graph, options), is_elsewhere=options.cluster is not None)
     return escape_controls(f"{show_tree(end)}\n\n{show_stages(graph)}\n\n{how}")
 

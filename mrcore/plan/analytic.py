@@ -49,13 +49,11 @@ def _result_field(function: WindowFunction, rows: Schema) -> Field:
 
 
 def pruned_step(step: AnalyticStep, names: Collection[str]) -> AnalyticStep:
-    """Returns a step that gives these columns and as few others as it can. A sum stays, because it may overflow."""
+    """Returns a step that gives these columns and as few others as it can."""
     kept = tuple([name for name in step.kept if name in names])
     if isinstance(step, Over):
-        functions = [
-            function for function in step.functions if function.name in names or function.function.endswith("sum")
-        ]
-        cheapest = WindowFunction(step.functions[0].name, "len")  # the node stays, because it decides the part files
+        functions = [function for function in step.functions if function.name in names]
+        cheapest = WindowFunction(step.functions[0].name, "len")  # a step needs a function
         return replace(step, kept=kept, functions=tuple(functions) or (cheapest,))
     taken = tuple([(new, old) for new, old in step.taken if new in names])
     return replace(step, kept=kept, taken=taken if taken or kept else step.taken[:1]) if kept or step.taken else step

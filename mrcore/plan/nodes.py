@@ -253,6 +253,14 @@ class InnerSelect(Select, frozen=True, eq=False):
     """A projection that a method needs around its operator, and that the text of a plan does not show."""
 
 
+class SelectRemaining(Select, frozen=True, eq=False):
+    """A projection that names the columns of its input, where the program has named only those to drop or rename."""
+
+
+class SelectWithFields(Select, frozen=True, eq=False):
+    """Keeps some columns as they are, and with them the fields inside their objects. Only rewrites insert it."""
+
+
 class Explode(Step, frozen=True, eq=False):
     """A row for each element of the lists in some columns; see :mod:`mrcore.plan.lists`."""
 
@@ -605,6 +613,12 @@ class Materialized(Checkpoint, frozen=True, eq=False):
 
 class SortedRows(Checkpoint, frozen=True, eq=False):
     """A checkpoint that keeps the order of its rows; see :mod:`mrcore.plan.rewrite.sort_enforcement`."""
+
+
+class EvenRowParts(SortedRows, frozen=True, eq=False, kw_only=True):
+    """Does for rows what :class:`EvenParts` does for elements, without making Python objects of them."""
+
+    parts: int
 
 
 class Cache(Step, frozen=True, eq=False):

@@ -142,8 +142,13 @@ _IN_INPUT_ORDER = (
 
 def in_logical_order(elements: Node) -> Node:
     """Returns the input for a shuffle that needs its elements in their logical order, as a stable sort does."""
-    is_in_order = all(isinstance(node, _IN_INPUT_ORDER) for node in nodes.walk(elements))
-    return elements if is_in_order else nodes.InLogicalOrder(elements)
+    return elements if arrives_in_order(elements) else nodes.InLogicalOrder(elements)
+
+
+@nodes.cached_in_nodes()
+def arrives_in_order(elements: Node) -> bool:
+    """Whether no shuffle lies below a node, so that its readers get the elements in their logical order."""
+    return isinstance(elements, _IN_INPUT_ORDER) and all(map(arrives_in_order, elements.inputs))
 
 
 def has_unique_right_keys(join: nodes.Join) -> bool:

@@ -72,6 +72,9 @@ def infer_schema(node: nodes.Node, inputs: Sequence[Schema | None]) -> Schema | 
             fields = _selected_fields(schemas[0], node.columns)
             if node.keeps and node.columns and all(_only_retypes(name, value) for name, value in node.columns):
                 return Schema(schemas[0].with_fields(fields).fields, schemas[0].inner_fields)
+            if isinstance(node, nodes.SelectWithFields):
+                kept = dict(node.columns)
+                return Schema(fields, [field for field in schemas[0].inner_fields if field.column.path[0] in kept])
             return schemas[0].with_fields(fields) if node.keeps else Schema(fields)
         case nodes.Union():
             return _of_union(schemas)

@@ -36,7 +36,7 @@ from mrcore.formats.discovery.paths import options_of
 from mrcore.formats.row_form import NUMBERS, JsonLines
 from mrcore.kernels.formats.csv import is_missing
 from mrcore.kernels.values.value import DECIMALS
-from mrcore.plan.nodes import Select, Table, cached_in_nodes, first_source
+from mrcore.plan.nodes import Select, SelectRemaining, Table, cached_in_nodes, first_source
 from mrcore.plan.properties import columns_of, schema_of
 from mrcore.plan.schemas import NO_COLUMNS, TIMEDELTA, unused_name
 from mrcore.plan.sparse_columns import with_later_numbers
@@ -458,7 +458,7 @@ def fit_order(rows: Node, order: Order, make: Callable[[Node, Order], Node]) -> 
 
     kept = tuple([(column.name, Col(column.name)) for column in columns_of(rows) or ()])
     rows = Select(rows, tuple(made.items()), True)
-    return Select(make(without_others(rows, columns_of(rows) or ()), tuple(fitted)), kept)
+    return SelectRemaining(make(without_others(rows, columns_of(rows) or ()), tuple(fitted)), kept)
 
 
 def fit_columns(rows: Node, beside: Mapping[str, Column]) -> Node:

@@ -12,7 +12,7 @@ from mrcore import col
 from mrcore.engine.functions import row_functions
 from mrcore.plan.joins import HOWS
 from mrcore.plan.nodes import Join, Where, walk
-from mrcore.plan.rewrite.predicate_pushdown import push_filters_below_shuffles
+from mrcore.plan.rewrite.predicate_pushdown import push_predicates
 
 HERE = mr.Inline()
 STEPS = {
@@ -154,7 +154,7 @@ def test_only_the_number_of_rows_is_wanted(rows):
     ],
 )
 def test_faulty_rows_count_as_those_of_collect(tmp_path, steps):
-    """They end the job, or are left out, even if nobody needs their values."""
+    """They are left out, even if nobody needs their values."""
     lines = [f"{number % 4},{number}" for number in range(150_000)]
     # no int, and one whose product is too large
     lines[140_000] = "0,x"
@@ -162,7 +162,7 @@ def test_faulty_rows_count_as_those_of_collect(tmp_path, steps):
     (tmp_path / "a.csv").write_text("k,n\n" + "\n".join(lines) + "\n")
     rows = steps(mr.read_csv(tmp_path / "a.csv", types={"n": int}))
     with pytest.raises(mr.BadRecordError, match="row 140001"):
-        rows.size(HERE)
+        rows.collect(HERE)
     skipping = mr.Local(1, skip_bad=5)
     assert rows.size(skipping) == len(rows.collect(skipping)) > 100_000
 
@@ -179,7 +179,7 @@ CONDITIONS = {
     "renamed": col("t_right") == "x",
     "fails": col("a") * 2 > 3,
 }
-EARLY = {"inner": 6, "left": 2, "semi": 2, "anti": 2, "right": 3, "outer": 0}
+EARLY = {"inner": 6, "left": 3, "semi": 2, "anti": 2, "right": 4, "outer": 0}
 """For each join, how many of the conditions are wholly in front of it."""
 
 
@@ -207,7 +207,7 @@ def test_a_condition_behind_a_join_may_stand_before_it(sides, how):
             continue
         meaning = row_functions.Condition(condition.made)
         assert chain.collect(HERE) == [row for row in everything if meaning(row)]
-        early += isinstance(push_filters_below_shuffles(chain.plan), Join)
+        early += isinstance(push_predicates(chain.plan), Join)
     assert early == EARLY[how]
 
 
@@ -215,8 +215,8 @@ def test_a_condition_stays_behind_rows_that_others_read_too(sides):
     """They are made once, whatever several ends want of them."""
     groups = sides[0].group_by("k").agg(n=mr.count())
     chain = groups.where(col("k") > 1).join(groups.where(col("k") > 2), on="k", suffix="_too")
-    placed = [type(node).__name__ for node in walk(push_filters_below_shuffles(chain.plan))]
-    assert placed == ["Table", "GroupBy", "Where", "Where", "Join"]
+    placed = [type(node).__name__ for node in walk(push_predicates(chain.plan))]
+    assert placed.count("GroupBy") == 1
 
 
 def test_a_condition_on_the_key_of_groups_may_stand_before_them(sides):
@@ -225,7 +225,7 @@ def test_a_condition_on_the_key_of_groups_may_stand_before_them(sides):
     chain = groups.where((col("k") > 1) & (col("n") > 5) & (col("t") == "x"))
     wanted = [row for row in everything if (row["k"] or 0) > 1 and row["n"] > 5 and row["t"] == "x"]
     assert wanted and chain.collect(HERE) == wanted
-    names = [type(node).__name__ for node in walk(push_filters_below_shuffles(chain.plan))]
+    names = [type(node).__name__ for node in walk(push_predicates(chain.plan))]
     assert names == ["Table", "Where", "GroupBy", "Where", "Order"]
-    floats = sides[0].with_columns(f=col("a") * 1.0).group_by("f").agg(n=mr.count()).where(col("f") > 1)
-    assert isinstance(push_filters_below_shuffles(floats.plan), Where), "0.0 and -0.0 are one key"
+    floats = sides[0].with_columns(f=col("a") * 1.0).group_by("f").agg(n=mr.count()).where(1 / col("f") > 1)
+    assert isinstance(push_predicates(floats.plan), Where), "0.0 and -0.0 are one key"

@@ -105,3 +105,11 @@ def test_a_join_that_holds_many_small_files_keeps_a_key_of_the_last_one(tmp_path
         (tmp_path / f"{number:02}.jsonl").write_text(json.dumps({"k": number} | ({"late": 5} if number == 79 else {})))
     joined = mr.read_csv(tmp_path / "left.csv").join(mr.read_jsonl(f"{tmp_path}/*.jsonl"), on="k")
     assert list(joined.write_jsonl(tmp_path / "out").read()) == [{"k": 79, "late": 5}]
+
+
+def test_a_late_key_is_named_if_only_drop_and_rename_follow(late, capfd):
+    rows = mr.read_jsonl(late).rename({"a": "b"}).drop("text")
+    rows.collect(mr.Inline())
+    assert capfd.readouterr().err.startswith(SAID)
+    mr.read_jsonl(late).rename({"a": "b"}).select("b").collect(mr.Inline())
+    assert capfd.readouterr().err == ""

@@ -87,11 +87,11 @@ def sink_and_graph(
     if end is None and not names_server(arguments.output):
         sink = sink_of(arguments, stdout)
         return sink, graph_for(elements, arguments, sink, name)
-    from mrcore.plan.physical.lower import graph_of
+    from mrcore.plan.physical.lower import job_graph
 
     end = end or _server_end(elements, arguments)
     arguments.single = True  # there is no folder for a list of skipped records
-    return end.place(), graph_of(end.end, name, options_of(arguments).memory)
+    return end.place(), job_graph(end.end, options_of(arguments), name)
 
 
 def _server_end(elements: Node, arguments: argparse.Namespace) -> DatasetSink:
@@ -110,10 +110,10 @@ def _server_end(elements: Node, arguments: argparse.Namespace) -> DatasetSink:
 
 def graph_for(elements: Node, arguments: argparse.Namespace, sink: Sink | None, name: str = "") -> StageGraph:
     """Returns the stages that bring the elements to the sink or, if there is none, into the report."""
-    from mrcore.plan.physical.lower import graph_of
+    from mrcore.plan.physical.lower import job_graph
 
     options = options_of(arguments)
-    return graph_of(_end_of(elements, arguments, sink), name, options.memory)
+    return job_graph(_end_of(elements, arguments, sink), options, name)
 
 
 def _end_of(elements: Node, arguments: argparse.Namespace, sink: Sink | None) -> End:

@@ -124,7 +124,7 @@ def _corpus_sink_and_graph(
     from mrcore.corpus.sources import write_step
     from mrcore.formats.row_form import Columnar
     from mrcore.plan.nodes import Curate, walk
-    from mrcore.plan.physical.lower import graph_of
+    from mrcore.plan.physical.lower import job_graph
 
     nodes = walk(job.plan)
     if not any(isinstance(node, Curate) for node in nodes):
@@ -136,7 +136,7 @@ def _corpus_sink_and_graph(
     if sink is not None and any(isinstance(getattr(node, "form", None), Columnar) for node in nodes):
         refuse_terminal(sink, "columnar data")
     write = write_step(arguments.target, arguments.output_compression, None, reducers=arguments.reducers)
-    return sink, graph_of(ended(job.plan, write), job.name, options_of(arguments).memory)
+    return sink, job_graph(ended(job.plan, write), options_of(arguments), job.name)
 
 
 def _start_workers(arguments: argparse.Namespace) -> None:

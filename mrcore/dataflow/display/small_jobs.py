@@ -12,7 +12,7 @@ from mrcore.formats.discovery.inputs import find_inputs
 from mrcore.formats.discovery.paths import messages_of
 from mrcore.plan import nodes
 from mrcore.plan.lost_sorts import ignoring_lost_sorts
-from mrcore.plan.physical.lower import graph_of
+from mrcore.plan.physical.lower import job_graph
 from mrcore.plan.physical.operator_choice import operator_of
 from mrcore.plan.rewrite.caches import use_caches
 from mrcore.runtime.driver import run_ends
@@ -65,7 +65,7 @@ def _multiplies(join: nodes.Join, due_s: float) -> bool:
 
 def _run(end: nodes.End, due_s: float) -> JobResult:
     options = options_of(EXECUTOR)
-    return run_ends(graph_of(end, "", options.memory), options, [None], _Limited(due_s))[0]
+    return run_ends(job_graph(end, options), options, [None], _Limited(due_s))[0]
 
 
 class _Limited(JobControl):

@@ -14,7 +14,7 @@ from mrcore.errors import UsageError
 from mrcore.formats.arrow.arrow_library import import_pyarrow
 from mrcore.formats.arrow.arrow_types import output_schema
 from mrcore.plan.json_keys import without_others
-from mrcore.plan.physical.lower import graph_of
+from mrcore.plan.physical.lower import job_graph
 from mrcore.plan.properties import columns_of
 from mrcore.plan.text_rows import as_rows
 from mrcore.plan.typed_outputs import with_numbers
@@ -53,5 +53,5 @@ def reader_of(dataset: Dataset[Any]) -> Any:
 def _batches(end: Write) -> Iterator[Any]:
     sink = BatchSink(end.columns)
     options = options_of(None, None)
-    run_now((graph_of(end, "", options.memory, options.attachments), options, [sink]))
+    run_now((job_graph(end, options), options, [sink]))
     yield from sink.batches()

@@ -509,12 +509,12 @@ class CorpusMethods:
             result: JobResult = self._execute(end, executor, split, place, run=True)
             return result
         from mrcore.dataflow.starting import run_now
-        from mrcore.plan.physical.lower import graph_of
+        from mrcore.plan.physical.lower import job_graph
 
         spelling = target.spelling._replace(output="report=")
         reports = report_sink(output_path(report), target, spelling, overwrite=overwrite, resume=target.resume)
         options = options_of(executor, parse_split(split))
-        return run_now((graph_of(end, "", options.memory, options.attachments), options, [place(), reports]))[0]
+        return run_now((job_graph(end, options), options, [place(), reports]))[0]
 
     def bench(
         self,

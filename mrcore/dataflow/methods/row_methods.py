@@ -71,7 +71,7 @@ def with_only(method: str, rows: Rows, names: Mapping[str, str]) -> Rows:
     if not names:
         raise UsageError(f"{method}() would leave no column: keep at least one")
     known = without_others(rows.plan, columns_of(rows.plan) or ())
-    return type(rows)(nodes.Select(known, tuple([(new, Col(old)) for new, old in names.items()])))
+    return type(rows)(nodes.SelectRemaining(known, tuple([(new, Col(old)) for new, old in names.items()])))
 
 
 def restored(rows: Rows, names: Sequence[str]) -> Rows:

@@ -13,7 +13,7 @@ from mrcore.errors import BudgetError, MrcoreError
 from mrcore.formats.row_form import ColumnFiles
 from mrcore.kernels.join.lookup import build_table
 from mrcore.plan import nodes
-from mrcore.plan.physical.lower import graph_of
+from mrcore.plan.physical.lower import job_graph
 from mrcore.runtime.cache import CacheCell
 from mrcore.storage.intermediate.table_file import write_table
 
@@ -36,7 +36,7 @@ def write_join_table(rows: nodes.Node, join: Lookup, memory: int, path: bytes) -
     """
     cell = CacheCell()
     options = options_of(Inline(memory=max(memory, JOB_MEMORY_MIN)))
-    run_now((graph_of(nodes.Size(nodes.Cache(rows, cell)), "", options.memory), options, [None]))
+    run_now((job_graph(nodes.Size(nodes.Cache(rows, cell)), options), options, [None]))
     stored = cell.stored
     if stored is None:
         raise MrcoreError("the table of a join has changed while it was read: start again when it is complete")

@@ -43,7 +43,7 @@ from mrcore.plan.ordering import SHUFFLES, Required, required_of_inputs, require
 from mrcore.plan.physical.operator_choice import operator_for, operator_of
 from mrcore.plan.physical.orders import below_clocks, part_orders
 from mrcore.plan.physical.outputs import ElementParts, Elements, Lines, Number, RowSlice, Top
-from mrcore.plan.physical.scans import LeftRows, Objects, OrderedOutput, Output, Rows, Text
+from mrcore.plan.physical.scans import LeftRows, Objects, OrderedOutput, Output, Rows, RowsInParts, Text
 from mrcore.plan.physical.stages import Exchange, Source, Stage, StageGraph
 from mrcore.plan.properties import ROW_FORMATS, can_be_left, columns_of, fields_of, is_native
 from mrcore.plan.rewrite import prepare
@@ -56,6 +56,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.engine.operators.row_shuffles import ShuffleKey
     from mrcore.engine.spec import KeyExtraction
+    from mrcore.plan.options import Options
     from mrcore.plan.physical.outputs import Emit
     from mrcore.plan.physical.stages import Cell
     from mrcore.stages.aggregate.plan import HashAggregate
@@ -73,8 +74,18 @@ _REREAD = (nodes.Scan, nodes.Table, nodes.Items, nodes.Tokens, nodes.Cached, nod
 _PLACEHOLDER = Column("row", "int")
 
 
+def job_graph(plan: Node, options: Options, name: str = "") -> StageGraph:
+    """Returns the stages of a plan for a job with these options; see :func:`graph_of`."""
+    return graph_of(plan, name, options.memory, options.attachments, skips_bad=bool(options.retries.skip_bad))
+
+
 def graph_of(
-    plan: Node, name: str = "", memory: int | None = None, attachments: Attachments | None = None
+    plan: Node,
+    name: str = "",
+    memory: int | None = None,
+    attachments: Attachments | None = None,
+    *,
+    skips_bad: bool = False,
 ) -> StageGraph:
     """Rewrites a plan and returns its stages.
 
@@ -83,10 +94,11 @@ def graph_of(
         name: the job's display name, unless it is one fused stage; by default the names of its transformations.
         memory: the user's limit in bytes; None if not given.
         attachments: the job's variables and data files, on which cached elements may depend.
+        skips_bad: the job leaves out bad rows.
     """
 
     def stages_of(subplan: Node) -> StageGraph:
-        return lower(prepare(choose_cells(subplan, attachments), memory))
+        return lower(prepare(choose_cells(subplan, attachments), memory, skips_bad=skips_bad))
 
     corpus_step = next((node for node in walk(plan) if isinstance(node, nodes.Curate | nodes.CorpusEnd)), None)
     if corpus_step is None:
@@ -218,6 +230,8 @@ class _Lowering:
                 return self._in_logical_order(stage)
             case nodes.EvenParts():
                 return self._close(stage, ElementParts(parts=node.parts), ordered=True)
+            case nodes.EvenRowParts():
+                return self._even_row_parts(node, stage)
             case nodes.Limit():
                 return self._limit(node, stage)
             case nodes.Slice():
@@ -460,6 +474,14 @@ class _Lowering:
         emit = RowSlice("rows", columns=columns, limit=limit, start=node.start, stop=node.stop)
         self._close(stage, msgspec.structs.replace(emit, is_reversed=node.is_reversed), ordered=True)
         return Stage((Source(LeftRows(len(self._stages) - 1, ColumnFiles(), columns)),))
+
+    def _even_row_parts(self, node: nodes.EvenRowParts, stage: Stage) -> Stage:
+        """The rows are left in order, and each task of their scan takes a range of them."""
+        if not node.columns or not can_be_left(node.columns):
+            return self._close(stage, ElementParts(parts=node.parts), ordered=True)
+        read = self._materialize(stage, node.columns, ordered=True).sources[0].read
+        assert isinstance(read, LeftRows)
+        return Stage((Source(RowsInParts(read.stage, read.form, read.columns, parts=node.parts)),))
 
     def _row_index(self, node: nodes.RowIndex, stage: Stage) -> Stage:
         """The rows are left in order, and their scan counts them."""

@@ -194,6 +194,12 @@ class LeftRows(Earlier, frozen=True):
         return "with_row_index" if ROW_NUMBER in self.columns else ""
 
 
+class RowsInParts(LeftRows, frozen=True, kw_only=True):
+    """The same, of which each of ``parts`` tasks reads equally many."""
+
+    parts: int
+
+
 class Shuffled(Earlier, frozen=True):
     """The run files of an earlier stage. No map task reads them: reduce tasks merge them with those of their own stage.
 

@@ -12,6 +12,7 @@ from mrcore.plan import nodes
 from mrcore.plan.nodes import Write, rebuild, walk
 from mrcore.plan.properties import schema_of
 from mrcore.plan.rewrite.caches import use_caches
+from mrcore.plan.rewrite.row_columns import state_columns, type_expressions
 from mrcore.plan.rewrite.rules import RULES, forget_times, share
 
 TYPE_CHECKING = False
@@ -20,58 +21,48 @@ if TYPE_CHECKING:
 
 _TEXT_NODES = nodes.Scan | nodes.Tokens | nodes.Group | nodes.Distinct | nodes.Sort | nodes.End
 """No rule on rows changes a plan of these nodes alone, so such a plan does not load those rules."""
+_LOSE_ORDER = {nodes.Join, nodes.GroupBy, nodes.Best, nodes.Distinct}
 
 
-def prepare(plan: Node, memory: int | None = None) -> Node:
+def prepare(plan: Node, memory: int | None = None, *, skips_bad: bool = False) -> Node:
     """Returns the optimized logical plan, from which the physical plan is built.
 
-    The rules on rows run first. Each looks at the whole plan and depends on the results of those before it: which rows
-    and columns are needed, which types they have, and which sides of joins are small.
+    Each rule runs once, over the whole plan. Its module is imported only if the plan has a node that it can change,
+    because imports take most of the time of a small job.
 
     Args:
         memory: the job's memory budget in bytes, or None if the user has set none.
+        skips_bad: the job leaves out malformed rows, and those on which a step fails.
     """
-    if any(isinstance(node, nodes.Slice | nodes.Join | nodes.SortBy | nodes.SortLines) for node in walk(plan)):
+    kinds = set(map(type, walk(plan)))
+    # A stream's stored state depends on its steps, so the rules that move or replace steps are for batch jobs alone.
+    is_batch = plan.is_bounded
+    has_joins = nodes.Join in kinds
+
+    # ---- Rules that need the plan as the program wrote it.
+    if has_joins or kinds & {nodes.Slice, nodes.SortBy, nodes.SortLines}:
         from mrcore.plan.rewrite.part_counts import keep_part_counts
 
         plan = keep_part_counts(plan)
     plan = keep_types(plan)
     if all(isinstance(node, _TEXT_NODES) for node in walk(plan)):
         return rewrite(use_caches(plan))
-    from mrcore.plan.rewrite.projection_pushdown import prune_columns
-
-    _note_lost_sorts(plan)
-    plan = _optimize_rows(_normalize_rows(plan), memory)
-    if plan.is_bounded and any(map(_makes_objects, walk(plan))):
-        from mrcore.plan.rewrite.cells import use_cells
-
-        plan = use_cells(plan)
-    plan = rewrite(use_caches(plan))
-    # Only now is it known which rows are stored for several readers, and which steps each scan repeats instead.
-    return prune_columns(plan) if plan.is_bounded else plan
-
-
-def _note_lost_sorts(plan: Node) -> None:
-    kinds = set(map(type, walk(plan)))
-    has_sort = bool(kinds & {nodes.Order, nodes.SortLines, nodes.SortBy})
-    if has_sort and kinds & {nodes.Join, nodes.GroupBy, nodes.Best, nodes.Distinct}:
+    if kinds & {nodes.Order, nodes.SortLines, nodes.SortBy} and kinds & _LOSE_ORDER:
         from mrcore.plan.lost_sorts import note_lost_sorts
 
         note_lost_sorts(plan)
 
-
-def _normalize_rows(plan: Node) -> Node:
-    """Rewrites nodes as typed row steps where possible, because the optimizer understands only those."""
+    # ---- Nodes become typed steps on rows where they can, because the later rules understand only those.
     from mrcore.plan.rewrite.column_values import group_values
     from mrcore.plan.rewrite.json_columns import key_json_values
-    from mrcore.plan.rewrite.row_columns import type_expressions
+    from mrcore.plan.rewrite.row_counts import count_rows
 
-    kinds = set(map(type, walk(plan)))
-    if nodes.Scan in kinds and plan.is_bounded:  # for a stream it depends on the stored state; see code_like()
+    if nodes.Scan in kinds and is_batch:  # for a stream it depends on the stored state; see code_like()
         from mrcore.plan.rewrite.line_tables import read_line_tables
 
         plan = read_line_tables(plan)
-    plan = group_values(forget_times(plan))
+    plan = forget_times(plan)
+    plan = group_values(plan)
     if nodes.Keyed in kinds:
         from mrcore.plan.rewrite.keyed_inputs import with_last_events
 
@@ -80,51 +71,60 @@ def _normalize_rows(plan: Node) -> Node:
         from mrcore.plan.lists import read_fields
 
         plan = read_fields(plan)
-    plan = type_expressions(key_json_values(plan))
+    plan = key_json_values(plan)
+    plan = type_expressions(plan)
     if any(isinstance(node, nodes.GroupBy) and not node.by and len(node.aggregates) > 1 for node in walk(plan)):
         from mrcore.plan.rewrite.shifted_sums import share_shifted_sums
 
         plan = share_shifted_sums(plan)
-    return plan
+    plan = count_rows(plan, skips_bad=skips_bad)
 
+    # ---- Filters move before projections do, so that a column which only a filter reads ends right behind it.
+    if is_batch:
+        from mrcore.plan.rewrite.predicate_pushdown import push_predicates
+        from mrcore.plan.rewrite.projection_pushdown import ProjectionPushdown
 
-def _optimize_rows(plan: Node, memory: int | None) -> Node:
-    """Pushes filters and projections down, and chooses how sorts and joins run."""
-    from mrcore.plan.rewrite.predicate_pushdown import push_filters_below_shuffles, push_predicates
-    from mrcore.plan.rewrite.projection_pushdown import project_before_shuffles
-    from mrcore.plan.rewrite.row_columns import state_columns
-    from mrcore.plan.rewrite.row_counts import count_rows
+        plan = push_predicates(plan, skips_bad=skips_bad)
+        if skips_bad:
+            from mrcore.plan.rewrite.checked_columns import CheckingProjectionPushdown
 
-    plan = project_before_shuffles(count_rows(push_filters_below_shuffles(plan)))
-    kinds = set(map(type, walk(plan)))
-    plan = state_columns(plan)
-    if kinds & {nodes.Order, nodes.PositionOrder, nodes.Join}:
+            plan = CheckingProjectionPushdown(plan).run()
+        else:
+            plan = ProjectionPushdown(plan).run()
+    plan = state_columns(plan)  # the columns are final, and the rules below read them
+
+    # ---- Sorts come before joins, because a join whose order no result shows has more strategies.
+    if has_joins or kinds & {nodes.Order, nodes.PositionOrder}:
         from mrcore.plan.rewrite.sort_enforcement import enforce_orders
 
         plan = enforce_orders(plan)
-    if nodes.Join in kinds:
+    if has_joins:
         from mrcore.plan.rewrite.broadcast_joins import choose_broadcast_joins
-
-        plan = choose_broadcast_joins(plan, memory)
-    # A broadcast changes which rows go to which part file, so further pushdown, which could sway it, comes afterwards.
-    if plan.is_bounded:  # the stored state of a stream depends on its steps, so these must not move
-        plan = push_predicates(plan)
-    if nodes.Join not in kinds:
-        return plan
-    from mrcore.plan.rewrite.build_sides import choose_build_sides
-    from mrcore.plan.rewrite.ordered_joins import expand_ordered_joins
-
-    if plan.is_bounded:
+        from mrcore.plan.rewrite.build_sides import choose_build_sides
         from mrcore.plan.rewrite.join_order import optimize_joins
+        from mrcore.plan.rewrite.ordered_joins import expand_ordered_joins
 
-        plan = optimize_joins(plan)
-    plan = choose_build_sides(expand_ordered_joins(plan))
-    joined = [below.digest for node in walk(plan) if isinstance(node, nodes.Join) for below in node.inputs]
-    if len(set(joined)) == len(joined):  # no node is an input of several joins
-        return plan
-    from mrcore.plan.rewrite.loop_inputs import partition_loop_inputs
+        plan = choose_broadcast_joins(plan, memory)  # by the sizes that the projections have left
+        if is_batch:
+            plan = optimize_joins(plan)  # by the rows that the filters have left
+        plan = expand_ordered_joins(plan)  # those that are not broadcast
+        plan = choose_build_sides(plan)  # of all joins that there are now
+        if _has_input_of_several_joins(plan):
+            from mrcore.plan.rewrite.loop_inputs import partition_loop_inputs
 
-    return partition_loop_inputs(plan)
+            plan = partition_loop_inputs(plan)
+
+    # ---- The rules above know no cells, and a cache that is read hides the columns of its rows.
+    if is_batch and any(map(_makes_objects, walk(plan))):
+        from mrcore.plan.rewrite.cells import use_cells
+
+        plan = use_cells(plan)
+    return rewrite(use_caches(plan))
+
+
+def _has_input_of_several_joins(plan: Node) -> bool:
+    joined = [source.digest for node in walk(plan) if isinstance(node, nodes.Join) for source in node.inputs]
+    return len(set(joined)) < len(joined)
 
 
 def _makes_objects(node: Node) -> bool:

@@ -120,8 +120,8 @@ def _bytes_most(node: Node) -> int | None:
         return node.size
     if isinstance(node, Join) and node.how in ("semi", "anti"):
         return _bytes_most(node.left)
-    if not isinstance(node, Where | Select | GroupBy | Order) or (isinstance(node, GroupBy) and not node.by):
-        return None  # a scalar aggregate is small, but part files show whether a join on keys broadcasts it
+    if not isinstance(node, Where | Select | GroupBy | Order):
+        return None
     size = _bytes_most(node.input)
     if size is None or not isinstance(node, Select) or node.keeps or not (columns := columns_of(node.input)):
         return size

@@ -172,7 +172,7 @@ class _Rewriter:
             step = readers[0]
             used += [name for _, value in _expressions_of(step) for name in columns_in(value)]
             if isinstance(step, nodes.Select) and not step.keeps:
-                return _inner_columns(table, used)
+                return [] if isinstance(step, nodes.SelectWithFields) else _inner_columns(table, used)
             readers = self._readers[step]
         return []
 
@@ -232,8 +232,8 @@ class _Rewriter:
             for name, value in named
         ]
         if isinstance(node, nodes.Where):
-            return nodes.Where(rows, rewritten[0][1])
-        return nodes.Select(rows, tuple(rewritten), node.keeps)
+            return replace(node, input=rows, condition=rewritten[0][1])
+        return replace(node, input=rows, columns=tuple(rewritten))
 
     def _fields(self, node: nodes.Step, rows: Node, names: Iterable[str]) -> tuple[Node, dict[str, Expression]]:
         """Returns the input of a node that names some fields inside objects, and the expressions that replace these."""
@@ -484,7 +484,7 @@ def _passing_function(node: nodes.Apply, rows: Node) -> Node:
         return replace(node, input=rows, code=type(code)(columns))
     types = _types(rows)
     if has_all_columns(rows) and all(is_nested(types.get(field.path[0], "")) for field in code.inner):
-        return nodes.Select(rows, tuple([(column.name, Col(column.name)) for column in columns]))
+        return nodes.SelectWithFields(rows, tuple([(column.name, Col(column.name)) for column in columns]))
     return replace(node, input=rows, code=WithoutColumns(columns, code.inner, code.dropped))
 
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections import Counter
 
-from mrcore.engine.scan.pruning import may_fail
 from mrcore.plan import nodes
 from mrcore.plan.ordering import nodes_with_hidden_order
 
@@ -46,20 +45,12 @@ class JoinContext:
     def may_join_otherwise(self, rows: Node) -> bool:
         """Whether an input of a join may get other keys, another side or another strategy.
 
-        Joins that shuffle the same rows alike share that shuffle. Counters then show one scan of a table instead of
-        two, and an ordered join takes over the number of partitions.
+        Joins that shuffle the same rows alike share that shuffle. A join that no longer does would scan and shuffle
+        the rows once more.
         """
         if isinstance(rows, nodes.Table) and self.is_shared(rows):
             return False
         return not self.is_joined_twice(rows) or _unprojected_digest(rows) not in self._shuffled_in_order
-
-    def may_fail(self, rows: Node) -> bool:
-        """Whether the filters and projections that end with a node may fail."""
-        while isinstance(rows, nodes.Where | nodes.Select):
-            if any(map(may_fail, expressions_of(rows))) and not self.is_pure(rows):
-                return True
-            rows = rows.input
-        return False
 
     def is_pure(self, step: Node) -> bool:
         """Whether all expressions of a filter or a projection are pure; see :mod:`mrcore.plan.rewrite.purity`."""

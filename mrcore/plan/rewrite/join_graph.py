@@ -54,8 +54,6 @@ class JoinGraph(NamedTuple):
         equalities: the pairs of keys of its inner joins.
         output: the attribute for each column of the result, in order.
         written: the joins of the program, inputs first. Each names a relation of its left input and one of its right.
-        has_broadcast: the plan has chosen that strategy for one of them.
-        has_suffix: one of them renames a column.
     """
 
     relations: dict[int, Relation]
@@ -63,8 +61,6 @@ class JoinGraph(NamedTuple):
     predicates: list[Predicate]
     output: dict[str, Attribute]
     written: list[tuple[int, int]]
-    has_broadcast: bool = False
-    has_suffix: bool = False
 
 
 def find_join_graphs(context: JoinContext) -> dict[bytes, JoinGraph]:
@@ -104,8 +100,6 @@ def find_join_graphs(context: JoinContext) -> dict[bytes, JoinGraph]:
             [*left.predicates, *right.predicates],
             left.output | {new: right.output[old] for new, old in taken},
             [*left.written, *right.written, (min(left.relations), min(right.relations))],
-            join.held or left.has_broadcast or right.has_broadcast,
-            any(new != old for new, old in taken) or left.has_suffix or right.has_suffix,
         )
     return graphs
 

@@ -6,8 +6,7 @@ joins will. Otherwise the two subplans with the smallest result are joined until
 for Optimizing Large Queries", DEXA 1998). Estimates are rough, and the program's author may know better, so the written
 order stays unless the cost falls by a quarter.
 
-Each table is still scanned as often, so the counters stay, and with them the number of partitions of aggregations that
-follows from all input. The strategy of each new join is chosen at run time.
+The strategy of each new join is chosen at run time.
 
 The greedy search is only the fallback, because it gives a small dimension to the first table that takes it, and not to
 the one that it thins most. It works on pieces of a large graph, so that planning stays linear. The cost counts the
@@ -27,9 +26,10 @@ from mrcore.engine.expr.expressions import Col
 from mrcore.engine.scan.pruning import renamed
 from mrcore.plan import nodes
 from mrcore.plan.cardinality import Estimator, distinct_left, share_kept
-from mrcore.plan.properties import columns_of, is_native
+from mrcore.plan.properties import columns_of
 from mrcore.plan.rewrite.join_context import JoinContext
 from mrcore.plan.rewrite.join_graph import find_join_graphs
+from mrcore.plan.rewrite.projection_pushdown import column_names, selected
 from mrcore.plan.rewrite.purity import PurityProver
 from mrcore.plan.rewrite.row_columns import state_columns
 from mrcore.plan.rewrite.semi_join_reduction import SHARE_MAX, find_reducible, reduce_aggregations
@@ -73,10 +73,9 @@ def optimize_joins(plan: Node) -> Node:
 def reorder_joins(context: JoinContext) -> Node:
     """Returns the plan with the cheaper orders. The new nodes do not state their columns yet."""
     graphs = find_join_graphs(context)
-    fixed = _sizing_broadcasts(context)
     rebuilt: dict[bytes, Node] = {}
     for node in context.nodes:
-        graph = None if node.digest in fixed else graphs.get(node.digest)
+        graph = graphs.get(node.digest)
         cheaper = None
         if graph is not None and _may_reorder(graph, context):
             cheaper = _Search(graph, context).cheaper_plan(rebuilt)
@@ -84,42 +83,9 @@ def reorder_joins(context: JoinContext) -> Node:
     return rebuilt[context.nodes[-1].digest]
 
 
-def _sizing_broadcasts(context: JoinContext) -> set[bytes]:
-    """Returns the broadcast joins that run in the map tasks of a shuffle whose partitions can show.
-
-    The number of partitions follows from what these tasks read, which would be other rows. Only that of a native
-    aggregation follows from all input, unless its tasks scan files.
-    """
-    fixed: set[bytes] = set()
-    for node in context.nodes:
-        is_scalar = isinstance(node, nodes.GroupBy) and not node.by
-        is_shuffle = isinstance(node, nodes.GroupBy | nodes.Order | nodes.Join) and not _is_broadcast(node)
-        if not is_shuffle or is_scalar or node.digest in context.hidden:
-            continue
-        for rows in node.inputs:
-            broadcasts = []
-            while isinstance(rows, nodes.Where | nodes.Select | nodes.Explode) or _is_broadcast(rows):
-                broadcasts += [rows.digest] if _is_broadcast(rows) else []
-                rows = rows.inputs[0]
-            is_native_aggregation = isinstance(node, nodes.GroupBy) and is_native(node)
-            if not is_native_aggregation or not isinstance(rows, nodes.Join | nodes.GroupBy):
-                fixed.update(broadcasts)
-    return fixed
-
-
-def _is_broadcast(node: Node) -> bool:
-    return isinstance(node, nodes.Join) and (node.held or node.how == "cross")
-
-
 def _may_reorder(graph: JoinGraph, context: JoinContext) -> bool:
     inputs = [relation.rows for relation in graph.relations.values()]
     if len(inputs) < 3 or not all(map(context.may_join_otherwise, inputs)):
-        return False
-    # A suffix keeps its namesake from being pruned, which may decide whether two projections of a table share a scan.
-    if graph.has_suffix and any(map(context.is_joined_twice, inputs)):
-        return False
-    # The class of an overflow's error depends on the strategy of the next join, which a broadcast has fixed.
-    if graph.has_broadcast and any(map(context.may_fail, inputs)):
         return False
     return all(context.estimator.rows(rows) is not None for rows in inputs)
 
@@ -355,7 +321,21 @@ class _Search:
             if _is_new_in(_relations_of(predicate) or frozenset(self._singles), left, right):
                 new_names = {old: names[self._class(attribute)] for old, attribute in predicate.attributes.items()}
                 rows = nodes.Where(rows, renamed(predicate.condition, new_names))
-        return rows, names
+        used = self._used_outside(subplan)
+        kept = {key_class: name for key_class, name in names.items() if key_class in used}
+        if len(subplan.relations) == len(self._singles) or len(kept) == len(names):
+            return rows, names
+        return selected(rows, [name for name in column_names(rows) if name in kept.values()]), kept
+
+    def _used_outside(self, subplan: _Subplan) -> set[Attribute]:
+        """Returns the classes that the result, or a join or a filter behind a subplan, reads."""
+        attributes = list(self._graph.output.values())
+        for number in self._singles.keys() - subplan.relations:
+            attributes += [key_class for key_class, _ in self._keys[number]]
+        for predicate in self._graph.predicates:
+            if not _relations_of(predicate) <= subplan.relations:
+                attributes += predicate.attributes.values()
+        return set(map(self._class, attributes))
 
 
 def _key_classes(graph: JoinGraph) -> dict[Attribute, Attribute]:

@@ -19,7 +19,6 @@ from mrcore.plan.nodes import (
     FollowedScan,
     FollowedTable,
     Node,
-    Sample,
     Scan,
     Select,
     Table,
@@ -28,6 +27,7 @@ from mrcore.plan.nodes import (
     rebuild,
     walk,
 )
+from mrcore.plan.rewrite.samples import nodes_below_samples
 
 
 def read_line_tables(plan: Node) -> Node:
@@ -35,9 +35,8 @@ def read_line_tables(plan: Node) -> Node:
 
     Those below a ``sample()`` stay, because a table would have other rows in the sample of the same seed.
     """
-    nodes = walk(plan)
-    sampled = {one.digest for node in nodes if isinstance(node, Sample) for one in walk(node)}
-    return rebuild(plan, lambda node: node if node.digest in sampled else _table_of(node) or node)
+    sampled = nodes_below_samples(walk(plan))
+    return rebuild(plan, lambda node: node if node in sampled else _table_of(node) or node)
 
 
 def _table_of(node: Node) -> Node | None:

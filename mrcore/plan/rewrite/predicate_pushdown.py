@@ -3,27 +3,23 @@
 The plan is walked from its end to its scans with a list of pending predicates, which are the conjuncts of the filters
 that were met. Each operator offers *routes* to its inputs. A predicate takes every route that can express it, and stays
 above the operator unless one of them is exact. Where a route can express only some terms of an OR, it takes the weaker
-predicate that follows from these. Limits, row numbers, samples, caches, event time and Python functions have no routes.
+predicate that follows from these. Limits, row numbers, caches, event time and Python functions have no routes.
 
-The rule runs twice, because results show some moves:
-
-1. :func:`push_filters_below_shuffles` makes those. They decide on which rows conversions are counted, and how wide the
-   input of a join is, and so whether it is broadcast and in which order part files have its rows. This set of moves is
-   part of the compatibility promise, and must not be extended.
-2. :func:`push_predicates` runs once the joins are chosen. It moves and passes only pure expressions
-   (:mod:`mrcore.plan.rewrite.purity`), so it may do so wherever the rows stay the same.
+A step below which a filter moves gets fewer rows, and no longer fails on the others. The reverse must not happen: a
+predicate must not meet a row on which it fails, and from which a join or an earlier filter has kept it. So only a pure
+predicate (:mod:`mrcore.plan.rewrite.purity`) moves freely; see :class:`_Effect` for the others.
 
 Each step handles a bounded number of predicates, and substitution makes none of them large, so planning time is linear.
 """
 
 from __future__ import annotations
 
-import functools
+import enum
 import itertools
 from collections import Counter, defaultdict
 
 from mrcore.base.tuples import NamedTuple
-from mrcore.engine.expr.expressions import Call, Col, Lit, columns_in
+from mrcore.engine.expr.expressions import Call, Col, Lit, columns_in, is_native
 from mrcore.engine.expr.predicates import (
     conjunction,
     conjuncts,
@@ -36,8 +32,10 @@ from mrcore.engine.expr.predicates import (
 from mrcore.engine.scan.pruning import may_fail, substituted
 from mrcore.plan import nodes
 from mrcore.plan.partition_wise import PartitionsBegin, PartitionsEnd
-from mrcore.plan.properties import columns_of
+from mrcore.plan.properties import columns_of, schema_of
 from mrcore.plan.rewrite.purity import PurityProver
+from mrcore.plan.rewrite.row_columns import only_drops_other_keys
+from mrcore.plan.rewrite.samples import nodes_below_samples
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -58,14 +56,21 @@ _KEEP_LEFT_ROWS = ("inner", "left", "semi", "anti", "cross")  # joins in which e
 _KEEP_RIGHT_ROWS = ("inner", "right", "cross")
 
 
-def push_filters_below_shuffles(plan: Node) -> Node:
-    """Returns the plan with filters moved below the sorts, aggregations and joins that they follow directly."""
-    return _Pushdown(plan).run() if any(isinstance(node, nodes.Where) for node in nodes.walk(plan)) else plan
+def push_predicates(plan: Node, *, skips_bad: bool = False) -> Node:
+    """Returns a bounded plan with each predicate as low as it can be, and with those that follow from them.
+
+    Args:
+        skips_bad: the job leaves out the rows on which a step fails.
+    """
+    return _Pushdown(plan, skips_bad=skips_bad).run()
 
 
-def push_predicates(plan: Node) -> Node:
-    """Returns a bounded plan with each pure predicate as low as it can be, and with those that follow from them."""
-    return _PurePushdown(plan).run()
+class _Effect(enum.Enum):
+    """What a predicate may do besides giving its value. One with an effect is never copied, and passes no filter."""
+
+    NONE = enum.auto()
+    COUNTS = enum.auto()  # the values that it cannot convert
+    FAILS = enum.auto()  # so it takes only routes on which it meets the same values as before
 
 
 class _Predicate(NamedTuple):
@@ -78,6 +83,7 @@ class _Predicate(NamedTuple):
 
     term: Expression
     origin: nodes.Where | None = None
+    effect: _Effect = _Effect.NONE
 
 
 class _Route(NamedTuple):
@@ -88,12 +94,18 @@ class _Route(NamedTuple):
         source_of: returns an output column as an expression on that input; None if the route cannot express it.
         is_exact: filtering the input gives the same rows as filtering the output. Otherwise it only saves work.
         accepts: tests a predicate after it has been expressed on the input.
+        drops_values: the input may have values that the output lacks.
     """
 
     input_index: int
     source_of: Callable[[str], Expression | None]
     is_exact: bool = True
     accepts: Callable[[Expression], bool] = lambda term: True
+    drops_values: bool = False
+
+    def admits(self, effect: _Effect) -> bool:
+        """Whether a predicate with this effect may take the route."""
+        return effect is _Effect.NONE or (self.is_exact and not (effect is _Effect.FAILS and self.drops_values))
 
     def translate(self, term: Expression) -> Expression | None:
         """Returns a predicate in terms of the input; None if it cannot take this route."""
@@ -112,18 +124,24 @@ class _Route(NamedTuple):
 class _PrivateWhere(nodes.Where, frozen=True, eq=False, kw_only=True):
     """The filter of one reader of shared rows, which stays apart from an equal one of another reader.
 
-    As one node they would be a stage of their own, which reads the columns of both and changes the part files.
+    As one node they would be a stage of their own, which reads the columns of both and stores its rows.
     """
 
     reader: _Reader
 
 
 class _Pushdown:
-    """The walk over the plan, with the moves of the first round. In it, no filter overtakes an earlier one."""
+    """The walk over the plan."""
 
-    def __init__(self, plan: Node) -> None:
+    def __init__(self, plan: Node, *, skips_bad: bool) -> None:
         self._nodes = nodes.walk(plan)
         self._reader_counts = Counter(source for node in self._nodes for source in node.inputs)
+        self._prover = PurityProver()
+        self._on_partitions: dict[bytes, list[_Predicate]] = {}  # by the label of the markers
+        self._below_samples = nodes_below_samples(self._nodes)
+        # A limit may end the job before a filter meets a faulty row. And below an aggregation, skip_bad would count
+        # each row of a faulty group.
+        self._moves_failing = not skips_bad and not any(map(_may_stop_early, self._nodes))
 
     def run(self) -> Node:
         """Returns the new plan."""
@@ -135,10 +153,10 @@ class _Pushdown:
             is_private = self._reader_counts[node] == 1
             pending = arriving[node][0] if is_private else []
             pending = [*pending, *self._derived_for(node, arriving.pop(node, []))]
-            if isinstance(node, nodes.Where) and (own := self._movable_terms(node)) is not None:
+            if isinstance(node, nodes.Where) and (own := self._predicates_of(node)) is not None:
                 dissolved.add(node)
                 room = max(0, PENDING_MAX - len(own))
-                pushed_below[node] = [[_Predicate(term, node) for term in own] + pending[:room]]
+                pushed_below[node] = [own + pending[:room]]
                 stopped = pending[room:]
             else:
                 pushed_below[node], stopped = self._distribute(node, pending)
@@ -151,127 +169,104 @@ class _Pushdown:
             inputs = [rebuilt[source] for source in node.inputs]
             for index, source in enumerate(node.inputs):
                 if self._reader_counts[source] > 1:
-                    inputs[index] = self._filtered(inputs[index], pushed_below[node][index], (node.digest, index))
-            rows = inputs[0] if node in dissolved else self._with_inputs(node, inputs)
-            rebuilt[node] = self._filtered(rows, stopped_above[node])
+                    # A join stores its input anyway, so it may as well share an equal filter.
+                    reader = None if isinstance(node, nodes.Join) else (node.digest, index)
+                    inputs[index] = _filtered(inputs[index], pushed_below[node][index], reader)
+            is_removed = node in dissolved or isinstance(node, PartitionsBegin | PartitionsEnd)
+            rebuilt[node] = _filtered(inputs[0] if is_removed else node.reading(tuple(inputs)), stopped_above[node])
         return rebuilt[self._nodes[-1]]
 
-    def _movable_terms(self, where: nodes.Where) -> list[Expression] | None:
+    def _predicates_of(self, where: nodes.Where) -> list[_Predicate] | None:
         """Returns the conjuncts of a filter; None if it must stay, and so stops all predicates above it."""
-        return None if may_fail(where.condition) else conjuncts(where.condition)
+        # A sample of a union draws from each branch by position, but a sample of a filtered union draws by content.
+        if schema_of(where) is None or (where in self._below_samples and isinstance(where.input, nodes.Union)):
+            return None
+        predicates = []
+        for term in conjuncts(where.condition):
+            if self._prover.is_pure(term, where.input):
+                predicates += [_Predicate(factor, where) for factor in factored(term)]
+            else:
+                can_fail = may_fail(term) or not is_native(term)
+                predicates.append(_Predicate(term, where, _Effect.FAILS if can_fail else _Effect.COUNTS))
+        return predicates
 
     def _derived_for(self, node: Node, from_readers: Sequence[list[_Predicate]]) -> list[_Predicate]:
         """Returns further predicates that the rows of a node must meet to be of use to any reader."""
-        return []
-
-    def _distribute(self, node: Node, pending: list[_Predicate]) -> tuple[list[list[_Predicate]], list[_Predicate]]:
-        """Returns the predicates for each input of an operator, and those that stay above it."""
-        pushed: list[list[_Predicate]] = [[] for _ in node.inputs]
-        stopped: list[_Predicate] = []
-        routes = self._routes(node) if pending else []
-        for predicate in pending:
-            is_blocked = bool(stopped) and stopped[0].origin != predicate.origin
-            if is_blocked or not _send(predicate, routes, pushed):
-                stopped.append(predicate)
-        return pushed, stopped
-
-    def _routes(self, node: Node) -> list[_Route]:
-        if isinstance(node, nodes.Order):
-            return [_Route(0, Col)]
-        if isinstance(node, nodes.GroupBy) and _may_filter_below(node):
-            return [_Route(0, _columns_among(node.input, node.by, with_floats=False).get)]
-        if not isinstance(node, nodes.Join) or None in map(columns_of, node.inputs):
-            return []
-        routes = []
-        if node.how in _KEEP_LEFT_ROWS:
-            routes.append(_Route(0, _columns_among(node.left).get))
-            routes.append(_Route(1, _partner_keys(node, 0, with_floats=False).get, is_exact=False))
-        if node.how in _KEEP_RIGHT_ROWS:
-            routes.append(_Route(1, _right_columns(node).get))
-        return routes
-
-    def _with_inputs(self, node: Node, inputs: list[Node]) -> Node:
-        return node.reading(tuple(inputs))
-
-    def _filtered(self, rows: Node, predicates: list[_Predicate], reader: _Reader | None = None) -> Node:
-        """Returns rows behind filters. If the rows are shared, ``reader`` tells whose filters these are."""
-        return functools.reduce(nodes.Where, _conditions(predicates), rows)
-
-
-class _PurePushdown(_Pushdown):
-    """The second round, in which the order of predicates is free."""
-
-    def __init__(self, plan: Node) -> None:
-        super().__init__(plan)
-        self._prover = PurityProver()
-        self._on_partitions: dict[bytes, list[_Predicate]] = {}  # by the label of the markers
-        # A sample of a union draws from each branch by position, but a sample of a filtered union draws by content.
-        self._sampled: set[Node] = set()
-        for node in reversed(self._nodes):
-            if isinstance(node, nodes.Sample) or (isinstance(node, nodes.Union) and node in self._sampled):
-                self._sampled.update(node.inputs)
-
-    def _movable_terms(self, where: nodes.Where) -> list[Expression] | None:
-        if where in self._sampled or not self._prover.is_pure(where.condition, where.input):
-            return None
-        return [factor for term in conjuncts(where.condition) for factor in factored(term)]
-
-    def _derived_for(self, node: Node, from_readers: Sequence[list[_Predicate]]) -> list[_Predicate]:
         if isinstance(node, PartitionsBegin):
             return self._on_partitions.get(node.label, [])
-        if len(from_readers) < 2 or not all(from_readers):
+        if len(from_readers) < 2:
             return []
-        terms = [[predicate.term for predicate in predicates] for predicates in from_readers]
-        if sum(1 + count_calls(term) for term in itertools.chain(*terms)) > DISJUNCTION_CALLS_MAX:
+        terms = [
+            [predicate.term for predicate in predicates if predicate.effect is _Effect.NONE]
+            for predicates in from_readers
+        ]
+        if not all(terms) or sum(1 + count_calls(term) for term in itertools.chain(*terms)) > DISJUNCTION_CALLS_MAX:
             return []
         either = disjunction(map(conjunction, terms))
         return [_Predicate(factor) for factor in factored(either)]
 
     def _distribute(self, node: Node, pending: list[_Predicate]) -> tuple[list[list[_Predicate]], list[_Predicate]]:
+        """Returns the predicates for each input of an operator, and those that stay above it."""
         pushed: list[list[_Predicate]] = [[] for _ in node.inputs]
-        routes = self._routes(node) if pending and self._may_pass(node) else []
-        stopped = [predicate for predicate in pending if not _send(predicate, routes, pushed, derives=True)]
-        if isinstance(node, PartitionsEnd) and pending and self._has_pure_steps(node):
+        stopped: list[_Predicate] = []
+        routes = self._routes(node) if pending and None not in map(schema_of, (node, *node.inputs)) else []
+        for predicate in pending:
+            if not (self._may_move(predicate, stopped) and _send(predicate, routes, pushed)):
+                stopped.append(predicate)
+        if isinstance(node, PartitionsEnd) and pending:
             on_keys = self._on_partitions.setdefault(node.label, [])
+            copy_route = _key_route(node, node.keys)._replace(is_exact=False)
             for predicate in pending:
-                _send(predicate, [_key_route(node, node.keys)], [on_keys], derives=True)
+                _send(predicate, [copy_route], [on_keys])
         if isinstance(node, nodes.Join):
             for side, term in self._inferred_across(node):
                 if len(pushed[side]) < PENDING_MAX and all(term != predicate.term for predicate in pushed[side]):
                     pushed[side].append(_Predicate(term))
         return pushed, stopped
 
-    def _may_pass(self, node: Node) -> bool:
-        """Whether nobody can tell if an operator gets fewer rows."""
-        if None in map(columns_of, (node, *node.inputs)):
+    def _may_move(self, predicate: _Predicate, stopped: Sequence[_Predicate]) -> bool:
+        """Whether a predicate may leave earlier ones behind, any of which may be its guard."""
+        if predicate.effect is _Effect.NONE:
+            return True
+        if predicate.effect is _Effect.FAILS and not self._moves_failing:
             return False
-        if isinstance(node, nodes.Select):
-            return all(self._prover.is_pure(value, node.input) for _, value in node.columns)
-        if isinstance(node, nodes.Explode):  # it fails on lists of unequal lengths, and on JSON that is no such list
-            lists = [column for column in columns_of(node.input) or () if column.name in node.step.names]
-            return len(lists) == len(node.step.names) == 1 and bool(lists[0].arrow)
-        return True
+        return all(earlier.origin == predicate.origin for earlier in stopped)
 
     def _routes(self, node: Node) -> list[_Route]:
-        if isinstance(node, nodes.Select):
-            computed = dict(node.columns)
-            return [_Route(0, lambda name: computed.get(name) or Col(name))]
-        if isinstance(node, nodes.Order | nodes.SortedRows) or _only_drops_other_keys(node):
-            return [_Route(0, Col)]
-        if isinstance(node, nodes.Union):
-            columns = _columns_among(node)
-            return [_Route(index, columns.get) for index in range(len(node.branches))]
-        if isinstance(node, nodes.Explode):
-            unchanged = {name: column for name, column in _columns_among(node).items() if name not in node.step.names}
-            return [_Route(0, unchanged.get)]
-        if isinstance(node, nodes.Best):
-            return [_key_route(node.input, node.by)]
-        if isinstance(node, nodes.GroupBy) and _may_filter_below(node):
-            # The filter stays, too: an aggregation that a sink reads directly is divided into other part files.
-            return [_key_route(node.input, node.by)._replace(is_exact=False)]
-        if isinstance(node, nodes.Over):
-            return self._window_routes(node)
-        return self._join_routes(node) if isinstance(node, nodes.Join) else []
+        match node:
+            case nodes.Select():
+                return [self._projection_route(node)]
+            case nodes.Order() | nodes.SortedRows() | nodes.Slice(start=0, stop=None):
+                return [_Route(0, Col)]
+            case nodes.Apply() if only_drops_other_keys(node):
+                return [_Route(0, Col)]
+            case nodes.Sample() if not isinstance(node.input, nodes.Union):
+                return [_Route(0, Col, drops_values=True)]
+            case nodes.Union():
+                columns = _columns_among(node)
+                return [_Route(index, columns.get) for index in range(len(node.branches))]
+            case nodes.Explode() if node not in self._below_samples:  # a sample numbers the rows of each record
+                others = {name: column for name, column in _columns_among(node).items() if name not in node.step.names}
+                return [_Route(0, others.get, drops_values=True)]
+            case nodes.Best():
+                return [_key_route(node.input, node.by)._replace(drops_values=not node.limit)]
+            case nodes.GroupBy() if _may_filter_below(node):
+                return [_key_route(node.input, node.by)]
+            case nodes.Over():
+                return self._window_routes(node)
+            case nodes.Join():
+                return self._join_routes(node)
+        return []
+
+    def _projection_route(self, select: nodes.Select) -> _Route:
+        """Returns a route on which a predicate computes the columns that it reads once more, so they must be pure."""
+        computed = dict(select.columns)
+
+        def source_of(name: str) -> Expression | None:
+            value = computed.get(name, Col(name))
+            return value if name not in computed or self._prover.is_pure(value, select.input) else None
+
+        return _Route(0, source_of)
 
     def _window_routes(self, node: nodes.Over) -> list[_Route]:
         from mrcore.engine.analytic.steps import SingleJoin
@@ -296,13 +291,14 @@ class _PurePushdown(_Pushdown):
         left_keys = {name: Col(name) for name in right_keys}
         # Filtering a side that is padded with nulls turns matches into padded rows. The predicate removes these, too.
         if join.how in _KEEP_LEFT_ROWS:
-            routes = [_Route(0, left_columns.get)]
+            routes = [_Route(0, left_columns.get, drops_values=join.how != "left")]
         else:
             left_values = {name: column for name, column in left_columns.items() if name not in join.left_on}
             routes = [_Route(0, left_values.get, False, _rejects_nulls), self._across(join, 0, left_keys)]
         if join.how in _KEEP_RIGHT_ROWS:
             with_keys = self._across(join, 1, right_keys | right_columns)
-            return [*routes, with_keys._replace(is_exact=True), _Route(1, right_columns.get)]
+            exact = [with_keys._replace(is_exact=True), _Route(1, right_columns.get)]
+            return [*routes, *[route._replace(drops_values=join.how != "right") for route in exact]]
         return [*routes, _Route(1, right_columns.get, False, _rejects_nulls), self._across(join, 1, right_keys)]
 
     def _across(self, join: nodes.Join, side: int, sources: dict[str, Col]) -> _Route:
@@ -332,69 +328,55 @@ class _PurePushdown(_Pushdown):
                     break
                 rows = rows.inputs[0]
 
-    def _has_pure_steps(self, end: PartitionsEnd) -> bool:
-        """Whether the values that are computed between two markers are pure, apart from the results of aggregates."""
-        stack: list[Node] = [end]
-        seen: set[Node] = set()
-        while stack:
-            node = stack.pop()
-            if node in seen or (isinstance(node, PartitionsBegin) and node.label == end.label):
-                continue
-            seen.add(node)
-            is_on_rows = isinstance(node, nodes.Select) and not isinstance(node.input, nodes.GroupBy)
-            if is_on_rows and not self._may_pass(node):
-                return False
-            stack += node.inputs
-        return True
 
-    def _with_inputs(self, node: Node, inputs: list[Node]) -> Node:
-        return inputs[0] if isinstance(node, PartitionsBegin | PartitionsEnd) else node.reading(tuple(inputs))
-
-    def _filtered(self, rows: Node, predicates: list[_Predicate], reader: _Reader | None = None) -> Node:
-        distinct: dict[str, _Predicate] = {}
-        for predicate in predicates:
-            if predicate.term != Lit(True):
-                distinct.setdefault(repr(predicate.term), predicate)
-        predicates = list(distinct.values())
-        if any(may_fail(predicate.term) for predicate in predicates):
-            # A scan has no proof of purity, and skips row groups only by the comparisons that precede all arithmetic.
-            predicates.sort(key=lambda predicate: not only_compares(predicate.term, columns_in(predicate.term)))
-        for condition in _conditions(predicates):
-            rows = nodes.Where(rows, condition) if reader is None else _PrivateWhere(rows, condition, reader=reader)
-        return rows
-
-
-def _conditions(predicates: list[_Predicate]) -> Iterator[Expression]:
-    """Yields the condition of a filter for each run of predicates with one origin."""
-    for origin, run in itertools.groupby(predicates, lambda predicate: predicate.origin):
-        terms = [predicate.term for predicate in run]
-        if origin is not None and terms == conjuncts(origin.condition):
-            yield origin.condition  # a whole filter keeps its form, by which a stream knows its program
-        else:
-            yield conjunction(terms)
-
-
-def _send(
-    predicate: _Predicate, routes: Sequence[_Route], pushed: list[list[_Predicate]], *, derives: bool = False
-) -> bool:
-    """Adds a predicate to the list of each input that it can reach. Returns whether it is no longer needed above.
+def _filtered(rows: Node, predicates: list[_Predicate], reader: _Reader | None = None) -> Node:
+    """Returns rows behind a filter for each run of predicates with one origin.
 
     Args:
-        derives: where it cannot take a route, a weaker predicate that follows from it may.
+        reader: whose filters these are, if the rows are shared.
     """
+    distinct: dict[str, _Predicate] = {}
+    for predicate in predicates:
+        if predicate.term != Lit(True):
+            distinct.setdefault(repr(predicate.term), predicate)
+    predicates = list(distinct.values())
+    if any(may_fail(predicate.term) for predicate in predicates):
+        # A scan has no proof of purity, and skips row groups only by the comparisons that precede all arithmetic.
+        predicates.sort(key=lambda predicate: not _is_pure_comparison(predicate))
+    for origin, run in itertools.groupby(predicates, lambda predicate: predicate.origin):
+        terms = [predicate.term for predicate in run]
+        condition = conjunction(terms)
+        if origin is not None and terms == conjuncts(origin.condition):
+            condition = origin.condition  # so that explain() shows a whole filter as it was written
+        rows = nodes.Where(rows, condition) if reader is None else _PrivateWhere(rows, condition, reader=reader)
+    return rows
+
+
+def _is_pure_comparison(predicate: _Predicate) -> bool:
+    return predicate.effect is _Effect.NONE and only_compares(predicate.term, columns_in(predicate.term))
+
+
+def _send(predicate: _Predicate, routes: Sequence[_Route], pushed: list[list[_Predicate]]) -> bool:
+    """Adds a predicate to the list of each input that it can reach. Returns whether it is no longer needed above."""
+    routes = [route for route in routes if route.admits(predicate.effect)]
     is_replaced = False
     terms: dict[int, Expression] = {}  # at most one for each input, so that predicates do not multiply
     for route in routes:
         if route.input_index not in terms and (term := route.translate(predicate.term)) is not None:
             terms[route.input_index] = term
             is_replaced |= route.is_exact
-    if derives and routes and not is_replaced and count_calls(predicate.term) <= DERIVED_CALLS_MAX:
+    may_derive = bool(routes) and not is_replaced and predicate.effect is _Effect.NONE
+    if may_derive and count_calls(predicate.term) <= DERIVED_CALLS_MAX:
         for route in routes:
             if route.input_index not in terms and (term := implied(predicate.term, route.translate)) is not None:
                 terms[route.input_index] = term
     for index, term in terms.items():
-        pushed[index].append(_Predicate(term, predicate.origin))
+        pushed[index].append(predicate._replace(term=term))
     return is_replaced
+
+
+def _may_stop_early(node: Node) -> bool:
+    return isinstance(node, nodes.Limit | nodes.Slice) or (isinstance(node, nodes.Collect) and node.limit is not None)
 
 
 def _may_filter_below(groups: nodes.GroupBy) -> bool:
@@ -428,17 +410,16 @@ def _right_columns(join: nodes.Join) -> dict[str, Col]:
     return {new: Col(old) for new, old in renamed(join, _columns_among(join.left), _columns_among(join.right))}
 
 
-def _partner_keys(join: nodes.Join, side: int, *, with_floats: bool = True) -> dict[str, Col]:
+def _partner_keys(join: nodes.Join, side: int) -> dict[str, Col]:
     """Returns the key of the other side for each key of one side that has the same type."""
     if join.how not in _KEEP_LEFT_ROWS and len(set(join.left_on)) < len(join.left_on):
         return {}  # an unmatched right row has several values for one key column
     keys = (join.left_on, join.right_on)
     types = [{column.name: column.type for column in columns_of(rows) or ()} for rows in join.inputs]
-    unfit = (None,) if with_floats else (None, "float")
     return {
         own: Col(other)
         for own, other in zip(keys[side], keys[1 - side], strict=True)
-        if types[side].get(own) == types[1 - side].get(other) not in unfit
+        if own in types[side] and types[side][own] == types[1 - side].get(other)
     }
 
 
@@ -451,12 +432,3 @@ def _rejects_nulls(term: Expression) -> bool:
 def _extends_first_input(node: Node) -> bool:
     """Whether each row of an operator stems from a row of its first input."""
     return node.how in _KEEP_LEFT_ROWS if isinstance(node, nodes.Join) else len(node.inputs) == 1
-
-
-def _only_drops_other_keys(node: Node) -> bool:
-    """Whether a node is the step of ``rename()`` and ``drop()`` that leaves out keys of JSON outside the schema."""
-    if not isinstance(node, nodes.Apply):
-        return False
-    from mrcore.engine.functions.known_columns import KnownColumns
-
-    return isinstance(node.code, KnownColumns)

@@ -1,7 +1,7 @@
-"""Proves that an expression is *pure*: nobody can tell on which rows it is evaluated, or whether it is at all.
+"""Proves that an expression is *pure*: no result shows on which rows it is evaluated, or how often.
 
 An expression is impure if it can fail, as an int that overflows, or if it counts the values that it cannot convert.
-The pushdown rules move, pass and remove only pure expressions, so that they change no error and no counter.
+Only a pure expression may be copied, or moved to where it meets further rows.
 
 Types decide most cases. The others are settled by interval arithmetic, which starts from the statistics of Parquet
 files. The bounds of a column ignore all filters, so a proof also holds further down in the plan.

@@ -7,6 +7,7 @@ import msgspec
 from mrcore.engine.expr.expressions import Col
 from mrcore.engine.operators.row_spec import TypesOf
 from mrcore.plan.nodes import (
+    Apply,
     Best,
     Cache,
     Checkpoint,
@@ -92,3 +93,12 @@ def _typed_step(node: Node) -> Node:
         return node
     columns = tuple([(name, typed(expression, types)) for name, expression in node.columns])
     return msgspec.structs.replace(node, columns=columns)
+
+
+def only_drops_other_keys(node: Node) -> bool:
+    """Whether a node is the step of ``rename()`` and ``drop()`` that leaves out keys of JSON outside the schema."""
+    if not isinstance(node, Apply):
+        return False
+    from mrcore.engine.functions.known_columns import KnownColumns
+
+    return isinstance(node.code, KnownColumns)

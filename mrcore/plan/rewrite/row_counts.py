@@ -1,7 +1,7 @@
 """Has native code count rows where only their number is wanted: as a single group.
 
-``size()`` is the length of what ``collect()`` returns, also where faulty rows end the job or are left out. So all
-columns of CSV are read, and functions count the rows if a step before may fail. Values of Parquet have their types
+``size()`` is the length of what ``collect()`` returns, also where faulty rows are left out. So a job that skips them
+reads all columns of CSV, and functions count the rows if a step before may fail. Values of Parquet have their types
 already, and a key of JSON that a job does not need never stops it.
 """
 
@@ -36,7 +36,7 @@ from mrcore.plan.properties import before_steps, columns_of
 _ALL = "all rows"  # the key of the group
 
 
-def count_rows(plan: Node) -> Node:
+def count_rows(plan: Node, *, skips_bad: bool) -> Node:
     """Returns the plan with a group of all rows in place of the rows whose number is its end."""
 
     def change(node: Node) -> Node:
@@ -45,7 +45,8 @@ def count_rows(plan: Node) -> Node:
         from mrcore.engine.functions.row_functions import ColumnOf
 
         tables = [one for one in walk(node.input) if isinstance(one, Table)]
-        read = () if all(isinstance(one.form, Columnar | JsonLines) for one in tables) else columns_of(node.input) or ()
+        checks_values = skips_bad and not all(isinstance(table.form, Columnar | JsonLines) for table in tables)
+        read = (columns_of(node.input) or ()) if checks_values else ()
         names = [column.name for column in read if column.type != "json"]
         alike = Select(node.input, ((_ALL, Lit(1)), *[(name, Col(name)) for name in names]))
         counts = [RowAggregate(f"values of {name}", "count", name) for name in names]

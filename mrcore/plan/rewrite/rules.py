@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
+from mrcore.engine.expr.expressions import Col
 from mrcore.engine.operators import row_spec
 from mrcore.engine.operators.row_spec import RowStep
 from mrcore.plan import nodes
@@ -72,13 +73,22 @@ def read_column(plan: Node) -> Node:
 
     def change(node: Node) -> Node:
         column = node.input if isinstance(node, nodes.Tokens) else None
-        if not isinstance(column, nodes.Apply) or type(table := column.input) is not nodes.Table:
+        if not isinstance(column, nodes.Apply):
             return node
         from mrcore.engine.functions.row_functions import ColumnOf
 
         if not isinstance(column.code, ColumnOf):
             return node
+        table = column.input
         wanted = column.code.name
+        while isinstance(table, nodes.Select) and not table.keeps and len(table.columns) == 1:
+            ((name, value),) = table.columns
+            if name != wanted or not isinstance(value, Col):
+                return node
+            wanted = value.name
+            table = table.input
+        if type(table) is not nodes.Table:
+            return node
         found = next((one for one in (*table.columns, *table.inner) if one.name == wanted), None)
         if found is None or found.type != "string":
             return node
@@ -108,10 +118,10 @@ def absorb_row_steps(plan: Node) -> Node:
                 steps.append(row_spec.Where(below.condition))
             elif isinstance(below, nodes.Clocked | nodes.InWindows | nodes.LateForDays | nodes.Explode):
                 steps.append(below.step)
-            else:
+            elif not isinstance(below, nodes.SelectWithFields):  # to a scan, fields are columns, which it would drop
                 steps.append(row_spec.Select(below.columns, below.keeps))
             below = below.input
-        is_native = steps and all(map(row_spec.is_native_step, steps))
+        is_native = below is not node.input and all(map(row_spec.is_native_step, steps))
         if not is_native or not isinstance(below, nodes.Table) or below.steps:
             return node
         named = row_spec.with_last_named((*below.columns, *below.inner), steps[::-1])

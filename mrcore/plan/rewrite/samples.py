@@ -33,6 +33,10 @@ from mrcore.plan.nodes import (
 )
 from mrcore.plan.properties import maker_of
 
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
 _PASSED = (Where, Select, Order, Repartition, Verify)
 
 
@@ -53,6 +57,29 @@ def place_samples(plan: Node) -> Node:
         made[node.digest] = new
         below[node.digest] = many
     return made[plan.digest]
+
+
+def nodes_below_samples(plan_nodes: Sequence[Node]) -> set[Node]:
+    """Returns the nodes from which a sample is computed. Their kinds decide how it draws, and so which rows it has.
+
+    Args:
+        plan_nodes: as :func:`mrcore.plan.nodes.walk` returns them.
+    """
+    below: set[Node] = set()
+    for node in reversed(plan_nodes):
+        if isinstance(node, Sample) or node in below:
+            below.update(node.inputs)
+    return below
+
+
+def draws_from_tables(sample: Sample) -> bool:
+    """Whether the scans of tables draw a sample, which then does not depend on the columns of the rows."""
+    for rows in sample.input.inputs if isinstance(sample.input, Union) else sample.inputs:
+        while isinstance(rows, Where | Select | Order):
+            rows = rows.input
+        if type(rows) is not Table:
+            return False
+    return True
 
 
 def _sampled(node: Node, sample: Sampling) -> Node:

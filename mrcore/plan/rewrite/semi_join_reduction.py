@@ -3,8 +3,8 @@
 ``few.join(many.group_by("k").agg(...), "k")``, the form that a correlated subquery takes in a data frame, becomes
 ``few.join(many.join(few, "k", "semi").group_by("k").agg(...), "k")``. ``few`` is computed once, and stored.
 
-The semi join is a filter on the keys, and has the effects that predicate pushdown has: it passes only pure steps
-(:mod:`mrcore.plan.rewrite.purity`), a dropped group is not summed, and the join's partitions follow what is left.
+The semi join is a filter on the keys. It passes only pure steps (:mod:`mrcore.plan.rewrite.purity`), so the rows that
+``skip_bad`` skips stay the same.
 
 The semi join has one key, so that the scan can test it before it decodes other columns. The search for a join order
 counts this saving, and so joins such aggregations late.
@@ -175,7 +175,7 @@ def _reduced(
     """Returns a join whose aggregation is behind a semi join. ``position`` is that of the join in its plan."""
     own_key, other_key = key
     groups = reducible.groups
-    # A projection with two readers is stored. A table alone would be scanned twice, and count twice.
+    # A projection with two readers is stored. A table alone would be scanned twice.
     other = _projected(rebuilt[join.inputs[1 - side].digest], None)
     used = list(columns_used(groups.by, groups.aggregates))
     grouped = _projected(_with_own_scan(rebuilt[groups.input.digest], used, groups.digest), used)

@@ -14,7 +14,6 @@ from collections import Counter
 
 from msgspec.structs import replace
 
-from mrcore.formats.registry import COLUMNAR
 from mrcore.plan import nodes
 from mrcore.plan.nodes import Node
 from mrcore.plan.ordering import Required, delivered_order, required_of_inputs, required_orders, shows_arrival_order
@@ -87,7 +86,7 @@ def _sorts_of_sorted_rows(plan_nodes: Sequence[Node]) -> set[bytes]:
 
 
 def _takes_all_in_order(node: Node) -> bool:
-    """Whether an end reads all rows in their logical order. Row groups of a file would end elsewhere without a sort."""
+    """Whether an end reads all rows in their logical order."""
     if isinstance(node, nodes.Write):
-        return node.single and node.format not in COLUMNAR
+        return node.single
     return isinstance(node, nodes.Collect) and node.limit is None

@@ -57,6 +57,35 @@ def equal_splits(files: Sequence[Span], work_bytes: int, slots: int, *, is_nativ
     return list(ranges_of(files, -(-sum(file.size for file in files) // count)))
 
 
+def even_ranges(
+    files: Sequence[tuple[Span, int]], count: int, *, narrows_bytes: bool = False
+) -> list[tuple[Span, ...]]:
+    """Returns the spans of ``count`` ranges with equally many rows. Each span has the rows before its file.
+
+    Args:
+        files: the span of each whole file, and its number of rows.
+        narrows_bytes: a span gets its share of the file's bytes. For Parquet, these are only the measure of progress.
+    """
+    total = sum(rows for _, rows in files)
+    bounds = [total * number // count for number in range(count + 1)]
+    ranges: list[list[Span]] = [[] for _ in range(count)]
+    number = 0
+    rows_before = 0
+    for file, rows in files:
+        start = 0
+        while start < rows:
+            while bounds[number + 1] <= rows_before + start:
+                number += 1
+            stop = min(bounds[number + 1] - rows_before, rows)
+            span = replace(file, rows=rows_before, row_range=(start, stop))
+            if narrows_bytes:
+                span = replace(span, start=file.size * start // rows, stop=file.size * stop // rows)
+            ranges[number].append(span)
+            start = stop
+        rows_before += rows
+    return [tuple(spans) for spans in ranges]
+
+
 def _may_divide(graph: StageGraph, index: int, source: Source) -> bool:
     kind = graph.stages[index].kind
     has_clock = any(isinstance(operator, Clock) for operator in source.operators)

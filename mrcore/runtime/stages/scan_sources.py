@@ -9,7 +9,8 @@ from msgspec.structs import replace
 from mrcore.engine.spec import NO_DOCUMENT, Elements, ElementSource, RowSource, Span, TextSource
 from mrcore.formats.row_form import Columnar, JsonLines
 from mrcore.plan.physical.scan_conditions import conditions_on
-from mrcore.plan.physical.scans import LeftRows, Output, Rows, Stored, Text
+from mrcore.plan.physical.scans import LeftRows, Output, Rows, RowsInParts, Stored, Text
+from mrcore.runtime.stages.left_parts import span_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -72,9 +73,12 @@ def row_sources(steps: StageSteps, index: int, number: int) -> list[RowSource]:
     if isinstance(read, Rows):
         rows = replace(rows, where=conditions_on(stage, source), sample=read.sample)
         return [replace(rows, spans=spans) for spans in steps.sizing.splits[index, number].tasks]
-    from mrcore.runtime.stages.left_splits import split_rows
+    from mrcore.runtime.stages.left_splits import even_ranges, split_rows
 
     parts = steps.left.read_by(index, read.stage)
+    if isinstance(read, RowsInParts):
+        files = [(span_of(part), part.rows) for part in parts]
+        return [replace(rows, spans=spans) for spans in even_ranges(files, read.parts)]
     writer = steps.graph.stages[read.stage]
     keeps_empty_parts = writer.limit is not None or writer.kind.keeps_empty_parts
     if has_plan and not keeps_empty_parts:

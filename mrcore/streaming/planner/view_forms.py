@@ -33,7 +33,7 @@ from mrcore.plan.nodes import (
     rebuild,
     walk,
 )
-from mrcore.plan.physical.lower import aggregation_of, graph_of
+from mrcore.plan.physical.lower import aggregation_of, job_graph
 from mrcore.plan.physical.outputs import Lines
 from mrcore.plan.properties import columns_of, is_native
 from mrcore.streaming.program import Aggregate, Count
@@ -163,14 +163,14 @@ def added_batch(plan: Node, options: Options, *, natively: bool) -> Batch | None
     if isinstance(plan, Group) and isinstance(plan.aggregate, Counting):
         form = Form("counts", least=plan.aggregate.least)
         plan = msgspec.structs.replace(plan, aggregate=Counting())  # a word that is too rare may come again
-        graph = _graph_of(Write(plan, "tsv"), options)
+        graph = job_graph(Write(plan, "tsv"), options)
         if is_native(plan) and not graph.stages[-1].kind.may_run_python:
             return Batch(form, _with_records(graph), "records")
         return None if natively else Batch(form, graph, "tsv")
     columns = columns_of(plan)
     if not isinstance(plan, GroupBy) or columns is None or BOUNDS[0] in plan.by:
         return None
-    graph = _graph_of(Write(plan, "csv", columns=columns), options)
+    graph = job_graph(Write(plan, "csv", columns=columns), options)
     aggregation = aggregation_of(graph.stages[-1])
     found = None if aggregation is None or aggregation.grouping.by != plan.by else _form_of_groups(aggregation.grouping)
     is_same = found is not None and [name for name, _ in found.columns] == [one.name for one in columns]
@@ -181,7 +181,7 @@ def newest_batch(plan: Node, key: tuple[str, ...], options: Options) -> Batch:
     """Returns the job that writes the finished values of a plan."""
     columns = columns_of(plan)
     end = Write(plan, "tsv") if columns is None else Write(plan, "csv", columns=columns)
-    return Batch(newest_form(plan, key), _graph_of(end, options), end.format)
+    return Batch(newest_form(plan, key), job_graph(end, options), end.format)
 
 
 def _groups_of(plan: Node) -> Node:
@@ -206,10 +206,6 @@ def _form_of_groups(grouping: Grouping) -> Form | None:
         states=tuple([(kind, of, limit) for kind, of, _, _, limit in layout.states]),
         results=tuple([(one.kind, one.source, one.nulls, one.more) for one in layout.results]),
     )
-
-
-def _graph_of(end: Write, options: Options) -> StageGraph:
-    return graph_of(end, memory=options.memory)
 
 
 def _with_records(graph: StageGraph) -> StageGraph:

@@ -156,18 +156,19 @@ def test_random_joins_keep_their_rows_and_errors(tables, always, monkeypatch, fi
         assert outcome_of(optimized[seed], tables) == outcome_of(written[seed], tables), seed
 
 
-def files_and_scanned_bytes(rows, folder, is_single):
+def written_lines(rows, folder, is_single):
     folder.mkdir()
     try:
-        result = rows.write_csv(folder / "part" if is_single else folder, single=is_single, executor=HERE)
+        rows.write_csv(folder / "part" if is_single else folder, single=is_single, executor=HERE)
     except mr.MrcoreError as error:  # its subclass depends on the strategy that a join chooses at run time
         return "overflow" if "overflow" in str(error) else error
-    return [(path.name, path.read_bytes()) for path in sorted(folder.glob("part*"))], result.plan.input_bytes
+    files = [path.read_bytes().splitlines() for path in sorted(folder.glob("part*"))]
+    return files if is_single else sorted(line for _, *lines in files for line in lines)
 
 
 @pytest.mark.sampled(20)
 @pytest.mark.parametrize("first_seed", range(1000, 1100, 5))
-def test_random_joins_keep_their_files_and_scans(tables, always, monkeypatch, tmp_path, first_seed):
+def test_random_joins_keep_their_rows(tables, always, monkeypatch, tmp_path, first_seed):
     # Each further kilobyte of input makes another partition, and some joins are broadcast by the plan.
     monkeypatch.setattr(config, "reducers", lambda size: 1 + size // 4000)
     monkeypatch.setattr(partitions, "ROWS_PART_BYTES", 1000)
@@ -175,11 +176,11 @@ def test_random_joins_keep_their_files_and_scans(tables, always, monkeypatch, tm
     monkeypatch.setattr(broadcast_joins, "BROADCAST_BYTES", first_seed % 4 * 2500)
     for seed in range(first_seed, first_seed + 5):
         rows = RandomJoins(seed, read_all(tables)).query()
-        is_single = seed % 2 == 0 or isinstance(rows.plan, Join)  # the parts of a reduced join follow what is left
-        optimized = files_and_scanned_bytes(rows, tmp_path / f"new{seed}", is_single)
+        is_single = seed % 2 == 0
+        optimized = written_lines(rows, tmp_path / f"new{seed}", is_single)
         with monkeypatch.context() as patch:
             never(patch)
-            assert optimized == files_and_scanned_bytes(rows, tmp_path / f"old{seed}", is_single), seed
+            assert optimized == written_lines(rows, tmp_path / f"old{seed}", is_single), seed
 
 
 # ---- what is chosen
@@ -246,8 +247,8 @@ def test_the_written_order_stays_if_a_result_shows_it(shop, large, ending):
     assert shape_of(ending(sales(shop).filter(col("age") == 7))) == WRITTEN
 
 
-def test_broadcast_joins_stay_if_their_scan_decides_the_part_files(shop):
-    assert shape_of(sales(shop).filter(col("age") == 7).group_by("day").agg(n=mr.count())) == WRITTEN
+def test_broadcast_joins_are_reordered_too(shop):
+    assert shape_of(sales(shop).filter(col("age") == 7).group_by("day").agg(n=mr.count())) != WRITTEN
 
 
 def test_no_join_passes_an_expression_that_may_fail(shop, large):

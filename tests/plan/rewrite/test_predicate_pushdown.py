@@ -1,4 +1,4 @@
-"""Filters reach the scans through every operator that allows it, and change no row, error or counter."""
+"""Filters reach the scans through every operator that allows it, change no row, and meet none on which they fail."""
 
 import datetime
 from decimal import Decimal
@@ -51,9 +51,9 @@ def skipped_row_groups(rows, tmp_path):
     return rows.write_jsonl(tmp_path / "out", executor=HERE).counters.get("row_groups_skipped", 0)
 
 
-def without_second_round(monkeypatch):
-    monkeypatch.setattr(predicate_pushdown, "push_predicates", lambda plan: plan)
-    monkeypatch.setattr(projection_pushdown, "prune_columns", lambda plan: plan)
+def without_pushdown(monkeypatch):
+    monkeypatch.setattr(predicate_pushdown._Pushdown, "_predicates_of", lambda self, where: None)
+    monkeypatch.setattr(projection_pushdown.ProjectionPushdown, "run", lambda self: self._nodes[-1])
 
 
 # ---- the law of all rules
@@ -64,27 +64,23 @@ def tables(tmp_path_factory):
     return write_tables(tmp_path_factory.mktemp("random"))
 
 
-def outcome_of(plan, tables):
-    """The rows with their columns in order, or the error; and the conversions that were counted."""
-    with Findings() as findings:
-        try:
-            rows = [list(row.items()) for row in interpret(plan, tables)]
-        except OverflowError:
-            return "overflow", None
-    return rows, [(finding.kind, finding.count) for finding in findings.take()]
+def rows_of(plan, tables):
+    """The rows with their columns in order."""
+    with Findings():
+        return [list(row.items()) for row in interpret(plan, tables)]
 
 
 @pytest.mark.sampled(8)
 @pytest.mark.parametrize("first_seed", range(0, 800, 50))
-def test_a_random_plan_keeps_its_rows_errors_and_counters(tables, monkeypatch, first_seed):
+def test_a_random_plan_keeps_its_rows_and_gets_no_error(tables, first_seed):
     sources = [mr.read_parquet(path) for path in tables]
-    seeds = range(first_seed, first_seed + 50)
-    plans = {seed: Collect(RowPlans(seed, sources).chain(1 + seed % 6).plan) for seed in seeds}
-    outcomes = {seed: outcome_of(prepare(plan), tables) for seed, plan in plans.items()}
-    without_second_round(monkeypatch)
-    for seed, plan in plans.items():
-        assert outcomes[seed][0] == outcome_of(plan, tables)[0], seed
-        assert outcomes[seed] == outcome_of(prepare(plan), tables), seed  # the first round may change counters
+    for seed in range(first_seed, first_seed + 50):
+        plan = Collect(RowPlans(seed, sources).chain(1 + seed % 6).plan)
+        try:
+            expected = rows_of(plan, tables)
+        except OverflowError:
+            continue
+        assert rows_of(prepare(plan), tables) == expected, seed
 
 
 # ---- what a filter passes
@@ -110,6 +106,11 @@ PASSED = {
     "other filter": lambda rows: rows.filter((col("k") * 2 < 9) & (col("f") < col("day") + 1)),
     "over": lambda rows: rows.drop("tags").with_columns(x=col("k").max().over("day"), y=col("k").shift().over("day")),
     "a nested window": lambda rows: rows.drop("tags").with_columns(x=(col("f") - col("f").mean()).max().over("day")),
+    "an overflow": lambda rows: rows.with_columns(x=col("big") // 2 * col("k")),
+    "a conversion": lambda rows: rows.with_columns(x=col("s").cast(float)),
+    "two lists": lambda rows: rows.with_columns(more=col("tags")).explode("tags", "more"),
+    "a reversal": lambda rows: rows.reverse(),
+    "a sample": lambda rows: rows.drop("tags").sample(0.5, seed=1),
     "last of each key": lambda rows: rows.drop("tags").unique("day", keep="last", maintain_order=True),
 }
 
@@ -126,17 +127,12 @@ def test_a_filter_skips_row_groups_below_an_operator_and_a_join(sides, tmp_path,
 
 
 STOPPING = {
-    "an overflow": lambda rows: rows.with_columns(x=col("big") * 2),
-    "a conversion": lambda rows: rows.with_columns(x=col("s").cast(float)),
     "a limit": lambda rows: rows.limit(50),
     "row numbers": lambda rows: rows.with_row_index(),
-    "a sample": lambda rows: rows.sample(0.5, seed=1),
     "a function": lambda rows: rows.filter(bool),
     "a cache": lambda rows: rows.cache(),
     "other partitions": lambda rows: rows.group_by("k").top(1, "f"),
     "a wider window": lambda rows: rows.with_columns(x=col("k").max().over("day"), y=col("k").max().over("k")),
-    "an overflow in a window": lambda rows: rows.with_columns(x=(col("big") * 2).max().over("day")),
-    "two lists": lambda rows: rows.with_columns(more=col("tags")).explode("tags", "more"),
 }
 
 
@@ -146,20 +142,45 @@ def test_a_filter_stays_above(sides, operator):
     assert "predicate pushdown" not in rows.explain()
 
 
-def test_an_overflow_in_a_row_that_the_filter_drops_still_fails_the_job(sides):
-    with pytest.raises(mr.MrcoreError, match="overflowed"):
-        sides[0].sort("k").with_columns(x=col("big") * 2).filter(EARLY).collect(HERE)
+def test_an_overflow_in_a_row_that_the_filter_drops_is_no_error(sides):
+    rows = sides[0].sort("day").with_columns(x=col("big") * 2).filter(EARLY)
+    assert rows.field("x").collect(HERE) == list(range(0, 20, 2))
 
 
-def test_a_time_that_leaves_its_range_still_fails_the_job(sides):
-    late = col("ts").dt.offset_by("7973y11mo")  # from February 2026 on, this is after the year 9999
-    with pytest.raises(mr.MrcoreError, match="9999"):
-        sides[0].sort("k").with_columns(x=late).filter(EARLY).collect(HERE)
-
-
-def test_conversions_are_counted_in_the_rows_that_the_filter_drops(sides, tmp_path):
+def test_conversions_are_counted_in_the_rows_that_the_filter_keeps(sides, tmp_path):
     rows = sides[0].sort("k").with_columns(x=col("s").cast(float)).filter(EARLY)
-    assert rows.write_jsonl(tmp_path / "out", executor=HERE).counters["values_not_converted"] == 50
+    assert rows.write_jsonl(tmp_path / "out", executor=HERE).counters["values_not_converted"] == 5
+
+
+def partners(b):
+    """Returns rows with a partner for each day but the last, on which twice the column big overflows."""
+    return b.filter(col("day") != 99).select("day", "w")
+
+
+GUARDS = {  # each keeps the last day from later filters
+    "an inner join": lambda a, b: a.join(partners(b), on="day"),
+    "a semi join": lambda a, b: a.join(partners(b), on="day", how="semi"),
+    "the padded side": lambda a, b: partners(b).join(a, on="day", how="left"),
+    "a filter on both sides": lambda a, b: a.join(b, on="day", how="left").filter(col("late") + col("k") < 90),
+    "a filter on an aggregate": lambda a, b: a.group_by("big").agg(day=mr.max("day")).filter(col("day") < 99),
+    "a filter on a window": lambda a, b: a.drop("tags").filter(col("day").max().over("big") < 99),
+    "a filter that may fail": lambda a, b: a.sort("k").filter(col("s").cast(int, strict=False) + col("day") < 99),
+    "a cross join with no rows": lambda a, b: a.join(b.filter(col("w") < 0).select("w"), how="cross"),
+}
+
+
+@pytest.mark.parametrize("guard", GUARDS)
+def test_a_filter_meets_no_row_on_which_it_fails(sides, guard):
+    rows = GUARDS[guard](*sides)
+    expected = [row for row in rows.collect(HERE) if row["big"] is not None and row["big"] * 2 < 50]
+    assert rows.filter(col("big") * 2 < 50).collect(HERE) == expected
+
+
+def test_a_filter_that_may_fail_passes_the_operators_that_drop_no_value(sides):
+    a, b = sides
+    rows = a.rename({"big": "x"}).join(b, on="day", how="left").sort("k").group_by("x").len().filter(col("x") * 2 < 9)
+    (where,) = [node for node in walk(prepare(Collect(rows.plan))) if isinstance(node, Where)]
+    assert isinstance(where.input, Table)
 
 
 def test_a_filter_that_sees_the_sign_of_zero_stays_above_its_groups(sides):
@@ -168,10 +189,20 @@ def test_a_filter_that_sees_the_sign_of_zero_stays_above_its_groups(sides):
     assert zeros.filter(col("zero").cast(str) == str(group["zero"])).collect(HERE) == [group]
 
 
-def test_a_sample_of_a_filtered_union_has_the_same_rows(sides, monkeypatch):
-    rows = mr.concat([sides[1], sides[1].with_columns(w=0)]).filter(col("day") < 50).sample(0.5, seed=1)
+SAMPLED = {  # steps that decide how a sample is drawn
+    "a filtered union": lambda a, b: mr.concat([b, b.with_columns(w=0)]).filter(col("day") < 50),
+    "a union": lambda a, b: mr.concat([b, b.with_columns(w=0)]),
+    "an unused window": lambda a, b: b.with_columns(x=col("w").shift()).select("day", "w"),
+    "two lists": lambda a, b: a.with_columns(w=col("tags")).explode("w").explode("tags"),
+    "groups": lambda a, b: b.group_by("w").agg(day=mr.min("day"), n=mr.count()),
+}
+
+
+@pytest.mark.parametrize("steps", SAMPLED)
+def test_a_sample_has_the_same_rows(sides, monkeypatch, steps):
+    rows = SAMPLED[steps](*sides).sample(0.5, seed=1).filter(col("w") != 1).select("day")
     sample = rows.collect(HERE)
-    without_second_round(monkeypatch)
+    without_pushdown(monkeypatch)
     assert rows.collect(HERE) == sample
 
 
@@ -222,14 +253,13 @@ def test_a_filter_on_the_key_of_one_side_reaches_the_other_if_its_unmatched_rows
     assert from_right.explain().count("predicate pushdown") == (2 if how in ("inner", "right", "semi") else 1)
 
 
-def test_pushdown_does_not_make_a_join_before_part_files_a_broadcast(sides, monkeypatch, tmp_path):
-    """Without the filter's column, the right side would have two thirds of its size."""
+def test_a_join_is_broadcast_by_the_size_that_pushdown_leaves(sides, monkeypatch, tmp_path):
+    """Without the filter's column, the right side has two thirds of its size."""
     a, b = sides
     monkeypatch.setattr(broadcast_joins, "WRITTEN_BYTES", b.plan.size - 1)
-    joined = a.select("day").join(b, on="day")
-    for rows, is_broadcast in ((joined, True), (joined.with_columns(x=1), False)):
-        end = rows.filter(col("late") < 9).select("w").write_csv(tmp_path / "out", run=False).end
-        assert [node.held for node in walk(prepare(end)) if isinstance(node, Join)] == [is_broadcast]
+    rows = a.select("day").join(b, on="day").with_columns(x=1).filter(col("late") < 9)
+    end = rows.select("w").write_csv(tmp_path / "out", run=False).end
+    assert [node.held for node in walk(prepare(end)) if isinstance(node, Join)] == [True]
 
 
 # ---- scans

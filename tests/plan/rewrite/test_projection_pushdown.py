@@ -9,11 +9,11 @@ import pytest
 
 import mrcore as mr
 from mrcore import col
-from mrcore.plan.nodes import Collect, Join, walk
+from mrcore.plan.nodes import Collect
 from mrcore.plan.physical import lower
 from mrcore.plan.physical.fusion import scanned
 from mrcore.plan.physical.scans import Rows
-from mrcore.plan.rewrite import prepare, projection_pushdown
+from mrcore.plan.rewrite import projection_pushdown
 
 
 @pytest.fixture(scope="module")
@@ -62,8 +62,7 @@ def test_the_results_are_the_same(monkeypatch, sides, case):
     make, _ = CASES[case]
     found = make(*sides).collect(mr.Inline())
     assert found
-    monkeypatch.setattr(projection_pushdown, "project_before_shuffles", lambda plan: plan)
-    monkeypatch.setattr(projection_pushdown, "prune_columns", lambda plan: plan)
+    monkeypatch.setattr(projection_pushdown.ProjectionPushdown, "run", lambda self: self._nodes[-1])
     assert make(*sides).collect(mr.Inline()) == found
 
 
@@ -104,8 +103,8 @@ NAMING = {  # steps that name or carry all columns, and what is read for column 
     "aggregates": (lambda rows: rows.group_by("k").agg(a=mr.max("a"), f=mr.sum("f"), s=mr.min("s")), "k a"),
     "two sorts": (lambda rows: rows.sort("k").rename({"s": "text"}).sort("f"), "k a f"),
     "shared": (shared_by_two_joins, "k a"),
-    "an overflow": (lambda rows: rows.with_columns(x=col("big") // 2 * col("big"), y=col("f")).limit(9), "a big"),
-    "a conversion": (lambda rows: rows.with_columns(x=col("s").cast(float), y=col("f")).limit(9), "a s"),
+    "an overflow": (lambda rows: rows.with_columns(x=col("big") // 2 * col("big"), y=col("f")).limit(9), "a"),
+    "a conversion": (lambda rows: rows.with_columns(x=col("s").cast(float), y=col("f")).limit(9), "a"),
 }
 ENDS = {
     "collect": lambda rows, path: rows.select("a").collect(run=False),
@@ -128,19 +127,54 @@ def test_size_reads_one_column_if_a_step_has_arithmetic(wide):
     assert rows.size(mr.Inline()) == 3
 
 
-def test_an_unused_expression_still_fails_or_counts(wide, tmp_path):
-    with pytest.raises(mr.MrcoreError, match="overflowed"):
-        wide.with_columns(x=col("big") * 2).sort("k").select("a").collect(mr.Inline())
-    with pytest.raises(mr.MrcoreError, match="overflowed"):
-        wide.group_by("k").agg(x=(col("big") * 2).min(), n=mr.count()).select("n").collect(mr.Inline())
+def test_an_unused_expression_neither_fails_nor_counts(wide, tmp_path):
+    assert wide.with_columns(x=col("big") * 2).sort("k").field("a").collect(mr.Inline()) == [4, 6, 5]
+    groups = wide.group_by("k").agg(x=(col("big") * 2).min(), n=mr.count())
+    assert groups.field("n").collect(mr.Inline()) == [2, 1]
     counting = wide.with_columns(x=col("s").cast(float)).sort("k").select("a")
-    assert counting.write_csv(tmp_path / "out", executor=mr.Inline()).counters["values_not_converted"] == 2
+    assert "values_not_converted" not in counting.write_csv(tmp_path / "out", executor=mr.Inline()).counters
 
 
-def test_csv_is_checked_in_the_columns_that_a_step_names_but_they_are_not_shuffled(tmp_path):
+def test_a_field_inside_an_object_does_not_keep_the_other_columns(tmp_path):
+    users = [{"id": 2, "name": "b"}, {"id": 1, "name": "a"}]
+    pq.write_table(pa.table({"k": [1, 2], "user": users, "unused": ["x", "y"]}), tmp_path / "users.parquet")
+    rows = mr.read_parquet(tmp_path / "users.parquet")
+    for ordered in (rows.sort("user.id"), rows.join(rows.select(k=3 - col("k"), n=col("k")), on="k").sort_by("n")):
+        names = ordered.select(name=col("user.name"))
+        assert names.collect(mr.Inline()) == [{"name": "a"}, {"name": "b"}]
+        assert "unused" not in names.explain().split("\n\n")[1]
+
+
+# ---- jobs that skip bad rows
+
+CHECKING = {  # steps that name or store column b
+    "rename": lambda rows: rows.rename({"b": "c"}),
+    "drop": lambda rows: rows.drop("k"),
+    "with_columns": lambda rows: rows.with_columns(c=col("b")).sort("k"),
+    "limit": lambda rows: rows.limit(5),
+    "join": lambda rows: rows.join(rows.select("k"), on="k").rename({"b": "c"}),
+    "aggregate": lambda rows: rows.group_by("a").agg(b=mr.max("b")),
+}
+
+
+@pytest.fixture
+def malformed(tmp_path):
     (tmp_path / "rows.csv").write_text("k,a,b\n1,2,3\n2,3,bad\n")
-    rows = mr.read_csv(tmp_path / "rows.csv", types={"b": int})
-    joined = rows.join(rows.select("k"), on="k").rename({"b": "c"}).select("a")
-    assert joined.collect(mr.Local(workers=0, skip_bad=1)) == [{"a": 2}]
-    (join,) = [node for node in walk(prepare(Collect(joined.plan))) if isinstance(node, Join)]
-    assert [column.name for column in join.columns[0]] == ["k", "a"]
+    return mr.read_csv(tmp_path / "rows.csv", types={"b": int})
+
+
+@pytest.mark.parametrize("steps", CHECKING)
+def test_a_bad_value_in_an_unused_column_is_no_error_but_its_row_is_still_skipped(malformed, steps):
+    rows = CHECKING[steps](malformed).select("a")
+    assert rows.collect(mr.Inline()) == [{"a": 2}, {"a": 3}]
+    assert rows.collect(mr.Local(workers=0, skip_bad=1)) == [{"a": 2}]
+
+
+def test_size_checks_the_values_of_csv_only_to_skip_rows(malformed):
+    assert malformed.size(mr.Inline()) == 2
+    assert malformed.size(mr.Local(workers=0, skip_bad=1)) == 1
+
+
+def test_a_row_on_which_an_unused_expression_fails_is_still_skipped(wide):
+    rows = wide.with_columns(x=col("big") * 2).sort("k").select("a")
+    assert rows.collect(mr.Local(workers=0, skip_bad=1)) == [{"a": 4}, {"a": 5}]
