@@ -12,6 +12,7 @@ from mrcore.formats.row_form import ColumnFiles, Parquet
 from mrcore.kernels.values.cell_types import is_cell
 from mrcore.plan.physical.scans import LeftRows, Rows
 from mrcore.runtime.stages.left_parts import left_part, span_of
+from mrcore.runtime.stages.left_splits import even_ranges
 from mrcore.runtime.stages.scan_sources import row_sources
 
 TYPE_CHECKING = False
@@ -54,24 +55,7 @@ class CountedRows(NamedTuple):
 
     def ranges(self, count: int) -> list[tuple[Span, ...]]:
         """Returns the spans of ``count`` ranges with equally many rows. Each span has the rows before its file."""
-        total = self.rows
-        bounds = [total * number // count for number in range(count + 1)]
-        ranges: list[list[Span]] = [[] for _ in range(count)]
-        number = 0
-        rows_before = 0
-        for file, rows in self.files:
-            start = 0
-            while start < rows:
-                while bounds[number + 1] <= rows_before + start:
-                    number += 1
-                stop = min(bounds[number + 1] - rows_before, rows)
-                span = replace(file, rows=rows_before, row_range=(start, stop))
-                if isinstance(self.form, Parquet):  # whose bytes are only the measure of progress here
-                    span = replace(span, start=file.size * start // rows, stop=file.size * stop // rows)
-                ranges[number].append(span)
-                start = stop
-            rows_before += rows
-        return [tuple(spans) for spans in ranges]
+        return even_ranges(self.files, count, narrows_bytes=isinstance(self.form, Parquet))
 
 
 NO_ROWS = CountedRows((), ColumnFiles(), (), 0)
