@@ -66,7 +66,7 @@ def push_predicates(plan: Node, *, skips_bad: bool = False) -> Node:
 
 
 class _Effect(enum.Enum):
-    """What a predicate may do besides giving its value. One with an effect is never copied, and passes no filter."""
+    """What a predicate may do besides giving its value. With an effect, it takes exact routes and passes no filter."""
 
     NONE = enum.auto()
     COUNTS = enum.auto()  # the values that it cannot convert
@@ -183,12 +183,15 @@ class _Pushdown:
             return None
         predicates = []
         for term in conjuncts(where.condition):
-            if self._prover.is_pure(term, where.input):
-                predicates += [_Predicate(factor, where) for factor in factored(term)]
-            else:
-                can_fail = may_fail(term) or not is_native(term)
-                predicates.append(_Predicate(term, where, _Effect.FAILS if can_fail else _Effect.COUNTS))
+            effect = self._effect_of(term, where.input)
+            factors = factored(term) if effect is _Effect.NONE else [term]
+            predicates += [_Predicate(factor, where, effect) for factor in factors]
         return predicates
+
+    def _effect_of(self, term: Expression, rows: Node) -> _Effect:
+        if self._prover.is_pure(term, rows):
+            return _Effect.NONE
+        return _Effect.FAILS if may_fail(term) or not is_native(term) else _Effect.COUNTS
 
     def _derived_for(self, node: Node, from_readers: Sequence[list[_Predicate]]) -> list[_Predicate]:
         """Returns further predicates that the rows of a node must meet to be of use to any reader."""
@@ -305,7 +308,11 @@ class _Pushdown:
         """Returns a route to a side whose keys equal those that a predicate tests, but have other bounds and zeros."""
         rows = join.inputs[side]
         on_keys = _key_route(rows, (join.left_on, join.right_on)[side])
-        return _Route(side, sources.get, False, lambda term: on_keys.accepts(term) and self._prover.is_pure(term, rows))
+
+        def accepts(term: Expression) -> bool:
+            return on_keys.accepts(term) and self._effect_of(term, rows) is not _Effect.FAILS
+
+        return _Route(side, sources.get, False, accepts)
 
     def _inferred_across(self, join: nodes.Join) -> Iterator[tuple[int, Expression]]:
         """Yields the index of a side whose unmatched rows are dropped, and a filter on the other side's keys."""
@@ -320,7 +327,10 @@ class _Pushdown:
             for _ in range(INFERENCE_STEPS_MAX):
                 if isinstance(rows, nodes.Where):
                     terms = map(self._across(join, side, keys).translate, conjuncts(rows.condition))
-                    yield from [(side, term) for term in terms if term is not None]
+                    other = join.inputs[side]
+                    yield from [
+                        (side, term) for term in terms if term is not None and self._prover.is_pure(term, other)
+                    ]
                 elif keys and _extends_first_input(rows) and (routes := self._routes(rows)):
                     sources = [(routes[0].source_of(name), key) for name, key in keys.items()]
                     keys = {source.name: key for source, key in sources if isinstance(source, Col)}

@@ -253,6 +253,15 @@ def test_a_filter_on_the_key_of_one_side_reaches_the_other_if_its_unmatched_rows
     assert from_right.explain().count("predicate pushdown") == (2 if how in ("inner", "right", "semi") else 1)
 
 
+def test_a_filter_on_times_in_text_reaches_both_sides_of_a_join(tmp_path):
+    (tmp_path / "a.csv").write_text("day,a\n2026-01-01,1\n2026-03-01,2\n")
+    (tmp_path / "b.csv").write_text("day,b\n2026-03-01,3\n2026-01-01,4\n")
+    joined = mr.read_csv(tmp_path / "a.csv").join(mr.read_csv(tmp_path / "b.csv"), on="day")
+    rows = joined.filter(col("day") > datetime.date(2026, 2, 1))
+    assert rows.collect(HERE) == [{"day": "2026-03-01", "a": 2, "b": 3}]
+    assert [type(node.input) for node in walk(prepare(Collect(rows.plan))) if isinstance(node, Where)] == [Table] * 2
+
+
 def test_a_join_is_broadcast_by_the_size_that_pushdown_leaves(sides, monkeypatch, tmp_path):
     """Without the filter's column, the right side has two thirds of its size."""
     a, b = sides
