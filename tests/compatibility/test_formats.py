@@ -120,4 +120,4 @@ def test_each_operator_has_run_in_the_newest_fixture_of_streams():
     files = files_in(releases_with("streams")[-1], "streams")
     used = {kind for name, content in files if name.endswith("/operators.json") for kind in json.loads(content)}
     assert "NativeWindows" in operators
-    assert operators - used == set()
+    assert operators - used <= {"StatefulOperator"}  # their base class, which the fixture has under its earlier name

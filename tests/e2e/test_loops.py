@@ -12,7 +12,7 @@ from mrcore.engine.spec import GroupPartitions
 from mrcore.plan.rewrite import broadcast_joins, loop_inputs
 from mrcore.runtime.stages import table_steps
 from mrcore.runtime.stages.stage_steps import StageSteps
-from mrcore.stages.aggregate import partition_groups
+from mrcore.stages.aggregate import tasks
 
 ROUNDS = 3
 NODES = {"dense": lambda n: n * 97, "negative": lambda n: (n - 150) << 40, "text": lambda n: f"page {n}"}
@@ -84,11 +84,11 @@ def test_the_constant_input_may_be_computed_and_on_the_right(in_place):
 
 
 def test_groups_that_do_not_fit_are_shuffled(in_place, monkeypatch):
-    class Full(partition_groups.GroupTable):
+    class Full(tasks.GroupTable):
         def add(self, columns):
             return 0
 
-    monkeypatch.setattr(partition_groups, "GroupTable", Full)
+    monkeypatch.setattr(tasks, "GroupTable", Full)
     edges = write_edges(NODES["dense"])
     assert ranks_of(mr.read_csv("edges.csv"), mr.Inline()) == plain_ranks(edges)
     assert in_place == [False] * (ROUNDS - 1)
