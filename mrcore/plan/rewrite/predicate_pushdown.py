@@ -137,6 +137,7 @@ class _Pushdown:
         self._nodes = nodes.walk(plan)
         self._reader_counts = Counter(source for node in self._nodes for source in node.inputs)
         self._prover = PurityProver()
+        self._skips_bad = skips_bad
         self._on_partitions: dict[bytes, list[_Predicate]] = {}  # by the label of the markers
         self._below_samples = nodes_below_samples(self._nodes)
         # A limit may end the job before a filter meets a faulty row. And below an aggregation, skip_bad would count
@@ -197,7 +198,8 @@ class _Pushdown:
         """Returns further predicates that the rows of a node must meet to be of use to any reader."""
         if isinstance(node, PartitionsBegin):
             return self._on_partitions.get(node.label, [])
-        if len(from_readers) < 2:
+        # A shared filter is a scan for all readers, which would skip the rows that are bad in the columns of any.
+        if len(from_readers) < 2 or self._skips_bad:
             return []
         terms = [
             [predicate.term for predicate in predicates if predicate.effect is _Effect.NONE]

@@ -47,6 +47,9 @@ class ProjectionPushdown:
         self._reader_counts = Counter(source for node in self._nodes for source in node.inputs)
         self._hidden_orders = ordering.nodes_with_hidden_order(self._nodes)
         self._below_samples = nodes_below_samples(self._nodes)
+        # A sample of two sorts is drawn by content if the second one has ties, and its columns decide that.
+        has_two_sorts = sum(isinstance(node, nodes.Order) for node in self._below_samples) > 1
+        self._unpruned = self._below_samples if has_two_sorts else set()
         self._wanted_whole = _nodes_wanted_whole(self._nodes)
         self._shows_stages = any(map(_shows_stages, self._nodes))
 
@@ -66,7 +69,9 @@ class ProjectionPushdown:
             if names is not None and self._is_stored_for_readers(node):
                 names = names or _any_column(node)
                 shared_projections[node] = _projection_with_fields(node, names)
-            step = node if names is None else self._pruned(node, _with_outer_columns(node, names))
+            step = node
+            if names is not None and node not in self._unpruned:
+                step = self._pruned(node, _with_outer_columns(node, names))
             pruned[node] = step
             of_inputs = self._required_of_inputs(step, names)
             if self._projects_inputs(step):
@@ -185,7 +190,7 @@ class ProjectionPushdown:
     def _reads_no_column(self, node: Node) -> bool:
         """Whether an operator passes rows on, and chooses them without a look at their values."""
         if isinstance(node, nodes.Sample):
-            return draws_from_tables(node)
+            return not self._unpruned and draws_from_tables(node)
         return isinstance(node, nodes.Limit | nodes.Slice | nodes.SortedRows)
 
     def _projected(self, rows: Node, projection: Projection, *, drops_other_keys: bool = False) -> Node:

@@ -194,6 +194,7 @@ SAMPLED = {  # steps that decide how a sample is drawn
     "a union": lambda a, b: mr.concat([b, b.with_columns(w=0)]),
     "an unused window": lambda a, b: b.with_columns(x=col("w").shift()).select("day", "w"),
     "two lists": lambda a, b: a.with_columns(w=col("tags")).explode("w").explode("tags"),
+    "two sorts": lambda a, b: b.sort("late").sort("w"),
     "groups": lambda a, b: b.group_by("w").agg(day=mr.min("day"), n=mr.count()),
 }
 

@@ -145,6 +145,11 @@ def test_a_field_inside_an_object_does_not_keep_the_other_columns(tmp_path):
         assert "unused" not in names.explain().split("\n\n")[1]
 
 
+def test_pruned_columns_do_not_change_how_a_sample_of_two_sorts_is_drawn(sides):
+    rows = sides[0].sort("b").sort("a", descending=True).select("a").sample(0.5, seed=1)
+    assert "sample 0.5 [python]" in rows.explain()  # by content, as without the pruning
+
+
 # ---- jobs that skip bad rows
 
 CHECKING = {  # steps that name or store column b
@@ -168,6 +173,12 @@ def test_a_bad_value_in_an_unused_column_is_no_error_but_its_row_is_still_skippe
     rows = CHECKING[steps](malformed).select("a")
     assert rows.collect(mr.Inline()) == [{"a": 2}, {"a": 3}]
     assert rows.collect(mr.Local(workers=0, skip_bad=1)) == [{"a": 2}]
+
+
+def test_a_filter_of_shared_rows_does_not_make_one_reader_check_the_columns_of_another(malformed):
+    rows = malformed.sort("k")
+    joined = rows.filter(col("b") > 0).join(rows.filter(col("a") > 0).select("a", k=col("k") - 1), on="k")
+    assert joined.select(n=mr.len()).collect(mr.Local(workers=0, skip_bad=9)) == [{"n": 1}]
 
 
 def test_size_checks_the_values_of_csv_only_to_skip_rows(malformed):
