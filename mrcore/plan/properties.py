@@ -155,7 +155,7 @@ def has_all_columns(node: Node) -> bool:
     if isinstance(node, nodes.GroupBy | nodes.Keyed) or (isinstance(node, nodes.Select) and not node.keeps):
         return True
     if isinstance(node, nodes.Apply) and getattr(node.code, "is_implied", False):  # see mrcore.plan.text_rows
-        return can_be_left(columns_of(node) or ())
+        return can_materialize(columns_of(node) or ())
     return (_leaves_alone(node) or isinstance(node, _OF_ROWS)) and all(map(has_all_columns, node.inputs))
 
 
@@ -203,7 +203,7 @@ def groups_left_rows(node: nodes.GroupBy) -> bool:
     """Whether native code groups rows that functions make: their columns are known, and CSV has their types."""
     used = columns_used(node.by, node.aggregates)
     found = [column for column in node.columns if column.name in used]
-    return bool(node.columns) and len(found) == len(used) and can_be_left(found)
+    return bool(node.columns) and len(found) == len(used) and can_materialize(found)
 
 
 def before_steps(node: Node) -> Node | None:
@@ -217,8 +217,8 @@ def before_steps(node: Node) -> Node | None:
     return node
 
 
-def can_be_left(columns: Iterable[Column]) -> bool:
-    """Whether a stage can leave rows of these columns in column files, which native code of later stages reads."""
+def can_materialize(columns: Iterable[Column]) -> bool:
+    """Whether a stage can write rows of these columns to column files, which native code of later stages reads."""
     return all(column.name and is_native_type(column.type) and not column.unseen for column in columns)
 
 

@@ -29,7 +29,7 @@ from mrcore.formats.discovery.message_ranges import SourceRanges
 from mrcore.formats.discovery.paths import INFER_ALL, messages_of, options_of
 from mrcore.plan.physical.describe import describe
 from mrcore.plan.physical.outputs import Lines
-from mrcore.plan.physical.scans import Earlier, Files, LeftRows, Rows, Stored, Text
+from mrcore.plan.physical.scans import Earlier, Files, MaterializedRows, Rows, Stored, Text
 from mrcore.storage.filesystem.sealed import HEAD_SIZE, read_sealed, seal, write_sealed
 from mrcore.storage.inputs.mapped import shown_name
 from mrcore.storage.outputs.partfile import file_check
@@ -171,7 +171,7 @@ def _texts_of_scan(read: Scan, digests: Sequence[str]) -> list[str]:
         return [repr((read.form, read.columns, read.raw, read.sample)), *_texts_of_messages(read)]
     if isinstance(read, Stored):
         return [repr(file_check(part.path)) for part in read.parts]
-    if isinstance(read, LeftRows):
+    if isinstance(read, MaterializedRows):
         return [digests[read.stage], repr(read.columns)]
     if isinstance(read, Earlier):
         return [digests[read.stage]]

@@ -53,7 +53,7 @@ def test_stages_that_read_rows_of_others(tmp_path, monkeypatch, sides, case):
         found.append((repr(rows.collect(mr.Inline())), texts, (tmp_path / f"{way}.jsonl").read_bytes()))
         plans.append(rows.explain())
         for module in (lower, properties):
-            monkeypatch.setattr(module, "can_be_left", lambda columns: False)
+            monkeypatch.setattr(module, "can_materialize", lambda columns: False)
     assert found[0] == found[1]
     assert "column file" in plans[0]
     assert "column file" not in plans[1]

@@ -30,7 +30,7 @@ from mrcore.formats.arrow.arrow_types import LIST_OF, TEXT, is_text_in_output
 from mrcore.formats.row_form import Column, Columnar, JsonLines, is_native_type, logical_column
 from mrcore.kernels.values.cell_types import is_cell
 from mrcore.plan.physical.outputs import Lines
-from mrcore.plan.physical.scans import LeftRows, Rows, Shuffled
+from mrcore.plan.physical.scans import MaterializedRows, Rows, Shuffled
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -83,7 +83,7 @@ def _cached(derive: Callable[[Part], T]) -> Callable[[Part], T]:
 def scanned(source: Source) -> Scanned:
     """Returns the columns that a source of rows has to read."""
     read = source.read
-    assert isinstance(read, Rows | LeftRows)
+    assert isinstance(read, Rows | MaterializedRows)
     if source.row_batches is not None:
         # pyarrow gives whole rows of Parquet, and whole lines of JSON show the keys that no column has.
         has_partition_columns = any(column.in_path for column in read.columns)
@@ -100,7 +100,7 @@ def scanned(source: Source) -> Scanned:
     return Scanned(read.columns, True)
 
 
-def _columns_with(read: Rows | LeftRows, names: Collection[str]) -> Columns:
+def _columns_with(read: Rows | MaterializedRows, names: Collection[str]) -> Columns:
     """Returns the columns of a scan that hold these values, which may be fields inside objects."""
     if isinstance(read, Rows) and isinstance(read.form, Columnar):  # such files store each field as a column
         return tuple([column for column in (*read.columns, *read.inner) if column.name in names])
@@ -140,7 +140,7 @@ def native_steps(operators: Sequence[Operator], columns: Columns, *, are_written
 @_cached
 def steps_without_fallback(source: Source) -> tuple[RowStep, ...] | None:
     """Returns the native steps of a source, on its :func:`scanned` columns; None if some row may need Python."""
-    if not isinstance(source.read, Rows | LeftRows):
+    if not isinstance(source.read, Rows | MaterializedRows):
         return None
     if any(isinstance(operator, ON_OTHER_KEYS) for operator in source.operators):
         return None
@@ -168,7 +168,7 @@ def _native_map(source: Source, emit: Emit | None) -> RowWriting | RowPairing | 
     if (batches := source.row_batches) is not None:
         columns = batches.columns
         operators = operators[len(source.leading_steps) + 1 :]
-    elif isinstance(source.read, Rows | LeftRows):
+    elif isinstance(source.read, Rows | MaterializedRows):
         columns = scanned(source).columns
     else:
         return None
@@ -182,7 +182,7 @@ def _native_map(source: Source, emit: Emit | None) -> RowWriting | RowPairing | 
 
 def feeding(source: Source) -> RowFeeding | None:
     """Returns the first steps of a source that the kernels run before its rows become objects; None: there are none."""
-    if not isinstance(source.read, Rows | LeftRows) or source.row_batches is not None:
+    if not isinstance(source.read, Rows | MaterializedRows) or source.row_batches is not None:
         return None
     columns = scanned(source).columns
     if isinstance(source.read.form, Columnar) and not all(is_native_type(column.type) for column in columns):

@@ -19,7 +19,7 @@ from mrcore.formats.discovery.inputs import EXPANSION, LOOK_BYTES, RECODED, STRE
 from mrcore.formats.discovery.paths import Operands, messages_of, options_of
 from mrcore.formats.row_form import Columnar, Csv, Parquet, file_format
 from mrcore.plan.physical.scan_conditions import conditions_on
-from mrcore.plan.physical.scans import Documents, LeftRows, RawDocuments, Rows, Text
+from mrcore.plan.physical.scans import Documents, MaterializedRows, RawDocuments, Rows, Text
 from mrcore.storage.inputs import streams
 from mrcore.storage.inputs.mapped import FileState
 
@@ -96,7 +96,7 @@ def is_read_natively(stage: Stage, source: Source) -> bool:
     """Whether map tasks run no Python function for each record of a source."""
     if not stage.kind.may_run_python:
         return True
-    if not isinstance(source.read, Rows | LeftRows):
+    if not isinstance(source.read, Rows | MaterializedRows):
         return False
     from mrcore.plan.physical.fusion import native_map
 

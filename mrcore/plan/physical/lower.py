@@ -43,9 +43,9 @@ from mrcore.plan.ordering import SHUFFLES, Required, required_of_inputs, require
 from mrcore.plan.physical.operator_choice import operator_for, operator_of
 from mrcore.plan.physical.orders import below_clocks, part_orders
 from mrcore.plan.physical.outputs import ElementParts, Elements, Lines, Number, RowSlice, Top
-from mrcore.plan.physical.scans import LeftRows, Objects, OrderedOutput, Output, Rows, RowsInParts, Text
+from mrcore.plan.physical.scans import MaterializedRows, Objects, OrderedOutput, Output, Rows, RowsInParts, Text
 from mrcore.plan.physical.stages import Exchange, Source, Stage, StageGraph
-from mrcore.plan.properties import ROW_FORMATS, can_be_left, columns_of, fields_of, is_native
+from mrcore.plan.properties import ROW_FORMATS, can_materialize, columns_of, fields_of, is_native
 from mrcore.plan.rewrite import prepare
 from mrcore.plan.rewrite.caches import choose_cells
 from mrcore.plan.rewrite.rules import share
@@ -353,14 +353,14 @@ class _Lowering:
         columns = tuple([Column(column.name, column.type) for column in columns])  # without how a file has them
         emit = Lines("rows", columns=columns, limit=limit, partition_by=partition_by)
         self._close(stage, emit, ordered=ordered, kept=kept, cell=cell)
-        return Stage((Source(LeftRows(len(self._stages) - 1, ColumnFiles(), columns)),))
+        return Stage((Source(MaterializedRows(len(self._stages) - 1, ColumnFiles(), columns)),))
 
     def _close_fused(self, stage: Stage, *, ordered: bool, kept: bool = False, cell: Cell | None = None) -> Stage:
         """Closes a stage if it is fused: as rows if column files can hold its groups, else as lines."""
         if not _is_fused(stage):
             return stage
         results = _aggregated_columns(stage)
-        if results and can_be_left(results):
+        if results and can_materialize(results):
             return self._close_as_rows(stage, results, ordered=ordered, kept=kept, cell=cell)
         return self._close(stage, ordered=ordered, kept=kept, cell=cell)
 
@@ -413,7 +413,7 @@ class _Lowering:
         probe_columns, build_columns = node.columns
         of_probe, of_build = required_of_inputs(node, self._required[node.digest])
         side = self._materialize(build, build_columns, ordered=of_build is Required.LOGICAL).sources[0].read
-        assert isinstance(side, LeftRows)
+        assert isinstance(side, MaterializedRows)
         is_full = any(len(source.sides) >= BROADCAST_JOINS_MAX for source in probe.sources)
         if probe.reducer is not None or is_full or not all(map(_never_falls_back, probe.sources)):
             probe = self._materialize(probe, probe_columns, ordered=of_probe is Required.LOGICAL)
@@ -473,20 +473,20 @@ class _Lowering:
             limit = limit if limit <= ONE_TASK_ROWS_MAX and _is_reduced_natively(stage, columns) else None
         emit = RowSlice("rows", columns=columns, limit=limit, start=node.start, stop=node.stop)
         self._close(stage, msgspec.structs.replace(emit, is_reversed=node.is_reversed), ordered=True)
-        return Stage((Source(LeftRows(len(self._stages) - 1, ColumnFiles(), columns)),))
+        return Stage((Source(MaterializedRows(len(self._stages) - 1, ColumnFiles(), columns)),))
 
     def _even_row_parts(self, node: nodes.EvenRowParts, stage: Stage) -> Stage:
         """The rows are left in order, and each task of their scan takes a range of them."""
-        if not node.columns or not can_be_left(node.columns):
+        if not node.columns or not can_materialize(node.columns):
             return self._close(stage, ElementParts(parts=node.parts), ordered=True)
         read = self._materialize(stage, node.columns, ordered=True).sources[0].read
-        assert isinstance(read, LeftRows)
+        assert isinstance(read, MaterializedRows)
         return Stage((Source(RowsInParts(read.stage, read.form, read.columns, parts=node.parts)),))
 
     def _row_index(self, node: nodes.RowIndex, stage: Stage) -> Stage:
         """The rows are left in order, and their scan counts them."""
         read = self._materialize(stage, node.columns, ordered=True).sources[0].read
-        assert isinstance(read, LeftRows)
+        assert isinstance(read, MaterializedRows)
         index = Call("add", (Col(ROW_NUMBER.name), Lit(node.offset))) if node.offset else Col(ROW_NUMBER.name)
         numbered = Select(((node.name, index), *selection_of(node.columns).columns))
         return Stage((Source(msgspec.structs.replace(read, columns=(*read.columns, ROW_NUMBER)), (numbered,)),))
@@ -498,7 +498,7 @@ class _Lowering:
             return self._materialize(stage, node.columns, ordered=ordered, partition_by=node.partition_by)
         cell = node.cell if isinstance(node, nodes.Cache) else None
         ordered = ordered or isinstance(node, nodes.Cache)
-        if node.columns and can_be_left(node.columns):
+        if node.columns and can_materialize(node.columns):
             return self._materialize(stage, node.columns, ordered=ordered, kept=True, cell=cell)
         if isinstance(node, nodes.SortedRows):  # only a stage without a shuffle reads elements in their order
             stage = self._close(stage, ordered=True)
@@ -515,10 +515,12 @@ class _Lowering:
             steps, needed = prune(source.leading_steps, [column.name for column in given])
             columns = tuple([column for column in source.read.columns if column.name in needed])
             return Stage((Source(msgspec.structs.replace(source.read, columns=columns), steps),))
-        are_scanned = [isinstance(source.read, Rows | LeftRows) and not source.operators for source in stage.sources]
+        are_scanned = [
+            isinstance(source.read, Rows | MaterializedRows) and not source.operators for source in stage.sources
+        ]
         if stage.exchange is None and all(are_scanned):
             return stage
-        if can_be_left(given):
+        if can_materialize(given):
             return self._materialize(stage, given, ordered=ordered)
         if _is_fused(stage):  # it writes lines, which another stage converts to rows
             stage = self._close(stage, ordered=ordered)
@@ -538,7 +540,7 @@ class _Lowering:
     def _before_key(self, columns: Columns, stage: Stage) -> Stage:
         """Returns the input of a sort or join. Rows from a shuffle are materialized, so that the kernels key them."""
         is_scan = stage.exchange is None and not isinstance(stage.sources[0].read, Output)
-        if not _is_fused(stage) and not is_scan and columns and can_be_left(columns):
+        if not _is_fused(stage) and not is_scan and columns and can_materialize(columns):
             return self._close_as_rows(stage, columns)
         return self._close_fused(stage, ordered=False)
 
@@ -562,7 +564,7 @@ class _Lowering:
             is_scalar_row = aggregation is not None and not aggregation.grouping.by and node.format in ROW_FORMATS
             if not is_native(node) and not is_scalar_row:
                 stage = self._close_fused(stage, ordered=ordered)
-                is_table = node.single and node.format in COLUMNAR and can_be_left(node.columns)
+                is_table = node.single and node.format in COLUMNAR and can_materialize(node.columns)
                 if stage.exchange is not None and is_table:  # else the driver would merge lines, and convert them
                     stage = self._materialize(stage, node.columns, ordered=ordered)
                 elif stage.exchange is not None and isinstance(node, nodes.Store):  # its parts are only concatenated
@@ -695,7 +697,7 @@ def _aggregated(node: nodes.GroupBy, source: Source) -> Stage:
     from mrcore.stages.aggregate.plan import HashAggregate
 
     read = source.read
-    assert isinstance(read, Rows | LeftRows)
+    assert isinstance(read, Rows | MaterializedRows)
     is_table = isinstance(node.input, nodes.Table) and not source.operators
     known = (fields_of(node.input) or ()) if is_table else read.columns
     steps, needed = prune(*with_buckets(known, source.leading_steps, node))
@@ -715,7 +717,7 @@ def _with_projection(stage: Stage, node: nodes.Select) -> Stage | None:
     from mrcore.engine.scan.pruning import may_fail
     from mrcore.plan.physical.fusion import native_steps
 
-    if not can_be_left(reducer.grouping.results) or any(may_fail(value) for _, value in node.columns):
+    if not can_materialize(reducer.grouping.results) or any(may_fail(value) for _, value in node.columns):
         return None
     projections = (*reducer.projections, Select(node.columns, node.keeps))
     if native_steps(projections, reducer.grouping.results) is None:
@@ -745,7 +747,7 @@ def _shuffle_key_of(node: Node) -> ShuffleKey | None:
 def _only_scans_rows(stage: Stage) -> bool:
     """Whether an open stage does nothing but read the column files of an earlier one."""
     read = stage.sources[0].read
-    return isinstance(read, LeftRows) and stage == Stage((Source(read),))
+    return isinstance(read, MaterializedRows) and stage == Stage((Source(read),))
 
 
 def _plain_scan(stage: Stage, columns: Columns, *, takes_parquet: bool) -> Source | None:
@@ -753,7 +755,7 @@ def _plain_scan(stage: Stage, columns: Columns, *, takes_parquet: bool) -> Sourc
     source = stage.sources[0]
     read = source.read
     is_parquet = isinstance(read, Rows) and isinstance(read.form, Parquet) and read.sample is None
-    if stage != Stage((Source(read, source.operators),)) or not isinstance(read, Rows | LeftRows):
+    if stage != Stage((Source(read, source.operators),)) or not isinstance(read, Rows | MaterializedRows):
         return None
     if isinstance(read, Rows) and not (is_parquet and takes_parquet):
         return None
@@ -792,12 +794,12 @@ def _timed_scan(stage: Stage, wanted: Columns = ()) -> Source | None:
     read = source.read
     if (
         stage != Stage((source,))
-        or not isinstance(read, Rows | LeftRows)
+        or not isinstance(read, Rows | MaterializedRows)
         or len(source.leading_steps) < len(source.operators)
     ):
         return None
     known = (*read.columns, *(read.inner if isinstance(read, Rows) else ()))
-    if not all(map(is_native_step, source.leading_steps)) or not can_be_left(wanted):
+    if not all(map(is_native_step, source.leading_steps)) or not can_materialize(wanted):
         return None
     steps = with_last_named(known, source.leading_steps)
     steps, needed = prune(steps, [column.name for column in wanted or columns_after(known, steps)])
@@ -823,12 +825,12 @@ def _sorted_columns(stage: Stage) -> Columns:
     from mrcore.plan.physical.fusion import reduced_columns
 
     columns = reduced_columns(stage) if isinstance(stage.merge, RowSort) and stage.merge.key.columns else ()
-    return columns if can_be_left(columns) else ()
+    return columns if can_materialize(columns) else ()
 
 
 def _is_reduced_natively(stage: Stage, columns: Columns) -> bool:
     """Whether the kernels could write the rows of a sort, top-N or join to column files."""
-    if stage.merge is None or not columns or not can_be_left(columns):
+    if stage.merge is None or not columns or not can_materialize(columns):
         return False
     from mrcore.plan.physical.fusion import native_reduce
 

@@ -39,7 +39,8 @@ class ElementParts(Elements, frozen=True, kw_only=True):
 
 class Lines(Operator, msgspec.Struct, frozen=True):
     """Lines: with ``tsv`` key TAB value, with ``text`` each element as it is, with ``csv`` rows, with ``jsonl`` JSON.
-    With ``parquet`` and ``arrow``, rows in files of their own; with ``rows``, column files for :class:`LeftRows`.
+    With ``parquet`` and ``arrow``, rows in files of their own; with ``rows``, column files for
+    :class:`MaterializedRows`.
     With ``records``, a fused stage writes its counts or the states of its groups as it has merged them.
 
     Attributes:

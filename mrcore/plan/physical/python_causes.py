@@ -12,7 +12,7 @@ from mrcore.formats.row_form import JsonLines, is_native_type
 from mrcore.kernels.values.cell_types import is_wide_cell
 from mrcore.plan.physical.fusion import native_map, native_reduce, scanned
 from mrcore.plan.physical.outputs import Lines, Runs
-from mrcore.plan.physical.scans import LeftRows, Rows, Shuffled, Text
+from mrcore.plan.physical.scans import MaterializedRows, Rows, Shuffled, Text
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -54,7 +54,7 @@ def fallback_cause(stage: Stage) -> Cause:
     cause = planned_cause(stage)
     if cause is not None and (of_input := next(filter(None, map(_unsupported_input, stage.sources)), None)):
         return of_input
-    scans = [scanned(source) for source in stage.sources if isinstance(source.read, Rows | LeftRows)]
+    scans = [scanned(source) for source in stage.sources if isinstance(source.read, Rows | MaterializedRows)]
     has_wide_numbers = any(is_wide_cell(column.type) for scan in scans for column in scan.columns)
     if has_wide_numbers and (cause is None or not stage.kind.may_run_python):
         return Cause("native code only compares, adds and multiplies wide numbers", "convert them with cast(float)")
@@ -79,7 +79,7 @@ def _function_of(operator: Builtin) -> Any:
 
 def _unsupported_input(source: Source) -> Cause | None:
     """Returns the column or the expression of a source that the kernels cannot take."""
-    if not isinstance(source.read, Rows | LeftRows):
+    if not isinstance(source.read, Rows | MaterializedRows):
         return None
     expressions = [operator.condition for operator in source.operators if isinstance(operator, Where)]
     selects = [operator for operator in source.operators if isinstance(operator, Select)]

@@ -149,7 +149,8 @@ class StoredPart(msgspec.Struct, frozen=True):
 class Stored(Operator, msgspec.Struct, frozen=True):
     """The elements of a cached dataset as an earlier job of the program left them, part after part.
 
-    Rows of known columns are in column files. A stage without tasks hands them on to readers of :class:`LeftRows`.
+    Rows of known columns are in column files. A stage without tasks hands them on to readers of
+    :class:`MaterializedRows`.
     """
 
     parts: tuple[StoredPart, ...]
@@ -183,7 +184,7 @@ class OrderedOutput(Output, frozen=True):
     """The same in their logical order, although the reader shuffles them again."""
 
 
-class LeftRows(Earlier, frozen=True):
+class MaterializedRows(Earlier, frozen=True):
     """The rows that an earlier stage left in column files, part after part; some of their columns."""
 
     form: ColumnFiles
@@ -194,7 +195,7 @@ class LeftRows(Earlier, frozen=True):
         return "with_row_index" if ROW_NUMBER in self.columns else ""
 
 
-class RowsInParts(LeftRows, frozen=True, kw_only=True):
+class RowsInParts(MaterializedRows, frozen=True, kw_only=True):
     """The same, of which each of ``parts`` tasks reads equally many."""
 
     parts: int
@@ -213,4 +214,4 @@ class Shuffled(Earlier, frozen=True):
         return f"stage {self.stage}, already shuffled"
 
 
-Scan = Text | Rows | Objects | Stored | Output | LeftRows | Shuffled
+Scan = Text | Rows | Objects | Stored | Output | MaterializedRows | Shuffled

@@ -26,7 +26,7 @@ from mrcore.engine.operators import Operator
 from mrcore.engine.operators.row_spec import Clock, RowStep
 from mrcore.engine.operators.user_functions import MapRowBatches, UserObject
 from mrcore.plan.physical.outputs import Elements, Lines, Runs, Top
-from mrcore.plan.physical.scans import Earlier, Files, LeftRows, Rows, Shuffled, Text
+from mrcore.plan.physical.scans import Earlier, Files, MaterializedRows, Rows, Shuffled, Text
 from mrcore.stages.kind import StageKind, kind_of
 
 TYPE_CHECKING = False
@@ -48,7 +48,7 @@ class Source(msgspec.Struct, frozen=True, dict=True):
 
     read: Scan
     operators: tuple[Operator, ...] = ()
-    sides: tuple[LeftRows, ...] = ()  # the build inputs of the broadcast hash joins among the operators
+    sides: tuple[MaterializedRows, ...] = ()  # the build inputs of the broadcast hash joins among the operators
     files_of: int | None = None  # the stage that leaves the files of the scan; None: they are input
 
     @property
@@ -209,7 +209,7 @@ class Stage(msgspec.Struct, frozen=True, dict=True):
     def has_row_files(self) -> bool:
         """Whether it reads or writes rows, and not only text, pairs and other objects of Python."""
         for read in [source.read for source in self.sources]:
-            if isinstance(read, Rows | LeftRows) or (isinstance(read, Text) and read.form is not None):
+            if isinstance(read, Rows | MaterializedRows) or (isinstance(read, Text) and read.form is not None):
                 return True
         return self.lines is not None and self.lines.format not in ("tsv", "text")
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from mrcore.engine.expr.expressions import SET, Call, Col, Lit
 from mrcore.engine.operators.row_spec import Select, Where
-from mrcore.plan.physical.scans import LeftRows, Rows
+from mrcore.plan.physical.scans import MaterializedRows, Rows
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -26,7 +26,7 @@ def bytes_of_steps(stage: Stage) -> int:
         named, conditions = _expressions(stage, source)
         computed: list[Expression] = [expression for _, expression in named if not isinstance(expression, Col)]
         columns = min(len(computed), len(dict(named)))
-        if isinstance(source.read, Rows | LeftRows) and len(source.read.columns) > COLUMNS_FREE:
+        if isinstance(source.read, Rows | MaterializedRows) and len(source.read.columns) > COLUMNS_FREE:
             from mrcore.plan.physical.fusion import scanned
 
             columns += max(0, len(scanned(source).columns) - COLUMNS_FREE)

@@ -26,7 +26,7 @@ from mrcore.plan.nodes import (
     walk,
 )
 from mrcore.plan.ordering import nodes_with_hidden_order
-from mrcore.plan.properties import can_be_left, columns_of, has_all_columns
+from mrcore.plan.properties import can_materialize, columns_of, has_all_columns
 from mrcore.plan.rewrite.ordered_joins import can_broadcast_cross
 
 TYPE_CHECKING = False
@@ -108,7 +108,7 @@ def _can_broadcast(node: Join, most: int) -> bool:
     if size is None or size > most or not has_all_columns(node.left):
         return False
     for columns, names in zip(node.columns, (node.left_on, node.right_on), strict=True):
-        if not can_be_left(columns) or not {column.name for column in columns}.issuperset(names):
+        if not can_materialize(columns) or not {column.name for column in columns}.issuperset(names):
             return False
     return True
 

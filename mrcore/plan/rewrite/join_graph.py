@@ -11,7 +11,7 @@ from mrcore.base.tuples import NamedTuple
 from mrcore.engine.expr.expressions import Col, columns_in
 from mrcore.plan import nodes
 from mrcore.plan.joins import renamed
-from mrcore.plan.properties import can_be_left, columns_of
+from mrcore.plan.properties import can_materialize, columns_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -112,7 +112,7 @@ def _is_movable(join: nodes.Join) -> bool:
     keys = zip(join.left_on, join.right_on, strict=True)
     # Equal floats may differ in the sign of a zero, so it shows which side a key comes from.
     has_plain_keys = all(left.get(own) == right.get(other) not in (None, "float") for own, other in keys)
-    return has_plain_keys and all(map(can_be_left, join.columns))
+    return has_plain_keys and all(map(can_materialize, join.columns))
 
 
 def _only_copies(node: Node) -> bool:

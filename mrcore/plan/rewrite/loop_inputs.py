@@ -26,7 +26,7 @@ from mrcore.plan.nodes import (
     walk,
 )
 from mrcore.plan.ordering import nodes_with_hidden_order
-from mrcore.plan.properties import can_be_left, is_native
+from mrcore.plan.properties import can_materialize, is_native
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -113,7 +113,7 @@ def _candidate(join: Join, side: int, names: list[str]) -> Iterator[_Candidate]:
     assert join.columns is not None
     columns = join.columns[side]
     by = tuple([one.name for one in columns if one.name in names and one.type != "float"])  # 0.0 and -0.0 are one key
-    if by and join.whole[side] and can_be_left(columns) and _input_bytes(join.inputs[side]) >= INPUT_BYTES_MIN:
+    if by and join.whole[side] and can_materialize(columns) and _input_bytes(join.inputs[side]) >= INPUT_BYTES_MIN:
         yield _Candidate(join, side, by)
 
 

@@ -15,7 +15,7 @@ from mrcore.engine.expr.expressions import Call, Col, Lit
 from mrcore.plan import nodes
 from mrcore.plan.nodes import Join, Node
 from mrcore.plan.ordering import has_unique_right_keys
-from mrcore.plan.properties import can_be_left, columns_of, has_all_columns, schema_of
+from mrcore.plan.properties import can_materialize, columns_of, has_all_columns, schema_of
 from mrcore.plan.rewrite.row_columns import state_columns
 from mrcore.plan.schemas import unused_name
 
@@ -54,7 +54,7 @@ def expand_ordered_joins(plan: Node, *, may_broadcast: bool = True) -> Node:
 
 def can_broadcast_cross(join: Join) -> bool:
     """Whether the kernels can pair the rows of both inputs."""
-    return all(has_all_columns(side) and can_be_left(columns_of(side) or ()) for side in join.inputs)
+    return all(has_all_columns(side) and can_materialize(columns_of(side) or ()) for side in join.inputs)
 
 
 def _on_constant_key(join: Join) -> Node:

@@ -18,7 +18,7 @@ from mrcore.engine.analytic.steps import Over
 from mrcore.engine.functions.builtins import Builtin
 from mrcore.formats.row_form import Column
 from mrcore.plan import nodes
-from mrcore.plan.properties import can_be_left
+from mrcore.plan.properties import can_materialize
 from mrcore.plan.schemas import unused_name
 
 TYPE_CHECKING = False
@@ -93,7 +93,7 @@ def with_native_columns(node: nodes.Over) -> Node:
     """Returns the same rows, of which the kernels get bytes in place of the values that only Python has."""
     names = [[column.name for column in columns] for columns in node.columns]
     objects = [
-        {column.name: column.type for column in columns if not can_be_left([Column(column.name, column.type)])}
+        {column.name: column.type for column in columns if not can_materialize([Column(column.name, column.type)])}
         for columns in node.columns
     ]
     if not any(objects):

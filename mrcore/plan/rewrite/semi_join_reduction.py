@@ -21,7 +21,7 @@ from mrcore.formats.row_form import Columnar
 from mrcore.plan import nodes
 from mrcore.plan.joins import SPARED
 from mrcore.plan.ordering import shows_arrival_order
-from mrcore.plan.properties import can_be_left, columns_of, has_all_columns
+from mrcore.plan.properties import can_materialize, columns_of, has_all_columns
 from mrcore.plan.rewrite.join_context import expressions_of
 from mrcore.plan.schemas import unused_name
 
@@ -110,7 +110,7 @@ def _has_plain_input(groups: nodes.GroupBy, context: JoinContext) -> bool:
     """
     needed = set(columns_used(groups.by, groups.aggregates))
     columns = [column for column in columns_of(groups.input) or () if column.name in needed]
-    if len(columns) < len(needed) or not can_be_left(columns):
+    if len(columns) < len(needed) or not can_materialize(columns):
         return False
     rows = groups.input
     has_unused = False
@@ -153,7 +153,7 @@ def _most_selective_key(
     other_rows = estimator.rows(other)
     if grouped_rows is None or other_rows is None or grouped_rows < ROWS_MIN or other_rows > SHARE_MAX * grouped_rows:
         return None
-    if not has_all_columns(other) or not can_be_left(columns_of(other) or ()):
+    if not has_all_columns(other) or not can_materialize(columns_of(other) or ()):
         return None
     own_types = _types_of(grouped)
     other_types = _types_of(other)

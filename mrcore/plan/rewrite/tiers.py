@@ -47,7 +47,7 @@ from mrcore.plan.nodes import (
     rebuild,
     walk,
 )
-from mrcore.plan.properties import before_steps, can_be_left, columns_of, has_all_columns, is_native
+from mrcore.plan.properties import before_steps, can_materialize, columns_of, has_all_columns, is_native
 
 _OF_BOTH_TIERS = Tokens | Group | GroupBy | Distinct | Sort | SortLines | Size | InSessions | LateForSessions
 _MAKES_ROWS = Where | Select | Explode | Join | Order | Best | Union
@@ -92,7 +92,7 @@ def choose_tiers(plan: Node, *, native: bool = True) -> Node:
             from mrcore.plan.rewrite import keyed_inputs
 
             return keyed_inputs.with_native_columns(node)
-        if isinstance(node, RowIndex | Slice) and not (node.columns and can_be_left(node.columns)):
+        if isinstance(node, RowIndex | Slice) and not (node.columns and can_materialize(node.columns)):
             from mrcore.plan.row_index import through_pickles
 
             return through_pickles(node)
@@ -124,7 +124,7 @@ def _materialize_shared(plan: Node) -> Node:
         is_left = (node.digest in shared or node.digest in limits) and has_all_columns(node) and not _is_filtered(node)
         if isinstance(new, Limit | RowIndex) and not has_all_columns(node):
             new = _with_other_keys(new, node.inputs[0])
-        elif is_left and not isinstance(new, RowIndex) and (columns := columns_of(node)) and can_be_left(columns):
+        elif is_left and not isinstance(new, RowIndex) and (columns := columns_of(node)) and can_materialize(columns):
             new = Limit(new.input, new.limit, columns) if isinstance(new, Limit) else Materialized(new, columns)
         rebuilt[node.digest] = new
     return rebuilt[plan.digest]
@@ -134,7 +134,7 @@ def _with_other_keys(node: Limit | RowIndex, rows: Node) -> Node:
     """Returns a step on rows of JSON lines that carries their keys outside the schema in one more column."""
     columns = columns_of(rows)
     is_scanned = isinstance(before_steps(rows), Table) if isinstance(node, Limit) else not _is_filtered(rows)
-    if not (columns and is_scanned and can_be_left(columns)):
+    if not (columns and is_scanned and can_materialize(columns)):
         return node
     from mrcore.engine.operators.row_conversions import PackOtherKeys, RestoreOtherKeys
 

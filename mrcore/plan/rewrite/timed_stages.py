@@ -11,7 +11,14 @@ from mrcore.engine.column_names import TIMES
 from mrcore.engine.operators import row_spec
 from mrcore.plan import nodes
 from mrcore.plan.clocks import is_window, known_only
-from mrcore.plan.properties import before_steps, can_be_left, columns_of, groups_left_rows, has_all_columns, schema_of
+from mrcore.plan.properties import (
+    before_steps,
+    can_materialize,
+    columns_of,
+    groups_left_rows,
+    has_all_columns,
+    schema_of,
+)
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -69,5 +76,5 @@ def _shows_order(groups: nodes.GroupBy) -> bool:
 
 def _materialized(rows: Node) -> Node:
     columns = columns_of(rows)
-    is_left = columns is not None and has_all_columns(rows) and can_be_left(columns)
+    is_left = columns is not None and has_all_columns(rows) and can_materialize(columns)
     return nodes.Materialized(rows, columns) if is_left and columns is not None else rows

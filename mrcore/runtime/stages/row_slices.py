@@ -18,7 +18,7 @@ from mrcore.errors import InputError, StoreUnavailableError
 from mrcore.executors.base import Step
 from mrcore.formats.row_form import ColumnFiles, Parquet
 from mrcore.plan.physical.partitions import has_visible_parts
-from mrcore.plan.physical.scans import LeftRows, Rows
+from mrcore.plan.physical.scans import MaterializedRows, Rows
 from mrcore.runtime.stages.left_parts import LeftPart, left_part, span_of
 from mrcore.storage.intermediate.column_slices import rows_within
 
@@ -95,7 +95,7 @@ def skip_to_slice(steps: StageSteps, index: int, specs: Sequence[TaskSpec], want
     keeps_splits = has_visible_parts(steps.graph, index)
     splits = [spec.spans for spec in specs] if keeps_splits else [_whole_files(specs)]
     spans = [span for split in splits for span in split]
-    if isinstance(read, LeftRows):
+    if isinstance(read, MaterializedRows):
         counts = {span_of(part).path: part.rows for part in steps.left.read_by(index, read.stage)}
         rows_of_spans: list[range] | None = [range(counts[span.path]) for span in spans]
     elif isinstance(read, Rows) and isinstance(read.form, Parquet) and read.sample is None:

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from mrcore.engine.spec import NO_DOCUMENT, Elements, ElementSource, RowSource, Span, TextSource
 from mrcore.formats.row_form import Columnar, JsonLines
 from mrcore.plan.physical.scan_conditions import conditions_on
-from mrcore.plan.physical.scans import LeftRows, Output, Rows, RowsInParts, Stored, Text
+from mrcore.plan.physical.scans import MaterializedRows, Output, Rows, RowsInParts, Stored, Text
 from mrcore.runtime.stages.left_parts import span_of
 
 TYPE_CHECKING = False
@@ -35,7 +35,7 @@ def task_sources(
     read = source.read
     if isinstance(read, Text):
         return text_sources(steps.sizing.splits[index, number].tasks, read, steps.grant.skips)
-    if isinstance(read, Rows | LeftRows):
+    if isinstance(read, Rows | MaterializedRows):
         return row_sources(steps, index, number)
     if isinstance(read, Output):
         parts = [(os.path.basename(part.path), part) for part in steps.left.read_by(index, read.stage)]
@@ -60,7 +60,7 @@ def row_sources(steps: StageSteps, index: int, number: int) -> list[RowSource]:
     stage = steps.graph.stages[index]
     source = stage.sources[number]
     read = source.read
-    assert isinstance(read, Rows | LeftRows)
+    assert isinstance(read, Rows | MaterializedRows)
     # The reader runs the steps of an aggregation, and those before a function of batches. A plan has all others.
     has_plan = not stage.kind.steps_run_in_scan
     has_steps = not has_plan or source.row_batches is not None
@@ -93,7 +93,7 @@ def _writes_no_rows(steps: StageSteps, index: int) -> bool:
     if stage.exchange is not None or stage.lines is None:
         return False
     return all(
-        isinstance(read, LeftRows) and not any(part.rows for part in steps.left.read_by(index, read.stage))
+        isinstance(read, MaterializedRows) and not any(part.rows for part in steps.left.read_by(index, read.stage))
         for read in [source.read for source in stage.sources]
     )
 

@@ -22,7 +22,7 @@ from mrcore.engine.spec import (
 from mrcore.executors.base import Merge, Step
 from mrcore.plan.physical.outputs import Lines
 from mrcore.plan.physical.partitions import decides_parts, shuffle_of
-from mrcore.plan.physical.scans import LeftRows, Rows, Shuffled
+from mrcore.plan.physical.scans import MaterializedRows, Rows, Shuffled
 from mrcore.runtime.stages.reduce_ranges import KeyGroups, Reduced, run_reduce_step, with_samples
 from mrcore.runtime.stages.runner import StageTasks
 from mrcore.runtime.stages.scan_sources import row_sources
@@ -69,8 +69,8 @@ class AggregateTasks(StageTasks):
     def _joined(self) -> Pipeline | None:
         """The pipeline that map tasks run before they group, if a broadcast join has deferred its work to them."""
         read = self._source.read
-        rows = self.steps.left.deferred(read.stage) if isinstance(read, LeftRows | Shuffled) else None
-        if rows is None or not isinstance(read, LeftRows):
+        rows = self.steps.left.deferred(read.stage) if isinstance(read, MaterializedRows | Shuffled) else None
+        if rows is None or not isinstance(read, MaterializedRows):
             return rows
         return rows.then((selection_of(read.columns), *self._source.leading_steps), self._tables)
 
@@ -185,7 +185,7 @@ class AggregateTasks(StageTasks):
 
         rows = self._joined
         read = self._source.read
-        if rows is None and isinstance(read, LeftRows):
+        if rows is None and isinstance(read, MaterializedRows):
             rows = stored_rows(self.steps.left.read_by(self.index, read.stage), read.columns, read.stage)
             rows = rows.then(self._source.leading_steps, self._tables)
         parts = rows and run_in_place(self.steps, self.index, rows, self._reduce_spec(0, RunSource()))

@@ -11,7 +11,7 @@ import msgspec
 from mrcore.engine.operators.row_spec import Pieces
 from mrcore.engine.spec import GroupRows
 from mrcore.plan.physical.outputs import Lines
-from mrcore.plan.physical.scans import LeftRows, Shuffled
+from mrcore.plan.physical.scans import MaterializedRows, Shuffled
 from mrcore.plan.physical.stages import Source
 from mrcore.stages.aggregate.plan import grouping_of
 from mrcore.stages.aggregate.top_groups import limit_groups
@@ -27,7 +27,7 @@ def group_where_made(graph: StageGraph) -> StageGraph:
     for index, stage in enumerate(stages):
         read = stage.sources[0].read
         grouping = grouping_of(stage)
-        if grouping is None or not isinstance(read, LeftRows) or stage.sources[0].sides:
+        if grouping is None or not isinstance(read, MaterializedRows) or stage.sources[0].sides:
             continue
         if any(isinstance(step, Pieces) for step in stage.sources[0].operators):  # its reduce tasks need that step
             continue

@@ -12,7 +12,7 @@ from mrcore.engine.column_names import PIECE_KEY
 from mrcore.engine.operators.row_spec import Grouping, Pieces, Sessions, columns_after
 from mrcore.engine.spec import GroupRows
 from mrcore.plan.physical.outputs import Lines
-from mrcore.plan.physical.scans import LeftRows, Rows, Shuffled
+from mrcore.plan.physical.scans import MaterializedRows, Rows, Shuffled
 from mrcore.plan.physical.stages import Exchange, Source, Stage
 from mrcore.stages.aggregate.plan import HashAggregate, grouping_of
 
@@ -48,7 +48,7 @@ def _session_stage(stage: Stage) -> Stage:
     (source,) = stage.sources
     *before, sessions = source.leading_steps
     grouping = grouping_of(stage)
-    assert isinstance(source.read, Rows | LeftRows) and isinstance(sessions, Sessions) and grouping is not None
+    assert isinstance(source.read, Rows | MaterializedRows) and isinstance(sessions, Sessions) and grouping is not None
     steps = (*before, Pieces(sessions.gap, sessions.grace, sessions.close_delay))
     pieces = Grouping(columns_after(source.read.columns, steps), (*sessions.by, *PIECE_KEY), grouping.aggregates)
     emit = Lines("rows", grouped=GroupRows(grouping))

@@ -12,7 +12,7 @@ from mrcore.engine.spec import FirstRows
 from mrcore.formats.row_form import PLAIN_TYPES, ROW_NUMBER
 from mrcore.plan.physical.outputs import Lines
 from mrcore.plan.physical.partitions import decides_parts
-from mrcore.plan.physical.scans import LeftRows
+from mrcore.plan.physical.scans import MaterializedRows
 from mrcore.stages.aggregate.plan import HashAggregate
 
 TYPE_CHECKING = False
@@ -42,7 +42,13 @@ def limit_groups(graph: StageGraph) -> StageGraph:
 def _first_rows(source: Source, aggregation: HashAggregate) -> FirstRows | None:
     """Returns which groups a source sorts and takes; None if it is no native top-N."""
     key = source.key
-    if key is None or key.role != "sorted" or not key.limit or not key.by or not isinstance(source.read, LeftRows):
+    if (
+        key is None
+        or key.role != "sorted"
+        or not key.limit
+        or not key.by
+        or not isinstance(source.read, MaterializedRows)
+    ):
         return None
     if ROW_NUMBER in source.read.columns:  # dropped groups would change the numbers of the others
         return None

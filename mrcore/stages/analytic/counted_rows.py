@@ -10,7 +10,7 @@ from mrcore.errors import InputError, StoreUnavailableError
 from mrcore.executors.base import Step
 from mrcore.formats.row_form import ColumnFiles, Parquet
 from mrcore.kernels.values.cell_types import is_cell
-from mrcore.plan.physical.scans import LeftRows, Rows
+from mrcore.plan.physical.scans import MaterializedRows, Rows
 from mrcore.runtime.stages.left_parts import left_part, span_of
 from mrcore.runtime.stages.left_splits import even_ranges
 from mrcore.runtime.stages.scan_sources import row_sources
@@ -64,7 +64,7 @@ NO_ROWS = CountedRows((), ColumnFiles(), (), 0)
 def count_rows(steps: StageSteps, index: int, number: int) -> CountedRows:
     """Returns the rows of a source without operators. If footers cannot tell their number, a step copies them."""
     read = steps.graph.stages[index].sources[number].read
-    if isinstance(read, LeftRows):
+    if isinstance(read, MaterializedRows):
         return _in_column_files(steps.left.read_by(index, read.stage), read.columns)
     assert isinstance(read, Rows)
     splits = steps.sizing.splits[index, number]

@@ -10,7 +10,7 @@ from mrcore.base import config
 from mrcore.engine.spec import KeyedTask, PartWrite, RowSource, ShuffleWrite, TaskSpec, WriteRows
 from mrcore.executors.base import Step
 from mrcore.formats.row_form import ColumnFiles
-from mrcore.plan.physical.scans import LeftRows
+from mrcore.plan.physical.scans import MaterializedRows
 from mrcore.runtime.stages.runner import StageTasks
 from mrcore.runtime.stages.scan_sources import row_sources
 from mrcore.stages.keyed.plan import KeyedByTime
@@ -94,7 +94,7 @@ class KeyedTasks(StageTasks):
         """Returns the number of partitions. It depends on the input alone, because it decides the order of results."""
         input_bytes = 0
         for number, source in enumerate(self.sources):
-            if isinstance(source.read, LeftRows):
+            if isinstance(source.read, MaterializedRows):
                 parts = self.steps.left.read_by(self.index, source.read.stage)
                 input_bytes += ROW_BYTES * sum([part.rows for part in parts])
             else:

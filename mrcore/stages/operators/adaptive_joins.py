@@ -16,8 +16,8 @@ from mrcore.plan.joins import SPARED
 from mrcore.plan.physical.fusion import native_reduce, pairing_of, scanned
 from mrcore.plan.physical.outputs import Lines, Runs
 from mrcore.plan.physical.partitions import has_visible_parts
-from mrcore.plan.physical.scans import LeftRows, Rows, Shuffled
-from mrcore.plan.properties import can_be_left
+from mrcore.plan.physical.scans import MaterializedRows, Rows, Shuffled
+from mrcore.plan.properties import can_materialize
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -67,7 +67,7 @@ class AdaptiveJoin(NamedTuple):
         """Whether the keys of an input may filter the other one."""
         names = {name for _, name in self._key_pairs(number)}
         keys = [column for column in self.inputs[number].columns if column.name in names]
-        return can_be_left(keys) and JOIN_INPUTS[1 - number] in SPARED[self.join.how]
+        return can_materialize(keys) and JOIN_INPUTS[1 - number] in SPARED[self.join.how]
 
     def runtime_filter(self, number: int) -> Lookup:
         """Returns the step that filters the other input by the keys of one. Its side is 0."""
@@ -125,13 +125,13 @@ def join_input(stage: Stage, source: Source) -> JoinInput | None:
     if isinstance(source.read, Shuffled) and source.read.source is not None:
         source = source.read.source
     read = source.read
-    if not isinstance(read, Rows | LeftRows) or source.row_batches is not None:
+    if not isinstance(read, Rows | MaterializedRows) or source.row_batches is not None:
         return None
     if (pairing := pairing_of(stage, source)) is None or (isinstance(read, Rows) and read.sample is not None):
         return None
     shuffled = columns_after(pairing.columns, pairing.steps)
     columns = tuple([Column(column.name, column.type, unseen=column.unseen) for column in shuffled])
-    is_native = can_be_left(shuffled)
+    is_native = can_materialize(shuffled)
     if isinstance(read.form, JsonLines) and not read.form.is_closed and scanned(source).is_whole:
         is_native = False  # a row may have keys that no column has
     return JoinInput(pairing.steps, columns, is_native and CARRIED_KEYS not in read.columns)

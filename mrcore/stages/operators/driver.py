@@ -13,7 +13,7 @@ from mrcore.executors.base import Merge, Step
 from mrcore.formats.row_form import ColumnFiles
 from mrcore.plan.physical.outputs import Lines, RowSlice, Runs
 from mrcore.plan.physical.partitions import shuffle_of
-from mrcore.plan.physical.scans import LeftRows, Objects, Shuffled, Stored
+from mrcore.plan.physical.scans import MaterializedRows, Objects, Shuffled, Stored
 from mrcore.plan.physical.stages import Source
 from mrcore.runtime.stages.key_types import guess_key_type, key_type_of
 from mrcore.runtime.stages.left_parts import LeftPart, left_part
@@ -86,7 +86,7 @@ class OperatorTasks(StageTasks):
         """Replaces an input of a join by a scan of the column files to which its rows have been written."""
         key = self.sources[number].key
         assert key is not None
-        self.sources[number] = Source(LeftRows(self.index, ColumnFiles(), rows.columns), (key,))
+        self.sources[number] = Source(MaterializedRows(self.index, ColumnFiles(), rows.columns), (key,))
         self._changed_reads[number] = rows.sources(self.steps.sizing.slots)
         self._rewritten.add(number)
 
@@ -275,7 +275,7 @@ class OperatorTasks(StageTasks):
             return 0
         if isinstance(self.stage.emit, RowSlice) and self.stage.exchange is None:
             return self._run_slice_alone(self.stage.emit)
-        joined = self.steps.left.deferred(read.stage) if isinstance(read, LeftRows) else None
+        joined = self.steps.left.deferred(read.stage) if isinstance(read, MaterializedRows) else None
         if joined is not None and self.stage.merge is not None and self.stage.join is None:
             from mrcore.stages.operators.presorted_joins import write_presorted
 

@@ -31,7 +31,7 @@ from mrcore.engine.spec import PartWrite, RowSource, TaskSpec, WriteRows
 from mrcore.executors.base import Step
 from mrcore.plan.physical.fusion import scanned
 from mrcore.plan.physical.outputs import Runs
-from mrcore.plan.physical.scans import LeftRows, Rows, Shuffled
+from mrcore.plan.physical.scans import MaterializedRows, Rows, Shuffled
 from mrcore.plan.table_statistics import statistics_of_files
 from mrcore.runtime.stages.left_parts import left_part
 from mrcore.runtime.stages.pipelines import VALUE_BYTES, Pipeline, stored_rows
@@ -170,7 +170,9 @@ class JoinStrategy:
             if isinstance(read, Shuffled):
                 if not left.has(read.stage):
                     self._tasks.run_shared_shuffle(read.stage, rows)
-            elif (rows.is_plain and rows.origin is None) or (isinstance(read, LeftRows) and not left.has(read.stage)):
+            elif (rows.is_plain and rows.origin is None) or (
+                isinstance(read, MaterializedRows) and not left.has(read.stage)
+            ):
                 self._tasks.read_written(number, self._materialize(rows))
         if filters is not None and join.filters is not None:
             self._tasks.add_filter(1 - join.filters, *filters)
@@ -211,7 +213,7 @@ class JoinStrategy:
             scan = replace(reads[0], spans=(), sides=()) if reads else RowSource((), read.form, scanned(source).columns)
             rows = Pipeline(scan, tuple([task_source.spans for task_source in reads]), count)
         else:
-            assert isinstance(read, LeftRows)
+            assert isinstance(read, MaterializedRows)
             columns = scanned(source).columns
             deferred = left.deferred(read.stage)
             if deferred is not None:

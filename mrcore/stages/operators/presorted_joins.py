@@ -18,7 +18,7 @@ from mrcore.formats.row_form import ROW_NUMBER
 from mrcore.plan.physical.fusion import native_map, native_reduce, scanned
 from mrcore.plan.physical.outputs import Lines
 from mrcore.plan.physical.partitions import has_visible_parts
-from mrcore.plan.physical.scans import LeftRows
+from mrcore.plan.physical.scans import MaterializedRows
 from mrcore.runtime.stages.left_parts import left_part
 
 TYPE_CHECKING = False
@@ -62,7 +62,7 @@ def _pipeline_without_sort(graph: StageGraph, index: int, joined: Pipeline) -> P
         return None
     (source,) = stage.sources
     is_plain_output = type(stage.emit) is Lines and stage.left_columns is not None and stage.limit is None
-    if not is_plain_output or not stage.ordered or not isinstance(source.read, LeftRows) or source.sides:
+    if not is_plain_output or not stage.ordered or not isinstance(source.read, MaterializedRows) or source.sides:
         return None
     before = native_map(stage, source)
     after = native_reduce(stage)

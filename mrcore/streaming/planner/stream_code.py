@@ -15,7 +15,7 @@ from mrcore.formats.row_form import Csv, JsonLines
 from mrcore.plan import nodes
 from mrcore.plan.clocks import leave_out_repeats
 from mrcore.plan.nodes import Node, Write, rebuild, walk
-from mrcore.plan.properties import can_be_left, columns_of, has_all_columns
+from mrcore.plan.properties import can_materialize, columns_of, has_all_columns
 from mrcore.plan.rewrite.json_columns import key_json_values
 from mrcore.plan.rewrite.row_columns import state_columns
 from mrcore.streaming.operators.functions import ResultFunctions, SourceFunctions
@@ -207,7 +207,7 @@ def _needs_objects(end: Write, steps: list[Node], leaf: Node) -> bool:
     if isinstance(leaf.form, Csv):  # whose steps may have made lists
         return any(column.type == "json" for column in end.columns) or not all(map(native_step, steps))
     return _has_known_keys(steps[-1] if steps else leaf) and not (
-        can_be_left(end.columns) and all(map(native_step, steps))
+        can_materialize(end.columns) and all(map(native_step, steps))
     )
 
 
@@ -237,7 +237,7 @@ def _with_columns(end: Write, rows: Node, base: Node) -> Write:
     columns = end.columns or columns_of(end.input) or ()
     if any(not column.name for column in columns):
         raise UsageError("the stream has a column without a name: name it, as with rename({'': 'id'}), or drop('')")
-    if not base.inputs and not (can_be_left(columns) and _has_known_keys(rows)):
+    if not base.inputs and not (can_materialize(columns) and _has_known_keys(rows)):
         raise unknown_columns(() if _has_known_keys(rows) else columns)
     is_changed = any(isinstance(step, nodes.Apply) for step in steps_above(rows)[0])
     return end if is_changed else replace(end, columns=columns)
@@ -251,7 +251,7 @@ def _rows_for_sink(
     is_grouped = isinstance(base, nodes.GroupBy | nodes.Changes)
     written = [column for column in output.columns if column not in (flow.panes or ())]
     carried = [*written, *(columns_of(base) or ())] if is_grouped else written
-    has_objects = not can_be_left(carried) and not (
+    has_objects = not can_materialize(carried) and not (
         is_grouped and not steps
     )  # the lists of aggregates are text already
     in_python |= not written  # the branches of a union have different columns
