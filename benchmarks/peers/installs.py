@@ -32,7 +32,7 @@ def time_installation(tree: Path) -> tuple[float, float]:
     environment = {name: value for name, value in os.environ.items() if not name.startswith(("MRCORE_", "PYTHON"))}
     with tempfile.TemporaryDirectory() as work:
         source = shutil.copytree(tree, f"{work}/source", ignore=NOT_SOURCE)
-        subprocess.run([sys.executable, "-m", "venv", f"{work}/venv"], env=environment, check=True)
+        subprocess.run([sys.executable, "-P", "-m", "venv", f"{work}/venv"], env=environment, check=True)
         cpu_before_s = children_cpu_s()
         start_s = time.monotonic()
         install = [f"{work}/venv/bin/pip", "install", "--quiet", "--disable-pip-version-check", "."]

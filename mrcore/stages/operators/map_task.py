@@ -374,7 +374,7 @@ def _scan(task: MapTask, program: Program, sink: Sink) -> tuple[int, int]:
     source = task.spec.source
     ctx = task.ctx
     if isinstance(source, TextSource):
-        return _run_text(task, source, sink)
+        return _run_text(task, program, source, sink)
     chain = Chain(program.steps, sink, ctx)
     if not isinstance(source, RowSource):
         return _run_elements(task, chain)
@@ -514,12 +514,12 @@ def _finish_batches(task: MapTask, feed: ElementFeed | RowBatches | RowFeed) -> 
             cast("RowBatches", feed).finish()
 
 
-def _run_text(task: MapTask, source: TextSource, output: Sink) -> tuple[int, int]:
-    """Runs the text of a task through a chain; returns the bytes and the records that it read."""
+def _run_text(task: MapTask, program: Program, source: TextSource, output: Sink) -> tuple[int, int]:
+    """Runs the text of a task through the steps of a program; returns the bytes and the records that it read."""
     from mrcore.engine.python.text_records import RecordSink, SteppedKeyFeed, record_feed, record_steps
     from mrcore.engine.text.keys import is_plain
 
-    chain = Chain(record_steps(task.program, task.ctx), output, task.ctx)
+    chain = Chain(record_steps(program, task.ctx), output, task.ctx)
     feed = record_feed(task.program, source.keys, chain, task.page.cell)
     sink = RecordSink(feed, task.spec.memory, not is_plain(source.keys))
     keys = SteppedKeyFeed(source.keys, sink, task.progress, is_whole=task.plan.has_batches)
