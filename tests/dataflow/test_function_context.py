@@ -161,10 +161,10 @@ def test_a_context_that_is_kept_for_a_later_task_refuses_to_count():
 def test_a_function_that_asks_for_its_task_gets_fixed_splits(lines):
     from mrcore.plan.nodes import Collect
     from mrcore.plan.physical.lower import graph_of
-    from mrcore.stages.operators.task_bounds import has_visible_splits
 
     def is_fixed(function):
-        return has_visible_splits(graph_of(Collect(lines.map(function).plan)), 0)
+        graph = graph_of(Collect(lines.map(function).plan))
+        return graph.stages[0].kind.has_visible_splits(graph, 0)
 
     assert is_fixed(lambda line: mr.context().task)
     assert not is_fixed(lambda line: mr.context().input.file)
