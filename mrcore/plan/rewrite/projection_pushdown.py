@@ -51,6 +51,7 @@ class ProjectionPushdown:
         has_two_sorts = sum(isinstance(node, nodes.Order) for node in self._below_samples) > 1
         self._unpruned = self._below_samples if has_two_sorts else set()
         self._wanted_whole = _nodes_wanted_whole(self._nodes)
+        self._without_effects = _nodes_without_effects(self._nodes)
         self._shows_stages = any(map(_shows_stages, self._nodes))
 
     def run(self) -> Node:
@@ -136,6 +137,9 @@ class ProjectionPushdown:
             return node.digest in self._hidden_orders
         if not isinstance(node, nodes.Over | nodes.RowIndex) or self._shows_stages or node in self._below_samples:
             return False
+        is_asof_join = isinstance(node, nodes.Over) and getattr(node.step, "asof", None) is not None
+        if is_asof_join and node.inputs[1] not in self._without_effects:  # that side would go with the join
+            return False
         kept = node.step.kept if isinstance(node, nodes.Over) else column_names(node.input)
         # Behind a shuffle it also brings the rows into their logical order, which the ties of a later sort show.
         keeps_order = node.digest in self._hidden_orders or ordering.arrives_in_order(node.inputs[0])
@@ -208,6 +212,16 @@ class ProjectionPushdown:
             return rows
         projected = selected(rows, columns)
         return nodes.SelectWithFields(rows, projected.columns) if fields else projected
+
+
+def _nodes_without_effects(plan_nodes: Sequence[Node]) -> set[Node]:
+    """Returns the nodes that only give rows, with no function of the user's, cache or checkpoint at or below them."""
+    without_effects: set[Node] = set()
+    for node in plan_nodes:
+        is_plain = isinstance(node, nodes.Table | nodes.GroupBy | _ROW_STEPS | _SHUFFLES | _STORES)
+        if is_plain and without_effects.issuperset(node.inputs):
+            without_effects.add(node)
+    return without_effects
 
 
 def _nodes_wanted_whole(plan_nodes: Sequence[Node]) -> set[Node]:

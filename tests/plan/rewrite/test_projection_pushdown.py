@@ -189,3 +189,20 @@ def test_size_checks_the_values_of_csv_only_to_skip_rows(malformed):
 def test_a_row_on_which_an_unused_expression_fails_is_still_skipped(wide):
     rows = wide.with_columns(x=col("big") * 2).sort("k").select("a")
     assert rows.collect(mr.Local(workers=0, skip_bad=1)) == [{"a": 4}, {"a": 5}]
+
+
+def test_an_unused_asof_join_still_calls_the_functions_of_its_right_side(malformed, tmp_path):
+    def audit(row):
+        mr.context().count("seen", 1)
+        return True
+
+    left = malformed.select("k")
+    result = left.join_asof(left.filter(audit), on="k").select("k").write_csv(tmp_path / "out", executor=mr.Inline())
+    assert result.counters["seen"] == 2
+
+
+def test_an_unused_asof_join_is_removed_unless_its_right_side_has_a_checkpoint(malformed):
+    left = malformed.select("k")
+    assert left.join_asof(malformed, on="k").select("k").collect(mr.Inline()) == [{"k": 1}, {"k": 2}]
+    with pytest.raises(mr.BadRecordError, match="bad"):
+        left.join_asof(malformed.checkpoint(), on="k").select("k").collect(mr.Inline())
