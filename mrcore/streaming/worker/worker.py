@@ -544,8 +544,9 @@ class StreamWorker:
         if not is_silent or not TIME_MIN < ahead <= 1e6 * time.time():
             return False
         entry = self._graphs.entries[partition.source]
-        entry.times = (max(greatest, ahead), TIME_MIN, floor)
-        partition.time.times = entry.times
+        times = (max(greatest, ahead), TIME_MIN, floor)
+        entry.times = times
+        partition.time.times = times
         # the journal gets this decision
         partition.time.watermark = entry.watermark
         partition.is_new = True
