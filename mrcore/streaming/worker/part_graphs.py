@@ -205,7 +205,8 @@ class PartGraphs:
         operator = self._own.stateful.get(name)
         if operator is None or not operator.keeps_keys:
             runs = runs[settings.number :: settings.workers] if part == settings.number else []
-        elif action.before == action.now and len(self._graphs) == 1:
+        elif action.before == action.now and action.now.parts <= action.now.workers:
+            # All workers must decide alike, because the runs of each may have keys of the others' parts.
             runs = [run for run in runs if run.worker == settings.number]
         else:
             epoch = 1 + max([int(run.file.partition("-")[0]) for run in action.runs], default=0)  # no run has the name

@@ -92,3 +92,13 @@ def test_several_workers_give_the_rows_of_one_at_each_moment(tmp_path, windows, 
         assert one.late == several.late, seed
         several.end()
     assert count > 20
+
+
+def test_no_row_is_lost_in_a_restart_at_which_only_some_workers_have_several_parts(tmp_path):
+    sink = program("tumbling", "ends", grace="9ms").write_jsonl(tmp_path / "out", run=False)
+    rows_in = [(ms, user, 1) for ms in range(0, 100, 10) for user in "abc"]
+    steps = [(0, rows_in, 0), (1, [(0, "a", 1)], 0), "restart"]  # the second partition keeps all windows open
+    several = Shared(sink, tmp_path / "several", [Layout(parts=3, workers=2)])
+    rows = [row for closed in play(several, steps, [1, 1, 0]) for row in closed]
+    several.end()
+    assert len(rows) == len(rows_in)
