@@ -218,7 +218,7 @@ def test_a_date_beside_a_timestamp_is_its_midnight():
 @pytest.mark.parametrize("made", [col("a").str.to_integer(), col("a").cast("int64", strict=True)])
 def test_a_strict_conversion_blames_the_value(made):
     rows = table("a,b\nx,1\n1,2\n,3\n")
-    for job in (rows.select(made), rows.agg(made.sum()), rows.select("b", made).where(col("b") > 1)):
+    for job in (rows.select(made), rows.agg(made.sum()), rows.select("b", made).where(col("b") > 0)):
         with pytest.raises(mr.MrcoreError, match=r"^\S+\(a.*\): cannot convert 'x': write strict=False") as raised:
             job.collect(mr.Inline())
         assert not isinstance(raised.value, mr.UserCodeError) and "t.csv" in str(raised.value)

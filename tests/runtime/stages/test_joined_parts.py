@@ -132,8 +132,8 @@ def test_splits_that_a_function_or_the_user_relies_on_stay_whole(rows, tmp_path,
 
 
 def test_free_slots_go_to_the_largest_splits():
-    assert divided_splits._counts([800, 400, 15, 0], 8, 10) == [4, 2, 1, 1]
-    assert divided_splits._counts([35, 19], 64, 10) == [3, 1]
+    assert divided_splits._task_counts([800, 400, 15, 0], 8, 10) == [4, 2, 1, 1]
+    assert divided_splits._task_counts([35, 19], 64, 10) == [3, 1]
 
 
 @pytest.fixture
