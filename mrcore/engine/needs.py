@@ -14,18 +14,7 @@ from __future__ import annotations
 import msgspec
 
 from mrcore.base.tuples import NamedTuple
-from mrcore.engine.spec import (
-    NO_DOCUMENT,
-    AnalyticTask,
-    CorpusTask,
-    ElementSource,
-    IndexKeys,
-    KeyedTask,
-    RowSource,
-    RunOperators,
-    RunSource,
-    TextSource,
-)
+from mrcore.engine.spec import NO_DOCUMENT, WHOLE, ElementSource, RowSource, RunSource, TextSource
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -34,8 +23,6 @@ if TYPE_CHECKING:
     from mrcore.engine.spec import Span, TaskSpec
 
     FileList = tuple[bytes, ...] | tuple[Span, ...]
-
-WHOLE = -1
 
 
 class Need(NamedTuple):
@@ -72,21 +59,9 @@ def names_in(specs: Iterable[TaskSpec]) -> list[bytes]:
 def _file_lists(spec: TaskSpec) -> Iterator[tuple[FileList, int]]:
     """Yields each list of files in a spec, and the partition that the task reads of them."""
     for operator in spec.operators:
-        if isinstance(operator, RunOperators):
-            yield (operator.code.name,), WHOLE
-        elif isinstance(operator, IndexKeys) and operator.documents:
-            yield (operator.documents,), WHOLE
-        elif isinstance(operator, CorpusTask):
-            yield from ((names, partition) for _, names, partition in operator.reads)
-            if operator.code is not None:
-                yield (operator.code.name,), WHOLE
-        elif isinstance(operator, KeyedTask):
-            yield operator.runs, spec.task
-            if operator.code is not None:
-                yield (operator.code.name,), WHOLE
-        elif isinstance(operator, AnalyticTask):
-            yield operator.runs, spec.task
-            yield operator.right_runs, spec.task
+        yield from operator.files_read(spec.task)
+    if spec.code is not None:
+        yield (spec.code.name,), WHOLE
     source = spec.source
     if isinstance(source, RunSource):
         partition = WHOLE if source.whole else spec.partition
@@ -134,10 +109,10 @@ def with_spans(spec: TaskSpec, change: Callable[[Span], Span]) -> TaskSpec:
 
 def with_modules(spec: TaskSpec, place: Callable[[tuple[bytes, ...]], tuple[bytes, ...]]) -> TaskSpec:
     """Returns a spec whose functions import their modules from the places that ``place`` returns for the program's."""
-    first, *others = spec.operators
-    if not isinstance(first, RunOperators | CorpusTask) or first.code is None or not first.code.places:
+    if spec.code is None or not spec.code.places:
         return spec
-    code = msgspec.structs.replace(first.code, places=place(first.code.places))
+    first, *others = spec.operators
+    code = msgspec.structs.replace(spec.code, places=place(spec.code.places))
     return msgspec.structs.replace(spec, operators=(msgspec.structs.replace(first, code=code), *others))
 
 

@@ -219,17 +219,37 @@ class RowSource(msgspec.Struct, frozen=True, array_like=True, tag="rows"):
 # ---- what it computes -------------------------------------------------------------------------
 
 
-class CountKeys(msgspec.Struct, frozen=True, array_like=True, tag="count"):
+WHOLE = -1
+FilesRead = tuple[tuple[bytes, ...], int]
+"""The names of files in the job's folder, and the only partition that a task reads of them, or ``WHOLE``."""
+
+
+class Computation(msgspec.Struct, frozen=True, array_like=True):
+    """The base of the structs of :data:`TaskKind`. It has all that an executor needs to know of them.
+
+    A subclass whose tasks may call the user's functions has a field ``code`` with their :class:`Code`. Executors then
+    send the user's modules to other machines, and limit the memory of the functions.
+    """
+
+    def files_read(self, task: int) -> list[FilesRead]:
+        """Returns the files that the task with this number reads, besides its source and its code."""
+        return []
+
+
+class CountKeys(Computation, frozen=True, tag="count"):
     """Counts how often each key occurs. The result leaves out keys that occur less often than ``least``."""
 
     least: int = 1
 
 
-class IndexKeys(msgspec.Struct, frozen=True, array_like=True, tag="index"):
+class IndexKeys(Computation, frozen=True, tag="index"):
     """Finds the files in which each key occurs; with ``counts``, also how often it occurs in each."""
 
     counts: bool = False
     documents: bytes = b""  # name of the file, in the job's folder, that lists the names of all documents
+
+    def files_read(self, task: int) -> list[FilesRead]:
+        return [((self.documents,), WHOLE)] if self.documents else []
 
 
 class FirstRows(msgspec.Struct, frozen=True, array_like=True):
@@ -240,7 +260,7 @@ class FirstRows(msgspec.Struct, frozen=True, array_like=True):
     limit: int
 
 
-class GroupRows(msgspec.Struct, frozen=True, array_like=True, tag="group"):
+class GroupRows(Computation, frozen=True, tag="group"):
     """Groups rows: map tasks keep the states of each group, and reduce tasks make the results.
 
     A reduce task may group the rows that functions make there, as a map task would.
@@ -258,14 +278,14 @@ class GroupRows(msgspec.Struct, frozen=True, array_like=True, tag="group"):
     first: FirstRows | None = None
 
 
-class GroupPartitions(msgspec.Struct, frozen=True, array_like=True, tag="partitions"):
+class GroupPartitions(Computation, frozen=True, tag="partitions"):
     """Reads a range of partitions of column files. The operator after it finishes the groups of each."""
 
     start: int
     stop: int
 
 
-class FindSessions(msgspec.Struct, frozen=True, array_like=True, tag="sessions"):
+class FindSessions(Computation, frozen=True, tag="sessions"):
     """Makes groups of sessions of merged pieces; the operator before it has grouped rows into these.
 
     Attributes:
@@ -275,24 +295,24 @@ class FindSessions(msgspec.Struct, frozen=True, array_like=True, tag="sessions")
     gap: int
 
 
-class RunOperators(msgspec.Struct, frozen=True, array_like=True, tag="functions"):
+class RunOperators(Computation, frozen=True, tag="functions"):
     """Runs the operators of the plan in ``code``: those of map tasks, or with a :class:`RunSource` of reduce tasks."""
 
     code: Code
 
 
-class WriteRows(msgspec.Struct, frozen=True, array_like=True, tag="write rows"):
+class WriteRows(Computation, frozen=True, tag="write rows"):
     """Writes the rows of the source, after its steps, to a column file."""
 
 
-class BuildTable(msgspec.Struct, frozen=True, array_like=True, tag="build"):
+class BuildTable(Computation, frozen=True, tag="build"):
     """Builds the table of a join from column files, unless it takes more than ``bytes_max``."""
 
     join: Lookup
     bytes_max: int
 
 
-class AnalyticTask(msgspec.Struct, frozen=True, array_like=True, tag="analytic"):
+class AnalyticTask(Computation, frozen=True, tag="analytic"):
     """A phase of window functions or of a single join; see :mod:`mrcore.stages.analytic.tasks`.
 
     The right rows of a join are the only side of the source.
@@ -312,8 +332,11 @@ class AnalyticTask(msgspec.Struct, frozen=True, array_like=True, tag="analytic")
     right_rows: int = 0
     is_right: bool = False
 
+    def files_read(self, task: int) -> list[FilesRead]:
+        return [(self.runs, task), (self.right_runs, task)]
 
-class KeyedTask(msgspec.Struct, frozen=True, array_like=True, tag="keyed"):
+
+class KeyedTask(Computation, frozen=True, tag="keyed"):
     """A phase of ``process()`` or of a join by time; see :mod:`mrcore.stages.keyed.tasks`.
 
     Attributes:
@@ -331,24 +354,27 @@ class KeyedTask(msgspec.Struct, frozen=True, array_like=True, tag="keyed"):
     runs: tuple[bytes, ...] = ()
     code: Code | None = None
 
+    def files_read(self, task: int) -> list[FilesRead]:
+        return [(self.runs, task)]
 
-class FindRows(msgspec.Struct, frozen=True, array_like=True, tag="find rows"):
+
+class FindRows(Computation, frozen=True, tag="find rows"):
     """Finds where the rows of spans of CSV end. The first span begins with a row, unless the task ``guesses``."""
 
     guesses: bool = False
 
 
-class SortLines(msgspec.Struct, frozen=True, array_like=True, tag="sort"):
+class SortLines(Computation, frozen=True, tag="sort"):
     """Sorts the lines of a text: map tasks distribute them to buckets, and reduce tasks sort these."""
 
     order: LineOrder
 
 
-class MergeLines(msgspec.Struct, frozen=True, array_like=True, tag="merge"):
+class MergeLines(Computation, frozen=True, tag="merge"):
     """Merges the keyed lines of several reduce tasks into text."""
 
 
-class CopyText(msgspec.Struct, frozen=True, array_like=True, tag="copy"):
+class CopyText(Computation, frozen=True, tag="copy"):
     """Copies the bytes of the spans, one after the other, to the target.
 
     Attributes:
@@ -363,11 +389,11 @@ class CopyText(msgspec.Struct, frozen=True, array_like=True, tag="copy"):
     payload: int = 0
 
 
-class CorpusTask(msgspec.Struct, frozen=True, array_like=True, tag="corpus"):
+class CorpusTask(Computation, frozen=True, tag="corpus"):
     """Runs a function of :mod:`mrcore.stages.corpus.tasks`, which decodes the arguments.
 
     Attributes:
-        reads: its inputs beside the source: a name, files in the job's folder, and their partition, or -1 for all.
+        reads: its inputs beside the source: a name, files in the job's folder, and their partition, or ``WHOLE``.
         code: the model of the user's that it calls, if any.
     """
 
@@ -376,8 +402,11 @@ class CorpusTask(msgspec.Struct, frozen=True, array_like=True, tag="corpus"):
     reads: tuple[tuple[str, tuple[bytes, ...], int], ...]
     code: Code | None = None
 
+    def files_read(self, task: int) -> list[FilesRead]:
+        return [(names, partition) for _, names, partition in self.reads]
 
-class StreamingTask(msgspec.Struct, frozen=True, array_like=True, tag="streaming"):
+
+class StreamingTask(Computation, frozen=True, tag="streaming"):
     """Runs the programs of a Hadoop Streaming job. The other fields are what they are told.
 
     Attributes:
@@ -397,7 +426,7 @@ class StreamingTask(msgspec.Struct, frozen=True, array_like=True, tag="streaming
     length: int = 0
 
 
-class CustomTask(msgspec.Struct, frozen=True, array_like=True, tag="custom"):
+class CustomTask(Computation, frozen=True, tag="custom"):
     """A task of a kind of stage that has no struct of its own here, so that a new kind needs no change of this module.
 
     Attributes:
@@ -626,7 +655,7 @@ class TaskSpec(msgspec.Struct, frozen=True):
     @property
     def code(self) -> Code | None:
         """The users' functions that the task calls; None if it calls none."""
-        return self.operator.code if isinstance(self.operator, RunOperators | CorpusTask) else None
+        return getattr(self.operator, "code", None)
 
 
 class RowRange(msgspec.Struct, frozen=True, array_like=True):

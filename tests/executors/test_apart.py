@@ -6,7 +6,7 @@ import apart
 import pytest
 
 import mrcore as mr
-from mrcore.engine.needs import WHOLE
+from mrcore.engine.spec import WHOLE
 from mrcore.runtime.job_scope import JobScope
 
 HOW = {"split": "file", "reducers": 3}

@@ -15,8 +15,8 @@ import msgspec
 
 from mrcore.base.ids import AttemptId
 from mrcore.engine.environment import TaskEnv, name_apart, slice_name
-from mrcore.engine.needs import WHOLE, needs_of, with_inputs
-from mrcore.engine.spec import RunSource, Span, TaskResult, TaskSpec, decode_spec, encode_spec
+from mrcore.engine.needs import needs_of, with_inputs
+from mrcore.engine.spec import WHOLE, RunSource, Span, TaskResult, TaskSpec, decode_spec, encode_spec
 from mrcore.executors.base import NOBODY, Step
 from mrcore.executors.inline import Inline
 from mrcore.executors.job_events import Watcher

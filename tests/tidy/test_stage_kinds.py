@@ -1,11 +1,14 @@
 """General code never asks which kind of stage it has, and every kind has the same entry files."""
 
 import ast
+import re
+import typing
 
 import pytest
 from source_tree import Breach, breaches, imports, python_files, read_tree
 
 from mrcore import stages
+from mrcore.engine.spec import TaskKind
 from mrcore.stages.kind import StageKind
 
 LOWERING = {
@@ -76,6 +79,16 @@ def test_only_lowering_asks_for_the_kind_of_a_stage():
 def test_a_question_for_the_kind_is_a_breach_outside_of_stages(question):
     assert breaches(kinds_stay_in_their_folders, {"mrcore/runtime/driver.py": question})
     assert breaches(kinds_stay_in_their_folders, {"mrcore/stages/text/driver.py": question}) == []
+
+
+def test_general_code_does_not_ask_for_the_class_of_a_kinds_task():
+    """Such a list of classes easily omits one. An assertion, which only narrows a type, is no question."""
+    tags = {tag for kind in stages.KINDS.values() for tag in kind.tags}
+    names = "|".join(task.__name__ for task in typing.get_args(TaskKind) if task.__struct_config__.tag in tags)
+    question = re.compile(rf"(?<!assert )isinstance\([^()]*\b({names})\b")
+    exempt = ("mrcore/stages/", "mrcore/plan/", "mrcore/dataflow/")  # the logical plan has nodes with some of the names
+    asking = [path for path, text in python_files(read_tree()) if not path.startswith(exempt) and question.search(text)]
+    assert asking == []
 
 
 def test_each_folder_is_a_kind_with_the_three_entry_files():

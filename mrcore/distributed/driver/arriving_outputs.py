@@ -13,7 +13,7 @@ from typing import Protocol
 
 from mrcore.base.ids import AttemptId, LossReason, parse_attempt
 from mrcore.distributed.driver.job_runs import shown_attempt
-from mrcore.engine.needs import WHOLE
+from mrcore.engine.spec import WHOLE
 from mrcore.errors import MrcoreError
 from mrcore.storage.filesystem.files import publish
 from mrcore.storage.outputs.marked_folder import is_in

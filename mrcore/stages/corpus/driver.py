@@ -58,8 +58,7 @@ from mrcore.corpus.steps import (
     Write,
 )
 from mrcore.corpus.task import FIRST, LOG, OWN, Arguments, read_of, summary_of
-from mrcore.engine.needs import WHOLE
-from mrcore.engine.spec import CorpusTask, ElementSource, PartWrite, RowSource, ShuffleWrite, TaskSpec
+from mrcore.engine.spec import WHOLE, CorpusTask, ElementSource, PartWrite, RowSource, ShuffleWrite, TaskSpec
 from mrcore.errors import BudgetError, DiskFullError, InputError, UsageError, plain_text, shown
 from mrcore.executors.base import Step
 from mrcore.formats.row_form import Columnar, TextLines

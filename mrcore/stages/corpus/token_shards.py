@@ -8,8 +8,7 @@ import itertools
 
 from mrcore.base.notes import note
 from mrcore.corpus.task import FIRST, read_of
-from mrcore.engine.needs import WHOLE
-from mrcore.engine.spec import PartWrite
+from mrcore.engine.spec import WHOLE, PartWrite
 from mrcore.errors import InputError, UsageError, shown
 from mrcore.formats.text.token_ids import vocabulary_of
 from mrcore.kernels.corpus.shards import LENGTHS, STREAMS

@@ -1,0 +1,61 @@
+"""The workers of a batch job treat a ``KeyedProcess`` as they treat any other function of the user's."""
+
+import sys
+
+import pytest
+
+from mrcore.distributed.sent_modules import SentModule
+from tests.distributed.small_cluster import SmallCluster
+
+MODULE = b"""
+import mrcore as mr
+
+class OwnFile(mr.KeyedProcess):
+    def on_row(self, key, row, ctx):
+        yield {"answer": __file__}
+
+class Greedy(mr.KeyedProcess):
+    def on_row(self, key, row, ctx):
+        yield {"answer": str(len(bytes(1 << 30)))}
+"""
+PROGRAM = """
+import mrcore as mr
+import answers
+
+events = mr.read_csv("events.csv").with_time("ts").group_by("user")
+(row,) = events.process(answers.{name}(), schema="answer string").collect({executor})
+print(row["answer"])
+"""
+
+
+@pytest.fixture
+def run_process(shell):
+    shell.write("answers.py", MODULE)
+    shell.write("events.csv", b"ts,user\n2026-03-01T08:00:00,ann\n")
+    shell.command = [sys.executable, "program.py"]
+
+    def run(name, executor):
+        shell.write("program.py", PROGRAM.format(name=name, executor=executor).encode())
+        return shell.run()
+
+    return run
+
+
+def test_a_worker_on_another_machine_gets_the_module_of_the_class(run_process, tmp_path_factory, monkeypatch):
+    monkeypatch.setattr(SentModule, "is_here", False)
+    folder = tmp_path_factory.mktemp("cluster")
+    cluster = SmallCluster(str(folder))
+    try:
+        executor = f"mr.Cluster({cluster.server.addresses[0]!r}, token_file={str(folder / 'token')!r})"
+        done = run_process("OwnFile", executor)
+    finally:
+        cluster.close()
+    assert done.status == 0, done
+    assert done.out.startswith(bytes(folder))
+
+
+def test_the_declared_memory_of_a_task_limits_the_class(run_process):
+    done = run_process("Greedy", "mr.Local(1, resources={'memory': '64MiB'})")
+    assert b"out of memory in user code" in done.err
+    assert b"request more in resources" in done.err
+    assert run_process("Greedy", "mr.Local(1, resources={'memory': '1200MiB'})").out == b"%d\n" % (1 << 30)
