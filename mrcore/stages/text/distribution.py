@@ -15,7 +15,7 @@ from mrcore.engine.spec import PartWrite, RunSource, ShuffleWrite
 from mrcore.executors.base import Merge, Step
 from mrcore.plan.physical.outputs import Number, Top
 from mrcore.runtime.stages.reduce_ranges import Reduced
-from mrcore.stages.text.plan import Index, LineSort
+from mrcore.stages.text.plan import LineSort
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -26,14 +26,6 @@ if TYPE_CHECKING:
     from mrcore.stages.text.driver import TextTasks
 
 TASK_BYTES_MIN = 2 * config.MIB  # the least input that justifies another reduce task
-
-
-def is_distributed(tasks: TextTasks) -> bool:
-    """Whether a stage with map and reduce tasks uses this shuffle. A count needs plain text that can be sampled."""
-    if isinstance(tasks.reducer, LineSort):
-        return True
-    is_sampled = tasks.text.column is None and tasks.splits.is_known
-    return is_sampled and not isinstance(tasks.reducer, Index) and not tasks.steps.sizing.is_legacy
 
 
 def run_distribution(tasks: TextTasks) -> Reduced:

@@ -31,7 +31,7 @@ from mrcore.runtime.stages.left_parts import run_parts
 from mrcore.runtime.stages.reduce_ranges import run_reduce_step
 from mrcore.runtime.stages.runner import StageTasks
 from mrcore.runtime.stages.scan_sources import text_sources
-from mrcore.stages.text.distribution import is_distributed, run_distribution
+from mrcore.stages.text.distribution import run_distribution
 from mrcore.stages.text.plan import Count, Index, LineSort, TextReducer, text_of
 from mrcore.storage.inputs.mapped import shown_name
 
@@ -47,7 +47,7 @@ if TYPE_CHECKING:
 
 
 class TextTasks(StageTasks):
-    """Makes a map task for each split of the text, and a reduce task for each partition of its keys.
+    """Makes a map task for each split of the text, and the reduce tasks for the partitions of its keys.
 
     Attributes:
         splits: the splits of the text. If the stage shares an earlier stage's shuffle, that stage reads them.
@@ -199,7 +199,7 @@ class TextTasks(StageTasks):
     def run_special_shuffle(self) -> Reduced | None:
         if not self.has_map_tasks:
             return None
-        if is_distributed(self):
+        if self.reducer.shuffles_buckets(self.graph, self.index, self.steps.sizing):
             return run_distribution(self)
         if self.index not in self.steps.sizing.samples_splitters:
             return None

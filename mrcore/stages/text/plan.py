@@ -65,6 +65,17 @@ class TextReducer(StageKind, frozen=True):
         """Whether map tasks do all the work, by a sketch of the keys or by counting them."""
         return False
 
+    def shuffles_buckets(self, graph: StageGraph, index: int, sizing: Sizing) -> bool:
+        """Whether the stage has a distribution shuffle (:mod:`mrcore.stages.text.distribution`), and no sorted runs.
+
+        That needs map and reduce tasks of its own, and plain text that can be sampled. A job that mrcore 0.9.0 began
+        continues with the sorted runs that it has.
+        """
+        stage = graph.stages[index]
+        if graph.maps_of(index) != index or isinstance(stage.emit, Runs) or sizing.is_legacy:
+            return False
+        return text_of(stage).column is None and sizing.splits[index, 0].is_known
+
     def partitioning(
         self, graph: StageGraph, index: int, splits: Splits, slots: int, *, in_process: bool
     ) -> Partitioning:
@@ -127,8 +138,11 @@ class TextReducer(StageKind, frozen=True):
         if self.is_sketch:
             return DryRun(", only their number" if stage.exchange is None else ", sketched (HyperLogLog)", [])
         partitions = sizing.partitions[index]
-        work = "merge, count keys" if isinstance(stage.emit, Number) else self._describe_merge(stage)
-        return DryRun(self.map_output, show_exchange(stage, partitions, "sorted runs", show_tasks(partitions), work))
+        has_buckets = self.shuffles_buckets(graph, index, sizing)
+        runs = "buckets" if has_buckets else "sorted runs"
+        ordering = "sort" if has_buckets else "merge"
+        work = f"{ordering}, count keys" if isinstance(stage.emit, Number) else self._describe_reduce(stage, ordering)
+        return DryRun(self.map_output, show_exchange(stage, partitions, runs, show_tasks(partitions), work))
 
     def _stored_repr(self) -> str:
         """Returns the reducer's text in the digest of a stage without rows, as mrcore 0.9.0 wrote it."""
@@ -142,8 +156,9 @@ class TextReducer(StageKind, frozen=True):
         """Returns what map tasks do with equal keys; empty if they keep all."""
         return self.describe()
 
-    def _describe_merge(self, stage: Stage) -> str:
-        return f"merge, add, top {stage.emit.limit}" if isinstance(stage.emit, Top) else "merge, add, all"
+    def _describe_reduce(self, stage: Stage, ordering: str) -> str:
+        """Returns what reduce tasks do. ``ordering`` is the verb for how they bring the keys into order."""
+        return f"{ordering}, add, top {stage.emit.limit}" if isinstance(stage.emit, Top) else f"{ordering}, add, all"
 
 
 class Count(TextReducer, frozen=True):
@@ -175,10 +190,10 @@ class Count(TextReducer, frozen=True):
     def _describe_combiner(self) -> str:
         return "count"  # the minimum applies only to the whole count
 
-    def _describe_merge(self, stage: Stage) -> str:
+    def _describe_reduce(self, stage: Stage, ordering: str) -> str:
         if self.least > 1 and not isinstance(stage.emit, Top):
-            return f"merge, add, {self.describe()}"
-        return super()._describe_merge(stage)
+            return f"{ordering}, add, {self.describe()}"
+        return super()._describe_reduce(stage, ordering)
 
 
 class Size(TextReducer, frozen=True):
@@ -232,6 +247,9 @@ class Index(TextReducer, frozen=True):
     def describe(self) -> str:
         return "files with counts" if self.counts else "files"
 
+    def shuffles_buckets(self, graph: StageGraph, index: int, sizing: Sizing) -> bool:
+        return False
+
     def split_input(
         self, graph: StageGraph, index: int, source: Source, inputs: Splits, split_bytes: int | None, slots: int | None
     ) -> Splits:
@@ -269,8 +287,8 @@ class Index(TextReducer, frozen=True):
     def _options(self, stage: Stage) -> dict[str, object]:
         return _key_options("index", stage, counts=self.counts)
 
-    def _describe_merge(self, stage: Stage) -> str:
-        return "merge, join lists of files"
+    def _describe_reduce(self, stage: Stage, ordering: str) -> str:
+        return f"{ordering}, join lists of files"
 
 
 class LineSort(TextReducer, frozen=True):
@@ -288,6 +306,9 @@ class LineSort(TextReducer, frozen=True):
 
     def describe(self) -> str:
         return self.order.describe()
+
+    def shuffles_buckets(self, graph: StageGraph, index: int, sizing: Sizing) -> bool:
+        return True  # a pipe is copied to a file first, so the input can always be sampled
 
     def split_input(
         self, graph: StageGraph, index: int, source: Source, inputs: Splits, split_bytes: int | None, slots: int | None
@@ -341,7 +362,7 @@ class LineSort(TextReducer, frozen=True):
     def _describe_combiner(self) -> str:
         return ""
 
-    def _describe_merge(self, stage: Stage) -> str:
+    def _describe_reduce(self, stage: Stage, ordering: str) -> str:
         keys = " ".join([f"-k{key}" for key in self.order.keys]) or "whole lines"
         return f"sort by {keys}{', drop duplicates' if self.order.unique else ''}"
 

@@ -361,10 +361,10 @@ def test_it_says_that_the_workers_are_those_of_a_cluster(source):
     ("job", "said"),
     [
         (index, ("with the files they are in", "merge, join lists of files", "by key range")),
-        (distinct, ("merge, count keys", "by key hash")),
+        (distinct, ("sort, count keys", "by key hash")),
         (lambda p: distinct(p, KeyExtraction("lines", True)), ("lines (lower)",)),
         (lambda p: distinct(p, approx=True), ("sketched (HyperLogLog)",)),
-        (lambda p: counts(p, top=7), ("merge, add, top 7",)),
+        (lambda p: counts(p, top=7), ("buckets on disk", "sort, add, top 7")),
         (lambda p: counts(p, KeyExtraction(n_min=2, n_max=2)), ("2-grams (whitespace)",)),
     ],
 )

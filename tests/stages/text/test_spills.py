@@ -13,7 +13,7 @@ from mrcore.engine.shuffle import reduce_input
 from mrcore.engine.shuffle.merging import Limits
 from mrcore.engine.spec import KeyExtraction
 from mrcore.plan.options import Options
-from mrcore.stages.text import driver as text_driver
+from mrcore.stages.text.plan import TextReducer
 
 WORD = 13  # bytes of a word of 12 letters and a space
 
@@ -70,7 +70,7 @@ PASSES = {  # runs: passes of a merge of 4 at a time, and runs that it merges be
 @pytest.fixture
 def four_at_a_time(monkeypatch):
     """Also makes counts write sorted runs, as they do for a pipe."""
-    monkeypatch.setattr(text_driver, "is_distributed", lambda tasks: False)
+    monkeypatch.setattr(TextReducer, "shuffles_buckets", lambda *arguments: False)
     monkeypatch.setattr(reduce_input, "Limits", functools.partial(Limits, runs=4))
 
 
