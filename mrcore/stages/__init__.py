@@ -26,8 +26,9 @@ A word count, such as ``read_text(path).words().count()``, takes this way to the
    appends each word with its count to the bucket of its partition and key range. While nearly all words are distinct,
    they bypass the table. When the buffer of all buckets is full, it is spilled to the task's run file as a whole.
 8. **Sort and reduce.** ``run_reduce`` of :mod:`mrcore.stages.text.tasks` reads its partition of all run files.
-   :mod:`mrcore.engine.shuffle.bucket_sorting` takes it bucket by bucket, on disk if one is too large, and the kernel
-   :mod:`mrcore.kernels.shuffle.bucket_sort` sorts the words and adds up their counts.
+   :mod:`mrcore.engine.shuffle.bucket_sorting` takes it bucket by bucket, and the kernel
+   :mod:`mrcore.kernels.shuffle.bucket_sort` sorts the words and adds up their counts. If a bucket exceeds the memory,
+   the rest of the partition is sorted externally.
 
 A pipe cannot be sampled beforehand. Its map task therefore partitions and sorts the words in
 :mod:`mrcore.kernels.shuffle.sort_buffer`, and the reduce tasks merge the sorted runs.

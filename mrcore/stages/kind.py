@@ -1,6 +1,6 @@
 """``StageKind``: all that general code may ask of a stage. It asks ``stage.kind``, and never which class that is.
 
-A stage is *fused* if kernels do all of its work, from the scan to the output. Its reducer is then a subclass of
+A stage is *fused* if its reducer does all of its work, from the scan to the output. That reducer is a subclass of
 :class:`StageKind`, and answers for it. Every other stage is a chain of operators around the plain shuffle of pairs, and
 :class:`mrcore.stages.operators.plan.OperatorChain` answers for it.
 
@@ -96,7 +96,8 @@ class StageKind(Operator, msgspec.Struct, frozen=True):
         reads_input_twice: a pipe has to be copied to a file before the job starts.
         inspects_small_files: it has to know whether each input is compressed, even one that is too small to be split.
         needs_worker_processes: its tasks must not run in the calling process, however small the input is.
-        may_run_python: its tasks may pass each element through Python, whose objects the memory budget does not cover.
+        may_run_python: the operators of its sources may run in Python, whose objects the memory budget does not cover.
+            A reducer that itself calls a function of the user's sets ``calls_user`` instead.
         steps_run_in_scan: the reader of a source runs all of the source's operators, and has only the needed columns.
         partitions_at_run_time: its driver chooses the number of partitions, by the bytes that earlier stages have left.
         keeps_empty_parts: each of its parts stands for a part file of the result, even if it has no rows.

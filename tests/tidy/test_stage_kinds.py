@@ -86,7 +86,7 @@ def test_general_code_does_not_ask_for_the_class_of_a_kinds_task():
     tags = {tag for kind in stages.KINDS.values() for tag in kind.tags}
     names = "|".join(task.__name__ for task in typing.get_args(TaskKind) if task.__struct_config__.tag in tags)
     question = re.compile(rf"(?<!assert )isinstance\([^()]*\b({names})\b")
-    exempt = ("mrcore/stages/", "mrcore/plan/", "mrcore/dataflow/")  # the logical plan has nodes with some of the names
+    exempt = ("mrcore/stages/", "mrcore/plan/")  # the logical plan has nodes with some of the names
     asking = [path for path, text in python_files(read_tree()) if not path.startswith(exempt) and question.search(text)]
     assert asking == []
 

@@ -29,7 +29,10 @@ if TYPE_CHECKING:
 
 
 class Operator:
-    """The base class of all operators. Scans, reducers and writes use only :meth:`describe` and :attr:`method`."""
+    """The base class of all operators.
+
+    Scans, reducers and writes use only :meth:`describe`, :attr:`method` and :attr:`calls_user`.
+    """
 
     __slots__ = ()
 

@@ -7,7 +7,7 @@ distinct, text bypasses the table for a while, because the table would miss the 
 nothing. If only the long tokens are, these get a small part of the table, which is emptied on its own. The budget and
 the bypass therefore decide only how the counts are spread over runs, and reduce tasks add them up to the same totals.
 
-Only the buffer writes runs. Sorting the table by itself would need 68 more bytes for each key, and separate paths for
+The table writes no runs itself. Sorting it would need 68 more bytes for each key, and separate paths for
 nearly distinct keys and for postings.
 """
 
@@ -53,7 +53,7 @@ BYPASS_BYTES_MAX = 256 << 20
 
 
 class Runs(Protocol):
-    """What takes sorted runs: a :class:`mrcore.storage.intermediate.runfile.RunWriter`, or memory."""
+    """What takes the runs: a :class:`mrcore.storage.intermediate.runfile.RunWriter`, or memory."""
 
     def segment(self, partition: int, blocks: Iterable[memoryview | bytes], count: Callable[[], int]) -> None:
         """Adds a run of a partition."""

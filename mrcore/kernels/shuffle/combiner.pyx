@@ -1,4 +1,4 @@
-"""The combiner: adds up the counts of equal keys inside a map task, so that the shuffle carries each key only once.
+"""The combiner: adds up the counts of equal keys inside a map task, so that the shuffle carries fewer records.
 
 It is a hash table (``csrc/shuffle/mr_table.h``) that tokenizes the text itself: a map task feeds it a split in windows.
 When the table is full, and at the end, the partitioner (:mod:`mrcore.kernels.shuffle.distribute`) takes its keys, or

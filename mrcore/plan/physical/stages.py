@@ -188,7 +188,7 @@ class Stage(msgspec.Struct, frozen=True, dict=True):
 
     @property
     def join(self) -> SortMergeJoin | None:
-        """The hash join that its reduce tasks run, if any."""
+        """The sort-merge join that its reduce tasks run, if any."""
         if not self.after:
             return None
         from mrcore.engine.operators.row_shuffles import SortMergeJoin
