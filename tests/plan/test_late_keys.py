@@ -113,3 +113,16 @@ def test_a_late_key_is_named_if_only_drop_and_rename_follow(late, capfd):
     assert capfd.readouterr().err.startswith(SAID)
     mr.read_jsonl(late).rename({"a": "b"}).select("b").collect(mr.Inline())
     assert capfd.readouterr().err == ""
+
+
+def test_a_dropped_expression_is_not_computed_and_a_late_key_is_still_named(late, capfd):
+    rows = mr.read_jsonl(late).with_columns(number=mr.col("text").cast(int, strict=True))
+    kept = rows.sort("a", descending=True).drop("number", "text")
+    assert kept.collect(mr.Inline()) == [{"a": 3}, {"a": 2}] + [{"a": 1}] * 2 * COUNT
+    assert capfd.readouterr().err.startswith(f"{SAID}'late' in {late}")
+
+
+def test_steps_before_a_drop_still_read_the_fields_of_a_dropped_object(tmp_path):
+    (tmp_path / "a.jsonl").write_text('{"a": 1, "user": {"age": 9}}\n{"a": 2, "user": {"age": 7}}\n')
+    rows = mr.read_jsonl(tmp_path / "a.jsonl").with_columns(age=mr.col("user.age")).sort("user.age")
+    assert rows.drop("user").collect(mr.Inline()) == [{"a": 2, "age": 7}, {"a": 1, "age": 9}]

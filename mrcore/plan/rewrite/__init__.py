@@ -90,6 +90,10 @@ def prepare(plan: Node, memory: int | None = None, *, skips_bad: bool = False) -
 
             plan = CheckingProjectionPushdown(plan).run()
         else:
+            if nodes.SelectRemaining in kinds and nodes.Apply in kinds:
+                from mrcore.plan.rewrite.late_key_checks import push_late_key_checks
+
+                plan = push_late_key_checks(plan)
             plan = ProjectionPushdown(plan).run()
     plan = state_columns(plan)  # the columns are final, and the rules below read them
 

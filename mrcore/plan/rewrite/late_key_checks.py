@@ -1,0 +1,57 @@
+"""Moves the check for late keys of JSON toward the scan, so that ``drop()`` can prune the steps before it.
+
+``drop()`` leaves out the keys that the schema lacks, and tells the user of the first one. That check needs whole rows,
+so projection pushdown stops at it. It finds the same keys below ``with_columns()`` and a sort, which keep every row.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+
+from mrcore.engine.expr.expressions import columns_in
+from mrcore.plan import nodes
+from mrcore.plan.json_keys import without_others
+from mrcore.plan.properties import columns_of
+from mrcore.plan.rewrite.projection_pushdown import column_names, selected
+from mrcore.plan.rewrite.row_columns import only_drops_other_keys
+from mrcore.plan.rewrite.samples import nodes_below_samples
+
+
+def push_late_key_checks(plan: nodes.Node) -> nodes.Node:
+    """Returns a bounded plan in which the check of each ``drop()`` precedes the steps that it can pass."""
+    plan_nodes = nodes.walk(plan)
+    reader_counts = Counter(source for node in plan_nodes for source in node.inputs)
+    below_samples = nodes_below_samples(plan_nodes)  # their steps decide which rows are drawn
+    rebuilt: dict[nodes.Node, nodes.Node] = {}
+    for node in plan_nodes:
+        rebuilt[node] = node.reading(tuple([rebuilt[source] for source in node.inputs]))
+        if not _is_checked_drop(node) or node in below_samples or reader_counts[node.inputs[0]] > 1:
+            continue
+        (check,) = node.inputs
+        (rows,) = check.inputs
+        passed_steps = []
+        while reader_counts[rows] == 1 and _may_follow_check(rows):
+            passed_steps.append(rows)
+            (rows,) = rows.inputs
+        if passed_steps:
+            checked = without_others(rebuilt[rows], columns_of(rows) or ())
+            rebuilt[node] = nodes.on_top_of(selected(checked, column_names(rows)), [node, *passed_steps])
+    return rebuilt[plan]
+
+
+def _is_checked_drop(node: nodes.Node) -> bool:
+    if not isinstance(node, nodes.SelectRemaining) or not only_drops_other_keys(node.input):
+        return False
+    return len(node.columns) < len(column_names(node.input))
+
+
+def _may_follow_check(step: nodes.Node) -> bool:
+    """Whether a step keeps all rows and reads no field inside an object, which is unknown after the check."""
+    if type(step) is nodes.Order:
+        names_read = {name for name, _ in step.by}
+    elif type(step) is nodes.Select and step.keeps:
+        names_read = {name for _, value in step.columns for name in columns_in(value)}
+    else:
+        return False
+    input_names = column_names(step.input)
+    return bool(input_names) and names_read.issubset(input_names)
