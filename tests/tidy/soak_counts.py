@@ -1,7 +1,7 @@
 """The markers that keep the usual run short, and the report of a soak run.
 
 - ``slow``: a scenario that takes seconds. ``--slow`` adds these tests, and ``-m slow`` runs them alone.
-  ``--first-cases`` leaves out the slow cases of a parametrized test but for its first, as ``.ci/run`` does.
+  ``--first-cases`` leaves out the slow cases of a parametrized test but for its first.
 - ``sampled(n)``: of the cases of a parametrized test, every n-th runs by default, and the others are ``slow``.
 - ``soak``: repetitions with more seeds, sizes or combinations. Only ``-m soak`` runs them, as ``make soak`` does.
 - ``outside``: needs a browser or the extra of that name. Only ``-m outside`` runs them.
