@@ -228,7 +228,7 @@ class Computation(msgspec.Struct, frozen=True, array_like=True):
     """The base of the structs of :data:`TaskKind`. It has all that an executor needs to know of them.
 
     A subclass whose tasks may call the user's functions has a field ``code`` with their :class:`Code`. Executors then
-    send the user's modules to other machines, and limit the memory of the functions.
+    send the user's modules to other machines.
     """
 
     def files_read(self, task: int) -> list[FilesRead]:

@@ -145,8 +145,11 @@ def _evaluate(spec: TaskSpec, env: TaskEnv, work: KeyedTask, step: AnyKeyedStep,
         from mrcore.engine.keyed.user_calls import function_in
         from mrcore.engine.task_plan import read_plan
 
+        # Programs of 0.11.0 may rely on two differences from other functions: each task starts with the script's own
+        # globals, and it sets no memory limit through env.contain().
+        if env.definitions is not None:
+            env.definitions.load_again()
         function = function_in(read_plan(work.code, env.file(work.code.name), env.definitions))
-        env.contain(work.code)
     skips = _SkippedCalls(env, spec.source.skips)
     operator = operators.operator_of(step, function, max(MEMORY_MIN, spec.memory - BUFFER_BYTES), folder, skips.skip)
     latest = TIME_MIN
