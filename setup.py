@@ -8,6 +8,7 @@ all warnings about Cython's C, as CI does. A user's build must not fail because 
 
 import os
 import sys
+import sysconfig
 from glob import glob
 
 from setuptools import Extension, setup
@@ -52,6 +53,10 @@ SHARED = "mrcore.kernels.memoryviews"  # Cython's code for memoryviews, once: in
 WARNINGS = ("-Wall", "-Wextra", "-Wno-unused-parameter")
 
 flags = ["-std=c11", "-fvisibility=hidden", "-D_GNU_SOURCE"]
+if not sysconfig.get_platform().endswith("x86_64"):
+    # Results must not depend on the processor. On Arm, a char is unsigned by default, and a compiler may fuse a
+    # multiplication with an addition, which rounds once instead of twice.
+    flags += ["-fsigned-char", "-ffp-contract=off"]
 link_flags: list[str] = []
 if SANITIZE:
     flags += [f"-fsanitize={SANITIZE}", "-fno-omit-frame-pointer", "-g1", "-UNDEBUG"]
