@@ -45,11 +45,14 @@ DATASET = Page(
     "Dataset",
     "filtering, joining, sorting, reshaping and writing rows, pairs and text",
     {
-        "Getting results": ".collect .take .show .size .reduce .describe .to_dicts .to_arrow .to_pandas .to_polars",
-        "Inspecting": ".columns .schema .dtypes .null_count .explain",
+        "Getting results": (
+            ".collect .take .show .size .is_empty .item .reduce .rows .to_dicts .to_arrow .to_pandas .to_polars"
+        ),
+        "Statistics": ".sum .mean .median .min .max .std .var .n_unique .describe",
+        "Inspecting": ".columns .schema .collect_schema .dtypes .height .width .shape .null_count .explain",
         "Choosing columns": ".select .with_columns .drop .rename .cast .fill_null .with_row_index .field",
         "Choosing rows": ".filter .where .drop_nulls .unique .distinct .limit .head .tail .slice .gather_every .sample",
-        "Sorting and ranking": ".sort .sort_by .top .bottom .top_k .bottom_k",
+        "Sorting and ranking": ".sort .sort_by .top .bottom .top_k .bottom_k .reverse",
         "Grouping": ".group_by .group_by_dynamic .agg .count",
         "Joining": ".join .join_asof .union",
         "Reshaping": ".explode .unnest .pivot .unpivot .named",
@@ -65,7 +68,7 @@ DATASET = Page(
             ".write_tokens .write_view .write_kafka .write_postgres"
         ),
         "Controlling the job": ".run .submit .cache .checkpoint .iterate .verify .bench .pipe .lazy",
-        "One column": "Series",
+        "One column": ".get_column .to_series Series",
     },
     subject="Dataset",
 )

@@ -43,7 +43,7 @@ def explains_calls(**remedies: str) -> Callable[[FunctionT], FunctionT]:
                     raise
                 from mrcore.dataflow.diagnostics.guesses import wrong_call
 
-                raise wrong_call(function, keywords, remedies, error) from None
+                raise wrong_call(function, arguments, keywords, remedies, error) from None
 
         @functools.wraps(function)
         def checked(*arguments: Any, **keywords: Any) -> Any:

@@ -32,7 +32,7 @@ from mrcore.dataflow.arguments import (
     warn,
     whole_number,
 )
-from mrcore.dataflow.executors import Executor, options_of
+from mrcore.dataflow.executors import Executor, options_of, with_limits
 from mrcore.dataflow.methods.corpus_methods import CorpusMethods
 from mrcore.dataflow.methods.kafka_methods import KafkaMethods
 from mrcore.dataflow.methods.postgres_methods import PostgresMethods
@@ -68,6 +68,7 @@ if TYPE_CHECKING:
     from mrcore.connectors.files.cut import Cut
     from mrcore.connectors.sinks import StreamSink
     from mrcore.dataflow.expr.expressions import Expr
+    from mrcore.dataflow.expr.series import Series
     from mrcore.dataflow.mapreduce import MapReduce
     from mrcore.dataflow.methods.grouped import Grouped
     from mrcore.dataflow.methods.windowed import Windowed
@@ -154,10 +155,6 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
     ``dataset["name"]`` returns one column as a :class:`Series`.
 
-    ``sum()``, ``mean()``, ``median()``, ``min()``, ``max()``, ``std()`` and ``var()`` return one row with the value for
-    each column. On elements without columns they are actions, which take ``executor=`` and return the value. So are
-    ``min(key=f)`` and ``max(key=f)`` on any elements.
-
     Example:
         >>> sales = mr.read_csv("sales.csv")
         >>> totals = sales.filter(mr.col("year") == 2026).group_by("country").agg(total=mr.col("amount").sum())
@@ -193,10 +190,6 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
         def __getattr__(self, name):
             if not name.startswith("_"):
-                from mrcore.dataflow.methods.shorthands import shorthand
-
-                if (found := shorthand(self, name)) is not None:
-                    return found
                 if name in (schema_of(self._plan) or ()):
                     from mrcore.dataflow.diagnostics.guesses import UnknownNameError
 
@@ -250,7 +243,14 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             _refuse("a dataset is lazy, so it has no len(): size() runs a job that counts its elements")
 
         def __iter__(self):
-            _refuse("a dataset is lazy, so it is not iterable: collect() returns a list, and to_pandas() a data frame")
+            from mrcore.engine.functions.pair_functions import checked_key
+
+            if getattr(self._plan, "code", None) is not checked_key:
+                _refuse(
+                    "a dataset is lazy, so it is not iterable: collect() returns a list, and to_pandas() a data frame"
+                )
+            # dict() iterates over keys(), and replaces the message of an error that comes before the first next().
+            return map(_refuse, ["a dataset is lazy: collect() returns a list, as in dict(dataset.collect())"])
 
         def __setitem__(self, key, value):
             _refuse("a dataset never changes: write dataset = dataset.with_columns(name=mr.col('a') + 1)")
@@ -299,6 +299,74 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             ['string', 'int', 'float']
         """
         return list(self.schema.values())
+
+    @property
+    def height(self) -> int:
+        """The number of elements. Each use runs a job, as :meth:`size` does.
+
+        Example:
+            >>> mr.read_csv("sales.csv").height
+            4
+        """
+        return self.size()
+
+    @property
+    def width(self) -> int:
+        """The number of columns.
+
+        Example:
+            >>> mr.read_csv("sales.csv").width
+            3
+        """
+        return len(self.columns)
+
+    @property
+    def shape(self) -> tuple[int, int]:
+        """The height and the width. Editors ask each variable for it, so only a dataset with a small job has one.
+
+        Example:
+            >>> mr.read_csv("sales.csv").shape
+            (4, 3)
+        """
+        from mrcore.dataflow.display.small_jobs import take_if_cheap
+        from mrcore.dataflow.expr.expressions import row_count
+
+        has_rows = self.width and self._plan.is_bounded
+        counted = take_if_cheap(self.select(row_count()).plan, 1) if has_rows else None
+        if not counted:
+            raise AttributeError  # __getattr__ explains it
+        return counted[0]["len"], self.width
+
+    def collect_schema(self) -> dict[str, str]:
+        """Returns :attr:`schema`, under its name in Polars.
+
+        Example:
+            >>> mr.read_csv("sales.csv").collect_schema()["year"]
+            'int'
+        """
+        return self.schema
+
+    def get_column(self, name: str) -> Series:
+        """Returns one column, as ``dataset[name]`` does.
+
+        Example:
+            >>> mr.read_csv("sales.csv").get_column("year").to_list()
+            [2025, 2025, 2026, 2026]
+        """
+        return cast("Series", self[name])
+
+    def to_series(self, index: int = 0) -> Series:
+        """Returns the column at a position.
+
+        Example:
+            >>> mr.read_csv("sales.csv").to_series(1).to_list()
+            [2025, 2025, 2026, 2026]
+        """
+        return self.get_column(self.columns[index])
+
+    def __dir__(self) -> list[str]:
+        # Debuggers read each attribute that is listed, and these two would start jobs.
+        return [name for name in super().__dir__() if name not in ("height", "shape")]
 
     def __repr__(self) -> str:
         from mrcore.dataflow.display.preview import show_text
@@ -1541,6 +1609,17 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             return slice_of("tail", self._rows(), -n, None)
         return slice_of("tail", self._rows(), -whole_number(n, 0, "the count of tail()"), n)
 
+    def reverse(self) -> Dataset[dict[str, Any]]:
+        """Returns the rows from the last to the first.
+
+        Example:
+            >>> mr.read_csv("sales.csv").reverse().take(1)
+            [{'country': 'DE', 'year': 2026, 'amount': 8.0}]
+        """
+        from mrcore.dataflow.methods.slicing import reversed_rows
+
+        return reversed_rows(self)
+
     def gather_every(self, n: int, offset: int = 0) -> Dataset[dict[str, Any]]:
         """Keeps every ``n``-th row from position ``offset`` on. The rows pass through an intermediate file.
 
@@ -2377,10 +2456,24 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     # ---- actions ---------------------------------------------------------------------------------
 
     @overload
-    def collect(self, executor: Executor | None = None, *, run: Literal[True] = True) -> list[T_co]: ...
+    def collect(
+        self,
+        executor: Executor | None = None,
+        *,
+        workers: int | None = None,
+        memory: int | str | None = None,
+        run: Literal[True] = True,
+    ) -> list[T_co]: ...
     @overload
     def collect(self, *, run: Literal[False]) -> Sink: ...
-    def collect(self, executor: Executor | None = None, *, run: bool = True) -> list[T_co] | Sink:
+    def collect(
+        self,
+        executor: Executor | None = None,
+        *,
+        workers: int | None = None,
+        memory: int | str | None = None,
+        run: bool = True,
+    ) -> list[T_co] | Sink:
         """Runs the job and returns all elements as a list.
 
         After a shuffle the elements are sorted by key, and after :meth:`top` by number; otherwise they are in input
@@ -2388,6 +2481,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
         Args:
             executor: where the job runs, such as :class:`mrcore.Inline`; by default ``mrcore.Local()``.
+            workers, memory: the number of worker processes and the memory budget, such as ``"4GiB"``, as ``-j`` and
+                ``--memory`` of the commands. They replace those of the executor; see :class:`mrcore.Local`.
             run: if False, run nothing and return a :class:`mrcore.Sink` for :func:`mrcore.run`, whose result has the
                 list as ``elements``.
 
@@ -2403,13 +2498,30 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             >>> mr.read_text("visits.txt").words().top(2).collect(mr.Inline())
             [(b'/home', 4), (b'ann', 3)]
         """
+        executor = with_limits(executor, workers, memory, run=run)
         return self._collect(None, executor, run=run)
 
     @overload
-    def take(self, count: int, executor: Executor | None = None, *, run: Literal[True] = True) -> list[T_co]: ...
+    def take(
+        self,
+        count: int,
+        executor: Executor | None = None,
+        *,
+        workers: int | None = None,
+        memory: int | str | None = None,
+        run: Literal[True] = True,
+    ) -> list[T_co]: ...
     @overload
     def take(self, count: int, *, run: Literal[False]) -> Sink: ...
-    def take(self, count: int, executor: Executor | None = None, *, run: bool = True) -> list[T_co] | Sink:
+    def take(
+        self,
+        count: int,
+        executor: Executor | None = None,
+        *,
+        workers: int | None = None,
+        memory: int | str | None = None,
+        run: bool = True,
+    ) -> list[T_co] | Sink:
         """Runs the job and returns the first ``count`` elements of :meth:`collect`.
 
         Other arguments and errors are those of :meth:`collect`. Without a shuffle, the job reads little more than these
@@ -2419,6 +2531,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             >>> mr.read_text("visits.txt").take(2)
             [b'ann /home 120', b'bob /about 80']
         """
+        executor = with_limits(executor, workers, memory, run=run)
         return self._collect(whole_number(count, 0, "the count of take()"), executor, run=run)
 
     def show(self, count: int = 20, executor: Executor | None = None) -> None:
@@ -2447,10 +2560,24 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             discard_output(sys.stdout.fileno())
 
     @overload
-    def size(self, executor: Executor | None = None, *, run: Literal[True] = True) -> int: ...
+    def size(
+        self,
+        executor: Executor | None = None,
+        *,
+        workers: int | None = None,
+        memory: int | str | None = None,
+        run: Literal[True] = True,
+    ) -> int: ...
     @overload
     def size(self, *, run: Literal[False]) -> Sink: ...
-    def size(self, executor: Executor | None = None, *, run: bool = True) -> int | Sink:
+    def size(
+        self,
+        executor: Executor | None = None,
+        *,
+        workers: int | None = None,
+        memory: int | str | None = None,
+        run: bool = True,
+    ) -> int | Sink:
         """Runs the job and returns the number of elements; after ``distinct(approx=True)`` it is an estimate.
 
         Arguments and errors are those of :meth:`collect`. With ``run=False``, the job's result has it as ``number``.
@@ -2459,6 +2586,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             >>> mr.read_text("book.txt").words().size()
             28
         """
+        executor = with_limits(executor, workers, memory, run=run)
         found = self._execute(nodes.Size(self._plan), executor, run=run)
         if isinstance(found, Sink):
             return found
@@ -2471,6 +2599,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         *,
         default: Any = ...,
         executor: Executor | None = None,
+        workers: int | None = None,
+        memory: int | str | None = None,
         run: bool = True,
     ) -> Any:
         """Runs the job and combines all elements into one value, as ``functools.reduce`` does with :meth:`collect`.
@@ -2483,8 +2613,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
                 but need not be commutative. Or an aggregate, such as ``mr.Sum()`` or ``mr.Aggregate(zero, add,
                 merge)``, whose state may have another type than the elements.
             default: the result for an empty dataset. An aggregate has one of its own.
-            executor, run: as for :meth:`collect`. With ``run=False``, ``elements`` of the job's result has the value,
-                or is empty.
+            executor, workers, memory, run: as for :meth:`collect`. With ``run=False``, ``elements`` of the job's result
+                has the value, or is empty.
 
         Raises:
             UsageError: the dataset is a stream; or it is empty, and there is no default.
@@ -2497,6 +2627,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         """
         from mrcore.dataflow.methods.element_methods import aggregate_of, only_value, reduced
 
+        executor = with_limits(executor, workers, memory, run=run)
         aggregate = aggregate_of(function)
         results = self._transform(reduced, "reduce", aggregate)._collect(None, executor, run=run)
         if isinstance(results, Sink):
@@ -2530,6 +2661,42 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         from mrcore.dataflow.methods.summary import described
 
         return described(self._rows(), () if percentiles is None else percentiles, executor)
+
+    def is_empty(self) -> bool:
+        """Runs the job as far as its first element, and returns whether there is none.
+
+        Example:
+            >>> mr.read_csv("sales.csv").filter(year=1999).is_empty()
+            True
+        """
+        from mrcore.plan.lost_sorts import ignoring_lost_sorts
+
+        with ignoring_lost_sorts():
+            return not self.take(1)
+
+    def item(self) -> Any:
+        """Runs the job and returns its only value. Anything but one row with one column is a ``UsageError``.
+
+        Example:
+            >>> mr.read_csv("sales.csv").select(mr.col("amount").max()).item()
+            40.0
+        """
+        from mrcore.plan.lost_sorts import ignoring_lost_sorts
+
+        with ignoring_lost_sorts():
+            first_rows = self.head(2).to_dicts()
+        if len(first_rows) != 1 or len(first_rows[0]) != 1:
+            raise UsageError("item() needs one row with one column: otherwise write collect()[0]['column']")
+        return next(iter(first_rows[0].values()))
+
+    def rows(self) -> list[tuple[Any, ...]]:
+        """Runs the job and returns a tuple for each row.
+
+        Example:
+            >>> mr.read_csv("sales.csv").head(1).rows()
+            [('DE', 2025, 40.0)]
+        """
+        return [tuple(row.values()) for row in self.to_dicts()]
 
     def to_dicts(self, executor: Executor | None = None) -> list[dict[str, Any]]:
         """Runs the job and returns a dict for each row. Unlike :meth:`collect`, it does so for pairs and text too.
@@ -2658,6 +2825,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         overwrite: bool = False,
         resume: bool = False,
         executor: Executor | None = None,
+        workers: int | None = None,
+        memory: int | str | None = None,
         compression: str = "auto",
     ) -> JobResult:
         """Runs the job and returns its :class:`mrcore.JobResult`. The arguments are those of :meth:`submit`.
@@ -2675,6 +2844,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         """
         from mrcore.dataflow.starting import run_now
 
+        executor = with_limits(executor, workers, memory)
         how = WriteOptions(reducers, single, overwrite, resume, compression)
         return run_now(self._job("run", path, how, split, executor))[0]
 
@@ -2689,6 +2859,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         overwrite: bool = False,
         resume: bool = False,
         executor: Executor | None = None,
+        workers: int | None = None,
+        memory: int | str | None = None,
         compression: str = "auto",
     ) -> JobHandle[JobResult]: ...
     @overload
@@ -2698,6 +2870,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         *,
         state: Path,
         executor: Executor | None = None,
+        workers: int | None = None,
+        memory: int | str | None = None,
         **stream: Unpack[StreamOptions],
     ) -> StreamHandle: ...
     @overload
@@ -2714,6 +2888,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         overwrite: bool = False,
         resume: bool = False,
         executor: Executor | None = None,
+        workers: int | None = None,
+        memory: int | str | None = None,
         run: bool = True,
         compression: str = "auto",
         **stream: Any,
@@ -2746,6 +2922,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         """
         from mrcore.dataflow.starting import start
 
+        executor = with_limits(executor, workers, memory, run=run)
         _check_stream_options(Dataset.submit, stream)
         how = WriteOptions(reducers, single, overwrite, resume, compression)
         if path is not None and not isinstance(path, str | bytes | os.PathLike):
@@ -2773,6 +2950,96 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             _refuse(f"submit() takes {min(stream)}= only for a stream with a path: read with follow=True, or remove it")
         return start(Dataset._job, (self, "submit", path, how, split, executor), lambda results: results[0])
 
+    # ---- statistics ------------------------------------------------------------------------------
+
+    def sum(self, *, executor: Executor | None = None) -> Any:
+        """Sums each column, or all elements.
+
+        If the dataset has :attr:`columns`, this is a transformation without arguments. It returns a dataset of one row,
+        with null for the columns that are not numeric. Otherwise it runs the job and returns the value.
+
+        Example:
+            >>> mr.read_csv("sales.csv").select("amount").sum().collect()
+            [{'amount': 67.75}]
+            >>> mr.from_items([1, 2, 3]).sum()
+            6
+        """
+        return self._statistic("sum", executor=executor)
+
+    def mean(self, *, executor: Executor | None = None) -> Any:
+        """Computes the mean of each column, or of all elements; see :meth:`sum`.
+
+        Example:
+            >>> mr.from_items([1, 2, 6]).mean()
+            3.0
+        """
+        return self._statistic("mean", executor=executor)
+
+    def median(self, *, executor: Executor | None = None) -> Any:
+        """Computes the exact median of each column, or of all elements; see :meth:`sum`.
+
+        Example:
+            >>> mr.from_items([1, 2, 3, 10]).median()
+            2.5
+        """
+        return self._statistic("median", executor=executor)
+
+    def min(
+        self, key: Callable[[T_co], Any] | None = None, *, default: Any = ..., executor: Executor | None = None
+    ) -> Any:
+        """Finds the smallest value of each column, or the smallest element; see :meth:`sum`.
+
+        Args:
+            key: compare by ``key(element)``. The job then runs at once and returns a whole element, also of rows.
+            default: the result if there are no elements, which is otherwise a ``UsageError``.
+
+        Example:
+            >>> mr.from_items(["pear", "fig", "banana"]).min(key=len)
+            'fig'
+        """
+        return self._statistic("min", key=key, default=default, executor=executor)
+
+    def max(
+        self, key: Callable[[T_co], Any] | None = None, *, default: Any = ..., executor: Executor | None = None
+    ) -> Any:
+        """Finds the largest value of each column, or the largest element. The arguments are those of :meth:`min`.
+
+        Example:
+            >>> mr.from_items(["pear", "fig", "banana"]).max(key=len)
+            'banana'
+        """
+        return self._statistic("max", key=key, default=default, executor=executor)
+
+    def std(self, ddof: int | None = None, *, executor: Executor | None = None) -> Any:
+        """Computes the standard deviation of each column, or of all elements; see :meth:`sum`.
+
+        Args:
+            ddof: required for elements: 0 divides by n, and 1 by n - 1. Columns always divide by n - 1.
+
+        Example:
+            >>> mr.from_items([1, 5]).std(ddof=0)
+            2.0
+        """
+        return self._statistic("std", ddof=ddof, executor=executor)
+
+    def var(self, ddof: int | None = None, *, executor: Executor | None = None) -> Any:
+        """Computes the variance of each column, or of all elements. The arguments are those of :meth:`std`.
+
+        Example:
+            >>> mr.from_items([1, 5]).var(ddof=1)
+            8.0
+        """
+        return self._statistic("var", ddof=ddof, executor=executor)
+
+    def n_unique(self, subset: str | Iterable[str] | None = None) -> int:
+        """Runs the job and returns the number of distinct elements, or of distinct values in the columns ``subset``.
+
+        Example:
+            >>> mr.read_csv("sales.csv").n_unique("country")
+            2
+        """
+        return self.unique(subset).size()
+
     # ---- sinks -----------------------------------------------------------------------------------
 
     @overload
@@ -2786,6 +3053,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         overwrite: bool = False,
         resume: bool = False,
         executor: Executor | None = None,
+        workers: int | None = None,
+        memory: int | str | None = None,
         run: Literal[True] = True,
         compression: str = "auto",
     ) -> Result[T_co]: ...
@@ -2801,6 +3070,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         overwrite: bool = False,
         resume: bool = False,
         executor: Executor | None = None,
+        workers: int | None = None,
+        memory: int | str | None = None,
         run: bool = True,
         compression: str = "auto",
     ) -> Result[T_co] | Sink:
@@ -2812,6 +3083,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             >>> Path("shouted.txt").read_text()
             'ONE\nTWO\n'
         """
+        executor = with_limits(executor, workers, memory, run=run)
         sink = self._sink("write_text", "text", path, WriteOptions(reducers, single, overwrite, resume, compression))
         return self._execute(sink.end, executor, split, sink.place, run=run)
 
@@ -2826,6 +3098,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         overwrite: bool = False,
         resume: bool = False,
         executor: Executor | None = None,
+        workers: int | None = None,
+        memory: int | str | None = None,
         run: Literal[True] = True,
         compression: str = "auto",
         escape_formulas: bool = False,
@@ -2842,6 +3116,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         *,
         state: Path,
         executor: Executor | None = None,
+        workers: int | None = None,
+        memory: int | str | None = None,
         compression: str = "auto",
         escape_formulas: bool = False,
         **stream: Unpack[StreamOptions],
@@ -2856,6 +3132,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         overwrite: bool = False,
         resume: bool = False,
         executor: Executor | None = None,
+        workers: int | None = None,
+        memory: int | str | None = None,
         run: bool = True,
         compression: str = "auto",
         escape_formulas: bool = False,
@@ -2875,8 +3153,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             single: write one file, in the order of :meth:`collect`.
             overwrite: replace existing output.
             resume: continue an interrupted job in ``path``, if there is one; see :func:`mrcore.run`.
-            executor: as for :meth:`collect`.
-            run: as for :meth:`collect`. If False, pass ``split`` and ``executor`` to :func:`mrcore.run` instead.
+            executor, workers, memory: as for :meth:`collect`.
+            run: as for :meth:`collect`. If False, pass these three and ``split`` to :func:`mrcore.run` instead.
             compression: ``"gzip"``, ``"zstd"``, ``"bzip2"``, ``"xz"``, ``"lz4"`` or ``"none"``. With ``"auto"``, the
                 suffix of a single file selects the codec, and part files are uncompressed.
             escape_formulas: prevent CSV injection: put ``'`` before text that a spreadsheet would run as a formula,
@@ -2897,6 +3175,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             >>> list(result.read())
             [('the', 6), ('The', 2)]
         """
+        executor = with_limits(executor, workers, memory, run=run)
         _check_stream_options(Dataset.write_tsv, stream)
         how = WriteOptions(reducers, single, overwrite, resume, compression, escape_formulas, partition_by)
         return self._write(self._sink("write_tsv", "tsv", path, how), executor, split, stream, run=run)
@@ -2913,6 +3192,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         overwrite: bool = False,
         resume: bool = False,
         executor: Executor | None = None,
+        workers: int | None = None,
+        memory: int | str | None = None,
         run: Literal[True] = True,
         compression: str = "auto",
         escape_formulas: bool = False,
@@ -2928,6 +3209,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         *,
         state: Path,
         executor: Executor | None = None,
+        workers: int | None = None,
+        memory: int | str | None = None,
         compression: str = "auto",
         escape_formulas: bool = False,
         **stream: Unpack[StreamOptions],
@@ -2943,6 +3226,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         overwrite: bool = False,
         resume: bool = False,
         executor: Executor | None = None,
+        workers: int | None = None,
+        memory: int | str | None = None,
         run: bool = True,
         compression: str = "auto",
         escape_formulas: bool = False,
@@ -2974,6 +3259,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             >>> sales.write_csv("sales/", partition_by="year").outputs
             ('sales/year=2025/part-00000.csv', 'sales/year=2026/part-00000.csv')
         """
+        executor = with_limits(executor, workers, memory, run=run)
         _check_stream_options(Dataset.write_csv, stream)
         how = WriteOptions(reducers, single, overwrite, resume, compression, escape_formulas, partition_by)
         return self._write(self._sink("write_csv", "csv", path, how), executor, split, stream, run=run)
@@ -2990,6 +3276,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         overwrite: bool = False,
         resume: bool = False,
         executor: Executor | None = None,
+        workers: int | None = None,
+        memory: int | str | None = None,
         run: Literal[True] = True,
         compression: str = "auto",
     ) -> Result[T_co]: ...
@@ -3004,6 +3292,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         *,
         state: Path,
         executor: Executor | None = None,
+        workers: int | None = None,
+        memory: int | str | None = None,
         compression: str = "auto",
         **stream: Unpack[StreamOptions],
     ) -> StreamResult: ...
@@ -3018,6 +3308,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         overwrite: bool = False,
         resume: bool = False,
         executor: Executor | None = None,
+        workers: int | None = None,
+        memory: int | str | None = None,
         run: bool = True,
         compression: str = "auto",
         **stream: Any,
@@ -3038,6 +3330,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             {"country":"DE","year":2025,"amount":40.0}
             {"country":"FR","year":2025,"amount":7.25}
         """
+        executor = with_limits(executor, workers, memory, run=run)
         _check_stream_options(Dataset.write_jsonl, stream)
         how = WriteOptions(reducers, single, overwrite, resume, compression, partition_by=partition_by)
         return self._write(self._sink("write_jsonl", "jsonl", path, how), executor, split, stream, run=run)
@@ -3054,6 +3347,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         overwrite: bool = False,
         resume: bool = False,
         executor: Executor | None = None,
+        workers: int | None = None,
+        memory: int | str | None = None,
         run: Literal[True] = True,
         plain_types: bool = False,
     ) -> Result[T_co]: ...
@@ -3078,6 +3373,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         *,
         state: Path,
         executor: Executor | None = None,
+        workers: int | None = None,
+        memory: int | str | None = None,
         plain_types: bool = False,
         **stream: Unpack[StreamOptions],
     ) -> StreamResult: ...
@@ -3092,6 +3389,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         overwrite: bool = False,
         resume: bool = False,
         executor: Executor | None = None,
+        workers: int | None = None,
+        memory: int | str | None = None,
         run: bool = True,
         plain_types: bool = False,
         **stream: Any,
@@ -3127,6 +3426,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             >>> mr.read_parquet("sales/").filter(country="FR").collect()
             [{'year': 2025, 'amount': 7.25, 'country': 'FR'}]
         """
+        executor = with_limits(executor, workers, memory, run=run)
         _check_stream_options(Dataset.write_parquet, stream)
         how = WriteOptions(reducers, single, overwrite, resume, partition_by=partition_by, plain_types=plain_types)
         return self._write(self._sink("write_parquet", "parquet", path, how), executor, split, stream, run=run)
@@ -3143,6 +3443,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         overwrite: bool = False,
         resume: bool = False,
         executor: Executor | None = None,
+        workers: int | None = None,
+        memory: int | str | None = None,
         run: Literal[True] = True,
         plain_types: bool = False,
     ) -> Result[T_co]: ...
@@ -3167,6 +3469,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         *,
         state: Path,
         executor: Executor | None = None,
+        workers: int | None = None,
+        memory: int | str | None = None,
         plain_types: bool = False,
         **stream: Unpack[StreamOptions],
     ) -> StreamResult: ...
@@ -3181,6 +3485,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         overwrite: bool = False,
         resume: bool = False,
         executor: Executor | None = None,
+        workers: int | None = None,
+        memory: int | str | None = None,
         run: bool = True,
         plain_types: bool = False,
         **stream: Any,
@@ -3194,6 +3500,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             >>> sales.write_ipc("sales.arrow", single=True).outputs
             ('sales.arrow',)
         """
+        executor = with_limits(executor, workers, memory, run=run)
         _check_stream_options(Dataset.write_ipc, stream)
         how = WriteOptions(reducers, single, overwrite, resume, partition_by=partition_by, plain_types=plain_types)
         return self._write(self._sink("write_ipc", "arrow", path, how), executor, split, stream, run=run)
@@ -3210,6 +3517,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         overwrite: bool = False,
         resume: bool = False,
         executor: Executor | None = None,
+        workers: int | None = None,
+        memory: int | str | None = None,
         run: bool = True,
         compression: str = "auto",
         **stream: Any,
@@ -3226,6 +3535,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         """
         from mrcore.formats.table_formats import output_format
 
+        executor = with_limits(executor, workers, memory, run=run)
         _check_stream_options(Dataset.write_files, stream)
         how = WriteOptions(reducers, single, overwrite, resume, compression, partition_by=partition_by)
         sink = self._sink("write_files", output_format(format, path), path, how)
@@ -3239,6 +3549,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         key: str | Sequence[str] = (),
         overwrite: bool = False,
         executor: Executor | None = None,
+        workers: int | None = None,
+        memory: int | str | None = None,
     ) -> ViewResult:
         """Runs the job and publishes its result as the new version of a materialized view for :func:`mrcore.serve`.
 
@@ -3257,7 +3569,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             name: by default the name of the stream's view, of the previous version, or of the directory.
             key: the primary key of a view without a stream; by default the columns of ``group_by``.
             overwrite: replace a version that has another name, or that has a stream which this one lacks.
-            executor: as for :meth:`collect`.
+            executor, workers, memory: as for :meth:`collect`.
 
         Raises:
             UsageError: the elements have no keys or a duplicate key; they cannot be merged exactly with the stream's;
@@ -3273,7 +3585,17 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         from mrcore.dataflow.unbounded.view_ends import folder_of
         from mrcore.dataflow.unbounded.view_writing import write_view
 
+        executor = with_limits(executor, workers, memory)
         return write_view(self._plan, folder_of(path), name, key, executor, overwrite=overwrite)
+
+    # ---- other names in Polars -------------------------------------------------------------------
+
+    vstack = union
+    write_ndjson = write_jsonl
+    sink_ndjson = write_jsonl
+    sink_csv = write_csv
+    sink_parquet = write_parquet
+    sink_ipc = write_ipc
 
     # ---- building plans --------------------------------------------------------------------------
 
@@ -3284,6 +3606,11 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
     def _apply(self, kind: str, function: object) -> Dataset[Any]:
         return self._transform(nodes.Apply, kind, function_of(kind, function))
+
+    def _statistic(self, method: str, **arguments: Any) -> Any:
+        from mrcore.dataflow.methods.statistics import statistic_of
+
+        return statistic_of(self, method, arguments)
 
     def _first_by_key(self, method: str, count: int, key: object, *, descending: object) -> Dataset[Any]:
         from mrcore.dataflow.methods.element_methods import sorted_elements

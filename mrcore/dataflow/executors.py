@@ -211,6 +211,28 @@ class Ray(NamedTuple):
 Executor = Inline | Local | Cluster | Dask | Ray
 
 
+def with_limits(
+    executor: Executor | None, workers: int | None, memory: int | str | None, *, run: bool = True
+) -> Executor | None:
+    """Returns the executor of a call that also takes ``workers=`` and ``memory=``, which replace the executor's own.
+
+    Raises:
+        UsageError: the call starts no job, or the executor has no number of workers.
+    """
+    if workers is None and memory is None:
+        return executor
+    if not run:
+        raise UsageError("workers= and memory= cannot be combined with run=False: pass them to mr.run() or mr.submit()")
+    local_of(executor)  # refuses what is no executor
+    limited = executor or Local()
+    if workers is not None:
+        if not isinstance(limited, Local):
+            name = type(limited).__name__
+            raise UsageError(f"workers={workers!r} starts local processes, unlike mr.{name}(): remove one of the two")
+        limited = limited._replace(workers=workers)
+    return limited if memory is None else limited._replace(memory=memory)
+
+
 def options_of(executor: Executor | None, split: int | None = None) -> Options:
     """Returns the options that an executor stands for.
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any, TypedDict, overload
 
 from mrcore.dataflow.arguments import Path, explains_calls, paths_of
-from mrcore.dataflow.executors import Cluster, Dask, Executor, Ray, local_of, options_of
+from mrcore.dataflow.executors import Cluster, Dask, Executor, Ray, local_of, options_of, with_limits
 from mrcore.dataflow.mapreduce import MapReduce, check_job_reducers, object_of, plan_of
 from mrcore.dataflow.sink import Sink
 from mrcore.dataflow.starting import run_now, start
@@ -40,6 +40,8 @@ class RunOptions(TypedDict, total=False):
 
     reducers: int | None
     executor: Executor | None
+    workers: int | None
+    memory: int | str | None
     split: int | str | None
     single: bool
     overwrite: bool
@@ -56,7 +58,14 @@ class RunOptions(TypedDict, total=False):
 
 
 @overload
-def run(job: Sequence[Sink], *, executor: Executor | None = None, split: int | str | None = None) -> JobResults: ...
+def run(
+    job: Sequence[Sink],
+    *,
+    executor: Executor | None = None,
+    workers: int | None = None,
+    memory: int | str | None = None,
+    split: int | str | None = None,
+) -> JobResults: ...
 @overload
 def run(
     job: MapReduce | type[MapReduce],
@@ -65,6 +74,8 @@ def run(
     *,
     reducers: int | None = None,
     executor: Executor | None = None,
+    workers: int | None = None,
+    memory: int | str | None = None,
     split: int | str | None = None,
     single: bool = False,
     overwrite: bool = False,
@@ -87,6 +98,8 @@ def run(
     *,
     reducers: int | None = None,
     executor: Executor | None = None,
+    workers: int | None = None,
+    memory: int | str | None = None,
     split: int | str | None = None,
     single: bool = False,
     overwrite: bool = False,
@@ -106,9 +119,9 @@ def run(
     Args:
         job: a class derived from :class:`MapReduce`, or an instance. Or a list of sinks created with ``run=False``:
             shared work is computed once, and their outputs appear together or not at all. A list takes no other
-            arguments than ``executor`` and ``split``, so resuming needs ``resume=True`` on each sink. Output to a
-            terminal or pipe cannot be taken back. Functions after the last shuffle run once for the ordered results,
-            and again for part files.
+            arguments than ``executor``, ``workers``, ``memory`` and ``split``, so resuming needs ``resume=True`` on
+            each sink. Output to a terminal or pipe cannot be taken back. Functions after the last shuffle run once for
+            the ordered results, and again for part files.
         inputs: files, folders, glob patterns, or ``-`` for standard input.
         output: a directory for part files, with ``_manifest.json`` and ``_SUCCESS``; or a file, with ``single`` or with
             a name such as ``out.tsv``. None: the pairs stay in memory, and ``result.read()`` gives them.
@@ -116,6 +129,7 @@ def run(
             ``map``, and keep its output in input order, with a part file for each split.
         executor: where the job runs, such as :class:`mrcore.Inline` or :class:`mrcore.Cluster`; by default
             ``mrcore.Local()``.
+        workers, memory: as for :meth:`mrcore.Dataset.collect`.
         split: bytes per map task, as a number or as text such as ``"64MiB"``; or ``"file"`` for one task per file.
         single: write one file, sorted as a whole.
         overwrite: replace existing output.
@@ -155,7 +169,7 @@ def run(
         >>> written.outputs, top.elements
         (('counts.tsv',), [(b'the', 6)])
     """
-    how = dict(locals())
+    how = _with_executor(dict(locals()))
     if _endless([job] if isinstance(job, Sink) else job):
         raise UsageError("a dataset with follow=True is unbounded: run it with mr.submit([...], state=DIR)")
     results = run_now(_planned(how.pop("job"), how.pop("inputs"), how.pop("output"), how))
@@ -164,11 +178,22 @@ def run(
 
 @overload
 def submit(
-    job: Sequence[Sink], *, executor: Executor | None = None, split: int | str | None = None
+    job: Sequence[Sink],
+    *,
+    executor: Executor | None = None,
+    workers: int | None = None,
+    memory: int | str | None = None,
+    split: int | str | None = None,
 ) -> JobHandle[JobResults]: ...
 @overload
 def submit(
-    job: Sink | Sequence[Sink], *, state: Path, executor: Executor | None = None, **stream: Unpack[StreamOptions]
+    job: Sink | Sequence[Sink],
+    *,
+    state: Path,
+    executor: Executor | None = None,
+    workers: int | None = None,
+    memory: int | str | None = None,
+    **stream: Unpack[StreamOptions],
 ) -> StreamHandle: ...
 @overload
 def submit(
@@ -206,6 +231,7 @@ def submit(job: Any, inputs: Any = None, output: Path | None = None, **options: 
         >>> mr.submit(sinks, state="state/").drain().rows
         3
     """
+    options = _with_executor(options)
     if isinstance(lone := resolved(job, options.get("state")), Sink) and not lone.end.is_bounded:
         job = [lone]
     if isinstance(job, list | tuple):
@@ -224,6 +250,13 @@ def submit(job: Any, inputs: Any = None, output: Path | None = None, **options: 
             raise UsageError("state= is only for streams: read with follow=True, or remove state=")
         raise unknown_argument(submit, min(unknown), RunOptions.__annotations__)
     return start(_planned, (job, inputs, output, options), lambda results: results[0] if _is_class(job) else results)
+
+
+def _with_executor(options: Mapping[str, Any]) -> dict[str, Any]:
+    """Returns the options with ``workers`` and ``memory`` moved into the executor."""
+    others = dict(options)
+    others["executor"] = with_limits(others.get("executor"), others.pop("workers", None), others.pop("memory", None))
+    return others
 
 
 def _endless(job: Any) -> list[Sink]:
@@ -254,7 +287,9 @@ def _planned(job: Any, inputs: Any, output: Path | None, options: Mapping[str, A
     sinks = _ends_in(job)
     said = {name for name, value in options.items() if value not in (None, False, "auto")}
     if inputs is not None or output is not None or not said <= {"executor", "split"}:
-        raise UsageError("a list of sinks takes only executor= and split=: pass other options to each sink")
+        raise UsageError(
+            "a list of sinks takes only executor= and split=, workers= and memory=: pass other options to each sink"
+        )
     how = options_of(options.get("executor"), parse_split(options.get("split")))
     graph = job_graph(ends_of([sink.end for sink in sinks]), how)
     return graph, how, [one.place() for one in sinks]

@@ -12,7 +12,7 @@ from mrcore.errors import UsageError, did_you_mean
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Mapping
+    from collections.abc import Callable, Iterable, Mapping, Sequence
 
 
 class CallError(UsageError, TypeError):
@@ -75,7 +75,11 @@ def _looked_up(remedies: Mapping[str, str], name: str) -> str | None:
 
 
 def wrong_call(
-    function: Callable[..., Any], keywords: Mapping[str, Any], remedies: Mapping[str, str], error: TypeError
+    function: Callable[..., Any],
+    arguments: Sequence[Any],
+    keywords: Mapping[str, Any],
+    remedies: Mapping[str, str],
+    error: TypeError,
 ) -> CallError:
     """Returns the error for arguments that do not fit a function's parameters."""
     parameters = [one for one in inspect.signature(function).parameters.values() if one.name != "self"]
@@ -87,8 +91,19 @@ def wrong_call(
         ending = f": {remedy}" if remedy else did_you_mean(name, names) or f": {usage}"
         return CallError(f"{function.__name__}() has no argument {name!r}{ending}")
     if "positional argument" in str(error) and "given" in str(error):  # there are too many
+        if function.__qualname__ in ("Dataset.sum", "Dataset.mean", "Dataset.median") and hasattr(
+            arguments[0], "columns"
+        ):
+            return argument_of_statistic(function.__name__, arguments[1])
         usage = _looked_up(POSITIONAL, function.__name__) or usage
     return CallError(f"{error}: {usage}")
+
+
+def argument_of_statistic(method: str, argument: object) -> CallError:
+    """Returns the error for a call on rows such as ``sum("amount")``."""
+    column = argument if isinstance(argument, str) else "a"
+    remedy = f"for one column, write select(mr.col({column!r}).{method}())"
+    return CallError(f"{method}() applies to each column and takes no arguments: {remedy}")
 
 
 def unknown_argument(function: Callable[..., Any], name: str, options: Iterable[str]) -> CallError:

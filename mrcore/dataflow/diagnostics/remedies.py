@@ -20,7 +20,7 @@ _DATASET = {
     "ffill bfill": "write with_columns(mr.all().forward_fill()), or backward_fill()",
     "pivot_table crosstab": "write pivot('kind', index='key', values='v', aggregate_function='sum')",
     "melt": "write unpivot(['a', 'b'], index='id')",
-    "columns schema dtypes": "its columns are unknown: ask before map(), or declare them with named()",
+    "columns schema dtypes width": "its columns are unknown: ask before map(), or declare them with named()",
     "print_schema info": "use schema, or describe()",
     "nunique": "write select(mr.all().n_unique())",
     "len": "write size(), or select(mr.len())",

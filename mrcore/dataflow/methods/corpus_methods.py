@@ -6,7 +6,7 @@ import functools
 from typing import Any, cast
 
 from mrcore.dataflow.arguments import Path, explains_methods, paths_of
-from mrcore.dataflow.executors import Executor, Local, options_of
+from mrcore.dataflow.executors import Executor, Local, options_of, with_limits
 from mrcore.dataflow.sink import place_at
 from mrcore.errors import UsageError
 from mrcore.plan import nodes
@@ -371,6 +371,8 @@ class CorpusMethods:
         overwrite: bool = False,
         resume: bool = False,
         executor: Executor | None = None,
+        workers: int | None = None,
+        memory: int | str | None = None,
         compression: str = "auto",
         report: Path | None = None,
         partition_by: str | None = None,
@@ -419,6 +421,7 @@ class CorpusMethods:
         """
         from mrcore.corpus.sources import write_step
 
+        executor = with_limits(executor, workers, memory)
         target = _target(path, single, resume, compression, is_partitioned=partition_by is not None)
         step = write_step(
             target,
@@ -453,6 +456,8 @@ class CorpusMethods:
         overwrite: bool = False,
         resume: bool = False,
         executor: Executor | None = None,
+        workers: int | None = None,
+        memory: int | str | None = None,
     ) -> JobResult:
         """Tokenizes the kept documents, and writes shards for a trainer, each with a map back to its documents.
 
@@ -483,6 +488,7 @@ class CorpusMethods:
         from mrcore.corpus.tokens.options import names_token_file, tokens_plan
         from mrcore.runtime.sinks.places import output_path
 
+        executor = with_limits(executor, workers, memory)
         target = _target(path, single or names_token_file(output_path(path)), resume, "auto")
         output = write_step(target, "auto", by, has_report_folder=report is not None, html=html)
         plan, step = tokens_plan(self._plan, output, tokenizer, field, seed, to, dtype, (bos, eos), shard_tokens)

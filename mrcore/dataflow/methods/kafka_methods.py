@@ -6,6 +6,7 @@ import functools
 from typing import Any, Literal, cast, overload
 
 from mrcore.dataflow.arguments import Path, explains_methods, function_of
+from mrcore.dataflow.executors import with_limits
 from mrcore.errors import UsageError, did_you_mean
 from mrcore.plan.properties import columns_of, element_type
 
@@ -49,6 +50,8 @@ class KafkaMethods:
         delivery: str | None = None,
         split: int | str | None = None,
         executor: Executor | None = None,
+        workers: int | None = None,
+        memory: int | str | None = None,
         run: Literal[True] = True,
     ) -> JobResult: ...
     @overload
@@ -80,6 +83,8 @@ class KafkaMethods:
         delivery: str | None = None,
         name: str | None = None,
         executor: Executor | None = None,
+        workers: int | None = None,
+        memory: int | str | None = None,
         **stream: Unpack[StreamOptions],
     ) -> StreamResult: ...
     def write_kafka(
@@ -95,6 +100,8 @@ class KafkaMethods:
         name: str | None = None,
         split: int | str | None = None,
         executor: Executor | None = None,
+        workers: int | None = None,
+        memory: int | str | None = None,
         run: bool = True,
         **stream: Any,
     ) -> JobResult | Sink | StreamResult:
@@ -124,7 +131,7 @@ class KafkaMethods:
                 the only mode of batch jobs.
             name: identifies the sink in the state and in messages. By default it is made of the topic, ``key``,
                 ``format`` and ``delivery``, so two sinks that agree in these need names.
-            split, executor, run, stream: as for :meth:`write_csv`.
+            split, executor, workers, memory, run, stream: as for :meth:`write_csv`.
 
         Raises:
             UsageError: an argument is invalid; the topic does not exist, or was deleted and created again; or it has
@@ -145,6 +152,7 @@ class KafkaMethods:
         from mrcore.dataflow.external_sinks import write_to
         from mrcore.dataflow.streams import check_option_names
 
+        executor = with_limits(executor, workers, memory, run=run)
         check_option_names(KafkaMethods.write_kafka, stream)
         dataset = cast("Dataset[Any]", self)
         dataset._refuse_estimate()

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any, Literal, overload
 
 from mrcore.dataflow.arguments import Path, explains_methods
+from mrcore.dataflow.executors import with_limits
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -39,6 +40,8 @@ class PostgresMethods:
         invalid_text: str = "fail",
         split: int | str | None = None,
         executor: Executor | None = None,
+        workers: int | None = None,
+        memory: int | str | None = None,
         run: Literal[True] = True,
     ) -> JobResult: ...
     @overload
@@ -64,6 +67,8 @@ class PostgresMethods:
         create: bool = False,
         invalid_text: str = "fail",
         executor: Executor | None = None,
+        workers: int | None = None,
+        memory: int | str | None = None,
         **stream: Unpack[StreamOptions],
     ) -> StreamResult: ...
     def write_postgres(
@@ -76,6 +81,8 @@ class PostgresMethods:
         invalid_text: str = "fail",
         split: int | str | None = None,
         executor: Executor | None = None,
+        workers: int | None = None,
+        memory: int | str | None = None,
         run: bool = True,
         **stream: Any,
     ) -> JobResult | Sink | StreamResult:
@@ -95,7 +102,7 @@ class PostgresMethods:
             create: create the table if it is missing, with a unique index on ``key``.
             invalid_text: PostgreSQL cannot store NUL characters or invalid UTF-8 as text. With ``fail`` they are an
                 error, and with ``replace`` they become U+FFFD.
-            split, executor, run, stream: as for :meth:`write_csv`.
+            split, executor, workers, memory, run, stream: as for :meth:`write_csv`.
 
         Raises:
             UsageError: the table does not fit the rows, the server refuses a row, or its cursor does not fit the state.
@@ -117,6 +124,7 @@ class PostgresMethods:
         from mrcore.dataflow.postgres_rows import postgres_sink
         from mrcore.dataflow.streams import check_option_names
 
+        executor = with_limits(executor, workers, memory, run=run)
         check_option_names(PostgresMethods.write_postgres, stream)
         sink, plan = postgres_sink(self._rows(), dsn, table, key, create=create, invalid_text=invalid_text)
         return write_to(sink, plan, executor, split, stream, run=run)

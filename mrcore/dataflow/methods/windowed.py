@@ -59,12 +59,14 @@ class Windowed:
         calls = f"{show_chain(self._plan)}.window({self._windows!r})"
         return f"<Windowed {calls}: call group_by('user').agg(n=mr.count()), or agg(), to get a dataset>"
 
-    def __getattr__(self, name: str) -> Any:
-        from mrcore.dataflow.diagnostics.guesses import UnknownNameError
+    if not TYPE_CHECKING:
 
-        remedy = "call group_by('user').agg(n=mr.count()), or agg(), to get a dataset"
-        kind = AttributeError if name.startswith("_") else UnknownNameError
-        raise kind(f"a windowed dataset has no {name!r}: {remedy}")
+        def __getattr__(self, name):
+            from mrcore.dataflow.diagnostics.guesses import UnknownNameError
+
+            remedy = "call group_by('user').agg(n=mr.count()), or agg(), to get a dataset"
+            kind = AttributeError if name.startswith("_") else UnknownNameError
+            raise kind(f"a windowed dataset has no {name!r}: {remedy}")
 
     def group_by(self, *columns: Any, **computed: Any) -> WindowGroups:
         """Groups the rows of each window by the values of columns; :meth:`Grouped.agg` then makes a row of each group.

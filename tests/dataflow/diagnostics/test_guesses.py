@@ -104,7 +104,7 @@ def test_no_remedy_is_for_a_name_that_exists():
         ".list": type(c("a").list),
     }
     there = [name for kind, one in owners.items() for name in " ".join(NAMES[kind]).split() if hasattr(one, name)]
-    assert there == ["columns", "schema", "dtypes"], "only these, which are unknown after map()"
+    assert there == ["shape", "columns", "schema", "dtypes", "width"], "only these, which are unknown after map()"
 
 
 def test_the_remedies_name_only_what_exists():
@@ -121,7 +121,7 @@ def test_the_remedies_name_only_what_exists():
 def test_no_wrong_argument_ends_in_an_error_of_python(rows, kind, tmp_path):
     data = rows if kind == "rows" else mr.read_text(tmp_path / "a.csv").words().count()
     runs = ("collect", "describe", "explain", "iterate", "run", "show", "size", "submit", "take", "to_", "write")
-    runs += ("pipe", "pivot")
+    runs += ("pipe", "pivot", "sink_")
     methods = [name for name, one in vars(mr.Dataset).items() if callable(one) and not name.startswith(("_", *runs))]
     wrong = [(), ("v",), ("zz",), (-1,), (None,), (["v"],), ({"v": 1},), (c("v"),), (c("v").sum(),), (1, "v"), (data,)]
     made = 0

@@ -184,7 +184,7 @@ def test_an_aggregate_of_each_column_refuses_a_name_with_a_remedy_that_works(pat
 
 
 def test_a_shorthand_with_wrong_arguments_shows_its_call(path):
-    with pytest.raises(TypeError, match=r"^get_column\(\): missing .*: the call is get_column\(name\)$"):
+    with pytest.raises(TypeError, match=r"get_column\(\) missing .*: the call is get_column\(name\)$"):
         mr.read_parquet(path).get_column()
 
 

@@ -1,0 +1,41 @@
+"""Implements ``sum()``, ``min()`` and the other statistics of a dataset, for each column or for whole elements."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from mrcore.dataflow.diagnostics.guesses import argument_of_statistic
+from mrcore.dataflow.methods.element_methods import STATISTICS
+from mrcore.dataflow.methods.row_methods import column, null_of
+from mrcore.dataflow.methods.summary import is_number
+from mrcore.plan.properties import columns_of
+from mrcore.plan.untyped_scores import scored_columns
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from mrcore.dataflow.dataset import Dataset
+
+    Rows = Dataset[Any]
+
+
+def statistic_of(dataset: Rows, method: str, arguments: Mapping[str, Any]) -> Any:
+    """Returns the value for whole elements if they have no columns or a key function; else a dataset of one row."""
+    if callable(arguments.get("key")) or (
+        columns_of(dataset._rows().plan) is None and not scored_columns(dataset.plan)
+    ):
+        return STATISTICS[method](dataset, **arguments)
+    for name, value in arguments.items():
+        if value is not (... if name == "default" else None):
+            raise argument_of_statistic(method, value)
+    return _of_each(method, dataset)
+
+
+def _of_each(method: str, rows: Rows) -> Rows:
+    """Returns an aggregate of each column; null for those that it does not apply to."""
+    rows = rows._rows()
+    others = [one for one in columns_of(rows.plan) or () if not is_number(one) and one.type != "bool"]
+    nulls = {one.name: null_of(one) for one in others if method not in ("min", "max") or one.type == "json"}
+    made = rows.select([getattr(column(name), "len" if name in nulls else method)() for name in rows.columns])
+    return made.with_columns(**nulls) if nulls else made
