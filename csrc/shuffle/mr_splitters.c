@@ -1,12 +1,22 @@
 #include "shuffle/mr_splitters.h"
 
+/* Keys may be whole documents, and most groups of the lower levels have a single one. */
+static uint32_t common_prefix(const mr_splitter *first, const mr_splitter *last)
+{
+    const size_t both = first->len < last->len ? first->len : last->len;
+    size_t depth = first == last ? both : 0;
+    while (both - depth >= 8 && mr_load64(first->key + depth) == mr_load64(last->key + depth))
+        depth += 8;
+    while (depth < both && first->key[depth] == last->key[depth])
+        depth++;
+    return (uint32_t)depth;
+}
+
 static void index_group(mr_splitters *splitters, uint32_t level, uint32_t low, uint32_t high)
 {
     const mr_splitter *keys = splitters->keys, *first = &keys[low], *last = &keys[high - 1];
     mr_splitter_word *words = splitters->words + (size_t)level * splitters->count;
-    uint32_t depth = 0;
-    while (depth < first->len && depth < last->len && first->key[depth] == last->key[depth])
-        depth++;
+    const uint32_t depth = common_prefix(first, last);
     for (uint32_t from = low, to; from < high; from = to) {
         uint64_t word = mr_word_at(keys[from].key, keys[from].len, depth);
         for (to = from + 1; to < high && mr_word_at(keys[to].key, keys[to].len, depth) == word; to++)

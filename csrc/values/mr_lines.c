@@ -9,8 +9,9 @@
 
 #define EACH(byte) (0x0101010101010101ull * (byte)) /* the same byte in all eight */
 #define VALUE_MAX (MR_FLOAT64_CHARS > MR_VALUE_CHARS ? MR_FLOAT64_CHARS : MR_VALUE_CHARS)
-#define CELLS 512   /* that are filled at a time, inside the L1 cache */
-#define NO_CELL 255 /* as the size of a cell: the field is written directly */
+#define CELLS 512    /* that are filled at a time, inside the L1 cache */
+#define LONG_TEXT 64 /* bytes from which a search for the next quote pays */
+#define NO_CELL 255  /* as the size of a cell: the field is written directly */
 
 /* Returns the most bytes that a row takes without the texts that fit no cell. */
 static size_t size_without_text(const mr_lines_style *style, uint32_t count)
@@ -86,7 +87,17 @@ static uint8_t *put_quoted(uint8_t *out, mr_string text, const mr_lines_style *s
     if (!copy_plain(out, text, style))
         return out + text.size;
     *out++ = style->quote;
-    for (size_t i = 0; i < text.size; i++) {
+    size_t i = 0;
+    while (text.size - i >= LONG_TEXT) {
+        const uint8_t *quote = memchr(text.at + i, style->quote, text.size - i);
+        const size_t size = quote ? (size_t)(quote + 1 - text.at) - i : text.size - i;
+        mr_bytes_copy(out, text.at + i, size);
+        out += size;
+        i += size;
+        if (quote)
+            *out++ = style->quote;
+    }
+    for (; i < text.size; i++) {
         if (text.at[i] == style->quote)
             *out++ = style->quote;
         *out++ = text.at[i];
@@ -107,30 +118,61 @@ size_t mr_lines_json_size(mr_type type, mr_string text)
     return size;
 }
 
-uint8_t *mr_lines_put_json(uint8_t *out, mr_type type, mr_string text)
+static inline uint8_t *put_json_byte(uint8_t *out, uint8_t byte)
 {
     static const char digits[] = "0123456789abcdef";
+    if (byte >= ' ' && byte != '"' && byte != '\\') {
+        *out = byte;
+        return out + 1;
+    }
+    *out++ = '\\';
+    if (byte >= ' ' || letters[byte]) {
+        *out = byte >= ' ' ? byte : (uint8_t)letters[byte];
+        return out + 1;
+    }
+    memcpy(out, "u00", 3);
+    out[3] = (uint8_t)digits[byte >> 4];
+    out[4] = (uint8_t)digits[byte & 15];
+    return out + 5;
+}
+
+typedef uint8_t byte_vector __attribute__((vector_size(16))); /* SSE2 or NEON, which need no dispatch */
+
+/* Copies the bytes before the first that JSON escapes, sixteen at a time, and returns their number. It leaves a rest of
+ * less than sixteen to the caller, and may write further bytes of `out`, but not beyond `size`. */
+static inline size_t copy_unescaped(uint8_t *out, const uint8_t *text, size_t size)
+{
+    size_t copied = 0;
+    for (; size - copied >= sizeof(byte_vector); copied += sizeof(byte_vector)) {
+        byte_vector bytes;
+        memcpy(&bytes, text + copied, sizeof bytes);
+        memcpy(out + copied, &bytes, sizeof bytes);
+        const byte_vector is_escaped = (byte_vector)((bytes < ' ') | (bytes == '"') | (bytes == '\\'));
+        uint64_t halves[2];
+        memcpy(halves, &is_escaped, sizeof halves);
+        if (halves[0] | halves[1]) {
+            const size_t half = !halves[0];
+            return copied + 8 * half + (size_t)__builtin_ctzll(halves[half]) / 8;
+        }
+    }
+    return copied;
+}
+
+uint8_t *mr_lines_put_json(uint8_t *out, mr_type type, mr_string text)
+{
     *out++ = '"';
     if (type == MR_TYPE_BINARY) {
         out = mr_base64_put(out, text);
         text.size = 0;
     }
-    for (size_t i = 0; i < text.size; i++) {
-        uint8_t byte = text.at[i];
-        if (byte >= ' ' && byte != '"' && byte != '\\') {
-            *out++ = byte;
-            continue;
-        }
-        *out++ = '\\';
-        if (byte >= ' ' || letters[byte]) {
-            *out++ = byte >= ' ' ? byte : (uint8_t)letters[byte];
-        } else {
-            memcpy(out, "u00", 3);
-            out[3] = (uint8_t)digits[byte >> 4];
-            out[4] = (uint8_t)digits[byte & 15];
-            out += 5;
-        }
+    size_t i = 0;
+    while (text.size - i > sizeof(byte_vector)) {
+        const size_t copied = copy_unescaped(out, text.at + i, text.size - i - 1); /* leaves a byte for the next line */
+        out = put_json_byte(out + copied, text.at[i + copied]);
+        i += copied + 1;
     }
+    for (; i < text.size; i++)
+        out = put_json_byte(out, text.at[i]);
     *out++ = '"';
     return out;
 }

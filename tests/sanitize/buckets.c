@@ -188,8 +188,35 @@ static size_t read_runs(const mr_flat_layout *layout, const run *runs, uint32_t 
     return records;
 }
 
+/* The JSON of a string is that of its single bytes, and needs no room beyond its size. */
+static void check_json_strings(void)
+{
+    dice dice = {37};
+    for (int round = 0; round < 5000; round++) {
+        const size_t size = roll(&dice, 100);
+        uint8_t *bytes = fresh(size);
+        for (size_t i = 0; i < size; i++)
+            bytes[i] = roll(&dice, 3) ? 'a' : (uint8_t)roll(&dice, 256);
+        const mr_string text = {bytes, size};
+        const size_t room = mr_lines_json_size(MR_TYPE_STRING, text);
+        uint8_t *out = fresh(room);
+        CHECK(mr_lines_put_json(out, MR_TYPE_STRING, text) == out + room);
+        const uint8_t *at = out + 1;
+        for (size_t i = 0; i < size; i++) {
+            uint8_t quoted[8];
+            const uint8_t *end = mr_lines_put_json(quoted, MR_TYPE_STRING, (mr_string){bytes + i, 1});
+            const size_t escaped_size = (size_t)(end - quoted) - 2;
+            CHECK(!memcmp(at, quoted + 1, escaped_size));
+            at += escaped_size;
+        }
+        free(out);
+        free(bytes);
+    }
+}
+
 void check_buckets(void)
 {
+    check_json_strings();
     dice dice = {36};
     static run runs[RUNS_MAX];
     for (int round = 0; round < 24; round++) {
