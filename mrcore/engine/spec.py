@@ -509,7 +509,7 @@ class PartWrite(msgspec.Struct, frozen=True, array_like=True, tag="part"):
         form: ``lines``: text; ``keyed lines`` or ``elements``: a run file, which can be merged with others by key;
             ``csv``, ``tabs``, ``jsonl`` or ``typed lines``: rows, as :mod:`mrcore.kernels.values.columns` writes them;
             ``records``: merged counts or states of groups (``csrc/shuffle/mr_record.h``), one after the other;
-            ``files``: a list of the files of a corpus task.
+            ``keys``: counted keys as lines, without their counts; ``files``: a list of the files of a corpus task.
         head: text before the first row.
         is_result: the file is a part of the job's result, not an intermediate file.
         top: write only so many counted keys, the largest counts first; None: all.

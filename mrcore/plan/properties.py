@@ -188,6 +188,8 @@ def is_native(node: Node) -> bool:
     if isinstance(node, nodes.SortLines) and getattr(getattr(below, "paths", ()), "decoding", None):
         # The native sort takes the bytes of files as they are, except that the command converts whole files first.
         return isinstance(below, nodes.Scan) and isinstance(below.paths, Operands)
+    if isinstance(node, nodes.Write) and isinstance(below, nodes.Distinct):
+        return _writes_distinct_keys(node, below)
     if not isinstance(below, _TAKES.get(type(node), ())):
         return False
     if isinstance(node, nodes.Group) and not isinstance(node.aggregate, nodes.Counting | nodes.Postings):
@@ -197,6 +199,19 @@ def is_native(node: Node) -> bool:
     ):
         return False
     return is_native(below)
+
+
+def _writes_distinct_keys(write: nodes.Write, distinct: nodes.Distinct) -> bool:
+    """Whether the reduce tasks of ``distinct()`` write the output themselves.
+
+    Part files need a further stage, whose tasks decide their number. So do str from files, which it has to decode.
+    """
+    if write.format != "text" or not write.single or isinstance(write, nodes.Store) or not write.is_bounded:
+        return False
+    scan = distinct.input.input if isinstance(distinct.input, nodes.Tokens) else distinct.input
+    if not isinstance(scan, nodes.Scan) or distinct.approx:
+        return False
+    return scan.encoding is None and is_native(distinct)
 
 
 def groups_left_rows(node: nodes.GroupBy) -> bool:

@@ -6,6 +6,7 @@ slower.
 """
 from cpython.exc cimport PyErr_CheckSignals
 from libc.stdint cimport INT64_MIN
+from libc.string cimport memcpy
 
 from mrcore.errors import CorruptionError, MrcoreError
 from mrcore.kernels.base._c cimport int64_t, uint8_t, uint64_t
@@ -188,4 +189,27 @@ def lines_of(LineKeys lines not None, const uint8_t[::1] block not None):
         out = NULL if at == NULL else _c.mr_line_of_record(&format, key, key_size, value, value_size, out)
         if out == NULL:
             raise CorruptionError("the record of a line does not parse")
+    return memoryview(text)[:out - <uint8_t *>text]
+
+
+def keys_of(const uint8_t[::1] block not None):
+    """Returns the keys of a block of counted keys, each as a line.
+
+    Raises:
+        CorruptionError: the block does not parse.
+    """
+    cdef bytearray text = bytearray(block.shape[0])  # a record has a length and a count, and a line one LF
+    cdef uint8_t *out = text
+    cdef const uint8_t *at = &block[0] if block.shape[0] else NULL
+    cdef const uint8_t *end = at + block.shape[0] if block.shape[0] else NULL
+    cdef const uint8_t *key
+    cdef size_t key_size
+    cdef int64_t count
+    while at != end:
+        at = _c.mr_record_decode(at, end, &key, &key_size, &count)
+        if at == NULL:
+            raise CorruptionError("the record of a key does not parse")
+        memcpy(out, key, key_size)
+        out[key_size] = b"\n"
+        out += key_size + 1
     return memoryview(text)[:out - <uint8_t *>text]

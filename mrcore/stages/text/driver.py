@@ -32,7 +32,7 @@ from mrcore.runtime.stages.reduce_ranges import run_reduce_step
 from mrcore.runtime.stages.runner import StageTasks
 from mrcore.runtime.stages.scan_sources import text_sources
 from mrcore.stages.text.distribution import run_distribution
-from mrcore.stages.text.plan import Count, Index, LineSort, TextReducer, text_of
+from mrcore.stages.text.plan import Count, Distinct, Index, LineSort, TextReducer, text_of
 from mrcore.storage.inputs.mapped import shown_name
 
 TYPE_CHECKING = False
@@ -66,10 +66,13 @@ class TextTasks(StageTasks):
     # ---- map tasks
 
     def map_specs(self) -> list[TaskSpec]:
-        if self.index in self.steps.sizing.samples_splitters:
-            target = ShuffleWrite(self.steps.sizing.partitions[self.index], sample_splitters_online=True)
+        sizing = self.steps.sizing
+        if self.index in sizing.samples_splitters:
+            target = ShuffleWrite(sizing.partitions[self.index], sample_splitters_online=True)
         else:
-            target = ShuffleWrite(self._count_partitions(), self._splitters)
+            # A stream may be of any length, so its runs may not stay in the page cache.
+            compress = sizing.has_streams or sizing.compresses_buckets(self.steps.options)
+            target = ShuffleWrite(self._count_partitions(), self._splitters, compress=compress)
         return self.specs_writing(target)
 
     def specs_writing(self, target: Target) -> list[TaskSpec]:
@@ -162,6 +165,8 @@ class TextTasks(StageTasks):
         if stage.left_columns is not None:
             return PartWrite(columns=stage.left_columns, measures_text=decides_parts(self.graph, self.index))
         form = "records" if stage.lines is not None and stage.lines.format == "records" else "lines"
+        if isinstance(self.reducer, Distinct) and stage.lines is not None and stage.lines.format == "text":
+            form = "keys"
         top = stage.emit.limit if isinstance(stage.emit, Top) else None
         return PartWrite(form, self.writes_files, top, text=stage.part_options)
 

@@ -34,6 +34,7 @@ from mrcore.engine.spec import (
 from mrcore.engine.text.combiner import Combiner, Scheme
 from mrcore.engine.text.keys import KeyFeed, expander_bytes, is_copied, table_keys
 from mrcore.formats.codecs.compressed import CompressedError
+from mrcore.kernels.shuffle.bucket_sort import keys_of
 from mrcore.storage.intermediate.runfile import RunWriter
 from mrcore.storage.outputs.partfile import PartWriter
 
@@ -266,7 +267,8 @@ def _plan_chunks(
             documents = [b"%d" % number for number in range(len(documents))]
         text = PostingsText(documents, operator.counts, merging.limits.out_bytes)
         return postings, text.lines(postings)
-    emit = target.form if isinstance(target, PartWrite) else "nothing"
+    form = target.form if isinstance(target, PartWrite) else "nothing"
+    emit = "records" if form == "keys" else form
     top = target.top if isinstance(target, PartWrite) else None
     least = operator.least if isinstance(operator, CountKeys) else 0
     out_bytes = TOP_BUFFER_BYTES if top else None
@@ -277,6 +279,8 @@ def _plan_chunks(
         merge = stack.enter_context(contextlib.closing(sorting))
     else:
         merge = merging.final(emit, least, out_bytes)
+    if form == "keys":
+        return merge, map(keys_of, merge)
     return merge, _top_lines(merge, top) if top else merge
 
 

@@ -1,5 +1,6 @@
 """Jobs with the distribution shuffle: reduce tasks follow the workers, and the bytes of the parts do not."""
 
+import gzip
 import random
 from collections import Counter
 from pathlib import Path
@@ -70,3 +71,24 @@ def test_a_resumed_job_keeps_its_buckets_with_other_workers_and_memory(tmp_path,
         counts.write_tsv(tmp_path / "out", split=split, executor=mr.Local(workers=3))
     result = counts.write_tsv(tmp_path / "out", split=split, resume=True, executor=mr.Local(1, memory="8MiB"))
     assert (parts_of(result), result.counters["reduce_tasks"]) == (counted(lines, 1), 3)
+
+
+ODD_LINES = [b"", b"\t", b"a\t1", b"a\r", b"\\n", b"\0", b"\xff\xfe", b"\xef\xbb\xbfa", b"long" * 80_000]
+
+
+@pytest.mark.parametrize(("workers", "name"), [(0, "out.txt"), (3, "out.txt"), (0, "out.txt.gz")])
+def test_reduce_tasks_write_distinct_lines_to_a_single_file(tmp_path, lines, workers, name):
+    (tmp_path / "odd").write_bytes(b"\n".join(ODD_LINES * 2))
+    distinct = mr.read_text([tmp_path / "in", tmp_path / "odd"], compression="none").distinct()
+    result = distinct.write_text(tmp_path / name, single=True, split="file", executor=mr.Local(workers=workers))
+    [written] = parts_of(result)
+    expected = b"".join(line + b"\n" for line in sorted({*lines, *ODD_LINES}))
+    assert (gzip.decompress(written) if name.endswith(".gz") else written) == expected
+    assert result.counters["map_tasks"] == 2  # a second stage would have further ones
+
+
+def test_distinct_lines_and_their_counts_can_share_a_shuffle(tmp_path, lines):
+    words = mr.read_text(tmp_path / "in").words()
+    distinct = words.distinct().write_text(tmp_path / "distinct.txt", single=True, run=False)
+    mr.run([distinct, words.count().write_tsv(tmp_path / "counts", reducers=2, run=False)])
+    assert (tmp_path / "distinct.txt").read_bytes().splitlines() == sorted(set(lines))
