@@ -61,7 +61,7 @@ DATASET = Page(
             ".key_by .reduce_by_key .group_by_key .cogroup .map_values .flat_map_values .keys .values .partition_by"
         ),
         "Text": ".words .ngrams .lines .extract .index",
-        "Corpora": ".dedup .quality .decontaminate .classify .score .block .mask .shuffle .stats",
+        "Corpora": ".dedup .quality .decontaminate .classify .score .rewrite .block .mask .shuffle .stats",
         "Event time and streams": ".with_time .window .late .changes .upto",
         "Writing": (
             ".write_csv .write_tsv .write_jsonl .write_parquet .write_ipc .write_files .write_text .write_like "

@@ -23,6 +23,10 @@ _SCORE = """\
 mrcore score models.py:Educational --min 3 -o good/ crawl/ -- model.onnx
 mrcore score models.py:Toxicity --column toxic --max 0.5 -o safe/ crawl/
 """
+_REWRITE = """\
+mrcore rewrite clean.py:fix -o fixed/ crawl/
+mrcore rewrite clean.py:main_text --keep-html --columns url -o pages/ warc/
+"""
 _BLOCK = """\
 mrcore block --domains adult/domains --urls adult/urls -o allowed/ crawl/
 """
@@ -67,6 +71,11 @@ elsewhere.
 _MODELS = """\
 NAME is a class, of which each worker makes one object, or a function. It is called with a list of texts, and returns a
 number or a dict for each. Arguments after -- are passed as strings to the class, or to the function after the texts.
+"""
+_FUNCTIONS = """\
+NAME is a function, or a class of which each worker makes one object. It is called with each text, and returns the new
+text, or None to remove the document. Arguments after -- are passed as strings to the class, or last to the function.
+-o DIR gets a file for each input file, _removed.jsonl with each change and removal, and the totals in _report.json.
 """
 _SHARDS = """\
 -o DIR gets the shards, each with a .csv.gz that maps its tokens back to the documents, and the reports. A name that
@@ -166,6 +175,18 @@ def _add_models(verbs: Commands) -> None:
     add("--model-version", metavar="TEXT", help="change it when the model changes, but not its code or arguments")
     _add_common(parser, "score")
 
+    about = "Replace the text of each document by what a Python function returns."
+    parser = _add(verbs, "rewrite", _REWRITE, about, _FUNCTIONS, "FILE.py[:NAME] [PATH ...] [-- ARG ...]")
+    parser.set_defaults(job_arguments=[])
+    add = parser.common.add_argument
+    add("--columns", metavar="NAMES", help="pass the values of the columns a,b after the text")
+    add("--keep-html", action="store_true", help="of WARC files: pass a page's HTML, not its main content")
+    add("--headers", metavar="NAMES", help="of WARC files: make columns of the HTTP or WARC headers a,b")
+    add = parser.group("model").add_argument
+    add("--model-memory", metavar="SIZE", help="what the function takes in each worker, out of --memory")
+    add("--model-version", metavar="TEXT", help="change it when the function changes, but not its code or arguments")
+    _add_common(parser, "rewrite")
+
 
 def _add_statistics_and_orders(verbs: Commands) -> None:
     parser = _add(verbs, "stats", _STATS, "Print the size, text lengths and share of duplicates of a corpus.", "")
@@ -218,7 +239,7 @@ def _add(
     usage = f"{verb} [options] {operands}"
     summary = COMMANDS["corpora"][verb]
     parser = add_verb(verbs, usage, summary, examples, notes, about=about, takes_bytes=verb == "shuffle")
-    if verb == "score":
+    if verb in ("score", "rewrite"):
         parser.add_argument("job", metavar="FILE.py[:NAME]", help="Python file, and the class or function in it")
     kinds = "WET or WARC files" if verb == "extract" else "JSON Lines, Parquet, Arrow, text, WET or WARC files"
     parser.add_argument("paths", nargs="*", metavar="PATH=WEIGHT" if verb == "mix" else "PATH", default=[], help=kinds)

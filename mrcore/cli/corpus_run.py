@@ -35,8 +35,8 @@ _SHARD_OPTIONS = ("eos", "bos", "dtype", "shard_tokens")
 
 def run_verb(arguments: argparse.Namespace, closed: set[int]) -> int:
     """Runs one of the verbs and returns the exit status."""
-    is_score = arguments.verb == "score"
-    NumPy.is_wanted = is_score or not arguments.requests.is_installed
+    calls_user = arguments.verb in ("score", "rewrite")
+    NumPy.is_wanted = calls_user or not arguments.requests.is_installed
     _settle_shards(arguments)
     settle_output(arguments)
     check_streams(arguments, closed)
@@ -46,7 +46,7 @@ def run_verb(arguments: argparse.Namespace, closed: set[int]) -> int:
         raise UsageError("--json requires an output path: add -o PATH")
     with contextlib.ExitStack() as stack:
         stdout = 1
-        if is_score:
+        if calls_user:
             from mrcore.cli.jobs.run import own_process, prints_are_notes
 
             if arguments.requests.is_installed:
@@ -57,7 +57,7 @@ def run_verb(arguments: argparse.Namespace, closed: set[int]) -> int:
         graph = job_graph(end, options)
         result = None
         if not arguments.dry_run:
-            result = perform(graph, options, arguments, sink, report_sink=reports, may_log=is_score)
+            result = perform(graph, options, arguments, sink, report_sink=reports, may_log=calls_user)
     report(graph, options, arguments, result)
     if result is not None and arguments.verb == "stats" and not arguments.json:
         _print_rows(result)
@@ -196,7 +196,8 @@ def _step_of(given: argparse.Namespace, field: str) -> steps.Verb:
             return classify_step(given.model, field, keep, given.min, given.label, given.column)
         case "score":
             from mrcore.cli.jobs.run import load_definition
-            from mrcore.corpus.scoring import is_model, score_step
+            from mrcore.corpus.scoring import score_step
+            from mrcore.corpus.user_models import is_model
 
             return score_step(
                 load_definition(given, is_model),
@@ -208,6 +209,14 @@ def _step_of(given: argparse.Namespace, field: str) -> steps.Verb:
                 given.batch_size,
                 given.model_memory,
             )
+        case "rewrite":
+            from mrcore.cli.jobs.run import load_definition
+            from mrcore.corpus.rewriting import rewrite_step
+            from mrcore.corpus.user_models import is_model
+
+            function = load_definition(given, is_model)
+            columns = given.columns.split(",") if given.columns else []
+            return rewrite_step(function, given.job_arguments, field, columns, given.model_version, given.model_memory)
         case "block":
             from mrcore.corpus.blocklist import block_step
 
@@ -242,6 +251,17 @@ def _quality_step(given: argparse.Namespace, field: str) -> steps.Quality:
 def _corpus_of(arguments: argparse.Namespace, paths: Sequence[str]) -> Node:
     if arguments.whole_files and arguments.format is not None:
         raise UsageError("--whole-files takes each file as it is: omit --format")
+    if arguments.verb == "rewrite" and (arguments.keep_html or arguments.headers):
+        if arguments.whole_files or arguments.format not in (None, "warc"):
+            raise UsageError("--keep-html and --headers apply to WARC files: omit them, or --format and --whole-files")
+        return sources.extracted(
+            paths,
+            "warc",
+            all_files=arguments.all_files,
+            raw=arguments.compression == "none",
+            keep_html=arguments.keep_html,
+            headers=arguments.headers.split(",") if arguments.headers else (),
+        )
     return _files_of(arguments, paths, "files" if arguments.whole_files else arguments.format, arguments.field)
 
 
@@ -287,6 +307,8 @@ def _summary(arguments: argparse.Namespace, counters: dict[str, int]) -> str:
     if arguments.verb in ("tokenize", "extract"):
         said = f"{counters['tokens_out']:,} tokens of " if arguments.writes_tokens else ""
         said += f"{written:,} documents written" + (f", and {removed:,} removed" if removed else "")
+    elif arguments.verb == "rewrite":
+        said = f"{changed:,} of {total:,} documents changed, and {removed:,} removed"
     elif arguments.verb == "mask":
         said = f"{counters.get('addresses_masked', 0):,} addresses replaced, and {written:,} documents written"
     else:

@@ -26,6 +26,7 @@ COMMANDS = {
         "block": "remove documents by lists of domains",
         "classify": "label documents with a fastText model",
         "score": "score documents with a Python model",
+        "rewrite": "change texts with a Python function",
         "quality": "filter documents by quality rules",
         "dedup": "remove exact or near duplicates",
         "decontaminate": "remove documents that contain test examples",

@@ -100,7 +100,7 @@ class Client:
             env, files: environment variables and local data files for a Python job; see :class:`mrcore.Local`. For
                 ``streaming``, they are its variables and its shipped files or directories, each as ``PATH`` or
                 ``PATH#NAME``. Local files that its commands name are uploaded too.
-            verb: what loads a job that is a file: ``"run"``, or ``"score"`` for a model.
+            verb: what loads a job that is a file: ``"run"``, ``"score"`` or ``"rewrite"``.
 
         Raises:
             UsageError, InputError, OutputExistsError, AuthenticationError: the service refuses the job.

@@ -31,6 +31,8 @@ def _check_mark(job: CorpusJob) -> None:
         why = "lines of text have no columns"
     elif any(isinstance(step, steps.Mask) for step in job.filters):
         why = "marked records keep their texts, with all addresses"
+    elif any(isinstance(step, steps.Rewrite) for step in job.filters):
+        why = "marked records keep their old texts"
     else:
         return
     raise UsageError(f"cannot add the mark {job.mark!r}, because {why}: omit it, and see _removed.jsonl")
@@ -62,14 +64,31 @@ def _check_output(job: CorpusJob, end: steps.Write) -> None:
 def _check_rewrites(job: CorpusJob) -> None:
     """A batch has one decoded text at a time, so a changed text must stay the one that all later steps read."""
     rewritten = ""
-    for step in job.steps:
+    for number, step in enumerate(job.steps):
         field = getattr(step, "field", "")
-        others = [column.name for column in step.reads] if isinstance(step, steps.Where) else step.columns
+        others = step.columns
+        if isinstance(step, steps.Where):  # a condition gets the changed text, but only as a string
+            others = tuple([column.name for column in step.reads if column.type not in ("string", "json")])
         if rewritten and (field not in ("", rewritten) or rewritten in others):
             what = f"{step.name}() of {field or rewritten!r} cannot follow a step that changes {rewritten!r}"
             raise UsageError(f"{what}: call it before that step, or on the output of write_like()")
         if step.rewrites:
             rewritten = field
+        if isinstance(step, steps.Rewrite):
+            _check_stale_columns(job, field, job.steps[number + 1 :])
+
+
+def _check_stale_columns(job: CorpusJob, rewritten: str, later_steps: tuple[steps.Step, ...]) -> None:
+    """Refuses to read a column from the input if it is the changed text, or an object around that."""
+    names = [job.end.by, job.partition_by]
+    for step in later_steps:
+        names += step.columns
+        if isinstance(step, steps.Where):
+            names += [column.name for column in step.reads if column.name != rewritten]
+    for name in names:
+        if name and f"{rewritten}.".startswith(f"{name}."):
+            remedy = "do that in a second job, on the output of write_like()"
+            raise UsageError(f"cannot use the column {name!r} after rewrite() has changed {rewritten!r}: {remedy}")
 
 
 def _check_new_columns(job: CorpusJob) -> None:

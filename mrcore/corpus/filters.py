@@ -28,7 +28,7 @@ def filter_of(scan: Scan, number: int, step: Filter) -> Callable[[], None]:
         case Quality():
             return _quality(scan, step)
         case Where():
-            return _Where(scan, step, added_in(step, scan.task.job.filters[:number])).apply
+            return _Where(scan, step, scan.task.job.filters[:number]).apply
         case Sample():
             return _sample(scan, step)
         case Dedup() | Decontaminate():
@@ -45,6 +45,10 @@ def filter_of(scan: Scan, number: int, step: Filter) -> Callable[[], None]:
             from mrcore.corpus.scoring import by_scores
 
             return by_scores(scan, number, step)
+        case steps.Rewrite():
+            from mrcore.corpus.rewriting import NewTexts
+
+            return NewTexts(scan, number, step).apply
         case steps.Block():
             from mrcore.corpus.blocklist import by_lists
 
@@ -134,13 +138,17 @@ def _sample(scan: Scan, step: Sample) -> Callable[[], None]:
 class _Where:
     """Reads the columns of a condition with the reader of tables, so that types mean what they do in other jobs."""
 
-    def __init__(self, scan: Scan, step: Where, added: Sequence[str]) -> None:
+    def __init__(self, scan: Scan, step: Where, earlier: Sequence[Filter]) -> None:
         from mrcore.engine.functions.row_functions import Condition
 
         self._scan = scan
         self._holds = Condition(step.condition)
-        self._added = added
-        self._read_columns = tuple([column for column in step.reads if column.name not in added])
+        self._added = added_in(step, earlier)
+        # The file has the old text of a field that an earlier step has changed. Only one field can be such.
+        rewritten = {getattr(other, "field", "") for other in earlier if other.rewrites}
+        self._rewritten = next((column.name for column in step.reads if column.name in rewritten), None)
+        in_batch = {*self._added, self._rewritten}
+        self._read_columns = tuple([column for column in step.reads if column.name not in in_batch])
         self._span: object = None
         self._rows: Iterator[tuple[int, Any]] = iter(())
         self._next: tuple[int, Any] = -1, None
@@ -172,6 +180,7 @@ class _Where:
             self._rows = self._read()
             self._next = (-1, None)
         added = {name: scan.column(name) for name in self._added}
+        texts = scan.batch.strings() if self._rewritten else []
         for index, place in enumerate(scan.batch.places):
             row = self._row_at(place)
             if reasons[index] is not None:
@@ -181,6 +190,8 @@ class _Where:
                 continue
             for name, values in added.items():
                 row[name] = value_of(values[index])
+            if self._rewritten:
+                row[self._rewritten] = texts[index]
             try:
                 reasons[index] = None if self._holds(row) else b',"rule":"where"'
             except (ArithmeticError, TypeError, ValueError) as error:

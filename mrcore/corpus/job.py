@@ -40,6 +40,7 @@ class CorpusJob(msgspec.Struct, frozen=True):
 
     Attributes:
         extracts: the kind of :class:`Extract` by which its tasks make JSON lines of their input; empty: they do not.
+        extraction: that step, if it keeps HTML or headers. A stage that extracts for the next one has no filters.
     """
 
     form: RowForm
@@ -47,6 +48,11 @@ class CorpusJob(msgspec.Struct, frozen=True):
     shuffle: Shuffle | Mix | None
     end: Write | Tokenize | Stats
     extracts: str = ""
+    extraction: Extract | None = None
+
+    def __repr__(self) -> str:
+        # A job of a release that lacked this field must still resume.
+        return super().__repr__().replace(", extraction=None)", ")")
 
     @property
     def mark(self) -> str:

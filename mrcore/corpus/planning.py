@@ -135,11 +135,11 @@ class _Cutter:
 
     def stage(self, end: steps.Write | steps.Stats, chain: Sequence[Link], files: Sequence[Files]) -> Stage:
         """Returns the stage of a chain. If that may read the input more than once, another one extracts it first."""
-        kind = _extraction_of(chain)
-        if not kind or (len(chain) == 1 and type(end) is steps.Write and not end.partition_by):
-            return _stage(end, chain, files, kind)
+        extraction = _extraction_of(chain)
+        if extraction is None or (len(chain) == 1 and type(end) is steps.Write and not end.partition_by):
+            return _stage(end, chain, files, extraction)
         path = self._new_path()
-        self.writers[path] = _stage(steps.Write(compression="", is_stored=True), (), files[:1], kind)
+        self.writers[path] = _stage(steps.Write(compression="", is_stored=True), (), files[:1], extraction)
         extracted = nodes.Table(table_paths([path], all_files=True), JsonLines(), ())
         return _stage(end, chain, [extracted, *files[1:]])
 
@@ -225,10 +225,10 @@ def _is_mix(chain: Sequence[Link]) -> bool:
     return bool(chain) and isinstance(chain[0].input, nodes.Mixture)
 
 
-def _extraction_of(chain: Sequence[Link]) -> str:
-    """Returns the kind of extraction with which a chain begins; else an empty string."""
+def _extraction_of(chain: Sequence[Link]) -> steps.Extract | None:
+    """Returns the extraction with which a chain begins, if any."""
     step = chain[0].step if chain and isinstance(chain[0], nodes.Curate) else None
-    return step.kind if isinstance(step, steps.Extract) else ""
+    return step if isinstance(step, steps.Extract) else None
 
 
 def _with_new_columns(files: Files, chain: Sequence[Link]) -> Files:
@@ -263,7 +263,12 @@ def _chain_of(last: nodes.Node, end: steps.Write | steps.Stats) -> tuple[list[Li
     return chain, [corpus, *references]
 
 
-def _stage(end: steps.Write | steps.Stats, chain: Sequence[Link], files: Sequence[Files], extracts: str = "") -> Stage:
+def _stage(
+    end: steps.Write | steps.Stats,
+    chain: Sequence[Link],
+    files: Sequence[Files],
+    extraction: steps.Extract | None = None,
+) -> Stage:
     filters: list[steps.Filter] = []
     shuffle: steps.Shuffle | None = None
     for number, node in enumerate(chain):
@@ -281,9 +286,12 @@ def _stage(end: steps.Write | steps.Stats, chain: Sequence[Link], files: Sequenc
         else:
             filters.append(node.step)
     scans = [Documents(scan.paths, scan.form or TextLines(), (), scan.raw) for scan in files]
+    extracts = extraction.kind if extraction else ""
     if extracts:
         scans[0] = RawDocuments(files[0].paths, JsonLines(), (), files[0].raw, reader=READERS[extracts])
     job = CorpusJob(scans[0].form, tuple(filters), shuffle, end, extracts)
+    if extraction and (extraction.keep_html or extraction.headers):
+        job = replace(job, extraction=extraction)
     check_job(job)
     sources = tuple(map(Source, scans))
     if isinstance(end, steps.Stats):

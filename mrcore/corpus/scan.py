@@ -26,6 +26,7 @@ from mrcore.corpus.steps import (
     Dedup,
     Mask,
     Mix,
+    Rewrite,
     Score,
     Shuffle,
     Stats,
@@ -58,6 +59,7 @@ if TYPE_CHECKING:
 _PASSES = {
     "predict": "mrcore.corpus.classifier.predict",
     "score": "mrcore.corpus.scoring.score_documents",
+    "rewrite": "mrcore.corpus.rewriting.rewrite_documents",
     "tokenize": "mrcore.corpus.tokens.encoding.tokenize",
     "count tokens": "mrcore.corpus.mixing.count_tokens",
     "scatter epochs": "mrcore.corpus.mixing.scatter_epochs",
@@ -95,7 +97,7 @@ class Scan:
         held += max([MEMORY[one] for one, _ in outputs], default=0) + EXTRACTION_BYTES.get(task.job.extracts, 0)
         if "tokenizer" in task.reads:
             held += max([step.reserved_bytes for step in task.job.steps[len(task.job.filters) :]])
-        elif isinstance(self._step, Classify | Score):
+        elif isinstance(self._step, Classify | Score | Rewrite):
             held += self._step.reserved_bytes
         task.memory = max(TASK_LEAST // 2, task.memory - held)
         self.batch = Documents(

@@ -8,7 +8,6 @@ same number in later passes.
 from __future__ import annotations
 
 import math
-import os
 import re
 import types
 from collections.abc import Mapping
@@ -16,14 +15,11 @@ from typing import Any
 
 import msgspec
 
-from mrcore.base.config import parse_size
 from mrcore.corpus.added_columns import add_column, check_new
-from mrcore.corpus.digests import file_digest
 from mrcore.corpus.steps import Score, field_of, limit_of, name_of
 from mrcore.corpus.task import OWN
-from mrcore.engine.operators.user_functions import PythonFunction, UserObject
+from mrcore.corpus.user_models import UserModel, argument_digests, load_model, reserved_bytes
 from mrcore.engine.python.user_code import UserCode, shown_value
-from mrcore.engine.task_plan import TaskPlan, read_plan
 from mrcore.errors import UsageError, UserCodeError, shown
 from mrcore.kernels.corpus.documents import send
 from mrcore.plan.options import check_number
@@ -43,34 +39,9 @@ _FLOATS = re.compile(r"[\w.]*([Ll]ist|Sequence|Iterable|Iterator)\[(float( \| No
 _TYPES = {bool: "bool", int: "float", float: "float", str: "string"}
 
 
-class UserModel:
-    """A class or function of the user's with its arguments. Its repr is its name, since arguments may be secret."""
-
-    def __init__(self, definition: Callable[..., Any], arguments: tuple[Any, ...]) -> None:
-        self._name = str(UserObject(definition))
-        self.task_plan = TaskPlan((PythonFunction("score", UserObject((definition, arguments))),))
-
-    def __repr__(self) -> str:
-        return self._name
-
-
-def is_model(value: object) -> bool:
-    """Whether a value of a file may be its model: a class whose objects can be called, or else a public function."""
-    if isinstance(value, type):
-        return "__call__" in dir(value)
-    return (
-        isinstance(value, types.FunctionType)
-        and not value.__name__.startswith("_")
-        and not any(
-            isinstance(other, type) and other.__module__ == value.__module__ and is_model(other)
-            for other in value.__globals__.values()
-        )
-    )
-
-
 def score_step(
     model: object,
-    arguments: object,
+    arguments: Sequence[Any],
     field: object,
     column: str | None,
     limits: tuple[object, object],
@@ -84,8 +55,7 @@ def score_step(
     if isinstance(model, type) and "__call__" not in dir(model):
         how = "give it a method __call__(self, texts) that returns a score for each text"
         raise UsageError(f"the objects of {model.__name__} cannot be called: {how}")
-    if not isinstance(arguments, tuple | list):
-        raise UsageError(f"args must be a tuple, got {type(arguments).__name__}: write args=(value,)")
+    user_model = UserModel("score", model, arguments)
     least = limit_of("min", limits[0])
     most = limit_of("max", limits[1])
     if least is not None and most is not None and least > most:
@@ -94,19 +64,16 @@ def score_step(
     if not column and least is None and most is None:  # else the step would have no effect
         column = DEFAULT_COLUMN
     check_number("batch_size", batch_size, 1, BATCH_MAX)
-    reserved = parse_size(memory) if isinstance(memory, str) else memory or 0
-    check_number("memory", reserved, 0, 1 << 62)
-    paths = [os.fsdecode(value) for value in arguments if isinstance(value, str | os.PathLike)]
     return Score(
-        UserModel(model, tuple(arguments)),
+        user_model,
         field_of(field),
         column,
         least,
         most,
         "" if version is None else str(version),
         batch_size,
-        reserved,
-        tuple([file_digest(path) for path in paths if os.path.isfile(path)]),
+        reserved_bytes(memory),
+        argument_digests(arguments),
         _returns_floats(model),
     )
 
@@ -153,23 +120,7 @@ class _Scorer:
         self._positions: list[int] = []
         self._first_place = ""
         self._types: dict[str, str] = {}
-        code = scan.task.spec.code
-        assert code is not None
-        self._name, self._call = scan.task.model((code.name, code.check), self._make)
-
-    def _make(self) -> tuple[str, Callable[[list[str]], Any]]:
-        env = self._scan.task.env
-        code = self._scan.task.spec.code
-        assert code is not None
-        (operator,) = read_plan(code, env.file(code.name), env.definitions).operators
-        assert isinstance(operator, PythonFunction)
-        definition, arguments = operator.function.value
-        name = str(UserObject(definition))
-        env.contain(msgspec.structs.replace(code, ceiling=code.ceiling and code.ceiling + self._step.memory))
-        if not isinstance(definition, type):
-            return name, lambda texts: definition(texts, *arguments)
-        with UserCode(lambda: f"while {name} was made"):
-            return name, definition(*arguments)
+        self._name, self._call = load_model(scan.task, step.memory)
 
     def run(self) -> None:
         """Scores all documents that are kept so far."""

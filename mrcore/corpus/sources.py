@@ -39,17 +39,35 @@ _TEXT_FILES = (
 
 
 def extracted(
-    given: Sequence[str | bytes], kind: str, *, all_files: bool = False, raw: bool = False, is_verbatim: bool = False
+    given: Sequence[str | bytes],
+    kind: str,
+    *,
+    all_files: bool = False,
+    raw: bool = False,
+    is_verbatim: bool = False,
+    keep_html: bool = False,
+    headers: str | Sequence[str] = (),
 ) -> Curate:
     """Returns the node that makes documents of WARC files, or of whole ``files``; see :class:`Extract`."""
     from mrcore.corpus.job import READERS
     from mrcore.corpus.planning import curated
     from mrcore.plan.explain import show_paths
 
+    step = Extract(kind, is_verbatim, bool(keep_html), _header_names(headers))
     paths = copied_paths(given, all_files=all_files)
     paths.listing = []
     paths.reader_call = f"{'read_whole_files' if is_verbatim else READERS[kind]}({show_paths(paths)})"
-    return curated(Table(paths, JsonLines(), (), raw), Extract(kind, is_verbatim), None)
+    return curated(Table(paths, JsonLines(), (), raw), step, None)
+
+
+def _header_names(headers: object) -> tuple[str, ...]:
+    names = headers if isinstance(headers, list | tuple) else [headers]
+    for name in names:
+        if not isinstance(name, str) or not re.fullmatch(r"[\w-]+", name, re.ASCII):
+            raise UsageError(f"not the name of a header: {name!r}: write a list such as ['Server', 'WARC-Truncated']")
+        if name in ("id", "url", "date", "text", "extraction"):
+            raise UsageError(f"the header {name!r} has the name of another column: write {name.title()!r}")
+    return tuple(dict.fromkeys(names))
 
 
 def documents_in(

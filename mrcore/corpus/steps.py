@@ -187,18 +187,23 @@ class Extract(Step, frozen=True):
     Attributes:
         kind: ``warc``, which includes WET; or ``files``, where each file is a document.
         is_verbatim: of files: ``id`` is the whole path, and ``text`` any bytes, both as Latin-1.
+        keep_html: the text of a web page is its HTML, and not its main content.
+        headers: the names of the HTTP and WARC headers that become columns.
     """
 
     kind: str
     is_verbatim: bool = False
+    keep_html: bool = False
+    headers: tuple[str, ...] = ()
 
     @property
     def options(self) -> dict[str, Any]:
-        return self._options_without(*[] if self.is_verbatim else ["is_verbatim"])
+        """Without unused options, so that a job of a release that lacked them is still the same job."""
+        return {name: value for name, value in super().options.items() if value}
 
     @property
     def new_columns(self) -> tuple[tuple[str, str], ...]:
-        names = ("id", "url", "date", "text") if self.kind == "warc" else ("id", "text")
+        names = ("id", "url", "date", *self.headers, "text") if self.kind == "warc" else ("id", "text")
         return tuple([(name, "string") for name in names])
 
     def __str__(self) -> str:
@@ -252,7 +257,7 @@ class Score(Step, frozen=True):
     """See :meth:`mrcore.Dataset.score`.
 
     Attributes:
-        model: a :class:`mrcore.corpus.scoring.UserModel`. Tasks get the model with their code instead.
+        model: a :class:`mrcore.corpus.user_models.UserModel`. Tasks get the model with their code instead.
         digests: of the files that the model's arguments name.
         returns_floats: its annotation says so, which gives the column a type before the job.
         members: the names and types of the values in the dicts that the model has returned; None if it has returned
@@ -288,6 +293,46 @@ class Score(Step, frozen=True):
 
     def __str__(self) -> str:
         return _call("score", self.model, column=self.column, min=self.min, max=self.max)
+
+
+class Rewrite(Step, frozen=True):
+    """See :meth:`mrcore.Dataset.rewrite`.
+
+    Attributes:
+        model, digests: as in :class:`Score`.
+        function: the name of the model, for reports.
+        passed_columns: whose values the function gets after the text.
+    """
+
+    model: Any
+    function: str
+    field: str = "text"
+    passed_columns: tuple[str, ...] = ()
+    version: str = ""
+    memory: int = 0
+    digests: tuple[str, ...] = ()
+
+    @property
+    def options(self) -> dict[str, Any]:
+        return self._options_without("model", "memory", "passed_columns") | {"columns": self.columns}
+
+    @property
+    def rewrites(self) -> bool:
+        return True
+
+    @property
+    def columns(self) -> tuple[str, ...]:
+        return self.passed_columns
+
+    @property
+    def reserved_bytes(self) -> int:
+        return self.memory
+
+    def __repr__(self) -> str:
+        return f"Rewrite({self.options})"  # the identity of a job has this text
+
+    def __str__(self) -> str:
+        return _call("rewrite", self.model, columns=list(self.columns))
 
 
 class Block(Step, frozen=True):
@@ -451,8 +496,8 @@ class Tokenize(Write, frozen=True, tag="write_tokens"):
         return _call("write_tokens", tokenizer=self.tokenizer, to=self.to, dtype=self.dtype)
 
 
-Filter = Where | Sample | Quality | Dedup | Decontaminate | Extract | Classify | Score | Block | Mask
-Verb = Quality | Dedup | Decontaminate | Extract | Classify | Score | Block | Mask | Shuffle
+Filter = Where | Sample | Quality | Dedup | Decontaminate | Extract | Classify | Score | Rewrite | Block | Mask
+Verb = Quality | Dedup | Decontaminate | Extract | Classify | Score | Rewrite | Block | Mask | Shuffle
 
 
 def _call(method: str, *arguments: object, **keywords: object) -> str:

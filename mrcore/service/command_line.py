@@ -33,9 +33,9 @@ if TYPE_CHECKING:
 FIELDS = {"output": "output", "reducers": "reducers", "combiner": "combiner", "workers": "resources.workers",
           "memory": "resources.memory"}  # fmt: skip
 """Options of the command that are fields of a submission."""
-CODE_VERBS = ("score", "streaming")
+CODE_VERBS = ("score", "rewrite", "streaming")
 """Verbs that only a service which takes code runs. Unlike ``run``, they could call anything from under --jobs-dir."""
-FILE_VERBS = ("run", "score")
+FILE_VERBS = ("run", "score", "rewrite")
 """Verbs that load a Python file."""
 WORDS_BYTES_MAX = 1 << 20
 _DATASET = re.compile(r"cluster:(?!.*/\.\.(?:/|$))[^/].*", re.DOTALL)  # the command prefers a folder of such a name

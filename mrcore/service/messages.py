@@ -39,8 +39,8 @@ class Submission(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=
     """A job to be run.
 
     Attributes:
-        verb: of the command, such as ``wordcount``; ``run`` for a job in Python. ``score`` and ``streaming`` run
-            code too, so a service that takes no bundles refuses them.
+        verb: of the command, such as ``wordcount``; ``run`` for a job in Python. ``score``, ``rewrite`` and
+            ``streaming`` run code too, so a service that takes no bundles refuses them.
         inputs: files, folders, patterns or URLs under an allowed root, or allowed topics: ``kafka://HOST:PORT/TOPIC``.
             A relative path starts at the first folder. For ``mix``, each is ``PATH=WEIGHT``.
         output: a folder or URL for part files, an allowed topic, or ``postgresql://HOST:PORT/DATABASE`` with the option
@@ -48,8 +48,8 @@ class Submission(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=
             service keeps what the command prints.
         options: options of the verb without their dashes, as in ``{"lower": true, "agg": ["count"]}``. The patterns of
             ``grep`` are ``regexp``. Models and tokenizers must be files under a root.
-        file: for ``run`` and ``score``, ``JOB.py`` or ``JOB.py:NAME``, in the bundle or else under ``--jobs-dir``. For
-            ``streaming``, the name of a bundle that is no zip.
+        file: for ``run``, ``score`` and ``rewrite``, ``JOB.py`` or ``JOB.py:NAME``, in the bundle or else under
+            ``--jobs-dir``. For ``streaming``, the name of a bundle that is no zip.
         bundle: a blob with a zip of this file and its modules, or with the file alone. The programs of ``streaming``
             get all of it in their working directory.
         arguments: for the class or function of the job.

@@ -8,7 +8,7 @@ import sys
 import killed_crawl
 import pytest
 from corpus_reference import contents, near_copies, write_corpus
-from crawl_reference import multilingual, texts_in, write_crawl, write_model, write_tokenizer
+from crawl_reference import multilingual, rows_in, texts_in, write_crawl, write_model, write_tokenizer
 from killed_crawl import STAGES, run_killed
 
 import mrcore as mr
@@ -52,6 +52,21 @@ def test_near_dedup_is_killed_in_each_step(shell, table, phases):
         assert number < 3 or {"minhash", "link"}.isdisjoint(done.stdout.split()), phase
     assert contents("out") == contents("whole")
     assert shell.run(*words, "out", "--resume", "--seed", "1").failed(4, "--seed is 1, was 0")
+
+
+@pytest.mark.parametrize("ending", ["!", "?"])
+def test_a_resumed_rewrite_reuses_only_the_texts_of_the_same_function(shell, ending):
+    source = b"def extended(text):\n    open('called', 'w').close()\n    return text + '!'\n"
+    words = "rewrite", shell.write("clean.py", source), write_corpus("in", list("abcdef")), "-o", "out", "--resume"
+    for phase in "rewrite", "_report.json":
+        command = [sys.executable, "-P", "-c", KILLED, phase, "1000", *words, "--split", "file", "-j", "2"]
+        done = subprocess.run(command, env=shell.env, capture_output=True, start_new_session=True, check=False)
+        assert done.returncode == -9 and shell.gone(60), (phase, done.stderr)
+    os.remove("called")
+    shell.write("clean.py", source.replace(b"!", ending.encode()))
+    assert shell.run(*words, "--split", "file").status == 0
+    assert os.path.exists("called") == (ending == "?")
+    assert [row["text"] for row in rows_in("out")] == [text + ending for text in "abcdef"]
 
 
 def test_on_a_cluster(shell, tmp_path):
@@ -107,6 +122,7 @@ def test_models_lists_and_tokenizers_reach_a_cluster(shell, tmp_path):
     texts = multilingual(60)[0]
     labelled = mr.read_warc(write_crawl("in", texts)).block(["site1.example"]).classify(write_model(), column="lang")
     scored = labelled.score(lambda texts: [{"score": len(text)} for text in texts], column="length", min=370)
+    scored = scored.rewrite(lambda text, language: f"{language}: {text}", columns="lang")
     mixed = mr.mix([scored, mr.read_documents("in")], [1, 9], tokens="20K")
     tokenizer = write_tokenizer()
     (tmp_path / "cluster").mkdir()

@@ -80,7 +80,7 @@ def add_parser(verbs: Commands) -> None:
         help="a reverse proxy that terminates TLS",
     )
     what.add_argument("--jobs-dir", metavar="DIR", help="directory of job files that submissions may name")
-    what.add_argument("--no-bundles", action="store_true", help="reject uploaded code, score and streaming")
+    what.add_argument("--no-bundles", action="store_true", help="reject uploaded code, score, rewrite and streaming")
     what.add_argument("--coordinator", metavar="HOST[:PORT]", help="run jobs on this cluster")
     what.add_argument("--token-file", metavar="FILE", help="file with the cluster's submit token")
     much.add_argument("--running", type=int, default=2, metavar="N", help="concurrent jobs (default: 2)")

@@ -53,6 +53,12 @@ class HtmlExtractor:
         codec_for = functools.partial(map_encoding_to_html5, fallback_utf8=False)
         self._decoder = PageDecoder(codec_for, lambda body: str(detect_encoding(body)))
 
+    def html_of(self, record: Record) -> str:
+        """Returns the decoded HTML of a page, or raises ``RemovedPage``."""
+        html, misfit_charset = self._decoder.decode(page_of(record))
+        check_markup(html, html.count("<"))  # such pages would stall the user's parser, too
+        return _checked(html, misfit_charset)
+
     def text_of(self, record: Record) -> str:
         """Returns the main text of a page.
 
@@ -72,9 +78,13 @@ class HtmlExtractor:
             raise RemovedPage("not_html") from error
         if tags > DEPTH_MAX and tree.document.query_selector(_TOO_DEEP) is not None:
             raise RemovedPage("too_deep", limit=DEPTH_MAX)
-        text: str = self._extract(tree, main_content=True)
-        if not text or text.isspace():
-            raise RemovedPage("no_text")
-        if misfit_charset:
-            check_readable(text, misfit_charset)
-        return text
+        return _checked(self._extract(tree, main_content=True), misfit_charset)
+
+
+def _checked(text: str, misfit_charset: str) -> str:
+    """Returns a text, or raises ``RemovedPage`` if it is blank or unreadable."""
+    if not text or text.isspace():
+        raise RemovedPage("no_text")
+    if misfit_charset:
+        check_readable(text, misfit_charset)
+    return text

@@ -18,11 +18,12 @@ from mrcore.base.urls import without_secrets
 from mrcore.corpus.extraction.charsets import check_readable
 from mrcore.corpus.extraction.html_text import HtmlExtractor, PageTooLarge
 from mrcore.corpus.extraction.removals import CONTENT_MAX, RemovedPage
-from mrcore.corpus.extraction.responses import is_page, states_html
+from mrcore.corpus.extraction.responses import header_value, is_page, states_html
 from mrcore.corpus.extraction.segments import joined
 from mrcore.corpus.extraction.warc_records import READ_BYTES, TRUNCATED, WarcRecords
 from mrcore.corpus.job import EXTRACTION_BYTES, FRAME
 from mrcore.corpus.lines import FAULTS, NOT_UTF8, WINDOW
+from mrcore.corpus.steps import Extract
 from mrcore.errors import BudgetError, InputError, StoreUnavailableError, shown
 from mrcore.formats.codecs.compressed import HEAD_BYTES, packing_of
 from mrcore.formats.codecs.decompression import Decompressor, reader_of
@@ -61,7 +62,7 @@ class _ExtractingReader:
         self._base = 0  # bytes of the lines before these
         self.frame = 0
 
-    def _add(self, members: dict[str, str], text: bytes | memoryview, tail: bytes = _TEXT_END) -> bool:
+    def _add(self, members: dict[str, str | None], text: bytes | memoryview, tail: bytes = _TEXT_END) -> bool:
         """Adds a line; returns False if the text is not UTF-8."""
         end = self._batch.append_line(self._used, _encode(members)[:-1] + b',"text":"', text, tail)
         self._used = max(self._used, end)
@@ -100,6 +101,7 @@ class WarcReader(_ExtractingReader):
     def __init__(self, scan: Scan) -> None:
         super().__init__(scan)
         self._span = scan.span
+        self._step = scan.task.job.extraction or Extract("warc")
         self._extractor: HtmlExtractor | None = None
         self._has_fault_at_end = False
         self.has_removals = False
@@ -144,37 +146,45 @@ class WarcReader(_ExtractingReader):
                 self._add_page(record)
         except RemovedPage as removal:
             self.has_removals = True
-            self._add(_members_of(record), b"", b'","extraction":%b}\n' % _encode(removal.reason))
+            self._add(self._members_of(record), b"", b'","extraction":%b}\n' % _encode(removal.reason))
 
     def _add_text(self, record: Record) -> None:
+        if self._step.keep_html:
+            raise RemovedPage("not_html", "text/plain")
         if record.is_oversized:
             raise RemovedPage("too_large", limit=CONTENT_MAX)
-        if not self._add(_members_of(record), record.content):
+        if not self._add(self._members_of(record), record.content):
             text = str(record.content, "utf-8", "replace")
             check_readable(text, "utf-8")
-            self._add(_members_of(record), text.encode())
+            self._add(self._members_of(record), text.encode())
 
     def _add_page(self, record: Record) -> None:
         if self._extractor is None:
             self._extractor = HtmlExtractor(self._scan.task.memory // 2 + EXTRACTION_BYTES["warc"])
+        text_of = self._extractor.html_of if self._step.keep_html else self._extractor.text_of
         try:
-            self._add(_members_of(record), self._extractor.text_of(record).encode(errors="replace"))
+            self._add(self._members_of(record), text_of(record).encode(errors="replace"))
         except PageTooLarge as error:
             what = f"a web page may take {show_size(error.args[0])} of memory"
             place = f"{shown(self._span.path)}, byte {record.offset}"
             how = f"raise --memory to {show_size(2 * error.args[0])} for each worker, or lower -j"
             raise BudgetError(f"{what}: {place}: {how}") from None
 
+    def _members_of(self, record: Record) -> dict[str, str | None]:
+        url = record.url.decode(errors="replace")
+        if url.startswith("<") and url.endswith(">"):  # the grammar of WARC 1.0 has brackets, which wget writes
+            url = url[1:-1]
+        headers = {name: header_value(record, name) for name in self._step.headers}
+        return {
+            "id": record.id.decode(errors="replace"),
+            "url": url,
+            "date": record.date.decode(errors="replace"),
+            **headers,
+        }
+
 
 def _is_text(record: Record) -> bool:
     return record.type == b"conversion" or states_html(record)
-
-
-def _members_of(record: Record) -> dict[str, str]:
-    url = record.url.decode(errors="replace")
-    if url.startswith("<") and url.endswith(">"):  # the grammar of WARC 1.0 has brackets, which wget writes
-        url = url[1:-1]
-    return {"id": record.id.decode(errors="replace"), "url": url, "date": record.date.decode(errors="replace")}
 
 
 class _Text:

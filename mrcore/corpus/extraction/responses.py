@@ -73,6 +73,20 @@ def page_of(record: Record) -> Page:
     return Page(body, charset_in(content_type), XHTML in media_types)
 
 
+def header_value(record: Record, name: str) -> str | None:
+    """Returns a WARC header, if the name begins with ``WARC-``, or else an HTTP header; None if it is absent."""
+    name = name.lower()
+    header = bytes(record.header) if name.startswith("warc-") else _split(record)[1]
+    values = values_of(header, name.encode())
+    if not values:
+        return None
+    value = ", ".join(values)  # RFC 9110, section 5.3
+    try:
+        return value.encode("latin-1").decode()
+    except UnicodeDecodeError:
+        return value
+
+
 def charset_in(content_type: str) -> str:
     """Returns the label in a media type that is in lower case; empty if there is none."""
     charset = _CHARSET.search(content_type)

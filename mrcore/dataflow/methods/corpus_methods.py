@@ -264,6 +264,42 @@ class CorpusMethods:
 
         return self._curate(score_step(model, args, field, column, (min, max), version, batch_size, memory))
 
+    def rewrite(
+        self,
+        function: Callable[..., Any],
+        args: Sequence[Any] = (),
+        *,
+        field: str = "text",
+        columns: str | Sequence[str] = (),
+        memory: int | str | None = None,
+        version: str | int | None = None,
+    ) -> Self:
+        """Replaces each text by what a Python function returns, and removes the documents for which that is None.
+
+        Unlike :meth:`map`, it is a corpus step: the rest of each record is copied, and the reports and the map of
+        token shards name the input's files and rows. The function sees each document once, unless an earlier step has
+        removed it. An exception in it fails the job, and names the document. Later steps must use the same ``field``.
+
+        Args:
+            function: is called with one ``str``, as ``ftfy.fix_text`` is; or a class, of which each worker makes one
+                object to call. It must be deterministic. For a line of a text file, it must not return a line feed.
+            args: for the class, or for the function after the text and the columns. Files that they name count for
+                the job's identity.
+            columns: the function gets their values after the text, as JSON has them; None where one is absent.
+            memory: what the function takes in each worker, which is set aside from the budget.
+            version: change it when the function changes in a way that its code and ``args`` do not show.
+
+        Example:
+            >>> def sentences(text):
+            ...     return " ".join(line for line in text.splitlines() if line.endswith(".")) or None
+            ...
+            >>> mr.from_dict({"text": ["Menu\\nBees dance.", "Log in"]}).rewrite(sentences).collect()
+            [{'text': 'Bees dance.'}]
+        """
+        from mrcore.corpus.rewriting import rewrite_step
+
+        return self._curate(rewrite_step(function, args, field, columns, version, memory))
+
     def block(
         self,
         domains: Path | Iterable[Path] | None = None,

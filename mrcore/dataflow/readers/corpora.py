@@ -16,7 +16,9 @@ if TYPE_CHECKING:
 
 
 @short_tracebacks
-def read_warc(paths: Path | Iterable[Path], *, all_files: bool = False) -> Dataset[dict[str, Any]]:
+def read_warc(
+    paths: Path | Iterable[Path], *, html: bool = False, headers: str | Sequence[str] = (), all_files: bool = False
+) -> Dataset[dict[str, Any]]:
     """Reads the documents of WET and WARC files as rows of ``id``, ``url``, ``date`` and ``text``.
 
     The text of a web page is its main content, for which WARC files need the extra ``html``. A page that cannot be
@@ -31,6 +33,11 @@ def read_warc(paths: Path | Iterable[Path], *, all_files: bool = False) -> Datas
     :meth:`Dataset.write_like` writes ``NAME.warc.gz`` as ``NAME.jsonl.gz``.
 
     Args:
+        html: ``text`` is the decoded HTML of each page, for :meth:`Dataset.rewrite` with an extractor of your choice.
+            The records of WET files have none, and are removed.
+        headers: each becomes a column of this name, which is None where the header is absent. Names that begin with
+            ``WARC-`` are those of the record, and others those of the HTTP response. Case does not count, and
+            repeated headers are joined by commas.
         all_files: as for :func:`read_text`.
 
     Example:
@@ -42,7 +49,7 @@ def read_warc(paths: Path | Iterable[Path], *, all_files: bool = False) -> Datas
     """
     from mrcore.corpus.sources import extracted
 
-    return Dataset(extracted(paths_of(paths), "warc", all_files=all_files))
+    return Dataset(extracted(paths_of(paths), "warc", all_files=all_files, keep_html=html, headers=headers))
 
 
 @short_tracebacks

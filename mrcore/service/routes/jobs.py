@@ -55,7 +55,7 @@ class Verbs(msgspec.Struct):
         stream_verbs: the same for streams.
         roots: folders and URL prefixes in which jobs may read and write, and the brokers or topics, databases or
             tables, and schema registries (``registry+URL``) that they may use.
-        takes_bundles: whether a submitter may send code, and so use the verbs ``score`` and ``streaming``.
+        takes_bundles: whether a submitter may send code, and so use the verbs ``score``, ``rewrite`` and ``streaming``.
         fields: those of a submission that each verb takes, such as ``output`` and ``reducers``.
     """
 

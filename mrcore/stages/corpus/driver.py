@@ -52,6 +52,7 @@ from mrcore.corpus.steps import (
     Filter,
     Mask,
     Mix,
+    Rewrite,
     Score,
     Stats,
     Tokenize,
@@ -179,6 +180,8 @@ class Passes(StageTasks):
                 self._classify(step)
             case Score():
                 self._score(step)
+            case Rewrite():
+                self._rewrite(step)
             case Block():
                 from mrcore.corpus.blocklist import sorted_hashes
 
@@ -567,6 +570,14 @@ class Passes(StageTasks):
         self.job = msgspec.structs.replace(self.job, filters=tuple(filters))
         if isinstance(self._output, Output):
             self._output.job = self.job
+
+    def _rewrite(self, step: Rewrite) -> None:
+        """Runs the pass of a user's function, and registers the new texts for later passes."""
+        assert self.runner.plan_files is not None
+        code = self.runner.plan_files.code_of(step.model.task_plan)
+        results = self.scan("rewrite", self.runs(FIRST), step.columns, code=code)
+        name = f"texts {self._step}"
+        self._verdicts[self._step] = lambda task: [read_of(name, [results[task]], OWN)]
 
     def _deduplicate(self, step: Dedup) -> None:
         """Finds exact or near duplicates, and registers the verdicts for later passes."""

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from mrcore.base.config import GIB, MIB
 from mrcore.corpus.job import EXTRACTION_BYTES, FRAME, TASK_LEAST, TASKS_MAX, CorpusJob
-from mrcore.corpus.steps import Classify, Decontaminate, Dedup, Mix, Score, Step, Tokenize, Write, share_found
+from mrcore.corpus.steps import Classify, Decontaminate, Dedup, Mix, Rewrite, Score, Step, Tokenize, Write, share_found
 from mrcore.engine.scan.splits import plan_splits
 from mrcore.errors import UsageError
 from mrcore.formats.codecs.compressed import READABLE, kind_of
@@ -53,7 +53,7 @@ class CorpusStage(StageKind, frozen=True):
 
     @property
     def calls_user(self) -> bool:
-        return any(isinstance(step, Score) for step in self.job.filters)
+        return any(isinstance(step, Score | Rewrite) for step in self.job.filters)
 
     @property
     def slowdown(self) -> int:
@@ -125,7 +125,7 @@ class CorpusStage(StageKind, frozen=True):
         if isinstance(job.shuffle, Mix):
             count += 3
         for step in job.filters:
-            if isinstance(step, Classify | Score):
+            if isinstance(step, Classify | Score | Rewrite):
                 count += 1
             elif isinstance(step, Dedup):
                 count += 5 if step.near else 2
@@ -136,7 +136,7 @@ class CorpusStage(StageKind, frozen=True):
         return count
 
     def task_plans(self, graph: StageGraph, index: int) -> tuple[TaskPlan, ...]:
-        return tuple([step.model.task_plan for step in self.job.filters if isinstance(step, Score)])
+        return tuple([step.model.task_plan for step in self.job.filters if isinstance(step, Score | Rewrite)])
 
     def worker_modules(self, stage: Stage) -> tuple[str, ...]:
         modules = super().worker_modules(stage)

@@ -1,0 +1,154 @@
+"""``rewrite``: calls a function of the user's with each text, in a pass of its own.
+
+The pass sends each text that has changed, under the document's position, to the task with the same number in later
+passes. These put it in place of the input's text. So the function runs once for a document, and reports and token
+shards still name the document's file and row.
+"""
+
+from __future__ import annotations
+
+import array
+from typing import Any
+
+import msgspec
+
+from mrcore.corpus.steps import Rewrite, field_of, name_of
+from mrcore.corpus.task import OWN
+from mrcore.corpus.user_models import UserModel, argument_digests, load_model, reserved_bytes
+from mrcore.corpus.values import utf8_of, value_of
+from mrcore.engine.python.user_code import UserCode, shown_value
+from mrcore.errors import UsageError, UserCodeError, shown
+from mrcore.formats.row_form import TextLines
+from mrcore.kernels.corpus.documents import Arena, send
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from mrcore.corpus.scan import Scan
+
+_REMOVED = b"\xff"  # is sent in place of a text; UTF-8 never has this byte
+_NO_PIECE = (1 << 64, b"")  # follows the last piece of text, with a position that no document has
+_PROGRESS_DOCUMENTS = 32  # a slow function may take minutes for a whole batch
+
+
+def rewrite_step(
+    function: object,
+    arguments: Sequence[Any],
+    field: object,
+    columns: object,
+    version: object,
+    memory: int | str | None,
+) -> Rewrite:
+    """Returns the step for the arguments of :meth:`mrcore.Dataset.rewrite`, or raises ``UsageError``."""
+    if not callable(function):
+        remedy = "write rewrite(function, field='text'), or use with_columns() for an expression"
+        raise UsageError(f"rewrite() needs a function or a class, got {type(function).__name__}: {remedy}")
+    if isinstance(function, type) and "__call__" not in dir(function):
+        remedy = "give it a method __call__(self, text) that returns the new text"
+        raise UsageError(f"the objects of {function.__name__} cannot be called: {remedy}")
+    model = UserModel("rewrite", function, arguments)
+    names = columns if isinstance(columns, list | tuple) else [columns]
+    return Rewrite(
+        model=model,
+        function=repr(model),
+        field=field_of(field),
+        passed_columns=tuple([name_of("each of columns", name) for name in names]),
+        version="" if version is None else str(version),
+        memory=reserved_bytes(memory),
+        digests=argument_digests(arguments),
+    )
+
+
+def rewrite_documents(scan: Scan) -> None:
+    """Runs a task of the function's pass."""
+    step: Rewrite = scan.task.step
+    _, function = load_model(scan.task, step.memory)
+    for _ in scan.batches():
+        _rewrite_batch(scan, step, function)
+
+
+def _rewrite_batch(scan: Scan, step: Rewrite, function: Callable[..., Any]) -> None:
+    writer = scan.task.writer
+    positions = scan.batch.positions
+    texts = scan.batch.strings()
+    columns = list(map(scan.column, step.passed_columns))
+    is_line = isinstance(scan.source.form, TextLines)
+    index = 0
+    with UserCode(lambda: _place(scan, index)):
+        for index, text in enumerate(texts):
+            if index % _PROGRESS_DOCUMENTS == 0:
+                scan.task.env.progress(0)
+            if text is None:  # an earlier step has removed the document
+                continue
+            new_text = function(text, *[value_of(column[index]) for column in columns]) if columns else function(text)
+            if new_text is None:
+                send(writer, OWN, positions[index], _REMOVED)
+            elif not isinstance(new_text, str):
+                raise _refusal(scan, index, new_text, "return the new text as a str, or None to remove the document")
+            elif is_line and "\n" in new_text:
+                remedy = "each line of a text file is a document, so replace the line feeds, or use read_documents()"
+                raise _refusal(scan, index, new_text, remedy)
+            elif new_text != text:
+                try:
+                    encoded = new_text.encode()
+                except UnicodeEncodeError:  # half a surrogate pair
+                    encoded = utf8_of(new_text)
+                send(writer, OWN, positions[index], encoded)
+
+
+def _refusal(scan: Scan, index: int, returned: object, remedy: str) -> UserCodeError:
+    problem = f"{scan.task.step.function} returned {shown_value(returned)[:80]}"
+    return UserCodeError(f"{problem}: {_place(scan, index)}: {remedy}")
+
+
+def _place(scan: Scan, index: int) -> str:
+    """Names a document for an error. Extracted documents are in a temporary file, whose name would not help."""
+    if not scan.task.job.extracted:
+        return str(scan.reader.place(index))
+    return f"the document {shown(value_of(scan.column('id')[index]))}"
+
+
+class NewTexts:
+    """The filter of the later passes, which replaces the texts of a batch by those that the function has returned."""
+
+    def __init__(self, scan: Scan, number: int, step: Rewrite) -> None:
+        self._scan = scan
+        self._field = step.field
+        self._reason = b',"rule":"rewrite","value":' + msgspec.json.encode(step.function)
+        # New texts may be far longer than the old ones, so they are gathered piece by piece within the memory budget.
+        self._texts = Arena(scan.task.allocate)
+        self._pieces = ((int.from_bytes(key), piece) for key, piece in scan.task.records(f"texts {number}"))
+        self._next = next(self._pieces, _NO_PIECE)
+
+    def apply(self) -> None:
+        """Replaces texts, and removes the documents for which the function has returned None."""
+        self._scan.decode(self._field)
+        batch = self._scan.batch
+        positions = batch.positions
+        next_position, piece = self._next
+        if not positions or next_position > positions[-1]:
+            return
+        old_texts = batch.texts.view
+        old_offsets = batch.offsets
+        offsets = array.array("q", [0])
+        size = 0
+        for index, position in enumerate(positions):
+            if next_position != position:
+                size = self._append(size, old_texts[old_offsets[index] : old_offsets[index + 1]])
+            elif piece == _REMOVED:
+                batch.reasons[index] = self._reason
+            else:
+                batch.edits.setdefault(index, []).append(self._reason)
+            while next_position == position:
+                size = self._append(size, piece)
+                next_position, piece = next(self._pieces, _NO_PIECE)
+            offsets.append(size)
+        self._next = next_position, piece
+        batch.set_texts(batch.field, self._texts.view, offsets)  # which ignores those of removed documents
+
+    def _append(self, start: int, piece: bytes | memoryview) -> int:
+        stop = start + len(piece)
+        self._texts.reserve(stop, start)
+        self._texts.view[start:stop] = piece
+        return stop
