@@ -74,12 +74,14 @@ def run_sweep(
     baseline: str | None,
     tmp: str | None,
     progress: Callable[[str], None],
+    warnings: Sequence[str] = (),
 ) -> Report:
     """Returns the report, which is also written to the folder ``output``.
 
     Args:
         jobs, peers: by name. Peers are shell commands, and need a single job.
         baseline: the path of an earlier report.
+        warnings: what the report should say about the jobs.
 
     Raises:
         MrcoreError: a run failed, the input changed, or an argument is unusable.
@@ -94,6 +96,7 @@ def run_sweep(
     progress("reading the corpus")
     content = content_of(corpus.files)
     report = _empty_report(corpus, content, options)
+    report.warnings += warnings
     with writing(os.fsencode(tmp)), tempfile.TemporaryDirectory(prefix="mrcore-bench-", dir=tmp) as name:
         work = Path(name).absolute()
         trials = list(_trials(jobs, peers, _fractions(corpus, content, options.fraction, work), options))

@@ -12,7 +12,7 @@ import pytest
 from mrcore.bench.corpus import Corpus
 from mrcore.bench.peer import peer_command
 from mrcore.bench.report import Setting
-from mrcore.cli.jobs.bench_jobs import jobs_of
+from mrcore.cli.jobs.bench_jobs import jobs_of, warnings_of
 from mrcore.cli.parsing import parse
 from mrcore.errors import UsageError
 from mrcore.formats.discovery.paths import copied_paths
@@ -100,3 +100,31 @@ def test_the_sources_of_a_mix_keep_their_weights():
 def test_a_misspelt_placeholder_is_refused():
     with pytest.raises(UsageError, match="did you mean 'input'"):
         peer_command("p", "cat {inputs} | awk '{print}'", ["a"], "b", 1)
+
+
+@pytest.mark.parametrize(
+    ("words", "is_warned"),
+    [
+        ("a.txt", True),
+        ("a.md", True),
+        ("-- quality a.txt", True),
+        ("a.jsonl", False),
+        ("a.wet", False),
+        ("-- dedup --whole-files a.txt", False),
+        ("-- dedup --format text a.txt", False),
+        ("-- wordcount a.txt", False),
+    ],
+)
+def test_lines_that_are_taken_for_documents_get_a_warning(words, is_warned, capsys):
+    contents = {
+        "a.txt": "a b\n",
+        "a.md": "a b\n",
+        "a.jsonl": '{"text": "a"}\n',
+        "a.wet": "WARC/1.0\r\nWARC-Type: conversion\r\nContent-Length: 1\r\n\r\na\r\n\r\n",
+    }
+    for name, content in contents.items():
+        Path(name).write_text(content)
+    arguments = parse(["bench", *words.split()])
+    _, corpus = jobs_of(arguments)
+    assert ("--whole-files" in "".join(warnings_of(arguments, corpus))) == is_warned
+    assert capsys.readouterr().err == ""

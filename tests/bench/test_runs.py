@@ -144,10 +144,15 @@ def test_an_interrupt_leaves_no_process_and_no_file():
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", ["a.jsonl.gz", "a.txt.gz"])
-def test_paths_alone_run_the_standard_jobs(name):
+def test_paths_alone_run_the_standard_jobs(name, capsys):
     lines = [b'{"text": "%d"}\n' % int(line) for line in LINES] if "jsonl" in name else LINES
     Path(name).write_bytes(gzip.compress(b"".join(lines * 2)))
     assert bench(name) == 0
     words, *others = runs()
     assert words["digest"] == digest(b"%d\t2\n" % int(line) for line in sorted(LINES))
-    assert [run["documents"] for run in others] == [200] * 3
+    assert [run["documents"] for run in others[:3]] == [200] * 3
+    is_text = "txt" in name
+    jobs = [result["setting"]["job"] for result in json.loads(Path("r/bench.json").read_text())["results"]]
+    assert jobs[4:] == (["ngrams -n 2", "index"] if is_text else [])
+    for text in capsys.readouterr().err, Path("r/bench.json").read_text(), Path("r/bench.html").read_text():
+        assert ("each line for a document" in text) == is_text

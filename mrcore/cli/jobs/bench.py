@@ -25,7 +25,8 @@ mrcore bench --baseline report/bench.json -- run count.py corpus/
 """
 _NOTES = """\
 COMMAND is a batch command without -o, -j, --memory and --tmp. With only paths, the jobs are word count, exact and near
-deduplication, and quality filtering. Every combination of the sweeps is run.
+deduplication, and quality filtering; on text files, also bigrams and the index. Every combination of the sweeps is
+run.
 
 A peer's command is run by sh, with {input}, {output} and {workers} filled in. Reports have its name, not its command.
 Its output is compared with mrcore's, whatever the names and the compression of its files.
@@ -72,7 +73,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     from mrcore.base.notes import note
     from mrcore.bench.sweep import checked_options, run_sweep
     from mrcore.bench.table import by_job, table_of
-    from mrcore.cli.jobs.bench_jobs import jobs_of
+    from mrcore.cli.jobs.bench_jobs import jobs_of, warnings_of
     from mrcore.cli.printing.tables import table
 
     options = checked_options(
@@ -94,6 +95,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
         baseline=arguments.baseline,
         tmp=arguments.tmp,
         progress=lambda text: None if arguments.quiet else note(text),
+        warnings=warnings_of(arguments, corpus),
     )
     with contextlib.suppress(BrokenPipeError):  # which must not turn a failure into a success
         write_out("\n\n".join("\n".join([job, *table(*table_of(results))]) for job, results in by_job(report).items()))

@@ -8,6 +8,7 @@ import shlex
 import sys
 from collections.abc import Sequence
 
+from mrcore.base.notes import rewritten_notes
 from mrcore.base.urls import without_secrets
 from mrcore.bench.corpus import Corpus
 from mrcore.bench.report import Setting
@@ -15,10 +16,11 @@ from mrcore.bench.trial import Job
 from mrcore.cli.overview import COMMANDS
 from mrcore.cli.parser import below
 from mrcore.cli.parsing import parse
-from mrcore.errors import UsageError, shown
+from mrcore.errors import MrcoreError, UsageError, shown
 from mrcore.formats.discovery.paths import copied_paths, table_paths
 
 _STANDARD = ("wordcount", "dedup", "dedup --near", "quality --rules gopher")
+_STANDARD_ON_TEXT = ("ngrams -n 2", "index")
 _REFUSED = {
     **dict.fromkeys(("workers", "parallel"), "write -j before --"),
     **dict.fromkeys(("memory", "buffer_size"), "write --memory before --"),
@@ -53,6 +55,31 @@ def jobs_of(arguments: argparse.Namespace) -> tuple[dict[str, Job], Corpus]:
     )
 
 
+def warnings_of(arguments: argparse.Namespace, corpus: Corpus) -> list[str]:
+    """Returns a warning if corpus jobs take lines for documents. They note it themselves, but nobody sees that."""
+    parsed = parse(arguments.job_arguments or ["dedup"])
+    if parsed.verb not in COMMANDS["corpora"] or parsed.verb in ("extract", "shuffle"):
+        return []
+    if parsed.whole_files or parsed.format:  # the user has chosen
+        return []
+    from mrcore.corpus.sources import documents_in
+    from mrcore.plan.nodes import Scan
+
+    try:
+        with rewritten_notes(lambda text: ""):
+            documents = documents_in(corpus.paths, None, None, all_files=parsed.all_files)
+    except MrcoreError:  # the job reports it
+        return []
+    if not isinstance(documents, Scan):
+        return []
+    if arguments.job_arguments:
+        return [
+            f"{parsed.verb} took each line for a document: add --whole-files if each file is one, else --format text"
+        ]
+    remedy = "if each file is one, run 'mrcore bench -- dedup --whole-files PATH'"
+    return [f"dedup and quality took each line for a document: {remedy}"]
+
+
 def _standard_jobs(arguments: argparse.Namespace) -> tuple[dict[str, Job], Corpus]:
     first = arguments.paths[0]
     if not os.path.lexists(first) and any(first in verbs for verbs in COMMANDS.values()):
@@ -61,7 +88,8 @@ def _standard_jobs(arguments: argparse.Namespace) -> tuple[dict[str, Job], Corpu
         raise UsageError("--peer needs one job to compare with: name it, as in '-- wordcount corpus/'")
     corpus = Corpus(copied_paths(arguments.paths))
     field = [f"--field={arguments.field or 'text'}"] if arguments.field or corpus.is_table() else []
-    return dict(_job_of([*words.split(), *field, *corpus.paths])[:2] for words in _STANDARD), corpus
+    commands = _STANDARD if field else _STANDARD + _STANDARD_ON_TEXT
+    return dict(_job_of([*words.split(), *field, *corpus.paths])[:2] for words in commands), corpus
 
 
 def _job_of(given: Sequence[str]) -> tuple[str, Job, argparse.Namespace]:
