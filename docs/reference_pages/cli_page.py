@@ -1,4 +1,4 @@
-"""Lays out the command-line reference: each command with the examples, options and notes of its ``--help``."""
+"""Lays out the command-line reference: each command with the examples, options and notes of its ``--help-all``."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ def draw_cli_page() -> str:
     blocks = [HEAD, "\n".join([_contents_line(name, parser) for name, parser in below(parsers["mrcore"]).items()])]
     for name, parser in parsers.items():
         blocks += _command(name, parser, shared_options, shared_notes)
-    blocks += ["## Shared options", "Every command also has `-h`, `--help`."]
+    blocks += ["## Shared options", "Every command also has `--help` for its own options, and `--help-all`."]
     for commands, options in _by_commands(shared_options).items():
         blocks += [f"Options of {commands}:", _table(options)]
     blocks.append("## Shared notes")

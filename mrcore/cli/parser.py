@@ -10,13 +10,19 @@ from mrcore.errors import UsageError, did_you_mean
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Container, Sequence
     from typing import Any, NoReturn, TypeAlias
 
 Commands: TypeAlias = "argparse._SubParsersAction[Parser]"
 WIDTH = 79
 """Of help pages, on any terminal."""
+SHORT_HELP_LINES = 60
+"""The most lines of a command's ``--help``: two screens."""
 _HELP = ("-h", "--help")
+_SHARED_SUBJECTS = (  # the groups of options that a short page leaves out
+    "output", "input", "CSV", "Parquet and Arrow", "execution", "fault tolerance", "cluster", "Kafka and PostgreSQL",
+    "streaming", "compatibility",
+)  # fmt: skip
 
 
 class Unstated(str):
@@ -32,6 +38,7 @@ class Parser(argparse.ArgumentParser):
         summary: one line, for the list of commands.
         examples: shell lines. By default, the first example of each subcommand.
         common: takes the options that are listed first.
+        featured: options that ``--help`` shows, although they are in a group that only ``--help-all`` shows whole.
         optional_numbers: options whose number may be left out, each with its default.
         parse_words: parses the words after the command's name, if argparse's rules do not apply to them.
     """
@@ -41,11 +48,13 @@ class Parser(argparse.ArgumentParser):
         super().__init__(formatter_class=formatter, allow_abbrev=False, add_help=False, **settings)
         self.summary = ""
         self.examples = ""
+        self.featured: tuple[str, ...] = ("--follow", "--whole-files", "--mark")
         self.optional_numbers: tuple[tuple[str, str], ...] = ()
         self.parse_words: Callable[[Parser, Sequence[str]], argparse.Namespace] | None = None
         self._titled: dict[str, argparse._ArgumentGroup] = {}
         self.common: argparse._ActionsContainer = self.group("common") if is_grouped else self
         self.common.add_argument(*help_flags, action="help", help="show this help and exit")
+        self.common.add_argument("--help-all", action=_HelpAll, help="show all options and notes")
 
     def group(self, subject: str) -> argparse._ArgumentGroup:
         """Returns the option group of a subject. Groups are listed in the order of their first use."""
@@ -58,26 +67,45 @@ class Parser(argparse.ArgumentParser):
         return self.add_subparsers(title="commands", dest="action", metavar="COMMAND", prog=self.prog)
 
     def format_help(self) -> str:
-        """Returns the help page. Texts are laid out only here, so that jobs do not pay for it at start-up."""
+        """Returns the page of ``--help``. A long one keeps the command's own options, and the notes that fit."""
+        page = self.format_help_all()
+        if page.count("\n") <= SHORT_HELP_LINES:
+            return page
+        hidden = {
+            action: subject
+            for subject, group in self._titled.items()
+            if subject in _SHARED_SUBJECTS
+            for action in group._group_actions
+            if action.help != argparse.SUPPRESS and set(action.option_strings).isdisjoint(self.featured)
+        }
+        subjects = ", ".join(dict.fromkeys(hidden.values()))
+        pointer = f"--help-all shows all notes{f' and options: {subjects}' if subjects else ''}."
+        notes = _paragraphs(self.epilog)
+        while (page := self._page(hidden, [*notes, *_paragraphs(pointer)])).count("\n") > SHORT_HELP_LINES and notes:
+            notes.pop()  # the most specific notes come first
+        return page
+
+    def format_help_all(self) -> str:
+        """Returns the page of ``--help-all``."""
+        return self._page((), _paragraphs(self.epilog))
+
+    def _page(self, hidden: Container[argparse.Action], notes: Sequence[str]) -> str:
+        """Texts are laid out only here, so that jobs do not pay for it at start-up."""
         import textwrap
 
-        def fill(text: str | None) -> str:  # a paragraph with indented lines is a table, and keeps its layout
-            return "\n\n".join(
-                [
-                    part if "\n " in part else textwrap.fill(part, WIDTH, break_on_hyphens=False)
-                    for part in (text or "").strip().split("\n\n")
-                ]
-            )
-
-        examples = self.examples or "\n".join([one.examples.partition("\n")[0] for one in below(self).values()])
-        texts = self.description, self.epilog
-        summary, _, more = fill(self.description).partition("\n\n")
-        self.description = f"{summary}\n\nexamples:\n{textwrap.indent(examples.strip(), '  ')}\n\n{more}"
-        self.epilog = fill(self.epilog)
-        try:
-            return super().format_help()
-        finally:
-            self.description, self.epilog = texts
+        examples = self.examples or "\n".join([inner.examples.partition("\n")[0] for inner in below(self).values()])
+        summary, *details = _paragraphs(self.description)
+        formatter = self._get_formatter()
+        formatter.add_usage(self.usage, self._actions, [])
+        formatter.add_text("\n\n".join([summary, f"examples:\n{textwrap.indent(examples.strip(), '  ')}", *details]))
+        for group in self._action_groups:
+            formatter.start_section(group.title)
+            for action in group._group_actions:
+                if action not in hidden and not isinstance(action, _HelpAll):  # a shortened page ends with that
+                    formatter.add_argument(action)
+            formatter.end_section()
+        formatter.add_text("\n\n".join(notes))
+        return formatter.format_help()
 
     def error(self, message: str) -> NoReturn:
         """Raises UsageError."""
@@ -95,6 +123,21 @@ class Parser(argparse.ArgumentParser):
         if isinstance(action, argparse._SubParsersAction):
             raise argparse.ArgumentError(None, f"unknown command {value!r}{choose}")
         raise argparse.ArgumentError(action, f"invalid choice: {value!r}{choose}")
+
+
+class _HelpAll(argparse._HelpAction):
+    def __call__(self, parser: argparse.ArgumentParser, *unused: object, **unused_named: object) -> None:
+        parser.exit(print_help(parser, is_complete=True))
+
+
+def _paragraphs(text: str | None) -> list[str]:
+    """Returns the paragraphs of a text, wrapped. One with indented lines is a table, and keeps its layout."""
+    import textwrap
+
+    return [
+        paragraph if "\n " in paragraph else textwrap.fill(paragraph, WIDTH, break_on_hyphens=False)
+        for paragraph in (text or "").strip().split("\n\n")
+    ]
 
 
 def add_command(
@@ -155,7 +198,9 @@ def parser_of(parser: argparse.ArgumentParser, words: Sequence[str | None]) -> a
     return parser
 
 
-def print_help(parser: argparse.ArgumentParser) -> int:
+def print_help(parser: argparse.ArgumentParser, *, is_complete: bool = False) -> int:
     """Prints a parser's help and returns exit status 0."""
-    write_out(parser.format_help().rstrip("\n"))
+    assert isinstance(parser, Parser)
+    page = parser.format_help_all() if is_complete else parser.format_help()
+    write_out(page.rstrip("\n"))
     return 0

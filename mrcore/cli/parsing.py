@@ -41,6 +41,9 @@ class _TopParser(Parser):
     def format_help(self) -> str:
         return f"{overview()}\n"
 
+    def format_help_all(self) -> str:
+        return self.format_help()
+
 
 def build_parser(verb: str | None = None) -> Parser:
     """Returns the parser of the whole command line.

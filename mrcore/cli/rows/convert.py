@@ -43,6 +43,7 @@ def add_parser(verbs: Commands) -> None:
     summary = "filter, sort and sample rows, or change their format"
     parser = add_verb(verbs, "convert [options] [PATH ...]", summary, _EXAMPLES, _NOTES, about=about)
     parser.set_defaults(run=run)
+    parser.featured += ("--to", "--partition-by")
     add_row_steps(parser)
     add_rows(parser)
     add_folders(parser)

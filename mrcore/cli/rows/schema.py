@@ -29,6 +29,7 @@ def add_parser(verbs: Commands) -> None:
     about = "Print each column's name and type. For CSV and JSON, types are inferred from the first MiB of each file."
     parser = add_verb(verbs, "schema [options] [PATH ...]", "print columns and types", _EXAMPLES, _NOTES, about=about)
     parser.set_defaults(run=run, output=None)
+    parser.featured = ("--format", "--infer-all", "--null", "--type")
     add_compression(add_rows(parser))
     parser.common.add_argument("--json", action="store_true", help="print JSON")
 

@@ -62,6 +62,7 @@ def add_parser(verbs: Commands) -> None:
         if (sort_key := inner._option_string_actions.pop("--key", None)) is not None:
             sort_key.option_strings = ["-k"]
         inner.examples = _example_of(inner)
+        inner.featured = ()  # the options of submit take their room
         inner.epilog = str(inner.epilog).replace(INPUT_HELP, _NOTES)
         _add_options(inner)
         if "--token-file" not in inner._option_string_actions:
@@ -72,7 +73,7 @@ def add_parser(verbs: Commands) -> None:
                 action.help = "file with a service token"
             elif name == "paths":
                 action.help = "input files on the service's machine"
-            elif name in NOT_SUBMITTED and name not in (*_OURS, "help"):
+            elif name in NOT_SUBMITTED and name not in (*_OURS, "help", "help-all"):
                 action.help = argparse.SUPPRESS
 
 

@@ -24,6 +24,7 @@ MODULES = (
 """Those whose verbs run one job."""
 NOT_SUBMITTED = (
     "help",
+    "help-all",
     "version",
     "json",
     "dry-run",

@@ -43,6 +43,7 @@ def add_run(actions: Commands) -> None:
     usage = "run --state DIR [options] JOB.py[:NAME] [PATH ...]"
     parser = add_command(actions, usage, "run or resume a stream written in Python", _EXAMPLES, _NOTES, is_grouped=True)
     parser.set_defaults(run=run, job_arguments=[])
+    parser.featured = ("--format", "--sync", "--epoch", "--snapshot", "--upgrade", "--skip-bad", "--standby")
     parser.add_argument("job", metavar="JOB.py[:NAME]", help="Python file, and the function in it")
     parser.add_argument("paths", nargs="*", metavar="PATH", default=[], help="files, directories or patterns to follow")
     common = parser.common

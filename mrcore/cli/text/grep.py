@@ -56,7 +56,7 @@ _REFUSALS = {
 _REFUSED = {flag: remedy for flags, remedy in _REFUSALS.items() for flag in flags}
 _OWN_FLAGS = (
     "--memory", "--output", "--output-compression", "--overwrite", "--raw-control-chars", "--store", "--verbose",
-    "--workers", "--unicode", "--encoding", "--errors",
+    "--workers", "--unicode", "--encoding", "--errors", "--help-all",
 )  # fmt: skip
 
 
@@ -84,6 +84,7 @@ def add_parser(verbs: Commands) -> None:
     )
     parser.set_defaults(run=run, failure_status=TROUBLE, no_match_status=NO_MATCH, needs_msgspec=False, name_rules=[])
     parser.parse_words = parse
+    parser.featured = ("-o", "-l", "-q", "-m", "-h", "-A", "-B", "-C", "--output", "-r", "--include", "--exclude")
     parser.add_argument("paths", nargs="*", metavar="PATH", default=[], help="input (default: standard input)")
     add = parser.common.add_argument
     add("-i", "--ignore-case", action="store_true", help="match A-Z and a-z alike; with --unicode, all letters")

@@ -1,4 +1,4 @@
-"""``mrcore help``: prints the same as ``--help``."""
+"""``mrcore help``: prints the same as ``--help-all``."""
 
 from __future__ import annotations
 
@@ -29,4 +29,4 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
             what = f"{shown(word)!r}" + ("" if parser.prog == "mrcore" else f" of '{parser.prog}'")
             raise UsageError(f"bad usage: unknown command {what}{did_you_mean(word, known) or choose}")
         parser = known[word]
-    return print_help(parser)
+    return print_help(parser, is_complete=True)

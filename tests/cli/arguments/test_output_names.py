@@ -162,4 +162,4 @@ def test_formulas_are_escaped_on_request_and_the_help_names_the_risk(shell):
     assert shell.run("convert", "in.csv").out == b"k,v\n=a,-1\n"
     assert shell.run("convert", "--escape-formulas", "in.csv").out == b"k,v\n'=a,-1\n"
     assert shell.run("wordcount", "--escape-formulas", "in.csv").out == b"'=a,-1\t1\nk,v\t1\n"
-    assert b"formula" in shell.run("convert", "--help").out
+    assert b"formula" in shell.run("convert", "--help-all").out

@@ -145,7 +145,7 @@ def test_options_and_paths_in_any_order(shell, text, verb):
 
 @pytest.mark.parametrize("verb", ["wordcount", "ngrams", "index", "distinct", "top"])
 def test_help_names_every_option_and_an_example(shell, verb):
-    done = shell.run(verb, "--help")
+    done = shell.run(verb, "--help-all")
     for words in (
         "--memory SIZE",
         "--tmp DIR",
