@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 
 from mrcore.base.urls import is_url
 from mrcore.errors import UsageError
@@ -25,6 +26,8 @@ def values_of(allowed: Allowed, name: str, option: Option, given: str) -> list[s
     match option.use:
         case "model":
             return [_model(allowed, name, given)]
+        case "shipped" if name == "archives" and re.fullmatch(r"#[^#,/]+", given):
+            return [given]  # a file of the job's bundle
         case "shipped":
             return [_shipped(allowed, piece) for piece in given.split(",") if piece]
         case "file written" | "folder written":

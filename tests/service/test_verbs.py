@@ -17,6 +17,7 @@ from mrcore.service.messages import Submission
 from mrcore.service.refusal import Refusal
 from mrcore.service.settings import Settings
 from mrcore.storage.outputs.output_owners import Submitter
+from tests.stages.hadoop.scenarios import conf_of, setting, zip_of
 
 GRAMMAR = grammar()
 NEEDED = {  # what a submission of a verb cannot do without
@@ -77,6 +78,7 @@ def test_no_option_leads_outside(root):
         ("streaming", {"inputs": ["file,s3://bucket/a"]}, "s3:"),
         ("streaming", {"inputs": ["file,{outside}"]}, "not allowed"),
         ("streaming", {"options": {"files": "file,../outside#a"}}, "not allowed"),
+        ("streaming", {"options": {"archives": "#a,../outside#b"}}, "not allowed"),
         ("streaming", {"output": "../out"}, "not allowed"),
         ("streaming", {"options": {"D": "fs.s3a.secret.key=x"}}, "all viewers could read"),
         ("streaming", {"settings": {"takes_bundles": False}}, "takes no code"),
@@ -251,6 +253,18 @@ def test_streaming_uploads_its_files_and_hides_its_variables(service, tmp_path):
     assert b"Map input records=1" in done.stderr
     identity = service.get("jobs?verb=streaming")["jobs"][0]["id"]
     assert "private" not in json.dumps(service.get(f"jobs/{identity}"))
+
+
+@pytest.mark.slow
+def test_streaming_takes_archives_and_configurations_from_either_machine(service, tmp_path):
+    for folder, flag in (tmp_path, ""), (service.data, "--on-server"):
+        (folder / "a.zip").write_bytes(zip_of("map", b"#!/bin/sh\necho $a $b $(wc -w)\n"))
+        (folder / "a.xml").write_text(conf_of(setting("a", "file"), setting("b", "file")))
+        output = service.data / f"unpacked{flag}"
+        line = f"submit --wait {flag} streaming -archives a.zip#env -conf a.xml -D b=option -mapper env/map"
+        done = service.command(*line.split(), "-input", service.data / "text", "-output", output, cwd=folder)
+        assert done.returncode == 0, done.stderr
+        assert (output / "part-00000").read_text() == "file option 6\t\n"
 
 
 @pytest.mark.slow

@@ -30,21 +30,20 @@ A COMMAND runs without a shell: it is split at spaces and quotes, and | is an or
 The memory budget covers mrcore's processes, not the programs. An attempt fails if its program exits with a status other
 than 0, is silent for mapreduce.task.timeout (10 minutes), floods standard error, or leaves processes behind.
 """
-_SEVERAL = ("-input", "-file", "-cacheFile")  # take all words up to the next option
+_SEVERAL = ("-input", "-file", "-cacheFile", "-cacheArchive")  # take all words up to the next option
 _PROPERTIES = {  # options that set a property, and win over -D
     "-numReduceTasks": ("N", "part files (default: 1); 0: map tasks write them, unsorted"),
     "-partitioner": ("NAME", "HashPartitioner (default) or KeyFieldBasedPartitioner"),
-    "-inputformat": ("NAME", "only TextInputFormat"),
+    "-inputformat": (
+        "NAME",
+        "TextInputFormat (default), or NLineInputFormat: a map task for each line, as 'offset TAB line'",
+    ),
     "-outputformat": ("NAME", "only TextOutputFormat"),
 }
-_UNPACK = "unpack the archive, and ship its directory with -files"
 _REFUSED = {
     "-io": "programs read and write lines of text",
     "-inputreader": "records are lines, or end in -D textinputformat.record.delimiter=TEXT",
-    "-archives": _UNPACK,
-    "-cacheArchive": _UNPACK,
     "-libjars": "no Java class can run here",
-    "-conf": "give each property with -D NAME=VALUE",
     **dict.fromkeys(("-fs", "-dfs"), "write whole URLs in -input and -output, such as hdfs://HOST:8020/PATH"),
     **dict.fromkeys(("-jt", "-cluster"), "name a cluster with --coordinator"),
     "-tokenCacheFile": "see --store for the credentials of stores",
@@ -100,6 +99,21 @@ def add_parser(verbs: Commands) -> None:
         add(flag, metavar=metavar, help=text)
     add("-file", action="append", default=[], metavar="PATH", help="ship a file or directory; may be repeated")
     add("-cacheFile", action="append", dest="files", metavar="PATH", help="the same as -files")
+    add(
+        "-archives",
+        action="append",
+        default=[],
+        metavar="PATH",
+        help="ship and unpack tar or zip files: a.zip,b.tgz#name",
+    )
+    add("-cacheArchive", action="append", dest="archives", metavar="PATH", help="the same as -archives")
+    add(
+        "-conf",
+        action="append",
+        default=[],
+        metavar="FILE",
+        help="read properties from Hadoop's XML; -D overrides them",
+    )
     add("-cmdenv", action="append", default=[], metavar="NAME=VALUE", help="set a variable for the programs")
     add("--env", action="append", metavar="NAME", help="pass on a variable of this process, such as a secret")
     add("-jobconf", action="append", default=[], metavar="NAME=VALUE", help="the same as -D")
@@ -116,7 +130,7 @@ def parse(parser: Parser, words: Sequence[str]) -> argparse.Namespace:
     while left:
         word = left.pop()
         flag, equals, value = ("-D", "=", word[2:]) if word.startswith("-D") and word != "-D" else word.partition("=")
-        flag = {"-verbose": "--verbose", "-help": "--help", "-info": "--help"}.get(flag, flag)
+        flag = {"-verbose": "--verbose", "-help": "--help", "-info": "--help-all"}.get(flag, flag)
         if flag not in actions and flag[1:] in (*actions, *_REFUSED):
             flag = flag[1:]
         if left and (flag, left[-1]) in _HARMLESS:

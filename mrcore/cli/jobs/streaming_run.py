@@ -19,11 +19,11 @@ from mrcore.cli.printing.output import check_open, write_note
 from mrcore.errors import UsageError, shown
 from mrcore.plan.options import ATTEMPTS_MAX, Options
 from mrcore.stages.hadoop import configuration
-from mrcore.stages.hadoop.job import FRAMEWORK, VARIABLES, StreamingJob
+from mrcore.stages.hadoop.job import FRAMEWORK, LINES_PER_MAP, VARIABLES, StreamingJob
 from mrcore.stages.hadoop.plan import StreamingStage, graph_of
 from mrcore.stages.hadoop.properties import Properties
 from mrcore.stages.hadoop.remedies import with_remedies
-from mrcore.stages.hadoop.shipped_files import ShippedFiles
+from mrcore.stages.hadoop.shipped_files import ShippedFiles, listed_paths
 from mrcore.storage.inputs.attachments import Attachments, variables_of
 from mrcore.storage.inputs.remote_files import dataset_of
 
@@ -41,6 +41,12 @@ def run_streaming(arguments: argparse.Namespace) -> None:
     properties = _properties_of(arguments)
     programs = configuration.Programs(arguments.mapper, arguments.combiner, arguments.reducer)
     job = configuration.job_of(programs, properties)
+    if job.lines_per_map and arguments.inputformat is None:
+        raise properties.error(
+            configuration.INPUT_FORMAT, "Hadoop Streaming ignores it: name the class with -inputformat"
+        )
+    if job.lines_per_map and arguments.split is not None:
+        raise UsageError(f"NLineInputFormat splits by lines: replace --split by -D {LINES_PER_MAP}=N")
     compression = configuration.compression_of(properties)
     options = _options_of(arguments, properties)
     variables = _variables_of(arguments, properties)
@@ -80,7 +86,12 @@ def _properties_of(arguments: argparse.Namespace) -> Properties:
         configuration.TIMEOUT: max(1, timeout_ms) if timeout_ms > 0 else None,
     }
     given = [f"{name}={value}" for name, value in of_options.items() if value is not None]
-    return Properties([*arguments.properties, *arguments.jobconf, *given])
+    from_files = []
+    if arguments.conf:
+        from mrcore.stages.hadoop.conf_files import assignments_in
+
+        from_files = assignments_in(arguments.conf)
+    return Properties([*from_files, *arguments.properties, *arguments.jobconf, *given])
 
 
 def _options_of(arguments: argparse.Namespace, properties: Properties) -> Options:
@@ -120,13 +131,17 @@ def _with_files(
     """Returns the job with its working directory, and the paths of its data files by name."""
     for path in arguments.file:
         shipped.add(path, may_rename=False)
-    for text in arguments.files:
-        for path in [text] if os.path.lexists(text) else filter(None, text.split(",")):
-            shipped.add(path, may_rename=True)
+    for path in listed_paths(arguments.files):
+        shipped.add(path, may_rename=True)
+    for path in listed_paths(arguments.archives):
+        shipped.add_archive(path)
     mapper, combiner, reducer = map(shipped.for_command, (job.mapper, job.combiner, job.reducer))
     files = shipped.data_files(is_local=arguments.executor == "local")
     names = tuple([(path, name) for path, (name, _) in files.items()])
-    job = msgspec.structs.replace(job, mapper=mapper, combiner=combiner, reducer=reducer, files=names)
+    archives = tuple(sorted(shipped.archives))
+    job = msgspec.structs.replace(
+        job, mapper=mapper, combiner=combiner, reducer=reducer, files=names, archives=archives
+    )
     return job, dict(files.values())
 
 

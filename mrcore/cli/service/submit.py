@@ -148,6 +148,11 @@ def _submit(arguments: argparse.Namespace) -> ServedHandle:
         env = _variables_of(arguments)
         files = _uploaded(arguments, options, is_local=client.is_local)
         reducers = None
+        if arguments.conf and not arguments.on_server:  # read here, because it may include other files
+            from mrcore.stages.hadoop.conf_files import assignments_in
+
+            del options["conf"]
+            options["D"] = [*assignments_in(arguments.conf), *arguments.properties]
         if (
             arguments.numReduceTasks is not None
         ):  # the field has no 0. As the last property, this wins as the option does
@@ -246,15 +251,24 @@ def _variables_of(arguments: argparse.Namespace) -> dict[str, str]:
 def _uploaded(arguments: argparse.Namespace, options: dict[str, object], *, is_local: bool) -> list[str]:
     """Returns the shipped files of a streaming job that are uploaded, and leaves only the others in its options."""
     from mrcore.base.urls import is_url
+    from mrcore.stages.hadoop.shipped_files import listed_paths, path_and_name
     from mrcore.stages.hadoop.syntax import path_of
 
-    lists = [[text] if os.path.lexists(text) else text.split(",") for text in arguments.files]
-    shipped = [path_of(path) for paths in (arguments.file, *lists) for path in paths if path]
-    uploaded = [] if arguments.on_server else [path for path in shipped if not is_url(path)]
-    for name in ("file", "files", "cacheFile"):
+    for name in ("file", "files", "cacheFile", "archives", "cacheArchive"):
         options.pop(name, None)
-    if others := [_absolute("files", path) if is_local else path for path in shipped if path not in uploaded]:
-        options["files"] = others
+    shipped = {"files": [*arguments.file, *listed_paths(arguments.files)], "archives": listed_paths(arguments.archives)}
+    uploaded = []
+    for option, paths in shipped.items():
+        values = []
+        for path in map(path_of, paths):
+            if arguments.on_server or is_url(path):
+                values.append(_absolute(option, path) if is_local else path)
+                continue
+            uploaded.append(path)
+            if option == "archives":
+                values.append(f"#{path_and_name(path)[1]}")
+        if values:
+            options[option] = values
     return uploaded
 
 

@@ -67,7 +67,12 @@ REQUIRED = {
 }  # fmt: skip
 """Options that a verb asks for after parsing, each with the one that can take its place."""
 PATH_METAVARS = ("PATH", "DIR", "FILE", "FILE|NAME")
-_PATH_USES: dict[str, PathUse] = {"skipped": "file written", "report": "folder written", "files": "shipped"}  # by dest
+_PATH_USES: dict[str, PathUse] = {  # by dest
+    "skipped": "file written",
+    "report": "folder written",
+    "files": "shipped",
+    "archives": "shipped",
+}
 
 
 def add_verbs(under: Commands) -> None:

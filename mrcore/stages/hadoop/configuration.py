@@ -15,7 +15,7 @@ from mrcore.base.config import PARTITIONS_LIMIT
 from mrcore.base.notes import note
 from mrcore.base.tuples import NamedTuple
 from mrcore.errors import UsageError, shown
-from mrcore.stages.hadoop.job import KeyField, KeySplit, StreamingJob, Words
+from mrcore.stages.hadoop.job import LINES_PER_MAP, KeyField, KeySplit, StreamingJob, Words
 from mrcore.stages.hadoop.properties import Properties
 from mrcore.stages.hadoop.syntax import key_fields_of, words_of
 
@@ -28,6 +28,8 @@ _COMPARATOR = "mapreduce.job.output.key.comparator.class"
 _SORT_OPTIONS = "mapreduce.partition.keycomparator.options"
 _PARTITION_OPTIONS = "mapreduce.partition.keypartitioner.options"
 _PARTITION_COUNT = "num.key.fields.for.partition"
+_IGNORES_KEY = "stream.map.input.ignoreKey"
+_RECORD_DELIMITER = "textinputformat.record.delimiter"
 _CODEC = "mapreduce.output.fileoutputformat.compress.codec"
 _CODECS = {"GzipCodec": "gzip", "BZip2Codec": "bzip2", "ZStandardCodec": "zstd"}
 _JAVA_CLASS = re.compile(r"(?:[a-z][a-z0-9_]*\.){2,}[A-Z][\w$]*[a-z][\w$]*|Identity(?:Mapper|Reducer)")
@@ -37,14 +39,13 @@ _AS_LINES = "programs read and write lines of text: remove it"
 _UNSUPPORTED = {  # with the values that change nothing
     **{f"stream.{phase}.input": (("text",), _AS_LINES) for phase in ("map", "reduce")},
     **{f"stream.{phase}.output": (("text", _KEY_ONLY), _AS_LINES) for phase in ("map", "reduce")},
-    "stream.map.input.ignoreKey": (("true",), "mappers get no offsets of lines: remove it"),
     "stream.recordreader.class": ((), _AS_LINES),
     "mapred.mapper.class": ((), "name a program with -mapper"),
     "mapred.reducer.class": ((), "name a program with -reducer"),
     "mapred.combiner.class": ((), "name a program with -combiner"),
     "mapreduce.job.partitioner.class": ((), "name it with -partitioner"),
     "mapreduce.job.cache.files": ((), "ship them with -files"),
-    "mapreduce.job.cache.archives": ((), "unpack them, and ship the directories with -files"),
+    "mapreduce.job.cache.archives": ((), "ship them with -archives"),
     "mapreduce.input.pathFilter.class": ((), "choose the files by a pattern in -input"),
     "mapreduce.input.linerecordreader.line.maxlength": ((), "let the mapper skip long lines"),
     "mapreduce.input.fileinputformat.input.dir.nonrecursive.ignore.subdirs": (
@@ -91,13 +92,13 @@ def job_of(programs: Programs, properties: Properties) -> StreamingJob:
         field_separator=_separator_of(properties, "mapreduce.map.output.key.field.separator"),
         sort_fields=_sort_fields_of(properties),
         partition_fields=_partition_fields_of(properties),
-        record_delimiter=os.fsencode(properties.text("textinputformat.record.delimiter")),
+        record_delimiter=os.fsencode(properties.text(_RECORD_DELIMITER)),
         timeout_s=properties.number(TIMEOUT, 600_000) / 1000,
         checks_status=properties.switch("stream.non.zero.exit.is.failure", default=True),
         limits_log=not properties.number("mapreduce.task.userlog.limit.kb", 0),
         reporter_prefix=_separator_of(properties, "stream.stderr.reporter.prefix", "reporter:"),
     )
-    return _with_whole_lines(job, properties)
+    return _with_whole_lines(_with_input_format(job, properties), properties)
 
 
 def compression_of(properties: Properties) -> str:
@@ -124,12 +125,29 @@ def _check_supported(properties: Properties) -> None:
         if name in properties.values and properties.text(name).strip().lower() not in harmless:
             raise properties.error(name, remedy, "unsupported property")
     for name, option, supported in (
-        (INPUT_FORMAT, "-inputformat", "TextInputFormat"),
-        (OUTPUT_FORMAT, "-outputformat", "TextOutputFormat"),
+        (INPUT_FORMAT, "-inputformat", ("TextInputFormat", "NLineInputFormat")),
+        (OUTPUT_FORMAT, "-outputformat", ("TextOutputFormat",)),
     ):
-        if _class_name(text := properties.text(name, supported)) != supported:
+        if _class_name(text := properties.text(name, supported[0])) not in supported:
             raise UsageError(f"unsupported Java class: {option} {shown(text)}: files are lines of text: remove it")
     properties.switch("mapreduce.input.fileinputformat.input.dir.recursive", default=True)  # directories always are
+
+
+def _with_input_format(job: StreamingJob, properties: Properties) -> StreamingJob:
+    """Applies ``NLineInputFormat``. Hadoop gives mappers the keys of all formats but the default: here, offsets."""
+    if _class_name(properties.text(INPUT_FORMAT)) != "NLineInputFormat":
+        if not properties.switch(_IGNORES_KEY, default=True):
+            raise properties.error(
+                _IGNORES_KEY, "only NLineInputFormat gives offsets: remove it", "unsupported property"
+            )
+        return job
+    if job.record_delimiter:
+        raise properties.error(_RECORD_DELIMITER, "NLineInputFormat counts lines: remove one of them")
+    separator = b""
+    if not properties.switch(_IGNORES_KEY, default=False):
+        separator = _separator_of(properties, "stream.map.input.field.separator")
+    lines_per_map = properties.number(LINES_PER_MAP, 1, least=1, most=(1 << 31) - 1)
+    return msgspec.structs.replace(job, lines_per_map=lines_per_map, offset_separator=separator)
 
 
 def _with_whole_lines(job: StreamingJob, properties: Properties) -> StreamingJob:

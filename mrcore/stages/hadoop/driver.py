@@ -50,7 +50,7 @@ class StreamingTasks(StageTasks):
         Before a shuffle, the tasks stay in input order, which is that of a key's values.
         """
         steps = self.steps
-        extents = extents_of(self._spans)
+        extents = extents_of(self._spans, is_by_lines=self._job.lines_per_map > 0)
         by_size = sorted(range(len(extents)), key=lambda position: -extents[position][1])
         numbers = {position: number for number, position in enumerate(by_size)}
         target: PartWrite | ShuffleWrite = self.target

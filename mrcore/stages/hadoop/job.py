@@ -10,6 +10,7 @@ VARIABLES = "HADOOP_STREAMING_VARIABLES"
 them."""
 FRAMEWORK = "Map-Reduce Framework"
 """The group of the counters of records."""
+LINES_PER_MAP = "mapreduce.input.lineinputformat.linespermap"
 
 
 class KeySplit(msgspec.Struct, frozen=True):
@@ -50,6 +51,9 @@ class StreamingJob(msgspec.Struct, frozen=True):
         files: for each path in the working directory, the name of the data file that is there.
         timeout_s, checks_status: see :class:`mrcore.engine.programs.program.Command`.
         limits_log: a flood of standard error fails the attempt.
+        archives: the paths among ``files`` that are unpacked to directories.
+        lines_per_map: of ``NLineInputFormat``; 0: the input is split by bytes.
+        offset_separator: a mapper gets the offset and this before each line; empty: it gets only the line.
     """
 
     mapper: Words
@@ -70,6 +74,16 @@ class StreamingJob(msgspec.Struct, frozen=True):
     checks_status: bool = True
     limits_log: bool = True
     reporter_prefix: bytes = b"reporter:"
+    archives: tuple[bytes, ...] = ()
+    lines_per_map: int = 0
+    offset_separator: bytes = b""
+
+    def __repr__(self) -> str:
+        """Leaves out unused fields that 0.11.0 lacked, because its jobs resume by a digest of this text."""
+        later_fields = ("archives", "lines_per_map", "offset_separator")
+        fields = msgspec.structs.asdict(self)
+        texts = [f"{name}={value!r}" for name, value in fields.items() if value or name not in later_fields]
+        return f"StreamingJob({', '.join(texts)})"
 
     @property
     def shuffled(self) -> KeySplit:

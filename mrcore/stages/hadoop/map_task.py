@@ -134,7 +134,7 @@ class _MapTask:
                 for lines in mapper.feed(text):
                     take(lines)
 
-            feed = MapperInput(write, self._spec.memory, self._job.record_delimiter, is_file_start=not span.start)
+            feed = MapperInput(write, self._spec.memory, self._job, span.start)
             if span.size:
                 self._bytes_in = feed_text(feed, span, self._source, self._env, copied=True)  # type: ignore[arg-type]
             feed.finish()

@@ -8,8 +8,10 @@ from collections.abc import Callable
 
 from mrcore.engine.programs.pipe_lines import LineEnds
 from mrcore.kernels.shuffle.hadoop_lines import count_line_feeds
+from mrcore.stages.hadoop.job import StreamingJob
 
-_LINE_END = re.compile(rb"\r\n?|\n")
+LINE_END = re.compile(rb"\r\n?|\n")
+_KEYED_BYTES = 8 << 10  # of lines that get their offsets at a time: each is then an object in memory
 
 
 class MapperInput:
@@ -17,8 +19,8 @@ class MapperInput:
 
     Args:
         write: takes the next bytes for the mapper.
-        is_file_start: the text may begin with a byte order mark, which is dropped.
-        delimiter: ends each record; if it is empty, the records are lines.
+        job: says what ends a record, and whether its offset goes before it.
+        start: the offset of the split. At 0, a byte order mark is dropped.
 
     Attributes:
         records: the number of records passed on.
@@ -31,14 +33,15 @@ class MapperInput:
     skipped = 0
     key_share = 1
 
-    def __init__(
-        self, write: Callable[[memoryview], None], memory: int, delimiter: bytes, *, is_file_start: bool
-    ) -> None:
+    def __init__(self, write: Callable[[memoryview], None], memory: int, job: StreamingJob, start: int) -> None:
         self.memory = memory
         self.records = 0
         self._write = write
-        self._delimiter = delimiter
-        self._is_file_start = is_file_start
+        self._delimiter = job.record_delimiter
+        self._offset_separator = job.offset_separator
+        self._base = 0  # the offset in the file of the data that is fed
+        self._line_offset = start
+        self._is_file_start = not start
         self._line_ends = LineEnds()
         self._is_in_record = False  # some of a record was passed on, but not its end
 
@@ -48,13 +51,14 @@ class MapperInput:
         return self
 
     def locate(self, base: int) -> None:
-        """Ignores the offset of the next data, because no mapper sees it."""
+        """Takes the offset of the next data in the file."""
+        self._base = base
 
     def align(self, data: bytes, start: int) -> int:
         """Returns the first offset from ``start`` on at which a line begins, or the size of the data."""
         if not 0 < start < len(data):
             return min(start, len(data))
-        line_end = _LINE_END.search(data, start - 1)
+        line_end = LINE_END.search(data, start - 1)
         return len(data) if line_end is None else line_end.end()
 
     def feed(self, data: bytearray, start: int, stop: int, final: bool) -> int:
@@ -67,6 +71,8 @@ class MapperInput:
                 start += len(codecs.BOM_UTF8)
         if self._delimiter:
             return self._feed_records(data, start, stop, final=final)
+        if self._offset_separator:
+            return self._feed_with_offsets(data, start, stop, final=final)
         end = self._line_ends.unify(data, start, stop)
         if end > start:
             self.records += count_line_feeds(memoryview(data)[start:end])
@@ -88,3 +94,22 @@ class MapperInput:
         self._is_in_record = bool(last) or (self._is_in_record and not records)
         self._write(memoryview(b"\n".join([*records, last])))
         return stop - held_bytes
+
+    def _feed_with_offsets(self, data: bytearray, start: int, stop: int, *, final: bool) -> int:
+        if not final and data.endswith(b"\r", start, stop):
+            stop -= 1  # an LF may follow
+        while start < stop:
+            line_end = LINE_END.search(data, start + _KEYED_BYTES, stop)
+            keyed = bytearray()
+            for line in data[start : line_end.end() if line_end else stop].splitlines(keepends=True):
+                if not self._is_in_record:
+                    keyed += b"%d%s" % (self._line_offset, self._offset_separator)
+                keyed += line.rstrip(b"\r\n")
+                start += len(line)
+                self._is_in_record = not line.endswith((b"\r", b"\n"))
+                if not self._is_in_record:
+                    keyed += b"\n"
+                    self.records += 1
+                    self._line_offset = self._base + start
+            self._write(memoryview(keyed))
+        return stop

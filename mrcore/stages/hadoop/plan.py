@@ -17,7 +17,7 @@ from mrcore.plan.physical.scans import Files, Text
 from mrcore.plan.physical.sizing import Sizing
 from mrcore.plan.physical.stages import Source, Stage, StageGraph
 from mrcore.stages.hadoop.job import StreamingJob, Words
-from mrcore.stages.hadoop.splits import spans_of, split_bytes_of
+from mrcore.stages.hadoop.splits import spans_by_lines, spans_of, split_bytes_of
 from mrcore.stages.kind import DryRun, StageIdentity, StageKind
 
 _PIPE_BUFFERS_BYTES = 4 * MIB  # the buffers of the input, and of two programs' pipes and lines
@@ -75,6 +75,10 @@ class StreamingStage(StageKind, frozen=True):
         """Splits the input as Hadoop does, whatever the number of workers, because mappers see their splits."""
         assert isinstance(source.read, Files)
         files = _as_often_as_named(inputs.inputs, source.read)
+        if self.job.lines_per_map:
+            spans = spans_by_lines(files, self.job.lines_per_map)
+            largest_bytes = max([span.stop - span.start for span in spans], default=0)
+            return inputs._replace(tasks=[(span,) for span in spans], split_bytes=largest_bytes)
         if self.job.record_delimiter:  # a task could not tell where a record begins
             split_bytes = 0
         elif split_bytes is None:
@@ -88,7 +92,7 @@ class StreamingStage(StageKind, frozen=True):
             lines.append(f"combiner   {_show(job.combiner)}")
         if job.reducers > 0:
             lines.append(f"reduce     {job.reducers:,} task{'s' if job.reducers > 1 else ''}: {self._show_reducer()}")
-        lines += [f"ships      {shown(path)}" for path, _ in job.files]
+        lines += [f"{'unpacks' if path in job.archives else 'ships':11}{shown(path)}" for path, _ in job.files]
         return DryRun("", lines)
 
     def least_memory(self, graph: StageGraph, index: int, splits: Splits, sizing: Sizing) -> int:

@@ -12,6 +12,7 @@ _OLD_NAMES = {  # by the present name, without its "mapreduce."
     "input.fileinputformat.inputdir": "mapred.input.dir",
     "input.fileinputformat.split.maxsize": "mapred.max.split.size",
     "input.fileinputformat.split.minsize": "mapred.min.split.size",
+    "input.lineinputformat.linespermap": "mapred.line.input.format.linespermap",
     "input.linerecordreader.line.maxlength": "mapred.linerecordreader.maxlength",
     "job.cache.archives": "mapred.cache.archives",
     "job.cache.files": "mapred.cache.files",
@@ -70,7 +71,7 @@ class Properties:
             spelling, equals, value = assignment.partition("=")
             if not equals or not spelling:
                 raise UsageError(f"a property needs a name and a value: {shown(assignment)}: write -D NAME=VALUE")
-            name = _PRESENT_NAMES.get(spelling, spelling)
+            name = present_name(spelling)
             self._values[name] = value
             self._spellings[name] = spelling
         self.empty = [self.spelling(name) for name, value in self._values.items() if not value]
@@ -112,7 +113,7 @@ class Properties:
 
     def _substituted(self, name: str) -> str:
         def value_of(reference: re.Match[str]) -> str:
-            return self._values.get(_PRESENT_NAMES.get(reference[1], reference[1]), reference[0])
+            return self._values.get(present_name(reference[1]), reference[0])
 
         value = self._values[name]
         for _ in range(_SUBSTITUTIONS_MAX):
@@ -121,6 +122,11 @@ class Properties:
             if len(value := substituted) > _VALUE_CHARS_MAX:
                 break
         raise UsageError(f"the ${{...}} of a property never end: {self.spelling(name)}: remove the circular reference")
+
+
+def present_name(spelling: str) -> str:
+    """Returns the name of a property that may be written with its old name."""
+    return _PRESENT_NAMES.get(spelling, spelling)
 
 
 def variables_of(properties: Mapping[str, str]) -> dict[str, str]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import os
 import re
+from collections.abc import Iterable
 
 from mrcore.base.urls import is_url
 from mrcore.engine.programs.program import find_program
@@ -22,23 +23,22 @@ class ShippedFiles:
     Args:
         copies: keeps the local copies of objects until the job has ended.
 
+    Attributes:
+        archives: the names of the files that are unpacked.
+
     Raises:
         InputError: a method is given a file that cannot be read.
         UsageError: two files have one name, or there are too many.
     """
 
     def __init__(self, copies: contextlib.ExitStack) -> None:
+        self.archives: set[bytes] = set()
         self._copies = copies
         self._sources: dict[bytes, bytes] = {}  # absolute, by the path in the working directory
 
     def add(self, text: str, *, may_rename: bool) -> None:
         """Adds a file, a directory or an object. With ``may_rename``, ``PATH#NAME`` gives it another name."""
-        path, mark, name = text.rpartition("#")
-        if not mark or not may_rename or os.path.lexists(text):
-            path = text
-            name = os.path.basename(path if is_url(path) else os.path.abspath(path_of(path)))
-        if name in ("", ".", "..") or "/" in name:
-            raise UsageError(f"invalid name for a shipped file: {shown(text)}: write PATH#NAME, with no / in NAME")
+        path, name = path_and_name(text, may_rename=may_rename)
         source = self._copies.enter_context(local_copy(os.fsencode(path_of(path)), must_exist=True))
         if not os.path.isdir(source):
             self._add_file(os.fsencode(name), source)
@@ -48,6 +48,23 @@ class ShippedFiles:
                 subfolders[:] = sorted(set(subfolders) - {b"__pycache__"})
                 for file in [os.path.join(folder, file_name) for file_name in sorted(names)]:
                     self._add_file(os.path.join(os.fsencode(name), os.path.relpath(file, source)), file)
+
+    def add_archive(self, text: str) -> None:
+        """Adds ``PATH[#NAME]``, after all other files. ``#NAME`` alone is one of those, as uploaded to the service."""
+        from mrcore.stages.hadoop.archives import check_archive
+
+        path, name = ("", text[1:]) if text.startswith("#") else path_and_name(text)
+        link = os.fsencode(name)
+        if path:
+            if link in self._sources and link not in self.archives:
+                raise UsageError(f"a file and an archive named {shown(name)}: rename one with PATH#NAME")
+            if os.path.isdir(path_of(path)):
+                raise InputError(f"invalid archive: {shown(path)}: it is a directory: ship it with -files")
+            self.add(text, may_rename=True)
+        if link not in self._sources:
+            raise UsageError(f"-archives names no file: {shown(text)}: write PATH#NAME")
+        check_archive(self._sources[link], path or name)
+        self.archives.add(link)
 
     def for_command(self, words: Words) -> Words:
         """Returns a command as it runs in the working directory, and adds the files here that its words name.
@@ -101,7 +118,23 @@ class ShippedFiles:
                 raise UsageError(f"{problem}: give one another name with -files PATH#NAME")
         self._sources[path] = source
         if len(self._sources) > FILES_MAX:
-            raise UsageError(f"more than {FILES_MAX} shipped files: {shown(source)}: ship a zip file, or install them")
+            raise UsageError(f"more than {FILES_MAX} shipped files: {shown(source)}: pack them, and use -archives")
+
+
+def listed_paths(lists: Iterable[str]) -> list[str]:
+    """Returns the items of ``-files`` or ``-archives``. Commas separate them, unless a file has such a name."""
+    return [path for text in lists for path in ([text] if os.path.lexists(text) else text.split(",")) if path]
+
+
+def path_and_name(text: str, *, may_rename: bool = True) -> tuple[str, str]:
+    """Returns the path of ``PATH[#NAME]``, and its name in the working directory. Raises UsageError."""
+    path, mark, name = text.rpartition("#")
+    if not mark or not may_rename or os.path.lexists(text):
+        path = text
+        name = os.path.basename(path if is_url(path) else os.path.abspath(path_of(path)))
+    if name in ("", ".", "..") or "/" in name:
+        raise UsageError(f"invalid name for a shipped file: {shown(text)}: write PATH#NAME, with no / in NAME")
+    return path, name
 
 
 def _data_name(path: bytes, number: int) -> str:

@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import itertools
+from collections.abc import Iterator, Sequence
+
+import msgspec
 
 from mrcore.base.config import GIB, MIB
 from mrcore.engine.spec import Span
@@ -10,10 +13,16 @@ from mrcore.errors import UsageError, shown
 from mrcore.formats.codecs.compressed import UNICODE
 from mrcore.formats.discovery.inputs import Input
 from mrcore.plan.physical.input_splits import TASKS_MAX
+from mrcore.stages.hadoop.job import LINES_PER_MAP
+from mrcore.stages.hadoop.mapper_input import LINE_END
+from mrcore.storage.filesystem.files import reading
+from mrcore.storage.inputs.mapped import open_input
+from mrcore.storage.inputs.remote_files import read_at
 
 LOCAL_BLOCK_BYTES = 32 * MIB  # the block size of Hadoop's local mode
 CLUSTER_BLOCK_BYTES = 128 * MIB  # the block size of HDFS
 LARGE_INPUT_BYTES = 8 * GIB  # from here on, the larger blocks keep hundreds of workers busy
+_SCAN_BYTES = MIB  # read at a time to count lines
 _SLOP = 1.1  # the last split of a file may be larger by this factor
 
 
@@ -63,9 +72,43 @@ def spans_of(inputs: Sequence[Input], split_bytes: int) -> list[Span]:
     return spans
 
 
-def extents_of(spans: Sequence[Span]) -> list[tuple[int, int]]:
+def spans_by_lines(inputs: Sequence[Input], lines_per_map: int) -> list[Span]:
+    """Reads the input, and returns the spans of ``NLineInputFormat``. An empty file has none.
+
+    Raises:
+        UsageError: an input is a pipe or compressed, or there would be too many tasks.
+    """
+    spans: list[Span] = []
+    for file in spans_of(inputs, 0):
+        if file.packing:  # Hadoop counts the line ends among its compressed bytes
+            raise UsageError(f"NLineInputFormat cannot split a compressed file: {shown(file.path)}: decompress it")
+        later_starts = itertools.islice(_line_ends(file), lines_per_map - 1, None, lines_per_map)
+        borders = [0, *itertools.islice(later_starts, TASKS_MAX + 1)]
+        if borders[-1] < file.size:
+            borders.append(file.size)
+        if len(spans) + len(borders) - 1 > TASKS_MAX:
+            remedy = f"raise -D {LINES_PER_MAP}={lines_per_map}"
+            raise UsageError(f"more than {TASKS_MAX:,} map tasks: {shown(file.path)}: {remedy}")
+        spans += [msgspec.structs.replace(file, start=start, stop=stop) for start, stop in itertools.pairwise(borders)]
+    return spans
+
+
+def _line_ends(file: Span) -> Iterator[int]:
+    """Yields the offset behind each LF, CR LF and lone CR of a file."""
+    with open_input(file.place, file.state) as fd, reading(file.path):
+        for start in range(0, file.size, _SCAN_BYTES):
+            # One more byte shows whether an LF follows a last CR. The next block then has that line's end.
+            block = read_at(fd, min(_SCAN_BYTES + 1, file.size - start), start)
+            for line_end in LINE_END.finditer(block):
+                if line_end.end() <= _SCAN_BYTES:
+                    yield start + line_end.end()
+
+
+def extents_of(spans: Sequence[Span], *, is_by_lines: bool = False) -> list[tuple[int, int]]:
     """Returns the start and the length of each span's split, as Hadoop tells them to a mapper."""
     starts = [max(0, span.start - 1) for span in spans]
+    if is_by_lines:  # even the last split of a file ends a byte early
+        return [(start, span.stop - 1 - start) for span, start in zip(spans, starts, strict=True)]
     next_starts = [*starts[1:], 0]
     return [
         (start, (next_start or span.size) - start)

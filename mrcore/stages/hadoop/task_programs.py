@@ -68,7 +68,14 @@ class TaskPrograms:
             with writing(self._folder):
                 os.mkdir(self._folder, 0o700)
                 for path, name in self.job.files:
-                    _place_file(os.fsencode(data_file(name)), os.path.join(self._folder, path))
+                    source = os.fsencode(data_file(name))
+                    target = os.path.join(self._folder, path)
+                    if path in self.job.archives:
+                        from mrcore.stages.hadoop.archives import unpacked
+
+                        os.symlink(unpacked(source, os.fsdecode(path), self._env.progress), target)
+                    else:
+                        _place_file(source, target)
         except BaseException:
             self.__exit__()
             raise

@@ -40,6 +40,8 @@ OLD = b"old-"
 """Begins the names of the output that a job replaces: it is here until the new one is in its place."""
 PROGRAM_FOLDER = b".cwd"
 """Follows the name of an attempt: the working directory of the programs that it runs."""
+ARCHIVES_FOLDER = b"archives" + PROGRAM_FOLDER
+"""Has the unpacked archives to which these directories link. It is checked and removed as they are."""
 _JOURNAL_FILES = rb"journal(?:\.new|\.lock)?"
 
 
@@ -176,6 +178,8 @@ def _remove_journal(fd: int, path: bytes, name: bytes) -> None:
 
 
 def _is_program_folder(name: bytes) -> bool:
+    if name == ARCHIVES_FOLDER:
+        return True
     return name.endswith(PROGRAM_FOLDER) and kind_of_file(name.removesuffix(PROGRAM_FOLDER)) is FileKind.PASSING
 
 

@@ -4,7 +4,7 @@ from tests.docs.blocks.how import NOT, How
 
 PAGES: dict[str, dict[str, How]] = {
     "docs/guides/cli.md": {},
-    "docs/guides/hadoop.md": {},
+    "docs/guides/hadoop.md": {"python -m mrjob": How(NOT, "needs mrjob: tests/stages/hadoop/test_mrjob.py has it")},
     "docs/guides/grep.md": {},
     "docs/guides/text.md": {},
     "docs/guides/sorting.md": {},

@@ -8,6 +8,7 @@ import re
 import pytest
 
 from mrcore.engine.programs.pipe_lines import BUFFER_BYTES, LineTooLong, PipeLines
+from mrcore.stages.hadoop.job import StreamingJob
 from mrcore.stages.hadoop.mapper_input import MapperInput
 
 BOM = b"\xef\xbb\xbf"
@@ -63,7 +64,7 @@ def test_a_mapper_gets_each_record_with_an_lf(delimiter):
     for _ in range(500):
         text = b"".join(rng.choices([b"a", b"\r", b"\n", b"|", b"|", BOM], k=rng.randrange(10)))
         written = bytearray()
-        feed = MapperInput(written.extend, 1 << 20, delimiter, is_file_start=True)
+        feed = MapperInput(written.extend, 1 << 20, StreamingJob((), record_delimiter=delimiter), 0)
         held = bytearray()
         for piece in [*cut(text, rng), b""]:
             held += piece
@@ -71,3 +72,24 @@ def test_a_mapper_gets_each_record_with_an_lf(delimiter):
         feed.finish()
         records = re.split(re.escape(delimiter) or rb"\r\n|\r|\n", text.removeprefix(BOM))
         assert (written, feed.records) == (with_ends(records), len(records) - (not records[-1])), text
+
+
+def test_a_mapper_gets_the_offset_of_each_line(monkeypatch):
+    monkeypatch.setattr("mrcore.stages.hadoop.mapper_input._KEYED_BYTES", 2)
+    rng = random.Random(3)
+    for _ in range(500):
+        text = b"".join(rng.choices([b"a", b"\r", b"\n", b"\x0c"], k=rng.randrange(14)))
+        written = bytearray()
+        feed = MapperInput(written.extend, 1 << 20, StreamingJob((), offset_separator=b":"), 100)
+        held = bytearray()
+        offset = 100
+        for piece in [*cut(text, rng), b""]:
+            held += piece
+            feed.locate(offset)
+            fed = feed.feed(held, 0, len(held), not piece)
+            offset += fed
+            del held[:fed]
+        feed.finish()
+        lines = [line for line in re.finditer(rb"([^\r\n]*)(?:\r\n|\r|\n|\Z)", text) if line[0]]
+        assert written == b"".join(b"%d:%s\n" % (100 + line.start(), line[1]) for line in lines), text
+        assert feed.records == len(lines)

@@ -50,13 +50,18 @@ def python(program: str) -> str:
     return f"#!/usr/bin/env python3\nimport itertools, math, os, sys\n{program}"
 
 
-def tar_of(name: str, content: bytes) -> bytes:
+def tar_of(name: str, content: bytes, *others: tuple[str, bytes, str], mode: str = "w:gz") -> bytes:
+    """An archive of a file that is not executable, and of empty members, each as name, type and a link's target."""
     buffer = io.BytesIO()
-    with tarfile.open(fileobj=buffer, mode="w:gz") as archive:
+    with tarfile.open(fileobj=buffer, mode=mode) as archive:
         member = tarfile.TarInfo(name)
         member.size = len(content)
-        member.mode = 0o755
         archive.addfile(member, io.BytesIO(content))
+        for other_name, kind, target in others:
+            member = tarfile.TarInfo(other_name)
+            member.type = kind
+            member.linkname = target
+            archive.addfile(member)
     return buffer.getvalue()
 
 
@@ -641,4 +646,94 @@ AGGREGATES = {
     "a word is no double": aggregated("DoubleValueSum:a\tinf\n"),
 }
 
+# ---- -archives, -conf and NLineInputFormat
+
+N_LINES = f"-inputformat {LIB}.NLineInputFormat"
+LINES_PER_MAP = "-D mapreduce.input.lineinputformat.linespermap"
+
+
+def conf_of(*elements: str) -> str:
+    return f'<configuration xmlns:xi="http://www.w3.org/2001/XInclude">{"".join(elements)}</configuration>'
+
+
+def setting(name: str, value: str, final: str = "false") -> str:
+    return f"<property><name>{name}</name><value>{value}</value><final>{final}</final></property>"
+
+
+OPTIONS = {
+    "links in an archive": mapped_by(
+        "cat >/dev/null; cat env/soft env/hard env/lib64/a; find env/ | sort",
+        {
+            "in": "a\n",
+            "lib/env.tar": tar_of(
+                "./lib/a",
+                b"text\n",
+                ("soft", tarfile.SYMTYPE, "lib/a"),
+                ("hard", tarfile.LNKTYPE, "./lib/a"),
+                ("lib64", tarfile.SYMTYPE, "lib"),
+                ("empty", tarfile.DIRTYPE, ""),
+                mode="w",
+            ),
+        },
+        f"-archives lib/env.tar#env {MAP_ONLY}",
+    ),
+    "archives for mappers and reducers": Job(
+        "-archives lib/a.jar#a,lib/b.tgz -mapper a/map -reducer b.tgz/bin/reduce -numReduceTasks 2",
+        BOOKS | {"lib/a.jar": zip_of("map", WORDS.encode()), "lib/b.tgz": tar_of("bin/reduce", sh("uniq").encode())},
+    ),
+    "-cacheArchive": Job(
+        "-cacheArchive lib/a.zip#lists -mapper 'grep -f lists/wanted'",
+        PAIRS | {"lib/a.zip": zip_of("wanted", b"fig\n")},
+    ),
+    "several files of -conf": mapped_by(
+        printing("later", "final", "emptied", "option", "unset", "mapreduce_job_name"),
+        {
+            "in": "a\n",
+            "a.xml": conf_of(
+                *[setting(name, "a") for name in ("later", "emptied")],
+                *[setting(name, "a", "true") for name in ("final", "option", "mapred.job.name")],
+                setting("unset", "", "true"),
+            ),
+            "b.xml": conf_of(
+                *[setting(name, "b") for name in ("later", "final", "unset", "mapreduce.job.name")],
+                setting("emptied", ""),
+                setting("mapred.reduce.tasks", " 2\n"),
+            ),
+        },
+        "-conf a.xml -conf b.xml -D option=D",
+    ),
+    "the syntax of -conf": mapped_by(
+        printing("blanks", "short", "escaped", "reference", "nested", "included", "fallback", "unused"),
+        {
+            "in": "a\n",
+            "etc/a.xml": conf_of(
+                setting("\n blanks ", " x "),
+                '<property name="short" value="é"/><property/>',
+                setting("escaped", "&lt;<!-- no -->=<![CDATA[&]]>"),
+                setting("reference", "${short} ${option} ${env.NOT_SET:-default} ${env.NOT_SET}"),
+                conf_of(setting("nested", "1")),
+                f'<xi:include href="b.xml"><xi:fallback>{setting("unused", "1")}</xi:fallback></xi:include>',
+                f'<xi:include href="no.xml"><xi:fallback>{setting("fallback", "1")}</xi:fallback></xi:include>',
+            ),
+            "etc/b.xml": conf_of(setting("included", "1")),
+        },
+        "-conf etc/a.xml -D option=D",
+    ),
+    "the splits of NLineInputFormat": mapped_by(
+        "cat; echo $mapreduce_map_input_start $mapreduce_map_input_length $mapreduce_job_maps",
+        {"in/a": b"\xef\xbb\xbfone\r\ntwo\r\nthree\r\r4\t4\n\xff\nno end!!!", "in/empty": "", "in/b": "x\ny\n"},
+        f"-D mapred.line.input.format.linespermap=2 {N_LINES} {MAP_ONLY}",
+        groups=(FRAMEWORK,),
+    ),
+    "NLineInputFormat without offsets": Job(
+        f"-D stream.map.input.ignoreKey=true {N_LINES} -mapper cat {MAP_ONLY}", {"in": "a\nb\nlong\nc\n"}
+    ),
+    "NLineInputFormat with another separator": Job(
+        f"-D stream.map.input.field.separator=:: {LINES_PER_MAP}=5 {N_LINES} -mapper cat", PAIRS
+    ),
+    "NLineInputFormat without lines": Job(f"{N_LINES} {CAT}", {"in": ""}),
+    "NLineInputFormat repeats an empty first line": Job(f"{N_LINES} -mapper cat", {"in": "\na\n"}),
+}
+
 SCENARIOS = CLASSIC | COMMANDS | LINES | SEPARATORS | PARTITIONS | COMPARATORS | FILES | FAILURES | REPORTS | AGGREGATES
+SCENARIOS |= OPTIONS

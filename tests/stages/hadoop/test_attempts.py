@@ -7,7 +7,7 @@ import pytest
 
 from tests.sharing.committed_tasks import committed_tasks
 from tests.stages.hadoop.jobs import Job, read_parts
-from tests.stages.hadoop.scenarios import sh
+from tests.stages.hadoop.scenarios import N_LINES, conf_of, setting, sh, zip_of
 from tests.stages.hadoop.streaming import counters_in, wait_until
 
 FILES = {"in/a": "x\t1\ny\t1\nz\t1\n", "in/b": "y\t2\nx\t2\n", "in/c": "x\t3\n"}
@@ -112,3 +112,16 @@ def test_a_finished_job_is_done_only_with_the_same_script(streaming):
     assert len(streaming.noted("runs")) == 5
     (streaming.shell.folder / "task").write_text(sh("exec tac"))
     assert run_again(streaming, job, "--resume").failed(4, "the data file task", "--overwrite")
+
+
+@pytest.mark.slow
+def test_a_job_by_lines_resumes_only_with_the_same_archive(streaming):
+    files = {"in": "long\nb\nc\n", "env": zip_of("task", TASK.encode()), "a.xml": conf_of(setting("my.option", "1"))}
+    job = Job(f"-conf a.xml -archives env {N_LINES} -mapper env/task -reducer env/task --speculation off", files)
+    interrupt(streaming, job, REDUCES[0], signal.SIGKILL)
+    streaming.shell.write("env", zip_of("task", b"changed"))
+    assert run_again(streaming, job, "--resume").failed(4, "the data file env", "--overwrite")
+    streaming.shell.write("env", files["env"])
+    assert run_again(streaming, job, "--resume", "-j", "2").status == 0
+    assert read_parts(streaming.output) == {"part-00000": b"0\tlong\n5\tb\n7\tc\n"}
+    assert MAPS[0] not in streaming.noted("runs") and not (streaming.output / "_work").exists()

@@ -6,7 +6,20 @@ import os
 import pytest
 
 from tests.stages.hadoop.jobs import Job, read_parts
-from tests.stages.hadoop.scenarios import CAT, CODEC, COMPARATOR, LIB, MAP_ONLY, PAIRS, SCENARIOS, mapped_by, python, sh
+from tests.stages.hadoop.scenarios import (
+    CAT,
+    CODEC,
+    COMPARATOR,
+    LIB,
+    LINES_PER_MAP,
+    MAP_ONLY,
+    N_LINES,
+    PAIRS,
+    SCENARIOS,
+    mapped_by,
+    python,
+    sh,
+)
 
 REFUSED = {  # options, and what the error names
     f"{CAT} -io typedbytes": "-io",
@@ -33,6 +46,12 @@ REFUSED = {  # options, and what the error names
     f"{CAT} -cmdenv NAME": "NAME=VALUE",
     f"{CAT} -mapper wc": "-mapper",
     f"{CAT} -files in#../up": "../up",
+    f"{CAT} -files in -archives in": "PATH#NAME",
+    f"{CAT} -archives '#env'": "PATH#NAME",
+    f"{CAT} {N_LINES} {LINES_PER_MAP}=0": "linespermap=0",
+    f"{CAT} {N_LINES} --split 5": "linespermap",
+    f"{CAT} {N_LINES} -D textinputformat.record.delimiter=x": "counts lines",
+    f"{CAT} -D mapred.input.format.class={LIB}.NLineInputFormat": "-inputformat",
     f"hadoop-streaming.jar {CAT}": "hadoop-streaming.jar",
     "-mapper python3 map.py": "quotes",
     "-mapper ''": "-mapper",

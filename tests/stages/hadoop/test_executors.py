@@ -18,7 +18,8 @@ NAMES = (
     "word count with a combiner", "tf-idf", "k-means", "secondary sort", "reduce-side join", "a shipped folder",
     "an empty partition's output is discarded", "an empty file's mapper runs", "NONE gives a part for each file",
     "compressed input", "gzip output", "counters", "a mapper's environment", "properties are variables",
-    "word count by aggregate", "a split owns the lines that begin behind its start",
+    "word count by aggregate", "a split owns the lines that begin behind its start", "links in an archive",
+    "archives for mappers and reducers", "the syntax of -conf", "the splits of NLineInputFormat",
 )  # fmt: skip
 HANG = "tail -f $NOTES/idle"
 

@@ -10,21 +10,18 @@ from tests.stages.hadoop.streaming import ONE_ATTEMPT
 ANSWERS = recorded_answers()
 # What Hadoop runs and mrcore does not, with the word that the error must name.
 REFUSED = {
-    "-archives with a tar file": "-archives",
-    "-archives with a zip file": "-archives",
     "five different separators": "KeyValueTextInputFormat",
     "subfolders are skipped on request": "ignore.subdirs",
     "-lazyOutput": "-lazyOutput",
     "KeyValueTextInputFormat": "KeyValueTextInputFormat",
     "offsets as keys": "stream.map.input.ignoreKey",
-    "NLineInputFormat": "NLineInputFormat",
-    "-conf": "-conf",
 }
 # Where mrcore answers otherwise on purpose: Hadoop's answer is wrong or is none, or mrcore does not write its format.
 DEVIATIONS = {
     "a subfolder is an error": ANSWERS["subfolders on request"],
     "the default codec": ANSWERS["the default codec"].replace(".deflate", ".gz"),
     "a sum beyond 64 bits": FAILED,
+    "NLineInputFormat repeats an empty first line": "succeeded\npart-00000\n    '0\\t\\n'\n    '1\\ta\\n'\n",
     "aggregates of bytes that are not UTF-8": "succeeded\npart-00000\n    '\\xe9\\t2\\n'\n",
 }
 EQUAL = [name for name in SCENARIOS if name not in REFUSED and name not in DEVIATIONS]

@@ -1,0 +1,106 @@
+"""Reads the XML files of ``-conf`` by the rules of Hadoop's ``Configuration``.
+
+A later value replaces an earlier one, unless that is final. An empty value replaces nothing. Only local files are read,
+and no external entities.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Iterable, Iterator
+from xml.etree import ElementTree
+
+from mrcore.base.config import MIB
+from mrcore.base.notes import note
+from mrcore.base.urls import refuse_url
+from mrcore.errors import InputError, shown
+from mrcore.stages.hadoop.properties import present_name
+from mrcore.stages.hadoop.syntax import path_of
+from mrcore.storage.filesystem.files import reading
+
+_FILE_BYTES_MAX = 4 * MIB  # all defaults of Hadoop, with their descriptions, take less than one
+_DEPTH_MAX = 64  # of elements and included files together
+_FORM = "write <configuration><property><name>NAME</name><value>VALUE</value></property></configuration>"
+_VARIABLE = re.compile(r"\$\{env\.(?P<name>\w+)(?:(?P<operator>:?-)(?P<default>[^}$ ]*))?\}")
+
+
+def assignments_in(paths: Iterable[str]) -> list[str]:
+    """Returns the properties of some files as ``NAME=VALUE``.
+
+    Raises:
+        InputError: a file cannot be read, or is no configuration.
+        UsageError: it is named by a URL.
+    """
+    assignments: dict[str, str] = {}
+    final_names: set[str] = set()
+    for path in map(path_of, paths):
+        for element in _properties_in(_root_of(path), path, 0):
+            fields = element.attrib | {_tag_of(child): child.text for child in element if child.text}
+            # Like the words of a command line, so that programs get UTF-8 in any locale.
+            fields = {tag: os.fsdecode(text.encode()) for tag, text in fields.items()}
+            spelling = fields.get("name", "").strip()
+            name = present_name(spelling)
+            if value := fields.get("value"):
+                if not spelling or "=" in spelling:
+                    raise _invalid(path, f"a property has the name {spelling!r}")
+                assignment = f"{spelling}={_VARIABLE.sub(_value_of_variable, value)}"
+                if name not in final_names:
+                    assignments[name] = assignment
+                elif assignment != assignments.get(name):
+                    note(f"{spelling} is final, so its later value in {shown(path)} is ignored, as in Hadoop")
+            if fields.get("final") == "true":
+                final_names.add(name)
+    return list(assignments.values())
+
+
+def _root_of(path: str) -> ElementTree.Element:
+    refuse_url(path, "a file of -conf")
+    with reading(os.fsencode(path)), open(path, "rb") as file:
+        text = file.read(_FILE_BYTES_MAX + 1)
+    if len(text) > _FILE_BYTES_MAX:
+        raise _invalid(path, f"it has more than {_FILE_BYTES_MAX // MIB} MiB", "ship large values with -files")
+    try:
+        root = ElementTree.fromstring(text)
+    except ElementTree.ParseError as error:
+        raise _invalid(path, str(error)) from None
+    except (LookupError, ValueError) as error:  # of the declared encoding
+        raise _invalid(path, str(error), "save and declare it as UTF-8") from None
+    if _tag_of(root) not in ("configuration", "property"):
+        raise _invalid(path, f"its root is <{_tag_of(root)}>")
+    return root
+
+
+def _properties_in(element: ElementTree.Element, path: str, depth: int) -> Iterator[ElementTree.Element]:
+    """Yields the properties at or below an element of a file, with those that it includes by XInclude."""
+    if depth > _DEPTH_MAX:
+        raise _invalid(path, f"more than {_DEPTH_MAX} levels of elements and files", "remove any circular include")
+    if _tag_of(element) == "property":
+        yield element
+        return
+    if _tag_of(element) == "include" and (href := path_of(element.get("href", ""))):
+        refuse_url(href, f"a file that {shown(path)} includes")
+        included = os.path.join(os.path.dirname(path), href)
+        if os.path.exists(included):
+            yield from _properties_in(_root_of(included), included, depth + 1)
+            return
+        if "fallback" not in map(_tag_of, element):
+            raise _invalid(path, f"it includes {shown(included)}, which is missing", "correct the href")
+    for child in element:
+        yield from _properties_in(child, path, depth + 1)
+
+
+def _value_of_variable(reference: re.Match[str]) -> str:
+    """Expands ``${env.NAME}``, whose defaults after ``-`` and ``:-`` mean what they do in a shell."""
+    value = os.environ.get(reference["name"])
+    if value is None or (not value and reference["operator"] == ":-"):
+        return reference["default"] if reference["operator"] else reference[0]
+    return value
+
+
+def _tag_of(element: ElementTree.Element) -> str:
+    return element.tag.rpartition("}")[2]  # Hadoop ignores namespaces
+
+
+def _invalid(path: str, problem: str, remedy: str = _FORM) -> InputError:
+    return InputError(f"invalid configuration: {shown(path)}: {problem}: {remedy}")
