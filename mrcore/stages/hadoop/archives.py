@@ -32,9 +32,16 @@ _PIECE_BYTES = 256 << 10
 _LOCK_PAUSE_S = 0.02
 # zipfile raises RuntimeError for encryption and for an unknown method.
 _DAMAGE = (
-    tarfile.TarError, zipfile.BadZipFile, zlib.error, lzma.LZMAError, EOFError, OSError, RuntimeError, ValueError,
+    tarfile.TarError,
+    zipfile.BadZipFile,
+    zlib.error,
+    lzma.LZMAError,
+    EOFError,
+    OSError,
+    RuntimeError,
+    ValueError,
     OverflowError,
-)  # fmt: skip
+)
 
 
 def check_archive(path: bytes, label: str) -> None:
