@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/mr_hash.h"
+#include "expr/mr_vector.h"
 #include "formats/mr_json_flat.h"
 #include "formats/mr_json_values.h"
 
@@ -270,6 +271,17 @@ static int read_line(line_walk *walk, size_t start, size_t end)
     return 1;
 }
 
+/* Strings are decoded on the CPU path that the caller chose for the marks. */
+static const mr_vector *vector_of(const mr_json_marks *marks)
+{
+#if defined(__x86_64__)
+    if (marks->mask != mr_mask_json_scalar)
+        return &mr_vector_avx2;
+#endif
+    (void)marks;
+    return &mr_vector_scalar;
+}
+
 mr_status mr_json_read(mr_json *json, const uint8_t *text, size_t len, size_t stop, int final, size_t *rows)
 {
     *rows = 0;
@@ -279,7 +291,8 @@ mr_status mr_json_read(mr_json *json, const uint8_t *text, size_t len, size_t st
         memset(json->column[c].null, 0, MR_BATCH);
     }
     mr_json_marks *marks = &json->marks;
-    line_walk walk = {.json = json, .text = text, .spare = json->spare};
+    line_walk walk = {.json = json, .vector = vector_of(marks), .text = text, .len = len, .spare = json->spare};
+    size_t tried = SIZE_MAX; /* a long line takes many scans, but is tried as a flat one only once */
     for (;;) {
         for (; marks->line < marks->line_count && *rows < MR_BATCH; marks->before = marks->lines[marks->line++]) {
             size_t start = mr_json_behind(marks, marks->before), end = marks->at[marks->lines[marks->line]];
@@ -300,8 +313,10 @@ mr_status mr_json_read(mr_json *json, const uint8_t *text, size_t len, size_t st
             json->start[(*rows)++] = start;
         }
         json->next = mr_json_behind(marks, marks->before);
-        if (marks->line == marks->line_count)
+        if (marks->line == marks->line_count && json->next != tried) {
+            tried = json->next;
             take_flat_lines(&walk, len, stop, rows);
+        }
         size_t left = len - marks->scanned;
         if (*rows || json->next >= stop || (final ? !left : left < MR_MASK_LANE))
             return MR_OK;

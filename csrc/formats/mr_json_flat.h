@@ -9,8 +9,9 @@
 
 #include "formats/mr_json_values.h"
 
-#define LOOK 16 /* bytes that are loaded at a time; the text must have them */
-#define MANY 64 /* lines in a row that make it likely that most are so */
+#define LOOK 16                   /* bytes that are loaded at a time; the text must have them */
+#define MANY 64                   /* lines in a row that make it likely that most are so */
+#define DECODED_BYTES (128 << 10) /* that end a batch, so that its strings are still in the L2 cache when used */
 #define GAP sizeof(((mr_json_gap *)0)->text)
 
 #if defined(__SSE2__)
@@ -61,6 +62,18 @@ static inline size_t string_size(const uint8_t *at, int *others)
 }
 #endif
 
+/* Reads a string with escapes whose content begins at `start`. Returns the offset behind its closing quote, or 0. */
+static size_t take_flat_escaped(line_walk *walk, size_t start, uint32_t c)
+{
+    if (c == MR_JSON_NONE || walk->json->column[c].type != MR_TYPE_STRING) /* marks skip a string without decoding it */
+        return 0;
+    const size_t end = put_escaped(walk, c, start);
+    if (!end)
+        return 0;
+    walk->spare += walk->json->column[c].strings[walk->row].size;
+    return end + 1;
+}
+
 /* Reads a string whose opening quote is at `at`. Returns the offset behind the closing one, or 0. */
 static inline size_t take_flat_string(line_walk *walk, size_t at, size_t len, uint32_t column)
 {
@@ -73,12 +86,12 @@ static inline size_t take_flat_string(line_walk *walk, size_t at, size_t len, ui
         at += size;
     } while (size == LOOK);
     if (walk->text[at] != '"')
-        return 0;
+        return take_flat_escaped(walk, start, column);
     if (column == MR_JSON_NONE)
         return at + 1;
     mr_string content = {walk->text + start, at - start};
     if (walk->json->column[column].type != MR_TYPE_STRING ||
-        (others && mr_utf8_valid(content.at, content.size) < content.size))
+        (others && !mr_utf8_is_valid(walk->vector, content.at, content.size)))
         return 0;
     walk->json->column[column].strings[walk->row] = content;
     return at + 1;
@@ -252,11 +265,18 @@ static void take_flat_lines(line_walk *walk, size_t len, size_t stop, size_t *ro
     if (!is_flat(json))
         return;
     json->gaps = 0; /* the walk through the marks may have learned other keys */
-    while (*rows < MR_BATCH && next < stop) {
+    while (*rows < MR_BATCH && next < stop && walk->spare - json->spare < DECODED_BYTES) {
+        uint8_t *spare = walk->spare; /* each attempt that fails gives its room back */
         walk->row = *rows;
         size_t behind = json->gaps && next >= BEFORE ? take_equal_line(walk, next, len) : 0;
-        if (!behind && !(behind = take_flat_line(walk, next, len)))
+        if (!behind) {
+            walk->spare = spare;
+            behind = take_flat_line(walk, next, len);
+        }
+        if (!behind) {
+            walk->spare = spare;
             break;
+        }
         json->start[(*rows)++] = next;
         next = behind;
     }

@@ -7,7 +7,9 @@
 #include "values/mr_base64.h"
 #include "values/mr_float_digits.h"
 #include "formats/mr_json.h"
+#include "formats/mr_json_string.h"
 #include "formats/mr_json_text.h"
+#include "strings/mr_utf8_strings.h"
 #include "values/mr_missing.h"
 #include "values/mr_number.h"
 #include "base/mr_utf8.h"
@@ -18,10 +20,12 @@
 /* A walk through the marks of a line. */
 typedef struct {
     mr_json *json;
+    const struct mr_vector *vector;
     const uint8_t *text;
+    size_t len;
     const uint32_t *mark; /* the next one; the last one is the line's end */
     size_t row;
-    uint8_t *spare;
+    uint8_t *spare; /* never further from its start than the walk is from that of the text */
     unsigned depth;
     size_t others;   /* keys of the line that are no columns, if whole lines are wanted */
     size_t deep_at;  /* the last value of the line that is too deep to be read, or 0 */
@@ -221,9 +225,8 @@ static int put_number(line_walk *walk, uint32_t c, mr_string text)
 
 static int put_text(line_walk *walk, uint32_t c, mr_string text)
 {
-    size_t valid = mr_utf8_valid(text.at, text.size);
-    if (valid < text.size)
-        return fail(walk, MR_JSON_NOT_UTF8, (size_t)(text.at - walk->text) + valid, c);
+    if (!mr_bytes_are_plain(text.at, text.size) && !mr_utf8_is_valid(walk->vector, text.at, text.size))
+        return fail(walk, MR_JSON_NOT_UTF8, (size_t)(text.at - walk->text) + mr_utf8_valid(text.at, text.size), c);
     walk->json->column[c].strings[walk->row] = text;
     return 1;
 }
@@ -298,6 +301,19 @@ static int put_parsed(line_walk *walk, uint32_t c, mr_string text)
     return status == MR_OK;
 }
 
+/* Decodes the string whose content begins at an offset to `spare`, which the caller advances, and puts it into a
+ * column. Returns the offset of its closing quote, or 0 if it has any fault. */
+static size_t put_escaped(line_walk *walk, uint32_t c, size_t start)
+{
+    const mr_json_decoded decoded = mr_json_decode(walk->vector, walk->text + start, walk->len - start, walk->spare);
+    const size_t end = start + decoded.read;
+    if (end == walk->len || walk->text[end] != '"' ||
+        !(decoded.is_ascii || mr_utf8_is_valid(walk->vector, walk->spare, decoded.written)))
+        return 0;
+    walk->json->column[c].strings[walk->row] = (mr_string){walk->spare, decoded.written};
+    return end;
+}
+
 /* Puts a string into a column; `content` is what is between its quotes. */
 static int put_string(line_walk *walk, uint32_t c, mr_string content)
 {
@@ -322,11 +338,19 @@ static int put_string(line_walk *walk, uint32_t c, mr_string content)
         return put_number(walk, c, content);
     if (type != MR_TYPE_STRING)
         return fail(walk, MR_JSON_OTHER_TYPE, (size_t)(content.at - 1 - walk->text), c);
+    mr_string *value = &walk->json->column[c].strings[walk->row];
+    const size_t start = (size_t)(content.at - walk->text);
+    const int has_escapes = memchr(content.at, '\\', content.size) != 0;
+    if (has_escapes && put_escaped(walk, c, start) == start + content.size) {
+        walk->spare += value->size;
+        return 1;
+    }
+    /* A string without escapes stays where it is. Of one with escapes, these checks find the fault. */
     if (!put_text(walk, c, content))
         return 0;
     if (mr_json_has_control(content))
-        return fail(walk, MR_JSON_CONTROL, (size_t)(content.at - walk->text), c);
-    return !memchr(content.at, '\\', content.size) || unescape(walk, &walk->json->column[c].strings[walk->row]);
+        return fail(walk, MR_JSON_CONTROL, start, c);
+    return !has_escapes || unescape(walk, value);
 }
 
 /* Puts an object or array into a column, as it is written. */

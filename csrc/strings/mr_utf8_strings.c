@@ -10,7 +10,8 @@
 #endif
 
 #define JOINED_BYTES (12 << 10) /* of the strings that are checked together */
-#define PADDING 64              /* zeros before and behind them */
+#define ALONE_BYTES 512         /* from which a string is checked where it is */
+#define LONG_BYTES 35           /* a vector, and the three bytes before it */
 
 static int is_ascii(const uint8_t *at, size_t size)
 {
@@ -65,6 +66,27 @@ static inline int is_utf8(const uint8_t *at, size_t size)
     for (size_t i = 0; (first | last) & high_bits && i < size; i++) /* ASCII cannot complete a character */
         state = utf8_rows[at[i]] >> (state & 63);
     return (state & 63) == WHOLE;
+}
+
+/* Whether a byte may not follow the three before it. It has no branches, so that compilers vectorize its loop. */
+static inline uint8_t misfits(uint8_t third, uint8_t second, uint8_t last, uint8_t byte)
+{
+    uint8_t must_continue = (last >= 0xC0) | (second >= 0xE0) | (third >= 0xF0);
+    return (uint8_t)((must_continue ^ ((byte & 0xC0) == 0x80)) | ((byte & 0xFE) == 0xC0) | (byte > 0xF4) |
+                     ((last == 0xE0) & (byte < 0xA0)) | ((last == 0xED) & (byte >= 0xA0)) |
+                     ((last == 0xF0) & (byte < 0x90)) | ((last == 0xF4) & (byte >= 0x90)));
+}
+
+/* The text has at least LONG_BYTES. */
+static int is_long_utf8(const uint8_t *text, size_t size)
+{
+    uint8_t wrong = misfits(0, 0, 0, text[0]) | misfits(0, 0, text[0], text[1]) | misfits(0, text[0], text[1], text[2]);
+    /* or the compiler reuses loads, and cannot vectorize */
+    const uint8_t *volatile before[] = {text, text + 1, text + 2};
+    const uint8_t *third = before[0], *second = before[1], *last = before[2];
+    for (size_t i = 0; i < size - 3; i++)
+        wrong |= misfits(third[i], second[i], last[i], text[i + 3]);
+    return !(wrong | misfits(text[size - 3], text[size - 2], text[size - 1], 0));
 }
 
 #if defined(__x86_64__)
@@ -145,40 +167,48 @@ MR_TARGET_AVX2 static inline __m256i look_up(const uint8_t *table, __m256i halve
     return _mm256_shuffle_epi8(entries, _mm256_and_si256(halves, _mm256_set1_epi8(15)));
 }
 
-/* The text has PADDING on both sides. */
-MR_TARGET_AVX2 static int is_utf8_avx2(const uint8_t *text, size_t size)
+/* Returns zeros if each of 32 bytes may follow the three before it. */
+MR_TARGET_AVX2 static inline __m256i faults_at(const uint8_t *at)
 {
-    __m256i all = _mm256_setzero_si256(), faults = _mm256_setzero_si256();
-    for (const uint8_t *at = text; at < text + size; at += 64)
-        all = _mm256_or_si256(all, _mm256_or_si256(load(at), load(at + 32)));
-    if (!_mm256_movemask_epi8(all))
-        return 1;
-    for (const uint8_t *at = text; at < text + size + 3; at += 32) {
-        const __m256i first = load(at - 1);
-        __m256i pairs = look_up(by_first_upper, _mm256_srli_epi16(first, 4));
-        pairs = _mm256_and_si256(pairs, look_up(by_first_lower, first));
-        pairs = _mm256_and_si256(pairs, look_up(by_second_upper, _mm256_srli_epi16(load(at), 4)));
-        /* The upper bit of these says that a byte is the third or the fourth of a character. */
-        const __m256i is_third = _mm256_subs_epu8(load(at - 2), _mm256_set1_epi8(0xE0 - 0x80));
-        const __m256i is_fourth = _mm256_subs_epu8(load(at - 3), _mm256_set1_epi8(0xF0 - 0x80));
-        const __m256i expected =
-            _mm256_and_si256(_mm256_or_si256(is_third, is_fourth), _mm256_set1_epi8((char)CONTINUED));
-        faults = _mm256_or_si256(faults, _mm256_xor_si256(pairs, expected));
-    }
-    return _mm256_testz_si256(faults, faults);
+    const __m256i first = load(at - 1);
+    __m256i pairs = look_up(by_first_upper, _mm256_srli_epi16(first, 4));
+    pairs = _mm256_and_si256(pairs, look_up(by_first_lower, first));
+    pairs = _mm256_and_si256(pairs, look_up(by_second_upper, _mm256_srli_epi16(load(at), 4)));
+    /* The upper bit of these says that a byte is the third or the fourth of a character. */
+    const __m256i is_third = _mm256_subs_epu8(load(at - 2), _mm256_set1_epi8(0xE0 - 0x80));
+    const __m256i is_fourth = _mm256_subs_epu8(load(at - 3), _mm256_set1_epi8(0xF0 - 0x80));
+    const __m256i expected = _mm256_and_si256(_mm256_or_si256(is_third, is_fourth), _mm256_set1_epi8((char)CONTINUED));
+    return _mm256_xor_si256(pairs, expected);
+}
+
+MR_TARGET_AVX2 static int is_long_utf8_avx2(const uint8_t *text, size_t size)
+{
+    const uint8_t *end = text + size;
+    const uint8_t *at = text;
+    while (end - at >= 64 && !_mm256_movemask_epi8(_mm256_or_si256(load(at), load(at + 32))))
+        at += 64;
+    uint64_t state = WHOLE;
+    for (; at < text + 3; at++) /* a vector would read before the text */
+        state = utf8_rows[*at] >> (state & 63);
+    __m256i faults = faults_at(end - 32);
+    for (; at < end - 32; at += 32)
+        faults = _mm256_or_si256(faults, faults_at(at));
+    const int is_cut = end[-1] >= 0xC0 || end[-2] >= 0xE0 || end[-3] >= 0xF0;
+    return (state & 63) != INVALID && !is_cut && _mm256_testz_si256(faults, faults);
 }
 
 #endif
 
-static int is_joined_utf8(const mr_vector *vector, uint8_t *joined, size_t size)
+int mr_utf8_is_valid(const mr_vector *vector, const uint8_t *text, size_t size)
 {
-    memset(joined + size, 0, PADDING);
+    if (size < LONG_BYTES)
+        return is_utf8(text, size);
 #if defined(__x86_64__)
     if (vector != &mr_vector_scalar)
-        return is_utf8_avx2(joined, size);
+        return is_long_utf8_avx2(text, size);
 #endif
     (void)vector;
-    return is_ascii(joined, size) || is_utf8(joined, size);
+    return is_ascii(text, size) || is_long_utf8(text, size);
 }
 
 /* Copies adjacent strings at once, and clears the bytes between them. Returns their size, or 0 if nothing separates two
@@ -204,20 +234,19 @@ static size_t join_adjacent(const mr_string *strings, size_t count, uint8_t *joi
 /* Returns 0 if a string may be invalid. */
 static int are_all_utf8(const mr_vector *vector, const mr_string *strings, size_t count)
 {
-    _Alignas(32) uint8_t buffer[PADDING + JOINED_BYTES + 1 + PADDING];
-    uint8_t *joined = (uint8_t *)memset(buffer, 0, PADDING) + PADDING;
+    _Alignas(32) uint8_t joined[JOINED_BYTES + 1];
     size_t used = 0;
     for (size_t first = 0, stop; first < count; first = stop) {
         stop = first + 1;
         if (!strings[first].size)
             continue;
-        if (strings[first].size > JOINED_BYTES) {
-            if (!is_ascii(strings[first].at, strings[first].size) && !is_utf8(strings[first].at, strings[first].size))
+        if (strings[first].size >= ALONE_BYTES) {
+            if (!mr_utf8_is_valid(vector, strings[first].at, strings[first].size))
                 return 0;
             continue;
         }
         if (used + strings[first].size > JOINED_BYTES) {
-            if (!is_joined_utf8(vector, joined, used))
+            if (!mr_utf8_is_valid(vector, joined, used))
                 return 0;
             used = 0;
         }
@@ -228,7 +257,7 @@ static int are_all_utf8(const mr_vector *vector, const mr_string *strings, size_
         joined[used + size] = 0;
         used += size + 1;
     }
-    return is_joined_utf8(vector, joined, used);
+    return !used || mr_utf8_is_valid(vector, joined, used);
 }
 
 size_t mr_utf8_count_valid(const mr_vector *vector, const mr_string *strings, size_t count)

@@ -1,10 +1,12 @@
-/* Checks that the strings of a column are UTF-8. */
+/* Checks that strings are UTF-8. */
 #ifndef MR_UTF8_STRINGS_H
 #define MR_UTF8_STRINGS_H
 
 #include "base/mr_column.h"
 
 struct mr_vector;
+
+int mr_utf8_is_valid(const struct mr_vector *vector, const uint8_t *text, size_t size);
 
 /* Returns how many strings at the start are UTF-8.
  *

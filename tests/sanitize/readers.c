@@ -3,6 +3,9 @@
 #include "values/mr_base64.h"
 #include "formats/mr_csv.h"
 #include "formats/mr_json.h"
+#include "formats/mr_json_string.h"
+#include "base/mr_utf8.h"
+#include "strings/mr_utf8_strings.h"
 
 enum { FIELDS = 5, KEY_ROOM = 16 };
 
@@ -241,6 +244,51 @@ static void check_base64(dice *dice)
     free(out);
 }
 
+/* Vectors decode what pieces too short for a vector do, and find the faults of UTF-8 that the plain loop finds. */
+static void check_json_string(dice *dice)
+{
+    static const char *const pieces[] = {"\\u0436",
+                                         "\\u4E2d",
+                                         " ",
+                                         "\\u07ff\\u0800",
+                                         "\xC3\xA9",
+                                         "u00e9",
+                                         "\\n",
+                                         "\\\\",
+                                         "\\u007f\\u0080",
+                                         "\\ud83d\\ude00",
+                                         "\xF4\x8F\xBF\xBF",
+                                         "\\ud7ff\\ue000"};
+    const size_t count = 1 + roll(dice, sizeof pieces / sizeof *pieces), len = 1 + roll(dice, 400);
+    uint8_t *text = fresh(len), *expected = fresh(len), *out = fresh(len);
+    for (size_t at = 0; at < len;)
+        for (const char *piece = pieces[roll(dice, count)]; *piece && at < len;)
+            text[at++] = (uint8_t)*piece++;
+    for (size_t left = roll(dice, 3); left; left--)
+        text[roll(dice, len)] = (uint8_t)roll(dice, 256);
+    size_t read = 0, written = 0;
+    mr_json_decoded step;
+    do {
+        step = mr_json_decode(mr_dispatch_at(MR_CPU_SCALAR)->vector, text + read, len - read < 12 ? len - read : 12,
+                              expected + written);
+        read += step.read;
+        written += step.written;
+    } while (step.read);
+    for (int level = 0; level < MR_CPU_LEVELS; level++) {
+        const mr_dispatch *dispatch = mr_dispatch_at((mr_cpu_level)level);
+        if (!dispatch)
+            continue;
+        const mr_json_decoded all = mr_json_decode(dispatch->vector, text, len, out);
+        CHECK(all.read == read && all.written == written && !memcmp(out, expected, written));
+        CHECK(!all.is_ascii || mr_utf8_valid(out, written) == written);
+        CHECK(mr_utf8_is_valid(dispatch->vector, text, len) == (mr_utf8_valid(text, len) == len));
+        CHECK(mr_utf8_is_valid(dispatch->vector, out, written) == (mr_utf8_valid(text, read) == read));
+    }
+    free(text);
+    free(expected);
+    free(out);
+}
+
 void check_readers(void)
 {
     static const char *const csv[] = {"1,2.5,x,y,z\n",
@@ -281,6 +329,8 @@ void check_readers(void)
     dice dice = {23};
     for (size_t round = 0; round < 20000; round++)
         check_base64(&dice);
+    for (size_t round = 0; round < 100000; round++)
+        check_json_string(&dice);
     for (size_t round = 0; round < 1200; round++) {
         size_t len = 1 + roll(&dice, round % 100 ? 300 : 3 * MR_CSV_SCAN);
         uint8_t *rows = make_rows(&dice, csv, sizeof csv / sizeof *csv, len);

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import json
+import random
 from collections.abc import Iterator
 from typing import Any
 
@@ -306,3 +307,25 @@ def test_only_lines_that_begin_before_the_stop_are_read():
     assert reader.read(len(text), 9, True) == 2
     assert (columns.values(0), reader.next) == ([1, 2], 16)
     assert (reader.read(len(text), 9, True), reader.fault) == (0, "")
+
+
+def test_the_escape_of_every_code_unit_is_decoded():
+    points = [point for point in range(0x10100) if not 0xD800 <= point < 0xE000]
+    texts = [(" " * (at % 3)).join(map(chr, points[at : at + 101])) for at in range(0, len(points), 101)]
+    lines = "\n".join(json.dumps({"a": text}) for text in texts)
+    assert read(lines.encode(), ("string",), [("a",)]) == ([(text,) for text in texts], "")
+
+
+@pytest.mark.parametrize("last", [b"1", b"[]"], ids=["flat", "nested"])
+def test_long_strings_have_the_values_and_faults_of_the_standard_library(last):
+    sound = [rb"\u0436", rb"\u4E2D", b" ", b"u0041", rb"\\", rb"\n", rb"\"", rb"\u003c", rb"\ud83d\ude00", "é".encode()]
+    faults = {b"": "", b"\t": "control", b"\xc3": "not utf-8", b"\xed\xa0\x80": "not utf-8"}
+    faults |= dict.fromkeys([rb"\u04g6", rb"\ud83d", rb"\ude00", rb"\x"], "bad escape")
+    dice = random.Random(1)
+    for fault, name in list(faults.items()) * 25:
+        strings = [dice.choices(sound[: dice.randint(1, 10)], k=dice.randrange(80)) for _ in range(30)]
+        strings[-1].insert(dice.randrange(80), fault)
+        lines = [b'{"a":"%b","b":"%b","c":%b}' % (b"".join(pieces), b"".join(strings[0]), last) for pieces in strings]
+        rows = [(row["a"], row["b"]) for row in map(json.loads, lines[:-1] if fault else lines)]
+        text = b"\n".join(lines) + b"\n" * dice.choice([0, 80])
+        assert read(text, ("string", "string"), [("a",), ("b",)]) == (rows, name)
