@@ -79,7 +79,7 @@ PRIMITIVES = (
 )  # fmt: skip
 STANDARD = {*sys.stdlib_module_names, "annotationlib"}  # also what newer Pythons have
 
-CORE = {"numpy", "xxhash", "lz4", "cloudpickle", "msgspec"}
+CORE = {"numpy", "xxhash", "lz4", "cloudpickle", "msgspec", "deflate"}
 THIRD_PARTY = {  # packages and modules that name what they use; all others may use all of CORE
     **dict.fromkeys(("base", "errors", "version", "resources", "kernels", "windowing"), frozenset()),
     "cluster": frozenset({"msgspec"}),  # states that are sent and kept

@@ -4,8 +4,8 @@ So the bytes depend on the text alone, and not on the pieces in which it arrives
 ranges of one text. The readers of all these formats take members that follow each other as one text.
 
 gzip is written as BGZF (SAM/BAM Format Specification, section 4.1), and zstd frames state their size, so that all
-workers can read such a file (:mod:`mrcore.formats.codecs.packed_blocks`). gzip always comes from the standard library's
-zlib: ``isal`` would write other bytes where it is installed.
+workers can read such a file (:mod:`mrcore.formats.codecs.packed_blocks`). gzip always comes from libdeflate, which
+writes the same bytes on every processor.
 """
 
 from __future__ import annotations
@@ -28,7 +28,9 @@ MEMORY = {"": 0, "gzip": 2 << 20, "zstd": 6 << 20, "bzip2": 12 << 20, "xz": 18 <
 BLOCK_BYTES = 1 << 20
 _BGZF_BYTES = 0xFF00  # of text, so that a member has at most 64 KiB even if nothing compresses
 _BGZF_HEAD = b"\x1f\x8b\x08\x04\0\0\0\0\0\xff\x06\0BC\x02\0"  # no time, no system; the member's size follows
-_GZIP_LEVEL = 4  # twice as fast as the usual 6, for a few percent of the size
+_EMPTY_DEFLATE = b"\x03\0"  # BGZF prescribes these bytes for its last member; libdeflate would write a stored block
+_SAMPLE_BYTES = 2048
+_SHORT_ROW_BYTES = 32
 
 
 class Compressor:
@@ -118,8 +120,30 @@ def _function_of(compression: str) -> Callable[[bytes | bytearray], bytes]:
 
 
 def _bgzf_member(text: bytes | bytearray) -> bytes:
-    import zlib
+    import deflate
 
-    data = zlib.compress(text, _GZIP_LEVEL, wbits=-zlib.MAX_WBITS)
-    end = struct.pack("<II", zlib.crc32(text), len(text))
+    data = deflate.deflate_compress(text, _gzip_level(text)) if text else _EMPTY_DEFLATE
+    end = struct.pack("<II", deflate.crc32(text), len(text))
     return b"".join([_BGZF_HEAD, struct.pack("<H", len(_BGZF_HEAD) + 2 + len(data) + len(end) - 1), data, end])
+
+
+def _gzip_level(text: bytes | bytearray) -> int:
+    """Returns the fastest level of libdeflate that keeps such text within 5 % of the size of zlib's level 4.
+
+    No single level does. Level 1 tries two earlier places for each match. That is enough for prose, but Greek in JSON
+    escapes grows by a third. The better a sample compresses, the more places there are to choose from.
+    """
+    import deflate
+
+    if len(text) < 4 * _SAMPLE_BYTES:
+        return 5  # a sample would cost as much as it saves
+    sample = text[len(text) // 2 : len(text) // 2 + _SAMPLE_BYTES]
+    if sample.count(b"\\u0") > _SAMPLE_BYTES // 8:
+        return 4  # the escapes of one alphabet all begin with the same four bytes, by which matches are looked up
+    size = len(deflate.deflate_compress(sample, 1))
+    if size >= 0.45 * _SAMPLE_BYTES:
+        return 1
+    if size >= 0.33 * _SAMPLE_BYTES:
+        return 2
+    # Rows that count upward need lazy matching, which begins at level 5: the longest match makes them a tenth larger.
+    return 5 if sample.count(b"\n") * _SHORT_ROW_BYTES > _SAMPLE_BYTES else 3
