@@ -73,8 +73,9 @@ class LineReader:
             raw.reserve(wanted + 1, held)
             if wanted > held:
                 with reading(span.path):
-                    if not (count := read_into(self._fd, raw.view[held:wanted], base + held)):
-                        raise changed(span.path, span.state)
+                    count = read_into(self._fd, raw.view[held:wanted], base + held)
+                if not count and base + held < span.size:  # a read may find out the size of decompressed text
+                    raise changed(span.path, span.state)
             elif span.cut:
                 return
             else:

@@ -35,7 +35,7 @@ from mrcore.corpus.steps import (
 )
 from mrcore.corpus.task import FIRST, LOG, OWN, REMOVED, SUMMARY
 from mrcore.corpus.values import canonical, of_folder, rank_of, utf8_of, value_of
-from mrcore.engine.scan.unpacking import held_by_unpacking, plain
+from mrcore.engine.scan.unpacking import held_by_unpacking, plain, sequential
 from mrcore.engine.skipped_rows import TEXT_BYTES, SkippedRow
 from mrcore.engine.spec import RowSource, ShuffleWrite
 from mrcore.errors import BadRecordError, InputError, UsageError, shown
@@ -210,6 +210,8 @@ class Scan:
                 log.add(SkippedRow(span.path, span.stop, -1, counts[-1], "line", "", span.cut.partition(":")[0], b""))
             log.end(counts[-1])
             stack.close()
+            if not self._job.extracts:
+                self.count_bytes(span.stop - span.start)
         task.found["sizes"] = tuple(counts)
 
     def _filters(self) -> list[tuple[int, Callable[[], None]]]:
@@ -237,10 +239,11 @@ class Scan:
             self.span = planned
             self.reader = WarcReader(self) if self._job.extracts == "warc" else FilesReader(self)
             return
-        span = stack.enter_context(plain(planned, self.source, self.task.env))
+        # A condition has a reader of its own, and two readers cannot share text that is decompressed as they go.
+        open_span = plain if any(isinstance(step, Where) for step in self._job.filters) else sequential
+        span = stack.enter_context(open_span(planned, self.source, self.task.env))
         self.span = span
         fd = stack.enter_context(open_input(span.place, span.state))
-        self.count_bytes(span.stop - span.start)
         if not isinstance(form := self.source.form, Columnar):
             self.reader = LineReader(self.batch, fd, span, form)
             return

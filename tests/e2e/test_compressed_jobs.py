@@ -76,7 +76,9 @@ def test_a_text_that_is_larger_than_the_disk_budget(shell):
     done = shell.run("wordcount", "-j", "1", "--split", "1MiB", "--tmp-limit", "12MiB", "x.gz")
     assert (done.status, done.out.count(b"\n")) == (0, 256)
     assert sum(int(line.split()[1]) for line in done.out.splitlines()) == 5_000_000
-    assert shell.run("wordcount", "-j", "1", "--tmp-limit", "2MiB", "x.gz").failed(5, "raise --tmp-limit")
+    limited = ("wordcount", "-j", "1", "--tmp-limit", "2MiB", "x.gz")
+    assert shell.run(*limited).status == 0  # one task reads it all, without a temporary file
+    assert shell.run(*limited, "--split", "3MiB").failed(5, "raise --tmp-limit")
 
 
 @pytest.mark.slow

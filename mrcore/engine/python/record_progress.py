@@ -94,6 +94,12 @@ class RecordProgress:
             self._span_bytes = self._text_bytes
         self._last_step_s = time.monotonic()
 
+    def resize(self, text_bytes: int) -> None:
+        """Takes a better estimate of the size of a text that is decompressed while it is read."""
+        self._text_bytes = text_bytes
+        if self._places:
+            self._places = range(text_bytes)
+
     @property
     def has_places(self) -> bool:
         """Whether :meth:`reach` can tell how much of the span is done."""

@@ -11,7 +11,7 @@ from mrcore.engine.rows.broadcast_tables import table_of, too_large
 from mrcore.engine.rows.failing_rows import SoundRows
 from mrcore.engine.rows.row_pipeline import memory_of_ids, pipeline_of, tables_of
 from mrcore.engine.scan.row_reader import held_by_reader, reader_of
-from mrcore.engine.scan.unpacking import held_by_unpacking, plain
+from mrcore.engine.scan.unpacking import held_by_unpacking, sequential
 from mrcore.engine.spec import NO_DOCUMENT, BuildTable, PartWrite, RowSource, TaskResult
 from mrcore.errors import MrcoreError, UserCodeError, shown
 from mrcore.formats.row_form import Parquet, TableFile
@@ -47,11 +47,11 @@ def run_write_rows(spec: TaskSpec, env: TaskEnv) -> TaskResult:
             now_reading(span.path if is_input else None)
             pipeline.begin(span.path, continues=span.continues)
             try:
-                with plain(span, source, env) as text:
-                    bytes_in += text.stop - text.start
+                with sequential(span, source, env) as text:
                     for columns in sound.of(reader, text, span.path):
                         for made in pipeline.run(columns):
                             part.add(made)
+                bytes_in += text.stop - text.start
             except OverflowError as error:
                 is_joined = any(isinstance(step, Lookup) and step.how != FILTER for step in source.steps)
                 kind = MrcoreError if is_joined else UserCodeError  # as when the map tasks of a shuffle take the steps

@@ -8,6 +8,7 @@ into native code stays below 50 ms.
 from __future__ import annotations
 
 import contextlib
+import functools
 import os
 
 from mrcore.base.config import MIB, show_size
@@ -72,6 +73,32 @@ def feed_bytes(feed: KeyFeed, path: bytes, text: bytes, progress: Callable[[int]
     except UndecodableText as error:
         raise error.located(shown_name(path)) from error
     return len(text)
+
+
+def feed_forward(feed: KeyFeed, span: Span, progress: Callable[[int], None], *, copied: bool) -> int:
+    """Feeds a text of unknown size, and returns the offset at which it stopped.
+
+    Where :func:`feed_span` would map a file, this stops before a token that exceeds the buffer.
+    """
+    if not span.size:
+        return 0
+    with open_input(span.place) as fd:
+        read = functools.partial(read_into, fd)
+        fed = _feed_stream(feed, span.path, read, progress, may_grow=copied or not feed.can_map)
+    if not copied:
+        feed.locate(0)  # offsets in a mapped file count from its start
+    return fed
+
+
+def feed_rest(feed: KeyFeed, span: Span, at: int, progress: Callable[[int], None]) -> None:
+    """Feeds a plain file from the offset at which :func:`feed_forward` stopped in the same text."""
+    try:
+        with open_bytes(span.place, span.size) as data:
+            _feed_map(feed, data, at, span.stop, progress)
+    except NoMappingError:
+        _feed_copies(feed, span, at, span.stop, progress)
+    except TokenTooLong as error:
+        raise too_long(span.path, error, feed) from error
 
 
 def _feed_mapped(feed: KeyFeed, span: Span, progress: Callable[[int], None], *, copied: bool) -> int:
@@ -180,8 +207,12 @@ def _feed_stream(
     *,
     look: bool = False,
     is_pipe_start: bool = False,
+    may_grow: bool = True,
 ) -> int:
-    """Feeds what ``read(view, bytes read before)`` reads, until ``size`` bytes or the end; returns the bytes read."""
+    """Feeds what ``read(view, bytes read before)`` reads, until ``size`` bytes or the end; returns the bytes fed.
+
+    Unless its buffer ``may_grow``, it stops before a token that fills it.
+    """
     buffer = bytearray(STREAM_BUFFER)
     # bytes in the buffer; those fed in vain, of an unfinished token; all bytes read
     held = 0
@@ -189,6 +220,8 @@ def _feed_stream(
     total = 0
     while True:
         if held == len(buffer):  # one token fills the buffer
+            if not may_grow:
+                return total - held
             if held > feed.sink.memory // feed.sink.key_share:
                 raise too_long(path, TokenTooLong(base + total - held, held), feed)
             buffer += bytes(len(buffer))

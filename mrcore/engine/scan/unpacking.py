@@ -1,11 +1,11 @@
 """Gives tasks the text of compressed input as plain files, so that nothing else needs to know of compression.
 
-A task decompresses a small file by itself, in memory if its text is short, and likewise a part of a large file
-that can be read from the middle on (:mod:`mrcore.formats.codecs.packed_blocks`). The text of any other large file is
-cut into pieces (:mod:`mrcore.engine.scan.pieces`). The job's driver writes them into the job's folder while tasks read
-them (:mod:`mrcore.runtime.stages.unpacker`). A piece is removed when its task is done, so if it is needed once more,
-the task makes it again, as it does when the driver could not. Then the task also meets the driver's error, and reports
-it.
+A task that reads a whole file from start to end decompresses it as it goes
+(:mod:`mrcore.engine.scan.decompressed_text`). A part of a large file that can be read from the middle on
+(:mod:`mrcore.formats.codecs.packed_blocks`) goes to a temporary file. The text of any other large file is cut into
+pieces (:mod:`mrcore.engine.scan.pieces`). The job's driver writes them into the job's folder while tasks read them
+(:mod:`mrcore.runtime.stages.unpacker`). A piece is removed when its task is done, so if it is needed once more, the
+task makes it again, as it does when the driver could not. Then the task also meets the driver's error, and reports it.
 
 Every task loads this module, so what only text or compressed input needs is imported where it is used.
 """
@@ -27,7 +27,7 @@ from mrcore.formats.discovery.inputs import RECODED, STREAM
 from mrcore.formats.row_form import Columnar
 from mrcore.storage.filesystem.files import is_file_locked, open_apart, reading, writing
 from mrcore.storage.inputs.mapped import MAP_MIN, open_input, read_unchanged, sample
-from mrcore.storage.inputs.remote_files import is_object
+from mrcore.storage.inputs.remote_files import VIRTUAL, is_object
 from mrcore.storage.inputs.streams import memory_file, read_before
 
 TYPE_CHECKING = False
@@ -38,7 +38,6 @@ if TYPE_CHECKING:
     from mrcore.engine.scan.pieces import Piece
     from mrcore.engine.spec import Span
     from mrcore.engine.text.keys import KeyFeed
-    from mrcore.formats.codecs.decompression import Decompressor, Reading
     from mrcore.kernels.values.columns import Columns
 
 PREFIX = b"text-"
@@ -51,16 +50,42 @@ _SKIP_BYTES = 64 << 20  # text before a piece that is made again, written at a t
 _PAUSES_S = (0.001, 0.05)  # the first and the longest pause between two looks for a piece
 
 
-@contextlib.contextmanager
-def plain(span: Span, source: TextSource | RowSource, env: TaskEnv) -> Iterator[Span]:
+def sequential(
+    span: Span, source: TextSource | RowSource, env: TaskEnv, on_estimate: Callable[[int], None] = lambda size: None
+) -> contextlib.AbstractContextManager[Span]:
+    """Does what :func:`plain` does, for a single reader that reads forward. A whole file then needs no disk space.
+
+    Its span has a huge ``stop`` and ``size``, and no ``cut``, until a read reaches the end of the text or the body
+    ends. So look at these after reading, and not in a copy of the span.
+
+    Args:
+        on_estimate: is told after each read of such a file about how many bytes its text has.
+    """
+
+    def on_read(size: int) -> None:
+        env.progress(0)  # which raises if the task is to stop
+        on_estimate(size)
+
+    return _opened(span, source, env, on_read)
+
+
+def plain(span: Span, source: TextSource | RowSource, env: TaskEnv) -> contextlib.AbstractContextManager[Span]:
     """Yields a span whose text is in a plain file: the span itself, unless its file is compressed.
 
     Raises:
         InputError: the compressed data is damaged.
         BudgetError: its text does not fit into the disk budget.
     """
+    return _opened(span, source, env, None)
+
+
+@contextlib.contextmanager
+def _opened(
+    span: Span, source: TextSource | RowSource, env: TaskEnv, on_sequential_read: Callable[[int], None] | None
+) -> Iterator[Span]:
     rows = source.rows if isinstance(source, TextSource) else source
-    if is_object(span.copy) and not (span.start or span.raw or (rows and isinstance(rows.form, Columnar))):
+    is_columnar = rows is not None and isinstance(rows.form, Columnar)
+    if is_object(span.copy) and not (span.start or span.raw or is_columnar):
         span = _with_packing(span, rows, stated_encoding(source))
     if not span.packing:
         yield span
@@ -70,6 +95,12 @@ def plain(span: Span, source: TextSource | RowSource, env: TaskEnv) -> Iterator[
             size = file.write(text)
             del text
             yield _span_in(file.fileno(), span, 0, size, 0, "")
+        return
+    if on_sequential_read is not None and span.piece is None and span.packing != STREAM and not is_columnar:
+        from mrcore.engine.scan.decompressed_text import decompressed
+
+        with decompressed(span, rows, stated_encoding(source), on_sequential_read) as whole:
+            yield whole
         return
     with contextlib.ExitStack() as stack:
         found = None
@@ -158,19 +189,26 @@ def feed_text(
     """Feeds the keys of a span, compressed or not; see :func:`mrcore.engine.scan.text_feed.feed_span`.
 
     Args:
-        on_open: is told the offsets at which the plain text begins and ends, before any of it is fed.
+        on_open: is told the offsets at which the plain text begins and ends, before any of it is fed. Where the end is
+            an estimate, it is told each better one.
     """
-    from mrcore.engine.scan.text_feed import check_window, feed_bytes, feed_span
+    from mrcore.engine.scan.text_feed import check_window, feed_bytes, feed_forward, feed_rest, feed_span
 
     try:
         if source.rows is None and not source.keys.recoding and (small := _small_text(span)) is not None:
             on_open(0, len(small))
             return feed_bytes(feed, span.path, small, env.progress, copied=copied)
-        with plain(span, source, env) as text:
+        with sequential(span, source, env, lambda size: on_open(0, size)) as text:
             on_open(text.start, text.stop)
             if source.rows is not None:
                 return _feed_column(feed, text, source.rows, env, crosses=source.keys.cross_lines)
-            return feed_span(feed, text, env.progress, copied=copied)
+            if not text.file.startswith(VIRTUAL):
+                return feed_span(feed, text, env.progress, copied=copied)
+            fed = feed_forward(feed, text, env.progress, copied=copied)
+        if fed < text.stop:  # at a very long token, which costs no memory in a mapped file
+            with plain(span, source, env) as text:
+                feed_rest(feed, text, fed, env.progress)
+        return text.stop
     except CompressedError as found:  # a small file, at which nobody has looked yet
         if span.packing or span.stop - span.start < span.size:
             raise
@@ -282,24 +320,13 @@ def _read(path: bytes) -> bytes:
         os.close(fd)
 
 
-def _text_of(packed: int, span: Span, encoding: str, *, may_be_cut: bool) -> tuple[Reading, Decompressor | None]:
-    """Returns what reads the text of a file, and what unpacks it, unless the user states its encoding."""
-    from mrcore.formats.codecs.decompression import Decompressor, is_followed_log, memory_of, planned_text, reader_of
-
-    if encoding or span.is_growing or is_followed_log(span) or not memory_of(span.packing):
-        return planned_text(packed, span, encoding), None
-    read = reader_of(packed, span.state)
-    is_start = span.entry is None or not span.entry[0]
-    unpacker = Decompressor(read, span.packing, span.path, may_grow=may_be_cut, looks=is_start and not span.raw)
-    return unpacker.readinto, unpacker
-
-
 @contextlib.contextmanager
 def _unpacked(
     span: Span, source: TextSource | RowSource, env: TaskEnv, *, may_be_cut: bool
 ) -> Iterator[tuple[int, Piece]]:
     """Yields a descriptor of a file with the text of a span, and where that is. The file has no name."""
     from mrcore.engine.scan.pieces import PieceCutter, borders_of
+    from mrcore.formats.codecs.decompression import planned_decompressor
 
     if span.packing == STREAM:
         raise read_before(span.path)
@@ -329,7 +356,9 @@ def _unpacked(
             with open_input(span.original, span.state) as packed, reading(span.path):
                 if entry[0]:
                     os.lseek(packed, entry[0], os.SEEK_SET)
-                text, unpacker = _text_of(packed, span, stated_encoding(source), may_be_cut=may_be_cut)
+                text, unpacker = planned_decompressor(
+                    packed, span, stated_encoding(source), may_be_cut=may_be_cut, is_start=not entry[0]
+                )
                 cutter = PieceCutter(text, borders_of(source, span.path), take, entry[1])
                 for skipped in (*range(entry[1] + _SKIP_BYTES, first, _SKIP_BYTES), *([first] if first else [])):
                     cutter.write(fd, skipped)

@@ -171,6 +171,11 @@ class Decompressor:
         self._recoder: _Recoder | None = None
         self._looks = looks
 
+    @property
+    def packed_bytes(self) -> int:
+        """How many compressed bytes have been read."""
+        return self._source.total
+
     def readinto(self, view: memoryview) -> int:
         """Fills a part of the buffer; returns how many bytes, 0 at the end.
 
@@ -351,6 +356,17 @@ def planned_text(fd: int, file: Planned, encoding: str = "") -> Reading:
     return _without_padding(text) if is_cut else text
 
 
+def planned_decompressor(
+    fd: int, file: Planned, encoding: str, *, may_be_cut: bool, is_start: bool = True
+) -> tuple[Reading, Decompressor | None]:
+    """Returns what :func:`planned_text` does, and the decompressor if that alone makes the text."""
+    if encoding or file.is_growing or is_followed_log(file) or not memory_of(file.packing):
+        return planned_text(fd, file, encoding), None
+    read = reader_of(fd, file.state)
+    decompressor = Decompressor(read, file.packing, file.path, may_grow=may_be_cut, looks=is_start and not file.raw)
+    return decompressor.readinto, decompressor
+
+
 def small_text(file: Planned, path: bytes, limit: int) -> bytes | None:
     """Returns the text of a small compressed file, at a fraction of the fixed cost of a :class:`Decompressor`.
 
@@ -472,8 +488,7 @@ class _Source:
     def read(self, size: int = -1) -> bytes:
         data = bytearray(size if 0 < size < _PIECE else _PIECE)
         with memoryview(data) as view:
-            count = self.readinto(view)
-        return bytes(data[:count])
+            return bytes(view[: self.readinto(view)])
 
     def seekable(self) -> bool:
         return False

@@ -15,7 +15,7 @@ from mrcore.engine.rows.group_layout import is_distributed, layout_of, overlap_o
 from mrcore.engine.rows.grouper import Grouper, GroupScheme
 from mrcore.engine.rows.row_pipeline import memory_of_ids, pipeline_of, tables_of
 from mrcore.engine.scan.row_reader import Doubt, held_by_reader, reader_of
-from mrcore.engine.scan.unpacking import held_by_unpacking, plain
+from mrcore.engine.scan.unpacking import held_by_unpacking, sequential
 from mrcore.engine.shuffle.reduce_input import kind_of_runs, open_merge
 from mrcore.engine.spec import (
     NO_DOCUMENT,
@@ -107,11 +107,11 @@ def run_group_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
             for span in map(env.located, source.spans):
                 now_reading(None if span.document == NO_DOCUMENT else span.path)
                 pipeline.begin(span.path, continues=span.continues)
-                with plain(span, source, env) as text:
-                    bytes_in += text.stop - text.start
+                with sequential(span, source, env) as text:
                     for columns in sound_rows.of(reader, text, span.path):
                         for batch in pipeline.run(columns) if source.steps else (columns,):
                             grouper.add(batch)
+                bytes_in += text.stop - text.start
         except Doubt:
             doubt = "row"
         except OverflowError as error:

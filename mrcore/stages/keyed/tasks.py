@@ -26,7 +26,7 @@ from mrcore.engine.parts import open_part
 from mrcore.engine.rows.failing_rows import SoundRows
 from mrcore.engine.rows.row_pipeline import memory_of_ids, pipeline_of, tables_of
 from mrcore.engine.scan.row_reader import held_by_reader, reader_of
-from mrcore.engine.scan.unpacking import held_by_unpacking, plain
+from mrcore.engine.scan.unpacking import held_by_unpacking, sequential
 from mrcore.engine.spec import NO_DOCUMENT, KeyedTask, PartWrite, RowSource, ShuffleWrite, TaskResult
 from mrcore.errors import MrcoreError, UserCodeError, shown
 from mrcore.kernels.streaming.sorted_records import divide_by_hash
@@ -88,13 +88,13 @@ def _distribute(spec: TaskSpec, env: TaskEnv, work: KeyedTask, step: AnyKeyedSte
         now_reading(None if span.document == NO_DOCUMENT else span.path)
         pipeline.begin(span.path, continues=span.continues)
         try:
-            with plain(span, source, env) as text:
-                bytes_in += text.stop - text.start
+            with sequential(span, source, env) as text:
                 for batch in itertools.chain.from_iterable(map(pipeline.run, sound_rows.of(reader, text, span.path))):
                     if has_rows:
                         buffer.add(work.input, batch, spec.task << ROW_BITS)
                     else:
                         latest = max([latest, *[time for time in batch.values(0) if time is not None]])
+            bytes_in += text.stop - text.start
         except OverflowError as error:
             raise MrcoreError(f"{error}: {shown(span.path)}") from error
         if clock is not None:

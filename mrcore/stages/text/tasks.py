@@ -148,6 +148,8 @@ def _index_documents(source: TextSource, sink: Indexer, feed: KeyFeed, env: Task
     sink.begin_sample()
     for span in source.spans:
         if span.size > 0 and sample_bytes_left > 0:
+            if span.packing and span.piece is None:  # only the sample is decompressed
+                span = msgspec.structs.replace(span, piece=(0, sample_bytes_left), entry=(0, 0))
             # A small file turns out to be compressed only when it is read.
             with contextlib.suppress(CompressedError), plain(span, source, env) as text:
                 sample = msgspec.structs.replace(text, stop=min(text.stop, text.start + sample_bytes_left))

@@ -23,7 +23,15 @@ from mrcore.storage.epochs.replaced import replaced_path, where_it_is
 from mrcore.storage.filesystem.files import open_apart, read_error, read_fully, reading
 from mrcore.storage.filesystem.mapping import NoMappingError, map_read_only
 from mrcore.storage.inputs import standard_input
-from mrcore.storage.inputs.remote_files import close_remote, find_object, find_remote, is_remote, open_remote, read_at
+from mrcore.storage.inputs.remote_files import (
+    VIRTUAL,
+    close_remote,
+    find_object,
+    find_remote,
+    is_remote,
+    open_remote,
+    read_at,
+)
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -153,6 +161,9 @@ def open_input(path: bytes, state: FileState | None = None) -> Iterator[int]:
     Raises:
         InputError: the input is missing, unreadable, a directory, or in another state.
     """
+    if path.startswith(VIRTUAL):
+        yield int(path.removeprefix(VIRTUAL))
+        return
     if is_remote(path) and (remote := find_object(path) or find_remote(path)):  # each answer is about what was found
         fd = open_remote(path, remote)
         try:

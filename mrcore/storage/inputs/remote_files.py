@@ -25,7 +25,7 @@ from mrcore.errors import InputError, shown, suppress_unless_outage
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
+    from collections.abc import Callable, Iterable, Iterator
 
 _GIVEN = rb"(?s)([A-Za-z0-9][A-Za-z0-9._-]*):(/(?!/).*)"  # with two slashes, it is a URL
 _DATASET = rb"(?s)cluster:((?!/).*)"  # also what cannot be a name, so that somebody says so
@@ -33,6 +33,7 @@ _PARTIAL = rb"[A-Za-z0-9][A-Za-z0-9._-]*:[^/]"
 CLUSTER = "cluster"
 """Stands in the place of a host before the name of a dataset."""
 _REFERENCE = b"\0"  # begins no path of a file
+VIRTUAL = b"virtual\0"  # begins the path of a virtual file, before its descriptor
 _PIECE_BYTES = 1 << 20  # read at a time
 
 
@@ -115,6 +116,7 @@ _makers: list[Callable[[RemoteFile, bytes], RemoteReader]] = []  # of readers; o
 _found: dict[bytes, RemoteFile] = {}  # by the path that the user sees
 _objects: dict[bytes, StoredObject] = {}  # by URL, as the latest listing has them
 _open: dict[int, RemoteReader] = {}  # by descriptor
+_virtual: dict[int, Callable[[memoryview, int], int]] = {}  # likewise
 
 
 def host_and_place(given: bytes) -> tuple[str, bytes] | None:
@@ -256,6 +258,18 @@ def open_remote(path: bytes, file: RemoteFile | StoredObject) -> int:
     return fd
 
 
+@contextlib.contextmanager
+def virtual_file(read: Callable[[memoryview, int], int]) -> Iterator[bytes]:
+    """Yields the path of an input whose bytes a function makes. ``read(view, offset)`` fills the view if it can."""
+    fd = os.open("/", os.O_PATH | os.O_CLOEXEC)
+    try:
+        _virtual[fd] = read
+        yield b"%b%d" % (VIRTUAL, fd)
+    finally:
+        _virtual.pop(fd, None)
+        os.close(fd)
+
+
 def object_of(fd: int) -> StoredObject | None:
     """Returns the object that a descriptor stands for, if it does."""
     return reader.file if (reader := _open.get(fd)) is not None and isinstance(reader.file, StoredObject) else None
@@ -292,6 +306,8 @@ def read_into(fd: int, view: memoryview, offset: int) -> int:
     """
     if _open and (remote := _open.get(fd)) is not None:
         return remote.read(view, offset)
+    if fd in _virtual:
+        return _virtual[fd](view, offset)
     return os.preadv(fd, [view], offset)
 
 
@@ -303,6 +319,9 @@ def block_at(fd: int, offset: int) -> tuple[int, memoryview]:
 
 def read_at(fd: int, size: int, offset: int) -> bytes:
     """Returns up to so many bytes of an input file from an offset on; see :func:`read_into`."""
+    if fd in _virtual:
+        with memoryview(bytearray(size)) as view:
+            return bytes(view[: _virtual[fd](view, offset)])
     if not _open or (remote := _open.get(fd)) is None:
         return os.pread(fd, size, offset)
     data = bytearray(max(0, min(size, remote.file.size - offset)))
@@ -333,7 +352,7 @@ def count_byte(fd: int, byte: bytes, start: int, stop: int) -> int:
     if (remote := _open.get(fd)) is not None:
         return remote.count(byte[0], start, stop)
     count = 0
-    while start < stop and (piece := os.pread(fd, min(_PIECE_BYTES, stop - start), start)):
+    while start < stop and (piece := read_at(fd, min(_PIECE_BYTES, stop - start), start)):
         count += piece.count(byte) if byte in piece else 0  # to find none is three times as fast as to count
         start += len(piece)
     return count
