@@ -30,6 +30,6 @@ def test_fold(benchmark, report, kind: str, type_: str) -> None:
     )
     codec = ValueCodec(None, None)
     states = benchmark.pedantic(
-        lambda: b"".join(fold_blocks([block], 1 << 16, Folder(kind, codec), codec, Counter())), rounds=4
+        lambda: b"".join(fold_blocks([block], 1 << 16, Folder(kind, codec), Counter())), rounds=4
     )
     report(xxhash.xxh3_64_hexdigest(states), GROUPS * EACH)

@@ -60,6 +60,8 @@ class Aggregate(Folded):
 
     def zero(self) -> Any:
         """Returns the state of no values."""
+        if type(self._zero) in (int, float, str):  # for most keys, deepcopy() would take longer than the fold
+            return self._zero
         return self._zero() if callable(self._zero) else copy.deepcopy(self._zero)
 
     def __repr__(self) -> str:

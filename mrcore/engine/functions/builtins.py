@@ -42,6 +42,7 @@ class Definition(NamedTuple):
 
 ELEMENTS = "mrcore.engine.functions.elements"
 AGGREGATES = "mrcore.engine.aggregates"
+_PAIR_JOINS = "mrcore.kernels.python.pair_joins"
 _PAIRS = "mrcore.engine.functions.pair_functions"
 _DECODED = "mrcore.engine.functions.decoded"
 _ROWS = "mrcore.engine.functions.row_functions"
@@ -79,8 +80,8 @@ BUILTINS: dict[str, Definition] = {
     "indexed_element": Definition(ELEMENTS, None, "with_index", is_shown=True),
     "checked_key": Definition(_PAIRS, None, "keys", is_shown=True),
     "checked_value": Definition(_PAIRS, None, "values", is_shown=True),
-    "tagged": Definition(_PAIRS, {"method": str, "side": int}),
-    "cogrouped": Definition(_PAIRS, {"sides": int}, "cogroup", is_shown=True),
+    "tagged": Definition(_PAIR_JOINS, {"method": str, "side": int}),
+    "cogrouped": Definition(_PAIR_JOINS, {"sides": int}, "cogroup", is_shown=True),
     "JoinedPairs": Definition(_PAIRS, {"how": str}, "join", is_shown=True),
     # The elements of readers.
     "Record": Definition(_DECODED, {"encoding": str | None, "errors": str}),

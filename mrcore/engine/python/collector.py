@@ -4,6 +4,11 @@ If the job adds up integers, a table adds them before they reach the sort buffer
 :mod:`mrcore.engine.text.combiner`. Another table does the same for floats, if the budget has room for it. All other
 values go straight into the buffer. When the buffer is full, it is written as a sorted run, and the job's aggregate or
 combiner folds each group on the way.
+
+Users' own functions depend on the order of a key's values, which a table loses. But there are two kinds of values among
+which order means nothing: ints that the function only adds, and the ones of ``yield word, 1``, which are counted and
+later repeated for any function. If the sample at the start of a task has only such *leading values*, a table takes the
+following pairs. At the first other value, the table is emptied into the buffer, and the task goes on without it.
 """
 
 from __future__ import annotations
@@ -14,9 +19,11 @@ from typing import Any
 
 from mrcore.base.tuples import NamedTuple
 from mrcore.engine.aggregates import folder_of
+from mrcore.engine.aggregates.function_aggregates import Aggregate, Reduce
 from mrcore.engine.aggregates.list_aggregates import Collect
 from mrcore.engine.aggregates.value_aggregates import Quantile
 from mrcore.engine.operators.program import Shuffle
+from mrcore.engine.python.spelled_sums import is_addition, is_group_sum
 from mrcore.engine.python.user_code import UserErrors, leave_if_forked, report_second_loop, shown_value
 from mrcore.engine.python.verification import is_tried, tried
 from mrcore.engine.text.combiner import BUFFER_BYTES, BYPASS_RATIO, TABLE_BYTES
@@ -26,7 +33,9 @@ from mrcore.kernels.python.adder import AccumulatorTable, FloatAdder
 from mrcore.kernels.python.chain import YieldError, elements_of_group
 from mrcore.kernels.python.codec import TAG_INT, KeyCodec, ValueCodec
 from mrcore.kernels.python.fold import Folder, fold_blocks
+from mrcore.kernels.python.groups import read_stored
 from mrcore.kernels.python.pairs import PREFIX_BYTES, PairWriter
+from mrcore.kernels.python.user_folds import BinaryFolder, CombineFolder, StatesFolder
 from mrcore.kernels.shuffle.combiner import CountTable
 from mrcore.kernels.shuffle.sort_buffer import SortBuffer, bytes_min
 from mrcore.storage.intermediate.runfile import BLOCK_SIZE
@@ -34,15 +43,14 @@ from mrcore.storage.intermediate.runfile import BLOCK_SIZE
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
-    from typing import TypeAlias
 
     from mrcore.engine.context import Context
     from mrcore.engine.operators.program import Program
     from mrcore.engine.text.combiner import Runs
 
-    Fold: TypeAlias = Folder | Callable[[bytes, Iterable[Any]], Iterable[Any]]
-
-SAMPLE_PAIRS = 20_000  # pairs of a process's first task, whose keys decide the key ranges of the sort
+SAMPLE_PAIRS = 20_000  # first pairs of a task, whose keys decide the key ranges of the sort
+SAMPLE_SHARE = 32  # a copy of these pairs may take this share of the memory, of which a sixteenth is kept free
+TABLE_BYTES_MIN = 2 << 20  # what a CountTable needs
 RECORD_BYTES = 24  # approximate size of a pair in the buffer
 # the table of floats takes an eighth of the memory, up to 32 MiB
 FLOATS_SHARE = 8
@@ -68,16 +76,43 @@ class PairStore:
 
     def __init__(self, scheme: StoreScheme) -> None:
         self.scheme = scheme
-        table_bytes = min(TABLE_BYTES, scheme.memory * 2 // 5) if scheme.table else 0
-        least = bytes_min(scheme.partitions if scheme.splitters is None else 1)
         self.floats_bytes = min(FLOATS_BYTES, scheme.memory // FLOATS_SHARE) if scheme.floats else 0
-        left = scheme.memory - table_bytes - self.floats_bytes - (scheme.memory >> 4)
-        self.buffer_bytes = min(max(BUFFER_BYTES, least), left)
-        self.table = CountTable("lines", False, table_bytes) if scheme.table else None
         self.floats = AccumulatorTable() if scheme.floats else None
-        splitters = None if scheme.splitters is None else list(scheme.splitters)
-        self.buffer = SortBuffer(self.buffer_bytes, scheme.partitions, splitters, kind="values", tag=TAG_INT)
-        self.has_ranges = False  # whether the buffer's key ranges were chosen
+        self.table: CountTable | None = None
+        self.buffer_bytes = 0
+        self.divide(has_table=scheme.table)
+
+    def divide(self, *, has_table: bool) -> None:
+        """Adds or drops the table of ints, which must be empty. So must the buffer, if its size changes with that."""
+        scheme = self.scheme
+        if not has_table:
+            self.table = None
+        elif self.table is None:
+            self.table = CountTable("lines", False, self._table_bytes)
+        if self.buffer_bytes != self.buffer_size(has_table=has_table):
+            self.buffer_bytes = self.buffer_size(has_table=has_table)
+            splitters = None if scheme.splitters is None else list(scheme.splitters)
+            self.buffer = SortBuffer(self.buffer_bytes, scheme.partitions, splitters, kind="values", tag=TAG_INT)
+            self.has_ranges = False  # whether the buffer's key ranges were chosen
+
+    def buffer_size(self, *, has_table: bool) -> int:
+        """Returns the bytes of the buffer, with or without a table of ints next to it."""
+        left = self.scheme.memory - self.floats_bytes - (self.scheme.memory >> 4)
+        if has_table:
+            left -= self._table_bytes
+        return min(max(BUFFER_BYTES, self._buffer_bytes_min), left)
+
+    @property
+    def has_room_for_table(self) -> bool:
+        return self._table_bytes >= TABLE_BYTES_MIN and self.buffer_size(has_table=True) >= self._buffer_bytes_min
+
+    @property
+    def _table_bytes(self) -> int:
+        return min(TABLE_BYTES, self.scheme.memory * 2 // 5)
+
+    @property
+    def _buffer_bytes_min(self) -> int:
+        return bytes_min(self.scheme.partitions if self.scheme.splitters is None else 1)
 
     @property
     def memory_bytes(self) -> int:
@@ -107,6 +142,8 @@ class Collector:
         run: takes sorted runs.
         key_type: of the keys, as :class:`mrcore.kernels.python.codec.KeyCodec` has it; empty: the first key decides.
         keys: the codec, in place of one that is made of ``key_type``.
+        is_sampled: whether it may sample its first pairs, and so find leading values. Without a combiner, the reader
+            of the runs must then expect counted ones.
     """
 
     def __init__(
@@ -118,6 +155,8 @@ class Collector:
         where: Callable[[], str],
         key_type: str = "",
         keys: KeyCodec | None = None,
+        *,
+        is_sampled: bool = True,
     ) -> None:
         assert isinstance(program.shuffle, Shuffle)
         self.store = store
@@ -126,30 +165,44 @@ class Collector:
         self.run = run
         self._where = where
         self._pid = os.getpid()
+        self._prefix_bytes = 0 if self.shuffle.place is None else PREFIX_BYTES
         self.keys = keys or KeyCodec(key_type)
         self.values = ValueCodec(dumps, loads)
         aggregate = self.shuffle.aggregate
+        self._verify = program.verify and is_tried(self.shuffle)
+        self._is_sum = not self._verify and _is_spelled_sum(self.shuffle)
+        has_user_aggregate = type(aggregate) in (Aggregate, Reduce)
+        self._has_user_fold = has_user_aggregate or self.shuffle.combine is not None
+        self._leading = None
+        if is_sampled and (aggregate is None or has_user_aggregate):
+            self._leading = "ints" if self._is_sum else "ones"
+        # A user's function may round, so the pairs that it folds together must not depend on the worker's last task.
+        takes_sample = is_sampled and not store.scheme.table and (self._has_user_fold or not store.has_ranges)
+        uses_table = store.scheme.table or (self._leading is not None and not takes_sample)
+        if not uses_table and store.buffer_bytes < store.buffer_size(has_table=False):
+            store.divide(has_table=False)
         self.writer = PairWriter(
             self,
             self.keys,
             self.values,
             store.buffer,
-            store.table,
+            store.table if uses_table else None,
             ones=aggregate is not None and aggregate.ones,
             place=self._place if self.shuffle.place is not None else None,
             partitions=store.scheme.partitions,
             fold=None if aggregate is None else aggregate.native,
+            leading=self._leading,
         )
         self._floats = None if store.floats is None else FloatAdder(self.writer, store.floats, store.floats_bytes)
         self.sink = self._floats or self.writer  # takes the chain's pairs
-        self._verify = program.verify and is_tried(self.shuffle)
         # see _is_folded()
         self._passes = 0
         self._added = 0
         self._bypass = BYPASS_PAIRS
         self._sample: CountTable | None = None
-        if not store.has_ranges and store.table is None:
+        if takes_sample:
             self._sample = CountTable("lines", small=True)
+            store.buffer.choose_ranges(self._sample, 0)
             self.writer.sample(self._sample, SAMPLE_PAIRS)
         self.spills = 0
         self.memory_peak = 0
@@ -184,10 +237,13 @@ class Collector:
             buffer.choose_ranges(table, max(table.distinct, records))
             self.store.has_ranges = True
         self._passes += 1
-        buffer.take(table)
-        while buffer.full:
-            self.spill()
+        if self._leading == "ones":
+            self.writer.take_ones(table)
+        else:
             buffer.take(table)
+            while buffer.full:
+                self.spill()
+                buffer.take(table)
         self.memory_peak = max(self.memory_peak, self.store.memory_bytes)
         table.clear()
 
@@ -198,12 +254,41 @@ class Collector:
         self._write()
 
     def sampled(self) -> None:
-        """Chooses the key ranges of the sort from the keys of the first pairs, once the buffer has been written."""
+        """Chooses the key ranges of the sort from the first pairs, and turns to the table if it could take them all."""
         assert self._sample is not None
-        self._write()
-        self.store.buffer.choose_ranges(self._sample, self.store.buffer_bytes // RECORD_BYTES)
-        self.store.has_ranges = True
+        store = self.store
+        # Ranges can change only in an empty buffer. To write the sample as a run of its own would change how a user's
+        # function rounds, so it is added again instead. Released results have that extra run in task 0.
+        blocks: list[bytes] = []
+        is_small = self.writer.sampled_bytes <= store.scheme.memory // SAMPLE_SHARE
+        if self._has_user_fold and self.ctx.task and is_small:
+            while store.buffer.begin_run():
+                for partition in range(store.buffer.partitions):
+                    blocks += map(bytes, store.buffer.blocks(partition, BLOCK_SIZE))
+            store.buffer.clear()
+        else:
+            self._write()
+        if self.writer.is_uniform and store.has_room_for_table:
+            store.divide(has_table=True)
+            self.writer.replace(store.table, store.buffer)
+        store.buffer.choose_ranges(self._sample, store.buffer_bytes // RECORD_BYTES)
+        store.has_ranges = True
         self._sample = None
+        for block in blocks:
+            for key, values in read_stored([block]):
+                self.writer.add_stored(key, values)
+
+    def leave_table(self) -> None:
+        """Goes on without the table of leading values, and returns its memory to the buffer."""
+        store = self.store
+        if store.table is None:
+            return
+        self.writer.finish()
+        self._empty_table(store.buffer_bytes // RECORD_BYTES)
+        if store.buffer_bytes < store.buffer_size(has_table=False):
+            self._write()
+        store.divide(has_table=False)
+        self.writer.replace(None, store.buffer)
 
     def finish(self) -> None:
         """Writes what is left."""
@@ -221,83 +306,77 @@ class Collector:
         leave_if_forked(self._pid)
         buffer = self.store.buffer
         self.memory_peak = max(self.memory_peak, self.store.memory_bytes)
-        fold = None if self._is_folded() else self._fold()
+        folder = None if self._is_folded() else self._folder()
         try:
             while buffer.begin_run():
-                for p in range(buffer.partitions):
-                    self._write_segment(p, fold)
-        except YieldError as error:  # its record was read long ago, so the error names the key
-            if error.key is None:
+                for partition in range(buffer.partitions):
+                    self._write_segment(partition, folder)
+        except BaseException as error:  # its record was read long ago, so the error names the key
+            if folder is None or folder.failed_key is None:
                 raise
-            raise UserCodeError(f"{error}: key {shown_value(self._key(error.key))}, map task {self.ctx.task}") from None
+            key = shown_value(self.keys.key_of(folder.failed_key[self._prefix_bytes :]))
+            if isinstance(folder, BinaryFolder | StatesFolder):
+                function = "combine()" if self.shuffle.aggregate is None else repr(self.shuffle.aggregate)
+                with UserErrors(lambda: f"{function} of key {key}, {self._where()}"):
+                    raise
+            if isinstance(error, YieldError):
+                raise UserCodeError(f"{error}: key {key}, map task {self.ctx.task}") from None
+            raise
         buffer.clear()
 
     def _is_folded(self) -> bool:
         """Whether all that the buffer holds came from the table at once, so that no key is in it twice."""
         return self._passes == 1 and self._added == self.writer.added
 
-    def _write_segment(self, partition: int, fold: Fold | None) -> None:
+    def _write_segment(self, partition: int, folder: Folder | None) -> None:
         buffer = self.store.buffer
+        blocks = buffer.blocks(partition, BLOCK_SIZE)
         self.records = 0
-        if fold is None:
-            self.run.segment(partition, buffer.blocks(partition, BLOCK_SIZE), lambda: buffer.records)
+        if folder is None:
+            self.run.segment(partition, blocks, lambda: buffer.records)
         else:
-            blocks = fold_blocks(
-                buffer.blocks(partition, BLOCK_SIZE), BLOCK_SIZE, fold, self.values, self, report_second_loop
-            )
-            self.run.segment(partition, blocks, lambda: self.records)
+            folded = fold_blocks(blocks, BLOCK_SIZE, folder, self, counted_ones=self._leading == "ones")
+            self.run.segment(partition, folded, lambda: self.records)
 
-    def _fold(self) -> Fold | None:
+    def _folder(self) -> Folder | None:
         """Returns what folds a group before it is written; None: groups are written as they are."""
         aggregate: Any = self.shuffle.aggregate
-        if aggregate is None:
-            return None if self.shuffle.combine is None else self._combine
-        if type(aggregate) is Collect or (type(aggregate) is Quantile and not aggregate.approx):  # states are values
-            return None
-        return folder_of(aggregate, self.values) or self._aggregate
+        if self._verify:
+            return StatesFolder(self._verified, self.values, self.keys, self._prefix_bytes, report_second_loop)
+        if self.shuffle.combine is not None:
+            return CombineFolder(
+                self.shuffle.combine,
+                self.values,
+                self.keys,
+                self._prefix_bytes,
+                report_second_loop,
+                ctx=self.ctx,
+                value_of=value_of,
+                is_sum=self._is_sum,
+            )
+        if aggregate is None or type(aggregate) is Collect or (type(aggregate) is Quantile and not aggregate.approx):
+            return None  # states are values
+        if type(aggregate) is Reduce:
+            return BinaryFolder(aggregate.function, self.values, self._is_sum)
+        native = folder_of(aggregate, self.values)
+        return native or StatesFolder(aggregate.fold, self.values, on_second_loop=report_second_loop)
 
-    def _key(self, data: bytes) -> Any:
-        return self.keys.key_of(data[PREFIX_BYTES:] if self.shuffle.place is not None else data)
-
-    def _aggregate(self, data: bytes, values: Iterable[Any]) -> Iterator[Any]:
+    def _verified(self, key: Any, values: Iterable[Any]) -> Iterator[Any]:
         aggregate = self.shuffle.aggregate
-        assert aggregate is not None
-        try:
-            states = (
-                aggregate.fold(values)
-                if not self._verify
-                else tried(self.shuffle, self._key(data), values, self.ctx, aggregate.fold)
-            )
-            for state in states:
-                try:
-                    yield state
-                except GeneratorExit:  # the state could not be written, which is no error of the function's
-                    return
-        except BaseException:  # entering a context for each group would take longer than most folds
-            with UserErrors(lambda: f"{aggregate!r} of key {shown_value(self._key(data))}, {self._where()}"):
-                raise
-
-    def _combine(self, data: bytes, values: Iterable[Any]) -> Iterator[Any]:
-        key = self._key(data)
-        try:
-            made = (
-                self._combined(key, values)
-                if not self._verify
-                else tried(self.shuffle, key, values, self.ctx, lambda values: self._combined(key, values))
-            )
-            for value in made:
-                try:
-                    yield value
-                except GeneratorExit:  # as above
-                    return
-        except BaseException:
-            with UserErrors(lambda: f"combine() of key {shown_value(key)}, {self._where()}"):
-                raise
+        if aggregate is not None:
+            return tried(self.shuffle, key, values, self.ctx, aggregate.fold)
+        return tried(self.shuffle, key, values, self.ctx, lambda values: self._combined(key, values))
 
     def _combined(self, key: Any, values: Iterable[Any]) -> Iterator[Any]:
         assert self.shuffle.combine is not None
         pairs = elements_of_group(self.shuffle.combine(key, values, self.ctx), key, "combine", self.ctx)
         return (value_of(pair, key) for pair in pairs)
+
+
+def _is_spelled_sum(shuffle: Shuffle) -> bool:
+    """Whether map tasks fold values with a user's function that only adds them."""
+    aggregate: object = shuffle.aggregate
+    return is_addition(aggregate.function) if type(aggregate) is Reduce else is_group_sum(shuffle.combine)
 
 
 def value_of(pair: Any, key: Any) -> Any:

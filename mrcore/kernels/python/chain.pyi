@@ -5,7 +5,6 @@ STEPS: tuple[str, ...]
 
 class YieldError(TypeError):
     place: tuple[str, int, str] | None
-    key: bytes | None
     is_task_independent: bool
 
 def unordered_error(aggregate: str, value: str) -> YieldError: ...

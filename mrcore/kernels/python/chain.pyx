@@ -18,12 +18,11 @@ END = object()
 class YieldError(TypeError):
     """A user's function returned or yielded something that cannot be taken.
 
-    ``place`` is file, line and name of the generator, if it was one. ``key`` is the encoded key of the group in which
-    it was found. ``is_task_independent``: the value alone is at fault, so the message does not name the task.
+    ``place`` is file, line and name of the generator, if it was one. ``is_task_independent``: the value alone is at
+    fault, so the message does not name the task.
     """
 
     place = None
-    key = None
     is_task_independent = False
 
 

@@ -1,19 +1,11 @@
 cimport cython
-from cpython.exc cimport PyErr_Clear, PyErr_ExceptionMatches
 
-from mrcore.kernels.base._c cimport uint8_t
+from mrcore.kernels.base._c cimport int64_t, uint8_t
 from mrcore.kernels.base.memory cimport Scratch
 
-cdef extern from "Python.h":
-    const char *unchecked_utf8 "PyUnicode_AsUTF8AndSize"(object text, Py_ssize_t *size)
-
-
-cdef inline const char *utf8_of(object text, Py_ssize_t *size) except? NULL:
-    """Returns the UTF-8 of a str; NULL if it has a lone surrogate. A ``try`` would cost more than the conversion."""
-    cdef const char *encoded = unchecked_utf8(text, size)
-    if encoded == NULL and PyErr_ExceptionMatches(UnicodeEncodeError):
-        PyErr_Clear()
-    return encoded
+cdef enum:  # the tags that other kernels read and write
+    INT_TAG = 3
+    STATE_TAG = 10
 
 
 cdef inline bint may_imitate_none(const char *text) noexcept:
@@ -68,13 +60,17 @@ cdef class KeyCodec:
     cdef object get_inverted(self, const uint8_t **at, const uint8_t *end)
 
 
+@cython.final
 cdef class ValueCodec:
     cdef object dumps, loads
+    cdef bint has_small_pickles
     cdef int depth
     cdef int encode(self, object value, Scratch out) except -1
+    cdef int put_pickle(self, object value, Scratch out) except -1
     cdef object decode(self, const uint8_t **at, const uint8_t *end)
     cdef tuple elements(self, Py_ssize_t count, const uint8_t **at, const uint8_t *end)
 
 
+cdef int put_int_value(Scratch out, int64_t number) except -1
 cdef bint is_none_key(const uint8_t *key, size_t size) noexcept
 cdef const uint8_t *value_end(const uint8_t *at, const uint8_t *end) noexcept

@@ -31,23 +31,26 @@ its 32 bytes, down to 8. ``number`` counts the values and tuples that begin befo
            | 0B - 1F LEB128 of the zigzag form date, datetime, Decimal with 0 to 18 places: what it counts
 
 Only exact types count. A subclass of int is pickled, because otherwise it would come back as an int.
+
+Where no aggregate has states, a State of one int stands for so many values 1; see :class:`Groups`.
 """
 cimport cython
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
 from cpython.float cimport PyFloat_AS_DOUBLE
 from cpython.ref cimport Py_INCREF
 from cpython.tuple cimport PyTuple_GET_ITEM, PyTuple_GET_SIZE, PyTuple_New, PyTuple_SET_ITEM
-from cpython.unicode cimport PyUnicode_DecodeUTF8
-from libc.string cimport memcmp, memcpy, memset
+from libc.string cimport memcmp, memcpy, memmove, memset
 
 from mrcore.errors import CorruptionError
 from mrcore.kernels.base cimport _c
 from mrcore.kernels.base._c cimport int64_t, mr_type, uint8_t, uint32_t, uint64_t
 from mrcore.kernels.base.memory cimport Scratch, room_for
+from mrcore.kernels.python._objects cimport SHORT_UTF8_BYTES, append, short_utf8_of, str_of
 from mrcore.kernels.python.key_scalars cimport (
     get_decimal, get_ended_text, get_number, get_temporal, invert, nan_error, put_decimal, put_double,
     put_ended_text, put_number, put_temporal,
 )
+from mrcore.kernels.python.small_pickles cimport SMALL_PICKLE_BYTES, dump_small, load_small
 from mrcore.kernels.shuffle._c cimport mr_unzigzag, mr_varint_get, mr_varint_put, mr_zigzag
 from mrcore.kernels.values.value cimport count_of, object_of
 
@@ -164,6 +167,7 @@ cdef class KeyCodec:
         cdef char kind = self.letter[0]
         cdef const char *text
         cdef Py_ssize_t size
+        cdef uint8_t[SHORT_UTF8_BYTES] space
         self.letter += 1
         self.begun += 1
         if kind == c"b" and type(key) is bytes:
@@ -172,7 +176,7 @@ cdef class KeyCodec:
             self.may_imitate |= may_imitate_none(text)
             self.put_text(<const uint8_t *>text, size, out)
         elif kind == c"s" and type(key) is str:
-            text = utf8_of(key, &size)
+            text = short_utf8_of(key, &size, space)
             if text == NULL:
                 raise surrogate_error(key)
             self.put_text(<const uint8_t *>text, size, out)
@@ -191,9 +195,7 @@ cdef class KeyCodec:
     cdef inline int put_text(self, const uint8_t *text, size_t size, Scratch out) except -1:
         if self.begun > 1:
             return put_ended_text(text, size, out)
-        memcpy(room_for(out, size), text, size)
-        out.used += size
-        return 0
+        return append(out, text, size)
 
     @cython.final
     cdef inline int put_int(self, object key, Scratch out) except -1:
@@ -335,7 +337,7 @@ cdef class KeyCodec:
         if kind == c"b":
             return PyBytes_FromStringAndSize(text, size)
         try:
-            return PyUnicode_DecodeUTF8(<char *>text, size, NULL)
+            return str_of(<const uint8_t *>text, size, NULL)
         except UnicodeDecodeError as error:
             raise CorruptionError(f"a key is not UTF-8: {error}") from None
 
@@ -403,14 +405,17 @@ cdef size_t count_signatures(const uint8_t *key, size_t size) except? 0:
     return (<const char *>key)[:size].count(b"\xff" * 8 + <bytes>SIGNATURE)
 
 
+@cython.final
 cdef class ValueCodec:
     """Encodes and decodes values.
 
     Args:
         dumps, loads: pickle and unpickle values that have no form of their own.
+        small_pickles: whether :mod:`mrcore.kernels.python.small_pickles` takes their place where it can.
     """
 
-    def __init__(self, dumps, loads):
+    def __init__(self, dumps, loads, *, bint small_pickles=True):
+        self.has_small_pickles = small_pickles
         self.dumps = dumps
         self.loads = loads
 
@@ -421,6 +426,7 @@ cdef class ValueCodec:
         cdef int kind_number, overflow = 0
         cdef int64_t number = 0
         cdef double real
+        cdef uint8_t[SHORT_UTF8_BYTES] space
         cdef type kind = type(value)
         cdef uint8_t *at = room_for(out, 16)
         if kind is int:
@@ -435,12 +441,12 @@ cdef class ValueCodec:
             memcpy(at + 1, &real, 8)
             out.used += 9
         elif kind is str:
-            text = utf8_of(value, &size)
+            text = short_utf8_of(value, &size, space)
             if text == NULL:
                 return put_tagged(out, STR, value.encode("utf-8", "surrogatepass"))
             at[0] = STR
             out.used = mr_varint_put(at + 1, size) - out.bytes
-            out.put(<const uint8_t *>text, size)
+            append(out, text, size)
         elif kind is bytes:
             put_tagged(out, BYTES, value)
         elif (kind is tuple or kind is State) and self.depth < DEPTH_MAX:
@@ -453,12 +459,27 @@ cdef class ValueCodec:
         elif value is None or kind is bool:
             at[0] = NONE if value is None else TRUE if value else FALSE
             out.used += 1
+        elif kind is list or kind is dict:
+            self.put_pickle(value, out)
         else:
             kind_number = count_of(value, &number)
             if kind_number < 0:
                 return put_tagged(out, PICKLE, self.dumps(value))
             at[0] = COUNTED + kind_number
             out.used = mr_varint_put(at + 1, mr_zigzag(number)) - out.bytes
+        return 0
+
+    cdef int put_pickle(self, object value, Scratch out) except -1:
+        """Appends a list or a dict."""
+        # The pickle is made after the most room that its tag and length can take, and then moved next to these.
+        cdef uint8_t *at = room_for(out, 3 + SMALL_PICKLE_BYTES)
+        cdef size_t size = dump_small(value, at + 3) if self.has_small_pickles else 0
+        if not size:
+            return put_tagged(out, PICKLE, self.dumps(value))
+        at[0] = PICKLE
+        cdef uint8_t *body = mr_varint_put(at + 1, size)
+        memmove(body, at + 3, size)
+        out.used = body + size - out.bytes
         return 0
 
     cdef object decode(self, const uint8_t **at, const uint8_t *end):
@@ -492,9 +513,13 @@ cdef class ValueCodec:
         at[0] += number
         if tag == STR:
             try:
-                return PyUnicode_DecodeUTF8(<char *>body, number, "surrogatepass")
+                return str_of(body, number, "surrogatepass")
             except UnicodeDecodeError as error:
                 raise CorruptionError(f"a str is not UTF-8: {error}") from None
+        if tag == PICKLE and self.has_small_pickles:
+            container = load_small(body, number)
+            if container is not None:
+                return container
         data = PyBytes_FromStringAndSize(<const char *>body, number)
         if tag == LARGE_INT:
             return int.from_bytes(data, "little", signed=True)
@@ -516,11 +541,17 @@ cdef class ValueCodec:
         return found
 
 
+cdef int put_int_value(Scratch out, int64_t number) except -1:
+    cdef uint8_t *at = room_for(out, 16)
+    at[0] = INT
+    out.used = mr_varint_put(at + 1, mr_zigzag(number)) - out.bytes
+    return 0
+
+
 cdef int put_tagged(Scratch out, uint8_t tag, bytes data) except -1:
-    out.reserve(16)
-    out.bytes[out.used] = tag
+    room_for(out, 16)[0] = tag
     out.used = mr_varint_put(out.bytes + out.used + 1, PyBytes_GET_SIZE(data)) - out.bytes
-    return out.put(<const uint8_t *>PyBytes_AS_STRING(data), PyBytes_GET_SIZE(data))
+    return append(out, PyBytes_AS_STRING(data), PyBytes_GET_SIZE(data))
 
 
 cdef const uint8_t *value_end(const uint8_t *at, const uint8_t *end) noexcept:
@@ -571,7 +602,7 @@ def decode_key(bytes data not None, str kinds not None):
 def encode_values(values, dumps):
     """Returns the encoded values, one after the other."""
     cdef Scratch out = Scratch()
-    cdef ValueCodec codec = ValueCodec(dumps, None)
+    cdef ValueCodec codec = ValueCodec(dumps, None, small_pickles=False)
     for value in values:
         codec.encode(value, out)
     return PyBytes_FromStringAndSize(<const char *>out.bytes, out.used)
@@ -583,7 +614,7 @@ def decode_values(const uint8_t[::1] data not None, loads):
     Raises:
         CorruptionError: the bytes do not encode values.
     """
-    cdef ValueCodec codec = ValueCodec(None, loads)
+    cdef ValueCodec codec = ValueCodec(None, loads, small_pickles=False)
     cdef const uint8_t *at = &data[0] if data.shape[0] else NULL
     cdef const uint8_t *end = at + data.shape[0]
     found = []

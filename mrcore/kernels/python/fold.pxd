@@ -32,6 +32,8 @@ cdef class Folder:
     cdef int which
     cdef ValueCodec codec
     cdef Total total
+    cdef bint has_more  # put_states() has appended only some of the states, and must be called again
+    cdef readonly bytes failed_key  # of the group in which fold_blocks() met an error; else None
     cdef int put_states(self, Groups groups, Scratch out) except -1
     cdef int add_all(self, Groups groups) except -1
     cdef object best(self, Groups groups, Scratch out)

@@ -20,11 +20,12 @@ from mrcore.kernels.aggregates._c cimport (
 )
 from mrcore.kernels.base cimport _c
 from mrcore.kernels.base._c cimport int64_t, uint8_t, uint64_t
-from mrcore.kernels.base.memory cimport Scratch
+from mrcore.kernels.base.memory cimport Scratch, room_for
+from mrcore.kernels.python._objects cimport append
 from mrcore.kernels.python.codec cimport ValueCodec, value_end
-from mrcore.kernels.python.groups cimport Groups, Values, values_of
+from mrcore.kernels.python.groups cimport Groups
 from mrcore.kernels.shuffle._c cimport (
-    MR_RECORD_OVERHEAD, MR_RECORD_VALUES, mr_int64_add, mr_unzigzag, mr_varint_get, mr_varint_put, mr_zigzag,
+    MR_RECORD_OVERHEAD, mr_int64_add, mr_unzigzag, mr_varint_get, mr_varint_put, mr_zigzag,
 )
 
 from mrcore.kernels.python.chain import YieldError, unordered_error
@@ -375,63 +376,47 @@ cdef Groups group_of(bytes values):
     return groups
 
 
-def fold_blocks(blocks, size_t block_bytes, fold, ValueCodec codec not None, counter, on_second_loop=None):
+def fold_blocks(blocks, size_t block_bytes, Folder folder not None, counter, bint counted_ones=False):
     """Yields blocks with the same groups, in which the values of each are replaced by their states.
 
     Args:
-        blocks: as for :class:`mrcore.kernels.python.groups.Groups`.
+        blocks, counted_ones: as for :class:`mrcore.kernels.python.groups.Groups`.
         block_bytes: about the size of a block.
-        fold: a :class:`Folder`, or a function of ``(key bytes, values)`` that returns states.
-        counter: ``counter.records`` is increased by one for each record written.
-        on_second_loop: called when a loop of the function over a group continues an earlier one.
+        counter: ``counter.records`` is increased by the number of records written.
 
     Raises:
-        YieldError: a value cannot be folded in this way. The error's ``key`` is the encoded key of the group.
+        YieldError: a value cannot be folded in this way. After this error, and after those of a user's function,
+            ``folder.failed_key`` is the encoded key of the group.
     """
-    cdef Groups groups = Groups(blocks)
+    cdef Groups groups = Groups(blocks, counted_ones)
     cdef Scratch out = Scratch()
     cdef Scratch states = Scratch()
-    cdef Values values
-    cdef Folder folder = fold if isinstance(fold, Folder) else None
-    while groups.next_group():
+    cdef size_t records = 0
+    while folder.has_more or groups.next_group():  # a key may have several records, so that none becomes large
         states.used = 0
-        if folder is not None:
-            try:
-                folder.put_states(groups, states)
-            except YieldError as error:
-                error.key = (<const char *>groups.key.bytes)[:groups.key.used]
-                raise
-        else:
-            key = PyBytes_FromStringAndSize(<const char *>groups.key.bytes, groups.key.used)
-            values = values_of(groups, codec)
-            values.on_second_loop = on_second_loop
-            for state in fold(key, values):
-                codec.encode(state, states)
-                if states.used < MR_RECORD_VALUES:
-                    continue
-                put_record(out, groups.key, states)  # a key may have several records, so that none becomes large
-                counter.records += 1
-                states.used = 0
-                if out.used >= block_bytes:
-                    yield PyBytes_FromStringAndSize(<const char *>out.bytes, out.used)
-                    out.used = 0
+        try:
+            folder.put_states(groups, states)
+        except BaseException:
+            folder.failed_key = (<const char *>groups.key.bytes)[:groups.key.used]
+            raise
         if not states.used:
             continue
         put_record(out, groups.key, states)
-        counter.records += 1
+        records += 1
         if out.used >= block_bytes:
             yield PyBytes_FromStringAndSize(<const char *>out.bytes, out.used)
             out.used = 0
+    counter.records += records
     if out.used:
         yield PyBytes_FromStringAndSize(<const char *>out.bytes, out.used)
 
 
 cdef int put_record(Scratch out, Scratch key, Scratch values) except -1:
-    out.reserve(key.used + values.used + MR_RECORD_OVERHEAD)
-    out.used = mr_varint_put(out.bytes + out.used, key.used) - out.bytes
-    out.put(key.bytes, key.used)
+    cdef uint8_t *at = room_for(out, key.used + values.used + MR_RECORD_OVERHEAD)
+    out.used = mr_varint_put(at, key.used) - out.bytes
+    append(out, key.bytes, key.used)
     out.used = mr_varint_put(out.bytes + out.used, values.used) - out.bytes
-    return out.put(values.bytes, values.used)
+    return append(out, values.bytes, values.used)
 
 
 def fold_values(str kind, values, dumps, loads, int cut=0):

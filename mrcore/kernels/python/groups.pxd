@@ -25,10 +25,18 @@ cdef class Groups:
     cdef const uint8_t *unheld  # in the block, the group's first record that is not in `held`; NULL: none are held
     cdef list held  # copies of the group's records
     cdef size_t held_bytes, held_bytes_max
+    cdef bint has_counted_ones
+    cdef uint8_t[16] repeated  # an encoded int, which next_value() returns `repeats` times before it reads on
+    cdef const uint8_t *repeated_end
+    cdef int64_t repeats
     cdef int hold(self) except -1
     cdef bint step(self) except -1
     cdef bint next_group(self) except -1
     cdef const uint8_t *next_value(self, const uint8_t **end) except? NULL
+    cdef inline bint has_value(self) except -1
+    cdef int64_t take_ones(self) except -1
+    cdef void repeat(self, int64_t number, int64_t times) noexcept
+    cdef bint add_ints(self, int64_t *total) except -1
 
 
 cdef class Values:

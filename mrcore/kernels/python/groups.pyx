@@ -15,10 +15,13 @@ import sys
 
 from mrcore.errors import CorruptionError
 from mrcore.kernels.base cimport _c
-from mrcore.kernels.base._c cimport uint8_t
+from mrcore.kernels.base._c cimport int64_t, uint8_t, uint64_t
 from mrcore.kernels.base.memory cimport Scratch
-from mrcore.kernels.python.codec cimport ValueCodec, value_end
-from mrcore.kernels.shuffle._c cimport mr_record_decode_bytes
+from mrcore.kernels.python._objects cimport append
+from mrcore.kernels.python.codec cimport INT_TAG, STATE_TAG, ValueCodec, value_end
+from mrcore.kernels.shuffle._c cimport (
+    mr_int64_add, mr_record_decode_bytes, mr_unzigzag, mr_varint_get, mr_varint_put, mr_zigzag,
+)
 
 
 BUSY = "the values of a group were asked for while one of them was being loaded, by that one or in another thread"
@@ -39,14 +42,16 @@ cdef class Groups:
 
     Args:
         blocks: an iterable of blocks of value records (``csrc/shuffle/mr_record.h``), ascending by key. A block need
-        only
-            stay valid until the next one is taken.
+            only stay valid until the next one is taken.
+        counted_ones: whether a ``State`` of one int stands for so many values 1. This run-length encoding lets a map
+            task count the pairs of ``yield word, 1`` in its table, whatever function will read them.
 
     Every step may raise what ``blocks`` raises, and :class:`mrcore.errors.CorruptionError`.
     """
 
-    def __init__(self, blocks):
+    def __init__(self, blocks, bint counted_ones=False):
         self.blocks = iter(blocks)
+        self.has_counted_ones = counted_ones
         self.key = Scratch()
 
     cdef int hold(self) except -1:
@@ -108,22 +113,22 @@ cdef class Groups:
 
     cdef bint next_group(self) except -1:
         """Moves on to the next group, whose key's bytes are then in ``key``. Returns False after the last."""
-        cdef const uint8_t *end
         if self.busy:  # another thread reads a value
             raise ValuesReadError(BUSY)
         self.unheld = NULL
         self.held = None
         self.held_bytes = 0
         self.taken = 0
+        self.repeats = 0
         while self.count and not self.ahead and not self.over:
             self.value = self.last
-            self.next_value(&end)
+            self.has_value()
         self.turn += 1
         if self.over or not self.ahead and not self.step():
             return False
         self.ahead = False
         self.key.used = 0
-        self.key.put(self.next_key, self.next_size)
+        append(self.key, self.next_key, self.next_size)
         self.count += 1
         if self.held_bytes_max:
             self.unheld = self.record
@@ -132,19 +137,76 @@ cdef class Groups:
     cdef const uint8_t *next_value(self, const uint8_t **end) except? NULL:
         """Returns the group's next value, which ends before ``end[0]``; NULL after the last."""
         cdef const uint8_t *start
-        while not self.ahead and not self.over:
-            if self.value < self.last:
-                start = self.value
+        if not self.repeats:
+            if not self.has_value():
+                return NULL
+            start = self.value
+            if start[0] != STATE_TAG or not self.has_counted_ones:
                 self.value = value_end(start, self.last)
                 if self.value == NULL:
                     self.over = True
                     raise CorruptionError("a value does not parse")
                 end[0] = self.value
                 return start
+            self.repeat(1, self.take_ones())
+        self.repeats -= 1
+        end[0] = self.repeated_end
+        return self.repeated
+
+    cdef inline bint has_value(self) except -1:
+        """Whether the group's records have another value, which then begins at ``value``."""
+        while not self.ahead and not self.over:
+            if self.value < self.last:
+                return True
             if self.step() and (self.next_size != self.key.used or
                                 not _c.mr_bytes_same(self.next_key, self.key.bytes, self.next_size)):
                 self.ahead = True
-        return NULL
+        return False
+
+    cdef int64_t take_ones(self) except -1:
+        """Moves past the State at ``value``, and returns for how many values 1 it stands."""
+        cdef uint64_t coded = 0
+        cdef const uint8_t *after = NULL
+        if self.last - self.value > 3 and self.value[1] == 1 and self.value[2] == INT_TAG:
+            after = mr_varint_get(self.value + 3, self.last, &coded)
+        if after == NULL or mr_unzigzag(coded) < 1:
+            self.over = True
+            raise CorruptionError("a count of values does not parse")
+        self.value = after
+        return mr_unzigzag(coded)
+
+    cdef void repeat(self, int64_t number, int64_t times) noexcept:
+        self.repeated[0] = INT_TAG
+        self.repeated_end = mr_varint_put(&self.repeated[1], mr_zigzag(number))
+        self.repeats = times
+
+    cdef bint add_ints(self, int64_t *total) except -1:
+        """Adds up the ints at the start of an unread group, within int64. Returns whether that was the whole group.
+
+        If not, their sum takes their place as the group's first value. A function that adds from left to right then
+        goes on exactly as if it had added them itself, so floats are rounded in the same way.
+        """
+        cdef const uint8_t *start
+        cdef uint64_t coded = 0
+        cdef int64_t number = 0
+        cdef int64_t larger = 0
+        cdef bint has_ints = False
+        total[0] = 0
+        while self.has_value():
+            start = self.value
+            if start[0] == INT_TAG:
+                self.value = mr_varint_get(start + 1, self.last, &coded)
+                number = mr_unzigzag(coded)
+            elif start[0] == STATE_TAG and self.has_counted_ones:
+                number = self.take_ones()
+            if self.value == start or self.value == NULL or not mr_int64_add(total[0], number, &larger):
+                self.value = start
+                if has_ints:
+                    self.repeat(total[0], 1)
+                return False
+            total[0] = larger
+            has_ints = True
+        return has_ints
 
 
 @cython.freelist(4)
@@ -272,7 +334,7 @@ cdef class Values:
         cdef Groups replay = self.replay
         self.replay = None  # one that has failed must fail again
         if replay is None:
-            replay = Groups(self.groups.held_blocks())
+            replay = Groups(self.groups.held_blocks(), self.groups.has_counted_ones)
             replay.next_group()
         while replay.taken <= self.index:
             at = replay.next_value(end)

@@ -59,7 +59,8 @@ _LETTERS = {
 }
 _REMEDIES = {
     "?i": "write int(x) for the bool", "?f": "write float(x) for the bool", "fi": "write float(x) for the int",
-    "im": "write Decimal(x) for the int", "fm": "write float(x) for the Decimal", "bs": "write x.encode() for the str",
+    "im": "write Decimal(x) for the int", "fm": "write float(x) for the Decimal",
+    "bs": "write x.encode() for the str, or read the text with encoding='utf-8'",
     "dt": "write x.date() for the datetime", "dz": "write x.date() for the datetime",
     "tz": "give each datetime a zone, as x.replace(tzinfo=datetime.UTC) does",
 }  # fmt: skip

@@ -19,7 +19,7 @@ cdef class Output(Sink):
     cdef int put_call(self, object value) except -1
     cdef int put_plain(self, object value) except -1
     cdef int put_literal(self, object value, bint marked) except -1
-    cdef bint put_sequence(self, object value) except -1
+    cdef bint put_nested(self, object value) except -1
     cdef int begin(self, const unsigned char *key, size_t size) except -1
     cdef int close_record(self) except -1
     cdef int flush(self) except -1

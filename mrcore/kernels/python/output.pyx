@@ -23,6 +23,7 @@ is escaped or marked, and an element that is not a line of that type is refused.
 that its files can be merged by key.
 """
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_GET_SIZE
+from cpython.float cimport PyFloat_AS_DOUBLE
 from libc.math cimport isfinite
 from libc.string cimport memchr
 
@@ -30,13 +31,15 @@ from mrcore.errors import CorruptionError
 from mrcore.kernels.base cimport _c
 from mrcore.kernels.base._c cimport int64_t, uint8_t
 from mrcore.kernels.base.memory cimport Scratch, room_for
+from mrcore.kernels.python._objects cimport SHORT_UTF8_BYTES, append, append_byte, is_ascii, short_utf8_of, utf8_of
 from mrcore.kernels.python.chain cimport Sink
 from mrcore.kernels.python.chain import YieldError
-from mrcore.kernels.python.codec cimport ValueCodec, is_none_key, utf8_of, value_end
+from mrcore.kernels.python.codec cimport ValueCodec, is_none_key, value_end
 from mrcore.kernels.python.groups cimport Values, ValuesIterator
 from mrcore.kernels.shuffle._c cimport MR_RECORD_OVERHEAD, mr_record_decode_bytes, mr_varint_put
-from mrcore.kernels.values._c cimport MR_INT64_CHARS, mr_int64_format
+from mrcore.kernels.values._c cimport MR_FLOAT64_CHARS, MR_INT64_CHARS, mr_float64_format, mr_int64_format
 
+import sys
 from datetime import date, datetime, time, timedelta, timezone
 from decimal import Decimal
 
@@ -44,15 +47,15 @@ cdef enum:
     WRITE_BYTES = 256 << 10   # text is written in pieces of about this size
     RECORD_BYTES = 32 << 10   # size of a keyed record, about
     BLOCK_BYTES = 48 << 10    # least size of a block of such records, about that of a run file's
-    NESTED_MAX = 20           # levels of tuples in a literal
+    NESTED_MAX = 20           # levels of containers in a literal
 
 cdef enum:  # how a value can be written, where that of a tuple is the last one among those of its elements
     AS_LITERAL, AS_CALL, AS_PICKLE
 
 INT_PLAIN = 1 << 63  # a larger int may be too long for a literal
 
-cdef dict _SCALARS = {str: "str", bytes: "bytes", int: "int", float: "float"}
 _KEY_SCALARS = {date: "date", datetime: "datetime", time: "time", Decimal: "decimal"}
+cdef str LITERAL = "literal"
 _LITERALS = ("literal", "repr")
 ONLY_NONE = "none"  # the type of keyed lines that have only the key None so far, and are written as literals
 _NUMBERS = ("int", "float", "number")
@@ -91,7 +94,7 @@ cdef class Output(Sink):
         self.columns = columns
         self.limit = -1 if limit is None else limit
         self.enough = enough
-        self.kinds = list(types) if types else [None] * max(columns, 0)
+        self.kinds = [kind and sys.intern(kind) for kind in types] if types else [None] * max(columns, 0)
         self.key = Scratch()
         self.payload = Scratch()
         self.block = Scratch()
@@ -104,7 +107,7 @@ cdef class Output(Sink):
     cdef int take(self, object element) except -1:
         if self.records == self.limit:
             raise self.enough
-        if type(element) is tuple and len(element) == 2:
+        if type(element) is tuple and len(<tuple>element) == 2:
             value = (<tuple>element)[1]
             if type(value) is Values or type(value) is ValuesIterator:
                 element = ((<tuple>element)[0], list(value))
@@ -126,12 +129,12 @@ cdef class Output(Sink):
         if self.columns == 1:
             self.put_element(element)
         else:
-            if type(element) is not tuple or len(element) != 2:
+            if type(element) is not tuple or len(<tuple>element) != 2:
                 raise YieldError(f"this output needs (key, value) pairs, got {type(element).__name__}")
             self.put_column((<tuple>element)[0], 0)
-            self.payload.put(<const uint8_t *>b"\t", 1)
+            append_byte(self.payload, c"\t")
             self.put_column((<tuple>element)[1], 1)
-        return self.payload.put(<const uint8_t *>b"\n", 1)
+        return append_byte(self.payload, c"\n")
 
     cdef int put_element(self, object element) except -1:
         """Writes the only column of a line: text as it is, everything else like a column of pairs."""
@@ -157,12 +160,15 @@ cdef class Output(Sink):
         if size and memchr(text, c"\n", size) != NULL:
             raise YieldError(f"an element contains a newline: {element[:SHOWN]!r}: write_text writes one line each: "
                              "split it with flat_map(), or escape it, as json.dumps does")
-        return self.payload.put(<const uint8_t *>text, size)
+        return append(self.payload, text, size)
 
     cdef int put_column(self, object value, int column) except -1:
-        cdef str kind = _SCALARS.get(type(value), "literal")
-        if kind is self.kinds[column] and kind != "literal":
-            return self.put_plain(value)
+        cdef str kind = column_type_of(value)
+        if kind is self.kinds[column]:
+            if kind is not LITERAL:
+                return self.put_plain(value)
+            if self.put_nested(value):
+                return 0
         if column == 0 and (kind == "literal" or self.kinds[0] is ONLY_NONE):
             if self.keyed and self.kinds[0] is None and value is None and (
                     is_none_key(self.key.bytes, self.key.used)):
@@ -205,82 +211,48 @@ cdef class Output(Sink):
     cdef int put_plain(self, object value) except -1:
         cdef const char *text
         cdef Py_ssize_t size
-        cdef int overflow = 0
-        cdef int64_t number
+        cdef uint8_t[SHORT_UTF8_BYTES] space
         if type(value) is bytes:
             return put_escaped(self.payload, <const uint8_t *>PyBytes_AS_STRING(value), PyBytes_GET_SIZE(value))
         if type(value) is str:
-            text = utf8_of(value, &size)
+            text = short_utf8_of(value, &size, space)
             if text == NULL:  # lone surrogates, for which a literal has escapes
                 return self.put_literal(value, True)
             return put_escaped(self.payload, <const uint8_t *>text, size)
-        if type(value) is int:
-            number = _c.PyLong_AsLongLongAndOverflow(value, &overflow)
-            if not overflow:
-                size = mr_int64_format(number, room_for(self.payload, MR_INT64_CHARS))
-                self.payload.used += size
-                return 0
-            try:
-                shown = str(value)
-            except ValueError:  # it has more digits than Python converts
-                return self.put_literal(value, True)
-        else:
+        if put_number(self.payload, value):
+            return 0
+        try:
             shown = repr(value)
+        except ValueError:  # an int with more digits than Python converts
+            return self.put_literal(value, True)
         text = _c.PyUnicode_AsUTF8AndSize(shown, &size)
-        return self.payload.put(<const uint8_t *>text, size)
+        return append(self.payload, text, size)
 
     cdef int put_literal(self, object value, bint marked) except -1:
         cdef bytes text
         cdef size_t start = self.payload.used
-        if type(value) is list or type(value) is tuple:  # mostly the values of a group, which are frequent
-            if marked:
-                self.payload.put(<const uint8_t *>b"\\:", 2)
-            if self.put_sequence(value):
-                return 0
-            self.payload.used = start
+        if marked:
+            self.payload.put(<const uint8_t *>b"\\:", 2)
+        if self.put_nested(value):
+            return 0
+        self.payload.used = start
         text = self.literal(value, marked)
         return self.payload.put(<const uint8_t *>PyBytes_AS_STRING(text), PyBytes_GET_SIZE(text))
 
-    cdef bint put_sequence(self, object values) except -1:
-        """Writes the literal of a sequence of plain strings and small ints, without Python's repr.
-
-        Returns False, after writing a part of it, if there are other elements.
-        """
-        cdef Scratch out = self.payload
-        cdef const char *text
-        cdef Py_ssize_t size
-        cdef bint first = True
-        out.put(<const uint8_t *>(b"[" if type(values) is list else b"("), 1)
-        for value in values:
-            if not first:
-                out.put(<const uint8_t *>b", ", 2)
-            first = False
-            if type(value) is str:
-                try:
-                    text = _c.PyUnicode_AsUTF8AndSize(value, &size)
-                except UnicodeEncodeError:
-                    return False
-                out.reserve(size + 2)
-                if not put_quoted(out, <const uint8_t *>text, size):
-                    return False
-            elif type(value) is int and -INT_PLAIN < value < INT_PLAIN:
-                shown = str(value)
-                text = _c.PyUnicode_AsUTF8AndSize(shown, &size)
-                out.put(<const uint8_t *>text, size)
-            else:
-                return False
-        if type(values) is list:
-            out.put(<const uint8_t *>b"]", 1)
-        else:
-            out.put(<const uint8_t *>b",)", 2) if len(values) == 1 else out.put(<const uint8_t *>b")", 1)
-        return True
+    cdef bint put_nested(self, object value) except -1:
+        """Does :func:`put_repr`, but writes nothing if that declines the value."""
+        cdef size_t start = self.payload.used
+        if put_repr(self.payload, value, 0):
+            return True
+        self.payload.used = start
+        return False
 
     cdef int begin(self, const uint8_t *key, size_t size) except -1:
         """Sets the key of the elements that follow. Keys must not descend."""
         if self.payload.used and self.keyed:
             self.close_record()
         self.key.used = 0
-        return self.key.put(key, size)
+        return append(self.key, key, size)
 
     cdef int close_record(self) except -1:
         cdef Scratch block = self.block
@@ -306,6 +278,97 @@ cdef class Output(Sink):
         if self.keyed:
             self.close_record()
         self.flush()
+
+
+cdef inline str column_type_of(object value):
+    if type(value) is str:
+        return "str"
+    if type(value) is int:
+        return "int"
+    if type(value) is float:
+        return "float"
+    return "bytes" if type(value) is bytes else LITERAL
+
+
+cdef bint put_repr(Scratch out, object value, int depth) except -1:
+    """Writes the escaped repr of a value, if that is a literal without ints beyond int64.
+
+    Returns False for any other value, after writing a part of it. One that contains itself is too deep.
+    """
+    cdef bint is_first = True
+    if type(value) is int or type(value) is float:
+        return put_number(out, value)
+    if type(value) is str or type(value) is bytes or type(value) is bool or value is None:
+        put_scalar_repr(out, value)
+        return True
+    if depth > NESTED_MAX:
+        return False
+    if type(value) is dict:
+        append_byte(out, c"{")
+        for key, item in (<dict>value).items():
+            if not is_first:
+                append(out, <const char *>b", ", 2)
+            is_first = False
+            if not put_repr(out, key, depth + 1):
+                return False
+            append(out, <const char *>b": ", 2)
+            if not put_repr(out, item, depth + 1):
+                return False
+        append_byte(out, c"}")
+        return True
+    if type(value) is not list and type(value) is not tuple:
+        return False
+    append_byte(out, c"[" if type(value) is list else c"(")
+    for item in value:
+        if not is_first:
+            append(out, <const char *>b", ", 2)
+        is_first = False
+        if not put_repr(out, item, depth + 1):
+            return False
+    if type(value) is tuple and len(<tuple>value) == 1:
+        append_byte(out, c",")
+    append_byte(out, c"]" if type(value) is list else c")")
+    return True
+
+
+cdef inline bint put_number(Scratch out, object value) except -1:
+    """Writes an int64 or a finite float. Returns False for another int or float."""
+    cdef int overflow = 0
+    cdef int64_t number
+    cdef size_t size
+    if type(value) is int:
+        number = _c.PyLong_AsLongLongAndOverflow(value, &overflow)
+        if overflow:
+            return False
+        size = mr_int64_format(number, room_for(out, MR_INT64_CHARS))
+    elif isfinite(PyFloat_AS_DOUBLE(value)):
+        size = mr_float64_format(PyFloat_AS_DOUBLE(value), room_for(out, MR_FLOAT64_CHARS))
+    else:
+        return False
+    out.used += size
+    return True
+
+
+cdef inline int put_scalar_repr(Scratch out, object value) except -1:
+    """Writes the escaped repr of a str, bytes, a bool or None."""
+    cdef size_t start = out.used
+    cdef const char *text = NULL
+    cdef Py_ssize_t size = 0
+    cdef uint8_t[SHORT_UTF8_BYTES] space
+    if type(value) is bytes:
+        append_byte(out, c"b")
+        text = PyBytes_AS_STRING(value)
+        size = PyBytes_GET_SIZE(value)
+    elif type(value) is str and is_ascii(value):
+        text = utf8_of(value, &size)
+    if text != NULL:
+        room_for(out, size + 2)
+        if put_quoted(out, <const uint8_t *>text, size):
+            return 0
+        out.used = start
+    shown = repr(value)  # which has escapes for lone surrogates
+    text = short_utf8_of(shown, &size, space)
+    return put_escaped(out, <const uint8_t *>text, size)
 
 
 cdef int way_of(object value, int depth) except -1:
@@ -361,8 +424,7 @@ cdef int put_escaped(Scratch out, const uint8_t *text, size_t size) except -1:
     cdef size_t i
     cdef uint8_t *at
     cdef uint8_t byte
-    out.reserve(2 * size)
-    at = out.bytes + out.used
+    at = room_for(out, 2 * size)
     for i in range(size):
         byte = text[i]
         if byte == c"\\" or byte == c"\t" or byte == c"\n":

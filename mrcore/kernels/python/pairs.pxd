@@ -48,9 +48,11 @@ cdef class PairWriter(Sink):
     cdef int64_t *number
     cdef size_t waiting
     cdef bint ones
+    cdef bint counts_ones  # the table takes only the value 1
+    cdef readonly bint is_uniform  # the order of values matters, but so far the table could take them all
     cdef uint32_t partitions
     cdef public int64_t bypass
-    cdef readonly int64_t pairs, added
+    cdef readonly int64_t pairs, added, sampled_bytes
     cdef mr_table_batch batch  # short keys wait here, and others in `text`
     cdef bint is_full   # of the batch
     cdef PyObject *plain  # bytes or str, if keys of this class go into the batch without being encoded; else NULL
@@ -58,8 +60,8 @@ cdef class PairWriter(Sink):
     cdef int64_t last_number  # its value in C
     cdef int wait(self, const uint8_t *key, size_t size, int64_t number) except -1
     cdef int take_encoded(self, object element) except -1
+    cdef int leave_table(self) except -1
     cdef bint keep_number(self, object value) except -1
-    cdef int wait_copied(self, const uint8_t *key, size_t size) except -1
     cdef int add_batch(self) except -1
     cdef int pass_on(self) except -1
     cdef int add_sample(self, const uint8_t *key, size_t size) except -1
@@ -105,7 +107,7 @@ cdef class RecordFeed:
     cdef int tokenizer
     cdef bint lower
     cdef str encoding
-    cdef readonly bytes undecoded
+    cdef bint is_utf8
     cdef readonly size_t offset
     cdef public size_t base
     cdef readonly int64_t records, skipped

@@ -12,15 +12,18 @@ cimport cython
 from cpython.bytes cimport PyBytes_FromStringAndSize
 from cpython.object cimport PyObject
 from cpython.tuple cimport PyTuple_GET_ITEM, PyTuple_GET_SIZE
-from libc.string cimport memcpy
+from libc.string cimport memset
+
+import codecs
 
 from mrcore.kernels.base cimport _c
 from mrcore.kernels.base._c cimport int64_t, uint8_t, uint32_t
 from mrcore.kernels.base.cpu cimport dispatch
 from mrcore.kernels.base.memory cimport Pages, Scratch, room_for
+from mrcore.kernels.python._objects cimport SHORT_UTF8_BYTES, append_byte, short_utf8_of, str_of
 from mrcore.kernels.python.chain cimport END, Chain, Sink
-from mrcore.kernels.python.codec cimport KeyCodec, ValueCodec, may_imitate_none, utf8_of
-from mrcore.kernels.shuffle._c cimport MR_RADIX_ADD_SLACK, MR_TABLE_ADD_SLACK
+from mrcore.kernels.python.codec cimport STATE_TAG, KeyCodec, ValueCodec, may_imitate_none, put_int_value
+from mrcore.kernels.shuffle._c cimport MR_RADIX_ADD_SLACK, MR_TABLE_ADD_SLACK, mr_table_cursor, mr_table_next
 from mrcore.kernels.shuffle.sort_buffer cimport SortBuffer
 from mrcore.kernels.shuffle.combiner cimport CountTable
 
@@ -63,15 +66,19 @@ cdef class PairWriter(Sink):
         place, partitions: if given, ``place(key, partitions)`` modulo ``partitions`` is written before each key, as
             two bytes.
         fold: the kind of the :class:`mrcore.kernels.python.fold.Folder` that will get the values, or None. A value that
-        it
-            can never take is refused here, while its record is being processed.
+            it can never take is refused here, while its record is being processed.
+        leading: for values whose order matters, which of them a table may take: ``"ints"`` or ``"ones"``. At the first
+            other value, ``owner.leave_table()`` must empty the table and take it away.
 
     ``pairs`` is the number of pairs taken, and ``added`` is how many of them bypassed the table.
     """
 
     def __init__(self, owner, KeyCodec keys not None, ValueCodec values not None, SortBuffer buffer not None,
-                 CountTable table=None, *, bint ones=False, place=None, uint32_t partitions=1, fold=None):
+                 CountTable table=None, *, bint ones=False, place=None, uint32_t partitions=1, fold=None,
+                 leading=None):
         self.owner = owner
+        self.is_uniform = leading is not None
+        self.counts_ones = leading == "ones"
         self.keys = keys
         self.values = values
         self.buffer = buffer
@@ -113,39 +120,43 @@ cdef class PairWriter(Sink):
         """Takes any pair."""
         cdef const char *text
         cdef Py_ssize_t size = 0
+        cdef uint8_t[SHORT_UTF8_BYTES] space
         if type(element) is not tuple or PyTuple_GET_SIZE(element) != 2:
             raise YieldError(f"not a (key, value) pair: {describe(element)}")
         key = <object>PyTuple_GET_ITEM(element, 0)
         value = <object>PyTuple_GET_ITEM(element, 1)
         self.pairs += 1
         if self.table is None or not (value is self.last or self.ones or self.keep_number(value)):
+            if self.is_uniform and not self.keep_number(value):
+                self.leave_table()
             self.encode_key(key)
             return self.add_value(value)
         if type_of(<PyObject *>key) == self.plain:
-            text = text_of(key, &size)
+            text = text_of(key, &size, space)
             if text != NULL:
-                return self.wait_copied(<const uint8_t *>text, size)
+                if size <= MR_TABLE_BATCH_KEY_MAX and text != <const char *>space:  # wait() reads beyond its end
+                    _c.mr_bytes_copy(space, <const uint8_t *>text, size)
+                    text = <const char *>space
+                return self.wait(<const uint8_t *>text, size, self.last_number)
         self.encode_key(key)
         return self.wait(self.key.bytes, self.key.used, self.last_number)
 
+    cdef int leave_table(self) except -1:
+        self.is_uniform = False
+        self.owner.leave_table()
+        return 0
+
     cdef bint keep_number(self, object value) except -1:
-        """Makes a value the last number. Returns False if it is no int64."""
+        """Makes a value the last number. Returns False if the table cannot take it."""
         cdef int overflow = 0
         if type(value) is not int:
             return False
         cdef int64_t number = _c.PyLong_AsLongLongAndOverflow(value, &overflow)
-        if not overflow:
-            self.last = value
-            self.last_number = number
-        return not overflow
-
-    cdef int wait_copied(self, const uint8_t *key, size_t size) except -1:
-        """Does :meth:`wait` for the last number and a key after which nothing may be read."""
-        cdef uint8_t[MR_TABLE_BATCH_KEY_MAX + 1] padded
-        if size > MR_TABLE_BATCH_KEY_MAX:
-            return self.wait(key, size, self.last_number)
-        memcpy(padded, key, size)
-        return self.wait(padded, size, self.last_number)
+        if overflow or (self.counts_ones and number != 1):
+            return False
+        self.last = value
+        self.last_number = number
+        return True
 
     cdef int encode_key(self, object key) except -1:
         """Encodes a key into ``self.key``, with readable bytes after it."""
@@ -184,6 +195,8 @@ cdef class PairWriter(Sink):
         """Adds a key to those that wait. Of a short one, 16 bytes are read."""
         cdef size_t used = self.offset[self.waiting]
         if size > KEY_MAX or self.bypass > 0:
+            if size > TEXT and self.is_uniform:  # the key may need the memory that the table has taken
+                self.leave_table()
             return self.add_number(key, size, number)
         if size <= MR_TABLE_BATCH_KEY_MAX:
             if self.is_full:
@@ -193,7 +206,7 @@ cdef class PairWriter(Sink):
         if self.waiting == BATCH or TEXT - used < size:
             self.pass_on()
             used = 0
-        memcpy(self.text + used, key, size)
+        _c.mr_bytes_copy(self.text + used, key, size)
         self.number[self.waiting] = number
         self.waiting += 1
         self.offset[self.waiting] = <uint32_t>(used + size)
@@ -208,7 +221,7 @@ cdef class PairWriter(Sink):
             key = self.past.bytes
         self.bypass -= self.bypass > 0
         self.value.used = 0
-        self.values.encode(number, self.value)
+        put_int_value(self.value, number)
         return self.add(key, size, self.value.bytes, self.value.used)
 
     cdef int add_batch(self) except -1:
@@ -241,6 +254,32 @@ cdef class PairWriter(Sink):
                 next += 1
         return 0
 
+    def take_ones(self, CountTable table not None):
+        """Adds the keys of a table that has counted ones to the buffer; see :class:`Groups` for their values."""
+        cdef mr_table_cursor cursor
+        cdef uint8_t[32] short_key  # at least MR_TABLE_SCRATCH and MR_RADIX_ADD_SLACK
+        cdef const uint8_t *key
+        cdef size_t size = 0
+        cdef int64_t count = 0
+        cdef Scratch value = Scratch()
+        memset(&cursor, 0, sizeof(cursor))
+        memset(short_key, 0, sizeof(short_key))
+        while True:
+            key = mr_table_next(&table.table, &cursor, short_key, &size, &count)
+            if key == NULL:
+                return
+            value.used = 0
+            if count > 1:
+                append_byte(value, STATE_TAG)
+                append_byte(value, 1)
+            put_int_value(value, count)
+            self.add(key, size, value.bytes, value.used)
+
+    def add_stored(self, bytes key not None, bytes values not None):
+        """Adds an encoded key with its encoded values to the buffer."""
+        cdef bytes padded = key + bytes(MR_RADIX_ADD_SLACK)
+        self.add(padded, len(key), values, len(values))
+
     def sample(self, CountTable table, int64_t pairs):
         """Counts the next ``pairs`` keys that bypass the table in another table, then calls ``owner.sampled()``."""
         self.samples = table
@@ -262,6 +301,7 @@ cdef class PairWriter(Sink):
         """Adds an encoded pair to the buffer."""
         self.added += 1
         if self.sampling:
+            self.sampled_bytes += size + value_size
             self.add_sample(key, size)
         try:
             if not self.buffer.add(key, size, value, value_size):
@@ -279,10 +319,10 @@ cdef class PairWriter(Sink):
         self.pass_on()
 
 
-cdef inline const char *text_of(object key, Py_ssize_t *size) except? NULL:
+cdef inline const char *text_of(object key, Py_ssize_t *size, uint8_t *space) except? NULL:
     """Returns the text of bytes or a str, if that is how the key is encoded; else NULL."""
     if type(key) is str:
-        return utf8_of(key, size)
+        return short_utf8_of(key, size, space)
     size[0] = size_of(<PyObject *>key)
     return NULL if may_imitate_none(bytes_of(<PyObject *>key)) else bytes_of(<PyObject *>key)
 
@@ -328,9 +368,9 @@ cdef class RecordFeed:
         cell: an int64 that always holds the offset of the current record, or -1 outside of :meth:`feed`. After an
             error it holds the offset of the record that failed.
 
-    The caller sets ``base`` to the offset of the fed data in its file. ``offset`` is that of the current record, and
-    ``undecoded`` has its bytes if there is an encoding. Records at the offsets in ``skip``, a set or None, are
-    neither decoded nor run. They count in ``skipped``, not in ``records``.
+    The caller sets ``base`` to the offset of the fed data in its file. ``offset`` is that of the current record.
+    Records at the offsets in ``skip``, a set or None, are neither decoded nor run. They count in ``skipped``, not in
+    ``records``.
     """
 
     def __init__(self, Chain chain not None, str tokenizer="lines", bint lower=False, str encoding=None, *, cell=None):
@@ -338,6 +378,7 @@ cdef class RecordFeed:
         self.tokenizer = TOKENIZERS.index(tokenizer)
         self.lower = lower
         self.encoding = encoding
+        self.is_utf8 = encoding is not None and codecs.lookup(encoding).name == "utf-8"
         self.cell = cell_of(cell)
 
     def feed(self, const uint8_t[::1] data, size_t start, size_t stop, bint final):
@@ -382,12 +423,13 @@ cdef class RecordFeed:
         if self.skip is not None and self.offset in self.skip:
             self.skipped += 1
             return 0
-        record = PyBytes_FromStringAndSize(<const char *>text, size)
         self.records += 1
+        if self.is_utf8 and not self.lower:
+            return self.chain.run(str_of(text, size, NULL), 0)
+        record = PyBytes_FromStringAndSize(<const char *>text, size)
         if self.lower:
             record = (<bytes>record).lower()
         if self.encoding is not None:
-            self.undecoded = record
             record = (<bytes>record).decode(self.encoding)
         return self.chain.run(record, 0)
 

@@ -32,6 +32,8 @@ class Reducer:
         calls: Calls | None = None,
         held_bytes_max: int = 0,
         on_second_loop: Callable[[], object] | None = None,
+        counted_ones: bool = False,
+        is_sum: bool = False,
     ) -> None: ...
     @property
     def key(self) -> Any: ...

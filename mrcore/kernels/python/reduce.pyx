@@ -66,6 +66,8 @@ cdef class Reducer:
         calls: those of the chain, if its functions may get the values of groups.
         held_bytes_max: of a group, that are held for a second function.
         on_second_loop: called when a function's loop over a group continues an earlier one.
+        counted_ones: as for :class:`mrcore.kernels.python.groups.Groups`.
+        is_sum: ``reduce`` yields the key with the sum of its values, so the kernel may add ints in its place.
     """
 
     cdef object reads_key  # None until reduce has returned a tuple
@@ -80,15 +82,16 @@ cdef class Reducer:
     cdef size_t prefix
     cdef size_t unordered  # bytes of the prefix that the output does not get
     cdef object check, fold, reduce, ctx, current, skip
-    cdef bint each
+    cdef bint each, is_sum
     cdef uint8_t[::1] page
     cdef readonly int64_t skipped
 
     def __init__(self, blocks, KeyCodec keys not None, ValueCodec values not None, Chain chain not None,
                  Output output not None, *, size_t prefix=0, fold=None, reduce=None, ctx=None, bint each=False,
                  skip=None, page=None, bint orders_by_prefix=True, check=None, Calls calls=None,
-                 size_t held_bytes_max=0, on_second_loop=None):
-        self.groups = Groups(blocks)
+                 size_t held_bytes_max=0, on_second_loop=None, bint counted_ones=False, bint is_sum=False):
+        self.groups = Groups(blocks, counted_ones)
+        self.is_sum = is_sum
         self.groups.held_bytes_max = held_bytes_max
         self.calls = calls
         self.on_second_loop = on_second_loop
@@ -125,6 +128,7 @@ cdef class Reducer:
         Raises what the user's functions raise.
         """
         cdef int64_t _group
+        cdef int64_t total = 0
         for _group in range(groups_max):
             self.tell(0)
             if not self.next_group():
@@ -133,7 +137,9 @@ cdef class Reducer:
                 continue
             self.current = self.key_of_group()
             self.output.begin(self.groups.key.bytes + self.unordered, self.groups.key.used - self.unordered)
-            if self.reduce is not None:
+            if self.is_sum and self.groups.add_ints(&total):
+                self.chain.run((self.current, total), 0)
+            elif self.reduce is not None:
                 self.chain.drain(self.reduced(), 0, "reduce")
             elif self.each:
                 for one in self.value():
@@ -223,7 +229,7 @@ cdef class Reducer:
             key = <const uint8_t *><const char *>name + MARK
             size = len(name) - MARK
         memcpy(at, b"key", MARK)
-        memcpy(at + MARK, key, size)
+        _c.mr_bytes_copy(at + MARK, key, size)
         self.tell(MARK + size)
         return False
 

@@ -57,7 +57,7 @@ def _reduced(node: nodes.Reduce) -> Node:
 
 
 def _cogrouped(node: nodes.CoGroup) -> Node:
-    """Returns the nodes of a cogroup or a join; see :mod:`mrcore.engine.functions.pair_functions`."""
+    """Returns the nodes of a cogroup or a join; see :mod:`mrcore.kernels.python.pair_joins`."""
     method = "join" if node.how else "cogroup"
     sides = reversed(node.branches) if node.how else node.branches
     tagged = [Operate(_storable(pairs), Builtin("map", "tagged", (method, side))) for side, pairs in enumerate(sides)]

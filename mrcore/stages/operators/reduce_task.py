@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from mrcore.base.findings import PYTHON_ROWS, report
 from mrcore.engine.aggregates import folder_of
+from mrcore.engine.aggregates.function_aggregates import Reduce
 from mrcore.engine.context import Context
 from mrcore.engine.functions.folder_rows import FolderRow
 from mrcore.engine.operators.pairs import GroupPairs
@@ -19,6 +20,7 @@ from mrcore.engine.parts import open_part
 from mrcore.engine.python.program_input import open_input
 from mrcore.engine.python.python_output import PythonOutput
 from mrcore.engine.python.row_output import write_merged
+from mrcore.engine.python.spelled_sums import is_addition, is_group_sum
 from mrcore.engine.python.user_code import Enough, UserCode, report_second_loop, set_up, shown_value
 from mrcore.engine.python.verification import is_tried, tried_again
 from mrcore.engine.record_page import RecordPage
@@ -31,6 +33,7 @@ from mrcore.kernels.python.codec import KeyCodec, ValueCodec
 from mrcore.kernels.python.pairs import PREFIX_BYTES
 from mrcore.kernels.python.reduce import GroupingReducer, Reducer
 from mrcore.kernels.python.rows import NotRows
+from mrcore.kernels.python.user_folds import BinaryFolder
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -207,6 +210,12 @@ def _reducer(
     if program.verify and is_tried(shuffle):  # map tasks have tested only the values that each of them had
         check = functools.partial(tried_again, shuffle, ctx=ctx)
     fields = grouping.order.grouping_fields
+    fold: Any = None
+    if type(aggregate) is Reduce and check is None:
+        fold = BinaryFolder(aggregate.function, values, is_addition(aggregate.function))
+    elif aggregate is not None:
+        fold = folder_of(aggregate, values) or aggregate.result
+    is_sum = fold is None and check is None and not fields and is_group_sum(unwrap(grouping.reduce))
     make_reducer = functools.partial(GroupingReducer, fields) if fields and grouping.reduce is not None else Reducer
     return make_reducer(
         records.pairs(),
@@ -217,7 +226,9 @@ def _reducer(
         prefix=PREFIX_BYTES if shuffle.place is not None else 0,
         orders_by_prefix=not fields,
         check=check,
-        fold=None if aggregate is None else folder_of(aggregate, values) or aggregate.result,
+        fold=fold,
+        counted_ones=aggregate is None and shuffle.combine is None,
+        is_sum=is_sum,
         reduce=unwrap(grouping.reduce),
         ctx=ctx,
         each=shuffle.each,

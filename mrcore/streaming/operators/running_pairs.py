@@ -78,7 +78,6 @@ class RunningPairs(StatefulOperator):
         self._memory = memory // 2
         self._changes = Changes(memory // 8, folder, kind="values")
         self._store = PairStore(scheme_of(self._program, 1, self._memory))
-        self._store.has_ranges = True  # the sample from which they would be chosen is outside of the budget
         self._values = ValueCodec(dumps, loads)
         self._stored = RunningValues(memory * 3 // 8, folder)
         assert isinstance(self._program.shuffle, Shuffle)
@@ -94,7 +93,10 @@ class RunningPairs(StatefulOperator):
     def _begin(self, key_type: str) -> None:
         """Makes what collects pairs, whose keys are of this type; empty: the first key decides."""
         ctx = Context(0, "map", lambda kind, text: None)
-        self._collector = Collector(self._store, self._program, ctx, self, lambda: self._input.where(), key_type)
+        # A sample would be outside of the budget.
+        self._collector = Collector(
+            self._store, self._program, ctx, self, lambda: self._input.where(), key_type, is_sampled=False
+        )
         self._input = ElementInput(self._functions.reading, self._collector.sink, self._memory)
 
     # ---- reading ------------------------------------------------------------------------------------

@@ -25,6 +25,7 @@ from mrcore.kernels.python.fold import Folder, fold_blocks
 from mrcore.kernels.python.groups import read_groups
 from mrcore.kernels.python.output import Output, elements_of
 from mrcore.kernels.python.reduce import Reducer
+from mrcore.kernels.python.user_folds import StatesFolder
 
 NUMBERS = st.one_of(st.integers(), st.integers(-(1 << 70), 1 << 70), st.floats(allow_nan=False, allow_infinity=False))
 
@@ -40,14 +41,14 @@ def block_of(values):
 
 
 def by_python(aggregate):
-    return lambda key, values: aggregate.fold(values)
+    return StatesFolder(aggregate.fold, ValueCodec(dumps, loads))
 
 
 def states_of(aggregate, values):
     """What a map task writes for a group: a block."""
     codec = ValueCodec(dumps, loads)
     fold = Folder(aggregate.native, codec) if aggregate.native else by_python(aggregate)
-    return b"".join(map(bytes, fold_blocks([block_of(values)], 1 << 16, fold, codec, Counter())))
+    return b"".join(map(bytes, fold_blocks([block_of(values)], 1 << 16, fold, Counter())))
 
 
 def result_of(aggregate, blocks):
@@ -329,7 +330,7 @@ def test_no_groups_have_no_results():
     for aggregate, _ in AGGREGATES.values():
         codec = ValueCodec(dumps, loads)
         fold = Folder(aggregate.native, codec) if aggregate.native else by_python(aggregate)
-        assert list(fold_blocks([], 100, fold, codec, Counter())) == []
+        assert list(fold_blocks([], 100, fold, Counter())) == []
     assert list(read_groups([], loads)) == []
 
 

@@ -14,6 +14,7 @@ from hypothesis import strategies as st
 from mrcore.kernels.python.codec import ValueCodec, decode_values, encode_values
 from mrcore.kernels.python.fold import Folder, fold_blocks
 from mrcore.kernels.python.groups import read_groups
+from mrcore.kernels.python.user_folds import StatesFolder
 
 
 class Counter:
@@ -28,7 +29,7 @@ def test_a_group_of_any_size_is_folded_in_a_little_memory(kind: str, value: int)
     codec = ValueCodec(None, None)
     tracemalloc.start()
     try:
-        list(fold_blocks((block for _ in range(10)), 1000, Folder(kind, codec), codec, Counter()))
+        list(fold_blocks((block for _ in range(10)), 1000, Folder(kind, codec), Counter()))
         assert tracemalloc.get_traced_memory()[1] < 100_000
     finally:
         tracemalloc.stop()
@@ -39,7 +40,7 @@ def test_states_as_large_as_their_group_are_cut_into_records() -> None:
     codec = ValueCodec(None, None)
     counter = Counter()
     block = reference.encode_bytes_records([(b"key", encode_values(values, None))])
-    blocks = list(fold_blocks([block], 30_000, lambda key, group: group, codec, counter))
+    blocks = list(fold_blocks([block], 30_000, StatesFolder(lambda group: group, codec), counter))
     assert max(map(len, blocks)) < 50_000
     assert counter.records == 32  # of 161 values, the last one of 9
     assert list(read_groups(blocks)) == [(b"key", values)]

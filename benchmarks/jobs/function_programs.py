@@ -1,0 +1,141 @@
+"""The jobs of ``bench_functions.py``, as a user of mrcore writes them: function_programs.py JOB WORKERS.
+
+They run in the folder of their inputs, and write to ``out/``. They use nothing that mrcore 0.11.0 lacks, so that two
+releases can be compared.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterable, Iterator
+from typing import Any
+
+import mrcore as mr
+
+Pairs = Iterator[tuple[Any, Any]]
+
+
+class WordCount(mr.MapReduce):
+    encoding = "utf-8"
+
+    def map(self, line: str, ctx: mr.Context) -> Pairs:
+        for word in line.split():
+            yield word, 1
+
+    def reduce(self, word: str, counts: Iterable[int], ctx: mr.Context) -> Pairs:
+        yield word, sum(counts)
+
+
+class CombinedWordCount(WordCount):
+    def combine(self, word: str, counts: Iterable[int], ctx: mr.Context) -> Pairs:
+        yield word, sum(counts)
+
+
+class MeanLineLength(mr.MapReduce):
+    """The total length and the number of the lines that have a word: a combiner that is not a plain sum."""
+
+    encoding = "utf-8"
+
+    def map(self, line: str, ctx: mr.Context) -> Pairs:
+        for word in line.split():
+            yield word, (len(line), 1)
+
+    def combine(self, word: str, values: Iterable[tuple[int, int]], ctx: mr.Context) -> Pairs:
+        total = 0
+        count = 0
+        for length, lines in values:
+            total += length
+            count += lines
+        yield word, (total, count)
+
+    reduce = combine
+
+
+class Join(mr.MapReduce):
+    encoding = "utf-8"
+
+    def map(self, line: str, ctx: mr.Context) -> Pairs:
+        fields = line.split()
+        if len(fields) == 2:
+            yield fields[0], ("user", fields[1])
+        else:
+            yield fields[1], ("order", int(fields[2]))
+
+    def reduce(self, user: str, values: Iterable[tuple[str, Any]], ctx: mr.Context) -> Pairs:
+        names = []
+        amounts = []
+        for side, value in values:
+            if side == "user":
+                names.append(value)
+            else:
+                amounts.append(value)
+        for name in names:
+            for amount in amounts:
+                yield user, (amount, name)
+
+
+class PageRankStep(mr.MapReduce):
+    encoding = "utf-8"
+
+    def map(self, line: str, ctx: mr.Context) -> Pairs:
+        page, rank, *links = line.split()
+        yield page, links
+        share = float(rank) / len(links)
+        for link in links:
+            yield link, share
+
+    def reduce(self, page: str, values: Iterable[Any], ctx: mr.Context) -> Pairs:
+        links = []
+        total = 0.0
+        for value in values:
+            if isinstance(value, list):
+                links = value
+            else:
+                total += value
+        yield page, (0.15 + 0.85 * total, links)
+
+
+class OrdersByUser(mr.MapReduce):
+    encoding = "utf-8"
+
+    def map(self, line: str, ctx: mr.Context) -> Pairs:
+        number, user, cents, note = line.split()
+        yield user, {"order": int(number), "amount": int(cents) / 100, "notes": [note]}
+
+    def reduce(self, user: str, orders: Iterable[dict[str, Any]], ctx: mr.Context) -> Pairs:
+        yield user, list(orders)
+
+
+CLASSES = {
+    "wordcount": (WordCount, "text"),
+    "combiner": (CombinedWordCount, "text"),
+    "other-combiner": (MeanLineLength, "text"),
+    "join": (Join, ["users.txt", "orders.txt"]),
+    "pagerank": (PageRankStep, "graph.txt"),
+    "dicts": (OrdersByUser, "orders.txt"),
+}
+
+
+def dataset_of(job: str) -> mr.Dataset:
+    if job == "pair-join":
+        users = mr.read_text("users.txt", encoding="utf-8").map(lambda line: tuple(line.split()))
+        orders = mr.read_text("orders.txt", encoding="utf-8").map(str.split)
+        return orders.map(lambda fields: (fields[1], int(fields[2]))).join(users)
+    lines = mr.read_text("text", encoding="utf-8")
+    if job == "add":
+        return lines.flat_map(str.split).map(lambda word: (word, 1)).reduce_by_key(lambda a, b: a + b)
+    assert job == "other-function", job
+    lengths = lines.flat_map(lambda line: [(word, len(line)) for word in line.split()])
+    return lengths.reduce_by_key(lambda a, b: a if a > b else b)
+
+
+def main(job: str, workers: str) -> None:
+    executor = mr.Local(int(workers))
+    if job in CLASSES:
+        mr.run(*CLASSES[job], "out/", executor=executor)
+    else:
+        dataset_of(job).write_tsv("out/", executor=executor)
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])
