@@ -103,6 +103,47 @@ static void find_buckets(const mr_distributor *to, mr_key_batch *batch, const ui
         batch->range[i] += ((uint32_t)hashes[i] & (hashed - 1)) * ranges;
 }
 
+/* Counted keys whose order does not matter need no splitters: `splitters.keys` is NULL, and only their count is set.
+ * Each key then gets the upper half of its XXH3 as a big-endian prefix, and the ranges divide those values evenly. So
+ * ranges still ascend by key, and the sort of a bucket reads past the prefix hardly ever except for equal keys. */
+static inline int has_hash_ranges(const mr_distributor *to)
+{
+    return !to->splitters.keys;
+}
+
+/* Adds keys to hash ranges, and returns how many fitted. `hashes` may be NULL; without `counts`, each count is 1. */
+static size_t add_prefixed(mr_distributor *to, mr_key_batch *batch, const uint64_t *hashes, const int64_t *counts)
+{
+    enum { PREFIX = 4, AHEAD = 4 };
+    const size_t n = batch->count;
+    uint64_t computed[MR_KEY_BATCH];
+    if (!hashes) {
+        mr_hash_xxh3_all(batch->key, batch->len, n, computed);
+        hashes = computed;
+    }
+    for (size_t i = 0; i < n; i++)
+        batch->range[i] = (uint32_t)((hashes[i] >> 32) * (to->splitters.count + 1) >> 32);
+    for (size_t i = 0; i < n; i++) {
+        const size_t len = PREFIX + batch->len[i];
+        const uint64_t count = counts ? mr_zigzag(counts[i]) : COUNT_ONE;
+        uint8_t *at = reserve(to, batch->range[i], mr_varint_size(len) + len + mr_varint_size(count));
+        if (!at)
+            return i;
+        if (i + AHEAD < n) {
+            const uint8_t *later = to->pool + to->tails[batch->range[i + AHEAD]].at;
+            for (size_t offset = 0; offset <= 128; offset += 64)
+                mr_bytes_prefetch(later + offset);
+        }
+        at = mr_varint_put(at, len);
+        const uint64_t hash = hashes[i];
+        for (int byte = 0; byte < PREFIX; byte++)
+            at[byte] = (uint8_t)(hash >> (56 - 8 * byte));
+        mr_bytes_copy(at + PREFIX, batch->key[i], len - PREFIX);
+        mr_varint_put(at + len, count);
+    }
+    return n;
+}
+
 /* Adds the tokens from `first` on, for as long as they are short and fit their chunks. Returns the next one. */
 static inline size_t add_short_tokens(const mr_distributor *to, const mr_key_batch *batch, size_t first)
 {
@@ -140,7 +181,6 @@ static size_t add_tokens(mr_distributor *to, mr_key_batch *batch)
         mr_bytes_copy(at, batch->key[i], len);
         at[len] = COUNT_ONE;
     }
-    to->tokens += i;
     return i;
 }
 
@@ -168,7 +208,8 @@ mr_status mr_distribute_tokens(mr_distributor *to, mr_tokenize_fn tokenize, cons
                 batch.key[i] = keys + block.start[first + i];
                 batch.len[i] = (size_t)(block.end[first + i] - block.start[first + i]);
             }
-            size_t added = add_tokens(to, &batch);
+            size_t added = has_hash_ranges(to) ? add_prefixed(to, &batch, 0, 0) : add_tokens(to, &batch);
+            to->tokens += added;
             if (added < batch.count) {
                 *consumed += block.start[first + added];
                 return MR_NEED_ROOM;
@@ -210,6 +251,13 @@ mr_status mr_distribute_table(mr_distributor *to, const mr_table *table, mr_tabl
             batch.key[i] = mr_ref_key(slot->ref, &batch.len[i]), counts[i] = slot->count, hashes[i] = slot->hash;
             __builtin_prefetch(batch.key[i]);
             __builtin_prefetch(batch.key[i] + batch.len[i] - 1);
+        }
+        if (has_hash_ranges(to)) {
+            const size_t added = add_prefixed(to, &batch, part == MR_PART_LONG ? hashes : 0, counts);
+            if (added == n)
+                continue;
+            *cursor = (mr_table_cursor){part, slots[added], 0};
+            return MR_NEED_ROOM;
         }
         find_buckets(to, &batch, part == MR_PART_LONG ? hashes : 0);
         for (size_t i = 0; i < n; i++) {

@@ -441,7 +441,7 @@ class CustomTask(Computation, frozen=True, tag="custom"):
 # ---- where the result goes --------------------------------------------------------------------
 
 
-class Buckets(msgspec.Struct, frozen=True, array_like=True):
+class Buckets(msgspec.Struct, frozen=True, array_like=True, repr_omit_defaults=True):
     """The buckets of a distribution shuffle: the same key ranges in each hash partition
     (``csrc/shuffle/mr_distribute.h``).
 
@@ -451,6 +451,8 @@ class Buckets(msgspec.Struct, frozen=True, array_like=True):
         positions: for each splitter the input and offset from which on an equal key is in its range; empty: all are.
         cuts: the ranges at which the partitions of the run file begin in each hash partition, except the first.
         run_bytes: a task writes a run whenever it holds so many bytes of records, or earlier if it lacks memory.
+        hash_ranges: if not 0, there are no splitters, but so many equal ranges of a hash, which becomes a prefix of
+            each key. Reduce tasks can then only count the keys.
     """
 
     hashed: int
@@ -458,6 +460,7 @@ class Buckets(msgspec.Struct, frozen=True, array_like=True):
     positions: tuple[tuple[int, int], ...]
     cuts: tuple[int, ...]
     run_bytes: int
+    hash_ranges: int = 0
 
     @property
     def partitions(self) -> int:

@@ -59,8 +59,10 @@ static void spill(mr_distributor *to, dice *dice, run *runs)
     mr_distribute_clear(to);
 }
 
-/* Sorts a bucket, and appends its output to `result`. If `is_damaged`, any status is allowed, but no bad access. */
-static void sort_bucket(const run *blocks, uint32_t range, const mr_line_format *format, int is_damaged, run *result)
+/* Sorts a bucket, appends its output to `result`, and returns the number of records. If `is_damaged`, any status is
+ * allowed, but no bad access. */
+static uint64_t sort_bucket(const run *blocks, uint32_t range, const mr_line_format *format, int is_damaged,
+                            run *result)
 {
     mr_bucket_sorter sorter = {.format = format};
     for (size_t i = 0; i < blocks->n; i++)
@@ -88,6 +90,7 @@ static void sort_bucket(const run *blocks, uint32_t range, const mr_line_format 
     free(sorter.data);
     free(sorter.entries);
     free(sorter.scratch);
+    return sorter.records_out;
 }
 
 /* Compares the output with each word and its count, or with each line as often as it occurs. */
@@ -124,6 +127,11 @@ static void round_trip(dice *dice, int source)
     mr_line_feed feed = {{&order, 1, source == LINES && roll(dice, 2)}, fresh(12000), 12000, 0, 0};
     mr_distributor to;
     start(&to, dice, &all);
+    const mr_splitter *splitters = to.splitters.keys;
+    const int has_hash_ranges = source != LINES && !roll(dice, 3);
+    if (has_hash_ranges)
+        to.splitters.keys = 0;
+    uint64_t records = 0;
     run runs[70] = {{0}}, result = {0}, ignored = {0};
     if (source == TABLE) {
         static counter counted;
@@ -149,13 +157,17 @@ static void round_trip(dice *dice, int source)
     spill(&to, dice, runs);
     for (uint32_t range = 0; range <= to.splitters.count; range++) {
         run *blocks = &runs[range];
-        sort_bucket(blocks, range, source == LINES ? &feed.format : 0, 0, &result);
+        records += sort_bucket(blocks, range, source == LINES ? &feed.format : 0, 0, &result);
         for (size_t i = 0; i < blocks->n; i++)
             blocks->block[i][roll(dice, blocks->size[i])] = (uint8_t)roll(dice, 256);
         sort_bucket(blocks, range, source == LINES ? &feed.format : 0, 1, &ignored);
         run_free(blocks);
     }
-    check_output(&result, &all, source == LINES, feed.format.reverse);
+    if (has_hash_ranges)
+        CHECK(records == all.n);
+    else
+        check_output(&result, &all, source == LINES, feed.format.reverse);
+    to.splitters.keys = splitters;
     run_free(&result);
     run_free(&ignored);
     end(&to);

@@ -85,6 +85,13 @@ def buckets_of_lines(inputs: Sequence[Input], order: LineOrder, layout: Layout, 
     return _buckets([key for key, _ in weighted], ranks, min(wanted, len(weighted)), layout, total)
 
 
+def buckets_of_hashes(text_bytes: int, task_count: int) -> Buckets:
+    """Returns buckets for keys that are only counted. They need no sample, and are even for any input."""
+    ranges = max(task_count, min(BUCKETS_MAX, text_bytes // BUCKET_BYTES))
+    cuts = tuple([ranges * task // task_count for task in range(1, task_count)])
+    return Buckets(1, (), (), cuts, max(RUN_BYTES, text_bytes // RUNS_AIM), ranges)
+
+
 def _sizes(inputs: Sequence[Input], layout: Layout, factor: int = 1) -> tuple[int, int, int]:
     """Returns the bytes of the input, how many key ranges they call for, and at how many places to sample them."""
     total = sum(source.bytes for source in inputs)

@@ -25,6 +25,9 @@ from mrcore.kernels.shuffle.combiner cimport CountTable
 from mrcore.kernels.base.fault import TruncatedError
 from mrcore.kernels.text.tokenize import TOKENIZERS
 
+cdef extern from "shuffle/mr_record.h" nogil:
+    uint8_t *mr_varint_put(uint8_t *out, uint64_t value)
+
 cdef enum:
     CHUNKS_A_BUCKET = 4       # at least, so that partly filled chunks take little of the pool
     CHUNK_MIN = 64
@@ -57,6 +60,14 @@ cdef _c.mr_status find_end(void *context) noexcept nogil:
     cdef const uint8_t *end = <const uint8_t *>memchr(call.text, call.lines.format.order.terminator, call.size)
     call.consumed = call.size if end == NULL else end + 1 - call.text
     return _c.MR_OK
+
+
+cdef bytes with_prefix(bytes record, size_t key_size, bytes prefix):
+    """Returns a record whose key has a prefix."""
+    cdef uint8_t[10] length
+    cdef size_t key_start = mr_varint_put(length, key_size) - &length[0]
+    cdef size_t length_size = mr_varint_put(length, len(prefix) + key_size) - &length[0]
+    return b"".join([(<char *>length)[:length_size], prefix, memoryview(record)[key_start:]])
 
 
 cdef class Distributor:
@@ -111,17 +122,19 @@ cdef class Distributor:
 
     cdef void set_buckets(self, buckets) except *:
         cdef size_t i
-        cdef size_t count = len(buckets.splitters)
+        cdef size_t count = buckets.hash_ranges - 1 if buckets.hash_ranges else len(buckets.splitters)
         cdef size_t hashed = buckets.hashed
         cdef bytes key
         self.splitters = tuple(buckets.splitters)
         self.firsts = (0, *buckets.cuts, count + 1)
-        positions = buckets.positions or ((0, 0),) * count
+        positions = buckets.positions or ((0, 0),) * len(self.splitters)
         ordered = list(zip(self.splitters, positions, strict=True))
         if ordered != sorted(ordered) or list(self.firsts) != sorted(self.firsts):
             raise ValueError("splitters and cuts must ascend")
         if not (0 < hashed < 1 << 16 and count < 1 << 16):
             raise ValueError(f"too many or too few buckets: {hashed} partitions of {count + 1}")
+        if buckets.hash_ranges and (self.splitters or hashed > 1 or self.keys is not None):
+            raise ValueError("hash ranges exclude splitters, hash partitions and the lines of a sort")
         cdef size_t chains = hashed * (count + 1)
         cdef size_t words = _c.MR_SPLITTER_LEVELS * count
         self.index = Pages(chains * (sizeof(_c.mr_chain) + sizeof(_c.mr_chain_tail)) + count * sizeof(_c.mr_splitter)
@@ -130,12 +143,15 @@ cdef class Distributor:
         self.to.hashed = hashed
         self.to.chains = <_c.mr_chain *>self.index.address
         self.to.tails = <_c.mr_chain_tail *>(self.to.chains + chains)
+        self.to.splitters.count = count
+        if buckets.hash_ranges:
+            self.to.splitters.keys = NULL
+            return
         cdef _c.mr_splitter *splitters = <_c.mr_splitter *>(self.to.tails + chains)
         for i in range(count):
             key = self.splitters[i]
             splitters[i] = _c.mr_splitter(key, len(key), positions[i][0], positions[i][1])
         self.to.splitters.keys = splitters
-        self.to.splitters.count = count
         self.to.splitters.words = <_c.mr_splitter_word *>(splitters + count)
         self.to.splitters.top = <uint64_t *>(self.to.splitters.words + words)
         self.to.splitters.below = <uint16_t *>(self.to.splitters.top + count + _c.MR_SPLITTER_PAD)
@@ -253,7 +269,13 @@ cdef class Distributor:
     def block_of(self, bytes key not None, bytes record not None):
         """Returns the partition of a key, and a block with only this record of it."""
         cdef _c.mr_splitter sought = _c.mr_splitter(key, len(key), 0, 0)
-        found = _c.mr_splitters_find(&self.to.splitters, &sought)
+        cdef uint64_t prefix
+        if self.to.splitters.keys == NULL:  # as add_prefixed() of mr_distribute.c
+            prefix = _c.mr_hash_xxh3(key, len(key), 0) >> 32
+            found = prefix * (self.to.splitters.count + 1) >> 32
+            record = with_prefix(record, len(key), int(prefix).to_bytes(4, "big"))
+        else:
+            found = _c.mr_splitters_find(&self.to.splitters, &sought)
         within = sum([first <= found for first in self.firsts]) - 1
         head = int(found).to_bytes(4, "little") + len(record).to_bytes(4, "little")
         return _c.mr_hash_xxh3(key, len(key), 0) % self.to.hashed * (len(self.firsts) - 1) + within, head + record

@@ -10,12 +10,12 @@ from msgspec.structs import replace
 
 from mrcore import resources
 from mrcore.base import config
-from mrcore.engine.shuffle.bucket_sampling import Layout, buckets_of_lines, buckets_of_words
+from mrcore.engine.shuffle.bucket_sampling import Layout, buckets_of_hashes, buckets_of_lines, buckets_of_words
 from mrcore.engine.spec import PartWrite, RunSource, ShuffleWrite
 from mrcore.executors.base import Merge, Step
 from mrcore.plan.physical.outputs import Number, Top
 from mrcore.runtime.stages.reduce_ranges import Reduced
-from mrcore.stages.text.plan import LineSort
+from mrcore.stages.text.plan import LineSort, counts_distinct_lines
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -39,7 +39,9 @@ def run_distribution(tasks: TextTasks) -> Reduced:
     order = tasks.reducer.order if isinstance(tasks.reducer, LineSort) else None
     has_parts = _has_parts(steps, index)
     layout = _layout(steps, index, part_spec.target, has_parts=has_parts)
-    if order is None:
+    if counts_distinct_lines(steps.graph):
+        buckets = buckets_of_hashes(splits.text_bytes, layout.tasks)
+    elif order is None:
         buckets = buckets_of_words(steps.local_inputs(splits), tasks.text.keys, layout)
     else:
         buckets = buckets_of_lines(steps.local_inputs(splits), order, layout, tasks.text.keys.recoding or "")
@@ -59,7 +61,7 @@ def run_distribution(tasks: TextTasks) -> Reduced:
         return [replace(spec, task=task, target=target) for task, target in enumerate(targets)]
 
     # Blocks that stay in the page cache are not compressed.
-    compress = steps.options.cluster is not None or 2 * splits.size > resources.available_memory()
+    compress = steps.options.cluster is not None or 2 * splits.text_bytes > resources.available_memory()
     compress = compress or steps.options.tmp_limit is not None
     shuffle = ShuffleWrite(task_count, buckets=buckets, compress=compress, reports_sizes=is_placed)
     merge = Merge("reduce", task_count, reduce_specs, is_known=not is_placed)

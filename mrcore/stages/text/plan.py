@@ -48,6 +48,17 @@ def text_of(stage: Stage) -> Text:
     return read
 
 
+def counts_distinct_lines(graph: StageGraph) -> bool:
+    """Whether a job only counts distinct lines, so that its shuffle may order them by their hashes.
+
+    Such a job has no output directory. One with further stages may resume with runs that an earlier release wrote.
+    """
+    stage = graph.stages[0]
+    if len(graph.stages) > 1 or stage.reducer != Distinct() or not isinstance(stage.emit, Number):
+        return False
+    return text_of(stage).keys.tokenizer == "lines"
+
+
 class TextReducer(StageKind, frozen=True):
     """The base class, whose map tasks combine the keys of a text.
 
@@ -68,13 +79,13 @@ class TextReducer(StageKind, frozen=True):
     def shuffles_buckets(self, graph: StageGraph, index: int, sizing: Sizing) -> bool:
         """Whether the stage has a distribution shuffle (:mod:`mrcore.stages.text.distribution`), and no sorted runs.
 
-        That needs map and reduce tasks of its own, and plain text that can be sampled. A job that mrcore 0.9.0 began
-        continues with the sorted runs that it has.
+        That needs map and reduce tasks of its own, and plain text that can be sampled, unless the buckets are ranges
+        of hashes. A job that mrcore 0.9.0 began continues with the sorted runs that it has.
         """
         stage = graph.stages[index]
         if graph.maps_of(index) != index or isinstance(stage.emit, Runs) or sizing.is_legacy:
             return False
-        return text_of(stage).column is None and sizing.splits[index, 0].is_known
+        return (text_of(stage).column is None or counts_distinct_lines(graph)) and sizing.splits[index, 0].is_known
 
     def partitioning(
         self, graph: StageGraph, index: int, splits: Splits, slots: int, *, in_process: bool

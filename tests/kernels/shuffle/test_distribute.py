@@ -98,6 +98,37 @@ def test_each_key_is_in_the_bucket_of_its_hash_and_its_range(seed):
 
 
 @pytest.mark.parametrize("level", cpu.available())
+@pytest.mark.parametrize("ranges", [1, 7, 300])
+def test_hash_ranges_give_a_key_one_prefix_however_it_arrives(ranges, level):
+    draw = random.Random(ranges)
+    keys = [draw.randbytes(size).replace(b"\n", b" ") for size in range(400)]
+    text = b"\n".join(keys * 2)
+    cut = ranges // 2
+    with cpu.forced(level):
+        buckets = Distributor(MIB, Buckets(1, (), (), (cut,), 1 << 16, ranges), tokenizer="lines")
+        table = CountTable("lines")
+        table.feed(text, 0, len(text), True)
+        chunks = list(fed(buckets, text, 5000))
+        is_full = True
+        while is_full:
+            buckets.take(table)
+            is_full = buckets.full
+            chunks += drain(buckets)
+    expected = {}
+    for key in keys:
+        partition, block = buckets.block_of(key, encode_record(key, 1))
+        chunks += [(partition, *chunk) for chunk in chunks_of(block)]
+        prefix = xxh3_64_intdigest(key) >> 32
+        number = prefix * ranges >> 32
+        expected[int(number >= cut), number, prefix.to_bytes(4, "big") + key] = 5
+    counts = Counter()
+    for partition, number, records in chunks:
+        for key, count in decode(records):
+            counts[partition, number, key] += count
+    assert counts == expected
+
+
+@pytest.mark.parametrize("level", cpu.available())
 @pytest.mark.parametrize("tokenizer", ["whitespace", "ascii", "lines"])
 def test_tokens_are_those_of_the_table(tokenizer, level):
     draw = random.Random(7)

@@ -92,3 +92,17 @@ def test_distinct_lines_and_their_counts_can_share_a_shuffle(tmp_path, lines):
     distinct = words.distinct().write_text(tmp_path / "distinct.txt", single=True, run=False)
     mr.run([distinct, words.count().write_tsv(tmp_path / "counts", reducers=2, run=False)])
     assert (tmp_path / "distinct.txt").read_bytes().splitlines() == sorted(set(lines))
+
+
+@pytest.mark.parametrize("workers", [0, 3])
+def test_distinct_lines_are_counted_without_a_sample(tmp_path, lines, workers, monkeypatch):
+    monkeypatch.delattr(distribution, "buckets_of_words")
+    executor = mr.Local(workers=workers)
+    (tmp_path / "odd").write_bytes(b"\n".join(ODD_LINES * 2))
+    text = mr.read_text([tmp_path / "in", tmp_path / "odd"], compression="none")
+    assert text.distinct().size(executor=executor) == len({*lines, *ODD_LINES})
+
+    documents = [b"\n".join(lines[start : start + 50]) for start in range(0, len(lines), 50)]
+    (tmp_path / "in.csv").write_bytes(b"id,text\n" + b"".join(b'1,"%b"\n' % document for document in documents))
+    of_field = mr.read_csv(tmp_path / "in.csv").field("text").lines()
+    assert of_field.distinct().size(executor=executor) == len(set(lines))
