@@ -87,11 +87,12 @@ def _shown(graph: StageGraph, control: JobControl, out: TextIO | None) -> Abstra
         return contextlib.nullcontext()
     from mrcore.runtime.display import Display
 
-    if out is not None and "ipykernel" in sys.modules:
+    if "ipykernel" in sys.modules:
+        from mrcore.runtime.notebook_prints import NotebookPrints
         from mrcore.runtime.progress.notebook_bar import bar_of_cell
 
         if (bar := bar_of_cell()) is not None:
-            return Display(control, None, PROGRESS_AFTER_S, bar)
+            return Display(control, None, PROGRESS_AFTER_S, None if out is None else bar, NotebookPrints(control))
     return Display(control, out, PROGRESS_AFTER_S)
 
 

@@ -25,6 +25,7 @@ if TYPE_CHECKING:
 
     from mrcore.executors.job_events import JobEvent, RecordAtWork
     from mrcore.runtime.job_control import JobControl
+    from mrcore.runtime.notebook_prints import NotebookPrints
     from mrcore.runtime.progress.meter import Progress
     from mrcore.runtime.progress.notebook_bar import NotebookBar
 
@@ -41,12 +42,19 @@ class Display:
         out: the terminal for the progress line; None: no line, only what functions log, to standard error.
         after_s: seconds for which the job must have run before the line appears.
         bar: shows the progress in a notebook, where there is no line.
+        prints: shows in a notebook what functions print.
     """
 
     def __init__(
-        self, control: JobControl, out: TextIO | None, after_s: float = 0.0, bar: NotebookBar | None = None
+        self,
+        control: JobControl,
+        out: TextIO | None,
+        after_s: float = 0.0,
+        bar: NotebookBar | None = None,
+        prints: NotebookPrints | None = None,
     ) -> None:
         self._bar = bar
+        self._prints = prints
         self.line = None if out is None else StatusLine(out)
         self._meter = control.meter
         self._after_s = after_s
@@ -71,6 +79,8 @@ class Display:
 
     def __exit__(self, *error: object) -> None:
         self._stack.close()
+        if self._prints is not None:
+            self._prints.show(has_ended=True)
         if self._bar is not None and (now := self._meter.now()).seconds >= self._after_s:
             self._bar.end(now, clock(now.seconds), has_failed=error[0] is not None)
 
@@ -110,7 +120,7 @@ class Display:
         self._draw()
         while True:
             try:
-                text = self._notes.get(timeout=None if self.line is None and self._bar is None else INTERVAL_S)
+                text = self._notes.get(timeout=INTERVAL_S if self.line or self._bar or self._prints else None)
             except queue.Empty:
                 self._draw()
                 continue
@@ -127,6 +137,8 @@ class Display:
                 print(prefix + shown(text), file=sys.stderr, flush=True)
 
     def _draw(self) -> None:
+        if self._prints is not None:
+            self._prints.show()
         now = self._meter.now()
         if self.line is not None and now.seconds >= self._after_s:
             self.line.show(f"mrcore: {progress_text(now)}")

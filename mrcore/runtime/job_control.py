@@ -38,6 +38,7 @@ class JobControl(Watcher):
         parent: the span above the job's, as it was in the thread that made this object; None: there is none.
         lock: held while readers get an event.
         job_id: the job's name in the history; empty while it has none.
+        log_file: returns the path of a worker's log in the history; None while the job has no record there.
         command: the words of the command that runs the job, for the history; empty: those are ``sys.argv``.
         record: in the history, if the job has one before it is planned: the service has accepted it.
         steps: by the number of a step, its graph and the index of its stage there.
@@ -51,6 +52,7 @@ class JobControl(Watcher):
         self._readers = [self.meter.read, *readers]
         self.lock = threading.RLock()
         self.job_id = ""
+        self.log_file: Callable[[str], bytes] | None = None
         self.command: Sequence[str] = ()
         self.record: ServedRecord | None = None
         self.without_threads: Callable[[], AbstractContextManager[object]] = contextlib.nullcontext

@@ -426,6 +426,7 @@ class JobScope:
         self._record = JobRecord.begin(told) if served is None else served.tell(told)
         if self._record is not None:
             self.control.job_id = self._record.id
+            self.control.log_file = self._record.log_file
         self._follow()
 
     def _follow(self) -> Trace | None:

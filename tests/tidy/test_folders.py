@@ -37,7 +37,7 @@ ORDERS = {
     "mrcore.runtime": (
         "trace/ streams/",
         "progress/",
-        "consumed_input counters display identity job_control results skipped step_numbers",
+        "consumed_input counters display identity job_control notebook_prints results skipped step_numbers",
         "sinks/",
         "finished job_scope",
         "stages/",

@@ -1,0 +1,66 @@
+"""Shows in a notebook's cell what functions print in worker processes.
+
+Workers on this machine write to logs in the job's history, which are followed here, so a line also appears if its task
+hangs or crashes. Remote workers send the end of each attempt's output as an event.
+"""
+
+from __future__ import annotations
+
+import collections
+import contextlib
+
+from mrcore.base.notes import note
+from mrcore.executors.job_events import AttemptBegan, Noted
+from mrcore.storage.inputs.blobs import read_piece
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.executors.job_events import JobEvent
+    from mrcore.runtime.job_control import JobControl
+
+SHOWN_BYTES_MAX = 32 << 10  # for each job: a line for each record would freeze the browser
+
+
+class NotebookPrints:
+    """The printed text of one job. Events may come from any thread, and one thread at a time calls :meth:`show`."""
+
+    def __init__(self, control: JobControl) -> None:
+        self._control = control
+        self._offsets: dict[bytes, int] = {}  # by the path of a log, how much of it is shown
+        self._received: collections.deque[str] = collections.deque()
+        self._bytes_left = SHOWN_BYTES_MAX  # negative once something is left out
+        control.add(self._read)
+
+    def _read(self, event: JobEvent) -> None:
+        if isinstance(event, AttemptBegan) and event.worker and self._control.log_file is not None:
+            self._offsets.setdefault(self._control.log_file(event.worker), 0)
+        elif isinstance(event, Noted) and event.kind == "printed" and self._bytes_left >= 0:
+            self._received.append(event.text)
+
+    def show(self, *, has_ended: bool = False) -> None:
+        """Prints what is new. While the job runs, a line waits for its end, so that those of workers do not mix."""
+        while self._received:
+            self._print(self._received.popleft().encode())
+        for path, offset in self._offsets.copy().items():
+            if self._bytes_left < 0:
+                return
+            try:
+                text = read_piece(path, offset, self._bytes_left + 1)
+            except OSError:  # the worker is remote, or has not opened its log yet
+                continue
+            if not has_ended and len(text) <= self._bytes_left:
+                text = text[: text.rfind(b"\n") + 1]
+            self._offsets[path] += len(text)
+            self._print(text)
+
+    def _print(self, text: bytes) -> None:
+        if not text or self._bytes_left < 0:
+            return
+        lines = text[: self._bytes_left].decode(errors="replace").removesuffix("\n")
+        with contextlib.suppress(OSError, ValueError):  # the kernel is shutting down
+            print(lines, flush=True)
+        self._bytes_left -= len(text)
+        if self._bytes_left < 0:
+            job_id = self._control.job_id
+            rest = f"for the rest, run: mrcore jobs logs {job_id}" if job_id else "the rest is left out"
+            note(f"the job's functions have printed more than {SHOWN_BYTES_MAX >> 10} KiB: {rest}")
