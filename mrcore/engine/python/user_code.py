@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import errno
 import os
-import re
 import signal
 import sys
 import types
@@ -18,6 +17,7 @@ from mrcore.base.findings import Kind, report
 from mrcore.base.terminal import escape_controls
 from mrcore.engine.expr.expressions import RefusedValue
 from mrcore.engine.interruption import Interrupted, take_no_notice
+from mrcore.engine.python.user_remedies import remedy_for
 from mrcore.errors import BadRecordError, BudgetError, DiskFullError, MrcoreError, UserCodeError, plain_text, shown
 from mrcore.kernels.base.memory import others_limit
 from mrcore.kernels.python.chain import YieldError
@@ -124,7 +124,7 @@ class UserErrors:
                 what = f"user code called exit({shown_value(error.code)})"
                 raise _wrapped(error, what, where, record) from error
             case _:
-                raise _wrapped(error, _said(error), where, record, _remedy(error)) from error
+                raise _wrapped(error, _said(error), where, record, _remedy(error, where())) from error
 
 
 class UserCode(UserErrors):
@@ -214,22 +214,18 @@ def _is_to_stop(error: BaseException) -> bool:
     return isinstance(error, Interrupted) or (isinstance(error, KeyboardInterrupt) and not is_ignored)
 
 
-_BYTES_FOR_STR = (
-    r"a bytes-like object is required, not 'str'|expected (a )?bytes-like object|not 'bytes' and 'str'"
-    r"|can't concat str to bytes|can't concat bytes|must be bytes or a tuple of bytes, not str"
-    r"|must be str, not bytes|can only concatenate str \(not .bytes.\)|expected str instance, bytes found"
-    r"|cannot use a string pattern on a bytes-like object|integer or bytes-like object, not 'str'"
-    r"|'bytes' object has no attribute '(format|encode|casefold|isdecimal|isnumeric|isidentifier|isprintable)'"
-)
-_GROUP_AS_LIST = r"\.groups\.Values' (has no len|object is not (subscriptable|reversible))"
+def _remedy(error: BaseException, place: str) -> str:
+    first = _first_of_user(error)
+    remedy = remedy_for(_said(error), place, None if first is None else list(first.tb_frame.f_locals.values()))
+    return "see its traceback" if remedy is None else f"{remedy}: see its traceback"
 
 
-def _remedy(error: BaseException) -> str:
-    if isinstance(error, TypeError | AttributeError) and re.search(_BYTES_FOR_STR, _said(error)):
-        return "records are bytes without encoding='utf-8', in read_text() or in the job's class: see its traceback"
-    if isinstance(error, TypeError) and re.search(_GROUP_AS_LIST, _said(error)):
-        return "the values of a group are a one-pass iterator: begin with values = list(values): see its traceback"
-    return "see its traceback"
+def _first_of_user(error: BaseException) -> TracebackType | None:
+    """Returns an exception's traceback from the user's function on; None if all its frames are mrcore's."""
+    first = _traceback_of(error)
+    while first is not None and _is_ours(first):
+        first = first.tb_next
+    return first
 
 
 def _traceback_of(error: BaseException) -> TracebackType | None:
@@ -256,11 +252,7 @@ def user_traceback(error: BaseException) -> str:
     """Returns an exception as Python prints it, without the frames of mrcore above those of the user."""
     import traceback
 
-    first = _traceback_of(error)
-    while first is not None and first.tb_next is not None and _is_ours(first):
-        first = first.tb_next
-    if first is not None and _is_ours(first):
-        first = None
+    first = _first_of_user(error)
     try:
         lines = traceback.format_exception(type(error), error, first)
     except BaseException as raised:  # raised by the exception's own methods
