@@ -60,7 +60,7 @@ from mrcore.plan.rewrite.caches import use_caches
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+    from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Sized
     from typing import TypedDict
 
     from typing_extensions import Unpack
@@ -169,6 +169,10 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     __slots__ = ("_lineage", "_plan")
 
     def __init__(self, plan: nodes.Node) -> None:
+        if not isinstance(cast("object", plan), nodes.Node):
+            raise UsageError(
+                f"Dataset() takes a plan, got {plan!r:.60}: write mr.from_items([...]) or mr.read_text(path)"
+            )
         self._plan = plan
 
     @property
@@ -423,14 +427,11 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             [0, 3, 6, 9]
         """
         if callable(function) and not conditions and not constraints:
-            if element_type(self._plan) in ("bytes", "pairs"):
-                from mrcore.dataflow.diagnostics.str_comparisons import warning_of
-
-                if text := warning_of(self._plan, function):
-                    warn(text)
             return self._apply("filter", function)
         from mrcore.dataflow.expr.expressions import all_of, expression_of, is_aggregate
 
+        if function is None:
+            raise UsageError("filter() needs a function, got None: to drop empty elements, write filter(bool)")
         if function is False or (function is True and not conditions and not constraints):
             raise UsageError("filter() needs an expression, such as mr.col('n') > 1, or a function")
         if not hasattr(function, "unresolved") and not isinstance(function, bool | str | list | tuple):
@@ -547,7 +548,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             >>> def seconds(lines):
             ...     pattern = re.compile(r"\d+$")  # once for each partition
             ...     for line in lines:
-            ...         yield int(pattern.search(line)[0])
+            ...         yield int(pattern.findall(line)[0])
             ...
             >>> mr.read_text("visits.txt", encoding="utf-8").map_partitions(seconds).collect()
             [120, 80, 45, 300, 15, 60]
@@ -1061,6 +1062,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         """
         if isinstance(self._plan, nodes.Distinct) and (self._plan.approx or executor is not None) and min_count == 1:
             return self.size(executor)
+        if not isinstance(cast("object", executor), Executor | None):
+            _refuse(f"count() counts each distinct element: for one, write filter(lambda x: x == {executor!r}).size()")
         if executor is not None:
             _refuse("count() is a transformation and takes no executor: pass it to collect() or size()")
         if names := self._word_columns():
@@ -1205,7 +1208,13 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         self._require_pairs("group_by_key")
         return self._transform(nodes.Group)
 
-    def map_values(self: Dataset[tuple[K, V]], function: Callable[[V], W]) -> Dataset[tuple[K, W]]:
+    @overload
+    def map_values(self: Dataset[tuple[K, V]], function: Callable[[V], W]) -> Dataset[tuple[K, W]]: ...  # type: ignore[overload-overlap]
+    @overload
+    def map_values(
+        self: Dataset[tuple[K, Iterable[V]]], function: Callable[[Sized], int]
+    ) -> Dataset[tuple[K, int]]: ...
+    def map_values(self, function: Callable[[Any], Any]) -> Dataset[Any]:
         """Replaces each pair with ``(key, function(value))``. After :meth:`group_by_key`, ``len`` counts the values.
 
         Example:
@@ -3605,7 +3614,10 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         return Dataset(kind(self._plan, *fields))
 
     def _apply(self, kind: str, function: object) -> Dataset[Any]:
-        return self._transform(nodes.Apply, kind, function_of(kind, function))
+        from mrcore.dataflow.diagnostics.str_comparisons import check_function
+
+        check_function(kind, self._plan, function_of(kind, function))
+        return self._transform(nodes.Apply, kind, function)
 
     def _statistic(self, method: str, **arguments: Any) -> Any:
         from mrcore.dataflow.methods.statistics import statistic_of

@@ -7,8 +7,10 @@ from __future__ import annotations
 
 from typing import Any
 
+from mrcore.base.callbacks import callback
 from mrcore.dataflow.arguments import warn
 from mrcore.dataflow.diagnostics.job_pitfalls import pitfalls
+from mrcore.dataflow.diagnostics.str_comparisons import check_function
 from mrcore.dataflow.diagnostics.uncalled_methods import uncalled_methods, warn_of_uncalled
 from mrcore.dataflow.executors import parse_resources
 from mrcore.engine.aggregates import check_aggregate
@@ -26,6 +28,25 @@ if TYPE_CHECKING:
     from mrcore.plan.options import TaskResources
 
 FIELDS_MAX = 1000  # of a key with descending fields, each of which has a flag
+
+
+class _MissingRun:
+    """Explains ``Job.run()``, with which mrjob starts a job.
+
+    A metaclass would conflict with those of users. A plain method would take the name from jobs that have it in another
+    base class, as a field of a dataclass, or as an attribute that they test for.
+    """
+
+    def __get__(self, job: MapReduce | None, kind: type[MapReduce]) -> Any:
+        message = f"{kind.__name__} has no run(): write mr.run({kind.__name__}, inputs, output), or use 'mrcore run'"
+
+        def refuse(*arguments: object, **keywords: object) -> None:
+            raise UsageError(message)
+
+        run = getattr(super(MapReduce, kind if job is None else job), "run", refuse)
+        if run is refuse and (job is not None or "run" in kind.__annotations__):
+            raise AttributeError(message)
+        return run  # dir() of a class lists the name, so reading it there must not fail
 
 
 class MapReduce:
@@ -90,7 +111,14 @@ class MapReduce:
     descending_fields: Sequence[int] = ()
     map_only: bool = False
 
-    def map(self, record: Any, ctx: Context) -> Iterable[tuple[Any, Any]]:
+    if not TYPE_CHECKING:
+        run = _MissingRun()
+
+        def __dir__(self):
+            return [name for name in super().__dir__() if name != "run" or hasattr(self, name)]
+
+    @callback
+    def map(self, record: Any, ctx: Context) -> Iterable[Any]:
         """Yields pairs ``(key, value)`` for a record, which is a line without its LF, or the element of a dataset.
 
         Keys are bytes, str, numbers, bool, dates, times, or tuples of these. All keys of a job have the same type, but
@@ -111,7 +139,8 @@ class MapReduce:
         """
         raise NotImplementedError
 
-    def reduce(self, key: Any, values: Iterable[Any], ctx: Context) -> Iterable[tuple[Any, Any]]:
+    @callback
+    def reduce(self, key: Any, values: Any, ctx: Context) -> Iterable[Any]:
         """Yields pairs for a key. ``values`` can be read once, in input order.
 
         Without ``reduce``, the output is the pairs of each key and its aggregate; without an aggregate, all pairs,
@@ -133,6 +162,7 @@ class MapReduce:
         """
         raise NotImplementedError
 
+    @callback
     def setup(self, ctx: Context) -> None:
         r"""Called before the first record or key of each task; ``ctx.phase`` is ``"map"`` or ``"reduce"``.
 
@@ -145,12 +175,13 @@ class MapReduce:
             ...         self.number = re.compile(rb"\d+")
             ...
             ...     def map(self, line, ctx):
-            ...         yield "seconds", int(self.number.search(line)[0])
+            ...         yield "seconds", int(self.number.findall(line)[0])
             ...
             >>> list(mr.run(Seconds, "visits.txt").read())
             [('seconds', 620)]
         """
 
+    @callback
     def teardown(self, ctx: Context) -> Any:
         """Called after the last record or key of each task; ``ctx.phase`` is ``"map"`` or ``"reduce"``.
 
@@ -174,6 +205,7 @@ class MapReduce:
             [('longest', 56)]
         """
 
+    @callback
     def partition(self, key: Any, reducers: int) -> int:
         r"""Returns the number of the reducer for a key, taken modulo ``reducers``. By default a hash decides.
 
@@ -197,6 +229,7 @@ class MapReduce:
         """
         raise NotImplementedError
 
+    @callback
     def map_batches(self, data: Any, offsets: Any) -> Any:
         """Yields pairs for many records at a time; define it instead of ``map``.
 
@@ -255,6 +288,7 @@ def steps_of(job: MapReduce, records: Node, *, is_map_only: bool = False, partit
         warn_of_uncalled(job, method)
     for text in pitfalls(job):
         warn(text)
+    check_function(f"{name}.map", records, job.map)
     hooks = Hooks(job.setup if _own(job, "setup") else None, job.teardown if _own(job, "teardown") else None)
     if batches and type(records) is not Scan:
         raise UsageError(f"map_batches() takes the lines of files: {name}: use it directly behind read_text()")

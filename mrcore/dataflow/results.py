@@ -49,6 +49,11 @@ class Result(Protocol[T_co]):
         """The rows and records that ``skip_bad`` left out; of very many, the first ones."""
         ...
 
+    @property
+    def types(self) -> tuple[tuple[str | None, ...], ...]:
+        """The column types of each output, if functions wrote pairs or text."""
+        ...
+
     def read(self) -> Iterator[T_co]:
         """Yields the elements that were written, with their types, part after part."""
         ...

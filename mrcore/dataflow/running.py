@@ -283,6 +283,9 @@ def _planned(job: Any, inputs: Any, output: Path | None, options: Mapping[str, A
         instance = object_of(job)
         if inputs is None:
             raise UsageError("job has no inputs: give files, directories or patterns")
+        if hasattr(type(inputs), "map_reduce"):
+            name = type(instance).__name__
+            raise UsageError(f"the inputs of {name} must be paths, got a dataset: write dataset.map_reduce({name})")
         return _of_class(instance, inputs, output, options)
     sinks = _ends_in(job)
     said = {name for name, value in options.items() if value not in (None, False, "auto")}

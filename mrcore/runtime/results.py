@@ -78,6 +78,12 @@ class JobResult(NamedTuple):
         words = f"{records:,} {'record' if records == 1 else 'records'}"
         return f"<JobResult: {words}, {self.seconds.get('total', 0.0):.3f} s, {where}>"
 
+    if not TYPE_CHECKING:  # type: ignore[misc]
+
+        def __getattr__(self, name):
+            remedy = "read() yields the output, as in dict(result.read()), and outputs has its paths"
+            raise AttributeError(f"'JobResult' object has no attribute {name!r}: {remedy}")
+
     @property
     def distinct(self) -> int | None:
         """The name that ``number`` had in mrcore 0.1.0, where only ``distinct()`` computed one."""

@@ -85,4 +85,6 @@ def _remedy(framework: str, methods: Collection[str]) -> str:
         remedy = f"derive it from mr.MapReduce, with {' and '.join(signatures)}"
     if "steps" in methods:
         remedy += "; give each step a class, and chain them: mr.read_text(paths).map_reduce(A).map_reduce(B)"
+    if framework == "mrjob":
+        remedy += "; or see 'Running mrjob jobs unchanged' in docs/guides/hadoop.md"
     return remedy

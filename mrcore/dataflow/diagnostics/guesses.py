@@ -7,6 +7,7 @@ import re
 from typing import Any
 
 from mrcore.dataflow.diagnostics import rdd_remedies as rdd
+from mrcore.dataflow.diagnostics import text_remedies
 from mrcore.dataflow.diagnostics.remedies import ARGUMENTS, NAMES, POSITIONAL
 from mrcore.errors import UsageError, did_you_mean
 
@@ -33,16 +34,43 @@ def unknown_name(kind: str, name: str, known: Iterable[str], elements: str | Non
     """
     public = [one for one in known if not one.startswith("_")]
     remedy = _rdd_remedy(name, elements) if kind == "a dataset" else None
-    remedy = remedy or _looked_up(NAMES[kind], name)
-    snake = re.sub(r"(?<=[a-z])(?=[A-Z])", "_", name).lower()
+    has_no_rows = kind == "a dataset" and elements != "rows"
+    if not (has_no_rows and name == "to_dict"):  # whose remedy there is that for a data frame
+        remedy = remedy or _looked_up(NAMES[kind], name)
+    snake = _snake_case(name)
     if remedy is None and (same := [one for one in public if one.replace("_", "") == snake.replace("_", "")]):
         remedy = f"write {same[0]}"
-    if remedy is None:
+    if remedy is None and snake != name:
         remedy = _looked_up(NAMES[kind], snake)
-    ending = f": {remedy}" if remedy else did_you_mean(name, public, NAMES[kind]["*"])
+    if has_no_rows:
+        other = _matched(text_remedies.OF_ELEMENTS, snake) or text_remedies.OTHER_OF_ELEMENTS
+    else:
+        other = (_function_remedy(snake) if kind == "mrcore" else None) or NAMES[kind]["*"]
+    ending = f": {remedy}" if remedy else did_you_mean(name, public, other)
     error = UnknownNameError(f"{kind} has no attribute {name!r}{ending}")
     error.obj = kind  # or Python adds a suggestion of its own
     return error
+
+
+def _function_remedy(name: str) -> str | None:
+    """Returns the remedy for a function of the module that would begin or run a text job."""
+    if (remedy := _matched(text_remedies.OF_TEXT, name)) is not None:
+        return _after("mr.read_text(path)", remedy)
+    if name in ("words", "ngrams", "index", "top", "sort", "dedup", "filter", "flat_map", "reduce", "join"):
+        return f"it is a method of datasets: write mr.read_text(path).{name}(...)"
+    return _matched(text_remedies.OF_MODULE, name)
+
+
+def _snake_case(name: str) -> str:
+    return re.sub(r"(?<=[a-z])(?=[A-Z])", "_", name).lower()
+
+
+def _matched(remedies: Mapping[str, str], name: str) -> str | None:
+    """Returns the remedy for a name, or for ``function.keyword``, from a table whose keys are patterns."""
+    for pattern, remedy in remedies.items():
+        if re.fullmatch(pattern, name):
+            return remedy.replace("NAME", name.rpartition(".")[2])
+    return None
 
 
 def _rdd_remedy(name: str, elements: str | None) -> str | None:
@@ -118,4 +146,9 @@ def unknown_argument(function: Callable[..., Any], name: str, options: Iterable[
 
 def argument_remedy(function: str, name: str) -> str | None:
     """Returns what to write instead of a well-known keyword that a function lacks."""
-    return _looked_up(ARGUMENTS, f"{function}.{name}") or _looked_up(ARGUMENTS, name)
+    return (
+        _looked_up(ARGUMENTS, f"{function}.{name}")
+        or _looked_up(ARGUMENTS, name)
+        or _matched(text_remedies.OF_ARGUMENTS, f"{function}.{_snake_case(name)}")
+        or _matched(text_remedies.OF_ARGUMENTS, _snake_case(name))
+    )

@@ -7,6 +7,7 @@ The names of RDDs and bags are in :mod:`mrcore.dataflow.diagnostics.rdd_remedies
 from __future__ import annotations
 
 from mrcore.dataflow.diagnostics.rdd_remedies import OF_MODULE
+from mrcore.dataflow.diagnostics.text_remedies import JOB_OF_FUNCTIONS
 
 _NONE = "mrcore has nothing like it: reduce the rows first, and continue with to_polars() or to_pandas()"
 _BY_FUNCTION = "compute it with a function, as in with_columns(x=f) after: def f(row) -> str: ..."
@@ -14,6 +15,7 @@ _COUNTS = "write group_by('column').len().sort('len', descending=True)"
 
 _DATASET = {
     "tokenize": "write token shards with write_tokens(path, tokenizer), or split words with words()",
+    "to_list tolist": "write collect()",
     "shape n_rows num_rows empty": "a dataset is lazy: size() runs a job that counts its rows, and columns lists those",
     "quantile last shift diff rank": "write select(mr.col('column').NAME()), or mr.all() for each column",
     "cumsum": "write with_columns(mr.col('column').cum_sum())",
@@ -52,7 +54,7 @@ _DATASET = {
     ),
     "apply map_rows map_elements applymap transform": f"use map(f) or map_batches(f), or {_BY_FUNCTION}",
     "map_in_pandas map_in_arrow": "use map_batches()",
-    "to_dict to_list tolist iter_rows iterrows itertuples": "collect() returns a list of dicts",
+    "to_dict iter_rows iterrows itertuples": "collect() returns a list of dicts",
     "to_numpy": "write to_polars().to_numpy()",
     "glimpse display": "write show()",
     "fetch": "write take(10)",
@@ -147,7 +149,7 @@ _MODULE = {
     "Object Null Unknown": "write 'json', the type whose values may be anything",
     "Enum": "mrcore encodes repeated strings by itself: write mr.String",
     "Window row_number": "write mr.col('v').sum().over('key'), or group_by('key').top(3, 'v')",
-    "*": "see help(mr) for its names",
+    "*": "a job begins with a reader such as mr.read_text(path), or is a class for mr.run(); help(mr) lists all names",
 }
 
 _OTHER_METHOD = {"*": _EXPRESSION["*"]}
@@ -219,6 +221,7 @@ ARGUMENTS = {
     "partition_by.partitionFunc": "write partition_by(4, lambda key, partitions: f(key))",
     "sample.withReplacement": "write sample(0.1, seed=0); it has each element at most once",
     "take.compute": "write limit(n)",
+    "read_text.header read_text.skip_header": "drop that line with filter(), or write mr.read_csv(path)",
     "ascending": "write descending=True for the largest first",
     "inplace": "a dataset never changes: assign the result",
     "axis": "leave it out: drop() removes columns, and filter() rows",
@@ -257,6 +260,8 @@ ARGUMENTS = {
 POSITIONAL = {
     "reduce_by_key group_by_key from_items": "mrcore chooses the number of partitions: leave it out",
     "sample": ARGUMENTS["sample.withReplacement"],
+    "read_text": "write read_text([path, other], encoding='utf-8'): several paths are a list, and options have names",
+    "map_reduce": JOB_OF_FUNCTIONS,
     "map flat_map": "the function gets only the element, so write NAME(lambda x: f(x, 1))",
     "reduce": "write reduce(f, default=zero); with a state, write reduce(mr.Aggregate(zero, add, merge))",
 }

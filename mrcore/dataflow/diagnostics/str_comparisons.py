@@ -1,110 +1,240 @@
-"""Finds a predicate that compares words that are bytes with str, which are never equal: ``w not in {"the", "a"}``."""
+"""Finds functions that take bytes for str without raising: ``word not in {"the", "a"}``, or ``f"{word}"`` as a result.
+
+It reads bytecode from top to bottom, runs none of it, and follows only values whose type is certain. An instruction
+that it does not know empties its model of the stack, so a new version of Python makes it find less.
+"""
 
 from __future__ import annotations
 
 import dis
+import enum
 import inspect
 import types
 from typing import Any
 
+from mrcore.base.notes import note
+from mrcore.dataflow.arguments import warn
 from mrcore.plan import nodes
 from mrcore.plan.properties import element_type, maker_of
 
-# what the stack of the predicate holds besides known values
-_WORD = object()
-_PAIR = object()
-_UNKNOWN = object()
-_KEEP_BYTES = ("lower", "upper", "strip", "lstrip", "rstrip")
+STEPS_MAX = 8  # before a function, through which the type of its argument is followed
+
+
+class _Kind(enum.Enum):
+    """What a value is, if the value itself is not known before the job runs."""
+
+    BYTES = enum.auto()
+    LIST = enum.auto()  # of bytes
+    PAIR = enum.auto()  # whose key is bytes
+    FORMATTED = enum.auto()  # a str with b'...' in it, or a pair with such a key
+    RETURNS_BYTES = enum.auto()  # a bound method
+    RETURNS_LIST = enum.auto()
+    UNKNOWN = enum.auto()
+
+
+_METHODS = {
+    **dict.fromkeys(("lower", "upper", "strip", "lstrip", "rstrip", "replace", "translate"), _Kind.RETURNS_BYTES),
+    **dict.fromkeys(("split", "rsplit", "partition", "rpartition"), _Kind.RETURNS_LIST),
+}
+_RESULTS = {_Kind.RETURNS_BYTES: _Kind.BYTES, _Kind.RETURNS_LIST: _Kind.LIST}
 _COLLECTIONS = (set, frozenset, list, tuple, dict)
 
 
-def warning_of(plan: nodes.Node, function: object) -> str | None:
-    """Returns the warning for a filter of words, lines or their counts that compares bytes with str, if it does."""
+def check_function(method: str, plan: nodes.Node, function: object) -> None:
+    """Tells the user if the function of a step, such as ``map``, takes the bytes of ``plan`` for str."""
+    if (element := _element_of(plan)) is _Kind.UNKNOWN or not (problem := _Trace(function, element).problem):
+        return
+    text = f"{method}() {problem}: pass encoding='utf-8' to read_text()"
+    if method == "filter":
+        warn(f"{text}, or drop words with words(stop_words=[...])")
+    else:  # a warning may be turned into an error, and earlier releases ran these jobs without one
+        note(f"{text}, or set it in the job's class" if "." in method else text)
+
+
+def _element_of(plan: nodes.Node, steps_left: int = STEPS_MAX) -> _Kind:
+    if element_type(plan) == "bytes":
+        return _Kind.BYTES
     maker = maker_of(plan)
-    is_pair = element_type(plan) == "pairs"
-    while isinstance(maker, nodes.Sort):
-        maker = maker_of(maker.input)
-    if isinstance(maker, nodes.Group) and isinstance(maker.aggregate, nodes.Counting):
-        plan = maker.input
-    if element_type(plan) != "bytes" or (found := str_compared(function, is_pair=is_pair)) is None:
-        return None
-    return (
-        f"filter() compares bytes with the str {found[:40]!r}, and these are never equal: pass encoding='utf-8' to "
-        "read_text(), or drop words with words(stop_words=[...])"
-    )
+    if not steps_left or not isinstance(maker, nodes.Sort | nodes.Group | nodes.Apply):
+        return _Kind.UNKNOWN
+    element = _element_of(maker.input, steps_left - 1)
+    if element is _Kind.UNKNOWN or isinstance(maker, nodes.Sort):
+        return element
+    if isinstance(maker, nodes.Group):
+        with_bytes_as_key = _Kind.BYTES if isinstance(maker.aggregate, nodes.Counting) else _Kind.PAIR
+        return _Kind.PAIR if element is with_bytes_as_key and maker.reduce is None else _Kind.UNKNOWN
+    results = _Trace(maker.code, element).results
+    if maker.kind == "map" and len(results) == 1 and _Kind.FORMATTED not in results:
+        return results.pop()
+    return _Kind.BYTES if maker.kind == "flat_map" and results == {_Kind.LIST} else _Kind.UNKNOWN
 
 
-def str_compared(function: object, *, is_pair: bool) -> str | None:
-    """Returns a str with which a predicate compares its element, or the key of its pair; None if none can be seen.
+class _Trace:
+    """One pass over a function whose argument is of a known kind.
 
-    It follows the bytecode as far as values are certain, and runs none of it.
+    Attributes:
+        problem: the first mistake, as the end of a sentence; empty if none is seen.
+        results: the kinds that it returns or yields.
     """
-    if isinstance(function, types.BuiltinMethodType | types.MethodWrapperType):
-        return _str_among(function.__self__) if function.__name__ == "__contains__" and not is_pair else None
-    if not isinstance(function, types.FunctionType) or not function.__code__.co_argcount:
-        return None
-    steps = list(dis.get_instructions(function))
-    names = _names_of(function, _PAIR if is_pair else _WORD)
-    for step in steps:
-        for name in _operands(step) if "STORE" in step.opname or "DELETE" in step.opname else ():
-            names.pop(name, None)
-    if any(step.argval == "isinstance" for step in steps):  # it is written for both types
-        return None
-    stack: list[Any] = []
-    for step in steps:
-        if step.is_jump_target:
-            stack.clear()
-        if (found := _take(step, stack, names)) is not None:
-            is_mixed = any(isinstance(one.argval, bytes) for one in steps) and step.opname == "COMPARE_OP"
-            return None if is_mixed else found
-    return None
+
+    def __init__(self, function: Any, element: _Kind) -> None:
+        self.problem = ""
+        self.results: set[_Kind] = set()
+        self._stack: list[Any] = []
+        self._bytes_constants: list[bytes] = []
+        arguments: list[object] = [element]
+        if type(function) is types.MethodType:
+            setup = getattr(type(function.__self__), "setup", None)  # which may replace the job's attributes
+            has_setup = setup is not None and getattr(setup, "__qualname__", "") != "MapReduce.setup"
+            arguments.insert(0, _Kind.UNKNOWN if has_setup else function.__self__)
+            function = function.__func__
+        if type(function) is types.FunctionType:
+            self.results = self._read(function.__code__, _names_of(function, arguments))
+        elif type(function) is types.MethodDescriptorType and function.__objclass__ is bytes:
+            self.results = {self._call(_METHODS.get(function.__name__), [])}
+        else:
+            self.results = {self._call(function, arguments)}
+        if _Kind.FORMATTED in self.results and not self.problem:
+            self.problem = "formats bytes, so its result has b'...' in it"
+
+    def _read(self, code: types.CodeType, names: dict[str, Any]) -> set[_Kind]:
+        """Follows variables, loops and comprehensions through some code, and returns the kinds of its results."""
+        results: set[_Kind] = set()
+        if "isinstance" in code.co_names:  # it is written for both types
+            return results
+        steps = list(dis.get_instructions(code))
+        self._bytes_constants += [value for value in code.co_consts if type(value) is bytes]
+        # Branches are not followed, so a name stays unknown once it may have held something else.
+        unknown = {step.argval for step in steps if step.opname in ("STORE_GLOBAL", "STORE_ATTR")}
+        iterated = names.get(".0", _Kind.UNKNOWN)  # the argument of a comprehension
+        comprehension = None
+        for step in steps:
+            operation = step.opname
+            if step.is_jump_target:
+                self._stack.clear()
+            if operation.startswith(("LOAD_FAST", "LOAD_GLOBAL", "LOAD_DEREF", "STORE_FAST", "STORE_DEREF")):
+                self._access(step, names, unknown)
+            elif operation in ("LOAD_ATTR", "LOAD_METHOD"):
+                (owner,) = self._pop(1)
+                self._stack.append(_Kind.UNKNOWN if step.argval in unknown else _attribute_of(owner, step.argval))
+            elif type(step.argval) is types.CodeType and step.argval.co_varnames[:1] == (".0",):
+                comprehension = step.argval  # it gets the next iterable
+            elif operation == "GET_ITER":
+                iterated = _kind_of(self._pop(1)[0])
+                if comprehension is not None:
+                    known = {name: value for name, value in names.items() if name not in unknown}
+                    self._read(comprehension, known | {".0": iterated})
+                    comprehension = None
+                self._stack = [iterated]
+            elif operation == "FOR_ITER":
+                self._stack = [_Kind.BYTES if iterated is _Kind.LIST else _Kind.UNKNOWN]
+            elif operation in ("RETURN_VALUE", "RETURN_CONST", "YIELD_VALUE"):
+                results.add(_Kind.UNKNOWN if operation == "RETURN_CONST" else _kind_of(self._pop(1)[0]))
+                self._stack.clear()
+            else:
+                self._evaluate(step)
+        return results
+
+    def _access(self, step: dis.Instruction, names: dict[str, Any], unknown: set[str]) -> None:
+        """Stores or loads variables. Since Python 3.13 an instruction may have two, and stores come first."""
+        for index, name in enumerate(step.argval if type(step.argval) is tuple else [step.argval]):
+            if index >= step.opname.count("STORE"):
+                self._stack.append(_Kind.UNKNOWN if name in unknown else names.get(name, _Kind.UNKNOWN))
+                continue
+            names[name] = _kind_of(self._pop(1)[0])
+            if names[name] is _Kind.UNKNOWN:
+                unknown.add(name)
+
+    def _evaluate(self, step: dis.Instruction) -> None:
+        """Applies an instruction of an expression to the stack."""
+        operation = step.opname
+        if operation in ("LOAD_CONST", "LOAD_SMALL_INT"):
+            self._stack.append(step.argval)
+        elif operation == "CALL":
+            function, *arguments = self._pop(step.argval + 1)
+            self._stack.append(self._call(function, arguments))
+        elif operation == "BINARY_SUBSCR" or (operation == "BINARY_OP" and step.argrepr == "[]"):
+            self._stack.append(_item_of(*self._pop(2)))
+        elif operation == "UNPACK_SEQUENCE":
+            (sequence,) = self._pop(1)
+            self._stack += [_item_of(sequence, index) for index in reversed(range(step.argval))]
+        elif operation == "BUILD_TUPLE" and step.argval == 2:
+            key = _kind_of(self._pop(2)[0])
+            self._stack.append({_Kind.BYTES: _Kind.PAIR, _Kind.FORMATTED: key}.get(key, _Kind.UNKNOWN))
+        elif operation in ("FORMAT_VALUE", "FORMAT_SIMPLE", "CONVERT_VALUE") and step.arg in (None, 0, 1):
+            (value,) = self._pop(1)  # of {word} or {word!s}, whereas {word!r} is deliberate
+            self._stack.append(value if value is _Kind.FORMATTED else self._call(str, [value]))
+        elif operation == "BINARY_OP" and step.argrepr == "%":
+            template, values = self._pop(2)
+            is_formatted = type(template) is str and "%s" in template and _kind_of(values) in (_Kind.BYTES, _Kind.PAIR)
+            self._stack.append(_Kind.FORMATTED if is_formatted else _Kind.UNKNOWN)
+        elif operation == "BUILD_STRING":
+            is_formatted = _Kind.FORMATTED in map(_kind_of, self._pop(step.argval))
+            self._stack.append(_Kind.FORMATTED if is_formatted else _Kind.UNKNOWN)
+        elif operation == "CONTAINS_OP":
+            item, collection = self._pop(2)
+            self._compare(item, collection)
+            if collection is _Kind.LIST:
+                self._compare(_Kind.BYTES, [item])
+            self._stack.append(_Kind.UNKNOWN)
+        elif operation == "COMPARE_OP" and step.argval in ("==", "!="):
+            left, right = self._pop(2)
+            self._compare(left, [right])
+            self._compare(right, [left])
+            self._stack.append(_Kind.UNKNOWN)
+        elif operation not in ("PRECALL", "PUSH_NULL", "EXTENDED_ARG"):
+            self._stack.clear()
+
+    def _call(self, function: Any, arguments: list[Any]) -> _Kind:
+        is_builtin = type(function) in (types.BuiltinMethodType, types.MethodWrapperType)
+        if is_builtin and arguments and function.__name__ in ("__contains__", "get"):
+            self._compare(arguments[0], function.__self__)
+        formats = (function is str and len(arguments) == 1) or (is_builtin and function.__qualname__ == "str.format")
+        if formats and _Kind.BYTES in map(_kind_of, arguments):
+            return _Kind.FORMATTED
+        return _RESULTS.get(_kind_of(function), _Kind.UNKNOWN)
+
+    def _compare(self, value: object, candidates: Any) -> None:
+        """Records the problem if bytes are looked up in a plain collection that has only str."""
+        if self.problem or value is not _Kind.BYTES or type(candidates) not in _COLLECTIONS:
+            return
+        if candidates and all(type(candidate) is str for candidate in candidates):
+            text = min(candidates)
+            if text.encode(errors="replace") not in self._bytes_constants:  # else it is written for both types
+                self.problem = f"compares bytes with the str {text[:40]!r}, and these are never equal"
+
+    def _pop(self, count: int) -> list[Any]:
+        """Removes the top of the stack, and returns it in the order in which it was pushed."""
+        return [self._stack.pop() if self._stack else _Kind.UNKNOWN for _ in range(count)][::-1]
 
 
-def _names_of(function: types.FunctionType, element: object) -> dict[str, Any]:
-    """Returns the values that the variables of a function have when it is called with one argument."""
+def _names_of(function: types.FunctionType, arguments: list[object]) -> dict[str, Any]:
+    """Returns the values that the variables of a function have when it is called with these leading arguments."""
     code = function.__code__
-    names = dict(function.__globals__)
+    parameters = code.co_varnames[: code.co_argcount]
+    names = {"str": str, **function.__globals__}
     for name, cell in zip(code.co_freevars, function.__closure__ or (), strict=True):
         try:
             names[name] = cell.cell_contents
         except ValueError:  # not assigned yet
-            names[name] = _UNKNOWN
-    names |= dict.fromkeys((*code.co_varnames, *code.co_cellvars), _UNKNOWN)
-    names |= zip(code.co_varnames[: code.co_argcount][::-1], (function.__defaults__ or ())[::-1], strict=False)
-    return names | (function.__kwdefaults__ or {}) | {code.co_varnames[0]: element}
+            names[name] = _Kind.UNKNOWN
+    names |= dict.fromkeys((*code.co_varnames, *code.co_cellvars), _Kind.UNKNOWN)
+    names |= zip(parameters[::-1], (function.__defaults__ or ())[::-1], strict=False)
+    return names | (function.__kwdefaults__ or {}) | dict(zip(parameters, arguments, strict=False))
 
 
-def _operands(step: dis.Instruction) -> tuple[Any, ...]:
-    """Returns the variables that an instruction names. Since Python 3.13 there may be two."""
-    return step.argval if isinstance(step.argval, tuple) else (step.argval,)
+def _kind_of(value: object) -> _Kind:
+    return value if type(value) is _Kind else _Kind.UNKNOWN
 
 
-def _take(step: dis.Instruction, stack: list[Any], names: dict[str, Any]) -> str | None:
-    """Applies an instruction to the known top of the stack; returns a str that it compares with the word."""
-    kind = step.opname
-    (left, right) = [_UNKNOWN, _UNKNOWN, *stack][-2:]
-    if kind in ("LOAD_CONST", "LOAD_SMALL_INT"):
-        stack.append(step.argval)
-    elif kind.startswith(("LOAD_FAST", "LOAD_GLOBAL", "LOAD_DEREF")):
-        stack += [names.get(name, _UNKNOWN) for name in _operands(step)]
-    elif kind in ("LOAD_ATTR", "LOAD_METHOD") and right is _WORD:
-        stack[-1] = _WORD if step.argval in _KEEP_BYTES else _UNKNOWN
-    elif kind == "LOAD_ATTR" and stack:
-        stack[-1] = inspect.getattr_static(right, step.argval, _UNKNOWN) if right is not _PAIR else _UNKNOWN
-    elif kind in ("PRECALL", "CALL") and not step.arg and right is _WORD:
-        pass
-    elif (kind == "BINARY_SUBSCR" or step.argrepr == "[]") and left is _PAIR and type(right) is int and right == 0:
-        stack[-2:] = [_WORD]
-    else:
-        stack.clear()
-        if kind == "CONTAINS_OP" and left is _WORD:
-            return _str_among(right)
-        if kind == "COMPARE_OP" and step.argval in ("==", "!=") and (left is _WORD or right is _WORD):
-            return _str_among((left if right is _WORD else right,))
-    return None
+def _attribute_of(owner: object, name: str) -> Any:
+    if type(owner) is _Kind:
+        return _METHODS.get(name, _Kind.UNKNOWN) if owner is _Kind.BYTES else _Kind.UNKNOWN
+    if type(owner) in (dict, str):
+        return getattr(owner, name, _Kind.UNKNOWN)
+    return inspect.getattr_static(owner, name, _Kind.UNKNOWN)  # a property must not run
 
 
-def _str_among(values: Any) -> str | None:
-    """Returns one of the values if these are a plain collection of str only."""
-    is_plain = type(values) in _COLLECTIONS and all(type(one) is str for one in values)
-    return min(values, default=None) if is_plain else None
+def _item_of(sequence: object, index: object) -> _Kind:
+    is_bytes = type(index) is int and (sequence is _Kind.LIST or (sequence is _Kind.PAIR and index == 0))
+    return _Kind.BYTES if is_bytes else _Kind.UNKNOWN

@@ -132,7 +132,7 @@ class ForEachEpoch(NamedTuple):
             iterator over what :meth:`mrcore.Dataset.collect` returns.
 
     Example:
-        >>> users = []
+        >>> users: list[str] = []
         >>> def store(epoch, rows):
         ...     users.extend(row["user"] for row in rows)
         ...

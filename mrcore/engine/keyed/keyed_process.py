@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
+from mrcore.base.callbacks import callback
+
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -50,10 +52,12 @@ class KeyedProcess:
         bob     1       2026-03-02 10:03:30
     """
 
+    @callback
     def on_row(self, key: Any, row: dict[str, Any], ctx: ProcessContext) -> Iterable[Any] | None:
         """Called for each row. The rows of a key arrive in the order of their event times."""
         raise NotImplementedError(f"{type(self).__name__} must define on_row(self, key, row, ctx)")
 
+    @callback
     def on_timer(self, key: Any, name: str, ctx: ProcessContext) -> Iterable[Any] | None:
         """Called when the watermark has reached the time of a timer."""
         raise NotImplementedError(

@@ -110,7 +110,7 @@ class Store:
         ...     objects = {"a.txt": b"first\n", "b.txt": b"second\n"}
         ...
         ...     def list(self, prefix, deep):
-        ...         return [self.head(key) for key in self.objects if key.startswith(prefix)]
+        ...         return [info for key in self.objects if key.startswith(prefix) and (info := self.head(key))]
         ...
         ...     def head(self, key):
         ...         return mr.ObjectInfo(key, len(self.objects[key]), "1") if key in self.objects else None

@@ -75,7 +75,7 @@ def test_a_named_class_is_told_before_it_is_made(refusal):
 def test_a_class_or_an_object_in_a_program_is_told_its_base():
     base = type("MRJob", (), {"__module__": "mrjob.job", "mapper": None, "combiner": None, "steps": None})
     count = type("Count", (base,), {"mapper": None})
-    said = r"Count is derived from mrjob's MRJob, .* change mapper\(\) to map\(self, record, ctx\)$"
+    said = r"Count is derived from mrjob's MRJob, .* change mapper\(\) to map\(self, record, ctx\);"
     for job in (count, count()):
         with pytest.raises(mr.UsageError, match=said):
             mr.run(job, "in.txt")

@@ -1,4 +1,4 @@
-"""A filter that compares words that are bytes with str gets a warning, and no other filter does."""
+"""A function that silently takes bytes for str is reported, and no other function is."""
 
 import types
 
@@ -87,3 +87,79 @@ def test_other_filters_are_quiet(function):
 def test_words_that_may_be_str_are_quiet():
     for words in mr.read_text("a.txt", encoding="utf-8").words(), WORDS.map(bytes.decode):
         assert words.filter(lambda w: w not in STOP) != words.count().filter(lambda pair: pair[0] not in STOP)
+
+
+SCORES = {"good": 1}
+
+
+def unpacked(line):
+    line = line.strip()
+    user, page = line.split(b",")
+    return user if page == "/" else None
+
+
+def decoded_in_one_branch(line):
+    if STOP:  # noqa: SIM108
+        line = line.decode()
+    else:
+        line = line.strip()
+    return line == "a"
+
+
+@pytest.mark.parametrize(
+    ("function", "is_wrong"),
+    [
+        (unpacked, True),
+        (lambda line: line.split()[1] == "GET", True),
+        (lambda line: "GET" in line.split(), True),
+        (lambda line: [word for word in line.lower().split() if word not in STOP], True),
+        (lambda line: sum(SCORES.get(word, 0) for word in line.split()), True),
+        (lambda line: f"{line}: {len(line)}", True),
+        (lambda line: (str(line), 1), True),
+        (str, True),
+        (lambda line: "%s" % line, True),  # noqa: UP031
+        (lambda line: "%s %s" % (line, 1), True),  # noqa: UP031
+        (lambda line: "{} {}".format(line, 1), True),  # noqa: UP032
+        (lambda line: b"%s" % line, False),
+        (decoded_in_one_branch, False),
+        (lambda line: [word for word in line.decode().split() if word not in STOP], False),
+        (lambda line: [word for word in map(bytes.decode, line.split()) if word not in STOP], False),
+        (lambda line: [stop == "a" for word in line.split() for stop in STOP], False),
+        (lambda line: f"{line!r} {line.decode()} {len(line)}", False),
+        (lambda line: print(f"{line}"), False),
+        (lambda line: str(line, encoding="utf-8"), False),
+    ],
+)
+def test_other_steps_get_a_note(function, is_wrong, capsys):
+    mr.read_text("a.txt").map(function)
+    assert ("encoding='utf-8'" in capsys.readouterr().err) == is_wrong
+
+
+def test_bytes_are_followed_through_earlier_steps(capsys):
+    for split in bytes.split, lambda line: line.split():
+        words = mr.read_text("a.txt").flat_map(split)
+        with pytest.warns(UserWarning, match="never equal"):
+            words.filter(lambda word: word not in STOP)
+        words.map(lambda word: (word, 1)).reduce_by_key(mr.Sum()).map(lambda pair: f"{pair[0]} {pair[1]}")
+        assert "map() formats bytes" in capsys.readouterr().err
+
+
+def test_a_class_gets_a_note_unless_it_decodes_or_may_change_its_attributes(capsys):
+    class Count(mr.MapReduce):
+        stop = STOP
+
+        def map(self, line, ctx):
+            for word in line.split():
+                if word not in self.stop:
+                    yield word, 1
+
+    class Decoding(Count):
+        encoding = "utf-8"
+
+    class Encoding(Count):
+        def setup(self, ctx):
+            self.stop = BYTES
+
+    for job in Count, Decoding, Encoding:
+        mr.read_text("a.txt").map_reduce(job)
+        assert ("map() compares bytes" in capsys.readouterr().err) == (job is Count)
