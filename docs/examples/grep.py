@@ -25,7 +25,7 @@ class Grep(mr.MapReduce):
         """The counter says how many lines match; ``mrcore run --json`` and ``result.counters`` show it."""
         if self.pattern.search(record):
             ctx.counter("matching_lines").add()
-            yield os.fsencode(ctx.input.file), record
+            yield os.fsencode(str(ctx.input.file)), record
 
 
 def matching_lines(inputs, pattern):

@@ -45,7 +45,7 @@ class Join(mr.MapReduce):
 
     def reduce(self, key, rows, ctx):
         """``rows`` can be read only once, so this keeps the right ones. Those of one key must fit into memory."""
-        right_rows = []
+        right_rows: list = []
         for (_, is_left), row in rows.items():
             if is_left:
                 for right_row in right_rows:

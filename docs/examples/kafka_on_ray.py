@@ -30,7 +30,7 @@ def count_clicks(brokers, topic, partitions, output, state):
 
 
 def main():
-    parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
+    parser = argparse.ArgumentParser(description=(__doc__ or "").partition("\n")[0])
     parser.add_argument("brokers")
     parser.add_argument("topic")
     parser.add_argument("output", help="the topic for the counts")

@@ -38,7 +38,7 @@ class TopicSimilarity:
 
     def __call__(self, texts) -> list[float]:
         """Returns the cosine similarity of each text to the topic, from -1 to 1."""
-        return (self.embed(texts) * self.topic).sum(axis=1).tolist()
+        return [float(cosine) for cosine in (self.embed(texts) * self.topic).sum(axis=1)]
 
     def embed(self, texts):
         """Returns a unit vector for each text: the direction of the mean of its tokens' vectors."""

@@ -1,13 +1,18 @@
-"""The Python blocks of README and guide pass a strict type checker, and elements keep their types through steps."""
+"""mypy and pyright accept the programs of the manual, and elements keep their types through steps."""
 
 from __future__ import annotations
 
+import doctest
+import importlib.util
+import json
 import re
 import subprocess
 import sys
 from pathlib import Path
 
 import pytest
+
+from tests.docs.test_pages import CONTEXT, PAGES
 
 ROOT = Path(__file__).parents[2]
 NOT_STRICT = ["--allow-untyped-defs", "--allow-untyped-calls", "--allow-incomplete-defs", "--allow-any-generics"]
@@ -53,31 +58,134 @@ send_until_it_arrives(mr.Sum())  # type: ignore[arg-type]
 assert_type(ORMap(ORSet()).update("key", ORSet.add, Replica(1, "a"), "x"), ORMap[ORSet])
 """
 
+OVERRIDES = """
+from collections.abc import Iterator
 
-def snippets() -> dict[str, str]:
-    """The blocks that are whole programs, as files; the guide's own module is what its programs import."""
-    found = {}
-    guides = [f"docs/guides/{name}.md" for name in ("datasets", "functions", "malformed-rows")]
-    for page in ("README.md", "docs/getting-started.md", "docs/internals/architecture.md", *guides):
-        for match in re.finditer(r"^```python\n(import .*?)^```$", (ROOT / page).read_text(), re.MULTILINE | re.DOTALL):
-            name = "visits" if "class PageSeconds" in match[1] else f"{Path(page).stem.lower()}_{match.start()}"
-            found[f"{name}.py"] = match[1]
-    return found
+import mrcore as mr
 
 
-def test_snippets_and_types_pass_a_strict_checker(tmp_path: Path) -> None:
-    pytest.importorskip("mypy")
-    files = snippets()
-    assert len(files) > 8 and "visits.py" in files
-    for name, source in {**files, "types_of_steps.py": TYPES}.items():
+class OwnNames(mr.MapReduce):
+    def setup(self, context): ...
+
+    def teardown(self, context):
+        yield "end", 1
+
+    def map(self, line, ctx):
+        yield line, 1
+
+    def combine(self, word, counts, context):
+        yield word, sum(counts)
+
+    reduce = combine
+
+    def partition(self, word, n):
+        return 0
+
+
+class Annotated(mr.MapReduce):
+    encoding = "utf-8"
+    combine = mr.Sum()
+
+    def setup(self, c: mr.Context) -> None:
+        super().setup(c)
+
+    def map(self, line: str, context: mr.Context) -> Iterator[tuple[str, int]]:
+        yield line, 1
+
+    def reduce(self, word: str, counts: Iterator[int], context: mr.Context) -> tuple[str, int]:
+        return word, next(counts)
+
+
+class Keyed(mr.KeyedProcess):
+    def on_row(self, user, click, context): ...
+
+    def on_timer(self, user, timer, context): ...
+
+
+class WithoutContext(mr.MapReduce):
+    def map(self, line: bytes) -> Iterator[tuple[bytes, int]]:  # type: ignore[override]
+        yield line, 1
+
+
+mr.run(Annotated, "a", "out", workers=2, memory="1GiB")
+mr.read_csv("a").sink_csv("out", workers=2, memory="1GiB")
+mr.read_csv("a").flatMap  # type: ignore[attr-defined]
+"""
+
+OF_THE_READER = ("Journal", "Ledger", "MyStore")
+"""Classes that examples of the reference leave to the reader."""
+BEFORE_FRAGMENT = "import dask_jobqueue\nimport mrcore as mr\nrows = mr.read_csv('a')\n"
+
+
+def programs() -> dict[str, str]:
+    """Returns the manual's Python blocks, the examples of its reference, and the example files, by a file name."""
+    sources = {"types_of_steps.py": TYPES, "overrides.py": OVERRIDES}
+    sources |= {path.name: path.read_text() for path in (ROOT / "docs/examples").glob("*.py")}
+    for page in [ROOT / "README.md", *sorted((ROOT / "docs").rglob("*.md"))]:
+        page_name = str(page.relative_to(ROOT))
+        text = page.read_text()
+        for block in re.finditer(r"^```(python|pycon)\n(.*?)^```$", text, re.MULTILINE | re.DOTALL):
+            language, source = block.groups()
+            line = text.count("\n", 0, block.start()) + 1
+            name = re.sub(r"\W", "_", f"{page_name}_{line}") + ".py"
+            for start, how in PAGES.get(page_name, {}).items():  # other blocks import these
+                if how.action in ("save", "append") and source.replace("\n", "\\n").startswith(start):
+                    name = how.what
+                    source = (sources[name] if how.action == "append" else CONTEXT.get(name, "")) + source
+            if language == "pycon":
+                examples = doctest.DocTestParser().get_examples(source)
+                source = "import mrcore as mr\n" + "".join([example.source for example in examples])
+                source = (
+                    "".join(
+                        [
+                            f"from own import {own}\n"
+                            for own in OF_THE_READER
+                            if f" {own}(" in source and f"class {own}" not in source
+                        ]
+                    )
+                    + source
+                )
+            elif source.startswith("cluster = dask_jobqueue"):
+                source = BEFORE_FRAGMENT + source
+            sources[name] = source
+    return sources
+
+
+@pytest.fixture
+def folder(tmp_path: Path) -> Path:
+    sources = programs()
+    assert len(sources) > 400 and "visits.py" in sources
+    for name, source in sources.items():
         (tmp_path / name).write_text(source)
-    command = [sys.executable, "-P", "-m", "mypy", "--strict", *NOT_STRICT, "--follow-imports=silent"]
-    done = subprocess.run(
-        [*command, "--config-file=", f"--cache-dir={ROOT / '.mypy_cache' / 'snippets'}", "."],
-        cwd=tmp_path,
-        env={"MYPYPATH": str(ROOT)},
-        capture_output=True,
-        text=True,
-        check=False,
-    )
+    return tmp_path
+
+
+def check(folder: Path, checker: str, *arguments: str) -> None:
+    pytest.importorskip(checker)
+    command = [sys.executable, "-P", "-m", checker, *arguments]
+    done = subprocess.run(command, cwd=folder, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout + done.stderr
+
+
+@pytest.mark.slow
+def test_mypy_accepts_the_manual(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("MYPYPATH", str(ROOT))
+    # Other libraries, such as pandas, need not be installed.
+    imports = ["--follow-imports=silent", "--ignore-missing-imports"]
+    cache = ROOT / ".mypy_cache" / "snippets"
+    check(folder, "mypy", "--strict", *NOT_STRICT, *imports, "--config-file=", f"--cache-dir={cache}", ".")
+
+
+@pytest.mark.soak
+def test_pyright_accepts_the_manual(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("PYRIGHT_PYTHON_IGNORE_WARNINGS", "1")  # or it asks PyPI for its newest version
+    if importlib.util.find_spec("ray") is None:  # pyright ignores a decorator that it cannot import
+        (folder / "kafka_on_ray.py").unlink()
+    settings = {
+        "extraPaths": [str(ROOT)],
+        "reportMissingImports": False,
+        "reportUnusedExpression": False,  # an interactive session prints it
+        "reportUnnecessaryTypeIgnoreComment": True,
+    }
+    (folder / "pyrightconfig.json").write_text(json.dumps(settings))
+    check(folder, "pyright", "--pythonpath", sys.executable)
