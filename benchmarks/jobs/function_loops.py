@@ -13,8 +13,8 @@ from collections.abc import Iterator
 
 def wordcount() -> Iterator[str]:
     counts: dict[str, int] = {}
-    for name in os.listdir("text"):
-        with open(f"text/{name}", encoding="utf-8") as file:
+    for name in os.listdir("../text"):
+        with open(f"../text/{name}", encoding="utf-8") as file:
             for line in file:
                 for word in line.split():
                     counts[word] = counts.get(word, 0) + 1
@@ -26,11 +26,11 @@ def wordcount() -> Iterator[str]:
 def join() -> Iterator[str]:
     names = defaultdict(list)
     amounts = defaultdict(list)
-    with open("users.txt") as file:
+    with open("../users.txt") as file:
         for line in file:
             user, name = line.split()
             names[user].append(name)
-    with open("orders.txt") as file:
+    with open("../orders.txt") as file:
         for line in file:
             fields = line.split()
             amounts[fields[1]].append(int(fields[2]))
@@ -43,7 +43,7 @@ def join() -> Iterator[str]:
 def pagerank() -> Iterator[str]:
     links_of = {}
     totals: dict[str, float] = defaultdict(float)
-    with open("graph.txt") as file:
+    with open("../graph.txt") as file:
         for line in file:
             page, rank, *links = line.split()
             links_of[page] = links
@@ -54,7 +54,7 @@ def pagerank() -> Iterator[str]:
         yield f"{page}\t{(0.15 + 0.85 * totals[page], links_of[page])}\n"
 
 
-LOOPS = {"wordcount": wordcount, "combiner": wordcount, "join": join, "pair-join": join, "pagerank": pagerank}
+LOOPS = {"wordcount": wordcount, "wordcount-combiner": wordcount, "join": join, "pair-join": join, "pagerank": pagerank}
 
 if __name__ == "__main__":
     os.mkdir("out")

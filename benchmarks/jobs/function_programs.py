@@ -1,6 +1,6 @@
-"""The jobs of ``bench_functions.py``, as a user of mrcore writes them: function_programs.py JOB WORKERS.
+"""The jobs of ``bench_functions.py``, as a user of mrcore writes them: function_programs.py JOB.
 
-They run in the folder of their inputs, and write to ``out/``. They use nothing that mrcore 0.11.0 lacks, so that two
+They read from the parent folder, and write to ``out/``. They use nothing that mrcore 0.11.0 lacks, so that two
 releases can be compared.
 """
 
@@ -107,21 +107,21 @@ class OrdersByUser(mr.MapReduce):
 
 
 CLASSES = {
-    "wordcount": (WordCount, "text"),
-    "combiner": (CombinedWordCount, "text"),
-    "other-combiner": (MeanLineLength, "text"),
-    "join": (Join, ["users.txt", "orders.txt"]),
-    "pagerank": (PageRankStep, "graph.txt"),
-    "dicts": (OrdersByUser, "orders.txt"),
+    "wordcount": (WordCount, "../text"),
+    "wordcount-combiner": (CombinedWordCount, "../text"),
+    "other-combiner": (MeanLineLength, "../text"),
+    "join": (Join, ["../users.txt", "../orders.txt"]),
+    "pagerank": (PageRankStep, "../graph.txt"),
+    "dicts": (OrdersByUser, "../orders.txt"),
 }
 
 
 def dataset_of(job: str) -> mr.Dataset:
     if job == "pair-join":
-        users = mr.read_text("users.txt", encoding="utf-8").map(lambda line: tuple(line.split()))
-        orders = mr.read_text("orders.txt", encoding="utf-8").map(str.split)
+        users = mr.read_text("../users.txt", encoding="utf-8").map(lambda line: tuple(line.split()))
+        orders = mr.read_text("../orders.txt", encoding="utf-8").map(str.split)
         return orders.map(lambda fields: (fields[1], int(fields[2]))).join(users)
-    lines = mr.read_text("text", encoding="utf-8")
+    lines = mr.read_text("../text", encoding="utf-8")
     if job == "add":
         return lines.flat_map(str.split).map(lambda word: (word, 1)).reduce_by_key(lambda a, b: a + b)
     assert job == "other-function", job
@@ -129,8 +129,8 @@ def dataset_of(job: str) -> mr.Dataset:
     return lengths.reduce_by_key(lambda a, b: a if a > b else b)
 
 
-def main(job: str, workers: str) -> None:
-    executor = mr.Local(int(workers))
+def main(job: str) -> None:
+    executor = mr.Local(2)
     if job in CLASSES:
         mr.run(*CLASSES[job], "out/", executor=executor)
     else:

@@ -177,7 +177,7 @@ cdef class FloatAdder(Sink):
                 self.plain = self.writer.keys.kinds[0]
         self.writer.pairs += 1
         if size > KEY_MAX:  # a key of this size was encoded by the writer
-            return self.writer.add_value(<object>value)
+            return self.writer.add_value(text, size, <object>value)
         memcpy(self.text + self.used, text, size)
         self.keys[self.waiting] = self.text + self.used
         self.sizes[self.waiting] = size

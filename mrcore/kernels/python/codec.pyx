@@ -423,23 +423,15 @@ cdef class ValueCodec:
         """Appends a value. Raises what ``dumps`` raises; the codec must not be used after that."""
         cdef const char *text
         cdef Py_ssize_t i, size
-        cdef int kind_number, overflow = 0
+        cdef int kind_number
         cdef int64_t number = 0
-        cdef double real
         cdef uint8_t[SHORT_UTF8_BYTES] space
+        if put_plain_number(value, out):
+            return 0
         cdef type kind = type(value)
         cdef uint8_t *at = room_for(out, 16)
         if kind is int:
-            number = _c.PyLong_AsLongLongAndOverflow(value, &overflow)
-            if overflow:
-                return put_tagged(out, LARGE_INT, value.to_bytes(value.bit_length() // 8 + 1, "little", signed=True))
-            at[0] = INT
-            out.used = mr_varint_put(at + 1, mr_zigzag(number)) - out.bytes
-        elif kind is float:
-            at[0] = FLOAT
-            real = PyFloat_AS_DOUBLE(value)
-            memcpy(at + 1, &real, 8)
-            out.used += 9
+            put_tagged(out, LARGE_INT, value.to_bytes(value.bit_length() // 8 + 1, "little", signed=True))
         elif kind is str:
             text = short_utf8_of(value, &size, space)
             if text == NULL:
@@ -454,7 +446,8 @@ cdef class ValueCodec:
             at[0] = TUPLE if kind is tuple else STATE
             out.used = mr_varint_put(at + 1, PyTuple_GET_SIZE(value)) - out.bytes
             for i in range(PyTuple_GET_SIZE(value)):
-                self.encode(<object>PyTuple_GET_ITEM(value, i), out)
+                if not put_plain_number(<object>PyTuple_GET_ITEM(value, i), out):
+                    self.encode(<object>PyTuple_GET_ITEM(value, i), out)
             self.depth -= 1
         elif value is None or kind is bool:
             at[0] = NONE if value is None else TRUE if value else FALSE
@@ -527,13 +520,18 @@ cdef class ValueCodec:
 
     cdef tuple elements(self, Py_ssize_t count, const uint8_t **at, const uint8_t *end):
         cdef Py_ssize_t i
+        cdef uint64_t coded = 0
         if self.depth >= DEPTH_MAX:  # the encoder pickles deeper tuples; these would only fill the stack
             raise CorruptionError(f"tuples inside tuples, more than {DEPTH_MAX} deep")
         self.depth += 1
         try:
             found = PyTuple_New(count)
             for i in range(count):
-                element = self.decode(at, end)
+                if at[0][0] == INT:  # the most frequent element, without a call
+                    at[0] = mr_varint_get(at[0] + 1, end, &coded)
+                    element = mr_unzigzag(coded)
+                else:
+                    element = self.decode(at, end)
                 Py_INCREF(element)
                 PyTuple_SET_ITEM(found, i, element)
         finally:
@@ -541,7 +539,28 @@ cdef class ValueCodec:
         return found
 
 
-cdef int put_int_value(Scratch out, int64_t number) except -1:
+cdef inline bint put_plain_number(object value, Scratch out) except -1:
+    """Appends an int64 or a float. Returns False for any other value."""
+    cdef int overflow = 0
+    cdef int64_t number
+    cdef double real
+    cdef uint8_t *at
+    if type(value) is int:
+        number = _c.PyLong_AsLongLongAndOverflow(value, &overflow)
+        if not overflow:
+            put_int_value(out, number)
+        return not overflow
+    if type(value) is not float:
+        return False
+    real = PyFloat_AS_DOUBLE(value)
+    at = room_for(out, 9)
+    at[0] = FLOAT
+    memcpy(at + 1, &real, 8)
+    out.used += 9
+    return True
+
+
+cdef inline int put_int_value(Scratch out, int64_t number) except -1:
     cdef uint8_t *at = room_for(out, 16)
     at[0] = INT
     out.used = mr_varint_put(at + 1, mr_zigzag(number)) - out.bytes

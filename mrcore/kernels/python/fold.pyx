@@ -308,8 +308,10 @@ cdef class Folder:
                 try:
                     better = value < kept if smallest else value > kept
                 except TypeError:
+                    is_text = {type(kept), type(value)} == {bytes, str}
+                    remedy = ": read all text with encoding='utf-8'" if is_text else ""
                     raise YieldError(f"{self.kind.title()} of a {type(kept).__name__} and a {type(value).__name__}, "
-                                     "which cannot be compared") from None
+                                     f"which cannot be compared{remedy}") from None
                 if not better:
                     continue
             kept = value

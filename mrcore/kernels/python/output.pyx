@@ -398,8 +398,12 @@ cdef int put_record(Scratch out, const uint8_t *key, size_t key_size, const uint
 
 def mixed_lines(str kind not None, str other not None):
     """Returns the error message for a text output with elements of two types."""
-    return (f"mixed {kind.removesuffix(' line')} and {other.removesuffix(' line')} elements: write_text writes lines "
-            "of one type: convert them all with map(str)")
+    kind = kind.removesuffix(" line")
+    other = other.removesuffix(" line")
+    remedy = "convert them all with map(str)"
+    if {kind, other} == {"bytes", "str"}:
+        remedy = "read all text with encoding='utf-8', or decode() the bytes"
+    return f"mixed {kind} and {other} elements: write_text writes lines of one type: {remedy}"
 
 
 cdef bint put_quoted(Scratch out, const uint8_t *text, size_t size) noexcept:

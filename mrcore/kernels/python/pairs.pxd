@@ -55,7 +55,8 @@ cdef class PairWriter(Sink):
     cdef readonly int64_t pairs, added, sampled_bytes
     cdef mr_table_batch batch  # short keys wait here, and others in `text`
     cdef bint is_full   # of the batch
-    cdef PyObject *plain  # bytes or str, if keys of this class go into the batch without being encoded; else NULL
+    cdef PyObject *text_type  # bytes or str, if a key of this class is encoded as its text alone; else NULL
+    cdef PyObject *plain  # the same while there is a table; else NULL
     cdef object last    # the int that was added last, and
     cdef int64_t last_number  # its value in C
     cdef int wait(self, const uint8_t *key, size_t size, int64_t number) except -1
@@ -68,7 +69,7 @@ cdef class PairWriter(Sink):
     cdef int add(self, const uint8_t *key, size_t size, const uint8_t *value, size_t value_size) except -1
     cdef int encode_key(self, object key) except -1
     cdef int put_partition(self, object key) except -1
-    cdef int add_value(self, object value) except -1
+    cdef int add_value(self, const uint8_t *key, size_t size, object value) except -1
     cdef int add_number(self, const uint8_t *key, size_t size, int64_t number) except -1
 
 

@@ -23,7 +23,9 @@ from mrcore.kernels.base.memory cimport Pages, Scratch, room_for
 from mrcore.kernels.python._objects cimport SHORT_UTF8_BYTES, append_byte, short_utf8_of, str_of
 from mrcore.kernels.python.chain cimport END, Chain, Sink
 from mrcore.kernels.python.codec cimport STATE_TAG, KeyCodec, ValueCodec, may_imitate_none, put_int_value
-from mrcore.kernels.shuffle._c cimport MR_RADIX_ADD_SLACK, MR_TABLE_ADD_SLACK, mr_table_cursor, mr_table_next
+from mrcore.kernels.shuffle._c cimport (
+    MR_RADIX_ADD_SLACK, MR_TABLE_ADD_SLACK, mr_radix_add, mr_table_cursor, mr_table_next,
+)
 from mrcore.kernels.shuffle.sort_buffer cimport SortBuffer
 from mrcore.kernels.shuffle.combiner cimport CountTable
 
@@ -103,6 +105,7 @@ cdef class PairWriter(Sink):
         """Continues with another table and buffer. No key may be waiting."""
         self.table = table
         self.buffer = buffer
+        self.text_type = NULL
         self.plain = NULL
 
     cdef int take(self, object element) except -1:
@@ -118,7 +121,7 @@ cdef class PairWriter(Sink):
 
     cdef int take_encoded(self, object element) except -1:
         """Takes any pair."""
-        cdef const char *text
+        cdef const uint8_t *text = NULL
         cdef Py_ssize_t size = 0
         cdef uint8_t[SHORT_UTF8_BYTES] space
         if type(element) is not tuple or PyTuple_GET_SIZE(element) != 2:
@@ -126,20 +129,19 @@ cdef class PairWriter(Sink):
         key = <object>PyTuple_GET_ITEM(element, 0)
         value = <object>PyTuple_GET_ITEM(element, 1)
         self.pairs += 1
-        if self.table is None or not (value is self.last or self.ones or self.keep_number(value)):
-            if self.is_uniform and not self.keep_number(value):
-                self.leave_table()
+        cdef bint is_for_table = self.table is not None and (value is self.last or self.ones or self.keep_number(value))
+        if self.is_uniform and not is_for_table and not self.keep_number(value):
+            self.leave_table()
+        if type_of(<PyObject *>key) == self.text_type:
+            text = <const uint8_t *>text_of(key, &size, space)
+        if text == NULL:
             self.encode_key(key)
-            return self.add_value(value)
-        if type_of(<PyObject *>key) == self.plain:
-            text = text_of(key, &size, space)
-            if text != NULL:
-                if size <= MR_TABLE_BATCH_KEY_MAX and text != <const char *>space:  # wait() reads beyond its end
-                    _c.mr_bytes_copy(space, <const uint8_t *>text, size)
-                    text = <const char *>space
-                return self.wait(<const uint8_t *>text, size, self.last_number)
-        self.encode_key(key)
-        return self.wait(self.key.bytes, self.key.used, self.last_number)
+            text = self.key.bytes
+            size = self.key.used
+        elif size < MR_RADIX_ADD_SLACK and text != space:  # the table and the buffer read beyond its end
+            _c.mr_bytes_copy(space, text, size)
+            text = space
+        return self.wait(text, size, self.last_number) if is_for_table else self.add_value(text, size, value)
 
     cdef int leave_table(self) except -1:
         self.is_uniform = False
@@ -171,8 +173,9 @@ cdef class PairWriter(Sink):
         room_for(self.key, MR_RADIX_ADD_SLACK)
         if self.place is not None:
             self.put_partition(key)
-        elif self.table is not None and (type(key) is bytes or type(key) is str):
-            self.plain = type_of(<PyObject *>key)
+        elif type(key) is bytes or type(key) is str:
+            self.text_type = type_of(<PyObject *>key)
+            self.plain = NULL if self.table is None else self.text_type
         return 0
 
     cdef int put_partition(self, object key) except -1:
@@ -184,12 +187,12 @@ cdef class PairWriter(Sink):
         self.key.bytes[1] = <uint8_t>partition
         return 0
 
-    cdef int add_value(self, object value) except -1:
+    cdef int add_value(self, const uint8_t *key, size_t size, object value) except -1:
         if self.wanted != ANYTHING and type(value) is not int and not (self.wanted == NUMBERS and type(value) is float):
             check_value(self.fold, value)
         self.value.used = 0
         self.values.encode(value, self.value)
-        return self.add(self.key.bytes, self.key.used, self.value.bytes, self.value.used)
+        return self.add(key, size, self.value.bytes, self.value.used)
 
     cdef int wait(self, const uint8_t *key, size_t size, int64_t number) except -1:
         """Adds a key to those that wait. Of a short one, 16 bytes are read."""
@@ -299,15 +302,16 @@ cdef class PairWriter(Sink):
 
     cdef int add(self, const uint8_t *key, size_t size, const uint8_t *value, size_t value_size) except -1:
         """Adds an encoded pair to the buffer."""
+        cdef uint32_t chunks_wanted = 0
         self.added += 1
         if self.sampling:
             self.sampled_bytes += size + value_size
             self.add_sample(key, size)
+        if mr_radix_add(&self.buffer.radix, key, size, NULL, value, value_size, &chunks_wanted) == _c.MR_OK:
+            return 0
         try:
-            if not self.buffer.add(key, size, value, value_size):
+            while not self.buffer.add(key, size, value, value_size):
                 self.owner.spill()
-                while not self.buffer.add(key, size, value, value_size):
-                    self.owner.spill()
         except MemoryError:
             raise RecordTooLarge(size + value_size) from None
         return 0

@@ -1,0 +1,128 @@
+"""Sums that users spell themselves, and counted ones: which functions are recognized, and that no result changes."""
+
+import functools
+import operator
+import random
+import sys
+import types
+from collections import defaultdict
+
+import pytest
+
+import mrcore as mr
+from mrcore.engine.operators.program import Shuffle
+from mrcore.engine.python import collector
+from mrcore.engine.python.spelled_sums import is_addition, is_group_sum
+from mrcore.errors import CorruptionError
+from mrcore.kernels.python.codec import State, ValueCodec, encode_values
+from mrcore.kernels.python.fold import fold_blocks
+from mrcore.kernels.python.user_folds import BinaryFolder
+from mrcore.kernels.shuffle.merge import encode_bytes_record
+from tests.engine.python.test_collector import Taken
+
+
+@pytest.fixture(autouse=True)
+def untraced(monkeypatch):
+    monkeypatch.setattr(sys, "gettrace", lambda: None)  # for runs under coverage
+
+
+def method(body, **names):
+    exec(f"def reduce(job, word, counts, _):\n {body}", names)
+    return types.MethodType(names["reduce"], object())
+
+
+def test_only_functions_that_do_nothing_but_add_are_recognized():
+    assert all(map(is_addition, [operator.add, lambda x, y: x + y, lambda x, y: y + x]))
+    assert not any(map(is_addition, [max, lambda a, b: a + a, lambda a, b: a - b, lambda a, b, c: a + b]))
+    loop = "n = {}\n for count in counts:\n  n += count\n yield word, n"
+    for body in ("yield word, sum(counts)", '"""Adds."""\n return word, sum(counts)', loop.format(0)):
+        assert is_group_sum(method(body)), body
+    others = [
+        "yield sum(counts), word",
+        "yield word, list(counts)",
+        "yield word, sum(counts, 1)",
+        "yield _, sum(counts)",
+    ]
+    for body in (*others, loop.format(0.0), loop.format(1), loop.format(False)):
+        assert not is_group_sum(method(body)), body
+    assert not is_group_sum(method("yield word, sum(counts)", sum=max))
+
+
+class Summed(mr.MapReduce):
+    def map(self, pair, ctx):
+        yield pair
+
+    def reduce(self, key, values, ctx):
+        yield key, sum(values)
+
+
+class Combined(Summed):
+    combine = Summed.reduce
+
+
+class Listed(Summed):
+    def combine(self, key, values, ctx):
+        for value in values:
+            yield key, value
+
+    def reduce(self, key, values, ctx):
+        yield key, list(values)
+
+
+def random_pairs(draw, others):
+    """Returns a long run of ones, and then ones among other values."""
+    keys = ["a", "слово", "a longer key than fifteen bytes", "k" * 5000, *map(str, range(20))]
+    pairs = [(draw.choice(keys), 1) for _ in range(draw.randrange(200, 400))]
+    return [*pairs, *[(draw.choice(keys), draw.choice([1, *others])) for _ in range(200)], ("last", others[-1])]
+
+
+@pytest.mark.parametrize("others", [[1], [-3, 1 << 62, 1 << 70], [7, True], [2, 0.5]])
+@pytest.mark.parametrize("memory", ["16MiB", pytest.param("1GiB", marks=pytest.mark.slow)])
+def test_every_function_gets_what_it_would_without_the_table(monkeypatch, others, memory):
+    monkeypatch.setattr(collector, "SAMPLE_PAIRS", 50)
+    draw = random.Random(1)
+    tasks = [random_pairs(draw, others), random_pairs(draw, others)]
+    pairs = mr.from_items(tasks[0]).union(mr.from_items(tasks[1]))
+    groups = defaultdict(list)
+    for key, value in tasks[0] + tasks[1]:
+        groups[key].append(value)
+    for dataset, fold in [
+        (pairs.map_reduce(Summed), sum),
+        (pairs.map_reduce(Combined), sum),
+        (pairs.map_reduce(Listed), list),
+        (pairs.group_by_key().filter(lambda pair: any(pair[1])).map_values(list), list),
+        (pairs.reduce_by_key(operator.add), functools.partial(functools.reduce, operator.add)),
+        (pairs.reduce_by_key(lambda a, b: b), operator.itemgetter(-1)),
+    ]:
+        expected = [(key, fold(groups[key])) for key in sorted(groups)]
+        assert repr(dataset.collect(mr.Inline(memory=memory))) == repr(expected)
+
+
+def test_ones_after_a_float_of_another_task_are_added_one_by_one():
+    ones = mr.from_items([30_000]).flat_map(lambda count: [("key", 1)] * count)
+    pairs = mr.from_items([("key", 2.0**53)]).union(ones)
+    assert pairs.map_reduce(Summed).collect(mr.Inline()) == [("key", sum([2.0**53, *[1] * 30_000]))]
+
+
+@pytest.mark.parametrize("large", [("key", b"x" * (10 << 20)), ("k" * (10 << 20), 1)], ids=["value", "key"])
+def test_a_large_pair_gets_the_memory_of_the_table(tmp_path, large):
+
+    taken = Taken(bytes(tmp_path / "run"), Shuffle(), [*[("word", 1)] * 30_000, large], memory=16 << 20)
+    assert taken.groups() == {"word": [*[1] * 20_000, State([10_000])], large[0]: [large[1]]}
+
+
+@pytest.mark.parametrize("state", [[], [0], [-1], [1.0], [2, 2]])
+def test_a_damaged_count_of_ones_is_refused(state):
+    block = encode_bytes_record(b"key", encode_values([State(state)], None))
+    for is_sum in (False, True):
+        folder = BinaryFolder(operator.add, ValueCodec(None, None), is_sum)
+        with pytest.raises(CorruptionError, match="a count of values"):
+            list(fold_blocks([block], 100, folder, types.SimpleNamespace(records=0), counted_ones=True))
+
+
+@pytest.mark.slow
+def test_floats_are_rounded_alike_by_any_number_of_workers(tmp_path):
+    path = tmp_path / "numbers.txt"
+    path.write_text("".join(f"{number}\n" for number in range(400_000)))
+    sums = mr.read_text(path).map(lambda line: (int(line) % 50, int(line) ** 0.5)).reduce_by_key(operator.add)
+    assert sums.collect(mr.Local(1)) == sums.collect(mr.Local(3))
