@@ -9,7 +9,7 @@ The bytes are those of ``pickle.dumps(value, 5)``, whose opcodes :mod:`pickletoo
 shorter, but the size of encoded values decides when a task spills and how many partitions the next stage has, and
 pickle's memo already keeps shared and cyclic parts as they were.
 """
-from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_GET_SIZE
+from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
 from cpython.dict cimport PyDict_Next
 from cpython.float cimport PyFloat_AS_DOUBLE
 from cpython.object cimport PyObject
@@ -364,7 +364,12 @@ cdef inline bint load_text(Unpickler *unpickler, size_t size, bint is_str) excep
     if size > <size_t>(unpickler.end - text):
         return False
     unpickler.at += size
-    return push(unpickler, str_of(text, size, "surrogatepass") if is_str else (<const char *>text)[:size])
+    if is_str:
+        return push(unpickler, str_of(text, size, "surrogatepass"))
+    # A new object even for one byte, as Python's unpickler makes: sharing shows if the output pickles the value.
+    copy = PyBytes_FromStringAndSize(NULL, size)
+    _c.mr_bytes_copy(<uint8_t *>PyBytes_AS_STRING(copy), text, size)
+    return push(unpickler, copy)
 
 
 cdef inline bint get_number(Unpickler *unpickler, size_t size, uint64_t *number) noexcept:

@@ -26,9 +26,9 @@ LEAST = 4 << 20
 class Taken:
     """Runs a collector over pairs and reads back what it wrote."""
 
-    def __init__(self, path, shuffle, pairs, *, partitions=1, memory=LEAST, store=None, verify=False):
+    def __init__(self, path, shuffle, pairs, *, partitions=1, memory=LEAST, store=None, verify=False, task=0):
         program = Program(shuffle=shuffle, verify=verify)
-        self.ctx = Context(0, "map", lambda kind, text: None)
+        self.ctx = Context(task, "map", lambda kind, text: None)
         self.store = store or PairStore(scheme_of(program, partitions, memory))
         with RunWriter(path, partitions, kind="values", sync=False, disk=None) as run:
             self.collector = Collector(self.store, program, self.ctx, run, lambda: "here")

@@ -10,6 +10,7 @@ from collections import defaultdict
 import pytest
 
 import mrcore as mr
+from mrcore.engine.aggregates.function_aggregates import Reduce
 from mrcore.engine.operators.program import Shuffle
 from mrcore.engine.python import collector
 from mrcore.engine.python.spelled_sums import is_addition, is_group_sum
@@ -120,9 +121,10 @@ def test_a_damaged_count_of_ones_is_refused(state):
             list(fold_blocks([block], 100, folder, types.SimpleNamespace(records=0), counted_ones=True))
 
 
-@pytest.mark.slow
-def test_floats_are_rounded_alike_by_any_number_of_workers(tmp_path):
-    path = tmp_path / "numbers.txt"
-    path.write_text("".join(f"{number}\n" for number in range(400_000)))
-    sums = mr.read_text(path).map(lambda line: (int(line) % 50, int(line) ** 0.5)).reduce_by_key(operator.add)
-    assert sums.collect(mr.Local(1)) == sums.collect(mr.Local(3))
+def test_floats_are_rounded_alike_in_the_first_task_of_a_worker_and_in_a_later_one(tmp_path):
+    shuffle = Shuffle(Reduce(operator.add))
+    pairs = [(number % 50, number**0.5) for number in range(30_000)]
+    first = Taken(bytes(tmp_path / "first"), shuffle, pairs, memory=16 << 20, task=1)
+    later = Taken(bytes(tmp_path / "later"), shuffle, pairs, store=first.store, task=1)
+    expected = {key: [functools.reduce(operator.add, [value for _, value in pairs[key::50]])] for key in range(50)}
+    assert first.groups() == later.groups() == expected

@@ -38,7 +38,7 @@ def test_pickles_are_those_of_python_and_keep_shared_parts(count):
         assert dumps(value) in (expected, None)
         loaded = loads(expected)
         if loaded is not None:
-            assert pickle.dumps(loaded, 5) == pickle.dumps(pickle.loads(expected), 5)
+            assert pickle.dumps([loaded, value]) == pickle.dumps([pickle.loads(expected), value])
         if loaded is not None and dumps(value):
             accepted += 1
     assert accepted > 0.7 * count
