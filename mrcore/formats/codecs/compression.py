@@ -130,20 +130,23 @@ def _bgzf_member(text: bytes | bytearray) -> bytes:
 def _gzip_level(text: bytes | bytearray) -> int:
     """Returns the fastest level of libdeflate that keeps such text within 5 % of the size of zlib's level 4.
 
-    No single level does. Level 1 tries two earlier places for each match. That is enough for prose, but Greek in JSON
-    escapes grows by a third. The better a sample compresses, the more places there are to choose from.
+    No single level does. Level 1 tries two earlier places for each match. That is enough for Latin prose, but Greek in
+    JSON escapes grows by a third. The better a sample compresses, the more places there are to choose from.
     """
     import deflate
 
     if len(text) < 4 * _SAMPLE_BYTES:
         return 5  # a sample would cost as much as it saves
+    spread = text[::61]  # the documents of a block may be in different scripts
+    escaped_share = 6 * spread.count(b"\\") / len(spread)
+    if escaped_share > 0.3 and 16 * spread.count(b"0") > len(spread) * (1 + escaped_share):
+        return 4  # the escapes of an alphabet, below U+1000, all begin with the four bytes by which matches are found
+    is_latin = len(spread.decode("ascii", "ignore")) / len(spread) - escaped_share > 0.75
     sample = text[len(text) // 2 : len(text) // 2 + _SAMPLE_BYTES]
-    if sample.count(b"\\u0") > _SAMPLE_BYTES // 8:
-        return 4  # the escapes of one alphabet all begin with the same four bytes, by which matches are looked up
-    size = len(deflate.deflate_compress(sample, 1))
-    if size >= 0.45 * _SAMPLE_BYTES:
+    ratio = len(deflate.deflate_compress(sample, 1)) / _SAMPLE_BYTES
+    if is_latin and ratio >= 0.36:
         return 1
-    if size >= 0.33 * _SAMPLE_BYTES:
+    if ratio >= 0.31:
         return 2
     # Rows that count upward need lazy matching, which begins at level 5: the longest match makes them a tenth larger.
     return 5 if sample.count(b"\n") * _SHORT_ROW_BYTES > _SAMPLE_BYTES else 3
