@@ -105,9 +105,21 @@ size_t mr_json_outline(mr_json_place *kept, const uint8_t *text, size_t len, uin
 /* Returns the end of the string whose quote is at `at`: its closing quote, or the end of its line or of the text. */
 static const uint8_t *string_end(const uint8_t *at, const uint8_t *end)
 {
-    for (at++; at < end && *at != '"' && *at != '\n'; at++)
-        at += *at == '\\' && at + 1 < end && at[1] != '\n';
-    return at;
+    enum { SEARCHED = 1024 }; /* bytes at a time: the next quote may be many lines away */
+    for (at++; at < end;) {
+        const size_t most = end - at < SEARCHED ? (size_t)(end - at) : SEARCHED;
+        const uint8_t *quote = memchr(at, '"', most);
+        const uint8_t *line_end = memchr(at, '\n', quote ? (size_t)(quote - at) : most);
+        if (line_end)
+            return line_end;
+        size_t backslashes = 0;
+        while (quote && *(quote - 1 - backslashes) == '\\')
+            backslashes++;
+        if (quote && backslashes % 2 == 0)
+            return quote;
+        at = quote ? quote + 1 : at + most;
+    }
+    return end;
 }
 
 /* Does the same for an array. */
