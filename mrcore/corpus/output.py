@@ -182,8 +182,8 @@ class Output:
         rest = b""
         with local_copy(path, must_exist=True) as copy:
             for piece in pieces_of_part(copy):
-                lines, rest = places.complete(rest + piece)
-                self._list(_REMOVED, lines)
+                lines, count, rest = places.complete(rest + piece)
+                self._list(_REMOVED, lines, count)
 
     def list_examples(self, contaminated: TaskResult, unchecked: TaskResult) -> None:
         """Takes the lists of a decontamination."""
@@ -191,13 +191,13 @@ class Output:
             for piece in itertools.chain([b""], pieces_of_part(result.output)):
                 self._list(name, piece)
 
-    def _list(self, name: str, lines: bytes) -> None:
+    def _list(self, name: str, lines: bytes, count: int | None = None) -> None:
         if self._has_reports:
             if name not in self._lists:
                 self._lists[name] = self._files.enter_context(self._file(name))
                 self._records[name] = 0
             self._lists[name].write(lines)
-            self._records[name] += lines.count(b"\n")
+            self._records[name] += lines.count(b"\n") if count is None else count
 
     def _begin(self, number: int) -> None:
         """Makes this process the writer of an output, unless that has been begun."""

@@ -255,6 +255,8 @@ class Scan:
         self.reader = TableReader(self.batch, fd, span, form, fields, self._job if is_whole else None)
         if arguments.layout:
             self.reader.check(arguments.layout)
+        if isinstance(self._step, Dedup) and not is_whole:
+            self.reader.prefer_native_scan(self.task.env.folder)
 
     def count_bytes(self, size: int) -> None:
         """Adds to the decompressed bytes that the task has read."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import itertools
 import json
 from typing import Any
@@ -22,7 +23,7 @@ from mrcore.formats.parquet.parquet_intervals import parquet_writer
 from mrcore.formats.parquet.pyarrow_reader import ParquetFile, array_at
 from mrcore.formats.row_form import Arrow, Column, Parquet
 from mrcore.kernels.corpus.documents import BATCH
-from mrcore.storage.inputs.remote_files import read_at
+from mrcore.storage.inputs.remote_files import object_of, read_at
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -129,6 +130,8 @@ class TableReader:
     ) -> None:
         self._batch = batch
         self._span = span
+        self._fd = fd
+        self._form = form
         self._fields = fields
         self.frame = 0
         self._file, self.layout = open_table(fd, span.path, form)
@@ -137,6 +140,7 @@ class TableReader:
         self._read = self._file.paths_of(columns) if copying_job is None else [(name,) for name in self._file.types]
         self._added = [] if copying_job is None else _added_fields(copying_job)
         self._rows: Any = None
+        self._batches_of: Callable[[Any], Iterator[Any]] = functools.partial(self._file.batches, paths=self._read)
         strings = self.keys(0)
         self._composed = [field for field in fields.texts if fields.names[field] not in strings]
         for name in [fields.names[field] for field in self._composed]:
@@ -153,6 +157,16 @@ class TableReader:
         remedy = other_field(name, self.keys(0), self._fields.option)
         raise InputError(f"no column of text {name!r}: {shown(self._span.path)}{remedy}")
 
+    def prefer_native_scan(self, folder: bytes) -> None:
+        """Reads faster where the columns allow it. Batches then end at other rows, which must not show in an output."""
+        if not isinstance(self._form, Parquet) or object_of(self._fd) is not None or self._span.size < BATCH_BYTES:
+            return
+        from mrcore.corpus.native_batches import TYPES, NativeBatches
+
+        names = list(dict.fromkeys([path[0] for path in self._read]))
+        if names and all(str(self._file.schema.field(name).type) in TYPES for name in names):
+            self._batches_of = NativeBatches(self._file, self._fd, self._span.path, self._form, names, folder).batches
+
     def check(self, layout: bytes) -> None:
         """Refuses a file that cannot share an output with the one that has an encoded layout."""
         first = msgspec.msgpack.decode(layout, type=Layout).schema
@@ -167,7 +181,7 @@ class TableReader:
         for group in groups:
             self.frame = group.number
             first = group.first_row
-            for rows in self._file.batches(group, self._read):
+            for rows in self._batches_of(group):
                 rows = _cast(rows, _plain(rows.schema, is_coded=True))
                 count = max(1, min(BATCH, BATCH_BYTES * rows.num_rows // max(1, size_of(rows))))
                 for start in range(0, rows.num_rows, count):
@@ -185,7 +199,8 @@ class TableReader:
             array = array_at(rows, self._paths[field])
             if arrow.types.is_timestamp(array.type):  # in UTC and with all digits, so that texts sort as times do
                 array = array.cast(arrow.timestamp(array.type.unit)).cast(arrow.string())
-            columns[field] = [_json(value) for value in array.to_pylist()]
+            is_plain = arrow.types.is_string(array.type) or arrow.types.is_integer(array.type)
+            columns[field] = list(map(_encode if is_plain else _json, array.to_pylist()))
         sizes = [0] * rows.num_rows
         if fields.texts and fields.texts[0] in self._composed:
             names = [fields.names[fields.texts[0]], *parts_of(fields.names[fields.texts[0]])]

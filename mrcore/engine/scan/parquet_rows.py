@@ -231,6 +231,19 @@ class ParquetReader:
             else:
                 yield self._native_segment(source, footer, group, chunks)
 
+    def native_segment(self, fd: int, path: bytes, group: RowGroup) -> Segment | None:
+        """Returns the segment of one row group of an open Parquet file; None if only pyarrow can read it."""
+        assert isinstance(self._source.form, Parquet)
+        source = ranges_of(fd)
+        footer = read_footer(source, path, self._source.form)
+        if isinstance(leaves := self._leaves_of(footer), str):
+            return None
+        chunks = [leaf and footer.chunk(group, leaf) for leaf in leaves]
+        if _why_unreadable(leaves, chunks):
+            return None
+        self._make_cursors(footer, leaves)
+        return self._native_segment(source, footer, group, chunks)
+
     def _native_segment(self, source: ByteRanges, footer: Footer, group: RowGroup, chunks: Chunks) -> Segment:
         first_row = group.first_row
 
@@ -303,7 +316,7 @@ class ParquetReader:
                 cursor.open(read_into, shown(footer.path), chunk.start, chunk.size, codec, chunk.values)
         return self._read_native(piece, footer, _batch_rows(piece.group, chunks))
 
-    def _begin_file(self, footer: Footer, leaves: list[Leaf | None]) -> None:
+    def _make_cursors(self, footer: Footer, leaves: list[Leaf | None]) -> None:
         """Makes a cursor for each leaf, unless the last file had the same ones."""
         if leaves != self._leaves or footer.marks != self._marks:
             self._marks = footer.marks
@@ -312,6 +325,9 @@ class ParquetReader:
                 for index, (leaf, column) in enumerate(zip(leaves, self._wanted, strict=True))
             ]
         self._leaves = leaves  # also if they are equal, because a footer knows its index by identity
+
+    def _begin_file(self, footer: Footer, leaves: list[Leaf | None]) -> None:
+        self._make_cursors(footer, leaves)
         for column in self._wanted:
             name = ".".join(column.path) or column.name
             if name not in footer.schema.columns:

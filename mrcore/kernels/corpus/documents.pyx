@@ -5,10 +5,8 @@
 JSON is not read by the parser of tables, which builds an index of a line, limits its size and refuses half a surrogate
 pair. The one here (``csrc/corpus/mr_document.h``) decodes the text as it scans.
 """
-from libc.string cimport memchr, memmove
+from libc.string cimport memchr, memcmp, memmove
 from posix.unistd cimport pread
-
-from bisect import bisect_right
 
 from mrcore.errors import CorruptionError
 from mrcore.kernels.base cimport _c
@@ -16,7 +14,12 @@ from mrcore.kernels.base.cpu cimport dispatch
 from mrcore.kernels.shuffle._c cimport mr_bucket_sorter, mr_buckets_value
 from mrcore.kernels.values._c cimport mr_float64_format, mr_int64_format
 
+cdef extern from "base/mr_bytes.h" nogil:
+    void mr_bytes_prefetch(const void *at)
+    void mr_bytes_copy(uint8_t *to, const uint8_t *source, size_t size)
+
 cdef enum:
+    PREFETCHED = 8  # records; sorted ones are scattered over their buffer
     ROWS = 4096
     RULE_AT = 9  # in a reason, behind ,"rule":"
     PIECE = 32 << 10
@@ -80,6 +83,8 @@ cdef class Records:
         self.key = mr_string(sorter.data + sorter.entries[sorter.next].at, sorter.entries[sorter.next].len)
         self.value.at = mr_buckets_value(self.key.at + self.key.size, &self.value.size)
         sorter.next += 1
+        if sorter.next + PREFETCHED < sorter.count:
+            mr_bytes_prefetch(sorter.data + sorter.entries[sorter.next + PREFETCHED].at + 16)
         self.first = get(self.key.at)
         return self.expect(self.value_least) if self.key.size < 8 or self.value.size < self.value_least else 0
 
@@ -132,8 +137,17 @@ cdef object view_of(const uint8_t *data, size_t size):
     return PyMemoryView_FromMemory(<char *>data, size, PyBUF_READ)
 
 
-cdef int put_bytes(Scratch out, bytes data) except -1:
-    return out.put(data, len(data))
+cdef inline int put_short(Scratch out, const uint8_t *data, size_t size) except -1:
+    """Does what ``out.put`` does, mostly without a call. The line of each removal has a dozen such pieces."""
+    if out.room - out.used <= size:
+        return out.put(data, size)
+    mr_bytes_copy(out.bytes + out.used, data, size)
+    out.used += size
+    return 0
+
+
+cdef inline int put_bytes(Scratch out, bytes data) except -1:
+    return put_short(out, data, len(data))
 
 
 cdef int put_number(Scratch out, double number, bint is_whole=True) except -1:
@@ -149,17 +163,25 @@ cdef class Places:
     """Names positions by file and row. A span is its first position, the rows before it, and its file in JSON."""
 
     def __init__(self, spans):
-        self.spans = list(spans)
+        self.spans = [(start, before + 1, b'{"file":%b,"row":' % name) for start, before, name in spans]
         self.starts = [span[0] for span in self.spans]
 
     cdef int put(self, Scratch out, uint64_t position) except -1:
         """Writes the beginning of an object of JSON."""
+        cdef Py_ssize_t low = 0
+        cdef Py_ssize_t high = len(self.starts)
+        cdef Py_ssize_t middle
         if not self.start <= position < self.stop:
-            at = bisect_right(self.starts, position)
-            self.start, before, name = self.spans[at - 1]
-            self.stop = self.starts[at] if at < len(self.starts) else <uint64_t>-1
-            self.shift = before + 1
-            self.head = b'{"file":' + name + b',"row":'
+            if not high:
+                raise IndexError(f"no span has position {position}")
+            while high - low > 1:  # kept documents are in any file, so this runs for most removals
+                middle = (low + high) >> 1
+                if <uint64_t>self.starts[middle] <= position:
+                    low = middle
+                else:
+                    high = middle
+            self.start, self.shift, self.head = <tuple>self.spans[low]
+            self.stop = <uint64_t>self.starts[high] if high < len(self.starts) else <uint64_t>-1
         put_bytes(out, self.head)
         return put_number(out, position - self.start + self.shift)
 
@@ -170,7 +192,8 @@ cdef class Places:
         return out.bytes[:out.used]
 
     def complete(self, bytes listed not None):
-        """Returns the lines of JSON for a text of :meth:`Documents.account`, and the incomplete rest of the text."""
+        """Returns the lines of JSON for a text of :meth:`Documents.account`, their number, and its incomplete rest."""
+        cdef size_t count = 0
         cdef Scratch out = Scratch()
         cdef const uint8_t *at = listed
         cdef const uint8_t *end = at + len(listed)
@@ -181,9 +204,10 @@ cdef class Places:
             if stop == NULL:
                 break
             self.put(out, get(at))
-            out.put(at + 8, stop + 1 - at - 8)
+            put_short(out, at + 8, stop + 1 - at - 8)
+            count += 1
             at = stop + 1
-        return out.bytes[:out.used], at[:end - at]
+        return out.bytes[:out.used], count, at[:end - at]
 
 
 cdef int add_verdict(BucketWriter to, uint32_t partition, uint64_t position, int64_t number, uint64_t cause,
@@ -323,10 +347,14 @@ cdef class Documents:
         cdef Row *row
         cdef int fault
         cdef list faults = []
+        cdef size_t size
+        cdef bint is_utf8 = False  # all lines are, which is much quicker to check than each short one
         if not -1 <= field < <int>self.parser.count:
             raise ValueError(f"field {field}")
         if self.count:
-            self.texts.reserve(self.rows[self.count - 1].line + self.rows[self.count - 1].size - self.rows[0].line)
+            size = self.rows[self.count - 1].line + self.rows[self.count - 1].size - self.rows[0].line
+            self.texts.reserve(size)
+            is_utf8 = not self.is_json and field >= 0 and self.path.is_utf8(self.rows[0].line, size)
         self.field = field
         self.parser.text = field
         for index in range(self.count):
@@ -341,7 +369,7 @@ cdef class Documents:
             elif self.reasons[index] is None and field >= 0:
                 self.parser.size = row.size - 1 - (row.size > 1 and row.line[row.size - 2] == b"\r")
                 memcpy(self.texts.bytes + used, row.line, self.parser.size)
-                fault = 0 if self.path.is_utf8(row.line, self.parser.size) else MR_DOCUMENT_NOT_UTF8
+                fault = 0 if is_utf8 or self.path.is_utf8(row.line, self.parser.size) else MR_DOCUMENT_NOT_UTF8
             if fault:
                 faults.append((index, fault))
             else:
@@ -421,7 +449,7 @@ cdef class Documents:
         return mr_string(self.texts.bytes + self.ends[index], self.ends[index + 1] - self.ends[index])
 
     cdef mr_string value(self, size_t index, size_t field) except *:
-        if self.columns and field in self.columns:
+        if len(self.columns) and field in self.columns:
             found = <bytes?>self.columns[field][index]
             return mr_string(found, len(found))
         if not self.rows[index].is_parsed:
@@ -620,8 +648,8 @@ cdef class Documents:
         cdef uint8_t[8] position
         cdef mr_string id
         cdef bytes one
-        cdef bytes head = b"?"
-        cdef bytes rule = b""
+        cdef bytes reason
+        cdef Removals removals = Removals(totals)
         self.out.used = 0
         self.out.reserve(0)
         for index in range(self.count):
@@ -634,28 +662,26 @@ cdef class Documents:
                 add_to(totals, (group, b"", True), count, size)
                 count = 0
                 size = 0
-            if not (reason or (reason is None and self.edits and index in self.edits)):
+            if not (reason or (reason is None and len(self.edits) > 0 and index in self.edits)):
                 continue
             id = self.id(index)
             put(position, self.rows[index].position)
             for one in (reason,) if reason else self.edits[index]:
-                if not one.startswith(head):
-                    head = one[:one.index(b'"', RULE_AT) + 1]
-                    rule = head[RULE_AT:-1]
-                add_to(totals, (group, rule, reason is None), 1, self.rows[index].size)
-                self.out.put(position, 8)
+                removals.add(group, one, reason is None, self.rows[index].size)
+                put_short(self.out, position, 8)
                 if id.size:
                     put_bytes(self.out, b',"id":')
                     self.out.put(id.at, id.size)
                 put_bytes(self.out, one)
                 put_bytes(self.out, b"}\n" if reason else b',"partial":true}\n')
+        removals.flush()
         return self.out.bytes[:self.out.used]
 
     cdef int emit(self, write, const uint8_t *data, size_t size) except -1:
         if size >= OUT_BYTES or self.out.used >= 2 * OUT_BYTES:
             self.flush(write)
         if size < OUT_BYTES:
-            return self.out.put(data, size)
+            return put_short(self.out, data, size)
         write(view_of(data, size))
         return 0
 
@@ -714,7 +740,7 @@ cdef class Documents:
             if (self.reasons[index] is not None) if marks is None else (marks[index] is None):
                 continue
             count += 1
-            is_edited = marks is None and self.edits and index in self.edits
+            is_edited = marks is None and len(self.edits) > 0 and index in self.edits
             members = None if self.added is None else self.added[index]
             if marks is not None:
                 members = marks[index] if members is None else members + b"," + marks[index]
@@ -802,8 +828,45 @@ cdef bytes reason_of(Records verdict, Places places, bytes head, Scratch out):
     out.used = 0
     put_bytes(out, head)
     places.put(out, get(verdict.value.at))
-    out.put(verdict.value.at + 8, verdict.value.size - 8)
+    put_short(out, verdict.value.at + 8, verdict.value.size - 8)
     return out.bytes[:out.used]
+
+
+cdef class Removals:
+    """Adds a run of removals with the same group and rule to the totals at once, which saves a lookup for each."""
+
+    cdef dict totals
+    cdef list total  # of the run
+    cdef object group
+    cdef bytes head, rule  # the former: the beginning of a reason, up to the end of its rule
+    cdef bint is_partial
+    cdef size_t count, size
+
+    def __init__(self, dict totals not None):
+        self.totals = totals
+        self.head = b"?"
+
+    cdef int add(self, group, bytes reason, bint is_partial, size_t size) except -1:
+        if len(reason) < len(self.head) or memcmp(<char *>reason, <char *>self.head, len(self.head)):
+            self.flush()
+            self.head = reason[:reason.index(b'"', RULE_AT) + 1]
+            self.rule = self.head[RULE_AT:-1]
+        if not self.count or group is not self.group or is_partial != self.is_partial:
+            self.flush()
+            self.group = group
+            self.is_partial = is_partial
+            self.total = self.totals.setdefault((group, self.rule, is_partial), [0, 0])
+        self.count += 1
+        self.size += size
+        return 0
+
+    cdef int flush(self) except -1:
+        if self.count:
+            self.total[0] += self.count
+            self.total[1] += self.size
+        self.count = 0
+        self.size = 0
+        return 0
 
 
 cdef int add_to(dict totals, tuple key, size_t count, size_t size) except -1:
