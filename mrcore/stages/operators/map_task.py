@@ -23,7 +23,7 @@ from mrcore.engine.python.python_output import PythonOutput
 from mrcore.engine.python.record_progress import RecordProgress, SteppedElementFeed, row_places
 from mrcore.engine.python.user_code import Enough, UserCode, UserErrors, leave_if_forked, raised_by_us, set_up
 from mrcore.engine.record_page import RecordPage, offsets_of
-from mrcore.engine.scan.unpacking import feed_text, held_by_unpacking, plain
+from mrcore.engine.scan.unpacking import feed_text, held_by_unpacking, sequential
 from mrcore.engine.skipped_rows import OFFSET, SkippedRow
 from mrcore.engine.spec import (
     NO_DOCUMENT,
@@ -457,8 +457,7 @@ def _run_rows(task: MapTask, source: RowSource, feed: ElementFeed | RowBatches |
             task.page.open(span.path)
             feed.skip = offsets_of(span.path, task.env.skip)
             skipped = feed.skipped
-            with task.progress.reading(span, on_read), plain(span, source, task.env) as text:
-                bytes_in += text.stop - text.start
+            with task.progress.reading(span, on_read), sequential(span, source, task.env, task.progress.resize) as text:
                 # Native code is fast enough for the reader's own count.
                 places = row_places(text, source.form) if native is None else range(0)
                 task.progress.open(text.start, text.stop, places)
@@ -473,6 +472,7 @@ def _run_rows(task: MapTask, source: RowSource, feed: ElementFeed | RowBatches |
                         else:
                             feed.take(reader, columns)
                 _finish_batches(task, feed)
+            bytes_in += text.stop - text.start
             if not is_left:
                 task.note_failed(span.path, feed, skipped)
     finally:
