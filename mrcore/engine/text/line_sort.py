@@ -26,6 +26,7 @@ class _OneBucket(NamedTuple):
     positions: tuple[()] = ()
     cuts: tuple[()] = ()
     run_bytes: int = POOL_BYTES
+    hash_ranges: int = 0
 
 
 def sort_in_memory(order: LineOrder, texts: Iterable[bytes], sort_bytes: int = SORT_BYTES) -> Iterator[bytes]:
