@@ -27,7 +27,7 @@ from typing import Any
 from published.catalog import TABLES, Tables, measurements_of, quantities_of
 from published.results import RESULTS_FILE, Results, load, read_comparisons, save
 from published.rows import Measurement
-from published.workspace import BENCHMARKS, PYTHON, ROOT, Word, Workspace
+from published.workspace import BENCHMARKS, PYTHON, ROOT, Workspace
 
 DESCRIBE = """\
 import json, platform, mrcore
@@ -49,9 +49,10 @@ def main() -> int:
         return 0
 
     chosen = [known[name] for name in options.names or known]
-    workspace = Workspace(options.data)
-    # The environment outlives a change of the checkout, so mrcore is installed again.
-    workspace.run(PYTHON, "-m", "pip", "install", "--quiet", "--no-deps", ROOT)
+    workspace = Workspace(options.data, Path(sys.executable) if options.installed else None)
+    if not options.installed:
+        # The environment outlives a change of the checkout, so mrcore is installed again.
+        workspace.run(PYTHON, "-m", "pip", "install", "--quiet", "--no-deps", ROOT)
     for measurement in chosen:
         for resource in measurement.resources():
             workspace.provide(resource)
@@ -59,9 +60,8 @@ def main() -> int:
         return 0
 
     setting = json.loads(workspace.output_of(PYTHON, "-P", "-c", DESCRIBE))
-    results = earlier_results(options.results, setting) if options.names else Results(setting)
-    results.versions |= workspace.versions_in(PYTHON)
-    failed = measure_each(chosen, TABLES, workspace, PYTHON, results, options.results)
+    results = earlier_results(options.results, setting, chosen) if options.names else Results(setting)
+    failed = measure_each(chosen, TABLES, workspace, setting, results, options.results)
     if failed:
         print(f"failed: {' '.join(failed)}: repeat these by their names", file=sys.stderr)
         return 1
@@ -76,6 +76,7 @@ def parse_options() -> argparse.Namespace:
     add("names", nargs="*", metavar="NAME", help="measurements (default: all)")
     add("--list", action="store_true", help="print the name and the command of each measurement")
     add("--prepare", action="store_true", help="only make the environments and the inputs")
+    add("--installed", action="store_true", help="use mrcore and the peers as this Python has them")
     add("--data", type=Path, metavar="DIR", default=ROOT / "corpora", help="keeps them (default: corpora/)")
     add("--results", type=Path, metavar="FILE", default=RESULTS_FILE, help="write this file, and leave the manual")
     options = parser.parse_args()
@@ -84,16 +85,16 @@ def parse_options() -> argparse.Namespace:
     return options
 
 
-def earlier_results(path: Path, setting: dict[str, Any]) -> Results:
+def earlier_results(path: Path, setting: dict[str, Any], chosen: Sequence[Measurement]) -> Results:
     """Returns the results to which some measurements are added.
 
     Raises:
-        SystemExit: they are of another version or machine.
+        SystemExit: they are of another version or machine, and not all of the measurements are additions.
     """
     if not path.exists():
         return Results(setting)
     results = load(path)
-    if results.setting != setting:
+    if results.setting != setting and not all(measurement.is_addition for measurement in chosen):
         raise SystemExit(
             f"{path} was measured with {results.setting}, but this is {setting}: "
             "measure everything by naming no measurement, or name another file with --results"
@@ -102,7 +103,12 @@ def earlier_results(path: Path, setting: dict[str, Any]) -> Results:
 
 
 def measure_each(
-    chosen: Sequence[Measurement], tables: Tables, workspace: Workspace, python: Word, results: Results, path: Path
+    chosen: Sequence[Measurement],
+    tables: Tables,
+    workspace: Workspace,
+    setting: dict[str, Any],
+    results: Results,
+    path: Path,
 ) -> list[str]:
     """Runs measurements, and saves the results after each. Returns the names of those that have failed."""
     commit = workspace.output_of("git", "-C", ROOT, "describe", "--always", "--dirty", "--exclude=*").strip()
@@ -112,7 +118,7 @@ def measure_each(
         start_s = time.monotonic()
         with tempfile.TemporaryDirectory() as folder:
             report = Path(folder, "comparisons.json")
-            command = workspace.resolve([python, BENCHMARKS / measurement.script, *measurement.words, "--json", report])
+            command = workspace.resolve([PYTHON, BENCHMARKS / measurement.script, *measurement.words, "--json", report])
             variables = {name: workspace.resolve([word])[0] for name, word in measurement.variables.items()}
             try:
                 subprocess.run(command, env=os.environ | variables, stdin=subprocess.DEVNULL, check=True)
@@ -121,20 +127,24 @@ def measure_each(
                 print(f"{measurement.name}: {error}", file=sys.stderr, flush=True)
                 failed.append(measurement.name)
                 continue
-        results.versions |= versions_of(measurement, workspace)
         results.measured[measurement.name] = {
             "date": datetime.date.today().isoformat(),
             "commit": commit,
             "command": command_of(measurement),
             "duration_s": round(time.monotonic() - start_s),
         }
+        versions = versions_of(measurement, workspace)
+        if setting == results.setting:
+            results.versions |= versions
+        else:
+            results.measured[measurement.name] |= {"setting": setting, "versions": versions}
         save(results, path)
     return failed
 
 
 def versions_of(measurement: Measurement, workspace: Workspace) -> dict[str, str]:
-    """Returns the versions of the peers that a measurement brings."""
-    versions = {}
+    """Returns the versions of the common peers, and of those that a measurement brings."""
+    versions = workspace.versions_in(PYTHON)
     for resource in measurement.resources():
         if resource.packages:
             versions |= workspace.versions_in(resource / "bin/python")

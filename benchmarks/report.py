@@ -1,5 +1,8 @@
 #!/usr/bin/env python3
-"""Generates the tables and charts of the README and the manual from results.json. The charts need Matplotlib."""
+"""Generates the tables and charts of the README and the manual from results.json.
+
+A chart is drawn only if it is missing or its figures have changed. That needs Matplotlib.
+"""
 
 import sys
 
@@ -18,7 +21,9 @@ def main() -> None:
     except MissingResultError as error:
         sys.exit(f"report.py: {error}")
     for name, chart in CHARTS.items():
-        chart.draw(results, IMAGES / f"{name}.svg")
+        image = IMAGES / f"{name}.svg"
+        if not image.exists() or chart.digest(results) not in image.read_text():
+            chart.draw(results, image)
     for page, text in texts.items():
         page.write_text(text)
 

@@ -15,7 +15,8 @@ its path's bytes: the path, a NUL byte, the size in decimal, a newline, and the 
 The kernel source is other people's text, and Debian serves the versions it pleases. Its digests are pinned
 for the package versions in LINUX_DIGESTS, which are asked for first. Another version is accepted with a
 warning, and its digest recorded beside the corpus in ``PATH.origin``: such a figure compares only with
-others that were measured on the same bytes.
+others that were measured on the same bytes. The manuals are always recorded in that way, because their bytes
+depend on the versions of many packages, and of pyarrow.
 """
 
 import argparse
@@ -31,6 +32,7 @@ from pathlib import Path
 from typing import IO
 
 import linux
+import translations
 import xxhash
 
 HERE = Path(__file__).resolve().parent
@@ -274,6 +276,27 @@ def linux_tree(name: str, file_count: int, about: str) -> Corpus:
     return from_linux(name, name, about, write)
 
 
+def manuals(about: str) -> Corpus:
+    """Debian's translated manuals. Their origin lists the packages, and then the digest."""
+
+    def make(target: Path) -> str:
+        with tempfile.TemporaryDirectory(prefix="mrcore-manuals-", dir=target.parent) as folder:
+            packages = translations.download(Path(folder))
+            translations.write_formats(packages, target)
+        digest, _ = measure(target)
+        lines = [*[package.name for package in packages], digest]
+        origin_of(target.with_suffix("")).write_text("\n".join(lines) + "\n")
+        return digest
+
+    def recorded(target: Path) -> str:
+        origin = origin_of(target)
+        if not origin.exists():
+            raise CorpusError(f"{target} has no record of its digest in {origin}: remove it and run again")
+        return origin.read_text().split()[-1]
+
+    return Corpus("manuals", "manuals", about, make, recorded)
+
+
 JSONL = rows("jsonl", 20, "e613a8ebf0db75cd", "those of rows-20m, 683 MB")
 CORPORA = (
     generated_file("zipf-128m", 128 * MIB, 1, "3eed850755c3d8f2", "Zipf(1) text, 300,000 made words, 128 MiB"),
@@ -305,6 +328,7 @@ CORPORA = (
     linux_source("linux-1g", GIB, f"real text: the files of Debian's {linux.PACKAGE} as one, 1 GiB"),
     linux_source("numbered-512m", 512 * MIB, "its lines as 'file number text', 512 MiB", is_numbered=True),
     linux_tree("tree-25k", 25_000, f"25,000 C files of {linux.PACKAGE} in their folders, about 300 MB"),
+    manuals("real text in many scripts: Debian's translated manuals, 140 MB, as text, JSON lines and Parquet"),
 )
 
 if __name__ == "__main__":

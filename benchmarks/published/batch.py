@@ -5,7 +5,7 @@ from __future__ import annotations
 import zipfile
 from pathlib import Path
 
-from published.rows import Compared, Figure, Measurement, Row, Suite
+from published.rows import ByFormat, Compared, Figure, Measurement, Row, Suite
 from published.workspace import BENCHMARKS, PYTHON, ROOT, Resource, Workspace, environment, made_by
 
 ENGINES = "chdb,duckdb,polars"
@@ -20,6 +20,7 @@ _CORPUS_NAMES = (
     "edges-10m",
 )  # fmt: skip
 CORPORA = made_by("corpora", PYTHON, BENCHMARKS / "corpora/make.py", *_CORPUS_NAMES, "--into")
+TRANSLATIONS = made_by("translations", PYTHON, BENCHMARKS / "corpora/make.py", "manuals", "--into")
 DOCUMENTS = made_by("documents", PYTHON, BENCHMARKS / "corpus/make.py")
 CRAWL = made_by("crawl", PYTHON, BENCHMARKS / "corpus/make_crawl.py")
 HADOOP = made_by("hadoop", ROOT / "tests/stages/hadoop/install") / "hadoop-streaming"
@@ -102,6 +103,22 @@ GREP = Measurement(
     [CORPORA / "linux-1g.txt", "--rg", RIPGREP, "--rounds", "3"],
     programs={"GNU grep": ["grep", "--version"], "ripgrep": [RIPGREP, "--version"]},
 )
+TEXT_VERBS = Measurement(
+    "text-verbs",
+    "jobs/bench_text.py",
+    [TRANSLATIONS / "manuals", "--rounds", "1"],
+    programs={"GNU sort": ["sort", "--version"]},
+    is_addition=True,
+)
+REAL_WORDS = Measurement(
+    "real-words", "jobs/bench_text.py", [TRANSLATIONS / "manuals", "--cases", "words/gz=all"], is_addition=True
+)
+FUNCTIONS = Measurement(
+    "functions",
+    "jobs/bench_functions.py",
+    ["--text", TRANSLATIONS / "manuals/txt", "--cases", "wordcount", "wordcount-combiner", "join", "pagerank"],
+    is_addition=True,
+)
 LOG = Measurement("log", "jobs/bench_log.py")
 PAIRS = Measurement("pairs", "jobs/bench_pairs.py", ["--mib", "32", "--libraries", "mrcore", "multiprocessing"])
 STREAMING = Measurement(
@@ -136,12 +153,25 @@ TABLES: dict[str, list[Row]] = {
     "text": [
         Compared("word count, 1 GiB, 300,000 distinct words", ZIPF),
         Compared("word count, 1 GiB of kernel source", LINUX),
+        Compared("word count, 140 MB in many scripts, from `.jsonl.gz`", REAL_WORDS, "words/gz"),
         Compared("word count, 512 MiB of distinct tokens", against("distinct-512m", "chdb", 5)),
         Compared("the same in 128 MiB; chdb has no limit", against("distinct-512m-128m", "chdb", 3)),
         Compared("bigrams, 256 MiB", against_fastest("bigrams-256m", pairs=3)),
         Compared("inverted index of 25,000 files", against_fastest("index-25k", pairs=3)),
         Compared("top words of a JSON field, 256 MiB of text", against_fastest("top-field", TABLE_ENGINES, 3)),
         Compared("10 million log lines by minute and status", LOG, "whole line, by status"),
+    ],
+    "text-verbs": [
+        ByFormat("words between white space", TEXT_VERBS, "words"),
+        ByFormat("Unicode words, folded", TEXT_VERBS, "unicode"),
+        ByFormat("words by `[a-z']+`", TEXT_VERBS, "pattern"),
+        ByFormat("bigrams", TEXT_VERBS, "bigrams"),
+        ByFormat("index of the eight files", TEXT_VERBS, "index"),
+        ByFormat("top 100 words", TEXT_VERBS, "top"),
+        ByFormat("counting distinct lines", TEXT_VERBS, "distinct"),
+        ByFormat("writing distinct lines", TEXT_VERBS, "values"),
+        ByFormat("sort with keys", TEXT_VERBS, "sort"),
+        ByFormat("exact `dedup`", TEXT_VERBS, "dedup"),
     ],
     "sort": [
         Compared("1 GB of random lines", SORT),
@@ -194,6 +224,12 @@ TABLES: dict[str, list[Row]] = {
         Compared("`top(n, key=f)`", PAIRS, "top"),
         Compared("`join` of pairs", PAIRS, "join"),
         Compared("`reduce(f)`", PAIRS, "reduce"),
+    ],
+    "functions": [
+        Compared("the textbook word count", FUNCTIONS, "wordcount", quantity="cpu_s"),
+        Compared("the same with a Python combiner", FUNCTIONS, "wordcount-combiner", quantity="cpu_s"),
+        Compared("a reduce-side join", FUNCTIONS, "join", quantity="cpu_s"),
+        Compared("a step of PageRank", FUNCTIONS, "pagerank", quantity="cpu_s"),
     ],
     "hadoop": [
         Compared("word count by two Python scripts", STREAMING, "wordcount", "Hadoop"),

@@ -7,6 +7,7 @@ from published.charts import Chart
 from published.rows import Compared, Row, Suite
 
 _WORD_COUNT = Compared("word count, 1 GiB", batch.ZIPF)
+_REAL_WORDS = Compared("word count, 140 MB in many scripts, from `.jsonl.gz`", batch.REAL_WORDS, "words/gz")
 _SORT = Compared("sort, 1 GB of lines", batch.SORT)
 _GROUP_CSV = Compared("group 100 million rows of CSV", batch.GROUP_CSV)
 _GROUP_PARQUET = Compared("group 100 million rows of Parquet", batch.GROUP_PARQUET)
@@ -16,7 +17,7 @@ _GREP = Compared("grep for a rare literal, 1 GiB", batch.GREP, "plain/rare liter
 _GREP_RE2 = Compared("grep for a pattern that needs RE2, 1 GiB", batch.GREP, "plain/pattern, by RE2")
 
 TABLES: dict[str, list[Row]] = {
-    "headline": [_WORD_COUNT, _PYTHON_COUNT, _SORT, _GROUP_CSV, _GROUP_PARQUET, _CRAWL, _GREP, _GREP_RE2]
+    "headline": [_WORD_COUNT, _REAL_WORDS, _PYTHON_COUNT, _SORT, _GROUP_CSV, _GROUP_PARQUET, _CRAWL, _GREP, _GREP_RE2]
 }
 
 CHARTS = {

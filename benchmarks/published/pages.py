@@ -7,7 +7,8 @@ for the paragraph on the machine and the versions.
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from typing import Any
 
 from published.catalog import Tables
 from published.results import Results
@@ -30,18 +31,45 @@ def filled(page: str, tables: Tables, results: Results) -> str:
 
 
 def table_of(rows: Sequence[Row], results: Results) -> str:
-    """Returns rows of one kind as a table in Markdown."""
+    """Returns rows of one kind as a table in Markdown, with a footnote for those of another machine or version."""
     [header] = {row.HEADER for row in rows}
-    lines = [f"| {' | '.join(cells)} |" for cells in [header, *[row.cells(results) for row in rows]]]
-    return "\n".join([lines[0], "|" + "---|" * len(header), *lines[1:]])
+    lines = [f"| {' | '.join(header)} |", "|" + "---|" * len(header)]
+    marks: dict[str, str] = {}  # by footnote
+    for row in rows:
+        name = row.measurement.name
+        if row.measurement.is_addition and name not in results.comparisons:
+            cells = [row.title, "not measured yet", *["-"] * (len(header) - 2)]
+        else:
+            cells = row.cells(results)
+        if footnote := footnote_of(name, results):
+            cells[0] += " " + marks.setdefault(footnote, "†" * (len(marks) + 1))
+        lines.append(f"| {' | '.join(cells)} |")
+    return "\n".join([*lines, *[f"\n{mark} {footnote}" for footnote, mark in marks.items()]])
+
+
+def footnote_of(measurement: str, results: Results) -> str:
+    """Returns the setting of a measurement if it is not that of the others; else an empty string."""
+    about = results.measured.get(measurement, {})
+    if "setting" not in about:
+        return ""
+    # Only the first word is compared, because "GNU tools" has the version of "GNU sort".
+    peers = {str(comparison.peer).split()[0].lower() for comparison in results.of(measurement)}
+    versions = {name: version for name, version in about["versions"].items() if name.split()[0].lower() in peers}
+    beside = f", beside {_listed(versions)}" if versions else ""
+    return f"Measured separately, {_circumstances(about['date'], about['setting'])}{beside}."
 
 
 def setting_of(results: Results) -> str:
-    setting = results.setting
-    date = max(about["date"] for about in results.measured.values())
-    versions = sorted(results.versions.items(), key=lambda item: item[0].lower())
+    date = max(about["date"] for about in results.measured.values() if "setting" not in about)
+    return f"Measured {_circumstances(date, results.setting)}.\nThe peers are {_listed(results.versions)}."
+
+
+def _circumstances(date: str, setting: Mapping[str, Any]) -> str:
     return (
-        f"Measured on {date} with mrcore {setting['mrcore']}, on {setting['cores']} cores of an {setting['cpu']} with "
-        f"{setting['memory_gib']} GiB, Linux {setting['kernel']} and Python {setting['python']}.\n"
-        f"The peers are {', '.join([f'{name} {version}' for name, version in versions])}."
+        f"on {date} with mrcore {setting['mrcore']}, on {setting['cores']} cores of an {setting['cpu']} with "
+        f"{setting['memory_gib']} GiB, Linux {setting['kernel']} and Python {setting['python']}"
     )
+
+
+def _listed(versions: Mapping[str, str]) -> str:
+    return ", ".join([f"{name} {versions[name]}" for name in sorted(versions, key=str.lower)])

@@ -59,8 +59,9 @@ class Results:
     """All figures of one release on one machine.
 
     Attributes:
-        setting: the version of mrcore, and the machine. Results with different settings are never mixed.
-        measured: the date, the commit, the command and the duration of each measurement.
+        setting: the version of mrcore, and the machine.
+        measured: the date, the commit, the command and the duration of each measurement. An addition that was measured
+            with another setting also has its own ``setting`` and ``versions``, which are shown below its rows.
     """
 
     setting: dict[str, Any]

@@ -21,6 +21,8 @@ class Measurement:
         script: its path below ``benchmarks/``. It gets ``words``, and then ``--json FILE``.
         variables: what is added to its environment.
         programs: by name, commands that print the version of a peer which is no Python package.
+        is_addition: it is newer than the last run of all measurements. So it may have no result yet, or one of another
+            machine and version, and its rows then say so.
     """
 
     name: str
@@ -28,6 +30,7 @@ class Measurement:
     words: Sequence[Word] = ()
     variables: Mapping[str, Word] = field(default_factory=dict)
     programs: Mapping[str, Sequence[Word]] = field(default_factory=dict)
+    is_addition: bool = False
 
     def resources(self) -> Iterator[Resource]:
         for word in (*self.words, *self.variables.values()):
@@ -65,6 +68,30 @@ class Compared:
         theirs = with_unit(comparison.their_median(self.quantity), self.quantity)
         ratio = ratio_cell(self.ratio(results), self.ratios(results))
         return [self.title, ours, f"{comparison.peer}, {theirs}", ratio]
+
+
+@dataclass(frozen=True, slots=True)
+class ByFormat:
+    """A row with a cell for each format of the input, whose case is ``VERB/FORMAT``."""
+
+    FORMATS: ClassVar = {"txt": "Text", "gz": "`.jsonl.gz`", "zst": "`.jsonl.zst`", "parquet": "Parquet"}
+    HEADER: ClassVar = ("Workload", *FORMATS.values())
+
+    title: str
+    measurement: Measurement
+    verb: str
+
+    def quantities(self) -> list[str]:
+        return ["seconds"]
+
+    def cells(self, results: Results) -> list[str]:
+        cells = [self.title]
+        for form in self.FORMATS:
+            comparison = results.against_best(self.measurement.name, f"{self.verb}/{form}", "seconds")
+            ours = with_unit(comparison.our_median("seconds"), "seconds")
+            ratio = ratio_cell(comparison.ratio("seconds"), comparison.ratios("seconds"))
+            cells.append(f"{ours}; {ratio} against {comparison.peer}")
+        return cells
 
 
 @dataclass(frozen=True, slots=True)
@@ -122,7 +149,7 @@ class Figure:
         return [self.title, self.template.format_map(figures)]
 
 
-Row = Compared | Suite | Figure
+Row = Compared | ByFormat | Suite | Figure
 
 
 def ratio_cell(ratio: float, ratios: Sequence[float]) -> str:

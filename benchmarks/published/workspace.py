@@ -39,13 +39,20 @@ Word = str | Path | Resource
 
 
 class Workspace:
-    """The folder that keeps the resources between runs."""
+    """The folder that keeps the resources between runs.
 
-    def __init__(self, folder: Path) -> None:
+    Args:
+        python: of an existing environment, which takes the place of :data:`PYTHON`.
+    """
+
+    def __init__(self, folder: Path, python: Path | None = None) -> None:
         self.folder = folder.resolve()
+        self._python = python
 
     def provide(self, resource: Resource) -> Path:
         """Returns the path of a resource, and makes it first if it is missing."""
+        if resource == PYTHON and self._python is not None:
+            return self._python
         folder = self.folder / resource.name
         # Environments cannot be renamed, so markers beside the folder say whose it is, and whether it is whole.
         started = folder.with_name(f"{folder.name}.started")
@@ -77,10 +84,10 @@ class Workspace:
         return subprocess.run(self.resolve(words), check=True, stdout=subprocess.PIPE, text=True).stdout
 
     def versions_in(self, python: Resource) -> dict[str, str]:
-        """Returns the versions of the packages that an environment names."""
+        """Returns the versions of the packages that an environment names and has."""
         installed = json.loads(self.output_of(python, "-m", "pip", "list", "--format=json"))
         versions = {package["name"].lower().replace("_", "-"): package["version"] for package in installed}
-        return {name: versions[name] for name in python.packages}
+        return {name: versions[name] for name in python.packages if name in versions}
 
 
 def environment(name: str, peers: Sequence[str], others: Sequence[str] = ()) -> Resource:

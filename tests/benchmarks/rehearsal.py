@@ -34,16 +34,19 @@ def rehearse(name, folder, *words):
     command = [sys.executable, "-P", "-c", _UNPREPARED, script, *map(str, words), "--json", report]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr
+    comparisons = json.loads(report.read_text())
     for row in rows:
-        _check_row(row, json.loads(report.read_text()), script)
+        cases = [f"{row.verb}/{form}" for form in row.FORMATS] if hasattr(row, "verb") else [row.case]
+        for case in cases:
+            _check_row(row, case, comparisons, script)
 
 
-def _check_row(row, comparisons, script):
+def _check_row(row, case, comparisons, script):
     peer = getattr(row, "peer", None)
     if peer in UNINSTALLED_PEERS:
         assert f'"{peer}"' in script.read_text()
         peer = None
-    shown = [entry for entry in comparisons if entry["case"] == row.case and peer in (None, entry["peer"])]
+    shown = [entry for entry in comparisons if entry["case"] == case and peer in (None, entry["peer"])]
     assert shown, row.title
     for entry in shown:
         assert entry["ours"] and len(entry["theirs"]) == (len(entry["ours"]) if entry["peer"] else 0)

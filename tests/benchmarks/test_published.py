@@ -1,5 +1,6 @@
 """The command that measures everything keeps what scripts report, and the manual shows exactly what it has kept."""
 
+import dataclasses
 import importlib
 import json
 import re
@@ -9,7 +10,7 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).resolve().parents[2]
-SETTING = {"mrcore": "1.0", "cpu": "any"}
+SETTING = {"mrcore": "1.0", "cpu": "any", "cores": 2, "memory_gib": 8, "kernel": "6", "python": "3"}
 SCRIPT = """\
 import json, os, sys
 ours = [{"seconds": 1.00001, "status": 0}, {"seconds": 2.0}, {"seconds": 4.0}]
@@ -31,7 +32,16 @@ def load(monkeypatch):
 
 
 @pytest.fixture
-def measured(load, tmp_path, monkeypatch):
+def installed(load, tmp_path, monkeypatch):
+    """A workspace that runs scripts with this Python."""
+    workspace = load("workspace").Workspace(tmp_path, Path(sys.executable))
+    monkeypatch.setattr(workspace, "output_of", lambda *_: "commit\n")  # the tree need not be a repository
+    monkeypatch.setattr(workspace, "versions_in", lambda _: {"fast": "1", "unused": "1"})
+    return workspace
+
+
+@pytest.fixture
+def measured(load, tmp_path, installed):
     """The tables, the names that have failed and the file, after a good script and one that reports a wrong answer."""
     rows = load("rows")
     (tmp_path / "script.py").write_text(SCRIPT)
@@ -41,11 +51,9 @@ def measured(load, tmp_path, monkeypatch):
         "good": [rows.Compared("best", good, "count"), rows.Compared("named", good, "count", "slow")],
         "wrong": [rows.Compared("never", wrong)],
     }
-    workspace = load("workspace").Workspace(tmp_path)
-    monkeypatch.setattr(workspace, "output_of", lambda *_: "commit\n")  # the tree need not be a repository
     results = load("results").Results(SETTING)
     path = tmp_path / "results.json"
-    failed = load("measure_all").measure_each([wrong, good], tables, workspace, sys.executable, results, path)
+    failed = load("measure_all").measure_each([wrong, good], tables, installed, SETTING, results, path)
     return tables, failed, path
 
 
@@ -83,10 +91,30 @@ def test_a_negative_time_is_refused(load, tmp_path):
 
 
 def test_results_of_two_machines_are_not_mixed(load, measured):
-    _, _, path = measured
-    assert list(load("measure_all").earlier_results(path, SETTING).comparisons) == ["good"]
+    tables, _, path = measured
+    chosen = [tables["good"][0].measurement]
+    assert list(load("measure_all").earlier_results(path, SETTING, chosen).comparisons) == ["good"]
     with pytest.raises(SystemExit, match="measure everything"):
-        load("measure_all").earlier_results(path, SETTING | {"cpu": "another"})
+        load("measure_all").earlier_results(path, SETTING | {"cpu": "another"}, chosen)
+
+
+def test_an_addition_from_another_machine_gets_a_footnote(load, measured, installed, monkeypatch):
+    tables, _, path = measured
+    old_row = tables["good"][0]
+    addition = dataclasses.replace(old_row.measurement, name="added", is_addition=True)
+    rows = [old_row, load("rows").Compared("new", addition)]
+    setting = SETTING | {"mrcore": "2.0", "cpu": "ARM"}
+    results = load("measure_all").earlier_results(path, setting, [addition])
+    paragraph = load("pages").setting_of(results)
+    assert load("pages").table_of(rows, results).endswith("| new | not measured yet | - | - |")
+
+    monkeypatch.setattr(installed, "versions_in", lambda _: {"fast": "2", "unused": "2"})
+    load("measure_all").measure_each([addition], {"all": rows}, installed, setting, results, path)
+    results = load("results").load(path)
+    *_, old_line, new_line, _, footnote = load("pages").table_of(rows, results).splitlines()
+    assert old_line.startswith("| best | 2.00 s") and new_line.startswith("| new † | 2.00 s")
+    assert re.fullmatch(r"† Measured separately, .* mrcore 2\.0, on 2 cores of an ARM .*, beside fast 2\.", footnote)
+    assert load("pages").setting_of(results) == paragraph
 
 
 def test_a_suite_is_the_geometric_mean_of_its_cases(load):
@@ -144,7 +172,8 @@ def test_the_pages_show_every_table(load):
 def test_the_pages_and_charts_are_those_of_the_results(load):
     catalog = load("catalog")
     results = load("results").load(load("results").RESULTS_FILE)
-    assert results.comparisons.keys() == catalog.measurements_of(catalog.TABLES).keys()
+    known = catalog.measurements_of(catalog.TABLES)
+    assert {name for name in known if not known[name].is_addition} <= results.comparisons.keys() <= known.keys()
     for page in load("pages").PAGES:
         is_current = load("pages").filled(page.read_text(), catalog.TABLES, results) == page.read_text()
         assert is_current, f"{page.name} is out of date: run benchmarks/report.py"
