@@ -68,6 +68,9 @@ class PausedGC:
     the collector as it found it, also if contexts are nested or overlap in several threads.
     """
 
+    # Remembered, because gc.get_freeze_count() visits each frozen object, which takes longer than loading a module.
+    _has_seen_frozen = False
+
     def __enter__(self) -> None:
         self._was_enabled = gc.isenabled()
         self._modules = len(sys.modules)
@@ -76,9 +79,12 @@ class PausedGC:
     def __exit__(self, *error: object) -> None:
         if not self._was_enabled:
             return
-        if len(sys.modules) > self._modules and not gc.get_freeze_count():  # what the program has frozen stays so
-            gc.freeze()
-            gc.unfreeze()  # all objects are in the oldest generation now; else the next collection would visit them
+        if len(sys.modules) > self._modules and not PausedGC._has_seen_frozen:
+            if gc.get_freeze_count():  # what the program has frozen stays so
+                PausedGC._has_seen_frozen = True
+            else:
+                gc.freeze()
+                gc.unfreeze()  # all objects are in the oldest generation now; else the next collection would visit them
         gc.enable()
 
 

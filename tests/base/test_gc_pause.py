@@ -45,3 +45,13 @@ def test_garbage_is_still_collected_and_nothing_is_frozen_or_unfrozen(monkeypatc
     assert bool(gc.get_freeze_count()) == bool(frozen)
     gc.collect()
     assert reference() is None
+
+
+def test_frozen_objects_are_counted_only_once(monkeypatch):
+    counts = [1]
+    monkeypatch.setattr(PausedGC, "_has_seen_frozen", False)
+    monkeypatch.setattr(gc, "get_freeze_count", counts.pop)  # a second call fails
+    for name in "first_in_a_pause", "second_in_a_pause":
+        with PausedGC():
+            monkeypatch.setitem(sys.modules, name, sys)
+    assert counts == []
