@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import re
 from pathlib import Path
 
@@ -17,6 +18,7 @@ def without_code(text: str) -> str:
     return re.sub(r"^```.*?^```$", "", text, flags=re.MULTILINE | re.DOTALL)
 
 
+@functools.cache
 def anchors(text: str) -> set[str]:
     """Returns what links call the headings of a page."""
     headings = re.findall(r"^#+ (.+)$", without_code(text), re.MULTILINE)

@@ -6,7 +6,7 @@ import pytest
 from lab_cluster import PATIENCE_S, until
 from lab_room import MRCORE
 
-LINES = b"".join(b"%d the same few words again\n" % (number % 100) for number in range(1_500_000))  # 43 MB
+LINES = b"".join(b"%d the same few words again\n" % number for number in range(100)) * 15_000  # 43 MB
 COMMAND = (*MRCORE, "run", "slow.py:job", "--split", "500", "--quiet")
 JOB = """
 import time

@@ -13,6 +13,8 @@ from collections.abc import Callable, Container, Iterator, Mapping
 from pathlib import Path
 from typing import NamedTuple
 
+from mrcore.base.importing import PausedGC
+
 ROOT = Path(__file__).resolve().parents[2]
 FOLDERS = (".ci", "benchmarks", "csrc", "docs", "mrcore", "tests")
 SUFFIXES = (".py", ".pyx", ".pxd", ".pyi", ".c", ".h", ".toml", ".md", ".sh", ".yml")
@@ -65,6 +67,22 @@ def python_files(tree: Tree, under: str = "mrcore/") -> Iterator[tuple[str, str]
     return ((path, text) for path, text in tree.items() if path.startswith(under) and path.endswith(".py"))
 
 
+def nodes_in(text: str) -> list[ast.AST]:
+    """Returns the nodes of a module, without the contexts of names. ``ast.walk`` takes longer than the parser."""
+    with PausedGC():
+        nodes: list[ast.AST] = [ast.parse(text)]
+        for node in nodes:  # which grows
+            if type(node) in (ast.Name, ast.Constant):
+                continue
+            for field in node._fields:
+                value = getattr(node, field)
+                if type(value) is list:
+                    nodes += [child for child in value if isinstance(child, ast.AST)]
+                elif isinstance(value, ast.AST):
+                    nodes.append(value)
+    return nodes
+
+
 @functools.cache
 def module_name(path: str) -> str:
     """``mrcore/engine/task.py`` is ``mrcore.engine.task``."""
@@ -75,7 +93,8 @@ def module_name(path: str) -> str:
 def imports(path: str, text: str) -> tuple[Import, ...]:
     """Everything that a Python or Cython file imports, wherever in it."""
     is_python = path.endswith((".py", ".pyi"))
-    return tuple(_python_imports(ast.parse(text).body) if is_python else _cython_imports(text))
+    with PausedGC():
+        return tuple(_python_imports(ast.parse(text).body) if is_python else _cython_imports(text))
 
 
 def longest_module(dotted_name: str, modules: Container[str]) -> str:

@@ -7,7 +7,7 @@ import re
 from collections.abc import Iterator
 
 import pytest
-from source_tree import Breach, Rule, Tree, breaches, imports, python_files, read_tree
+from source_tree import Breach, Rule, Tree, breaches, imports, nodes_in, python_files, read_tree
 
 MAY_ASK_ADDRESSES = {
     "mrcore/distributed/shared_values.py::_ValueTable.with_references": "knows objects again; the specs give the order",
@@ -75,8 +75,8 @@ def few_packages_start_and_connect(tree: Tree) -> Iterator[Breach]:
 def new_interpreters_look_past_the_current_folder(tree: Tree) -> Iterator[Breach]:
     """In a clone it holds an mrcore without its kernels; anywhere, some file that poses as a module."""
     for path, text in tree.items():
-        for node in ast.walk(ast.parse(text)) if path.endswith(".py") and "sys.executable" in text else ():
-            if isinstance(node, ast.List | ast.Tuple):
+        for node in nodes_in(text) if path.endswith(".py") and "sys.executable" in text else ():
+            if type(node) in (ast.List, ast.Tuple) and "executable" in map(_last_name, node.elts):
                 words = [ast.unparse(element) for element in node.elts]
                 first = words.index("sys.executable") if "sys.executable" in words else len(words)
                 options = words[first + 1 : first + 2]
@@ -92,8 +92,9 @@ def no_order_by_address_or_hash(tree: Tree) -> Iterator[Breach]:
 
 def no_set_decides_an_order(tree: Tree) -> Iterator[Breach]:
     """Sees sets that are displayed, called for, annotated, or bound to a name in the same file."""
+    kinds = {ast.For, ast.comprehension, ast.Call, ast.Assign, ast.AnnAssign, ast.arg}
     for path, text in python_files(tree):
-        nodes = list(ast.walk(ast.parse(text)))
+        nodes = [node for node in nodes_in(text) if type(node) in kinds]
         names = _set_names(nodes)
         for node in nodes:
             if isinstance(node, ast.For | ast.comprehension) and _is_set(node.iter, names):
@@ -108,7 +109,12 @@ def _last_name(node: ast.expr) -> str:
     return getattr(node, "id", None) or getattr(node, "attr", "")
 
 
-_SET_TYPE = re.compile(r"(?:frozen)?set\b")
+def _is_set_type(annotation: ast.expr) -> bool:
+    if isinstance(annotation, ast.BinOp):
+        return _is_set_type(annotation.left)
+    if isinstance(annotation, ast.Subscript):
+        return _is_set_type(annotation.value)
+    return getattr(annotation, "id", "") in ("set", "frozenset")
 
 
 def _set_names(nodes: list[ast.AST]) -> set[str]:
@@ -116,9 +122,9 @@ def _set_names(nodes: list[ast.AST]) -> set[str]:
     for node in nodes:
         if isinstance(node, ast.Assign) and _is_set(node.value, set()):
             names |= {ast.unparse(target) for target in node.targets}
-        elif isinstance(node, ast.AnnAssign) and _SET_TYPE.match(ast.unparse(node.annotation)):
+        elif isinstance(node, ast.AnnAssign) and _is_set_type(node.annotation):
             names.add(ast.unparse(node.target))
-        elif isinstance(node, ast.arg) and node.annotation and _SET_TYPE.match(ast.unparse(node.annotation)):
+        elif isinstance(node, ast.arg) and node.annotation and _is_set_type(node.annotation):
             names.add(node.arg)
     return names
 

@@ -5,7 +5,7 @@ import re
 import typing
 
 import pytest
-from source_tree import Breach, breaches, imports, python_files, read_tree
+from source_tree import Breach, breaches, imports, nodes_in, python_files, read_tree
 
 from mrcore import stages
 from mrcore.engine.spec import TaskKind
@@ -29,7 +29,7 @@ def kinds_stay_in_their_folders(tree):
             continue
         imported = [found.module for found in imports(path, text) if found.module.startswith("mrcore.stages.")]
         classes = REDUCER_CLASSES | {module.rpartition(".")[2] for module in imported}
-        for node in ast.walk(ast.parse(text)):
+        for node in nodes_in(text):
             if _asks_for_the_kind(node, classes):
                 yield Breach(path, f"line {node.lineno} asks for the kind of a stage: add a question to StageKind")
 

@@ -4,26 +4,28 @@ import ast
 import re
 
 import pytest
-from source_tree import python_files, read_tree
+from source_tree import nodes_in, python_files, read_tree
 
 FORMAT_EXEMPTION = re.compile(r"  # fmt: (?:skip|off)\b")
+JUDGED_NODES = {ast.Assign, ast.AnnAssign, ast.AugAssign, ast.BinOp}
 
 
 def faults_of_style(text):
     """Returns the line and a description of each."""
     faults = []
-    table_ends = set()
-    for node in ast.walk(ast.parse(text)):
-        if isinstance(node, ast.Assign | ast.AnnAssign) and _is_table_of_constants(node.value):
-            table_ends.add(node.end_lineno)
+    exempted_lines = {text.count("\n", 0, match.start()) + 1 for match in FORMAT_EXEMPTION.finditer(text)}
+    for node in nodes_in(text):
+        if type(node) not in JUDGED_NODES:
+            continue
+        is_exempted = node.end_lineno in exempted_lines and isinstance(node, ast.Assign | ast.AnnAssign)
+        if is_exempted and _is_table_of_constants(node.value):
+            exempted_lines.remove(node.end_lineno)
         if isinstance(node, ast.Assign) and _is_multiple_assignment(node):
             faults.append((node.lineno, "write one assignment a line"))
         elif _multiplies_by_a_truth_value(node):
             faults.append((node.lineno, "write a condition instead of multiplying by a truth value"))
-    for number, line in enumerate(text.split("\n"), 1):
-        if FORMAT_EXEMPTION.search(line) and number not in table_ends:
-            faults.append((number, "only a literal table of constants may keep its own layout"))
-    return faults
+    rule = "only a literal table of constants may keep its own layout"
+    return faults + [(number, rule) for number in sorted(exempted_lines)]
 
 
 def _is_table_of_constants(value):

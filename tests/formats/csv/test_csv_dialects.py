@@ -283,10 +283,13 @@ def test_the_schema_names_the_dialect_and_reads_back(tmp_path, capfd):
     assert _run(capfd, "convert", "-j", 0, "--schema", tmp_path / "schema", path)[1] == "k,v\na,1.5\n"
 
 
-def test_columns_beyond_the_memory_are_refused_with_advice_that_works(tmp_path, capfd):
-    names = ",".join([f"c{number}" for number in range(6000)])
-    (path := tmp_path / "a.csv").write_text(text := f"{names}\n{'1,' * 5999}2\n")
-    status, _, err = _run(capfd, "convert", "-j", 0, "--memory", "64M", path)
+@pytest.mark.parametrize(("columns", "memory"), [(1000, "32M"), pytest.param(6000, "64M", marks=pytest.mark.slow)])
+def test_columns_beyond_the_memory_are_refused_with_advice_that_works(tmp_path, capfd, columns, memory):
+    (path := tmp_path / "a.csv").write_text("a,b\n1,2\n")
+    assert _run(capfd, "convert", "-j", 0, "--memory", memory, path)[0] == 0
+    names = ",".join([f"c{number}" for number in range(columns)])
+    path.write_text(text := f"{names}\n{'1,' * (columns - 1)}2\n")
+    status, _, err = _run(capfd, "convert", "-j", 0, "--memory", memory, path)
     assert status == 5
     assert _run(capfd, "convert", "-j", 0, "--memory", re.search(r"give it (\S+)", err)[1], path)[:2] == (0, text)
 
