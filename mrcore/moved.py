@@ -208,12 +208,8 @@ MERGED_MODULES = {
     "mrcore.runtime.stages.timed_row_tasks": "mrcore.stages.keyed.driver",
 }
 """Modules that were merged into others, or went back to their first names, and the modules that have their classes."""
-MOVED_DEFINITIONS = {
-    "mrcore.formats.text.key_extraction.KeyExtraction": "mrcore.engine.spec",
-    "mrcore.kernels.python.pair_joins.cogrouped": "mrcore.engine.functions.pair_functions",
-    "mrcore.kernels.python.pair_joins.tagged": "mrcore.engine.functions.pair_functions",
-}
-"""Classes and functions that have left a module, and that module. It still imports those that pickles may name."""
+MOVED_DEFINITIONS = {"mrcore.formats.text.key_extraction.KeyExtraction": "mrcore.engine.spec"}
+"""Classes and functions that have left a module, and that module. It still imports them, for the sake of pickles."""
 
 
 def find_moved(name: str) -> ModuleSpec | None:

@@ -123,8 +123,8 @@ class MapReduce:
 
         Keys are bytes, str, numbers, bool, dates, times, or tuples of these. All keys of a job have the same type, but
         None may stand anywhere, and sorts last. NaN, lone surrogates, times of day with a zone, and subclasses such as
-        named tuples are refused as keys. Values are anything that can be pickled; int, float, str, bytes and tuples of
-        these are the fastest.
+        named tuples are refused as keys. Values are anything that can be pickled; int, float, str, bytes, and tuples,
+        lists and dicts of these are the fastest.
 
         Example:
             >>> class WordCount(mr.MapReduce):

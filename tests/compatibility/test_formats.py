@@ -11,6 +11,7 @@ import json
 import pkgutil
 import re
 import typing
+from collections import Counter
 from pathlib import Path
 
 import pytest
@@ -21,6 +22,7 @@ from mrcore.connectors.listen import spool_senders
 from mrcore.corpus import report
 from mrcore.distributed.pbft import receipts
 from mrcore.formats.discovery import epoch_folders, inputs
+from mrcore.kernels.python.groups import read_groups
 from mrcore.service import database
 from mrcore.storage.filesystem import sealed
 from mrcore.storage.intermediate import column_file, runfile, table_file
@@ -32,7 +34,7 @@ from mrcore.streaming.failover import entries
 from mrcore.streaming.operators.functions import MappedResults, PassedLines
 from mrcore.streaming.runner import state_folder
 from mrcore.views import documents
-from tests.compatibility.archives import FIXTURES, files_in, releases_with
+from tests.compatibility.archives import FIXTURES, files_in, releases_with, unpack
 
 WRITTEN = {
     "mrcore-output": {version for version in (*manifest.VERSIONS, inputs.OUTPUT_VERSION) if version >= 4},
@@ -47,7 +49,7 @@ WRITTEN = {
     "mrcore-current": {int(epoch_folders._HEAD.split()[1])},
     "mrcore-clock": {int(clock_file._MAGIC.split()[1])},
     "mrcjnl": {journal_file.VERSION},
-    "mrcrun": {runfile.VERSION, runfile.VERSION_INDEXED, runfile.VERSION_STATES, max(runfile.READABLE)},
+    "mrcrun": {version for version in runfile.READABLE if version >= runfile.VERSION},
     "mrckey": {key_file.VERSION_SUMS, key_file.VERSION},
     "mrcsld": {sealed.VERSION},
     "MRCOLS": {column_file.VERSION},
@@ -100,6 +102,18 @@ def stored():
 def test_each_version_that_is_written_has_a_fixture(stored):
     written = {(name, version) for name, versions in WRITTEN.items() for version in versions}
     assert written - stored == set()
+
+
+@pytest.mark.parametrize("release", releases_with("counted_ones"))
+def test_counted_ones_are_read_as_single_values(release, tmp_path):
+    unpack(release, "counted_ones", tmp_path)
+    for name in ("plain", "indexed"):
+        counts = Counter()
+        with runfile.RunReader(bytes(tmp_path / name)) as reader:
+            for segment in reader.segments(0):
+                for key, values in read_groups(reader.blocks(segment), counted_ones=True):
+                    counts[key] += values.count(1)
+        assert counts == {b"to": 15_000, b"be": 15_000}
 
 
 def test_no_format_is_forgotten(stored):

@@ -88,6 +88,23 @@ def typed_keys(folder):
         mr.from_items(keys).count().write_tsv(folder / name, executor=mr.Inline())
 
 
+def counted_ones(folder):
+    """Run files, without and with indexes, of a map task that has yielded 15,000 ones for each of two keys."""
+    from mrcore.engine.context import Context
+    from mrcore.engine.operators.program import Program, Shuffle
+    from mrcore.engine.python.collector import Collector, PairStore, scheme_of
+    from mrcore.kernels.python.chain import Chain
+    from mrcore.storage.intermediate.runfile import RunWriter
+
+    program = Program(shuffle=Shuffle())
+    for name, samples in (("plain", 0), ("indexed", 4)):
+        with RunWriter(bytes(folder / name), 1, kind="values", samples=samples, counted_ones=True) as run:
+            store = PairStore(scheme_of(program, 1, 16 << 20))
+            collector = Collector(store, program, Context(0, "map", print), run, str)
+            Chain([], collector.sink).push_all([("to", 1), ("be", 1)] * 15_000, "map")
+            collector.finish()
+
+
 def _bench(folder):
     assert command(folder, batch_cases.BENCH.format("bench", "")) == 0
     (folder / "bench/bench.html").unlink()  # nothing reads it
@@ -355,6 +372,8 @@ def main():
         kinds += [upgraded_streams, script_streams, merged_stream]
     if HAS_CASES_OF_0_11:
         kinds += [stream_in_store, typed_keys, stream_on_servers]
+    if HAS_CASES_OF_0_11 and mr.__version__ != "0.11.0":
+        kinds.append(counted_ones)
     os.umask(0o022)
     if "surface" in sys.argv[1:] or not sys.argv[1:]:
         found = surface.describe()

@@ -56,6 +56,11 @@ class GroupPairs(Operator, msgspec.Struct, frozen=True, array_like=True):
         return "reduce_by_key" if self.aggregate.calls_user else self.aggregate.method
 
     @property
+    def shuffles_all_values(self) -> bool:
+        """Whether map tasks fold nothing, so that the ones which they have counted reach the reduce tasks."""
+        return self.aggregate is None and self.combine is None
+
+    @property
     def calls_user(self) -> bool:
         if self.aggregate is not None and self.aggregate.calls_user:
             return True

@@ -52,13 +52,11 @@ def is_group_sum(method: object) -> bool:
 
 
 def _matches(function: object, parameters: str, bodies: tuple[str, ...]) -> bool:
-    if type(function) is not types.FunctionType or sys.gettrace() is not None or sys.getprofile() is not None:
+    if not isinstance(function, types.FunctionType) or sys.gettrace() is not None or sys.getprofile() is not None:
         return False
     for name in function.__code__.co_names:
-        if (
-            name not in _BUILTINS
-            or function.__globals__.get(name, function.__builtins__.get(name)) is not _BUILTINS[name]
-        ):
+        meaning = function.__globals__.get(name, function.__builtins__.get(name))
+        if name not in _BUILTINS or meaning is not _BUILTINS[name]:
             return False
     shape = _shape(function.__code__)
     return any(shape == _template_shape(parameters, body) for body in bodies)

@@ -412,9 +412,9 @@ cpdef Values values_from(object source):
     return values
 
 
-def read_groups(blocks, loads=None):
+def read_groups(blocks, loads=None, bint counted_ones=False):
     """Yields ``(key bytes, [value, ...])`` for every group: for tests and small data."""
-    cdef Groups groups = Groups(blocks)
+    cdef Groups groups = Groups(blocks, counted_ones)
     cdef ValueCodec codec = ValueCodec(None, loads)
     while groups.next_group():
         yield (<const char *>groups.key.bytes)[:groups.key.used], list(values_of(groups, codec))

@@ -232,6 +232,7 @@ def _run_pairs(task: MapTask, target: ShuffleWrite) -> TaskResult:
     env = task.env
     scheme = scheme_of(task.program, target.partitions, spec.memory - _held_by_input(spec))
     store = env.take(PairStore, scheme)
+    assert task.plan.reducer is not None
     with RunWriter(
         env.output,
         target.partitions,
@@ -240,8 +241,8 @@ def _run_pairs(task: MapTask, target: ShuffleWrite) -> TaskResult:
         disk=env.disk,
         samples=target.samples,
         seed=spec.task,
+        counted_ones=task.plan.reducer.shuffles_all_values,
     ) as run:
-        assert task.plan.reducer is not None
         keys = KeyCodec("", task.plan.reducer.order.descending)
         collector = Collector(store, task.program, task.ctx, run, task.where, keys=keys)
         bytes_in, records_in = _run_source(task, collector.sink)

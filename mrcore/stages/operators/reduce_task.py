@@ -227,7 +227,7 @@ def _reducer(
         orders_by_prefix=not fields,
         check=check,
         fold=fold,
-        counted_ones=aggregate is None and shuffle.combine is None,
+        counted_ones=grouping.shuffles_all_values,
         is_sum=is_sum,
         reduce=unwrap(grouping.reduce),
         ctx=ctx,

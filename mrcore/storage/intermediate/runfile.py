@@ -10,6 +10,7 @@ Grammar, all integers little-endian::
     head     := "mrcrun" version:u16 kind:u64
     version  := 3 | 4 (adds kinds 4 to 6; each segment of another kind than 4 and 5 ends with an index)
               | 5 (kind 3 without indexes; as in version 4, a sum may be stored as its limbs)
+              | 6 | 7 (kind 2, without and with indexes, whose values may be counted ones: mrcore.kernels.python.groups)
                 version 2 has no kind 3, and is read, too
     kind     := 0 (values are sums) | 1 (values are postings) | 2 (values are byte strings)
               | 3 (values are states of aggregates) | 4 (unsorted sums) | 5 (unsorted lines) | 6 (buckets)
@@ -84,7 +85,9 @@ BLOCK_SIZE = 64 << 10  # intended raw bytes of a block; LZ4's window is as large
 VERSION = 3
 VERSION_INDEXED = 4
 VERSION_STATES = 5
-READABLE = (2, 3, 4, 5)
+VERSION_ONES = 6
+VERSION_ONES_INDEXED = 7
+READABLE = (2, 3, 4, 5, 6, 7)
 KINDS = ("sum", "posting", "values", "states", "unsorted sum", "unsorted lines", "buckets")  # numbered from 0
 UNSORTED = KINDS[4:6]
 LZ4_ACCELERATION = 8  # on sorted words 970 MB/s and 80 % of the size, against 460 MB/s and 62 % at 1
@@ -136,7 +139,9 @@ class RunWriter:
         kind: one of :data:`KINDS`.
         disk: the budget from which the bytes of the file are taken.
         samples, seed: with samples, the segments get indexes; see
-        :class:`mrcore.storage.intermediate.run_index.RunIndexer`. compress: whether to try LZ4 on the blocks.
+            :class:`mrcore.storage.intermediate.run_index.RunIndexer`.
+        compress: whether to try LZ4 on the blocks.
+        counted_ones: whether a value may stand for several values 1.
     """
 
     def __init__(
@@ -150,6 +155,7 @@ class RunWriter:
         samples: int = 0,
         seed: int = 0,
         compress: bool = True,
+        counted_ones: bool = False,
     ) -> None:
         self._indexer: RunIndexer | None = None
         samples = max(samples, kind == "buckets")  # this kind always has indexes
@@ -179,6 +185,8 @@ class RunWriter:
         try:
             plain = VERSION_STATES if kind == "states" else VERSION
             version = VERSION_INDEXED if samples or kind in UNSORTED else plain
+            if counted_ones:
+                version = VERSION_ONES_INDEXED if samples else VERSION_ONES
             self._head = _HEAD.pack(b"mrcrun", version, KINDS.index(kind))
             self._write(self._head)
         except BaseException:
@@ -355,15 +363,15 @@ class RunReader:
             raise self.corrupt(0, "not a run file")
         self.version = struct.unpack_from("<H", head, 6)[0]
         if self.version not in READABLE:
-            raise self.corrupt(6, f"version {self.version}, but this release reads versions 2 to 5")
+            raise self.corrupt(6, f"version {self.version}, but this release reads versions 2 to 7")
         if self.size < _HEAD.size + _TRAILER.size or len(head) < _HEAD.size:
             raise self.corrupt(self.size, "the file ends inside its trailer")
         self.head = head
         kind = _HEAD.unpack(head)[2]
-        if kind >= {2: 3, 3: 4, 5: 4}.get(self.version, len(KINDS)):
+        if kind >= {2: 3, 3: 4, 5: 4, 6: 3, 7: 3}.get(self.version, len(KINDS)):
             raise self.corrupt(8, f"values of an unknown kind {kind}")
         self.kind = KINDS[kind]
-        self._is_indexed = self.version == VERSION_INDEXED and self.kind not in UNSORTED
+        self._is_indexed = self.version in (VERSION_INDEXED, VERSION_ONES_INDEXED) and self.kind not in UNSORTED
 
     def _read_trailer(self) -> None:
         at = self.size - _TRAILER.size

@@ -223,7 +223,7 @@ def test_bytes_after_the_end_are_noticed(path, good, more):
 @pytest.mark.parametrize("version", [0, 1, 99, 65_535])
 def test_another_version_is_refused_by_its_number(path, good, version):
     replace(path, good[:6] + struct.pack("<H", version) + good[8:])
-    message = f"run, byte 6: version {version}, but this release reads versions 2 to 5"
+    message = f"run, byte 6: version {version}, but this release reads versions 2 to 7"
     with pytest.raises(CorruptionError, match=message):
         RunReader(path)
 
@@ -233,7 +233,7 @@ def test_version_1_is_refused_by_its_number(path):
     where = struct.pack("<QQ", 8, 0)
     check = struct.pack("<Q", xxhash.xxh3_64_intdigest(where))
     replace(path, b"mrcrun\x01\0" + where + check + b"mrcend\x01\0")
-    with pytest.raises(CorruptionError, match="version 1, but this release reads versions 2 to 5"):
+    with pytest.raises(CorruptionError, match="version 1, but this release reads versions 2 to 7"):
         RunReader(path)
 
 
