@@ -12,6 +12,8 @@
 #define AHEAD 12    /* entries ahead whose records are prefetched */
 #define OVERHEAD 48 /* most bytes written for a record besides its key and value */
 
+#define UNCACHED 16384 /* from so many entries on, their keys may exceed the L2 cache */
+
 typedef mr_bucket_entry entry;
 
 /* Reads a LEB128 number, which is mostly one byte. The byte at `end` must be readable. */
@@ -305,12 +307,18 @@ static void sort_group(const uint8_t *data, entry *entries, size_t n, entry *scr
         }
         const uint64_t sorted_bits = UINT64_MAX << ignored;
         size_t large = 0, large_size = 0;
+        size_t prefetched = 0;
         for (size_t to = 1; to < n; to++) {
             if (__builtin_expect(((entries[to].word ^ entries[to - 1].word) & sorted_bits) != 0, 1))
                 continue;
             const size_t from = to - 1;
             while (to < n && !((entries[to].word ^ entries[from].word) & sorted_bits))
                 to++;
+            if (n >= UNCACHED) { /* small groups of ties would each wait for their keys */
+                for (prefetched = prefetched > to ? prefetched : to; prefetched < n && prefetched < to + AHEAD;
+                     prefetched++)
+                    __builtin_prefetch(data + entries[prefetched].at + depth + MR_WORD_BYTES);
+            }
             if (is_coded) /* the codes have replaced the words */
                 load_words(data, entries + from, to - from, depth);
             if (to - from > n / 2) {
@@ -370,19 +378,24 @@ static mr_status write_counts(const mr_bucket_sorter *sorter, mr_emit emit, int6
                               const uint8_t *end, size_t *next, uint64_t *records, size_t *want)
 {
     const entry *entries = sorter->entries;
+    size_t retry =
+        0; /* where small counts are mixed with others, changing between the two loops costs more than it saves */
     while (*next < sorter->count) {
-        if (emit == MR_EMIT_LINES && least <= 1) {
+        if (emit == MR_EMIT_LINES && least <= 1 && *next >= retry) {
             const size_t first = *next;
             *next = write_small_counts(sorter, first, out, end);
             *records += *next - first;
+            retry = *next - first < 2 ? *next + 32 : 0;
         }
         const entry record = entries[*next];
         if ((*want = (size_t)record.len + OVERHEAD) > (size_t)(end - *out))
             return MR_NEED_FLUSH;
-        if (*next + AHEAD < sorter->count)
-            __builtin_prefetch(sorter->data + entries[*next + AHEAD].at + entries[*next + AHEAD].len);
         int64_t sum = 0;
         do {
+            if (*next + AHEAD < sorter->count) {
+                __builtin_prefetch(sorter->data + entries[*next + AHEAD].at);
+                __builtin_prefetch(sorter->data + entries[*next + AHEAD].at + entries[*next + AHEAD].len);
+            }
             uint64_t count;
             value_of(sorter, &entries[*next], &count);
             if (!mr_int64_add(sum, mr_unzigzag(count), &sum))
@@ -394,8 +407,8 @@ static mr_status write_counts(const mr_bucket_sorter *sorter, mr_emit emit, int6
         if (emit == MR_EMIT_NOTHING)
             continue;
         uint8_t *at = emit == MR_EMIT_RECORDS ? mr_varint_put(*out, record.len) : *out;
-        if (record.len <= COPY)
-            memcpy(at, sorter->data + record.at, COPY);
+        if (record.len <= 2 * COPY)
+            memcpy(at, sorter->data + record.at, 2 * COPY);
         else
             mr_bytes_copy(at, sorter->data + record.at, record.len);
         at += record.len;

@@ -4,7 +4,7 @@
 #define HEADER sizeof(chunk_header)
 #define KEY_COPY 16 /* bytes that are copied at once */
 #define COUNT_ONE 2 /* the zigzag form of 1 */
-#define WALK_MAX 8  /* so many ranges with the same first bytes are searched one by one */
+#define BATCH 64    /* keys that are taken from a table together */
 #define OVERHEAD 40 /* most bytes of a record besides its key: two lengths, value */
 
 typedef struct {
@@ -40,15 +40,8 @@ ALWAYS_INLINE uint32_t range_of(const mr_radix *radix, uint64_t word)
 {
     uint32_t top = (uint32_t)(word >> 48), range = radix->first_range[top];
     uint32_t last = top < 65535 ? radix->first_range[top + 1] : radix->ranges - 1;
-    while (last - range > WALK_MAX) { /* many keys begin with the same two bytes */
-        uint32_t middle = range + (last - range) / 2;
-        if (radix->splitters[middle] <= word)
-            range = middle + 1;
-        else
-            last = middle;
-    }
-    while (range < last && radix->splitters[range] <= word)
-        range++;
+    for (uint32_t width = last - range; width; width /= 2) /* a binary search without a branch on the comparison */
+        range += (width - width / 2) & -(uint32_t)(radix->splitters[range + (width - 1) / 2] <= word);
     return range;
 }
 
@@ -151,6 +144,7 @@ ALWAYS_INLINE int add_token(mr_radix *radix, const uint8_t *key, size_t len)
     }
     *at++ = COUNT_ONE;
     bucket->at = at;
+    __builtin_prefetch(at + 64, 0, 2); /* for the next record of the bucket */
     return 1;
 }
 
@@ -281,6 +275,7 @@ static int add_count(mr_radix *radix, const uint8_t *key, size_t len, const uint
         at = mr_varint_put(at, mr_zigzag(count));
     }
     bucket->at = at;
+    __builtin_prefetch(at + 64, 0, 2); /* for the next record of the bucket */
     return 1;
 }
 
@@ -300,18 +295,27 @@ mr_status mr_radix_take(mr_radix *radix, const mr_table *table, uint32_t documen
                         uint32_t *want)
 {
     uint8_t scratch[MR_TABLE_SCRATCH] = {0};
-    for (;;) {
+    uint64_t slots[BATCH];
+    while (cursor->part <= MR_PART_LONG) {
+        const uint32_t part = cursor->part;
+        const size_t n = mr_table_used_slots(table, cursor, slots, BATCH);
         size_t len;
-        int64_t count;
-        mr_table_cursor before = *cursor;
-        const uint8_t *key = mr_table_next(table, cursor, scratch, &len, &count);
-        if (!key)
-            return MR_OK;
-        if (!add_count(radix, key, len, len > 15 ? &cursor->hash : 0, count, document, want)) {
-            *cursor = before;
-            return MR_NEED_ROOM;
+        for (size_t i = 0; i < n && part == MR_PART_LONG; i++) {
+            const uint8_t *key = mr_ref_key(((const mr_slot_long *)table->part[part].slots)[slots[i]].ref, &len);
+            __builtin_prefetch(key);
+            __builtin_prefetch(key + len - 1);
+        }
+        for (size_t i = 0; i < n; i++) {
+            int64_t count;
+            mr_table_cursor slot = {part, slots[i], 0};
+            const uint8_t *key = mr_table_next(table, &slot, scratch, &len, &count);
+            if (!add_count(radix, key, len, part == MR_PART_LONG ? &slot.hash : 0, count, document, want)) {
+                *cursor = (mr_table_cursor){part, slots[i], 0};
+                return MR_NEED_ROOM;
+            }
         }
     }
+    return MR_OK;
 }
 
 /* ---- back from a bucket ------------------------------------------------------------- */
@@ -356,6 +360,9 @@ static int next_chunk(const mr_radix *radix, const mr_bucket *bucket, mr_radix_c
     cursor->at = payload_of(radix, cursor->chunk);
     cursor->end = cursor->chunk == bucket->last ? bucket->at : cursor->at + header->size;
     cursor->chunk = header->next;
+    /* Chunks lie anywhere in the pool. The processor's own prefetching takes over after some cache lines. */
+    for (size_t offset = 0; header->next != MR_RADIX_NONE && offset < 512; offset += 64)
+        __builtin_prefetch((const uint8_t *)header_of(radix, header->next) + offset);
     return 1;
 }
 

@@ -5,6 +5,7 @@
 #define BLOCK_TOKENS_MAX MR_TOKEN_BLOCK           /* empty lines: one token per byte */
 #define BLOCK_LONGER_MAX (MR_TOKEN_BLOCK / 9 + 1) /* tokens of eight bytes or more, each with a separator */
 
+#define CACHE_LINE 64
 #define AHEAD 32       /* tokens between the prefetch of a slot and its probe */
 #define READ_BEYOND 16 /* bytes that are loaded at the start of a token, whatever its length */
 
@@ -85,31 +86,30 @@ typedef struct {
     uint8_t copy[MR_TOKEN_BLOCK + READ_BEYOND];
 } queues;
 
-static void feed_long(mr_table *table, long_token *tokens, size_t n, int lower)
+static void prefetch_long_slots(const mr_slots *part, long_token *tokens, size_t n)
 {
-    const mr_slots *part = &table->part[MR_PART_LONG];
-    const mr_slot_long *slots = part->slots;
-    table->long_tokens += n;
-    if (lower) { /* the folded copy is made where the arena would keep it */
-        for (size_t i = 0; i < n; i++) {
-            uint8_t *copy = table->arena + (tokens[i].len >= MR_REF_LONG ? 8 : 0);
-            mr_copy_folded(copy, tokens[i].text, tokens[i].len, 1);
-            long_token folded = {copy, tokens[i].len, mr_hash_xxh3(copy, tokens[i].len, 0)};
-            count_long(table, &folded);
-        }
-        return;
-    }
     for (size_t i = 0; i < n; i++) {
         tokens[i].hash = mr_hash_xxh3(tokens[i].text, tokens[i].len, 0);
-        PREFETCH(slots + home(tokens[i].hash, part->bits));
+        const uint8_t *slot = (const uint8_t *)((const mr_slot_long *)part->slots + home(tokens[i].hash, part->bits));
+        PREFETCH(slot);
+        PREFETCH(slot + CACHE_LINE); /* a line holds less than three slots, so many probes reach the next */
     }
-    for (size_t i = 0; i < n; i++) { /* prefetches the key that will probably be compared */
-        const mr_slot_long *slot = slots + home(tokens[i].hash, part->bits);
-        if (slot->hash == tokens[i].hash)
-            __builtin_prefetch((const void *)(uintptr_t)(slot->ref & 0xFFFFFFFFFFFFull));
+}
+
+/* Prefetches the keys that will probably be compared: those with the same hash in one of the first two slots. */
+static void prefetch_long_keys(const mr_slots *part, const long_token *tokens, size_t n)
+{
+    const mr_slot_long *slots = part->slots;
+    const uint64_t mask = ((uint64_t)1 << part->bits) - 1;
+    for (size_t i = 0; i < n; i++) {
+        const uint64_t first = home(tokens[i].hash, part->bits);
+        const mr_slot_long *slot = slots + ((first + (slots[first].hash != tokens[i].hash)) & mask);
+        /* A branch would be unpredictable, so without a match the token itself is prefetched. */
+        const uintptr_t matches = -(uintptr_t)(slot->hash == tokens[i].hash);
+        const uintptr_t key = (slot->ref & 0xFFFFFFFFFFFFull & matches) | ((uintptr_t)tokens[i].text & ~matches);
+        __builtin_prefetch((const void *)key);
+        __builtin_prefetch((const void *)(key + tokens[i].len - 1));
     }
-    for (size_t i = 0; i < n; i++)
-        count_long(table, &tokens[i]);
 }
 
 /* Returns the key of a token of 8 to 15 bytes. Reads 16 bytes. */
@@ -156,7 +156,7 @@ static __attribute__((noinline)) void feed_middle(mr_slots *part, const middle_k
         if (i < n) {
             homes[i] = home(hash_middle(keys[i].first, keys[i].second), bits);
             PREFETCH(slots[homes[i]].key);
-            PREFETCH(&slots[homes[i]].count); /* a quarter of the slots span two cache lines */
+            PREFETCH((const uint8_t *)(slots + homes[i]) + CACHE_LINE); /* as for long tokens */
         }
         if (i >= AHEAD)
             added += (uint64_t)count_middle(slots, mask, homes[i - AHEAD], keys[i - AHEAD]);
@@ -183,12 +183,16 @@ static void feed_tokens(mr_table *table, queues *q, const uint8_t *text, const u
         const uint16_t token = q->longest[i];
         q->tail[i] = (long_token){text + start[token], (size_t)end[token] - start[token], 0};
     }
+    /* A long token misses the cache twice. The shorter ones are counted meanwhile. */
+    prefetch_long_slots(&table->part[MR_PART_LONG], q->tail, n_long);
     if (n_short)
         feed_short(&table->part[MR_PART_SHORT], q->words, n_short);
+    prefetch_long_keys(&table->part[MR_PART_LONG], q->tail, n_long);
     if (n_middle)
         feed_middle(&table->part[MR_PART_MIDDLE], q->middles, q->middle_homes, n_middle);
-    if (n_long)
-        feed_long(table, q->tail, n_long, 0);
+    for (size_t i = 0; i < n_long; i++)
+        count_long(table, &q->tail[i]);
+    table->long_tokens += n_long;
     table->tokens += n;
 }
 
@@ -209,8 +213,13 @@ static void feed_block(mr_table *table, queues *q, const uint8_t *text, const ui
 static void feed_one(mr_table *table, queues *q, const uint8_t *token, size_t len, int lower)
 {
     if (len > 15) {
-        long_token one = {token, len, 0};
-        feed_long(table, &one, 1, lower);
+        if (lower) { /* the folded copy is made where the arena would keep it */
+            uint8_t *copy = table->arena + (len >= MR_REF_LONG ? 8 : 0);
+            mr_copy_folded(copy, token, len, 1);
+            token = copy;
+        }
+        count_long(table, &(long_token){token, len, mr_hash_xxh3(token, len, 0)});
+        table->long_tokens++;
         table->tokens++;
         return;
     }

@@ -157,6 +157,106 @@ ALWAYS_INLINE mr_status push(expansion *to, const uint8_t *text, const uint8_t *
     return status;
 }
 
+/* ---- whole blocks ------------------------------------------------------------------------ */
+
+/* The tokens of a block, each followed by a space. An n-gram is then one slice, which is copied without the branches on
+ * lengths and line ends that the queue mispredicts. The queue takes over where the text or the room ends, and at
+ * tokens of which a block holds too few. */
+typedef struct {
+    uint8_t folded[MR_TOKEN_BLOCK + LONG];
+    uint8_t joined[MR_TOKEN_BLOCK + LONG];
+    uint16_t start[QUEUE];  /* of each token in the block */
+    uint16_t offset[QUEUE]; /* of each token in `joined`, and of the end */
+    uint16_t line[QUEUE];   /* equal for the tokens of one line */
+} joined_block;
+
+/* Copies at least `fixed` bytes, which takes no call. */
+ALWAYS_INLINE void copy_at_least(uint8_t *to, const uint8_t *from, size_t len, size_t fixed)
+{
+    if (__builtin_expect(len <= fixed, 1))
+        memcpy(to, from, fixed);
+    else
+        memmove(to, from, len); /* GCC would inline a memcpy() of this size as a slow string instruction */
+}
+
+/* Joins the tokens that end in the block, and returns their number. */
+static size_t join_tokens(joined_block *into, const mr_token_block *block, uint32_t newlines_break)
+{
+    size_t count = 0;
+    size_t filled = 0;
+    size_t gap_start = 0;
+    uint16_t line = 0;
+    for (size_t i = 0, ends = block->ends; i < ends; i++) {
+        const size_t start = block->start[i];
+        const size_t len = block->end[i] - start;
+        if (!len)
+            continue;
+        uint32_t newlines = into->folded[gap_start] == '\n';
+        for (size_t at = gap_start + 1; __builtin_expect(at < start, 0) && newlines < newlines_break; at++)
+            newlines += into->folded[at] == '\n';
+        line += newlines_break && newlines >= newlines_break;
+        into->start[count] = (uint16_t)start;
+        into->offset[count] = (uint16_t)filled;
+        into->line[count++] = line;
+        copy_at_least(into->joined + filled, into->folded + start, len, LONG / 2);
+        filled += len;
+        into->joined[filled++] = ' ';
+        gap_start = start + len;
+    }
+    into->offset[count] = (uint16_t)filled;
+    return count;
+}
+
+/* Writes the n-grams of up to `heads` tokens, as long as the room is ample. Returns how many heads it has done. */
+ALWAYS_INLINE size_t write_slices(expansion *to, const joined_block *tokens, size_t heads, size_t n_min, size_t sizes)
+{
+    uint8_t *out = to->out + to->written;
+    const uint8_t *const end = to->out + to->room;
+    size_t head = 0;
+    for (; head < heads; head++) {
+        const size_t first = tokens->offset[head];
+        if (sizes * (tokens->offset[head + n_min + sizes - 1] - first) + LONG > (size_t)(end - out))
+            break;
+        for (size_t i = 0; i < sizes; i++) {
+            const size_t last = head + n_min + i - 1;
+            const size_t size = tokens->offset[last + 1] - first;
+            const size_t in_one_line = tokens->line[head] == tokens->line[last];
+            if (i > 2 && !in_one_line) /* of a wide range, most n-grams would be copied in vain */
+                break;
+            copy_at_least(out, tokens->joined + first, size, LONG);
+            out[size - 1] = '\n';
+            out += size & -in_one_line;
+        }
+    }
+    to->written = (size_t)(out - to->out);
+    return head;
+}
+
+/* Returns the offset of the first head that is left to the queue. */
+static size_t expand_whole_blocks(expansion *to, mr_tokenize_fn tokenize, const uint8_t *text, size_t len,
+                                  mr_token_block *block, joined_block *tokens)
+{
+    const mr_ngrams_rule rule = *to->rule;
+    const size_t sizes = rule.n_max - rule.n_min + 1;
+    size_t at = 0;
+    while (len - at > 4 * LONG) {
+        const size_t size = len - at < MR_TOKEN_BLOCK ? len - at : MR_TOKEN_BLOCK;
+        block->inside = 0;
+        tokenize(text + at, size, block);
+        mr_copy_folded(tokens->folded, text + at, size, to->lower);
+        const size_t count = join_tokens(tokens, block, rule.newlines_break);
+        if (count < 2 * rule.n_max)
+            break;
+        const size_t heads = count - rule.n_max;
+        const size_t done = sizes == 1 ? write_slices(to, tokens, heads, rule.n_min, 1)
+                                       : write_slices(to, tokens, heads, rule.n_min, sizes);
+        at += tokens->start[done];
+        if (done < heads)
+            break;
+    }
+    return at;
+}
+
 /* ---- the text ---------------------------------------------------------------------------- */
 
 /* Queues the tokens of one block. *open is the token that reaches the last byte of the block, or NULL. */
@@ -193,11 +293,12 @@ mr_status mr_ngrams_expand(mr_tokenize_fn tokenize, const uint8_t *text, size_t 
                            const mr_ngrams_rule *rule, uint8_t *out, size_t room, size_t *consumed, size_t *written,
                            size_t *want)
 {
-    /* The scratch takes 50 KiB, more than a small stack has room for. It is not cleared, because nothing in it is
+    /* The scratch takes 70 KiB, more than a small stack has room for. It is not cleared, because nothing in it is
      * used by the next call. */
     static _Thread_local struct scratch {
         expansion to;
         mr_token_block block;
+        joined_block tokens;
     } scratch;
     /* The compiler must not know where this pointer comes from, as in mr_table_feed(). */
     struct scratch *volatile unknown = &scratch;
@@ -214,8 +315,9 @@ mr_status mr_ngrams_expand(mr_tokenize_fn tokenize, const uint8_t *text, size_t 
 
     const uint8_t *open = 0;
     mr_status status = MR_OK;
+    size_t at = expand_whole_blocks(to, tokenize, text, len, block, &here->tokens);
     block->inside = 0;
-    for (size_t at = 0; at < len && status == MR_OK; at += MR_TOKEN_BLOCK) {
+    for (; at < len && status == MR_OK; at += MR_TOKEN_BLOCK) {
         tokenize(text + at, len - at < MR_TOKEN_BLOCK ? len - at : MR_TOKEN_BLOCK, block);
         status = expand_block(to, text + at, block, &open);
     }

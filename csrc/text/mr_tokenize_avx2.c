@@ -1,4 +1,4 @@
-/* AVX2: two registers of 32 bytes per lane; a table has the indices of words, TZCNT and BLSR find those of lines. */
+/* AVX2: two registers of 32 bytes per lane; a table has the indices of a mask's bits. */
 #include "base/mr_cpu.h"
 #if defined(__x86_64__)
 #define MR_TARGET MR_TARGET_AVX2
@@ -55,13 +55,6 @@ MR_INLINE uint64_t mask_lines(const uint8_t *lane)
     __m256i low = _mm256_loadu_si256((const __m256i *)lane);
     __m256i high = _mm256_loadu_si256((const __m256i *)(lane + 32));
     return ~lane_join(_mm256_cmpeq_epi8(low, newline), _mm256_cmpeq_epi8(high, newline));
-}
-
-MR_INLINE uint64_t write_eight(uint16_t *out, uint64_t bits, uint32_t base)
-{
-    for (int i = 0; i < 8; i++, bits = _blsr_u64(bits))
-        out[i] = (uint16_t)(base + (uint32_t)_tzcnt_u64(bits));
-    return bits;
 }
 
 /* The lowest byte of nth_bits[b] is the index of the first set bit of b, the next one that of the second, and so on. */
@@ -382,15 +375,6 @@ MR_INLINE void scan_words(const uint8_t *text, size_t len, mr_token_block *into,
     into->starts = count - into->ends;
 }
 
-/* Writes the indices of all bits, because lines are longer than words, or many of them are empty. */
-MR_INLINE uint32_t write_indices_all(uint16_t *out, uint64_t bits, uint32_t base)
-{
-    uint32_t count = (uint32_t)_mm_popcnt_u64(bits);
-    for (uint32_t written = 0; written < count; written += 8)
-        bits = write_eight(out + written, bits, base);
-    return count;
-}
-
 MR_TARGET void mr_tokenize_whitespace_avx2(const uint8_t *text, size_t len, mr_token_block *block)
 {
     scan_words(text, len, block, mask_whitespace);
@@ -401,9 +385,36 @@ MR_TARGET void mr_tokenize_ascii_avx2(const uint8_t *text, size_t len, mr_token_
     scan_words(text, len, block, mask_ascii);
 }
 
+/* Finds only the ends of the lines, because the next line starts one byte later. */
 MR_TARGET void mr_tokenize_lines_avx2(const uint8_t *text, size_t len, mr_token_block *block)
 {
-    lanes_scan(text, len, block, mask_lines, write_indices_all, 1);
+    uint16_t *out = block->end;
+    __m128i first = _mm_setzero_si128();
+    size_t at = 0;
+    for (; len - at >= MR_LANE; at += MR_LANE) {
+        __builtin_prefetch(text + at + 1024);
+        uint64_t newlines = ~mask_lines(text + at);
+        const size_t count = (size_t)_mm_popcnt_u64(newlines);
+        /* Four bit scans cost less than the table. Testing the average first keeps the branch predictable. */
+        if (24 * (size_t)(out - block->end) > at || count > 4) {
+            out = write_borders(out, newlines, &first);
+            continue;
+        }
+        for (int i = 0; i < 4; i++, newlines = _blsr_u64(newlines))
+            out[i] = (uint16_t)(at + _tzcnt_u64(newlines));
+        out += count;
+        first = _mm_add_epi16(first, _mm_set1_epi16(MR_LANE));
+    }
+    if (at < len)
+        out = write_borders(out, ~mask_of_rest(text + at, len - at, mask_lines), &first);
+    const size_t ends = (size_t)(out - block->end);
+    const size_t begins_line = !(block->inside & 1);
+    block->start[0] = 0;
+    for (size_t i = 0; i < ends; i++)
+        block->start[begins_line + i] = (uint16_t)(block->end[i] + 1);
+    block->inside = len ? !ends || block->end[ends - 1] != len - 1 : !begins_line;
+    block->ends = (uint32_t)ends;
+    block->starts = (uint32_t)(begins_line + ends - !block->inside);
 }
 #else
 typedef int mr_tokenize_avx2_empty; /* ISO C requires at least one declaration in a file */

@@ -301,8 +301,11 @@ cdef class CountTable:
             self.long_limited = True
             del self.arena[1:]
 
-    def clear(self, *, bint long_only=False):
-        """Empties the table. Keeps its slots and its arena, except chunks made for a giant token."""
+    def clear(self, *, bint long_only=False, bint keeps_slots=False):
+        """Empties the table. Keeps its slots and its arena, except chunks made for a giant token.
+
+        A ``small`` table returns to its first slots, unless ``keeps_slots`` is set.
+        """
         cdef Pages pages = self.slots[_c.MR_PART_LONG]
         self.full = False
         with nogil:
@@ -316,7 +319,7 @@ cdef class CountTable:
         self.arena_used = 0
         self.table.arena = NULL
         self.table.arena_room = 0
-        if self.small:
+        if self.small and not keeps_slots:
             self.shrink()
 
     cdef void shrink(self) except *:

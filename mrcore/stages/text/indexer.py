@@ -22,6 +22,7 @@ if TYPE_CHECKING:
 
 TABLE_BYTES = 16 << 20
 BUFFER_BYTES = 144 << 20
+MANY_KEYS = 30_000  # after so many, the table keeps its slots: growing again would cost more than walking over them
 SAMPLE_BYTES = 1 << 20
 TOKENS_MAX = 1 << 31  # tokens of a document before its counts go to the buffer, which holds 32 bits for each
 KEY_SHARE = 12  # a key may take a twelfth of the memory: the merge holds it for two runs, and joins their postings
@@ -48,6 +49,7 @@ class Indexer:
         self._buffer = SortBuffer(self._buffer_bytes, scheme.partitions, splitters, kind="posting")
         self._run: RunWriter | None = None
         self._document = 0
+        self._keeps_slots = False
         self._is_sampling = False
         self.tokens = 0
         self.spills = 0
@@ -71,7 +73,7 @@ class Indexer:
         self._is_sampling = False
         if self._table.distinct:
             self._buffer.choose_ranges(self._table, self._buffer_bytes // RECORD_BYTES)
-        self._table.clear()
+        self._table.clear(keeps_slots=self._keeps_slots)
 
     def begin_document(self, document: int) -> None:
         """Begins a document, to which the text fed next belongs. Its number must not be below that of the last one."""
@@ -85,7 +87,8 @@ class Indexer:
             self.spills += 1
             self._write_runs()
             self._buffer.take(self._table, self._document)
-        self._table.clear()
+        self._keeps_slots = self._table.distinct >= MANY_KEYS
+        self._table.clear(keeps_slots=self._keeps_slots)
 
     def feed(self, data: Buffer, start: int, stop: int, final: bool) -> int:
         """Counts keys, like :meth:`mrcore.engine.text.combiner.Combiner.feed`."""
@@ -98,7 +101,7 @@ class Indexer:
                 return offset
             if self._is_sampling:
                 return stop
-            if self._table.distinct:
+            if self._table.distinct or self._keeps_slots:  # kept slots may take the room of a long key
                 self.end_document()
             elif (key_end := self._feed_oversized_key(data, offset, stop, final)) > offset:
                 offset = key_end

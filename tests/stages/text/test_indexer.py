@@ -217,3 +217,10 @@ def test_any_documents(tmp_path_factory, texts, steps, tokenizer, lower, partiti
     indexer = Indexer(scheme(partitions=partitions, tokenizer=tokenizer, lower=lower))
     found = read(write(indexer, documents, os.fsencode(tmp_path_factory.mktemp("any"))))
     assert joined(run for runs in found for run in runs) == expected(documents, tokenizer, lower)
+
+
+def test_a_long_key_fits_after_a_document_of_many_keys_as_it_does_alone(tmp_path):
+    many = b" ".join(b"middle%05d" % number for number in range(40_000))
+    long_key = b"x" * (MIB + MIB // 2)
+    (runs,) = read(write(Indexer(scheme(16 * MIB)), [(0, many), (1, long_key), (2, many)], os.fsencode(tmp_path)))
+    assert len(joined(runs)) == 40_001
