@@ -5,6 +5,7 @@
 #include "corpus/mr_quality_text.h"
 #include "corpus/mr_shingles.h"
 #include "expr/mr_vector.h"
+#include "text/mr_runs.h"
 #include "text/mr_sequences.h"
 
 static const mr_dispatch scalar = {
@@ -87,6 +88,18 @@ mr_frame_sums_fn mr_dispatch_frame_sums(const mr_dispatch *path)
         return path == &avx512 ? mr_frame_sums_avx512 : mr_frame_sums_avx2;
 #endif
     return mr_frame_sums_scalar;
+}
+
+mr_runs_fn mr_dispatch_runs(const mr_dispatch *path)
+{
+#if defined(__aarch64__)
+    if (path != &scalar)
+        return mr_runs_write_neon;
+#elif defined(__x86_64__)
+    if (path != &scalar)
+        return mr_runs_write_avx2;
+#endif
+    return mr_runs_write_scalar;
 }
 
 mr_probe_fn mr_dispatch_probe(const mr_dispatch *path)

@@ -36,14 +36,22 @@ INLINE uint64_t sets_at(search *s, size_t at, size_t *size)
     if (at == s->text.size)
         return 0;
     uint8_t byte = s->text.at[at];
-    return __builtin_expect(byte < 0x80, 1) ? s->backtracker->byte_sets[byte] : sets_of_wide(s, at, size);
+    if (__builtin_expect(byte < 0x80, 1) || s->backtracker->is_bytes)
+        return s->backtracker->byte_sets[byte];
+    const uint32_t class = mr_shapes_cached_class(s->backtracker->shapes, s->text, at, size);
+    if (__builtin_expect(class != 0, 1))
+        return s->backtracker->symbol_sets[class & 0xFFFF];
+    size_t wide_size; /* so that the caller's variable can stay in a register */
+    const uint64_t sets = sets_of_wide(s, at, &wide_size);
+    *size = wide_size;
+    return sets;
 }
 
 /* Returns the offset of the character before one that is not the first. */
-INLINE size_t previous(mr_string text, size_t at)
+INLINE size_t previous(const search *s, size_t at)
 {
     size_t before = at - 1;
-    while (before && at - before < 4 && mr_continues(text.at[before]))
+    while (before && at - before < 4 && mr_continues(s->text.at[before]) && !s->backtracker->is_bytes)
         before--;
     return before;
 }
@@ -54,6 +62,14 @@ INLINE size_t run_end(search *s, size_t at, uint32_t set, uint32_t most)
     const uint64_t *byte_sets = s->backtracker->byte_sets;
     const uint64_t bit = (uint64_t)1 << set;
     const uint8_t *bytes = s->text.at;
+    if (most == MR_BACKTRACK_NONE) {
+        for (size_t size;; at += size) {
+            while (at < s->text.size && byte_sets[bytes[at]] & bit)
+                at++;
+            if (!(sets_at(s, at, &size) & bit))
+                return at;
+        }
+    }
     for (size_t left = most, size; left; left--, at += size) {
         const size_t first = at, stop = s->text.size - at < left ? s->text.size : at + left;
         while (at < stop && byte_sets[bytes[at]] & bit)
@@ -65,10 +81,10 @@ INLINE size_t run_end(search *s, size_t at, uint32_t set, uint32_t most)
     return at;
 }
 
-static int is_boundary(search *s, size_t at)
+INLINE int is_boundary(search *s, size_t at)
 {
     size_t size;
-    uint64_t before = at ? sets_at(s, previous(s->text, at), &size) : 0;
+    uint64_t before = at ? sets_at(s, previous(s, at), &size) : 0;
     return (int)((before ^ sets_at(s, at, &size)) >> MR_BACKTRACK_WORD);
 }
 
@@ -97,7 +113,7 @@ INLINE size_t shorter_run(const search *s, const choice *run)
 {
     const mr_regex_instruction *next = &s->backtracker->program[run->next];
     const uint8_t *bytes = s->text.at;
-    size_t at = previous(s->text, run->at);
+    size_t at = previous(s, run->at);
     while (next->operation == MR_REGEX_SAVE)
         next++;
     if (next->operation != MR_REGEX_CHARACTER)
@@ -137,52 +153,67 @@ INLINE int backtrack(search *s, choice *choices, size_t *count, uint32_t *slots,
 }
 
 /* Returns the end of a match that begins at an offset, or SIZE_MAX. If there is none, the slots are as before. */
-static size_t match_at(search *s, size_t at, uint32_t *slots)
+INLINE size_t match_at(search *s, size_t at, uint32_t *slots)
 {
     const mr_regex_instruction *program = s->backtracker->program;
     choice choices[MR_BACKTRACK_CHOICES];
+    const size_t start = at;
     size_t count = 0, size;
     for (uint32_t next = 0; --s->budget >= 0;) {
-        const mr_regex_instruction now = program[next++];
+        const mr_regex_instruction *now = &program[next++];
         int fits = 1;
         if (count == MR_BACKTRACK_CHOICES) {
             s->budget = -1;
             break;
         }
-        switch (now.operation) {
+        switch (now->operation) {
         case MR_REGEX_CHARACTER:
-            fits = sets_at(s, at, &size) >> now.a & 1;
+            fits = sets_at(s, at, &size) >> now->a & 1;
             at += size;
             for (; fits && program[next].operation == MR_REGEX_CHARACTER; s->budget--) { /* a word takes no dispatch */
                 fits = sets_at(s, at, &size) >> program[next++].a & 1;
                 at += size;
             }
-            break;
+            if (!fits || program[next].operation != MR_REGEX_GREEDY) /* nor does the second half of x+ */
+                break;
+            now = &program[next++];
+            __attribute__((fallthrough));
         case MR_REGEX_GREEDY:
-            size = run_end(s, at, now.a, now.b) - at;
+            size = run_end(s, at, now->a, now->b) - at;
             choices[count] = (choice){GIVE_BACK, next, (uint32_t)(at + size), (uint32_t)at};
             count += size > 0;
             at += size;
             s->budget -= (int64_t)size;
             break;
         case MR_REGEX_LAZY:
-            choices[count++] = (choice){TAKE_MORE, next, (uint32_t)at, now.b};
+            choices[count++] = (choice){TAKE_MORE, next, (uint32_t)at, now->b};
             break;
-        case MR_REGEX_SPLIT:
-            choices[count++] = (choice){RESUME, now.b, (uint32_t)at, 0};
-            next = now.a;
+        case MR_REGEX_SPLIT: { /* an alternative whose first character fails needs no choice */
+            const uint64_t sets = sets_at(s, at, &size);
+            for (next--; program[next].operation == MR_REGEX_SPLIT; next = program[next].b, s->budget--) {
+                const mr_regex_instruction *preferred = &program[program[next].a];
+                if (preferred->operation != MR_REGEX_CHARACTER || sets >> preferred->a & 1) {
+                    choices[count++] = (choice){RESUME, program[next].b, (uint32_t)at, 0};
+                    next = program[next].a;
+                    break;
+                }
+            }
             break;
+        }
         case MR_REGEX_JUMP:
-            next = now.a;
+            next = now->a;
             break;
         case MR_REGEX_SAVE:
-            choices[count++] = (choice){RESTORE, now.a, slots[now.a], 0};
-            slots[now.a] = (uint32_t)at;
+            choices[count++] = (choice){RESTORE, now->a, slots[now->a], 0};
+            slots[now->a] = (uint32_t)at;
             break;
         case MR_REGEX_MATCH:
-            return at;
+            if (at > start || !s->backtracker->skips_empty)
+                return at;
+            fits = 0;
+            break;
         default:
-            fits = is_at(s, (mr_regex_operation)now.operation, at);
+            fits = is_at(s, (mr_regex_operation)now->operation, at);
         }
         if (!fits && !backtrack(s, choices, &count, slots, &next, &at))
             break;
@@ -207,6 +238,20 @@ static size_t next_start(search *s, size_t at)
     return end > at ? end : at + size;
 }
 
+/* Skips characters with which no match begins. */
+INLINE size_t next_candidate(const mr_shapes *shapes, mr_string text, size_t at)
+{
+    for (size_t size = 0;; at += size) {
+        while (at < text.size && !(shapes->bytes[text.at[at]] & (MR_SHAPE_BEGINS | MR_SHAPE_WIDE)))
+            at++;
+        if (at == text.size || !(shapes->bytes[text.at[at]] & MR_SHAPE_WIDE))
+            return at;
+        const uint32_t class = mr_shapes_cached_class(shapes, text, at, &size);
+        if (!class || class & MR_SHAPE_BEGINS)
+            return at;
+    }
+}
+
 mr_status mr_backtrack_search(const mr_backtracker *backtracker, mr_string text, size_t from, int64_t *budget,
                               uint32_t *bounds, uint32_t *slots)
 {
@@ -221,8 +266,7 @@ mr_status mr_backtrack_search(const mr_backtracker *backtracker, mr_string text,
         for (; s.budget >= 0; at = next_start(&s, at)) {
             if (shapes->is_prefix && (at = mr_shapes_find(shapes, text, at)) == SIZE_MAX)
                 break;
-            while (at < text.size && !(shapes->bytes[text.at[at]] & (MR_SHAPE_BEGINS | MR_SHAPE_WIDE)))
-                at++;
+            at = next_candidate(shapes, text, at);
             if ((end = match_at(&s, at, slots)) != SIZE_MAX || at == text.size)
                 break;
         }

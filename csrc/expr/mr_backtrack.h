@@ -41,6 +41,8 @@ typedef struct {
     uint32_t slot_count;
     uint64_t byte_sets[256];     /* for each ASCII character, a bit for each set that has it; 0 for other bytes */
     const uint64_t *symbol_sets; /* the same by symbol, for all symbols that `classify` has returned */
+    int is_bytes;    /* each byte is a character, and has its sets in `byte_sets` and its class in `shapes` */
+    int skips_empty; /* an empty match counts as a failure, so that a less preferred one is tried */
 } mr_backtracker;
 
 /* Returns the budget for all searches in a text. */

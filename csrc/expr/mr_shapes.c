@@ -7,8 +7,6 @@
 #include <immintrin.h>
 #endif
 
-#define PLANE_SHIFT 24 /* an entry of `points` has 1 + the plane of its character above the class */
-
 /* A shape while it is written. */
 typedef struct {
     uint8_t *shape;
@@ -35,13 +33,13 @@ static inline int32_t class_at(const mr_shapes *shapes, mr_string text, size_t a
     else
         point = 0xFFFD;
     uint32_t *entry = &shapes->points[point % MR_SHAPE_POINTS], plane = 1 + point / MR_SHAPE_POINTS;
-    if (*entry >> PLANE_SHIFT != plane) {
+    if (*entry >> MR_SHAPE_PLANE_SHIFT != plane) {
         int32_t found = shapes->classify(shapes->state, point);
         if (found < 0)
             return found;
-        *entry = (uint32_t)found | plane << PLANE_SHIFT;
+        *entry = (uint32_t)found | plane << MR_SHAPE_PLANE_SHIFT;
     }
-    return (int32_t)(*entry & ((1u << PLANE_SHIFT) - 1));
+    return (int32_t)(*entry & ((1u << MR_SHAPE_PLANE_SHIFT) - 1));
 }
 
 int32_t mr_shapes_class(const mr_shapes *shapes, mr_string text, size_t at, size_t *size)

@@ -18,6 +18,7 @@ enum {
     MR_SHAPE_WIDE = 1 << 19    /* of a byte that is not ASCII */
 };
 #define MR_SHAPE_POINTS 65536
+#define MR_SHAPE_PLANE_SHIFT 24 /* an entry of `points` has 1 + the plane of its character above the class */
 
 typedef struct {
     uint32_t bytes[256]; /* the class of each byte */
@@ -44,6 +45,25 @@ void mr_shapes_prepare(mr_shapes *shapes);
 /* Returns the class of the character at an offset, or -1 if `classify` failed, and sets its size. A byte that begins
  * none has the size 1, and counts as U+FFFD. */
 int32_t mr_shapes_class(const mr_shapes *shapes, mr_string text, size_t at, size_t *size);
+
+/* Does the same without a call, for a character of two or three bytes that is in the cache. Returns 0 for others. The
+ * result has further bits above the class. */
+static inline __attribute__((always_inline)) uint32_t mr_shapes_cached_class(const mr_shapes *shapes, mr_string text,
+                                                                             size_t at, size_t *size)
+{
+    const uint8_t *bytes = text.at + at;
+    if (text.size - at < 3 || bytes[0] < 0xC2 || (bytes[1] & 0xC0) != 0x80)
+        return 0;
+    uint32_t point = (bytes[0] & 31u) << 6 | (bytes[1] & 63u);
+    *size = 2;
+    if (bytes[0] >= 0xE0) {
+        if (bytes[0] >= 0xF0 || (bytes[2] & 0xC0) != 0x80)
+            return 0;
+        point = point << 6 | (bytes[2] & 63u);
+        *size = 3;
+    }
+    return shapes->points[point] >> MR_SHAPE_PLANE_SHIFT == 1 ? shapes->points[point] : 0;
+}
 
 /* All zero at the start of a text. */
 typedef struct {

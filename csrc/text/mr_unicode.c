@@ -1,17 +1,9 @@
 #include "text/mr_unicode.h"
 
-#include <string.h>
-
 #include "strings/mr_unicode_tables.h"
 #include "base/mr_utf8.h"
 
 #define INLINE static inline __attribute__((always_inline))
-#define EACH(byte) (0x0101010101010101ull * (byte)) /* the same byte in all eight */
-#define TOP EACH(0x80)
-#define WORD 8
-/* One byte of text gives at most two bytes of output: an LF that ends a token, and an LF that marks a line. One more
- * byte is for the LF of a token that is open after the word, and one for a byte that is stored but not kept. */
-#define WORD_ROOM (2 * WORD + 2)
 
 typedef struct {
     const uint8_t *text;
@@ -95,40 +87,6 @@ INLINE glyph look(const scan *s)
     return next;
 }
 
-INLINE uint64_t load_word(const uint8_t *from)
-{
-    uint64_t word;
-    memcpy(&word, from, sizeof word);
-#if __BYTE_ORDER__ == __ORDER_BIG_ENDIAN__
-    word = __builtin_bswap64(word);
-#endif
-    return word;
-}
-
-/* Expands ASCII text up to the next byte that is not ASCII, as long as there are whole words of text and enough
- * room. */
-INLINE void expand_ascii(scan *s)
-{
-    const uint8_t *ascii = mr_unicode_ascii + (s->fold ? 128 : 0);
-    unsigned n = WORD;
-    while (n == WORD && s->len - s->at >= WORD && s->room - s->written >= WORD_ROOM) {
-        const uint8_t *text = s->text + s->at;
-        uint64_t high = load_word(text) & TOP;
-        n = high ? (unsigned)__builtin_ctzll(high) / 8 : WORD;
-        for (unsigned i = 0; i < n; i++) {
-            uint8_t byte = ascii[text[i]];
-            unsigned token = byte != '\n';
-            s->start = s->inside ? s->start : s->at + i;
-            s->out[s->written] = byte;
-            s->written += token | s->inside;
-            s->out[s->written] = '\n';
-            s->written += (text[i] == '\n') & s->mark_lines;
-            s->inside = token;
-        }
-        s->at += n;
-    }
-}
-
 /* Expands one code point. Returns 0 if it did not: there is no room, or (glyph->len == 0) no more text. */
 INLINE int expand_one(scan *s, glyph *next)
 {
@@ -202,8 +160,7 @@ mr_status mr_unicode_expand(const uint8_t *text, size_t len, int final, int fold
     mr_status status = MR_OK;
     *want = 0;
     while (s.at < len) {
-        expand_ascii(&s);
-        if (s.at < len && !expand_one(&s, &next)) {
+        if (!expand_one(&s, &next)) {
             if (next.len)
                 status = flush(&s, &next, want);
             break;

@@ -102,7 +102,7 @@ def modules_of(
         names += stage.kind.worker_modules(stage)
     reads = [read for read in graph.inputs if not isinstance(read, Documents)]  # these have readers of their own
     if any(isinstance(read, Text) and read.keys.tokenizer.startswith(REGEX) for read in reads):
-        names += ["engine.text.regex"]
+        names += ["engine.text.regex", "engine.regex.tokens"]
     if any(isinstance(read, Text) and read.keys.ngrams for read in reads):
         names += ["kernels.text.ngrams"]
     if any(read.form is not None for read in reads):

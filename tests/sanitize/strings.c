@@ -90,7 +90,8 @@ static void check_backtrack(dice *dice)
         uint32_t bounds[2], slots[2];
         int64_t budget = mr_backtrack_budget(size);
         for (size_t at = 0; at < size; at++)
-            text[at] = (uint8_t)"aaa  \xC3\xA9\xF0"[roll(dice, 8)];
+            text[at] = (uint8_t)"aaa  \xC3\xA9\xA9\xE4\xF0"[roll(dice, 10)];
+        backtracker.is_bytes = round % 4 == 0;
         mr_status status = mr_backtrack_search(&backtracker, (mr_string){text, size}, 0, &budget, bounds, slots);
         CHECK(status == MR_OK ? bounds[0] == slots[0] && slots[1] < size && bounds[1] == size : status != MR_CORRUPT);
         free(text);

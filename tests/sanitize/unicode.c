@@ -1,9 +1,8 @@
 /* The Unicode tokenizer: text cut anywhere and any room, against one code point after the other. */
 #include "driver.h"
-#include "text/mr_unicode.h"
+#include "text/mr_unicode_runs.h"
 
 typedef struct {
-    int fold, mark_lines;
     uint8_t *bytes;
     size_t size;
 } lines;
@@ -40,7 +39,7 @@ static size_t encode(uint8_t *out, uint32_t value)
 
 static lines naive(const uint8_t *text, size_t len, int fold, int mark_lines)
 {
-    lines made = {fold, mark_lines, fresh(2 * len + 2), 0};
+    lines made = {fresh(2 * len + 2), 0};
     int inside = 0;
     for (size_t at = 0, size; at < len; at += size) {
         uint32_t value = UINT32_MAX;
@@ -65,7 +64,8 @@ static lines naive(const uint8_t *text, size_t len, int fold, int mark_lines)
 }
 
 /* Pieces of up to `step` bytes, each in a block of its own, into `room` bytes. */
-static void check_pieces(const uint8_t *text, size_t len, const lines *want, size_t step, size_t room)
+static void check_pieces(const mr_unicode_rule *rule, const uint8_t *text, size_t len, const lines *want, size_t step,
+                         size_t room)
 {
     size_t at = 0, stop = 0, done = 0, need = room;
     while (at < len) {
@@ -73,8 +73,8 @@ static void check_pieces(const uint8_t *text, size_t len, const lines *want, siz
         stop = stop < len ? stop : len;
         uint8_t *piece = exact(text + at, stop - at), *out = fresh(need);
         size_t consumed, written, more;
-        mr_status status = mr_unicode_expand(piece, stop - at, stop == len, want->fold, want->mark_lines, out, need,
-                                             &consumed, &written, &more);
+        mr_status status =
+            mr_unicode_tokenize(rule, piece, stop - at, stop == len, out, need, &consumed, &written, &more);
         CHECK(status == MR_OK || status == MR_NEED_FLUSH);
         CHECK(written <= need && written <= want->size - done && !memcmp(out, want->bytes + done, written));
         CHECK(need == room || written == need);
@@ -114,8 +114,49 @@ static uint8_t *make_unicode(dice *dice, size_t size)
     return text;
 }
 
+/* Arbitrary flags, and the most growth that a replacement may have. */
+static int32_t describe_randomly(void *seed, uint32_t point)
+{
+    dice dice = {*(const uint64_t *)seed + point};
+    if (point == 0x3A3) /* a rule with `has_final_sigma` lowers the sigma */
+        point = 0x3C3;
+    const uint32_t replacements[] = {point, point, point, 'x', 0x4E00};
+    int32_t description = (int32_t)(replacements[roll(&dice, 5)] << MR_RUNS_POINT_SHIFT);
+    description |= (int32_t)roll(&dice, 3) * MR_RUNS_CASED;
+    if (roll(&dice, 8))
+        description |= roll(&dice, 20) ? MR_RUNS_MEMBER : MR_RUNS_MEMBER | MR_RUNS_REJECTS;
+    return description;
+}
+
+/* The options of mr_runs.h that only patterns use: each path stays within its room, and agrees with the plain one. */
+static void check_random_class(dice *dice, const mr_dispatch *path, mr_string text)
+{
+    uint64_t seed = roll(dice, UINT64_MAX);
+    mr_runs_rule rule = {
+        .describe = describe_randomly,
+        .state = &seed,
+        .cache = fresh_slots(sizeof(mr_runs_cache)),
+        .is_bytes = seed & 1,
+        .lower = seed & 2,
+        .has_final_sigma = seed & 4,
+        .mark_lines = seed & 8,
+        .is_filtered = seed & 16,
+        .length_min = 1 + seed % 3,
+        .length_max = 1 + seed % 101,
+    };
+    CHECK(mr_runs_prepare(&rule));
+    uint8_t *expected = fresh(mr_runs_room(text.size));
+    uint8_t *out = fresh(mr_runs_room(text.size));
+    const size_t size = (size_t)(mr_runs_write_scalar(&rule, text, expected) - expected);
+    CHECK(mr_dispatch_runs(path)(&rule, text, out) == out + size && !memcmp(out, expected, size));
+    free(out);
+    free(expected);
+    free(rule.cache);
+}
+
 void check_unicode(void)
 {
+    static mr_runs_cache caches[2]; /* without and with folding */
     dice dice = {16};
     for (uint32_t value = 0; value < 0x120000; value++) /* the tables are read to their ends */
         CHECK(mr_unicode_is_token(value) + 1 && mr_unicode_fold(value) < 0x120000);
@@ -124,9 +165,17 @@ void check_unicode(void)
         size_t len = round < 300 ? round / 2 : roll(&dice, 3000);
         uint8_t *text = round % 4 ? make_unicode(&dice, len) : make_text(&dice, len);
         lines want = naive(text, len, (int)(round & 1), (int)(round >> 1 & 1));
-        check_pieces(text, len, &want, len, 2 * len + 32);
-        check_pieces(text, len, &want, 1 + roll(&dice, 60), roll(&dice, 60));
-        check_pieces(text, len, &want, 1 + roll(&dice, 600), roll(&dice, 600));
+        for (unsigned level = 0; level < MR_CPU_LEVELS; level++) {
+            const mr_dispatch *path = mr_dispatch_at((mr_cpu_level)level);
+            if (!path)
+                continue;
+            mr_unicode_rule rule;
+            mr_unicode_prepare(&rule, path, (int)(round & 1), (int)(round >> 1 & 1), &caches[round & 1]);
+            check_pieces(&rule, text, len, &want, len, 2 * len + 32);
+            check_pieces(&rule, text, len, &want, 1 + roll(&dice, 60), roll(&dice, 60));
+            check_pieces(&rule, text, len, &want, 1 + roll(&dice, 600), roll(&dice, 600));
+            check_random_class(&dice, path, (mr_string){text, len});
+        }
         free(want.bytes);
         free(text);
     }

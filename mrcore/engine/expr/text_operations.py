@@ -12,9 +12,9 @@ from mrcore.engine.expr.expressions import Call, Expression, Lit, Operation
 from mrcore.engine.text.keys import folded_stop_words, folding_of
 from mrcore.engine.text.splitter import splitter
 from mrcore.errors import UsageError
-from mrcore.formats.text.key_extraction import KeyExtraction
+from mrcore.formats.text.key_extraction import REGEX, KeyExtraction
 from mrcore.formats.text.token_counts import named_counter
-from mrcore.kernels.expr.text_functions import CUT_CHARACTER
+from mrcore.kernels.expr.text_functions import CUT_CHARACTER, Tokens
 from mrcore.kernels.text.unicode import FOLD_DOTTED_I
 
 TYPE_CHECKING = False
@@ -40,6 +40,18 @@ def keys_of(*options: Any) -> KeyExtraction:
     return replace(keys, folds_dotted_i=True) if lower == FOLD_DOTTED_I else keys
 
 
+def _bind_tokens(call: Any, types: object) -> Tokens:
+    """Returns the kernel for a call of ``text.tokens``."""
+    options = [option.object for option in call.arguments[1:]]
+    tokenizer, lower, n_min, n_max, cross_lines, matches_str, stop_words = options
+    find = None
+    if tokenizer.startswith(REGEX):
+        from mrcore.engine.text.regex import token_finder
+
+        find = token_finder(tokenizer.removeprefix(REGEX), lower, n_max > 1 and not cross_lines, matches_str)
+    return Tokens(tokenizer, lower, n_min, n_max, cross_lines, matches_str, stop_words, find)
+
+
 @functools.lru_cache(maxsize=8)
 def _splitter(*options: Any) -> Callable[[bytes], list[bytes]]:
     return splitter(keys_of(*options))
@@ -56,6 +68,6 @@ def _tokens(text: object, *options: Any) -> list[str]:
 
 _OPTIONS = ("string", "any", "int", "int", "bool", "bool", "string")
 OPERATIONS = {
-    "tokens": Operation(("string", *_OPTIONS), "json", _tokens, options=len(_OPTIONS)),
+    "tokens": Operation(("string", *_OPTIONS), "json", _tokens, options=len(_OPTIONS), bind=_bind_tokens),
     "token_count": Operation(("string",) * 3, "int", lambda text, *of: named_counter(*of)(text), native=False),
 }

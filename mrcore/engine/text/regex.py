@@ -4,22 +4,26 @@ A token is what ``re.findall`` finds in a line without its LF: the match or, if 
 group matched. Empty tokens are left out. With several groups ``findall`` returns tuples, which are not tokens, so such
 an expression is refused. The expression is matched against one whole line at a time, so the tokens do not depend on
 where the text is cut, whatever the expression uses (anchors, look-ahead, ``\\s``). ``lower`` folds the text before it
-is matched. This runs Python code for each line: about 20-50 MB/s.
+is matched. :mod:`mrcore.engine.regex.tokens` finds the same tokens in native code for most expressions.
 """
 
 from __future__ import annotations
 
 import functools
 import re
+import threading
 from typing import Any
 
 from mrcore.errors import UsageError
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from typing_extensions import Buffer
 
 LINES_BYTES = 32 << 10  # bytes of text that are matched before the room in the output is checked again
+FINDERS_MAX = 8  # kept between tasks; each holds up to half a MiB
 
 
 def differs_on_str(pattern: str) -> bool:
@@ -58,6 +62,29 @@ def compile_tokens(pattern: str, matches_str: bool = False) -> re.Pattern[Any]:
     return found
 
 
+def token_finder(pattern: str, lower: int, mark_lines: bool, matches_str: bool) -> Callable[[bytes], bytes]:
+    """Returns a function that gives the tokens of a text, each followed by LF; see :class:`RegexExpander`."""
+    local = threading.local()
+
+    def find(text: bytes) -> bytes:
+        if not hasattr(local, "find"):
+            local.find = _cached_finder(threading.get_ident(), pattern, lower, mark_lines, matches_str)
+        tokens: bytes = local.find(text)
+        return tokens
+
+    return find
+
+
+@functools.lru_cache(FINDERS_MAX)
+def _cached_finder(
+    thread: int, pattern: str, lower: int, mark_lines: bool, matches_str: bool
+) -> Callable[[bytes], bytes]:
+    """A finder learns about characters as it meets them. So it is kept from task to task, and serves one thread."""
+    from mrcore.engine.regex.tokens import TokenFinder
+
+    return TokenFinder(compile_tokens(pattern, matches_str), lower, mark_lines).find
+
+
 class RegexExpander:
     """Writes the tokens of text, one per line, like :class:`mrcore.kernels.text.ngrams.NgramExpander`.
 
@@ -69,10 +96,7 @@ class RegexExpander:
     """
 
     def __init__(self, pattern: str, lower: int, mark_lines: bool, matches_str: bool = False) -> None:
-        from mrcore.kernels.expr.text_functions import matched_lines
-
-        find = compile_tokens(pattern, matches_str).findall
-        self._expand = functools.partial(matched_lines, find, lower, mark_lines, matches_str)
+        self._expand = token_finder(pattern, lower, mark_lines, matches_str)
         self.want = 0
         self._lines = b""  # tokens that were found but not yet written, because they did not fit
         self._after = 0  # offset at which the text behind them begins

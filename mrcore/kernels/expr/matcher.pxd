@@ -25,6 +25,8 @@ cdef extern from "expr/mr_backtrack.h" nogil:
         uint32_t slot_count
         uint64_t byte_sets[256]
         const uint64_t *symbol_sets
+        int is_bytes
+        int skips_empty
     int64_t mr_backtrack_budget(size_t size)
     mr_status mr_backtrack_search(const mr_backtracker *, mr_string text, size_t start, int64_t *budget,
                                   uint32_t *bounds, uint32_t *slots)

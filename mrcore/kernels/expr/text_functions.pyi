@@ -1,5 +1,4 @@
-from collections.abc import Callable, Sequence
-from typing import Any
+from collections.abc import Callable
 
 from mrcore.kernels.expr.function import Function
 
@@ -7,11 +6,15 @@ CUT_CHARACTER: str
 
 class Tokens(Function):
     def __init__(
-        self, tokenizer: str, lower: int, n_min: int, n_max: int, cross_lines: bool, matches_str: bool, stop_words: str
+        self,
+        tokenizer: str,
+        lower: int,
+        n_min: int,
+        n_max: int,
+        cross_lines: bool,
+        matches_str: bool,
+        stop_words: str,
+        find: Callable[[bytes], bytes] | None,
     ) -> None: ...
 
 def with_plain_i(word: bytes, matches_str: bool) -> bytes: ...
-def matched_lines(
-    find: Callable[[Any], list[Any]], lower: int, mark_lines: bool, matches_str: bool, data: bytes
-) -> bytes: ...
-def bind(name: str, types: Sequence[str], options: Sequence[Any]) -> Function: ...

@@ -10,12 +10,9 @@ from mrcore.kernels.base.memory cimport Pages
 from mrcore.kernels.expr cimport _c
 from mrcore.kernels.expr._c cimport mr_arena
 from mrcore.kernels.expr.function cimport Function
-from mrcore.kernels.text._c cimport mr_ngrams_expand, mr_ngrams_rule, mr_unicode_expand
+from mrcore.kernels.text._c cimport mr_ngrams_expand, mr_ngrams_rule
 from mrcore.kernels.text.stop_words cimport StopExpander, mr_stop_expand
-
-import functools
-import re
-import warnings
+from mrcore.kernels.text.unicode cimport MR_FOLD_DOTTED_I, UnicodeExpander, mr_unicode_tokenize
 
 from mrcore.errors import UsageError
 from mrcore.kernels.base.memory import check_room
@@ -27,9 +24,6 @@ CUT_CHARACTER = "a word has only a part of a character: remove (?a) and escapes 
 cdef extern from "values/mr_lines.h" nogil:
     uint8_t *mr_lines_put_json(uint8_t *out, _c.mr_type type, mr_string text)
     size_t mr_lines_json_size(_c.mr_type type, mr_string text)
-
-cdef extern from "text/mr_unicode.h":
-    enum: MR_FOLD_DOTTED_I
 
 cdef enum:
     UNICODE = 0
@@ -44,31 +38,31 @@ cdef class Tokens(Function):
 
     The arguments are the fields of :class:`mrcore.engine.spec.KeyExtraction`. ``lower`` may be ``FOLD_DOTTED_I``. The
     stop words are folded already, except for that; they are the lines of a text that has a character for each byte.
+    With a pattern, ``find`` is its :func:`mrcore.engine.text.regex.token_finder`.
     """
 
     cdef object find, found
+    cdef UnicodeExpander unicode
     cdef StopExpander stop
     cdef bint has_find, has_stop, is_unicode, marks
-    cdef int lower
     cdef mr_ngrams_rule rule
     cdef _c.mr_tokenize_fn lines
     cdef list pages
     cdef uint8_t *out[3]
     cdef size_t room[3]
 
-    def __init__(self, str tokenizer, int lower, n_min, n_max, bint cross_lines, bint matches_str, str stop_words):
-        self.has_find = tokenizer.startswith("regex:")
+    def __init__(
+        self, str tokenizer, int lower, n_min, n_max, bint cross_lines, bint matches_str, str stop_words, find
+    ):
+        self.has_find = find is not None
         self.is_unicode = tokenizer == "unicode"
-        self.lower = lower
+        self.find = find
         self.marks = n_max > 1 and not cross_lines
         self.rule.n_min = n_min
         self.rule.n_max = n_max
         self.rule.newlines_break = 2 * self.marks
-        if self.has_find:
-            pattern = tokenizer.removeprefix("regex:")
-            with warnings.catch_warnings(action="ignore"):  # about syntax that a later Python may read in another way
-                find = re.compile(pattern if matches_str else pattern.encode()).findall
-            self.find = functools.partial(matched_lines, find, lower, self.marks, matches_str)
+        if self.is_unicode:
+            self.unicode = UnicodeExpander(lower, self.marks)
         words = stop_words.encode("latin-1").split(b"\n")
         if lower == MR_FOLD_DOTTED_I:
             words = [with_plain_i(word, matches_str) for word in words]
@@ -97,8 +91,8 @@ cdef class Tokens(Function):
         cdef mr_status status
         while True:
             if stage == UNICODE:
-                status = mr_unicode_expand(text.at, text.size, 1, self.lower, self.marks, self.out[stage],
-                                           self.room[stage], &consumed, &written, &want)
+                status = mr_unicode_tokenize(&self.unicode.rule, text.at, text.size, 1, self.out[stage],
+                                             self.room[stage], &consumed, &written, &want)
             elif stage == STOP:
                 status = mr_stop_expand(&self.stop.rule, text.at, text.size, 1, self.out[stage], self.room[stage],
                                         &consumed, &written, &want)
@@ -193,26 +187,3 @@ cdef mr_status put_list(mr_string lines, mr_arena *text, mr_string *made) noexce
 def with_plain_i(bytes word, bint matches_str):
     """Returns a folded stop word with ``i`` for what ``str.lower``, or else the Unicode tokenizer, made of U+0130."""
     return word.replace(("i\u0307" if matches_str else "\u0130").encode(), b"i")
-
-
-def matched_lines(find, int lower, bint mark_lines, bint matches_str, bytes data):
-    """Returns what ``find`` lists in each line of a text, without empty tokens, each followed by an LF.
-
-    The other arguments are those of :class:`mrcore.engine.text.regex.RegexExpander`.
-    """
-    cdef list found = []
-    text, end = (data.decode(errors="surrogateescape"), "\n") if matches_str else (data, b"\n")
-    if lower == MR_FOLD_DOTTED_I:  # str.lower adds a combining dot, at which \w+ would cut the word
-        text = text.replace("\u0130", "i")
-    for line in (text.lower() if lower else text).split(end):
-        found += [token for token in find(line) if token]
-        if mark_lines:
-            found.append(end[:0])
-    if not mark_lines:
-        found.append(end[:0])
-    return end.join(found).encode(errors="surrogateescape") if matches_str else end.join(found)
-
-
-def bind(name, types, options):
-    """Returns the function for the options of :func:`mrcore.engine.expr.text_operations.tokens_call`."""
-    return Tokens(*options)

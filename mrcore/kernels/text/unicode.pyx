@@ -2,32 +2,30 @@
 """The Unicode tokenizer: turns text in UTF-8 into its tokens, one per line.
 
 ``csrc/text/mr_unicode.h`` describes what a token is, how it folds, and what happens to bytes that are not UTF-8. A map
-task first expands its text with this module, and then uses the whitespace tokenizer.
+task first expands its text with this module, and then uses the tokenizer of lines.
 """
 from cpython.bytes cimport PyBytes_FromStringAndSize
 
 from mrcore.kernels.base._c cimport uint8_t, uint32_t
+from mrcore.kernels.base.cpu cimport dispatch
 from mrcore.kernels.base.fault cimport guard_call, guard_install
+from mrcore.kernels.base.memory cimport Pages
 from mrcore.kernels.strings._c cimport MR_CASE_ROOM, mr_case_change
 from mrcore.kernels.text cimport _c
 
 from mrcore.kernels.base.fault import TruncatedError
 
-
-cdef extern from "text/mr_unicode.h":
-    enum: MR_FOLD_DOTTED_I
-
 FOLD_DOTTED_I = MR_FOLD_DOTTED_I
 """A value of ``fold`` and ``lower`` in the kernels: as True, and U+0130 becomes ``i``."""
 
 cdef uint32_t POINT_MAX = 0x10FFFF
+cdef dict caches = {}  # by folding; shared, because filling a new one costs more than a short text
 
 cdef struct expand_call:
+    const mr_unicode_rule *rule
     const uint8_t *text
     size_t size
     int final
-    int fold
-    int mark_lines
     uint8_t *out
     size_t room
     size_t consumed
@@ -37,8 +35,8 @@ cdef struct expand_call:
 
 cdef _c.mr_status run_expand(void *context) noexcept nogil:
     cdef expand_call *call = <expand_call *>context
-    return _c.mr_unicode_expand(call.text, call.size, call.final, call.fold, call.mark_lines, call.out, call.room,
-                                &call.consumed, &call.written, &call.want)
+    return mr_unicode_tokenize(call.rule, call.text, call.size, call.final, call.out, call.room,
+                               &call.consumed, &call.written, &call.want)
 
 
 cdef uint32_t checked(uint32_t code_point) except? 0:
@@ -88,17 +86,13 @@ cdef class UnicodeExpander:
         want: number of bytes that ``out`` needs for the next token, if :meth:`expand` could write nothing because
             there was too little room; otherwise 0.
 
-    Cost: 2-4 ns per byte of text on one core. It keeps no text and no output between calls.
+    It keeps no text and no output between calls.
     """
 
-    cdef int fold
-    cdef bint mark_lines
-    cdef readonly size_t want
-
-    def __init__(self, int fold=False, bint mark_lines=False):
+    def __cinit__(self, int fold=False, bint mark_lines=False):
         guard_install()
-        self.fold = fold
-        self.mark_lines = mark_lines
+        cdef Pages cache = caches.get(fold) or caches.setdefault(fold, Pages(sizeof(mr_runs_cache)))
+        mr_unicode_prepare(&self.rule, dispatch(), fold, mark_lines, <mr_runs_cache *>cache.address)
 
     def expand(self, const uint8_t[::1] data not None, size_t start, size_t stop, bint final,
                uint8_t[::1] out not None):
@@ -133,8 +127,7 @@ cdef class UnicodeExpander:
         call.text = &data[start]
         call.size = stop - start
         call.final = final
-        call.fold = self.fold
-        call.mark_lines = self.mark_lines
+        call.rule = &self.rule
         call.room = out.shape[0]
         call.out = &out[0] if call.room else NULL
         with nogil:

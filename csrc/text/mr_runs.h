@@ -1,0 +1,77 @@
+/* Finds the maximal runs of a character class in a text, and writes them one per line, in lower case if asked.
+ *
+ * The Unicode tokenizer (mr_unicode.h) and patterns such as \w+ are rules for this kernel. It works on lanes of about
+ * 60 bytes. Vector instructions copy a lane, lower A-Z, and make a bit mask of the ASCII members of the class. A loop
+ * then visits only the other characters, and looks each up in a cache. Last, the runs of the mask are copied out.
+ *
+ * A lane ends early at a character whose lower case has another length, so offsets within a lane never shift. Like
+ * Python's "surrogateescape", the kernel reads a byte that begins no valid sequence as U+DC00 plus its value.
+ */
+#ifndef MR_RUNS_H
+#define MR_RUNS_H
+
+#include "base/mr_column.h"
+#include "base/mr_dispatch.h"
+
+#define MR_RUNS_PLANE 65536 /* code points of a plane of Unicode */
+#define MR_RUNS_SLACK 80    /* bytes that may be written behind the output */
+
+/* The description of a character: these flags, plus the code point to write, shifted left by MR_RUNS_POINT_SHIFT. */
+enum {
+    MR_RUNS_MEMBER = 1,
+    MR_RUNS_REJECTS = 2,        /* a run with this member is dropped */
+    MR_RUNS_CASED = 4,          /* this flag and the next are needed only with `has_final_sigma` */
+    MR_RUNS_CASE_IGNORABLE = 8, /* Unicode 16.0, section 3.13 */
+    MR_RUNS_POINT_SHIFT = 5
+};
+
+/* Returns the description of a character, or -1 for an error. Its replacement may have at most half as many bytes more.
+ * That of a single byte is ignored. */
+typedef int32_t (*mr_describe_fn)(void *state, uint32_t point);
+
+/* What the kernel has learned about characters. All zero at first; threads may share it. */
+typedef struct {
+    uint8_t two_byte_kinds[0x800]; /* by code point. An overlong sequence finds 0, so it needs no check */
+    uint8_t three_byte_kinds[MR_RUNS_PLANE];
+    uint32_t entries[MR_RUNS_PLANE]; /* descriptions, by the lower 16 bits of the code point */
+} mr_runs_cache;
+
+typedef struct {
+    mr_describe_fn describe;
+    void *state;
+    mr_runs_cache *cache;
+    int is_bytes;        /* each byte is a character; otherwise the text is UTF-8 */
+    int lower;           /* lower A-Z */
+    int has_final_sigma; /* a capital sigma that ends a word is read as U+03C2, as str.lower() does */
+    int mark_lines;      /* write each LF of the text too, after the runs before it */
+    int is_filtered;     /* whether MR_RUNS_REJECTS and the next two fields apply */
+    size_t length_min;   /* characters of a run that is written; at least 1 */
+    size_t length_max;
+
+    /* mr_runs_prepare() sets the rest. */
+    uint8_t byte_flags[256];
+    uint8_t bitmaps[2][32]; /* of the first two flags; byte b is bit b / 16 % 8 of entry b / 128 * 16 + b % 16 */
+} mr_runs_rule;
+
+/* Describes the single bytes. LF is never a member. Returns 0 if `describe` failed. */
+int mr_runs_prepare(mr_runs_rule *rule);
+
+/* Returns the room that the output for a text may need. */
+static inline size_t mr_runs_room(size_t size)
+{
+    return size + size / 2 + MR_RUNS_SLACK;
+}
+
+/* Writes each run of a complete text, followed by LF. Returns the end of the output, or NULL if `describe` failed. */
+typedef uint8_t *(*mr_runs_fn)(const mr_runs_rule *rule, mr_string text, uint8_t *out);
+
+mr_runs_fn mr_dispatch_runs(const mr_dispatch *path); /* in mr_dispatch.c */
+
+uint8_t *mr_runs_write_scalar(const mr_runs_rule *rule, mr_string text, uint8_t *out);
+#if defined(__aarch64__)
+uint8_t *mr_runs_write_neon(const mr_runs_rule *rule, mr_string text, uint8_t *out);
+#elif defined(__x86_64__)
+uint8_t *mr_runs_write_avx2(const mr_runs_rule *rule, mr_string text, uint8_t *out);
+#endif
+
+#endif

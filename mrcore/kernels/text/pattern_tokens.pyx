@@ -1,0 +1,222 @@
+"""Three ways to find the tokens of a pattern in a text, among which :mod:`mrcore.engine.regex.tokens` chooses.
+
+Each returns the tokens, each followed by LF. With ``mark_lines``, every LF of the text is there too.
+"""
+from cpython.bytes cimport PyBytes_FromStringAndSize
+from libc.stdint cimport int32_t
+from libc.string cimport memchr, memcpy
+
+from mrcore.kernels.base cimport _c
+from mrcore.kernels.base._c cimport int64_t, mr_dispatch, mr_status, mr_string, uint8_t, uint32_t
+from mrcore.kernels.base.cpu cimport dispatch
+from mrcore.kernels.base.memory cimport Pages, Scratch, room_for
+from mrcore.kernels.expr.matcher cimport Matcher, Span, mr_backtrack_budget, mr_backtrack_search
+
+
+cdef extern from "text/mr_unicode.h":
+    enum: MR_FOLD_DOTTED_I
+
+cdef extern from "strings/mr_utf8_strings.h":
+    bint mr_utf8_is_valid(const void *vector, const uint8_t *text, size_t size)
+
+cdef extern from "text/mr_runs.h":
+    enum:
+        MR_RUNS_MEMBER
+        MR_RUNS_REJECTS
+        MR_RUNS_CASED
+        MR_RUNS_CASE_IGNORABLE
+        MR_RUNS_POINT_SHIFT
+    ctypedef struct mr_runs_cache:
+        pass
+    ctypedef struct mr_runs_rule:
+        int32_t (*describe)(void *state, uint32_t point) noexcept
+        void *state
+        mr_runs_cache *cache
+        bint is_bytes, lower, has_final_sigma, mark_lines, is_filtered
+        size_t length_min, length_max
+    ctypedef uint8_t *(*mr_runs_fn)(const mr_runs_rule *rule, mr_string text, uint8_t *out) noexcept
+    bint mr_runs_prepare(mr_runs_rule *rule)
+    size_t mr_runs_room(size_t size)
+    mr_runs_fn mr_dispatch_runs(const mr_dispatch *path)
+
+MEMBER = MR_RUNS_MEMBER
+REJECTS = MR_RUNS_REJECTS
+
+cdef enum:
+    COPY_BYTES = 32  # of a token that are copied without a call
+    LINE_BYTES_MAX = 1 << 30  # the backtracker's offsets have 32 bits
+    BUDGET_FACTOR = 16  # ``re`` backtracks too, so giving up early gains nothing; but it can be interrupted
+
+
+cdef class RunFinder:
+    """Finds the maximal runs of a character class; see ``csrc/text/mr_runs.h``.
+
+    Args:
+        classify: returns ``MEMBER`` and ``REJECTS`` for a character of the lowered text. Bytes are read as Latin-1.
+            Its exceptions pass through.
+        lengths: the least and the greatest length of a token, in characters. None: every run is one.
+    """
+
+    cdef mr_runs_rule rule
+    cdef Pages cache
+    cdef object classify, error
+    cdef bint keeps_dot
+
+    def __cinit__(self, classify, int lower, bint mark_lines, bint matches_str, lengths=None):
+        self.classify = classify
+        self.keeps_dot = matches_str and lower and lower != MR_FOLD_DOTTED_I
+        self.cache = Pages(sizeof(mr_runs_cache) if matches_str else 0)
+        self.rule.describe = describe
+        self.rule.state = <void *>self
+        self.rule.cache = <mr_runs_cache *>self.cache.address
+        self.rule.is_bytes = not matches_str
+        self.rule.lower = lower
+        self.rule.has_final_sigma = matches_str and lower
+        self.rule.mark_lines = mark_lines
+        if lengths is not None:
+            self.rule.is_filtered = True
+            self.rule.length_min, self.rule.length_max = lengths
+        if not mr_runs_prepare(&self.rule):
+            raise self.error
+
+    cpdef bytes find(self, bytes text):
+        """Returns the tokens of a text."""
+        cdef Scratch tokens = Scratch()
+        cdef uint8_t *end
+        if self.keeps_dot:  # the only character whose lower case is two
+            text = text.replace("\u0130".encode(), "i\u0307".encode())
+        tokens.reserve(mr_runs_room(len(text)))
+        end = mr_dispatch_runs(dispatch())(&self.rule, mr_string(text, len(text)), tokens.bytes)
+        if end == NULL:
+            raise self.error
+        return PyBytes_FromStringAndSize(<const char *>tokens.bytes, end - tokens.bytes)
+
+
+cdef int32_t describe(void *state, uint32_t point) noexcept:
+    cdef RunFinder finder = <RunFinder>state
+    cdef int32_t flags = 0
+    try:
+        character = chr(point)
+        if finder.rule.has_final_sigma:
+            # Python shows these two properties only through what it makes of a sigma.
+            if f"{character}\u03a3".lower().endswith("\u03c2"):
+                flags = MR_RUNS_CASED
+            elif f"a{character}\u03a3".lower().endswith("\u03c2"):
+                flags = MR_RUNS_CASE_IGNORABLE
+            character = character.lower()[:1]
+        return ord(character) << MR_RUNS_POINT_SHIFT | flags | finder.classify(character)
+    except BaseException as error:
+        finder.error = error
+        return -1
+
+
+cdef class MatchFinder:
+    """Matches each line with the backtracker (``csrc/expr/mr_backtrack.h``). One thread at a time may use it.
+
+    Args:
+        search: a :class:`mrcore.engine.regex.search.Search` that has a program. Its one group is the token; without
+            any, the match is. For bytes, it has their characters in Latin-1.
+        findall: of ``re``, for lines that are not UTF-8, or on which the backtracker gives up.
+    """
+
+    cdef Matcher matcher
+    cdef RunFinder lowered_lines  # None without `lower`
+    cdef object findall
+    cdef bint mark_lines, matches_str
+
+    def __cinit__(self, search, findall, int lower, bint mark_lines, bint matches_str):
+        cdef Matcher matcher = Matcher(search)
+        cdef size_t byte
+        for byte in range(128 if matches_str else 256):
+            symbol, flags = search.classify(byte)
+            matcher.shapes.bytes[byte] = symbol | flags
+            matcher.backtracker.byte_sets[byte] = search.sets_of(symbol)
+        if not matches_str:
+            matcher.required = matcher.required.decode().encode("latin-1")
+            matcher.shapes.required = mr_string(matcher.required, len(matcher.required))
+        matcher.load_program()
+        if matcher.backtracker.program == NULL or matcher.groups > 1:
+            raise ValueError("the search needs a program, and at most one group")
+        matcher.backtracker.is_bytes = not matches_str
+        # After an empty match, which is no token, findall() looks for another one at the same place.
+        matcher.backtracker.skips_empty = True
+        self.matcher = matcher
+        self.findall = findall
+        self.mark_lines = mark_lines
+        self.matches_str = matches_str
+        if lower:
+            self.lowered_lines = RunFinder(lambda character: MEMBER, lower, mark_lines, matches_str)
+
+    def find(self, bytes text not None):
+        """Returns the tokens of a text."""
+        cdef Scratch tokens = Scratch()
+        cdef bint is_lowered = self.lowered_lines is not None
+        cdef const uint8_t *end
+        cdef const uint8_t *newline
+        cdef mr_string line
+        if is_lowered:  # now each mark is an empty line of its own
+            text = self.lowered_lines.find(text)
+        line.at = text
+        end = line.at + len(text)
+        while line.at < end:
+            newline = <const uint8_t *>memchr(line.at, b"\n", end - line.at)
+            line.size = (newline if newline else end) - line.at
+            if line.size and not self.backtrack(line, end, tokens):
+                line_tokens = find_with_re(self.findall, False, False, self.matches_str, line.at[:line.size])
+                tokens.put(line_tokens, len(line_tokens))
+            if self.mark_lines and newline and not (is_lowered and line.size):
+                tokens.put(newline, 1)
+            line.at += line.size + 1
+        return PyBytes_FromStringAndSize(<const char *>tokens.bytes, tokens.used)
+
+    cdef int backtrack(self, mr_string line, const uint8_t *readable_end, Scratch tokens) except -1:
+        """Appends the tokens of a line. Returns False, and appends none, if ``re`` must find them."""
+        cdef int64_t budget = BUDGET_FACTOR * mr_backtrack_budget(line.size)
+        cdef size_t used_before = tokens.used
+        cdef Span match = Span(0, 0)
+        cdef Span group
+        cdef Span *token = &group if self.matcher.groups else &match
+        cdef mr_status status
+        cdef size_t size
+        cdef uint8_t *out
+        if line.size > LINE_BYTES_MAX:
+            return False
+        if self.matches_str and not mr_utf8_is_valid(self.matcher.shapes.vector, line.at, line.size):
+            return False
+        while match.end < line.size:
+            status = mr_backtrack_search(
+                &self.matcher.backtracker, line, match.end, &budget, &match.start, &group.start
+            )
+            if status == _c.MR_NEED_INPUT:
+                break
+            if status == _c.MR_CORRUPT:
+                raise self.matcher.error
+            if status == _c.MR_OVERFLOW:
+                tokens.used = used_before
+                return False
+            size = token.end - token.start
+            if not size:
+                continue
+            out = room_for(tokens, size + COPY_BYTES)
+            if size <= COPY_BYTES <= readable_end - (line.at + token.start):
+                memcpy(out, line.at + token.start, COPY_BYTES)
+            else:
+                memcpy(out, line.at + token.start, size)
+            out[size] = b"\n"
+            tokens.used += size + 1
+        return True
+
+
+cpdef bytes find_with_re(findall, int lower, bint mark_lines, bint matches_str, bytes data):
+    """Returns the tokens that ``findall`` lists in each line of a text."""
+    cdef list tokens = []
+    text, newline = (data.decode(errors="surrogateescape"), "\n") if matches_str else (data, b"\n")
+    if lower == MR_FOLD_DOTTED_I:  # str.lower adds a combining dot, at which \w+ would cut the word
+        text = text.replace("\u0130", "i")
+    for line in (text.lower() if lower else text).split(newline):
+        tokens += [token for token in findall(line) if token]
+        if mark_lines:
+            tokens.append(newline[:0])
+    if not mark_lines:
+        tokens.append(newline[:0])
+    return newline.join(tokens).encode(errors="surrogateescape") if matches_str else newline.join(tokens)
