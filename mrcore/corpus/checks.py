@@ -71,6 +71,8 @@ def _check_rewrites(job: CorpusJob) -> None:
             others = tuple([column.name for column in step.reads if column.type not in ("string", "json")])
         if rewritten and (field not in ("", rewritten) or rewritten in others):
             what = f"{step.name}() of {field or rewritten!r} cannot follow a step that changes {rewritten!r}"
+            if step.rewrites and field != rewritten:  # the other order would fail, too
+                raise UsageError(f"{what}: call it in a second job, on the output of write_like()")
             raise UsageError(f"{what}: call it before that step, or on the output of write_like()")
         if step.rewrites:
             rewritten = field

@@ -5,6 +5,7 @@ from __future__ import annotations
 import itertools
 import os
 import re
+from typing import Any
 
 from mrcore.base.notes import note
 from mrcore.base.urls import without_secrets
@@ -61,7 +62,7 @@ def extracted(
 
 
 def _header_names(headers: object) -> tuple[str, ...]:
-    names = headers if isinstance(headers, list | tuple) else [headers]
+    names: Sequence[Any] = headers if isinstance(headers, list | tuple) else [headers]
     for name in names:
         if not isinstance(name, str) or not re.fullmatch(r"[\w-]+", name, re.ASCII):
             raise UsageError(f"not the name of a header: {name!r}: write a list such as ['Server', 'WARC-Truncated']")

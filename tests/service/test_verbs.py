@@ -83,6 +83,7 @@ def test_no_option_leads_outside(root):
         ("streaming", {"options": {"D": "fs.s3a.secret.key=x"}}, "all viewers could read"),
         ("streaming", {"settings": {"takes_bundles": False}}, "takes no code"),
         ("score", {"settings": {"takes_bundles": False, "jobs_dir": "/"}, "file": "m.py"}, "takes no code"),
+        ("rewrite", {"settings": {"takes_bundles": False, "jobs_dir": "/"}, "file": "m.py"}, "takes no code"),
     ],
 )
 def test_what_is_refused(root, verb, fields, said):
@@ -175,6 +176,7 @@ def corpus(service):
     (data / "c.wet").write_bytes(record("conversion", b"hello"))
     (data / "t.csv").write_text("k,n\n-a,2\nb,10\nb,10\n")
     (data / "model.py").write_text("def score(texts, more):\n    return [len(text) + int(more) for text in texts]\n")
+    (data / "clean.py").write_text("def extended(text, ending):\n    return text + ending\n")
     write_model(data / "languages.bin")
     write_tokenizer(data / "tokenizer")
     return service
@@ -194,6 +196,7 @@ def corpus(service):
         "block --domains domains docs",
         "classify --model languages.bin --keep de docs",
         "score model.py --min 20 docs -- 1",
+        "rewrite clean.py docs -- !",
         "quality --mark q docs",
         "dedup --near docs",
         "decontaminate -n 2 --against docs docs",
