@@ -78,7 +78,8 @@ static void kill_children(void)
 
 int mr_children_adopt(void)
 {
-    return prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) ? errno : 0;
+    /* QEMU 7 does not emulate this option, and answers EINVAL. Jobs still run there, but orphans go to init. */
+    return prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) && errno != EINVAL ? errno : 0;
 }
 
 int mr_children_end(void)
