@@ -3,6 +3,7 @@
  */
 #include "shuffle/mr_line_key.h"
 
+#include <fenv.h>
 #include <float.h>
 #include <math.h>
 #include <stdio.h>
@@ -268,6 +269,33 @@ static int64_t read_exponent(span text, uint8_t letter)
     return is_negative ? -exponent : exponent;
 }
 
+static long double strtold_towards(const char *text, int direction)
+{
+    int before = fegetround();
+    fesetround(direction);
+    long double number = strtold(text, NULL);
+    fesetround(before);
+    return number;
+}
+
+/* Returns what strtold() returns on x86-64, with 64 bits of mantissa, where a long double has more, as on Arm. */
+static long double strtold_narrowed(const char *text)
+{
+    const int subnormal_exponent = -16445; /* of the least positive long double of x86-64 */
+    int exponent = 0;
+    long double number = strtold(text, NULL);
+    frexpl(number, &exponent);
+    int last_bit = exponent - 64 > subnormal_exponent ? exponent - 64 : subnormal_exponent;
+    long double mantissa = ldexpl(number, -last_bit);
+    if (mantissa - floorl(mantissa) == 0.5L) { /* a tie, unless the first rounding has made it one */
+        if (strtold_towards(text, FE_UPWARD) > number)
+            mantissa += 0.5L;
+        else if (strtold_towards(text, FE_DOWNWARD) < number)
+            mantissa -= 0.5L;
+    }
+    return ldexpl(rintl(mantissa), last_bit);
+}
+
 /* Reads an unsigned number as strtold() does in the C locale. Returns -1 if there is none. strtold() gets a copy, which
  * ends in NUL, has a bounded size, and has no decimal point, so that the locale of the process does not matter. */
 static long double read_magnitude(span text, int is_hex)
@@ -305,11 +333,11 @@ static long double read_magnitude(span text, int is_hex)
         scale--;
     }
     scale = is_hex ? 4 * scale + read_exponent(text, 'p') : scale + read_exponent(text, 'e');
-    if (LDBL_MANT_DIG >= 64 && !is_hex && count <= 19 && scale >= -27 && scale <= 27) /* both operands are exact */
+    if (LDBL_MANT_DIG == 64 && !is_hex && count <= 19 && scale >= -27 && scale <= 27) /* both operands are exact */
         return scale < 0 ? value / POWERS[-scale] : value * POWERS[scale];
     memcpy(copy, is_hex ? "0x" : "00", 2);
     snprintf(digits + count, 24, "%c%lld", is_hex ? 'p' : 'e', (long long)scale);
-    return strtold(copy, NULL);
+    return LDBL_MANT_DIG > 64 ? strtold_narrowed(copy) : strtold(copy, NULL);
 }
 
 /* GNU sort orders NaNs by their bytes in memory: the payload of "nan(123)", lowest byte first, then the sign. */
@@ -360,10 +388,6 @@ static uint8_t *put_general(span text, uint8_t *out)
     } else {
         int exponent;
         number = frexpl(number, &exponent) * 0x1p64L;
-        if (LDBL_MANT_DIG > 64 && (number = rintl(number)) == 0x1p64L) { /* to the precision of x86-64 */
-            number = 0x1p63L;
-            exponent++;
-        }
         *out = exponent < -128 ? 0x81 : exponent < 128 ? 0x82 : 0x83;
         out = *out == 0x82 ? put_big_endian(out + 1, exponent + 128, 1) : put_big_endian(out + 1, exponent + 0x8000, 2);
         out = put_big_endian(out, (uint64_t)number, 8);

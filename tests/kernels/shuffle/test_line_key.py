@@ -91,3 +91,12 @@ def test_only_one_line_or_record_has_a_key():
     for order in line_order(["1"]), line_order(record_size=4):
         with pytest.raises(ValueError, match="not one line or record"):
             LineKeys(order).key(b"a\nb")
+
+
+def test_general_numbers_are_rounded_once_to_the_long_double_of_x86_64():
+    key = LineKeys(line_order(["1g"])).key
+    zeros = b"0" * 30
+    assert key(b"1") == key(b"0x1.0000000000000001") < key(b"0x1.0000000000000001%s1" % zeros)  # ties go to even
+    assert key(b"0x1.0000000000000002") == key(b"0x1.0000000000000002" + b"f" * 30) < key(b"0x1.0000000000000003")
+    assert key(b"0") == key(b"1e-4951") < key(b"3e-4951") == key(b"4e-4951") < key(b"7e-4951")
+    assert key(b"0x1.fffffffffffffffep16383") < key(b"0x1.ffffffffffffffffp16383") == key(b"inf")
