@@ -229,7 +229,7 @@ cdef class ArrayReader:
             _c.mr_array_get(&array.array, first, positions, rows, &self.own.column[column])
             self.joined.column[index + column] = self.own.column[column]
         self.joined.rows = rows
-        self.joined.owner = batch
+        self.joined.owner = batch, self.own, self.arrays  # the result points into these, and may outlive the reader
         return self.joined
 
 
@@ -256,5 +256,5 @@ cdef class RowNumbers:
         self.next_number += batch.rows
         self.joined.column[batch.count] = self.own.column[0]
         self.joined.rows = batch.rows
-        self.joined.owner = batch
+        self.joined.owner = batch, self.own
         return self.joined
