@@ -107,6 +107,7 @@ CYCLES = {
 """In the other packages, the uses that close a cycle. Add none; without them, these packages have an order, too."""
 
 KINDS_OF_TESTS = (
+    "arm",  # jobs whose bytes .ci/arm compares between processors
     "benchmarks",
     "cluster/paxos",  # a model, with which Raft is compared
     "compatibility",
