@@ -18,7 +18,7 @@ TOP = 100
 PATTERN = "[a-z']+"
 UNICODE_WORD = r"[\p{L}\p{M}\p{N}]+"
 # No peer has Unicode's simple case folding. These letters of the corpus are where it differs from lower case.
-FOLDED = {"\u03c2": "\u03c3", "\u00b5": "\u03bc"}
+FOLDED = {"\u03c2": "\u03c3", "\u00b5": "\u03bc", "\uab80": "\u13b0"}
 DOTTED_I = "\u0130"
 
 SPLITTING = ("words", "unicode", "pattern", "bigrams", "index", "top")
