@@ -17,7 +17,7 @@ import warnings
 from typing import Any
 
 from mrcore.engine.regex.syntax import Anchor, Group, Invalid, Leaf, Node, Pattern, Repeat, python_pattern
-from mrcore.kernels.text.pattern_tokens import MEMBER, REJECTS, MatchFinder, RunFinder, find_with_re
+from mrcore.kernels.expr.pattern_tokens import MEMBER, REJECTS, MatchFinder, RunFinder, find_with_re
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -79,7 +79,7 @@ cdef class RunFinder:
         if not mr_runs_prepare(&self.rule):
             raise self.error
 
-    cpdef bytes find(self, bytes text):
+    def find(self, bytes text not None):
         """Returns the tokens of a text."""
         cdef Scratch tokens = Scratch()
         cdef uint8_t *end
@@ -154,6 +154,7 @@ cdef class MatchFinder:
         cdef const uint8_t *end
         cdef const uint8_t *newline
         cdef mr_string line
+        cdef bytes line_tokens
         if is_lowered:  # now each mark is an empty line of its own
             text = self.lowered_lines.find(text)
         line.at = text
@@ -207,7 +208,7 @@ cdef class MatchFinder:
         return True
 
 
-cpdef bytes find_with_re(findall, int lower, bint mark_lines, bint matches_str, bytes data):
+def find_with_re(findall, int lower, bint mark_lines, bint matches_str, bytes data):
     """Returns the tokens that ``findall`` lists in each line of a text."""
     cdef list tokens = []
     text, newline = (data.decode(errors="surrogateescape"), "\n") if matches_str else (data, b"\n")

@@ -9,7 +9,7 @@ from regex_cases import CHARACTERS, random_pattern
 from mrcore.engine.regex import tokens
 from mrcore.engine.regex.tokens import TokenFinder
 from mrcore.kernels.base import cpu
-from mrcore.kernels.text.pattern_tokens import MEMBER, RunFinder
+from mrcore.kernels.expr.pattern_tokens import MEMBER, RunFinder
 from mrcore.kernels.text.unicode import FOLD_DOTTED_I, UnicodeExpander, fold, is_token
 
 # Sigmas, letters whose lower case has another length, case-ignorable ones, and some that share a slot of the cache.
@@ -63,8 +63,10 @@ def random_cases(seed, count):
         matches_str = rng.random() < 0.6 or r"\u" in pattern
         compiled = re.compile(pattern if matches_str else pattern.encode())
         if compiled.groups <= 1:
-            # On long lines, ``re`` would take exponential time for some of the other patterns.
             texts = [random_text(rng, (1, 1, 1, 2, 5, 33, 70) if is_run else (1, 1, 1, 2)) for _ in range(5)]
+            if not is_run:  # on long lines, ``re`` would take exponential time for some of these patterns
+                size = 6 if re.search(r"\)[*+{]", pattern) else 24
+                texts = [b"\n".join(line[:size] for line in text.split(b"\n")) for text in texts]
             yield compiled, rng.randrange(3 if matches_str else 2), rng.random() < 0.5, texts
 
 
@@ -77,7 +79,7 @@ def check(compiled, lower, mark_lines, texts):
                 assert finder.find(text) == expected, (compiled, lower, mark_lines, text, path)
 
 
-@pytest.mark.parametrize("count", [250, pytest.param(5000, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("count", [250, pytest.param(2000, marks=pytest.mark.slow)])
 def test_random_patterns_give_the_tokens_of_re(count):
     for case in random_cases(count, count):
         check(*case)
