@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 UNKNOWN_SIZE = 1 << 62
 HEAD_BYTES = (1 << 20) + 1  # more than a reader's first window, so that it knows if that is the whole text
-_STEP_BYTES = 96 << 10  # libraries return a new object for each call, which at this size stays in the L2 cache
+_STEP_BYTES = 256 << 10  # most libraries return a new object for each call, which at this size stays in the L2 cache
 
 
 @contextlib.contextmanager

@@ -140,11 +140,12 @@ def _gzip_level(text: bytes | bytearray) -> int:
     spread = text[::61]  # the documents of a block may be in different scripts
     escaped_share = 6 * spread.count(b"\\") / len(spread)
     if escaped_share > 0.3 and 16 * spread.count(b"0") > len(spread) * (1 + escaped_share):
-        return 4  # the escapes of an alphabet, below U+1000, all begin with the four bytes by which matches are found
-    is_latin = len(spread.decode("ascii", "ignore")) / len(spread) - escaped_share > 0.75
+        # The escapes of an alphabet, below U+1000, all begin with the four bytes by which matches are found.
+        return 4 if escaped_share > 0.97 else 3
+    is_latin = len(spread.decode("ascii", "ignore")) / len(spread) - escaped_share > 0.7
     sample = text[len(text) // 2 : len(text) // 2 + _SAMPLE_BYTES]
     ratio = len(deflate.deflate_compress(sample, 1)) / _SAMPLE_BYTES
-    if is_latin and ratio >= 0.36:
+    if is_latin and ratio >= 0.34:
         return 1
     if ratio >= 0.31:
         return 2
