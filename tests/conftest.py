@@ -74,24 +74,13 @@ def pytest_runtest_teardown(item: pytest.Item) -> Iterator[None]:
 
 
 @pytest.hookimpl(wrapper=True)
-def pytest_collection(session: pytest.Session) -> Iterator[None]:
+def pytest_collection() -> Iterator[None]:
     """Suspends garbage collection: nearly all objects that test collection creates stay alive."""
-    if "soak" not in session.config.getoption("markexpr"):
-        _keep_constants_out_of_examples()
     gc.disable()
     try:
         return (yield)
     finally:
         gc.enable()
-
-
-def _keep_constants_out_of_examples() -> None:
-    """Hypothesis would parse every loaded module of ours for constants to draw, and has no setting against that.
-
-    It is slow, and a test's examples would depend on which other tests are in the run.
-    """
-    if (providers := sys.modules.get("hypothesis.internal.conjecture.providers")) is not None:
-        providers.is_local_module_file = lambda path: False
 
 
 def pytest_collection_finish() -> None:
