@@ -138,6 +138,8 @@ class Runner:
             name = str(start.attempt)
             env.output = env.file(name.encode())
             env.runs = tuple([paths[one.name] for one in sorted(start.inputs, key=_place)])
+            if start.is_checked:  # workers must agree on the bytes, which buffers of earlier tasks would change
+                env.free_kept()
             try:
                 result = run_task(spec, env)
             finally:  # another version may be why it has failed

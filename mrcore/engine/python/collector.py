@@ -15,6 +15,7 @@ from __future__ import annotations
 
 import operator
 import os
+import sys
 from typing import Any
 
 from mrcore.base.tuples import NamedTuple
@@ -24,7 +25,7 @@ from mrcore.engine.aggregates.list_aggregates import Collect
 from mrcore.engine.aggregates.value_aggregates import Quantile
 from mrcore.engine.operators.program import Shuffle
 from mrcore.engine.python.spelled_sums import is_addition, is_group_sum
-from mrcore.engine.python.user_code import UserErrors, leave_if_forked, report_second_loop, shown_value
+from mrcore.engine.python.user_code import UserErrors, leave_if_forked, raised_by_us, report_second_loop, shown_value
 from mrcore.engine.python.verification import is_tried, tried
 from mrcore.engine.text.combiner import BUFFER_BYTES, BYPASS_RATIO, TABLE_BYTES
 from mrcore.engine.value_pickles import dumps, loads
@@ -49,7 +50,7 @@ if TYPE_CHECKING:
     from mrcore.engine.text.combiner import Runs
 
 SAMPLE_PAIRS = 20_000  # first pairs of a task, whose keys decide the key ranges of the sort
-SAMPLE_SHARE = 32  # a copy of these pairs may take this share of the memory, of which a sixteenth is kept free
+KEPT_SAMPLE_BYTES = 256 << 10  # of a sample that is copied; it fits the free sixteenth of the least memory
 TABLE_BYTES_MIN = 2 << 20  # what a CountTable needs
 RECORD_BYTES = 24  # approximate size of a pair in the buffer
 # the table of floats takes an eighth of the memory, up to 32 MiB
@@ -172,12 +173,12 @@ class Collector:
         self._verify = program.verify and is_tried(self.shuffle)
         self._is_sum = not self._verify and _is_spelled_sum(self.shuffle)
         has_user_aggregate = type(aggregate) in (Aggregate, Reduce)
-        self._has_user_fold = has_user_aggregate or self.shuffle.combine is not None
+        has_user_fold = has_user_aggregate or self.shuffle.combine is not None
         self._leading = None
         if is_sampled and (aggregate is None or has_user_aggregate):
             self._leading = "ints" if self._is_sum else "ones"
         # A user's function may round, so the pairs that it folds together must not depend on the worker's last task.
-        takes_sample = is_sampled and not store.scheme.table and (self._has_user_fold or not store.has_ranges)
+        takes_sample = is_sampled and not store.scheme.table and (has_user_fold or not store.has_ranges)
         uses_table = store.scheme.table or (self._leading is not None and not takes_sample)
         if not uses_table and store.buffer_bytes < store.buffer_size(has_table=False):
             store.divide(has_table=False)
@@ -200,10 +201,13 @@ class Collector:
         self._added = 0
         self._bypass = BYPASS_PAIRS
         self._sample: CountTable | None = None
+        # Key ranges can change only in an empty buffer. To write the sample as a run of its own changes how a user's
+        # function rounds, so it is added again instead. Task 0 has that extra run, as in all releases.
+        self._keeps_sample = has_user_fold and ctx.task > 0
         if takes_sample:
             self._sample = CountTable("lines", small=True)
             store.buffer.choose_ranges(self._sample, 0)
-            self.writer.sample(self._sample, SAMPLE_PAIRS)
+            self.writer.sample(self._sample, SAMPLE_PAIRS, KEPT_SAMPLE_BYTES if self._keeps_sample else sys.maxsize)
         self.spills = 0
         self.memory_peak = 0
         self.records = 0
@@ -257,11 +261,8 @@ class Collector:
         """Chooses the key ranges of the sort from the first pairs, and turns to the table if it could take them all."""
         assert self._sample is not None
         store = self.store
-        # Ranges can change only in an empty buffer. To write the sample as a run of its own would change how a user's
-        # function rounds, so it is added again instead. Released results have that extra run in task 0.
         blocks: list[bytes] = []
-        is_small = self.writer.sampled_bytes <= store.scheme.memory // SAMPLE_SHARE
-        if self._has_user_fold and self.ctx.task and is_small:
+        if self._keeps_sample:
             while store.buffer.begin_run():
                 for partition in range(store.buffer.partitions):
                     blocks += map(bytes, store.buffer.blocks(partition, BLOCK_SIZE))
@@ -279,16 +280,21 @@ class Collector:
                 self.writer.add_stored(key, values)
 
     def leave_table(self) -> None:
-        """Goes on without the table of leading values, and returns its memory to the buffer."""
-        store = self.store
-        if store.table is None:
-            return
+        """Goes on without the table of leading values."""
         self.writer.finish()
-        self._empty_table(store.buffer_bytes // RECORD_BYTES)
-        if store.buffer_bytes < store.buffer_size(has_table=False):
-            self._write()
+        self._empty_table(self.store.buffer_bytes // RECORD_BYTES)
+        self.store.table = None
+        self.writer.replace(None, self.store.buffer)
+
+    def enlarge_buffer(self) -> bool:
+        """Gives the buffer the memory of a table that was dropped. Returns False if there is none to give."""
+        store = self.store
+        if store.table is not None or store.buffer_bytes == store.buffer_size(has_table=False):
+            return False
+        self._write()
         store.divide(has_table=False)
         self.writer.replace(None, store.buffer)
+        return True
 
     def finish(self) -> None:
         """Writes what is left."""
@@ -318,6 +324,8 @@ class Collector:
             if isinstance(folder, BinaryFolder | StatesFolder):
                 function = "combine()" if self.shuffle.aggregate is None else repr(self.shuffle.aggregate)
                 with UserErrors(lambda: f"{function} of key {key}, {self._where()}"):
+                    if isinstance(error.__cause__, StopIteration) and raised_by_us(error):
+                        raise error.__cause__ from None  # fold_blocks(), a generator, has made it a RuntimeError
                     raise
             if isinstance(error, YieldError):
                 raise UserCodeError(f"{error}: key {key}, map task {self.ctx.task}") from None

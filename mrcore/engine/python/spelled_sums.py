@@ -7,6 +7,7 @@ is not recognized is simply called, as is every function under a debugger or a p
 
 from __future__ import annotations
 
+import builtins
 import dis
 import functools
 import inspect
@@ -55,7 +56,7 @@ def _matches(function: object, parameters: str, bodies: tuple[str, ...]) -> bool
     if not isinstance(function, types.FunctionType) or sys.gettrace() is not None or sys.getprofile() is not None:
         return False
     for name in function.__code__.co_names:
-        meaning = function.__globals__.get(name, function.__builtins__.get(name))
+        meaning = function.__globals__.get(name, getattr(builtins, name, None))
         if name not in _BUILTINS or meaning is not _BUILTINS[name]:
             return False
     shape = _shape(function.__code__)

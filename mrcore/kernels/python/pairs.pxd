@@ -40,19 +40,19 @@ cdef class PairWriter(Sink):
     cdef ValueCodec values
     cdef SortBuffer buffer
     cdef CountTable table, samples
-    cdef int64_t sampling
+    cdef int64_t sampling, sample_room
     cdef Scratch key, value, past
     cdef Pages pages
     cdef uint8_t *text
     cdef uint32_t *offset
     cdef int64_t *number
     cdef size_t waiting
-    cdef bint ones
+    cdef bint ones, has_leading
     cdef bint counts_ones  # the table takes only the value 1
     cdef readonly bint is_uniform  # the order of values matters, but so far the table could take them all
     cdef uint32_t partitions
     cdef public int64_t bypass
-    cdef readonly int64_t pairs, added, sampled_bytes
+    cdef readonly int64_t pairs, added
     cdef mr_table_batch batch  # short keys wait here, and others in `text`
     cdef bint is_full   # of the batch
     cdef PyObject *text_type  # bytes or str, if a key of this class is encoded as its text alone; else NULL

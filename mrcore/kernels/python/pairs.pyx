@@ -70,7 +70,8 @@ cdef class PairWriter(Sink):
         fold: the kind of the :class:`mrcore.kernels.python.fold.Folder` that will get the values, or None. A value that
             it can never take is refused here, while its record is being processed.
         leading: for values whose order matters, which of them a table may take: ``"ints"`` or ``"ones"``. At the first
-            other value, ``owner.leave_table()`` must empty the table and take it away.
+            other value, ``owner.leave_table()`` must empty the table and take it away. If a pair is then too large,
+            ``owner.enlarge_buffer()`` returns whether the buffer has got the memory of the table.
 
     ``pairs`` is the number of pairs taken, and ``added`` is how many of them bypassed the table.
     """
@@ -79,7 +80,8 @@ cdef class PairWriter(Sink):
                  CountTable table=None, *, bint ones=False, place=None, uint32_t partitions=1, fold=None,
                  leading=None):
         self.owner = owner
-        self.is_uniform = leading is not None
+        self.has_leading = leading is not None
+        self.is_uniform = self.has_leading
         self.counts_ones = leading == "ones"
         self.keys = keys
         self.values = values
@@ -283,8 +285,12 @@ cdef class PairWriter(Sink):
         cdef bytes padded = key + bytes(MR_RADIX_ADD_SLACK)
         self.add(padded, len(key), values, len(values))
 
-    def sample(self, CountTable table, int64_t pairs):
-        """Counts the next ``pairs`` keys that bypass the table in another table, then calls ``owner.sampled()``."""
+    def sample(self, CountTable table, int64_t pairs, int64_t bytes_max=1 << 62):
+        """Counts the next ``pairs`` keys that bypass the table in another table, then calls ``owner.sampled()``.
+
+        The call comes before the last of these pairs is added, and earlier if they would exceed ``bytes_max``.
+        """
+        self.sample_room = bytes_max
         self.samples = table
         self.sampling = pairs
 
@@ -295,7 +301,9 @@ cdef class PairWriter(Sink):
         offset[0] = 0
         offset[1] = <uint32_t>min(size, <size_t>KEY_MAX)
         self.samples.add(key, offset, &number, 1, &next)
-        self.sampling -= 1
+        if size > TEXT:  # as in wait()
+            self.is_uniform = False
+        self.sampling = 0 if self.sample_room < 0 else self.sampling - 1
         if not self.sampling:
             self.owner.sampled()
         return 0
@@ -305,16 +313,18 @@ cdef class PairWriter(Sink):
         cdef uint32_t chunks_wanted = 0
         self.added += 1
         if self.sampling:
-            self.sampled_bytes += size + value_size
+            self.sample_room -= size + value_size
             self.add_sample(key, size)
         if mr_radix_add(&self.buffer.radix, key, size, NULL, value, value_size, &chunks_wanted) == _c.MR_OK:
             return 0
-        try:
-            while not self.buffer.add(key, size, value, value_size):
-                self.owner.spill()
-        except MemoryError:
-            raise RecordTooLarge(size + value_size) from None
-        return 0
+        while True:
+            try:
+                while not self.buffer.add(key, size, value, value_size):
+                    self.owner.spill()
+                return 0
+            except MemoryError:
+                if not self.has_leading or not self.owner.enlarge_buffer():
+                    raise RecordTooLarge(size + value_size) from None
 
     def finish(self):
         """Adds the waiting keys to the table, after the last pair was taken."""

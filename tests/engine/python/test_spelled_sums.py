@@ -128,3 +128,17 @@ def test_floats_are_rounded_alike_in_the_first_task_of_a_worker_and_in_a_later_o
     later = Taken(bytes(tmp_path / "later"), shuffle, pairs, store=first.store, task=1)
     expected = {key: [functools.reduce(operator.add, [value for _, value in pairs[key::50]])] for key in range(50)}
     assert first.groups() == later.groups() == expected
+
+
+@pytest.mark.parametrize("memory", [32 << 20, 1 << 30])
+def test_a_task_that_does_not_spill_folds_in_one_go_with_any_memory(tmp_path, memory):
+    key = "k" * 200
+    values = [*[1] * 30_000, *[0.1] * 3000]
+    pairs = [(key, value) for value in values]
+    taken = Taken(bytes(tmp_path / "run"), Shuffle(Reduce(operator.add)), pairs, memory=memory, task=1)
+    assert taken.groups() == {key: [functools.reduce(operator.add, values)]}
+
+
+def test_stop_iteration_in_a_fold_names_the_line_of_the_user():
+    with pytest.raises(mr.UserCodeError, match=r"StopIteration at .*test_spelled_sums\.py"):
+        mr.from_items([("a", 1), ("a", 2)]).reduce_by_key(lambda a, b: next(iter([]))).collect(mr.Inline())
