@@ -50,6 +50,20 @@ def test_honest_workers_agree_whatever_the_job_and_write_the_bytes_of_one_machin
         assert not cluster.server.coordinator.scheduler.ledger.evicted
 
 
+@pytest.mark.slow
+def test_honest_workers_agree_whatever_tasks_they_have_run_before(shell, tmp_path):
+    (shell.folder / "lines").write_text("".join(f"{number % 7}\n" for number in range(240_000)))
+    (shell.folder / "ones.py").write_text(
+        "import mrcore as mr\n"
+        "def job(paths): return mr.read_text(paths).map(lambda line: (line, 1)).group_by_key().map_values(sum)"
+    )
+    with contextlib.closing(SmallCluster(tmp_path, workers=3)) as cluster:
+        where = "--executor", "cluster", "--coordinator", cluster.server.addresses[0], "--token-file", "../token"
+        done = shell.run("run", "ones.py:job", "lines", "-o", "out/", "--split", "60KB", *where, "--verify-tasks", "1")
+        assert done.status == 0, done.err
+        assert not cluster.server.coordinator.scheduler.ledger.evicted
+
+
 def test_a_function_that_is_not_deterministic_is_named_and_nobody_is_evicted(tmp_path):
     def moody(record, ctx):
         yield "key", random.SystemRandom().random()

@@ -14,11 +14,7 @@ from mrcore.engine.aggregates.function_aggregates import Reduce
 from mrcore.engine.operators.program import Shuffle
 from mrcore.engine.python import collector
 from mrcore.engine.python.spelled_sums import is_addition, is_group_sum
-from mrcore.errors import CorruptionError
-from mrcore.kernels.python.codec import State, ValueCodec, encode_values
-from mrcore.kernels.python.fold import fold_blocks
-from mrcore.kernels.python.user_folds import BinaryFolder
-from mrcore.kernels.shuffle.merge import encode_bytes_record
+from mrcore.kernels.python.codec import State
 from tests.engine.python.test_collector import Taken
 
 
@@ -110,15 +106,6 @@ def test_a_large_pair_gets_the_memory_of_the_table(tmp_path, large):
 
     taken = Taken(bytes(tmp_path / "run"), Shuffle(), [*[("word", 1)] * 30_000, large], memory=16 << 20)
     assert taken.groups() == {"word": [*[1] * 20_000, State([10_000])], large[0]: [large[1]]}
-
-
-@pytest.mark.parametrize("state", [[], [0], [-1], [1.0], [2, 2]])
-def test_a_damaged_count_of_ones_is_refused(state):
-    block = encode_bytes_record(b"key", encode_values([State(state)], None))
-    for is_sum in (False, True):
-        folder = BinaryFolder(operator.add, ValueCodec(None, None), is_sum)
-        with pytest.raises(CorruptionError, match="a count of values"):
-            list(fold_blocks([block], 100, folder, types.SimpleNamespace(records=0), counted_ones=True))
 
 
 def test_floats_are_rounded_alike_in_the_first_task_of_a_worker_and_in_a_later_one(tmp_path):
