@@ -6,6 +6,7 @@ that it does not know empties its model of the stack, so a new version of Python
 
 from __future__ import annotations
 
+import collections
 import dis
 import enum
 import inspect
@@ -26,9 +27,10 @@ class _Kind(enum.Enum):
     BYTES = enum.auto()
     LIST = enum.auto()  # of bytes
     PAIR = enum.auto()  # whose key is bytes
-    FORMATTED = enum.auto()  # a str with b'...' in it, or a pair with such a key
+    FORMATTED = enum.auto()  # a str with b'...' in it, its words, or a pair with such a key
     RETURNS_BYTES = enum.auto()  # a bound method
     RETURNS_LIST = enum.auto()
+    RETURNS_FORMATTED = enum.auto()
     UNKNOWN = enum.auto()
 
 
@@ -36,8 +38,9 @@ _METHODS = {
     **dict.fromkeys(("lower", "upper", "strip", "lstrip", "rstrip", "replace", "translate"), _Kind.RETURNS_BYTES),
     **dict.fromkeys(("split", "rsplit", "partition", "rpartition"), _Kind.RETURNS_LIST),
 }
-_RESULTS = {_Kind.RETURNS_BYTES: _Kind.BYTES, _Kind.RETURNS_LIST: _Kind.LIST}
+_RESULTS = {_Kind.RETURNS_BYTES: _Kind.BYTES, _Kind.RETURNS_LIST: _Kind.LIST, _Kind.RETURNS_FORMATTED: _Kind.FORMATTED}
 _COLLECTIONS = (set, frozenset, list, tuple, dict)
+_CHECKED = ("CONTAINS_OP", "COMPARE_OP", "CALL")  # the instructions that can compare
 
 
 def check_function(method: str, plan: nodes.Node, function: object) -> None:
@@ -108,9 +111,11 @@ class _Trace:
         unknown = {step.argval for step in steps if step.opname in ("STORE_GLOBAL", "STORE_ATTR")}
         iterated = names.get(".0", _Kind.UNKNOWN)  # the argument of a comprehension
         comprehension = None
+        # Since Python 3.12, the code after a conditional may be copied into each branch, in place of a jump to it.
+        copies = collections.Counter((step.opname, step.positions) for step in steps if step.opname in _CHECKED)
         for step in steps:
             operation = step.opname
-            if step.is_jump_target:
+            if step.is_jump_target or copies[operation, step.positions] > 1:
                 self._stack.clear()
             if operation.startswith(("LOAD_FAST", "LOAD_GLOBAL", "LOAD_DEREF", "STORE_FAST", "STORE_DEREF")):
                 self._access(step, names, unknown)
@@ -228,6 +233,8 @@ def _kind_of(value: object) -> _Kind:
 
 
 def _attribute_of(owner: object, name: str) -> Any:
+    if owner is _Kind.FORMATTED and name in ("lower", "upper", "split"):  # strip() or replace() may remove the b''
+        return _Kind.RETURNS_FORMATTED
     if type(owner) is _Kind:
         return _METHODS.get(name, _Kind.UNKNOWN) if owner is _Kind.BYTES else _Kind.UNKNOWN
     if type(owner) in (dict, str):

@@ -117,6 +117,10 @@ def decoded_in_one_branch(line):
         (lambda line: f"{line}: {len(line)}", True),
         (lambda line: (str(line), 1), True),
         (str, True),
+        (lambda line: str(line).lower().split(), True),
+        (lambda line: str(line).split("'")[1], False),
+        (lambda line: (line.decode() if line else line) == "a", False),
+        (lambda line: SCORES.get(line.decode() if line else line), False),
         (lambda line: "%s" % line, True),  # noqa: UP031
         (lambda line: "%s %s" % (line, 1), True),  # noqa: UP031
         (lambda line: "{} {}".format(line, 1), True),  # noqa: UP032
