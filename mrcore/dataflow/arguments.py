@@ -66,6 +66,24 @@ def explains_methods(cls: ClassT) -> ClassT:
     return cls
 
 
+def explains_fields(cls: ClassT) -> ClassT:
+    """Decorates an executor's named tuple, so that an unknown keyword is a ``UsageError`` that says what to write."""
+    kind: Any = cls
+    construct = kind.__new__
+
+    @functools.wraps(construct)
+    def checked(*arguments: Any, **keywords: Any) -> Any:
+        for name in keywords:
+            if name not in kind._fields:
+                from mrcore.dataflow.diagnostics.guesses import unknown_field
+
+                raise unknown_field(kind.__name__, name, kind._fields)
+        return construct(*arguments, **keywords)
+
+    kind.__new__ = staticmethod(checked)
+    return cls
+
+
 def waits_for_others(method: FunctionT) -> FunctionT:
     """Decorates a method of datasets that takes other datasets. If one of these is deferred, so is its result.
 

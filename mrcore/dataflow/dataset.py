@@ -256,13 +256,20 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             # dict() iterates over keys(), and replaces the message of an error that comes before the first next().
             return map(_refuse, ["a dataset is lazy: collect() returns a list, as in dict(dataset.collect())"])
 
+        def __contains__(self, element):
+            if schema_of(self._plan) is not None:
+                _refuse(f"a dataset is lazy, so it has no 'in': for a column, write {element!r} in dataset.columns")
+            is_key = element_type(self._plan) == "pairs" and not isinstance(element, tuple)
+            condition = f"{'x[0]' if is_key else 'x'} == {element!r}"
+            _refuse(f"a dataset is lazy, so it has no 'in': write filter(lambda x: {condition}).size() > 0")
+
         def __setitem__(self, key, value):
             _refuse("a dataset never changes: write dataset = dataset.with_columns(name=mr.col('a') + 1)")
 
     def __getitem__(self, key: Any) -> Any:
         from mrcore.dataflow.expr.series import item_of
 
-        return item_of(self._rows(), key)
+        return item_of(self, key)
 
     @property
     def columns(self) -> list[str]:
@@ -1071,6 +1078,9 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
             return Dataset(counted(self._plan, names, whole_number(min_count, 1, "min_count")))
         self._refuse_rows("count", "size() is their number, and group_by('column').len() counts by value")
+        if has_groups(self._plan):
+            remedy = "for the size of each, write map_values(len); for their number, write size()"
+            raise UsageError(f"count() does not apply to the groups of group_by_key(): {remedy}")
         return self._transform(nodes.Group, nodes.Counting(whole_number(min_count, 1, "min_count")))
 
     @overload

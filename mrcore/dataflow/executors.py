@@ -8,7 +8,7 @@ from typing import Any
 
 from mrcore.base import config
 from mrcore.base.tuples import NamedTuple
-from mrcore.dataflow.arguments import path_of
+from mrcore.dataflow.arguments import explains_fields, path_of
 from mrcore.errors import UsageError
 from mrcore.plan.options import ClusterPlace, EnginePlace, Options, RetryPolicy, TaskResources
 
@@ -20,6 +20,7 @@ if TYPE_CHECKING:
     from mrcore.storage.inputs.attachments import Attachments
 
 
+@explains_fields
 class Inline(NamedTuple):
     """Runs a job in this process, without workers, so that a debugger and ``print()`` work in your functions.
 
@@ -44,6 +45,7 @@ class Inline(NamedTuple):
     files: Sequence[Path] | None = None
 
 
+@explains_fields
 class Local(NamedTuple):
     """Runs a job on this machine, in worker processes. This is the default executor.
 
@@ -87,6 +89,7 @@ class Local(NamedTuple):
     files: Sequence[Path] | None = None
 
 
+@explains_fields
 class Cluster(NamedTuple):
     """Runs a job on a cluster started with ``mrcore coordinator`` and ``mrcore worker``.
 
@@ -149,6 +152,7 @@ class Cluster(NamedTuple):
         return wait_for_workers(place, count, timeout)
 
 
+@explains_fields
 class Dask(NamedTuple):
     """Runs a job on the workers of a Dask cluster. The client and the workers need the ``dask`` extra.
 
@@ -179,6 +183,7 @@ class Dask(NamedTuple):
     files: Sequence[Path] | None = None
 
 
+@explains_fields
 class Ray(NamedTuple):
     """Runs a job on the nodes of a Ray cluster. The client and the nodes need the ``ray`` extra.
 

@@ -5,18 +5,21 @@ from __future__ import annotations
 import array
 import functools
 import os
+import sys
 import time
 from typing import Any
 
 import msgspec
 
+from mrcore.base.notes import note
 from mrcore.base.tuples import NamedTuple
-from mrcore.errors import BadRecordError, InputError, shown
+from mrcore.errors import BadRecordError, InputError, UsageError, shown
 from mrcore.formats.row_form import Columnar, JsonLines, RowForm, file_format
 from mrcore.plan.physical.outputs import Records, TokenShards
 from mrcore.storage.inputs.remote_files import dataset_of, local_copy
 
 BYTES_AT_ONCE = 1 << 18  # of lines that become elements together
+_USE_READ = "read() yields the output, as in dict(result.read()), and outputs has its paths"
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -81,8 +84,20 @@ class JobResult(NamedTuple):
     if not TYPE_CHECKING:  # type: ignore[misc]
 
         def __getattr__(self, name):
-            remedy = "read() yields the output, as in dict(result.read()), and outputs has its paths"
-            raise AttributeError(f"'JobResult' object has no attribute {name!r}: {remedy}")
+            if name == "keys":  # dict() would ignore an AttributeError, and take the fields for pairs
+                return _refuse_keys
+            raise AttributeError(f"'JobResult' object has no attribute {name!r}: {_USE_READ}")
+
+        def __getitem__(self, index):
+            if isinstance(index, str | bytes):
+                raise TypeError(f"a JobResult has no item {index!r}: {_USE_READ}")
+            return tuple.__getitem__(self, index)
+
+        def __iter__(self):
+            # It stays a tuple for programs that unpack it. Libraries iterate to copy or show it, which is no mistake.
+            if sys._getframe(1).f_globals.get("__name__") == "__main__":
+                note(f"iterating over a JobResult gives its attributes: {_USE_READ}")
+            return tuple.__iter__(self)
 
     @property
     def distinct(self) -> int | None:
@@ -117,6 +132,10 @@ class JobResult(NamedTuple):
                 raise InputError(f"stored on the workers: cluster:{shown(dataset)}: use a reader like mr.read_text()")
             with local_copy(os.fsencode(path), must_exist=True) as copy:
                 yield from read(os.fsdecode(copy))
+
+
+def _refuse_keys() -> None:
+    raise UsageError(f"a JobResult is not the job's output: {_USE_READ}")
 
 
 PipelineResult = JobResult  # the result of Python functions was a class of its own in mrcore 0.1.0

@@ -144,6 +144,14 @@ def unknown_argument(function: Callable[..., Any], name: str, options: Iterable[
     return CallError(f"{function.__name__}() has no argument {name!r}{ending}")
 
 
+def unknown_field(executor: str, name: str, fields: Sequence[str]) -> CallError:
+    """Returns the error for a keyword that an executor lacks."""
+    ending = did_you_mean(name, fields, f"it takes {', '.join(fields)}")
+    if executor in ("Inline", "Local") and re.fullmatch(text_remedies.WORKERS, _snake_case(name)):
+        ending = ": write mr.Local(workers=4)"
+    return CallError(f"{executor}() has no argument {name!r}{ending}")
+
+
 def argument_remedy(function: str, name: str) -> str | None:
     """Returns what to write instead of a well-known keyword that a function lacks."""
     return (

@@ -96,7 +96,7 @@ _EXPRESSION = {
     "cumsum cummax cummin": "write cum_sum(), cum_max() or cum_min()",
     "rolling": "write rolling_mean(3), or rolling_mean_by('time', '1h') for spans of time",
     "interpolate cum_prod rolling_std ewm_mean": _NONE,
-    "tolist": "write dataset['column'].to_list()",
+    "tolist collect": "write dataset['column'].to_list()",
     "map_elements map_batches apply map": _BY_FUNCTION,
     "replace_strict map_dict": "write replace({old: new}), or mr.when(...).then(...).otherwise(...)",
     "cut qcut": "write (mr.col('column') // 10 * 10), or mr.when(...).then(...).otherwise(...)",

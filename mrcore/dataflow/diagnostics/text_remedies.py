@@ -66,11 +66,10 @@ OF_MODULE = {
     ),
 }
 
+WORKERS = r"(n_?|num_|max_)?(j|jobs|workers|proc\w*|cores|cpus|threads|mappers)|parallel\w*"
 OF_ARGUMENTS = {
     r"workers|memory": "pass it to collect() or a write method; other actions take executor=mr.Local(NAME=...)",
-    r"(n_?|num_|max_)?(j|jobs|workers|proc\w*|cores|cpus|threads|mappers)|parallel\w*": (
-        "pass workers=4 to mr.run(), collect() or a write method"
-    ),
+    WORKERS: "pass workers=4 to mr.run(), collect() or a write method",
     r"(max_)?mem(ory)?(_\w+)?": "pass memory='4GiB' to mr.run(), collect() or a write method",
     r"(n_|num_)(reduce\w+|partitions|shards)|partitions": "pass reducers=4 to mr.run() or a write method",
     r"tmp|tmp_limit|max_attempts|skip_bad|speculation|skipped|resources": "run it with executor=mr.Local(NAME=...)",

@@ -154,11 +154,19 @@ def plain_names(method: str, arguments: Sequence[Any]) -> tuple[str, ...]:
 
 def check_origin(rows: Node, given: Expr) -> None:
     """Refuses ``dataset["name"]`` of other rows, and warns of a text that Polars would take for a column."""
-    if given._rows is not None and maker_of(given._rows.plan) != maker_of(rows):
+    if given._rows is not None and _origin_of(given._rows.plan) != _origin_of(rows):
         name = Expr(given.unresolved).output_name
         raise UsageError(f"{name!r} is a column of another dataset: join it, or write mr.col({name!r})")
     for text in [one for one in given._texts if one in (schema_of(rows) or NO_COLUMNS)][:1]:
         warn(f"{text!r} is that text, not the column: write mr.col({text!r}), or mr.lit({text!r}) for the text")
+
+
+def _origin_of(rows: Node) -> Node:
+    """Returns the maker of rows. Text and pairs become rows by a new step at each use, so that one is skipped."""
+    from mrcore.engine.functions.implied_rows import PostingRows, TextRow
+
+    maker = maker_of(rows)
+    return maker_of(maker.inputs[0]) if isinstance(getattr(maker, "code", None), TextRow | PostingRows) else maker
 
 
 def _expanded(method: str, rows: Node, given: Expr, keys: Collection[str]) -> list[tuple[str, Expression]]:

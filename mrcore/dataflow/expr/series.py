@@ -98,8 +98,19 @@ class Series(Expr):
         return counts.sort(name, descending=True) if sort else counts
 
 
-def item_of(rows: Dataset[Any], key: Any) -> Any:
+def _refuse_lookup(pairs: Dataset[Any], key: str | bytes) -> None:
+    """Refuses ``counts["the"]``. Without a schema, nothing else would notice that this is no column."""
+    names = pairs.columns
+    if isinstance(key, bytes) or not any(key == name or key.startswith(f"{name}.") for name in names):
+        remedy = f"for the value of a key, write dict(dataset.collect())[{key!r}]"
+        raise CallError(f"no column {key!r}: the columns are {', '.join(names)}; {remedy}")
+
+
+def item_of(dataset: Dataset[Any], key: Any) -> Any:
     """Implements ``dataset[key]``."""
+    rows = dataset._rows()
+    if isinstance(key, str | bytes) and dataset._kind_of_elements() == "pairs":
+        _refuse_lookup(dataset, key)
     if isinstance(key, str):
         rows.select(column(key))  # which checks the name
         found = Series(column(key).made)

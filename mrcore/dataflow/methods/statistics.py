@@ -8,7 +8,8 @@ from mrcore.dataflow.diagnostics.guesses import argument_of_statistic
 from mrcore.dataflow.methods.element_methods import STATISTICS
 from mrcore.dataflow.methods.row_methods import column, null_of
 from mrcore.dataflow.methods.summary import is_number
-from mrcore.plan.properties import columns_of
+from mrcore.errors import UsageError
+from mrcore.plan.properties import columns_of, has_groups
 from mrcore.plan.untyped_scores import scored_columns
 
 TYPE_CHECKING = False
@@ -25,6 +26,10 @@ def statistic_of(dataset: Rows, method: str, arguments: Mapping[str, Any]) -> An
     if callable(arguments.get("key")) or (
         columns_of(dataset._rows().plan) is None and not scored_columns(dataset.plan)
     ):
+        if method not in ("min", "max") and has_groups(dataset.plan):
+            name = {"std": "stdev", "var": "variance"}.get(method, method)
+            remedy = "write map_values(sum)" if method == "sum" else f"write map_values(statistics.{name})"
+            raise UsageError(f"{method}() needs numbers, got the groups of group_by_key(): for each key, {remedy}")
         return STATISTICS[method](dataset, **arguments)
     for name, value in arguments.items():
         if value is not (... if name == "default" else None):

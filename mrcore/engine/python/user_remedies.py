@@ -32,6 +32,11 @@ _LIKELY_WITH_BYTES = (
     r"|^ValueError: .* not in (list|tuple)"
     r"|^\w*ValueError: b['\"].* (is not a valid|does not appear to be)"  # of enum and ipaddress
 )
+_CONTEXT_AS_TEXT = (
+    rf"'Context' object has no attribute '({'|'.join([*dir(str), 'decode'])})'"
+    r"|type 'Context' (has no len|is not (a container or )?iterable)"
+    r"|\b(str|string|bytes)\b.*(not|got) '?Context\b"
+)
 
 _SIGNATURES = {
     "map": "map(self, record, ctx)",
@@ -51,7 +56,8 @@ _REMEDIES = {
     r"attribute '(increment_counter|incrementCounter|get_counter|getCounter)'": "write ctx.counter('name').add(1)",
     r"attribute '(set_status|setStatus)'": "write ctx.status(text)",
     r"attribute 'emit'|'Context' object has no attribute '(write|collect)'": "write yield key, value",
-    r"'Context'|not Context\b": "the context comes last, and a record has no key: write map(self, record, ctx)",
+    r"'Context' object has no attribute '\w*(file|path|offset)": "write ctx.input.file or ctx.input.offset",
+    _CONTEXT_AS_TEXT: "the context comes last, and a record has no key: write map(self, record, ctx)",
     **{
         rf"\.{method}\(\) (takes \d+|missing \d+ required) positional": f"in a MapReduce class, write {signature}"
         for method, signature in _SIGNATURES.items()

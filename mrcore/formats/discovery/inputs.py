@@ -200,7 +200,12 @@ def _add_each(found: _Found, paths: Iterable[bytes]) -> None:
             found.add_all(_without_replaced(functools.partial(walk_folder, path, found.skipping)))
         elif os.path.lexists(path) or not any(byte in path for byte in b"*?["):
             check_whole(path)
-            found.add(path)
+            try:
+                found.add(path)
+            except InputError as error:
+                if os.path.lexists(path) or (remedy := _remedy_for_missing(path)) is None:
+                    raise
+                raise InputError(f"{error}: {remedy}") from None
         else:
             before = found.skipping.count
             matches = _without_replaced(functools.partial(expand_pattern, path, found.skipping))
@@ -208,6 +213,15 @@ def _add_each(found: _Found, paths: Iterable[bytes]) -> None:
                 but = f" except those skipped as not data: add {INCLUDE}" if found.skipping.count > before else ""
                 raise InputError(f"no input: {shown(path)}: no file matches{but}")
             found.add_all(matches)
+
+
+def _remedy_for_missing(path: bytes) -> str | None:
+    """Recognizes several paths in one, as Spark takes them, and text: words without a folder or an extension."""
+    if b"," in path and all(map(os.path.lexists, path.split(b","))):
+        return "commas do not separate paths: pass each on its own, in Python as a list"
+    if b" " in path and b"/" not in path and not os.path.splitext(path)[1][1:].isalnum():
+        return "inputs are paths; for lines in Python, write mr.from_items(lines), then .map_reduce(Job) for a class"
+    return None
 
 
 def _find_operands(paths: Operands, *, raw: bool) -> list[Input]:

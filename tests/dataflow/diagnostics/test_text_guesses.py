@@ -2,9 +2,12 @@
 
 import collections
 import dataclasses
+import inspect
 import operator
+import pickle
 import re
 
+import msgspec
 import pytest
 
 import mrcore as mr
@@ -73,7 +76,6 @@ def names(tmp_path, monkeypatch):
     return globals() | datasets | {"path": "a.txt", "out": "out", "collections": collections}
 
 
-UNANSWERED = pytest.mark.xfail(reason="Python raises this error without calling mrcore")
 GUESSES = [
     ("mr.textFile(path).count()", "mr.read_text(path, encoding='utf-8')"),
     ("mr.SparkContext().textFile(path)", "mr.read_text(path)"),
@@ -131,8 +133,29 @@ GUESSES = [
     ('mr.run(WordCount, path, encoding="utf-8")', "in the job's class"),
     ("mr.run(WordCount, path, out, num_reducers=2)", "reducers=4"),
     ("mr.run(WordCount, path).collect()", "result.read()"),
-    pytest.param("dict(mr.run(WordCount, path))", "result.read()", marks=UNANSWERED),
-    pytest.param("WordCount(args=[path])", "mr.run(", marks=UNANSWERED),
+    ("dict(mr.run(WordCount, path))", "result.read()"),
+    ("WordCount(args=[path])", "mr.run("),
+    ("'red' in words", "filter(lambda x: x == 'red').size() > 0"),
+    ("'red' in counts", "filter(lambda x: x[0] == 'red').size() > 0"),
+    ("'a' in mr.from_dict({'a': [1]})", "'a' in dataset.columns"),
+    ("counts['red']", "dict(dataset.collect())['red']"),
+    ("mr.read_text(path).words().count()[b'red']", "dict(dataset.collect())[b'red']"),
+    ("counts['value'].to_list()", "[1, 1, 3]"),
+    ("lines.words().count()['word'].collect()", "dataset['column'].to_list()"),
+    ("counts[counts['value'] > 1].collect()", "[{'key': 'red', 'value': 3}]"),
+    ("counts[pairs.reduce_by_key(max)['value'] > 1]", "another dataset"),
+    ("pairs.group_by_key().sum()", "map_values(sum)"),
+    ("pairs.group_by_key().mean()", "map_values(statistics.mean)"),
+    ("pairs.group_by_key().count()", "map_values(len)"),
+    ("mr.run(WordCount, ['Red is a colour.', 'blue'])", "mr.from_items(lines)"),
+    ("mr.read_text(['red green']).collect()", "mr.from_items(lines)"),
+    ("mr.read_text('a.txt,a.txt').collect()", "as a list"),
+    ("mr.run(WordCount, path)['red']", "result.read()"),
+    ("mr.run(job(map=lambda self, line, ctx: [(ctx.filename, 1)]), path)", "ctx.input.file"),
+    ("mr.Local(processes=2)", "mr.Local(workers=4)"),
+    ("mr.Cluster(host='a')", "it takes coordinator"),
+    ("mr.run(job(map=lambda self, _, line: re.findall('a', line)), path)", "map(self, record, ctx)"),
+    ("mr.run(job(map=lambda self, _, line: [('chars', len(line))]), path)", "map(self, record, ctx)"),
     ("mr.run(job(map=lambda self, line: [(line, 1)]), path)", "map(self, record, ctx)"),
     ("lines.map_reduce(mapper, reducer).collect()", "flat_map(mapper).group_by_key()"),
     ("mr.run(ReduceLacksContext, path)", "write reduce(self, key, values, ctx)"),
@@ -152,7 +175,7 @@ GUESSES = [
 def test_a_guess_works_or_names_the_form_that_does(names, guess, answer):
     try:
         printed = str(eval(guess, names))
-    except (mr.MrcoreError, AttributeError) as error:
+    except (mr.MrcoreError, AttributeError, TypeError) as error:
         printed = str(error)
     assert answer in printed
 
@@ -178,6 +201,43 @@ def test_a_job_keeps_a_run_method_of_its_own():
     assert Job().run() == "launched"
     assert not hasattr(WordCount(), "run") and "run" not in dir(WordCount())
     assert dataclasses.make_dataclass("Job", ["run", "day"], bases=(WordCount,))(1, 2).run == 1
+
+
+def test_a_job_keeps_the_constructors_of_its_other_base_classes():
+    @dataclasses.dataclass
+    class Options:
+        size: int
+
+    class Struct(mr.MapReduce, msgspec.Struct, dict=True):
+        size: int
+
+    class Cooperative(WordCount):
+        def __init__(self, size):
+            super().__init__()
+            self.size = size
+
+    mixed = [type("Job", (WordCount, base), {}) for base in (Options, collections.namedtuple("Fields", "size"))]
+    assert [kind(size=3).size for kind in (*mixed, Struct, Cooperative)] == [3] * 4
+    assert list(inspect.signature(mixed[0]).parameters) == ["size"]
+
+
+def test_only_a_script_that_iterates_over_a_result_gets_a_note(names, capsys):
+    result = mr.run(WordCount, "a.txt")
+    script = {"__name__": "__main__", "result": result, "pickle": pickle}
+    exec("result._asdict(), result._replace(id=''), pickle.dumps(result), list(result.read())", script)
+    assert not capsys.readouterr().err
+    assert eval("list(result)", script) == list(result._asdict().values())
+    assert "result.read()" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize(
+    ("line", "remedy"),
+    [("lines.map(lambda line: mr.context().offset)", "comes last"), ("mr.read_text('my book.txt')", "from_items")],
+)
+def test_other_mistakes_get_no_misleading_remedy(names, line, remedy):
+    with pytest.raises(mr.MrcoreError) as raised:
+        eval(line, names).collect()
+    assert remedy not in str(raised.value)
 
 
 def test_editors_see_all_methods_and_start_no_job(names):
