@@ -49,33 +49,7 @@ class _MissingRun:
         return run  # dir() of a class lists the name, so reading it there must not fail
 
 
-class _MissingInit:
-    """Explains ``Job(args=[...])``, with which mrjob takes inputs, for a job that has no constructor.
-
-    A plain method would hide the constructors of later base classes from ``inspect`` and ``typing.Protocol``.
-    """
-
-    def __get__(self, job: _JobBase | None, kind: type[_JobBase]) -> Any:
-        def check(*arguments: object, **keywords: object) -> None:
-            if (arguments or keywords) and kind.__new__ is object.__new__:
-                from mrcore.dataflow.diagnostics.guesses import CallError
-
-                remedy = f"write mr.run({kind.__name__}, inputs, output); for parameters, define __init__()"
-                raise CallError(f"{kind.__name__}() takes no arguments: {remedy}")
-
-        if job is not None and super(_JobBase, kind).__init__ is object.__init__:
-            return check
-        return super(_JobBase, kind if job is None else job).__init__  # type: ignore[misc]
-
-
-class _JobBase:
-    """A class of its own, because ``msgspec.Struct`` refuses a direct base class that has ``__init__``."""
-
-    if not TYPE_CHECKING:
-        __init__ = _MissingInit()
-
-
-class MapReduce(_JobBase):
+class MapReduce:
     """Base class of MapReduce jobs: subclass it, define ``map``, and override other methods as needed.
 
     The job's object is pickled when the job starts, and each task works on its own copy. So what a method keeps in

@@ -13,7 +13,7 @@ import msgspec
 
 from mrcore.base.notes import note
 from mrcore.base.tuples import NamedTuple
-from mrcore.errors import BadRecordError, InputError, UsageError, shown
+from mrcore.errors import BadRecordError, InputError, shown
 from mrcore.formats.row_form import Columnar, JsonLines, RowForm, file_format
 from mrcore.plan.physical.outputs import Records, TokenShards
 from mrcore.storage.inputs.remote_files import dataset_of, local_copy
@@ -84,8 +84,6 @@ class JobResult(NamedTuple):
     if not TYPE_CHECKING:  # type: ignore[misc]
 
         def __getattr__(self, name):
-            if name == "keys":  # dict() would ignore an AttributeError, and take the fields for pairs
-                return _refuse_keys
             raise AttributeError(f"'JobResult' object has no attribute {name!r}: {_USE_READ}")
 
         def __getitem__(self, index):
@@ -132,10 +130,6 @@ class JobResult(NamedTuple):
                 raise InputError(f"stored on the workers: cluster:{shown(dataset)}: use a reader like mr.read_text()")
             with local_copy(os.fsencode(path), must_exist=True) as copy:
                 yield from read(os.fsdecode(copy))
-
-
-def _refuse_keys() -> None:
-    raise UsageError(f"a JobResult is not the job's output: {_USE_READ}")
 
 
 PipelineResult = JobResult  # the result of Python functions was a class of its own in mrcore 0.1.0

@@ -2,12 +2,10 @@
 
 import collections
 import dataclasses
-import inspect
 import operator
 import pickle
 import re
 
-import msgspec
 import pytest
 
 import mrcore as mr
@@ -133,8 +131,6 @@ GUESSES = [
     ('mr.run(WordCount, path, encoding="utf-8")', "in the job's class"),
     ("mr.run(WordCount, path, out, num_reducers=2)", "reducers=4"),
     ("mr.run(WordCount, path).collect()", "result.read()"),
-    ("dict(mr.run(WordCount, path))", "result.read()"),
-    ("WordCount(args=[path])", "mr.run("),
     ("'red' in words", "filter(lambda x: x == 'red').size() > 0"),
     ("'red' in counts", "filter(lambda x: x[0] == 'red').size() > 0"),
     ("'a' in mr.from_dict({'a': [1]})", "'a' in dataset.columns"),
@@ -203,31 +199,13 @@ def test_a_job_keeps_a_run_method_of_its_own():
     assert dataclasses.make_dataclass("Job", ["run", "day"], bases=(WordCount,))(1, 2).run == 1
 
 
-def test_a_job_keeps_the_constructors_of_its_other_base_classes():
-    @dataclasses.dataclass
-    class Options:
-        size: int
-
-    class Struct(mr.MapReduce, msgspec.Struct, dict=True):
-        size: int
-
-    class Cooperative(WordCount):
-        def __init__(self, size):
-            super().__init__()
-            self.size = size
-
-    mixed = [type("Job", (WordCount, base), {}) for base in (Options, collections.namedtuple("Fields", "size"))]
-    assert [kind(size=3).size for kind in (*mixed, Struct, Cooperative)] == [3] * 4
-    assert list(inspect.signature(mixed[0]).parameters) == ["size"]
-
-
 def test_only_a_script_that_iterates_over_a_result_gets_a_note(names, capsys):
     result = mr.run(WordCount, "a.txt")
     script = {"__name__": "__main__", "result": result, "pickle": pickle}
     exec("result._asdict(), result._replace(id=''), pickle.dumps(result), list(result.read())", script)
     assert not capsys.readouterr().err
     assert eval("list(result)", script) == list(result._asdict().values())
-    assert "result.read()" in capsys.readouterr().err
+    assert "dict(result.read())" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize(
