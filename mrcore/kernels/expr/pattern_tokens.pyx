@@ -125,13 +125,15 @@ cdef class MatchFinder:
     cdef bint mark_lines, matches_str
 
     def __cinit__(self, search, findall, int lower, bint mark_lines, bint matches_str):
-        cdef Matcher matcher = Matcher(search)
+        cdef Matcher matcher
         cdef size_t byte
-        for byte in range(128 if matches_str else 256):
-            symbol, flags = search.classify(byte)
-            matcher.shapes.bytes[byte] = symbol | flags
-            matcher.backtracker.byte_sets[byte] = search.sets_of(symbol)
+        search.is_literal = False  # or else the matcher would not classify the bytes, which the backtracker needs
+        matcher = Matcher(search)
         if not matches_str:
+            for byte in range(128, 256):
+                symbol, flags = search.classify(byte)
+                matcher.shapes.bytes[byte] = symbol | flags
+                matcher.backtracker.byte_sets[byte] = search.sets_of(symbol)
             matcher.required = matcher.required.decode().encode("latin-1")
             matcher.shapes.required = mr_string(matcher.required, len(matcher.required))
         matcher.load_program()

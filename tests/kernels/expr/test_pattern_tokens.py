@@ -92,9 +92,9 @@ def test_each_odd_character_at_each_place_around_the_end_of_a_lane(pattern):
 
 
 @pytest.mark.parametrize(
-    "pattern", ["|a", "a*?", "(a??)b?", r"\b|\w", "(?:(a)b|a)+", "(?i)\U00010400|x", "\xe9+", "ab"]
+    "pattern", ["|a", "a*?", "(a??)b?", r"\b|\w", "(?:(a)b|a)+", "(?i)\U00010400|x", "\xe9+", "\xe9", "ab"]
 )
-def test_empty_matches_and_quirks_of_re(pattern):
+def test_literals_empty_matches_and_quirks_of_re(pattern):
     for compiled in re.compile(pattern), re.compile(pattern.encode()):
         check(compiled, False, False, ["aab aba \xe9\xe9 \U00010400\U00010428".encode()])
 
