@@ -14,10 +14,7 @@
  * as the standard's "U+FFFD Substitution of Maximal Subparts" (section 3.9): after its first byte, a maximal subpart
  * has only continuation bytes, which begin no sequence and so are separators, too, and whatever comes next is kept.
  *
- * ASCII is mapped by a table, eight bytes at a time. A byte in a token maps to itself (or its folding), and any other
- * byte to LF. Each result is stored, but the output position advances only if this byte or the one before it is in a
- * token. So a run of separators after a token leaves one LF, without a branch that depends on the text. Other code
- * points are decoded, and looked up in two-stage tables.
+ * This file goes one code point at a time, through two-stage tables. mr_unicode_runs.h has the vector path.
  */
 #ifndef MR_UNICODE_H
 #define MR_UNICODE_H

@@ -39,5 +39,3 @@ cdef extern from "text/mr_ngrams.h" nogil:
 cdef extern from "text/mr_unicode.h" nogil:
     int mr_unicode_is_token(uint32_t point)
     uint32_t mr_unicode_fold(uint32_t point)
-    mr_status mr_unicode_expand(const uint8_t *text, size_t size, int final, int fold, int mark_lines, uint8_t *out,
-                                size_t room, size_t *consumed, size_t *written, size_t *want)
