@@ -241,7 +241,6 @@ def _run_pairs(task: MapTask, target: ShuffleWrite) -> TaskResult:
         disk=env.disk,
         samples=target.samples,
         seed=spec.task,
-        compress=target.compress,
         counted_ones=task.plan.reducer.shuffles_all_values,
     ) as run:
         keys = KeyCodec("", task.plan.reducer.order.descending)
