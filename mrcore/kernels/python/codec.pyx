@@ -560,7 +560,7 @@ cdef inline bint put_plain_number(object value, Scratch out) except -1:
     return True
 
 
-cdef inline int put_int_value(Scratch out, int64_t number) except -1:
+cdef int put_int_value(Scratch out, int64_t number) except -1:
     cdef uint8_t *at = room_for(out, 16)
     at[0] = INT
     out.used = mr_varint_put(at + 1, mr_zigzag(number)) - out.bytes
