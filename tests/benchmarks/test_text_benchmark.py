@@ -2,11 +2,17 @@
 
 import importlib
 import random
+import sys
 
 import pytest
 from rehearsal import BENCHMARKS, rehearse
 
 WORDS = ["the", "The", "it's", '"quoted"', "a\\b", "λόγος", "ΛΌΓΟΣ", "İzmir", "Жизнь,", "日本語。", "हिन्दी", "12"]
+
+
+@pytest.fixture(autouse=True)
+def benchmarks_on_path(monkeypatch):
+    monkeypatch.setattr(sys, "path", [*sys.path, str(BENCHMARKS.parent)])  # last, so that an installed mrcore wins
 
 
 @pytest.fixture
