@@ -167,6 +167,7 @@ class TextTasks(StageTasks):
         form = "records" if stage.lines is not None and stage.lines.format == "records" else "lines"
         if isinstance(self.reducer, Distinct) and stage.lines is not None and stage.lines.format == "text":
             form = "keys"
+            self.steps.counters.add_own({"records_skipped": 0})  # every release reports it for this job
         top = stage.emit.limit if isinstance(stage.emit, Top) else None
         return PartWrite(form, self.writes_files, top, text=stage.part_options)
 
