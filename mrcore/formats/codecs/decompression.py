@@ -155,9 +155,7 @@ class Decompressor:
             self._text = self._source
             self._errors = ()
         elif packing == "gzip" and not may_grow:
-            self._gzip_file, self._errors = _open_gzip(self._source)
-            # GzipFile.readinto() makes a bytes object and copies it. The reader behind it fills the buffer directly.
-            self._text = getattr(self._gzip_file, "_buffer", self._gzip_file)
+            self._text, self._errors = _open_gzip(self._source)
         elif packing.startswith("hadoop-"):
             from mrcore.formats.codecs.hadoop_blocks import HadoopBlocks
 
