@@ -42,5 +42,6 @@ def _of_each(method: str, rows: Rows) -> Rows:
     rows = rows._rows()
     others = [one for one in columns_of(rows.plan) or () if not is_number(one) and one.type != "bool"]
     nulls = {one.name: null_of(one) for one in others if method not in ("min", "max") or one.type == "json"}
-    made = rows.select([getattr(column(name), "len" if name in nulls else method)() for name in rows.columns])
-    return made.with_columns(**nulls) if nulls else made
+    aggregates = [getattr(column(name), "len" if name in nulls else method)() for name in rows.columns]
+    summary = rows.select(aggregates)
+    return summary.with_columns(**nulls) if nulls else summary
