@@ -128,7 +128,7 @@ def _bgzf_member(text: bytes | bytearray) -> bytes:
 
 
 def _gzip_level(text: bytes | bytearray) -> int:
-    """Returns the fastest level of libdeflate that keeps such text within 5 % of the size of zlib's level 4.
+    """Returns the fastest level of libdeflate that should keep such text within 5 % of the size of zlib's level 4.
 
     No single level does. Level 1 tries two earlier places for each match. That is enough for Latin prose, but Greek in
     JSON escapes grows by a third. The better a sample compresses, the more places there are to choose from.
@@ -149,5 +149,7 @@ def _gzip_level(text: bytes | bytearray) -> int:
         return 1
     if ratio >= 0.31:
         return 2
+    if ratio < 0.2:  # records with few distinct values, whose best matches only a deeper search finds
+        return 5
     # Rows that count upward need lazy matching, which begins at level 5: the longest match makes them a tenth larger.
     return 5 if sample.count(b"\n") * _SHORT_ROW_BYTES > _SAMPLE_BYTES else 3
