@@ -50,12 +50,13 @@ if TYPE_CHECKING:
 
     from mrcore.storage.journals.journal_file import Position
 
-READABLE = (1, 2, 3, 4, 5, 6, 7)
-VERSION = 7
+READABLE = (1, 2, 3, 4, 5, 6, 7, 8)
+VERSION = 8
 """Of ``program.json`` and the journal's records; :mod:`mrcore.streaming.conversion` reads the earlier ones. A state
 that goes on gets this version, so earlier releases refuse it."""
 SYNC_S = 1.0
 _CLOSE_DELAY_SINCE = 5  # the version
+_NEW_DEFAULTS_SINCE = 8
 PROGRAM = b"program.json"
 _CHANGE = b"upgrade"
 RUNS = b"runs"
@@ -98,6 +99,7 @@ class Identity(msgspec.Struct, frozen=True):
         ends: their names, with the links in paths resolved.
         columns_since: the epochs up to this one have other columns than the later ones.
         dropped: ``drop_state`` of the last start. A restart with the same option does not drop that state again.
+        upgraded: the version of its last start with ``upgrade=True``; 0: there was none since version 8.
     """
 
     id: str
@@ -112,6 +114,15 @@ class Identity(msgspec.Struct, frozen=True):
     ends: tuple[str, ...] = ()
     columns_since: int = 0
     dropped: tuple[str, ...] = ()
+    upgraded: int = 0
+
+    @property
+    def keeps_old_defaults(self) -> bool:
+        """Whether mrcore 0.11.0 or an earlier release began the stream, and no later release has upgraded it.
+
+        Options whose default has changed since then keep their old default for such a stream.
+        """
+        return (self.upgraded or self.began or self.version) < _NEW_DEFAULTS_SINCE
 
     @property
     def places(self) -> dict[int, tuple[Input, ...]]:

@@ -145,7 +145,14 @@ def _upgraded(current: Identity, wanted: Identity) -> Identity:
     sources = [
         source if current.began >= 3 else SourceIdentity(source.number, source.places) for source in wanted.sources
     ]
-    return replace(current, steps=wanted.steps, program=wanted.program, sources=tuple(sources), dropped=wanted.dropped)
+    return replace(
+        current,
+        steps=wanted.steps,
+        program=wanted.program,
+        sources=tuple(sources),
+        dropped=wanted.dropped,
+        upgraded=wanted.version,
+    )
 
 
 def _kept(plan: StreamPlan, found: Identity, current: Identity, wanted: Identity) -> Identity:
