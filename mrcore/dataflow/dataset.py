@@ -38,7 +38,7 @@ from mrcore.dataflow.methods.kafka_methods import KafkaMethods
 from mrcore.dataflow.methods.postgres_methods import PostgresMethods
 from mrcore.dataflow.sink import Sink, explain_end, in_memory, place_at
 from mrcore.engine.expr.expressions import Col
-from mrcore.engine.operators.row_spec import Clock, TypesOf, check_condition
+from mrcore.engine.operators.row_spec import Clock, ExcludingClock, TypesOf, check_condition
 from mrcore.engine.spec import KeyExtraction
 from mrcore.errors import UsageError
 from mrcore.executors.local.early import start_for_plan
@@ -2157,6 +2157,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         unit: str | None = None,
         disorder: str | Timedelta | None = "auto",
         future: str | Timedelta | None = "1h",
+        exclude_idle: str | Timedelta | None = None,
         idle: str | Timedelta | None = None,
         format: str | None = None,  # noqa: A002 - the name that Polars and pandas have
         max_ahead: str | Timedelta | None = "15h",
@@ -2184,9 +2185,11 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             future: a row that is more than this ahead of all earlier rows of its file advances the watermark only if
                 the next row is less than this behind it. Otherwise one wrong clock would make all other rows late. The
                 first row of a file also waits for the next one. It has no effect without a disorder.
-            idle: the idle timeout. A followed file that has not grown for this long stops holding back the watermark.
-                If all files are idle, the watermark advances with the wall clock, so the last windows close. None:
-                windows wait for every file, and results depend on the rows alone.
+            exclude_idle: the idle timeout. A followed file or partition that has been silent for this long stops
+                holding back the watermark. Only rows advance time, and after a pause of all partitions, each gets the
+                whole timeout again. None: windows wait for every partition, and results depend on the rows alone.
+            idle: an idle timeout that also advances the watermark with the wall clock while all partitions are idle.
+                The last windows then close and timers fire, but rows that a producer has delayed are late.
             format: a ``strptime`` format for text, such as ``"%d/%m/%Y %H:%M"``; or ``"DMY"`` or ``"MDY"`` for the
                 order of day and month. None: that order is inferred from the first values of CSV and JSON files.
             max_ahead: in a stream, rows that are more than this ahead of the wall clock never advance the watermark,
@@ -2217,7 +2220,14 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         if types is None and not self._plan.is_bounded and len(branches := united_rows(self._plan)) > 1:
             timed = [
                 Dataset[T_co](rows).with_time(
-                    column, unit=unit, disorder=disorder, future=future, idle=idle, format=format, max_ahead=max_ahead
+                    column,
+                    unit=unit,
+                    disorder=disorder,
+                    future=future,
+                    exclude_idle=exclude_idle,
+                    idle=idle,
+                    format=format,
+                    max_ahead=max_ahead,
                 )
                 for rows in branches
             ]
@@ -2241,7 +2251,13 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         ahead = -1 if disorder is None or future is None else parse_duration(future, "future")
         rest = -1 if idle is None else parse_duration(idle, "idle", least=1)
         skew = -1 if max_ahead is None else parse_duration(max_ahead, "max_ahead")
-        clock = _clock_at_cut(Clock(column, multiply, divide, most, ahead, rest, max_ahead=skew), self._plan)
+        clock_type = Clock
+        if exclude_idle is not None:
+            if idle is not None:
+                raise UsageError("with_time() has both idle= and exclude_idle=: remove one; idle= includes the other")
+            rest = parse_duration(exclude_idle, "exclude_idle", least=1)
+            clock_type = ExcludingClock
+        clock = _clock_at_cut(clock_type(column, multiply, divide, most, ahead, rest, max_ahead=skew), self._plan)
         return self._transform(nodes.EventTime, clock, unit == "iso" or kind == "string", form, counts)
 
     def window(

@@ -151,6 +151,7 @@ def _plan_of(
 ) -> StreamPlan:
     """Returns the plan of a stream, given its options by where they were given, and what its state says."""
     from mrcore.dataflow.unbounded.begun_streams import as_begun, code_of
+    from mrcore.engine.operators.row_spec import ExcludingClock
     from mrcore.streaming.epochs.options import Options, TimedSource
     from mrcore.streaming.planner.kept_schema import schema_of
     from mrcore.streaming.planner.stream_code import is_passing
@@ -186,12 +187,14 @@ def _plan_of(
         raise UsageError(f"a stream needs {MEMORY_MIN * workers >> 20} MiB of memory or more, got {memory:,} bytes")
     timed = [TimedSource(number, one.idle_us) for number, one in code.sources.items() if one.clock is not None]
     idle = [source.idle_us for source in timed]
+    exclude_idle = [source.step.idle for source in code.sources.values() if isinstance(source.step, ExcludingClock)]
     has_keyed = any(isinstance(operator, Keyed) for operator in code.program.operators)
     options = Options(
         early_us=code.early or None,
         epoch_us=100_000 if settings.epoch is None else settings.epoch,
         snapshot_us=settings.snapshot,
-        idle_us=None if None in idle else max(filter(None, idle), default=None),
+        idle_us=None if None in idle or exclude_idle else max(filter(None, idle), default=None),
+        exclude_idle_us=max(exclude_idle, default=None),
         is_paced=settings.epoch is not None,
         sources=tuple(timed) if len(code.sources) > 1 else (),
         rests=has_keyed,

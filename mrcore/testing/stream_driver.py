@@ -24,6 +24,7 @@ from mrcore.dataflow.dataset import Dataset
 from mrcore.engine.column_names import BOUNDS, TIMES
 from mrcore.engine.functions.row_functions import KeyOfRow
 from mrcore.engine.functions.window_functions import visible
+from mrcore.engine.operators.row_spec import ExcludingClock
 from mrcore.errors import UsageError, UserCodeError
 from mrcore.formats.arrow.record_batches import columns_stated
 from mrcore.formats.row_form import Csv
@@ -215,6 +216,8 @@ class StreamDriver:
         """
         clocks = [self._clock(one, partition) for one in self._numbers_of(source)]
         rested = parse_duration(silence, "silence")
+        if any(isinstance(code.step, ExcludingClock) for code in self._sources.values()):
+            rested = 0  # only idle= lets time follow the wall clock
         for number, clock in clocks:
             clock.believe_last()
             self._watermarks.change(_name(number), "advanced", clock.watermark)

@@ -16,8 +16,8 @@ relative to the watermark of its own partition, so the order in which partitions
   batch job. They do keep their partition from blocking others.
 - A file in a directory stops holding back windows once it has no writer, or it would block them for ever. Logs that are
   named explicitly are waited for.
-- If all partitions are idle, time follows the wall clock, or the last windows would never close. Such results depend on
-  timing.
+- If all partitions are idle, time follows the wall clock with ``idle=``, so that the last windows close. With
+  ``exclude_idle=``, it stays at their greatest watermark. Such results depend on timing.
 """
 
 from __future__ import annotations

@@ -119,7 +119,7 @@ def _silence_lines(stream: StoredStream, status: StreamStatus) -> list[str]:
     paths = {source_name(number): paths for number, paths in stream.identity.paths.items()}
     return [
         f"{one.name} ({shown(paths[one.name][0])}) has been silent for {clock(one.silent_s)}, and holds back the "
-        "watermark: with_time(..., idle=) lets the stream go on without it"
+        "watermark: with_time(..., exclude_idle=) lets the stream go on without it"
         for one in status.graph
         if one.silent_s is not None
     ]

@@ -126,7 +126,7 @@ def _check_topic(brokers: Brokers, topic: str, metadata: Any) -> Iterator[Broker
     if behind := sorted([one.id for one in partitions if len(one.isrs) < len(one.replicas)]):
         yield BrokerFinding("warning", "partitions", f"{behind} have replicas that are out of sync: check the brokers")
     if count and (empty := [int(log.name.rpartition("/")[2]) for log in logs if log.end == log.first]):
-        remedy = "set idle= in with_time(), or leave them out with --partitions"
+        remedy = "set exclude_idle= in with_time(), or leave them out with --partitions"
         yield BrokerFinding("warning", "partitions", f"{empty} are empty, and hold back a stream's watermark: {remedy}")
 
 

@@ -116,7 +116,7 @@ def _signed_duration(duration: Any, name: str) -> int:
 
 def _check_same_kind(method: str, left: Node, right: Node) -> None:
     if left.is_bounded != right.is_bounded:
-        remedy = "read both with follow=True, and give one that rarely grows with_time(..., idle='1s')"
+        remedy = "read both with follow=True, and give one that rarely grows with_time(..., exclude_idle='1s')"
         if method == "join":
             remedy += "; to join with a table, remove before= and after="
         raise UsageError(f"{method}() by time needs two streams, or two bounded datasets: {remedy}")

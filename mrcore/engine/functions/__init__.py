@@ -190,6 +190,7 @@ OPERATORS: dict[str, Implementation] = {
     "explode": Implementation("mrcore.engine.operators.row_spec.Explode", _explode),
     "lookup": Implementation("mrcore.engine.operators.row_spec.Lookup", _lookup),
     "clock": Implementation("mrcore.engine.operators.row_spec.Clock", _clock),
+    "excluding clock": Implementation("mrcore.engine.operators.row_spec.ExcludingClock", _clock),
     "windows": Implementation("mrcore.engine.operators.row_spec.Windows", _windows),
     "months": Implementation("mrcore.engine.operators.row_spec.MonthWindows", _windows),
     "late": Implementation("mrcore.engine.operators.row_spec.TooLate", _too_late),

@@ -376,6 +376,13 @@ class Clock(EventTimeStep, msgspec.Struct, frozen=True, array_like=True, tag="cl
         return f"with_time({self.time.rpartition(HIDDEN)[2]})"
 
 
+class ExcludingClock(Clock, frozen=True, array_like=True, tag="excluding clock"):
+    """The clock of ``exclude_idle=``: ``idle`` excludes silent partitions, but time never follows the wall clock.
+
+    It is a class and not a field, because stored programs and the identities of jobs have the fields of a clock.
+    """
+
+
 class Windows(EventTimeStep, msgspec.Struct, frozen=True, array_like=True, tag="windows"):
     """Puts rows that a :class:`Clock` gives into their windows, of which each gets a row with its start and end.
 
@@ -449,7 +456,9 @@ class Pieces(EventTimeStep, msgspec.Struct, frozen=True, array_like=True, tag="p
     close_delay: int = 0
 
 
-RowStep = Where | Select | Lookup | Clock | Windows | MonthWindows | TooLate | Sessions | Pieces | Explode
+RowStep = (
+    Where | Select | Lookup | Clock | ExcludingClock | Windows | MonthWindows | TooLate | Sessions | Pieces | Explode
+)
 
 
 def is_native_step(step: RowStep) -> bool:

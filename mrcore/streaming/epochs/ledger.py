@@ -133,7 +133,9 @@ class Ledger:
         """Forgets all that came after the last snapshot."""
         self.epoch = 1 + self._snapshot.epoch
         self.counters = dict(self._snapshot.counters)
-        self._partitions = Partitions(self._snapshot, self._workers, self._options.sources, now_us)
+        self._partitions = Partitions(
+            self._snapshot, self._workers, self._options.sources, now_us, self._options.exclude_idle_us
+        )
         self._latest = dict(self._snapshot.latest)
         self._tables: tuple[int, ...] = ()  # that the workers use
         self._replayed = deque(self._journal)  # epochs that are read again
@@ -199,8 +201,7 @@ class Ledger:
 
     def handle(self, event: Event, now_us: int) -> list[Action]:
         """Returns what to do about an event."""
-        if self._options.sources:
-            self._partitions.tick(now_us)
+        self._partitions.tick(now_us)
         if isinstance(event, CutDone | Staged):
             return self._collect(event, now_us)
         if isinstance(event, Sealed):

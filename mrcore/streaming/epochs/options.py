@@ -27,6 +27,7 @@ class Options(NamedTuple):
         sources: those that have times, if the stream has several sources; else none.
         rests: rows are due nearly all the time, so epochs are ``epoch_us`` apart even if no input waits.
         cuts_when_full: an epoch ends early if rows would else be spilled while they wait for it. Sinks must be quick.
+        exclude_idle_us: the longest ``exclude_idle=`` of a source; None: no source has one.
     """
 
     early_us: int | None = None
@@ -38,3 +39,4 @@ class Options(NamedTuple):
     sources: tuple[TimedSource, ...] = ()
     rests: bool = False
     cuts_when_full: bool = False
+    exclude_idle_us: int | None = None

@@ -6,6 +6,7 @@ import msgspec
 
 from mrcore.storage.epochs.epoch_records import PartitionCut
 from mrcore.streaming.epochs.events import Assign
+from mrcore.streaming.epochs.pauses import Pauses
 from mrcore.streaming.epochs.source_marks import SourceMarks
 from mrcore.windowing.times import TIME_MAX, TIME_MIN
 from mrcore.windowing.watermarks import Watermarks
@@ -29,7 +30,7 @@ class Partitions:
     Args:
         snapshot: where to begin.
         workers: how many there are.
-        sources: as of :class:`mrcore.streaming.epochs.options.Options`.
+        sources, exclude_idle_us: as of :class:`mrcore.streaming.epochs.options.Options`.
         now_us: the ledger's clock.
 
     Attributes:
@@ -38,7 +39,15 @@ class Partitions:
         future: the future-dated rows up to the last cut, oldest first.
     """
 
-    def __init__(self, snapshot: Snapshot, workers: int, sources: Sequence[TimedSource] = (), now_us: int = 0) -> None:
+    def __init__(
+        self,
+        snapshot: Snapshot,
+        workers: int,
+        sources: Sequence[TimedSource] = (),
+        now_us: int = 0,
+        exclude_idle_us: int | None = None,
+    ) -> None:
+        self._pauses = None if exclude_idle_us is None else Pauses(exclude_idle_us)
         self._workers = workers
         self.next_number = snapshot.next_number
         self._marks = SourceMarks(sources) if sources else Watermarks(is_open=True)
@@ -51,6 +60,7 @@ class Partitions:
 
     def tick(self, now_us: int) -> None:
         """Notes the time of what follows."""
+        self._now_us = now_us
         if isinstance(self._marks, SourceMarks):
             self._marks.now_us = now_us
 
@@ -65,7 +75,20 @@ class Partitions:
 
     def ahead(self, silence_us: int) -> int:
         """Returns what the watermark of all would be after a cut now."""
-        return self._marks.ahead(silence_us)
+        return self.watermark if self._waits_for_idle else self._marks.ahead(silence_us)
+
+    @property
+    def _waits_for_idle(self) -> bool:
+        """Whether a pause has just ended, and a partition or a source has not come back from it yet."""
+        if self._pauses is None or not self._pauses.has_just_ended(self._now_us):
+            return False
+        has_idle_source = any(not source.is_holding for source in self.of_sources())
+        return has_idle_source or any(self._marks.state(name) == "idle" for name in self.cuts)
+
+    def _put(self, name: str, state: str, watermark: int, filtered: int) -> None:
+        if self._pauses is not None and state != "idle":
+            self._pauses.note_watermark(name, watermark, self._now_us)
+        self._marks.put(name, state, watermark, filtered)
 
     def owner(self, cut: PartitionCut) -> int:
         """Returns the worker that reads a partition."""
@@ -80,7 +103,7 @@ class Partitions:
     def note(self, progress: Iterable[Progress]) -> None:
         """Takes note of how far workers have come since the last cut."""
         for one in progress:
-            self._marks.put(one.partition, one.state, one.watermark, one.filtered)
+            self._put(one.partition, one.state, one.watermark, one.filtered)
 
     def find(self, names: Iterable[str]) -> None:
         """Takes note of partitions that have something to read. Those that are being read need nobody else."""
@@ -138,7 +161,8 @@ class Partitions:
         for name in self._found if holds_found else ():
             if name in self.cuts and self.cuts[name].watermark > self.watermark:  # else it might hold them for ever
                 self._marks.put(name, "waiting", self.cuts[name].watermark)
-        self._marks.combine(silence_us)
+        if not self._waits_for_idle:
+            self._marks.combine(silence_us)
 
     def repeat(self, record: Epoch) -> None:
         """Takes how far workers have read an epoch of the journal again."""
@@ -177,6 +201,8 @@ class Partitions:
         for name in past:
             del self.cuts[name]
             self._marks.forget(name)
+            if self._pauses is not None:
+                self._pauses.forget(name)
         return tuple([self._floored(cut) if cut.state == "idle" else cut for cut in self.cuts.values()])
 
     def _floored(self, cut: PartitionCut) -> PartitionCut:
@@ -188,4 +214,4 @@ class Partitions:
     def _take(self, cuts: Iterable[PartitionCut]) -> None:
         for cut in cuts:
             self.cuts[cut.name] = cut
-            self._marks.put(cut.name, cut.state, cut.watermark, cut.filtered)
+            self._put(cut.name, cut.state, cut.watermark, cut.filtered)

@@ -146,7 +146,8 @@ class StreamLoop:
         self._error: MrcoreError | None = None  # of a bad row: it ends the stream when the rows before it are published
         self._retry: Retry | None = None
         self._tables = tables
-        self._may_hold = options.idle_us is None  # an empty partition holds the watermark
+        # Whether an empty partition holds the watermark
+        self._may_hold = options.idle_us is None and options.exclude_idle_us is None
         self._has_several_sources = bool(options.sources)
         self.source_progress: Sequence[SourceProgress] = ()  # for other threads, as are the silent ones among them
         self.silent_sources: Sequence[SourceProgress] = ()

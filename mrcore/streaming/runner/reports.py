@@ -106,8 +106,8 @@ class Reports:
             self._told_s[name] = now_s
             self._note(
                 f"{shown(path)} has been silent for {source.silence_us // 1_000_000:,} s, and holds back the "
-                "watermark: rows of the other inputs wait in the state. With with_time(..., idle='1m') on it, the "
-                "stream goes on without it, and its later rows may be late"
+                "watermark: rows of the other inputs wait in the state. With with_time(..., exclude_idle='1m') on "
+                "it, the stream goes on without it, and its later rows may be late"
             )
 
     def tell_empty(
@@ -124,8 +124,8 @@ class Reports:
             others = f", as do {len(empty) - 1:,} more" if len(empty) > 1 else ""
             self._note(
                 f"{shown(split_partition_name(empty[0].name)[1])} has had no messages, and holds back the watermark"
-                f"{others}: no window closes. With with_time(..., idle='1m'), the stream goes on without silent "
-                "partitions"
+                f"{others}: no window closes. With with_time(..., exclude_idle='1m'), the stream goes on without "
+                "silent partitions"
             )
 
     def tell_totals(self, totals: Mapping[str, int]) -> None:

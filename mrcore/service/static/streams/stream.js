@@ -65,7 +65,7 @@ export function StreamPage({ id, me }) {
       The service restarts it at <${When} at=${stream.restart_at} />.<//>`}
     ${stream.graph.filter((one) => one.silent_s != null).map((one) => html`<${Notice} tone="warn">
       <strong>${one.name}</strong> is silent and holds back the watermark, so rows of the other sources wait in the
-      state. With <code>idle=</code> in its <code>with_time()</code>, the stream goes on without it.<//>`)}
+      state. With <code>exclude_idle=</code> in its <code>with_time()</code>, the stream goes on without it.<//>`)}
     <${Traceback} of=${stream} />
     <${Summary} stream=${stream} />
     ${stream.series.length > 1 && html`<div class="halves thirds">
