@@ -54,7 +54,7 @@ def test_windows_close_beside_an_empty_file_and_a_pause_makes_no_row_late(tmp_pa
     paths[1].write_text("ms\n")
     rows = mr.read_csv(paths, schema="ms int", follow=True)
     timed = rows.with_time("ms", unit="ms", disorder="0s", exclude_idle="10ms")
-    timed = timed.map(lambda row: row) if has_function else timed
+    timed = timed.filter(lambda row: True) if has_function else timed
     sink = timed.window(mr.Tumbling("1ms")).len().write_csv(tmp_path / "out", run=False)
     stream = mr.submit([sink], state=tmp_path / "state", executor=mr.Local(workers))
     while len(lines_of(tmp_path / "out")) < 2:
