@@ -181,7 +181,7 @@ class Kafka:
 
         name = name or f"topic-{uuid.uuid4().hex[:12]}"
         admin = self.admin()
-        admin.create_topics([NewTopic(name, partitions, 1, config=config or {})])[name].result(WAIT_S)
+        admin.create_topics([NewTopic(name, partitions, config=config or {})])[name].result(WAIT_S)
         self._wait_for_partitions(name, partitions)
         return name
 

@@ -75,11 +75,11 @@ class Launcher:
         if status:
             raise RuntimeError(f"{command[0]} has failed:\n{self._end_of_log()}")
 
-    def stop(self) -> None:
-        """Ends the server without warning, as a crash does."""
+    def stop(self, number: int | None = None) -> None:
+        """Ends the server with a signal; by default without warning, as a crash does."""
         if self._process is not None:
             with self._process:
-                self._process.send_signal(self._last_signal)
+                self._process.send_signal(number or self._last_signal)
             self._process = None
 
     @property
