@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import contextlib
 import itertools
+import operator
 import os
 from decimal import Decimal
 from typing import Any, NamedTuple
@@ -18,7 +20,9 @@ from mrcore.formats.row_form import WIDE_DECIMALS, Column, Csv, JsonLines
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Container, Iterable, Iterator, Sequence
+    from contextlib import AbstractContextManager
 
+    from mrcore.connectors.refusals import RefusalLog
     from mrcore.engine.scan.text_rows import RowReader
     from mrcore.kernels.values.columns import Columns
 
@@ -78,6 +82,7 @@ class EpochRows:
         self.columns = columns
         self.checksum = checksum
         self.start = start
+        self.refusals: RefusalLog | None = None  # during a commit; no part of the public interface
 
     def __len__(self) -> int:
         return sum([file.rows for file in self._files]) - self.start
@@ -120,6 +125,37 @@ class EpochRows:
 
             return (batch_of_rows(rows, self.columns) for rows in _chunks(self.dicts()))
         return (batch for file, skipped in self._remaining() for batch in _arrow_batches(file.path, skipped))
+
+    def refuse(self, index: int, reason: str | Exception) -> None:
+        """Reports a row that the destination does not accept. Call it before the commit that leaves the row out.
+
+        The row counts against ``skip_bad``, and becomes a dead letter once the epoch is committed. A repeated
+        ``commit()`` gets the row again, and may store it or refuse it again. ``SinkCursor.rows`` includes refused rows.
+
+        Args:
+            index: of the row among those that the methods yield, from 0 on.
+            reason: the destination's error.
+
+        Raises:
+            MrcoreError: ``skip_bad`` does not allow it. Roll back, and do not catch the error.
+        """
+        if self.refusals is None:
+            raise UsageError(f"refuse() outside of the commit() of a stream or job: index {index}: {reason}")
+        self.refusals.refuse(operator.index(index), reason)
+
+    def deferred_refusals(self) -> AbstractContextManager[None]:
+        """Returns a context in which all calls of :meth:`refuse` share one sync of the state. Commit after its end."""
+        return contextlib.nullcontext() if self.refusals is None else self.refusals.deferred()
+
+    def letter_texts(self) -> Iterator[bytes]:
+        """Yields pieces with a line for each row, even if JSON cannot express it; no part of the public interface."""
+        from mrcore.engine.skipped_rows import text_of
+
+        if self._form in ("csv", "jsonl"):
+            yield from self.json_lines()
+        else:
+            for rows in _chunks(self.dicts()):
+                yield b"".join([text_of(row).replace(b"\n", b" ") + b"\n" for row in rows])
 
     def column_batches(self) -> Iterator[Columns]:
         """Yields native batches, for mrcore's own sinks; no part of the public interface.

@@ -53,6 +53,8 @@ if TYPE_CHECKING:
     from mrcore.runtime.finished import Finished
     from mrcore.runtime.identity import Identity
     from mrcore.runtime.sinks.base import Sink
+    from mrcore.runtime.sinks.external import JobRefusals
+    from mrcore.runtime.skipped import Skipped
 
 RERUNS_MAX = 3  # each is for other files
 _EVENT_TIME_COUNTERS = ("rows_late", "rows_untimed")  # of mrcore.engine.rows.untimed, which most jobs do not load
@@ -212,10 +214,15 @@ def _run_ends(
             describe(graph) | {"reducers": part_counts[end]} | describe_folders(graph.stages[end]) for end in graph.ends
         ]
         skipped = skipped_of(steps.counters.left_out, counters[0].get("records_skipped", 0))
+        refusals = _share_refusals(sinks, options, skipped)
         if steps.report_sink is None:
             outputs = execution.commit(jobs, counters, skipped)
         else:  # the reports are described as the records are
             outputs = execution.commit(jobs * 2, counters * 2, skipped)[:1]
+        if refusals is not None and (refused := refusals.skipped.total - skipped.total):
+            skipped = refusals.skipped
+            steps.counters.add_own({"records_skipped": refused})
+            counters = [steps.counters.counted(sent.records, sent.bytes) for sent in steps.deliveries.values()]
         _fill_caches(steps)  # before the scope ends, because that removes the files
         used = {"memory_peak": steps.counters.memory_peak, "tmp_peak": execution.disk.peak}
         used |= getattr(steps.executor, "network_bytes", {})
@@ -241,6 +248,19 @@ def _run_ends(
         )
         for (end, delivery), paths, counted in zip(steps.deliveries.items(), outputs, counters, strict=True)
     )
+
+
+def _share_refusals(sinks: Sequence[object], options: Options, skipped: Skipped) -> JobRefusals | None:
+    """Gives the sinks that write to other systems one limit for the rows that they refuse; None if there are none."""
+    if not any(getattr(sink, "is_external", False) for sink in sinks):
+        return None
+    from mrcore.runtime.sinks.external import ExternalSink, JobRefusals
+
+    refusals = JobRefusals(options.retries, skipped)
+    for sink in sinks:
+        if isinstance(sink, ExternalSink):
+            sink.refusals = refusals
+    return refusals
 
 
 def _word_inputs(graph: StageGraph, sizing: Sizing) -> list[Input]:

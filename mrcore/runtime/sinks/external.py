@@ -7,16 +7,21 @@ import os
 import secrets
 import threading
 
+import msgspec
+
 from mrcore.base.urls import stop_checks
 from mrcore.connectors.epoch_rows import EpochRows, StagedFile
 from mrcore.connectors.outages import BATCH_S, FIRST_CONTACT_S, Outages
+from mrcore.connectors.refusals import RefusalLog
 from mrcore.connectors.sink_connection import SinkConnection
 from mrcore.connectors.sinks import SinkContext
 from mrcore.engine.interruption import interruptible
+from mrcore.engine.skipped_rows import REPORT_BYTES, ROW_BYTES, TEXT_BYTES
 from mrcore.errors import MrcoreError, Unavailable
 from mrcore.formats.csv.csv_header import head_of
 from mrcore.runtime.sinks.base import Unresumed
 from mrcore.runtime.sinks.spelling import PYTHON
+from mrcore.runtime.skipped import Skipped
 from mrcore.storage.filesystem.files import writing
 from mrcore.storage.intermediate.workdir import temporary
 from mrcore.storage.outputs.partfile import copy_part
@@ -28,11 +33,47 @@ if TYPE_CHECKING:
     from mrcore.connectors.sinks import StreamSink
     from mrcore.engine.spec import TaskResult
     from mrcore.formats.row_form import Column
+    from mrcore.plan.options import RetryPolicy
     from mrcore.runtime.sinks.base import FileId
-    from mrcore.runtime.skipped import Skipped
     from mrcore.storage.intermediate.workdir import WorkDir
 
 EPOCH = 1
+
+
+class JobRefusals:
+    """Applies a job's ``skip_bad`` to the rows that its sinks refuse.
+
+    Attributes:
+        skipped: what the tasks have left out, and the sinks that have committed.
+    """
+
+    def __init__(self, retries: RetryPolicy, skipped: Skipped) -> None:
+        self._retries = retries
+        self.skipped = skipped
+
+    def objection(self, refused: int, rows: int) -> str:
+        """See :class:`mrcore.connectors.refusals.RefusalLog`."""
+        limit = self._retries.skip_bad
+        rate = self._retries.skip_rate
+        if not limit:
+            return "To skip such rows, pass executor=mr.Local(skip_bad=100), or a rate such as skip_bad='1%'"
+        if rate and refused > rate.allowed_among(rows):
+            return f"{refused:,} of {rows:,} rows were refused, which is more than skip_bad={rate} allows: raise it"
+        if (total := self.skipped.total + refused) > limit:
+            return f"This is bad row {total:,} of the job, which is more than skip_bad={limit} allows: raise it"
+        return ""
+
+    def add(self, log: RefusalLog) -> None:
+        """Counts the rows that a sink has left out of its commit, and lists the first ones."""
+        rows = list(self.skipped.rows)
+        size = 0
+        for letter in log.letters():
+            text = letter.text[:TEXT_BYTES]
+            size += ROW_BYTES + len(letter.sink) + len(letter.reason) + len(text)
+            if size > REPORT_BYTES:
+                break
+            rows.append(msgspec.structs.asdict(letter) | {"text": text})
+        self.skipped = Skipped(self.skipped.total + len(log), tuple(rows))
 
 
 class ExternalSink(Unresumed):
@@ -48,6 +89,7 @@ class ExternalSink(Unresumed):
     is_external = True
     path = None
     spelling = PYTHON
+    refusals: JobRefusals  # the driver sets it before the commit
 
     def __init__(self, sink: StreamSink, form: str, columns: tuple[Column, ...]) -> None:
         self._sink = sink
@@ -118,6 +160,9 @@ class ExternalSink(Unresumed):
         assert self._connection is not None
         connection = self._connection
         is_in_doubt = False
+        assert self._folder is not None
+        path = self._folder.file("refused")
+        log = RefusalLog(path, self._sink.name, "the result", self.refusals.objection, lambda offset: None)
 
         def attempt() -> None:
             nonlocal is_in_doubt
@@ -128,7 +173,8 @@ class ExternalSink(Unresumed):
                 start = 0 if cursor is None else cursor.rows or 0
                 rows = EpochRows(self._files, self._form, self._columns, self._checksum, start)
                 is_in_doubt = True
-                connection.call("commit()", lambda: self._sink.commit(EPOCH, stored, rows))
+                with log.attempt(rows, self._checksum):
+                    connection.call("commit()", lambda: self._sink.commit(EPOCH, stored, rows))
 
         self._check_stop = stop_checks.get(threading.get_ident())
         try:
@@ -140,6 +186,7 @@ class ExternalSink(Unresumed):
             if is_in_doubt:
                 raise Unavailable(f"{error}; the commit may have happened: check before you rerun the job") from error
             raise
+        self.refusals.add(log)
         with contextlib.suppress(MrcoreError):  # the job has succeeded, whatever becomes of its cursor
             connection.call("remove_cursor()", self._sink.remove_cursor)
         self.abandon()

@@ -21,9 +21,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from mrcore.base.skip_limit import ROWS_MIN, SKIPS_MAX, SkipLimit
-from mrcore.engine.column_names import HIDDEN
-from mrcore.engine.python.user_code import shown_value
-from mrcore.engine.skipped_rows import OFFSET, SkippedRow
+from mrcore.engine.skipped_rows import OFFSET, SkippedRow, text_of
 from mrcore.errors import MrcoreError, UserCodeError, plain_text, shown
 from mrcore.storage.epochs.dead_letters import LetterSpool
 
@@ -251,16 +249,6 @@ def current() -> BadRows:
 def row_at(path: bytes, at: int, text: bytes | bytearray, column: str = "", reason: str = "") -> SkippedRow:
     """Returns the letter for a row that begins at an offset of a file."""
     return SkippedRow(path, at, at, -1, "row", column, reason, bytes(text[:TEXT_BYTES]))
-
-
-def text_of(row: object) -> bytes:
-    """Returns the text for the letter of a row that has none in a file: JSON, if it can be that."""
-    if isinstance(row, dict):
-        row = {name: value for name, value in row.items() if not str(name).startswith(HIDDEN)}
-    try:
-        return msgspec.json.encode(row, enc_hook=repr)
-    except (TypeError, ValueError, OverflowError, RecursionError):
-        return shown_value(row).encode()
 
 
 def is_of_row(error: MrcoreError) -> bool:

@@ -15,7 +15,7 @@ import msgspec
 from mrcore.connectors.partitions import Halted
 from mrcore.engine.scan.bad_values import BadValue
 from mrcore.engine.scan.row_reader import reader_of
-from mrcore.engine.skipped_rows import SkippedRow
+from mrcore.engine.skipped_rows import SkippedRow, text_of
 from mrcore.errors import InputError, shown
 from mrcore.formats.row_form import file_format
 from mrcore.storage.filesystem.files import reading
@@ -72,11 +72,11 @@ class FollowedTables(FollowedFile["Columns"]):
         text = b""
         try:
             if segment.batch is not None:
-                text = bad_rows.text_of(segment.batch.slice(number - segment.start, 1).to_pylist()[0])
+                text = text_of(segment.batch.slice(number - segment.start, 1).to_pylist()[0])
             elif columns is not None:
                 names = tuple([wanted.name for wanted in self._source.columns])
                 index = number - (self._offset - self._rows)
-                text = bad_rows.text_of(columns.dicts(names, index, index + 1)[0])
+                text = text_of(columns.dicts(names, index, index + 1)[0])
         except (ValueError, OverflowError):  # Python has no such value either
             text = b""
         return SkippedRow(path, number, -1, number, "row", column, reason, text)
