@@ -113,6 +113,8 @@ class Epoch(msgspec.Struct, frozen=True, array_like=True, tag="epoch"):
         parts: into how many files the rows went; see :class:`mrcore.streaming.epochs.events.Close`.
         tables: for each table of a join, the version with which the epoch's rows were joined.
         latest: pairs of a source's number and the greatest event time that it has read; only if timers need it.
+        is_ordered: its rows reach sinks in one order for any number of parts. False for the epochs of releases up to
+            0.11.0, which keep their old order in a replay, because a sink's cursor may count rows in that order.
     """
 
     epoch: int
@@ -125,6 +127,7 @@ class Epoch(msgspec.Struct, frozen=True, array_like=True, tag="epoch"):
     parts: int = 1
     tables: tuple[int, ...] = ()
     latest: tuple[tuple[int, int], ...] = ()
+    is_ordered: bool = False
 
 
 class StateRun(msgspec.Struct, frozen=True, array_like=True):
