@@ -17,7 +17,7 @@ from mrcore.storage.stores.lease import last_lease
 from mrcore.streaming.failover.entries import LEASES, SKIPPED
 from mrcore.streaming.failover.holder import owner_of
 from mrcore.streaming.failover.looking import read_contents
-from mrcore.streaming.failover.store_folder import checked_state
+from mrcore.streaming.failover.store_folder import checked_state, counters_of
 from mrcore.streaming.runner.control import ask_status
 from mrcore.streaming.runner.operator_status import show_time
 from mrcore.streaming.runner.state_folder import state_url
@@ -59,6 +59,7 @@ class StreamInStore:
     def show(self, *, as_json: bool) -> None:
         """Prints how far the stream is."""
         last = self._records[-1] if self._records else Snapshot(0, (), 0, TIME_MIN, ())
+        counters = counters_of(self.url, self._contents, last)
         first = self._records[0] if self._records else None
         checkpoint = {"epoch": first.epoch, "at": self._contents.checkpoint_at} if isinstance(first, Snapshot) else None
         size = sum([file.size for file in self._contents.files])
@@ -68,7 +69,7 @@ class StreamInStore:
                 "state": self.status,
                 "epoch": last.epoch,
                 "watermark": show_time(last.watermark),
-                "counters": dict(last.counters),
+                "counters": counters,
                 "state_bytes": size,
                 "checkpoint": checkpoint,
             }
@@ -91,7 +92,7 @@ class StreamInStore:
         if checkpoint is not None:
             at = time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(checkpoint["at"]))
             facts["checkpoint"] = f"epoch {checkpoint['epoch']:,}, at {at}"
-        facts |= {name: f"{count:,}" for name, count in last.counters}
+        facts |= {name: f"{count:,}" for name, count in counters.items()}
         if "records_skipped" in facts:
             facts["dead letters"] = self.url + SKIPPED
         lines = [f"  {shown(name):<12}  {shown(str(value))}" for name, value in facts.items()]

@@ -10,6 +10,9 @@
 The letters of an epoch are appended before the journal gets the epoch, and each begins with the ids of stream and
 epoch. So a start finds at the end of the file those that the journal does not have, and removes them: their rows are
 read again. Nothing depends on the size of the file, so the user may rotate, empty or delete it.
+
+The letters of rows that sinks refuse come after the journal has their epoch. They have serial numbers for the same
+purpose; see :mod:`mrcore.streaming.sinks.refused_rows`.
 """
 
 from __future__ import annotations
@@ -17,17 +20,67 @@ from __future__ import annotations
 import contextlib
 import os
 import re
-from typing import BinaryIO
+from typing import Annotated, BinaryIO
 
-from mrcore.errors import OutputExistsError, shown
+import msgspec
+
+from mrcore.errors import CorruptionError, OutputExistsError, shown
 from mrcore.storage.filesystem.files import sync_directory, sync_file, writing
 from mrcore.storage.filesystem.small_files import read_own_file, replace_file
 
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator
+
 NAME = b"skipped.jsonl"
+REFUSALS = "refusals"
+REFUSAL_LOG = r"refused-([0-9]{12})-([0-9]{1,9})"
 LETTER_BYTES = 1 << 20
 """No line is longer."""
 _COUNT = b"skipped.count"
 _PATH = b"skipped.path"
+
+
+class SinkTotals(msgspec.Struct, frozen=True, array_like=True):
+    """What a stream remembers of a sink's refusals.
+
+    Attributes:
+        settled_epoch: the last epoch whose refused rows have become letters.
+        counted_epoch: the last epoch that ``rows`` includes.
+        rows, refused, earlier_rows, earlier_refused: what a rate counts, in the present and the previous block of rows.
+    """
+
+    settled_epoch: int = 0
+    counted_epoch: int = 0
+    rows: int = 0
+    refused: int = 0
+    earlier_rows: int = 0
+    earlier_refused: int = 0
+
+
+class RefusalTotals(msgspec.Struct, frozen=True):
+    """How many rows all sinks have refused since the stream began, and the totals of each end."""
+
+    refused: Annotated[int, msgspec.Meta(ge=0, le=1 << 48)] = 0
+    ends: dict[int, SinkTotals] = {}
+
+
+def read_refusals(state: bytes) -> RefusalTotals:
+    """Returns the totals in the folder of a state."""
+    return decode_refusals(state, read_own_file(os.path.join(state, REFUSALS.encode())))
+
+
+def decode_refusals(state: bytes | str, text: bytes | None) -> RefusalTotals:
+    """Returns the totals of a state, which has no text before the first refusal; or raises CorruptionError."""
+    try:
+        return RefusalTotals() if text is None else msgspec.json.decode(text, type=RefusalTotals)
+    except (msgspec.MsgspecError, UnicodeError, RecursionError) as error:
+        raise CorruptionError(f"invalid file {REFUSALS!r} in {shown(state)}: {error}: restore the state") from None
+
+
+def with_refused(counters: dict[str, int], refused: int) -> dict[str, int]:
+    """Returns the counters of a journal, plus the rows that sinks have refused."""
+    return counters | {"records_skipped": counters.get("records_skipped", 0) + refused} if refused else counters
 
 
 def path_of_letters(state: bytes) -> bytes:
@@ -86,6 +139,8 @@ class DeadLetters:
     ) -> None:
         self.path = path or os.path.join(state, NAME)
         self.count = count
+        self.refused = read_refusals(state).refused  # the rows of sinks, which ``count`` does not include
+        self._reserved = self.refused  # how many of these the workers' shared count includes
         self._state = state
         self._start = b'{"stream":"%b","epoch":' % stream.encode()
         self._syncs = syncs
@@ -104,8 +159,8 @@ class DeadLetters:
             replace_file(os.path.join(state, _PATH), path or b"")
 
     def _remove_behind(self, file: BinaryIO, epoch: int) -> None:
-        """Removes the letters of later epochs, the last of which may be incomplete."""
-        ours = re.compile(re.escape(self._start) + rb"([0-9]+),")
+        """Removes the letters of later epochs and of unsettled refusals, the last of which may be incomplete."""
+        ours = re.compile(re.escape(self._start) + rb'([0-9]+),(?:"refusal":([0-9]+),)?')
         size = file.seek(0, os.SEEK_END)
         end = size
         while end:
@@ -113,7 +168,8 @@ class DeadLetters:
             lines = file.read(end - start).splitlines(keepends=True)
             for line in reversed(lines[1:] if start and len(lines) > 1 else lines):
                 is_torn = not line.endswith(b"\n") and self._start.startswith(line[: len(self._start)])
-                if not is_torn and not ((found := ours.match(line)) and int(found[1]) > epoch):
+                numbers = ours.match(line)
+                if not is_torn and not (numbers and (int(numbers[1]) > epoch or int(numbers[2] or 0) > self.refused)):
                     break
                 end -= len(line)
             else:
@@ -130,10 +186,19 @@ class DeadLetters:
         """
         self.clear()
         self._workers = workers
+        self._reserved = self.refused
         if is_counted:
             path = os.path.join(self._state, _COUNT)
             with writing(path), open(path, "wb") as file:
-                file.truncate(self.count)
+                file.truncate(self.count + self.refused)
+
+    def reserve(self, unsettled: int) -> int:
+        """Adds the refused rows that have no letters yet to the workers' shared count, and returns that count."""
+        path = os.path.join(self._state, _COUNT)
+        missing = self.refused + unsettled - self._reserved  # a repeated commit reuses what the last one has reserved
+        with writing(path), open(path, "ab", buffering=0) as file:
+            self._reserved += file.write(bytes(max(0, missing)))
+            return file.tell() + min(0, missing)
 
     def clear(self) -> None:
         """Removes the files of workers."""
@@ -151,9 +216,7 @@ class DeadLetters:
         if count == self.count:
             return
         start = b"%b%d," % (self._start, epoch)
-        with writing(self.path), open(self.path, "a+b") as file:
-            if file.tell() and os.pread(file.fileno(), 1, file.tell() - 1) != b"\n":
-                file.write(b"\n")
+        with self._appending() as file:
             for path in [_spool_path(self._state, worker) for worker in range(self._workers)]:
                 with contextlib.suppress(FileNotFoundError):
                     with open(path, "rb") as spool:
@@ -163,6 +226,24 @@ class DeadLetters:
         self._is_synced = False
         if self._syncs:
             self.sync()
+
+    def append_refused(self, epoch: int, letters: Iterable[bytes]) -> None:
+        """Durably appends the JSON objects of refused rows. The call must not overlap another one that appends."""
+        serial = self.refused
+        with self._appending() as file:
+            for serial, letter in enumerate(letters, self.refused + 1):
+                file.write(b'%b%d,"refusal":%d,%b\n' % (self._start, epoch, serial, letter[1:]))
+            file.flush()
+            os.fsync(file.fileno())
+            sync_directory(os.path.dirname(self.path))
+        self.refused = serial
+
+    @contextlib.contextmanager
+    def _appending(self) -> Iterator[BinaryIO]:
+        with writing(self.path), open(self.path, "a+b") as file:
+            if file.tell() and os.pread(file.fileno(), 1, file.tell() - 1) != b"\n":
+                file.write(b"\n")
+            yield file
 
     def sync(self) -> None:
         """Makes the letters durable. Any thread may call this."""

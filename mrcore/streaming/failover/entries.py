@@ -7,6 +7,8 @@
     PREFIX/journal/000000000042    an entry: the XXH3-64 of the rest in 8 bytes, and an Entry in MessagePack
     PREFIX/files/L-N               the N-th file that the holder of lease L has uploaded; never changed
     PREFIX/skipped/EPOCH.jsonl     the dead letters of an epoch; the user may delete them
+    PREFIX/skipped/EPOCH-N.jsonl   those of the rows that sink N has refused
+    PREFIX/refused/LOG.L-N         a segment of a log of mrcore/streaming/sinks/refused_rows.py
     PREFIX/resume-N, destination-N the user's answer to an error of sink N; the next start takes and deletes it
 
 Checksums detect damage, not forgery. A state has pickles, so whoever can write the prefix can run code in the stream.
@@ -29,9 +31,10 @@ LEASES = "leases/"
 JOURNAL = "journal/"
 FILES = "files/"
 SKIPPED = "skipped/"
+REFUSED = "refused/"
 ENTRY_BYTES_MAX = 256 << 20
 NOTE_BYTES_MAX = 64 << 10
-NOTE_NAME = r"(?:done|destination)-[0-9]{1,9}"
+NOTE_NAME = r"(?:(?:done|destination)-[0-9]{1,9}|refusals)"
 """Of the small files in which sinks note how far they are."""
 ANSWER_NAME = r"(?:resume|destination)-[0-9]{1,9}"
 """Of the small files that an error of a sink asks the user to write."""

@@ -14,6 +14,7 @@ import msgspec
 from mrcore.base.notes import note
 from mrcore.connectors.outages import FIRST_CONTACT_S
 from mrcore.errors import MrcoreError, OutputExistsError, Unavailable, shown
+from mrcore.storage.epochs.dead_letters import REFUSAL_LOG
 from mrcore.storage.filesystem.files import writing
 from mrcore.storage.filesystem.removal import remove_tree
 from mrcore.storage.filesystem.small_files import replace_file
@@ -22,9 +23,9 @@ from mrcore.storage.job_history.stream_caches import mark_cache
 from mrcore.storage.job_history.stream_records import forget_record
 from mrcore.storage.stores import access
 from mrcore.storage.stores.lease import PermanentLease, Turn
-from mrcore.streaming.failover.entries import ANSWER_NAME, LEASES, NOTE_BYTES_MAX, SKIPPED, Letters, StoredFile
+from mrcore.streaming.failover.entries import ANSWER_NAME, LEASES, NOTE_BYTES_MAX, REFUSED, SKIPPED, Letters, StoredFile
 from mrcore.streaming.failover.journal import StoreJournal
-from mrcore.streaming.failover.objects import NAME, StateObjects
+from mrcore.streaming.failover.objects import NAME, PIECE_BYTES, StateObjects
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -203,6 +204,26 @@ class Holder:
         self._answers = [name for name in self._objects.names("") if re.fullmatch(ANSWER_NAME, name)]
         for name, answer in zip(self._answers, self._objects.read(self._answers), strict=True):
             replace_file(os.path.join(self.cache, name.encode()), (answer or b"")[:NOTE_BYTES_MAX], sync=False)
+        for name in sorted(self._objects.names(REFUSED)):
+            if segment := re.fullmatch(rf"{REFUSED}({REFUSAL_LOG})\.[0-9-]+", name):
+                path = os.path.join(self.cache, segment[1].encode())
+                with writing(path), open(path, "ab") as log:
+                    log.write(self._objects.read([name])[0] or b"")
+
+    def upload_refusals(self, path: bytes, offset: int) -> None:
+        """Stores a log of refused rows from an offset on. The lease is checked last, so any successor will list it."""
+        prefix = f"{REFUSED}{os.path.basename(path).decode()}.{self._lease.number:012d}"
+        self.check_recent()
+        with writing(path), open(path, "rb") as log:
+            log.seek(offset)
+            while lines := log.readlines(PIECE_BYTES):
+                self._objects.create(f"{prefix}-{next(self._upload_numbers):012d}", b"".join(lines))
+        self.check()
+
+    def delete_refusals(self, path: bytes) -> None:
+        """Deletes the segments of a log of refused rows."""
+        prefix = f"{REFUSED}{os.path.basename(path).decode()}."
+        self._objects.delete([name for name in self._objects.names(REFUSED) if name.startswith(prefix)])
 
     def delete_answers(self) -> None:
         """Deletes what the user has written for this start, so that it does not count for a later one."""
@@ -240,7 +261,11 @@ class Holder:
 
     def publish_letters(self, letters: Letters) -> None:
         """Moves the dead letters of an epoch that the journal has from the cache to where users read them."""
-        path = os.path.join(self.cache, letters.file.name.encode())
-        self._objects.put(f"{SKIPPED}{letters.epoch:012d}.jsonl", path)
+        self.move_letters(letters.file.name.encode(), f"{letters.epoch:012d}")
+
+    def move_letters(self, name: bytes, stem: str) -> None:
+        """Moves a file of the cache to ``skipped/STEM.jsonl``."""
+        path = os.path.join(self.cache, name)
+        self._objects.put(f"{SKIPPED}{stem}.jsonl", path)
         with writing(path):
             os.unlink(path)

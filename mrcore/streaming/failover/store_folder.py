@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import os
 import re
+import threading
 import time
 
 from msgspec.structs import replace
@@ -50,6 +51,12 @@ def checked_state(url: str, contents: Contents) -> tuple[Identity, list[Record]]
     return identity, records
 
 
+def counters_of(url: str, contents: Contents, last: Record) -> dict[str, int]:
+    """Returns the totals of a state in a store, given its last record."""
+    refusals = dead_letters.decode_refusals(url, contents.notes.get(dead_letters.REFUSALS))
+    return dead_letters.with_refused(dict(last.counters), refusals.refused)
+
+
 def fill_cache(holder: Holder) -> None:
     """Makes the cache a state folder with what the store has."""
     contents = holder.journal.contents
@@ -85,6 +92,7 @@ class StoreFolder(StateFolder):
         super().__init__(holder.cache, identity, "epoch")
         self._holder = holder
         self._opened_with = list(self.records)  # a recovery replaces the attribute
+        self._notes_lock = threading.Lock()  # or one thread's older notes could follow another's newer ones
         self._noted_s = time.monotonic()
 
     def commit(self) -> None:
@@ -122,6 +130,18 @@ class StoreFolder(StateFolder):
             self._store_notes()
         return super().look_after(sync_output)
 
+    def sync_refusal_log(self, path: bytes, offset: int) -> None:
+        self._holder.upload_refusals(path, offset)
+
+    def publish_refused(self, epoch: int, end: int) -> None:
+        self._holder.check()
+        self._holder.move_letters(dead_letters.NAME, f"{epoch:012d}-{end}")
+
+    def remove_refusal_log(self, path: bytes) -> None:
+        self._store_notes()  # which say that the epoch is settled
+        self._holder.delete_refusals(path)
+        super().remove_refusal_log(path)
+
     def _notes(self) -> dict[str, bytes]:
         with reading(self.path):
             names = sorted([name for name in os.listdir(os.fsdecode(self.path)) if re.fullmatch(NOTE_NAME, name)])
@@ -131,9 +151,10 @@ class StoreFolder(StateFolder):
 
     def _store_notes(self) -> None:
         self._noted_s = time.monotonic()
-        stored = self._holder.journal.contents
-        if (notes := self._notes()) != stored.notes:
-            self._holder.journal.append(Contents(notes=notes, is_finished=stored.is_finished))
+        with self._notes_lock:
+            stored = self._holder.journal.contents
+            if (notes := self._notes()) != stored.notes:
+                self._holder.journal.append(Contents(notes=notes, is_finished=stored.is_finished))
 
     def _write_epoch(self, record: Epoch) -> None:
         holder = self._holder

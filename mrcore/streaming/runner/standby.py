@@ -104,13 +104,13 @@ def _run_in_store(plan: StreamPlan, began: Began, waits: Callable[[], None], sto
 
 def _take_turn(plan: StreamPlan, holder: Holder, began: Began) -> StreamResult:
     from mrcore.streaming.failover.journal import JournalChangedError
-    from mrcore.streaming.failover.store_folder import StoreFolder, checked_state, fill_cache
+    from mrcore.streaming.failover.store_folder import StoreFolder, checked_state, counters_of, fill_cache
 
     while True:
         holder.take_over()
         if plan.settings.standby and holder.journal.contents.is_finished:
             records = checked_state(holder.url, holder.journal.contents)[1]
-            return _without_run(plan, dict(records[-1].counters), is_drained=True)
+            return _without_run(plan, counters_of(holder.url, holder.journal.contents, records[-1]), is_drained=True)
         if holder.journal.contents.is_finished:
             raise UsageError(f"the stream was drained and cannot restart: {shown(holder.url)}: use a new state")
         fill_cache(holder)

@@ -326,6 +326,20 @@ class StateFolder:
     def finish(self) -> None:
         """Says that the stream was drained, and that its sinks have all rows."""
 
+    def sync_refusal_log(self, path: bytes, offset: int) -> None:
+        """Makes a log of :mod:`mrcore.streaming.sinks.refused_rows` durable, which it is up to an offset already."""
+        with writing(path):
+            sync_file(path)
+            sync_file(self.path)
+
+    def publish_refused(self, epoch: int, end: int) -> None:
+        """Says that the dead-letter file has got the rows that an end has refused in an epoch."""
+
+    def remove_refusal_log(self, path: bytes) -> None:
+        """Removes the log of a settled epoch."""
+        with writing(path):
+            os.unlink(path)
+
     def keep_first_look(self, source: int) -> bytes:
         """Returns which logs of a source were there when the stream began, and stores that if it begins now."""
         path = os.path.join(self.path, _FIRST_LOOK + (b"-%d" % source if source else b""))

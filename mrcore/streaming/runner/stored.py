@@ -8,6 +8,7 @@ import stat
 
 from mrcore.errors import CorruptionError, OutputExistsError, UsageError, shown
 from mrcore.net.unix_socket import SOCKET
+from mrcore.storage.epochs.dead_letters import read_refusals, with_refused
 from mrcore.storage.epochs.epoch_records import Epoch, Snapshot
 from mrcore.storage.filesystem.files import reading
 from mrcore.storage.filesystem.ownership import open_own_file
@@ -116,6 +117,7 @@ class StoredStream:
             epoch = record.epoch
             watermark = record.watermark
             counters = dict(record.counters)
+        counters = with_refused(counters, read_refusals(self.path).refused)
         return StreamProgress(epoch, watermark, tuple(cuts.values()), counters)
 
     def sizes(self) -> dict[bytes, int]:

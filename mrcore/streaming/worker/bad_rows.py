@@ -20,7 +20,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from mrcore.base.skip_limit import ROWS_MIN, SKIPS_MAX, SkipLimit
+from mrcore.base.skip_limit import BLOCK_ROWS, SkipLimit
 from mrcore.engine.skipped_rows import OFFSET, SkippedRow, text_of
 from mrcore.errors import MrcoreError, UserCodeError, plain_text, shown
 from mrcore.storage.epochs.dead_letters import LetterSpool
@@ -32,8 +32,6 @@ if TYPE_CHECKING:
     from mrcore.connectors.partitions import PartitionReader
     from mrcore.storage.epochs.epoch_records import Skips
 
-BLOCK_ROWS = 50_000
-"""A rate counts the bad rows of the present block of so many rows, and of the block before it."""
 TEXT_BYTES = 64 << 10
 """Of the text in a letter."""
 
@@ -207,7 +205,6 @@ class BadRows:
 
     def _refusal(self, history: History, number: int) -> str:
         """Counts a bad row that has so many before it. Returns why it may not be skipped; empty: it may."""
-        limit = self._skipping.limit
         (block, in_block, in_previous) = history.recent
         if (now := number // BLOCK_ROWS) != block:
             in_previous = in_block if now == block + 1 else 0
@@ -215,20 +212,8 @@ class BadRows:
             block = now
         bad = 1 + in_block + in_previous
         rows = 1 + number - max(0, block - 1) * BLOCK_ROWS
-        if not limit:
-            return "To skip such rows, start the stream again with skip_bad=100 or with a rate, such as skip_bad='1%'"
-        if limit.per_million and bad > limit.allowed_among(ROWS_MIN + rows):
-            more = SkipLimit(per_million=min(1_000_000, 10 * limit.per_million))
-            return (
-                f"{bad:,} of the last {rows:,} rows are bad, which is more than skip_bad={limit} allows. To continue, "
-                f"start the stream again with a higher rate, such as skip_bad={more}"
-            )
-        if limit.rows and (total := self._spool.next_number()) > limit.rows:
-            more = SkipLimit(10 * total) if 10 * total <= SKIPS_MAX else SkipLimit(per_million=10_000)
-            return (
-                f"This is bad row {total:,} since the stream began, which is more than skip_bad={limit} allows. To "
-                f"continue, start the stream again with a higher number or a rate, such as skip_bad={more}"
-            )
+        if objection := self._skipping.limit.stream_objection(bad, rows, self._spool.next_number):
+            return objection
         history.recent = block, in_block + 1, in_previous
         return ""
 
