@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import math
 import threading
 import time
@@ -13,7 +14,7 @@ from mrcore.errors import Unavailable
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Iterator
 
     from mrcore.errors import MrcoreError
 
@@ -44,6 +45,7 @@ class Outages:
     def __init__(self, patience_s: float = math.inf) -> None:
         self._patience_s = patience_s
         self._give_up_s = math.inf
+        self._giving_up_count = 0  # of open blocks
         self._lock = threading.Lock()
         self._noted_s: dict[str, float] = {}
         self._began_s: dict[str, float] = {}
@@ -53,10 +55,26 @@ class Outages:
         """Ends present and future waits after a few seconds, because the stream is to stop; from any thread."""
         self._give_up_s = min(self._give_up_s, time.monotonic() + STOPPING_S)
 
+    def renew_patience(self) -> None:
+        """Starts those seconds again, because a commit has succeeded, and a stream that stops has one more to make."""
+        if self._give_up_s < math.inf:
+            self._give_up_s = time.monotonic() + STOPPING_S
+
+    @contextlib.contextmanager
+    def giving_up(self) -> Iterator[None]:
+        """Ends all waits during a block, because the stream has failed. A standby waits again in its next turn."""
+        with self._lock:
+            self._giving_up_count += 1
+        try:
+            yield
+        finally:
+            with self._lock:
+                self._giving_up_count -= 1
+
     @property
     def has_given_up(self) -> bool:
         """Whether nobody may wait any more."""
-        return time.monotonic() >= self._give_up_s
+        return self._giving_up_count > 0 or time.monotonic() >= self._give_up_s
 
     def retry(self, name: str, call: Callable[[], T], patience_s: float = math.inf) -> T:
         """Returns the result of a call, which is repeated with exponential backoff while its server is unavailable.

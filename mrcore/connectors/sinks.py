@@ -66,8 +66,8 @@ class StreamSink:
     """Base class of sinks that write each row of a stream exactly once to another system.
 
     The sink stays in the process that runs the stream, and is not pickled. Calls never overlap, but may come from
-    different threads. The stream reads nothing during a call. It syncs its journal at each epoch, and its epochs last
-    250 ms unless ``epoch=`` is given.
+    different threads. The stream reads at most one further epoch during a commit. It syncs its journal at each epoch,
+    and its epochs last 250 ms unless ``epoch=`` is given.
 
     A method that raises :class:`mrcore.Unavailable` need not know whether it had an effect: the stream calls
     :meth:`close` and :meth:`open`, with exponential backoff, and goes on behind the cursor that it then gets. Any other
@@ -88,6 +88,8 @@ class StreamSink:
         refresh_seconds: how long an expiring cursor may stay unwritten before :meth:`store_cursor` renews it.
         destination_id: :meth:`open` may set it to a text that changes when the destination is deleted and created
             again. The state keeps it, and the stream refuses another one. A durable cursor needs none.
+        commit_group: sinks of different groups commit an epoch at the same time, in different threads. Set it, at the
+            latest in :meth:`open`, to a name for the server or connection. By default, the sink commits alone.
 
     Example:
         This sink stores the rows and its cursor in one SQLite transaction.
@@ -130,6 +132,7 @@ class StreamSink:
     cursor_kind: CursorKind = "durable"
     refresh_seconds: float = 3600.0
     destination_id: str = ""
+    commit_group: str = ""
 
     def setup(self, context: SinkContext) -> None:
         """Receives the columns and other facts, once per run and before :meth:`open`. By default it does nothing."""

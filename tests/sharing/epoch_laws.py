@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, NoReturn
 from epoch_worker import Row
 from windows_reference import Event, answer, story_of, windows_of
 
+from mrcore.streaming.epochs import events as actions
 from mrcore.testing.checkers.law import BrokenLawError
 from mrcore.windowing.times import TIME_MAX, TIME_MIN
 
@@ -151,6 +152,7 @@ class Laws:
         self._rows = dict[int, set[Row]]()
         self._seen: dict[int, Files] = {}
         self._empty = 0  # epochs in a row in which nothing has happened
+        self._kept = 0  # the epoch behind which the sinks were last noted
 
     def begin(self) -> None:
         """New workers begin, or somebody wants an epoch to end."""
@@ -195,6 +197,27 @@ class Laws:
         rows = [row for part in staged.values() for row in part]
         if len(rows) != len(set(rows)) or set(rows) != self._rows[epoch]:
             broken("right_rows", f"epoch {epoch} has {sorted(rows)} instead of {sorted(self._rows[epoch])}")
+
+    def overlap(self, epoch: int, action: actions.Action) -> None:
+        """The coordinator does something while an epoch is in flight."""
+        match action:
+            case actions.WriteJournal() | actions.Publish() | actions.BeginPublish() | actions.Restart():
+                broken("one_in_flight", f"{action} while epoch {epoch} is in flight")
+            case actions.Cut() if action.epoch > epoch + 1:
+                broken("one_in_flight", f"{action} while epoch {epoch} is in flight")
+            case actions.TellCut() | actions.Keep() | actions.End():
+                broken("published_first", f"{action} while epoch {epoch} is in flight")
+
+    def keep(self, epoch: int) -> None:
+        """The sinks and the end of the journal are noted for a snapshot."""
+        if epoch != len(self._journal):
+            broken("published_first", f"sinks are noted for epoch {epoch}, and the journal has {len(self._journal)}")
+        self._kept = epoch
+
+    def compact(self, epoch: int) -> None:
+        """A snapshot counts."""
+        if epoch != self._kept:
+            broken("published_first", f"the snapshot of epoch {epoch} has the sinks of epoch {self._kept}")
 
     def forget(self, records: Sequence[Record]) -> None:
         """The power has failed, and the journal has only these records."""

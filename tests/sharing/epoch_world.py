@@ -26,7 +26,7 @@ from mrcore.streaming.failover.entries import FILES, JOURNAL, Contents, StoredFi
 from mrcore.streaming.failover.journal import StoreJournal, read_journal
 
 if TYPE_CHECKING:
-    from mrcore.storage.epochs.epoch_records import Record
+    from mrcore.storage.epochs.epoch_records import Output, Record
 
 STEPS_MAX = 10_000
 """A story that takes longer has stopped for ever."""
@@ -98,6 +98,8 @@ class World:
         self.kills = self.plan.kills
         self.stops = self.draw.randint(0, 2)
         self.drains = False
+        self.overlaps = seed % 3 > 0
+        self._commit_chance = 0.02 if seed % 3 == 1 else 0.3  # at each step: a slow sink, or a quick one
         self._start()
 
     def play(self) -> None:
@@ -121,7 +123,9 @@ class World:
         self.disk.staged.clear()
         self.journal.next = None
         self.journal.sweep(self.disk, 1 << 60)
-        self.ledger = Ledger(self.plan.options, self.journal.records(), self.count)
+        self.ledger = Ledger(self.plan.options, self.journal.records(), self.count, overlaps=self.overlaps)
+        self._in_flight: events.BeginPublish | None = None  # until the coordinator has heard of its end
+        self._is_committed = False
         # as of the ledger's last snapshot, and of the next one
         self._ended = self.journal.ended
         self._marked = self._ended
@@ -149,7 +153,10 @@ class World:
         """Lets somebody do one thing."""
         draw = self.draw
         what = self.draw.random()
-        if what < 0.35:
+        if self._in_flight and not self._is_committed and draw.random() < self._commit_chance:
+            self._show(*self._in_flight)
+            self._is_committed = True
+        elif what < 0.35:
             self._coordinate()
         elif what < 0.9:
             number = int(self.count * draw.random())
@@ -191,6 +198,8 @@ class World:
             outbox.append((events.Lost(number), {}))
             return
         self.happened[f"died.{self._done}"] += 1
+        if self._in_flight:
+            self.happened["died.after a commit" if self._is_committed else "died.before a commit"] += 1
         self._end()
         if what >= 0.7 and not self.plan.is_synced:
             kept = self.draw.randint(self.journal.synced, len(self.journal.epochs))
@@ -213,8 +222,12 @@ class World:
     def _coordinate(self) -> None:
         """Does what the ledger wants next. If there is nothing, tells it what has happened."""
         if self._actions:
+            if isinstance(self._actions[0], events.AwaitPublished) and not self._is_committed:
+                return None
             self._perform(self._actions.popleft())
             return self._die(1 - self.draw.random() / 2) if self.kills and self.draw.random() < 0.015 else None
+        if self._is_committed and self.draw.random() < 0.5:
+            return self._tell_published()
         heard = [worker.outbox for worker in self.workers if worker.outbox]
         if heard and self.draw.random() < 0.9:
             event, ended = self.draw.choice(heard).popleft()
@@ -241,8 +254,20 @@ class World:
             self._end()
             self._start()
 
+    def _show(self, epoch: int, outputs: tuple[Output, ...]) -> None:
+        self.laws.publish(epoch, outputs, self.disk.staged[epoch])
+        self.shown[epoch] = self.disk.staged.pop(epoch)
+
+    def _tell_published(self) -> None:
+        epoch = self._in_flight.epoch
+        self._in_flight = None
+        self._is_committed = False
+        self._tell(events.Published(epoch))
+
     def _perform(self, action: events.Action) -> None:
         self._done = type(action).__name__
+        if self._in_flight:
+            self.laws.overlap(self._in_flight.epoch, action)
         match action:
             case events.Retract(epoch):
                 self.shown = {one: files for one, files in self.shown.items() if one <= epoch}
@@ -256,14 +281,20 @@ class World:
                     self.journal.synced = len(self.journal.epochs)
                 self.laws.journal(record)
             case events.Publish(epoch, outputs):
-                self.laws.publish(epoch, outputs, self.disk.staged[epoch])
-                self.shown[epoch] = self.disk.staged.pop(epoch)
+                self._show(epoch, outputs)
+            case events.BeginPublish():
+                self._in_flight = action
+            case events.AwaitPublished():
+                self._tell_published()
             case events.TellCut(epoch, partitions):
                 self.laws.tell_cut(epoch, partitions)
             case events.Mark():
-                self.journal.compact(self.disk)
                 self._marked = self.sources.ended.copy()
+            case events.Keep(epoch):
+                self.journal.compact(self.disk)
+                self.laws.keep(epoch)
             case events.Compact(snapshot):
+                self.laws.compact(snapshot.epoch)
                 self._ended = self._marked
                 self.journal.next = snapshot, self._ended
             case events.End(is_drained):

@@ -1,7 +1,8 @@
 """An epoch: a micro-batch of all rows that arrived since the previous one.
 
 Workers read until the coordinator asks for their source offsets (the *cut*). They then wait until the epoch's output is
-published, so a slow sink causes backpressure. An epoch that is replayed after a failure takes the same transitions.
+published, or in flight to a server. Only one epoch is in flight, so a slow sink causes backpressure. An epoch that is
+replayed after a failure takes the same transitions.
 """
 
 from __future__ import annotations
@@ -15,7 +16,9 @@ TABLE = Table(
     [
         Row("reading", "due", "cutting", "output or a checkpoint is due: workers pause between two rows"),
         Row("cutting", "cut", "closing", "all workers reported their source offsets: closed windows emit their rows"),
-        Row("closing", "staged", "published", "the rows are staged, journaled and published"),
+        Row("closing", "staged", "published", "the rows are staged, journaled, and published or in flight"),
+        Row("closing", "blocked", "queued", "the rows are staged, but the previous epoch is still in flight"),
+        Row("queued", "staged", "published", "that epoch is published, so this one follows"),
         Row("published", "passed", "reading", "the next epoch starts; a checkpoint may be written meanwhile"),
         Row("published", "held", "sealing", "the stream is stopping or rebalancing keys: all wait for a checkpoint"),
         Row("published", "stopped", "ended", "the stream was drained"),
@@ -30,6 +33,6 @@ TABLE = Table(
 READING, CUTTING, CLOSING, PUBLISHED, SEALING, ENDED = map(
     TABLE.state, ("reading", "cutting", "closing", "published", "sealing", "ended")
 )
-DUE, CUT, STAGED, PASSED, HELD, SEALED, STOPPED, LOST = map(
-    TABLE.event, ("due", "cut", "staged", "passed", "held", "sealed", "stopped", "lost")
+DUE, CUT, STAGED, BLOCKED, PASSED, HELD, SEALED, STOPPED, LOST = map(
+    TABLE.event, ("due", "cut", "staged", "blocked", "passed", "held", "sealed", "stopped", "lost")
 )

@@ -113,6 +113,12 @@ class Staged(NamedTuple):
     findings: tuple[Finding, ...] = ()
 
 
+class Published(NamedTuple):
+    """All sinks have the rows of the epoch that was in flight; see :class:`BeginPublish`."""
+
+    epoch: int
+
+
 class Sealed(NamedTuple):
     """A worker has written its state into sorted runs, as it was behind an epoch."""
 
@@ -159,7 +165,20 @@ class Refreshed(NamedTuple):
     tables: tuple[int, ...]
 
 
-Event = Found | Reported | CutDone | Staged | Sealed | Compacted | Ticked | Lost | StopWanted | CutWanted | Refreshed
+Event = (
+    Found
+    | Reported
+    | CutDone
+    | Staged
+    | Published
+    | Sealed
+    | Compacted
+    | Ticked
+    | Lost
+    | StopWanted
+    | CutWanted
+    | Refreshed
+)
 
 # ---- actions: in a list, each must have its effect before the next begins -------------------------
 
@@ -243,7 +262,7 @@ class Close(NamedTuple):
         is_early: open windows that have changed give rows, too.
         parts: into how many files the rows go, by their keys; worker ``P % workers`` writes file P. So fewer or more
             workers make the same files when they read the epoch again.
-        latest: as of :class:`mrcore.storage.epochs.epoch_records.Epoch`.
+        latest, is_ordered: as of :class:`mrcore.storage.epochs.epoch_records.Epoch`.
     """
 
     worker: int
@@ -253,6 +272,7 @@ class Close(NamedTuple):
     is_early: bool = False
     parts: int = 1
     latest: tuple[tuple[int, int], ...] = ()
+    is_ordered: bool = True
 
 
 class WriteJournal(NamedTuple):
@@ -271,6 +291,17 @@ class Publish(NamedTuple):
     outputs: tuple[Output, ...]
 
 
+class BeginPublish(NamedTuple):
+    """Begin what :class:`Publish` does, in the background. The epoch is *in flight* until :class:`Published`."""
+
+    epoch: int
+    outputs: tuple[Output, ...]
+
+
+class AwaitPublished(NamedTuple):
+    """Wait for the epoch in flight, and answer with :class:`Published`."""
+
+
 class TellCut(NamedTuple):
     """Tell those who want to know it how far the stream has read; see :class:`CutWanted`."""
 
@@ -279,7 +310,13 @@ class TellCut(NamedTuple):
 
 
 class Mark(NamedTuple):
-    """Note how sources, outputs and journal are behind an epoch: a snapshot of this moment is about to be written."""
+    """Note how the sources are behind an epoch: a snapshot of this moment is about to be written."""
+
+    epoch: int
+
+
+class Keep(NamedTuple):
+    """Note for that snapshot how the sinks and the journal are, now that its epoch is published."""
 
     epoch: int
 
@@ -324,8 +361,11 @@ Action = (
     | Close
     | WriteJournal
     | Publish
+    | BeginPublish
+    | AwaitPublished
     | TellCut
     | Mark
+    | Keep
     | Seal
     | Compact
     | End

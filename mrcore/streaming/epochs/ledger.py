@@ -14,6 +14,9 @@ goes this way::
    journal. These epochs are published once more, because nobody knows whether readers have all of them: it must do no
    harm.
 4. A snapshot is written while workers read on (:mod:`mrcore.streaming.epochs.sealing`).
+5. An epoch for a server is published in the background. While it is *in flight*, the next one is read, cut and staged,
+   but not journaled, and its own snapshot does not count. An epoch that somebody waits for is never in flight: that of
+   a cut, a stop, a drain or a replay.
 """
 
 from __future__ import annotations
@@ -26,8 +29,9 @@ import msgspec
 from mrcore.base.states import Machine
 from mrcore.errors import CorruptionError, WorkerLostError
 from mrcore.storage.epochs.epoch_records import Epoch, Layout, PartitionCut, Record, Snapshot
-from mrcore.streaming.epochs.backlog import Backlog
+from mrcore.streaming.epochs.backlog import READ_US_MAX, Backlog
 from mrcore.streaming.epochs.epoch import (
+    BLOCKED,
     CUT,
     DUE,
     ENDED,
@@ -43,6 +47,8 @@ from mrcore.streaming.epochs.epoch import (
 )
 from mrcore.streaming.epochs.events import (
     Action,
+    AwaitPublished,
+    BeginPublish,
     Close,
     Compact,
     Compacted,
@@ -52,9 +58,11 @@ from mrcore.streaming.epochs.events import (
     End,
     Event,
     Found,
+    Keep,
     Lost,
     Mark,
     Publish,
+    Published,
     Read,
     Refreshed,
     Reported,
@@ -89,6 +97,23 @@ LOSSES_US = 600_000_000
 of the same row."""
 
 
+class _InFlight(msgspec.Struct):
+    """What waits for the epoch that is being published.
+
+    Attributes:
+        has_snapshot: whether workers write the state behind it.
+        sealed: their answers to that.
+        staged: their answers for the next epoch.
+        has_caught_up: whether they have reached the end of the input since it began.
+    """
+
+    epoch: int
+    has_snapshot: bool = False
+    sealed: list[Sealed] = []
+    staged: list[Staged] = []
+    has_caught_up: bool = False
+
+
 class Ledger:
     """The state of a stream's coordinator.
 
@@ -96,6 +121,7 @@ class Ledger:
         records: what the journal has, oldest first: a snapshot and the epochs behind it, or only epochs.
         workers: how many there are. An earlier run may have had more or fewer.
         tables: the versions of the tables of joins for new epochs.
+        overlaps: whether epochs may be published in the background.
 
     Attributes:
         epoch: number of the epoch at work, from 1 on.
@@ -108,8 +134,15 @@ class Ledger:
     """
 
     def __init__(
-        self, options: Options, records: Sequence[Record] = (), workers: int = 1, tables: tuple[int, ...] = ()
+        self,
+        options: Options,
+        records: Sequence[Record] = (),
+        workers: int = 1,
+        tables: tuple[int, ...] = (),
+        *,
+        overlaps: bool = False,
     ) -> None:
+        self._overlaps = overlaps
         self._newest_tables = tables
         self._options = options
         self._workers = workers
@@ -126,6 +159,10 @@ class Ledger:
         self._cut_us = 0
         self._early_us = 0
         self._snapshot_us = 0
+        self._due_us = 0
+        # how long these took last
+        self._staging_us = 0
+        self._flight_us = 0
         self._backlog = Backlog(options.epoch_us, may_grow=not options.is_paced)
         self._go_back(0)
 
@@ -143,6 +180,7 @@ class Ledger:
         self._reports = dict[int, Reported]()  # the last one of each worker since the last cut
         self._answers = dict[int, CutDone | Staged]()
         self._sealing = Sealing(self._workers)
+        self._in_flight: _InFlight | None = None
         self._record: Epoch  # of the epoch at work, when it was cut
         # what is special about the cut that is under way
         self._is_early = False
@@ -184,6 +222,11 @@ class Ledger:
         return bool(self._replayed)
 
     @property
+    def is_queued(self) -> bool:
+        """Whether an epoch is staged, and waits for the one in flight."""
+        return self._in_flight is not None and bool(self._in_flight.staged)
+
+    @property
     def has_ended(self) -> bool:
         """Whether nothing will follow."""
         return self._state == ENDED
@@ -206,6 +249,8 @@ class Ledger:
             return self._collect(event, now_us)
         if isinstance(event, Sealed):
             return self._take_sealed(event, now_us)
+        if isinstance(event, Published):
+            return self._take_published(now_us)
         if isinstance(event, Lost):
             return self._lose(event, now_us)
         if self._state == READING:
@@ -228,6 +273,8 @@ class Ledger:
             self._reports[event.worker] = event
             self._owes_early |= event.has_rows
             self._has_looked &= all(one.state != "finished" for one in event.progress)  # it may have grown again
+            if self._in_flight is not None and self._silence_us:
+                self._in_flight.has_caught_up = True
         return self._look(now_us)
 
     def hasten_snapshot(self, now_us: int) -> None:
@@ -262,9 +309,10 @@ class Ledger:
                 f"{LOSSES_MAX} workers died in a row, all in epoch {self.epoch}: check their output, and whether the "
                 "machine has enough memory"
             )
+        awaited = [] if self._in_flight is None else [AwaitPublished()]  # a restart removes its files
         self._step(LOST)
         self._go_back(now_us)
-        return [Restart(), *self._restore(now_us)]
+        return [*awaited, Restart(), *self._restore(now_us)]
 
     def _begin_epoch(self, now_us: int) -> list[Action]:
         """Has workers read: an epoch of the journal once more, or what there is."""
@@ -308,6 +356,7 @@ class Ledger:
         self._is_last = is_last
         self._is_wanted = self._wants_cut
         self._had_backlog = self._input_waits
+        self._due_us = now_us
         return [*assigned, *self._cut(None)]
 
     def _rest_us(self, now_us: int) -> int:
@@ -318,6 +367,9 @@ class Ledger:
         rest_us = self._cut_us + self._options.epoch_us - now_us
         if rest_us > 0 and (self._options.is_paced or self._options.rests or self._due <= self.watermark):
             return rest_us
+        if self._in_flight is not None and self._in_flight.has_caught_up:
+            # Rows that arrive after the cut wait for one more commit. So staging should end only when this one does.
+            return max(0, self._cut_us + min(self._flight_us, READ_US_MAX) - self._staging_us - now_us)
         rest_us = self._backlog.rest_us(now_us)
         return rest_us if rest_us and self._input_waits else 0
 
@@ -388,7 +440,26 @@ class Ledger:
             return []
         answers: list[Any] = [self._answers[one] for one in range(self._workers)]
         self._answers = {}
-        return self._close(answers) if isinstance(event, CutDone) else self._publish(answers, now_us)
+        if isinstance(event, CutDone):
+            return self._close(answers)
+        self._staging_us = now_us - self._due_us
+        if self._in_flight is None:
+            return self._publish(answers, now_us)
+        self._step(BLOCKED)
+        self._in_flight.staged = answers
+        return [AwaitPublished()]
+
+    def _take_published(self, now_us: int) -> list[Action]:
+        """Goes on with what has waited for the epoch in flight."""
+        flight = self._in_flight
+        if flight is None:  # a worker was lost, so the epoch is replayed
+            return []
+        self._in_flight = None
+        self._flight_us = now_us - self._cut_us
+        actions: list[Action] = [Keep(flight.epoch)] if flight.has_snapshot else []
+        for sealed in flight.sealed:
+            actions += self._take_sealed(sealed, now_us)
+        return actions + (self._publish(flight.staged, now_us) if flight.staged else self._look(now_us))
 
     def _close(self, answers: list[CutDone]) -> list[Action]:
         """Has workers close the windows that have ended."""
@@ -404,7 +475,16 @@ class Ledger:
         record = self._record
         idle = self._partitions.idle
         return [
-            Close(one, self.epoch, record.watermark, idle(one), record.is_early, record.parts, record.latest)
+            Close(
+                one,
+                self.epoch,
+                record.watermark,
+                idle(one),
+                record.is_early,
+                record.parts,
+                record.latest,
+                record.is_ordered,
+            )
             for one in range(self._workers)
         ]
 
@@ -430,6 +510,7 @@ class Ledger:
             self._workers,
             self._tables,
             tuple(sorted(self._latest.items())),
+            is_ordered=True,
         )
 
     def _count(self, answers: Sequence[CutDone | Staged]) -> tuple[tuple[str, int], ...]:
@@ -445,6 +526,7 @@ class Ledger:
         outputs = sorted(found, key=lambda one: (one.end, one.name))
         record = msgspec.structs.replace(self._record, outputs=tuple(outputs))
         made = list[Action]()
+        is_awaited = self.is_replaying or record.is_last or self._is_wanted or self._pauses or self._moves_keys
         if not self.is_replaying:
             record = msgspec.structs.replace(record, counters=self._count(answers))
             self._journal.append(record)
@@ -459,7 +541,10 @@ class Ledger:
                 "deterministic: start over with a new state and output, or keep what was published and continue with "
                 "upgrade=True"
             )
-        if outputs:
+        if outputs and self._overlaps and not is_awaited:
+            self._in_flight = _InFlight(self.epoch)
+            made.append(BeginPublish(self.epoch, record.outputs))
+        elif outputs:
             made.append(Publish(self.epoch, record.outputs))
         self._cut_us = now_us
         self._backlog.note_cut(now_us, input_waits=self._had_backlog)  # the time of operators grows with their rows
@@ -508,10 +593,17 @@ class Ledger:
         is_urgent = self._pauses or self._moves_keys
         if is_urgent:
             self._step(HELD)
-        return [Mark(self.epoch), *[Seal(one, self.epoch, is_urgent) for one in range(self._workers)]]
+        seals = [Seal(one, self.epoch, is_urgent) for one in range(self._workers)]
+        if self._in_flight is None:
+            return [Mark(self.epoch), Keep(self.epoch), *seals]
+        self._in_flight.has_snapshot = True
+        return [Mark(self.epoch), *seals]
 
     def _take_sealed(self, event: Sealed, now_us: int) -> list[Action]:
         """Begins the journal anew when all workers have written their state."""
+        if self._in_flight is not None and self._in_flight.has_snapshot:
+            self._in_flight.sealed.append(event)
+            return []
         if (snapshot := self._sealing.take(event)) is None:
             return []
         self._snapshot = snapshot

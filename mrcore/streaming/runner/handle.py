@@ -9,6 +9,7 @@ from mrcore.runtime.handle import JobHandle
 from mrcore.streaming.runner.run import StreamResult
 from mrcore.streaming.runner.standby import run_in_turn
 from mrcore.streaming.runner.status import status_of_loop
+from mrcore.streaming.sinks.publishing_thread import stream_thread
 from mrcore.streaming.view.view import view_of
 from mrcore.streaming.view.view_reader import StreamView
 
@@ -197,7 +198,7 @@ class StreamHandle(JobHandle[StreamResult]):
         self._done.wait()
 
     def _check_outside(self, name: str, remedy: str) -> None:
-        if threading.current_thread() is self._thread:
+        if stream_thread() is self._thread:
             raise UsageError(f"{name}() would deadlock in a function of the stream itself: {remedy}")
 
     def _end_stream(self, *, drains: bool) -> StreamResult:

@@ -1,7 +1,8 @@
 """Runs a stream: feeds the ledger with what happens, and does what the ledger wants.
 
 One worker reads and groups rows in this process, or several do so in processes of their own. All else happens here: the
-journal, the look for new files, and what readers see.
+journal, the look for new files, and what readers see. Servers get their rows from a further thread
+(:mod:`mrcore.streaming.sinks.publishing_thread`).
 """
 
 from __future__ import annotations
@@ -18,8 +19,11 @@ from typing import NamedTuple, Protocol
 import msgspec
 
 from mrcore.connectors.files.cut import Cut
+from mrcore.connectors.outages import STOPPING_S
 from mrcore.errors import UsageError
 from mrcore.streaming.epochs.events import (
+    AwaitPublished,
+    BeginPublish,
     Close,
     Compact,
     Compacted,
@@ -27,9 +31,11 @@ from mrcore.streaming.epochs.events import (
     CutWanted,
     End,
     Found,
+    Keep,
     Lost,
     Mark,
     Publish,
+    Published,
     Refreshed,
     Reported,
     Restart,
@@ -53,7 +59,7 @@ if TYPE_CHECKING:
     from mrcore.connectors.outages import Outages
     from mrcore.errors import MrcoreError
     from mrcore.storage.epochs.dead_letters import DeadLetters
-    from mrcore.storage.epochs.epoch_records import PartitionCut, Snapshot
+    from mrcore.storage.epochs.epoch_records import Output, PartitionCut, Snapshot
     from mrcore.streaming.epochs.events import Action, Event
     from mrcore.streaming.epochs.options import Options
     from mrcore.streaming.epochs.source_marks import SourceProgress
@@ -70,7 +76,7 @@ LOOK_S = 1.0
 REPORT_S = 0.25
 """How often counters are looked at, to report those that have grown."""
 _LOST = "files_lost"
-_STAGES = {Retract: SINK, Publish: SINK, Mark: SNAPSHOT, Compact: SNAPSHOT}
+_STAGES = {Retract: SINK, Publish: SINK, AwaitPublished: SINK, Mark: SNAPSHOT, Keep: SNAPSHOT, Compact: SNAPSHOT}
 """For which stage the time of an action counts. All else that the loop does counts for the journal."""
 
 
@@ -88,6 +94,14 @@ class StreamProgress(NamedTuple):
     watermark: int
     partitions: tuple[PartitionCut, ...]
     counters: dict[str, int]
+
+
+class _Publication(NamedTuple):
+    """The epoch in flight, and how far the stream was at its cut."""
+
+    outcome: Future[None]
+    outputs: tuple[Output, ...]
+    progress: StreamProgress
 
 
 class Workers(Protocol):
@@ -153,9 +167,12 @@ class StreamLoop:
         self.silent_sources: Sequence[SourceProgress] = ()
         self._rests_us = [0] * workers  # for how long each has found nothing to read
         self._snapshot = state.snapshot  # the last one
-        self._marked = dict[int, bytes](), tuple[str, ...]()  # what sources and outputs know, for the next one
+        # what sources and sinks know, for the next one
+        self._marked = dict[int, bytes]()
+        self._kept = tuple[str, ...]()
+        self._in_flight: _Publication | None = None
         self.source = open_source(self._snapshot)
-        self.ledger = Ledger(options, state.records, workers, tables.versions)
+        self.ledger = Ledger(options, state.records, workers, tables.versions, overlaps=output.has_thread)
         self._catching_up = CatchingUp(workers) if output.is_behind else None
         self._wanted = collections.deque[StopWanted | CutWanted]()  # by other threads
         self._cuts = collections.deque[Future[Cut]]()  # who waits for one
@@ -196,6 +213,9 @@ class StreamLoop:
 
     def _want(self, event: StopWanted | CutWanted) -> None:
         self._wanted.append(event)
+        self._wake_up()
+
+    def _wake_up(self) -> None:
         with self._lock:
             if self._wake >= 0:
                 with contextlib.suppress(BlockingIOError):
@@ -204,6 +224,8 @@ class StreamLoop:
     @property
     def progress(self) -> StreamProgress:
         """How far the stream was at its last epoch."""
+        if (in_flight := self._in_flight) is not None:  # the ledger may have cut an epoch that the journal lacks
+            return in_flight.progress._replace(counters=self.counters)
         ledger = self.ledger
         epoch = ledger.epoch if ledger.has_ended else ledger.epoch - 1
         return StreamProgress(epoch, ledger.watermark, tuple(ledger.cuts.values()), self.counters)
@@ -229,8 +251,12 @@ class StreamLoop:
                     self._go_on()
                 if (error := self._error or (self._retry and self._retry.error)) is not None:
                     raise error
+            except Exception:
+                self._output.abandon(STOPPING_S)  # the rows before a failure should reach their readers
+                raise
             finally:
                 self._workers.close()
+                self._output.abandon(0)
                 self._reports.tell_totals(self.counters)
         except Exception as failure:
             self._failure = str(failure)
@@ -246,6 +272,10 @@ class StreamLoop:
         return self._is_drained
 
     def _go_on(self) -> None:
+        if self._in_flight is not None and self._in_flight.outcome.done():
+            self._do([AwaitPublished()])
+            if self.ledger.has_ended:
+                return
         if self.ledger.is_replaying:
             self.source.check_replay()
         else:
@@ -376,22 +406,26 @@ class StreamLoop:
                 self._output.retract(epoch)
             case Publish(epoch, outputs):
                 self._output.publish(epoch, outputs, self.ledger.watermark)
-                if epoch > self._published:  # else a worker has died, and it comes once more
-                    self._published = epoch
-                    self.epochs = self.epochs + 1
-                    self.rows_out += sum(one.rows for one in outputs if not one.end)
+                self._note_published(epoch, outputs)
+            case BeginPublish(epoch, outputs):
+                outcome = self._output.begin_publish(epoch, outputs, self.ledger.watermark)
+                outcome.add_done_callback(lambda _: self._wake_up())
+                self._in_flight = _Publication(outcome, outputs, self.progress._replace(epoch=epoch))
+            case AwaitPublished():
+                return self._await_published()
             case TellCut() if self._error is not None:
                 raise self._error
             case Compact() if self._error is not None:  # the source may have gone on behind the bad row
                 pass
             case TellCut(epoch, partitions):
                 self._answer_cuts(epoch, partitions)
-            case Mark(epoch):
-                self._marked = self.source.state(), self._output.keep(epoch)
-                self.state.mark(self._marked[1])
+            case Mark():
+                self._marked = self.source.state()
+            case Keep(epoch):
+                self._kept = self._output.keep(epoch)
+                self.state.mark(self._kept)
             case Compact(snapshot):
-                found, kept = self._marked
-                self._snapshot = msgspec.structs.replace(snapshot, kept=kept).with_found(found)
+                self._snapshot = msgspec.structs.replace(snapshot, kept=self._kept).with_found(self._marked)
                 self.state.compact(self._snapshot, self._sync)
             case End(is_drained):
                 self._is_drained = is_drained
@@ -403,6 +437,24 @@ class StreamLoop:
                     self.meter.note_cut()
                 return self._workers.perform(action)
         return None
+
+    def _await_published(self) -> Published:
+        """Waits for the epoch in flight, and raises its error."""
+        assert self._in_flight is not None
+        outcome, outputs, progress = self._in_flight
+        outcome.result()
+        self._in_flight = None
+        self._note_published(progress.epoch, outputs)
+        self.outages.renew_patience()
+        if self.ledger.is_queued and self._wanted and self._wanted[0] == StopWanted(drains=False):
+            self._do(self._handle(self._wanted.popleft()))  # so that the staged epoch is the last one
+        return Published(progress.epoch)
+
+    def _note_published(self, epoch: int, outputs: Sequence[Output]) -> None:
+        if epoch > self._published:  # else a worker has died, and it comes once more
+            self._published = epoch
+            self.epochs = self.epochs + 1
+            self.rows_out += sum(one.rows for one in outputs if not one.end)
 
     def _answer_cuts(self, epoch: int, partitions: Sequence[PartitionCut]) -> None:
         """Tells those who wait for a cut how far the stream has read."""

@@ -39,10 +39,10 @@ from mrcore.streaming.state.table_files import TABLES
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Mapping, Sequence
+    from collections.abc import Callable, Iterator, Mapping
 
     from mrcore.connectors.outages import Outages
-    from mrcore.storage.epochs.epoch_records import Output, Record
+    from mrcore.storage.epochs.epoch_records import Record
     from mrcore.streaming.planner.kept_schema import KeptSchema
     from mrcore.streaming.program import Program
     from mrcore.streaming.sinks.epoch_sinks import StreamEnd
@@ -206,9 +206,8 @@ def _opened(
         supply = None
         is_checked = plan.options.checks_replay
         open_source = source_opener(plan, state)
-        output = _HeldSinks(plan.ends, state, plan.memory // 4, plan.sync, plan.outages, is_checked=is_checked)
+        output = EpochSinks(plan.ends, state, plan.memory // 4, plan.sync, plan.outages, is_checked=is_checked)
         opened.callback(output.leave)
-        output.check_held = state.check_recent
         if plan.workers > 1:
             supply = start_supply()  # it loads while the state is read
             opened.callback(supply.close)
@@ -239,16 +238,6 @@ def _opened(
         )
         opened.callback(lambda: loop.source.close())  # the last one
         yield loop, output
-
-
-class _HeldSinks(EpochSinks):
-    """Publishes nothing for a process that has lost the state. An epoch of a replay has no entry that would tell."""
-
-    check_held: Callable[[], None]
-
-    def publish(self, epoch: int, outputs: Sequence[Output], watermark: int) -> None:
-        self.check_held()
-        super().publish(epoch, outputs, watermark)
 
 
 class _NoReports(Reports):

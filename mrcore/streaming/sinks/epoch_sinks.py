@@ -6,22 +6,25 @@ the end shows the rows to its readers, whatever these are.
 
 from __future__ import annotations
 
+import functools
 import os
 from typing import NamedTuple, Protocol
 
+from mrcore.connectors.outages import Outages
 from mrcore.errors import UsageError, shown
 from mrcore.storage.epochs.epoch_records import Epoch
 from mrcore.storage.filesystem.files import writing
 from mrcore.storage.filesystem.removal import remove_tree
 from mrcore.streaming.sinks.output_folder import OutputFolder
+from mrcore.streaming.sinks.publishing_thread import PublishingThread
 from mrcore.streaming.sinks.served_end import ServedSink
 from mrcore.streaming.sinks.staged_folder import remove_epoch
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
+    from concurrent.futures import Future
 
-    from mrcore.connectors.outages import Outages
     from mrcore.storage.epochs.epoch_records import Output
     from mrcore.streaming.program import Output as Files
     from mrcore.streaming.program import Program
@@ -157,6 +160,12 @@ class EpochSinks:
         is_checked: bool = True,
     ) -> None:
         self._sinks = list[EpochSink]()
+        self._groups = list[str]()  # the commit group of each
+        self._check_held = state.check_recent
+        self._outages = outages or Outages()
+        # Files and views are too quick to gain from a thread, and ForEachEpoch promises that the stream pauses.
+        is_external = {end.is_external for end in ends if hasattr(end, "is_external")}
+        self._thread = PublishingThread(self._outages) if is_external == {True} else None
         epochs = [one for one in state.records if isinstance(one, Epoch)]
         self._unchecked = {} if is_checked else {one.epoch: one.outputs for one in epochs}
         kept = state.snapshot.kept
@@ -186,13 +195,29 @@ class EpochSinks:
                     journalled,
                     state.check_held,
                 )
-                self._sinks.append(end.open(place))
+                self._call(functools.partial(self._open, end, place))
             if {sink.is_finished for sink in self._sinks} - {None} == {True}:
                 name = shown(ends[0].name)
                 raise UsageError(f"the stream was drained and cannot restart: {name}: use a new state and output")
         except BaseException:
             self.leave()
             raise
+
+    def _open(self, end: StreamEnd, place: SinkPlace) -> None:
+        self._sinks.append(end.open(place))
+        self._groups.append(end.sink.commit_group if hasattr(end, "sink") else "")
+
+    def _call(self, call: Callable[[], None]) -> None:
+        """Runs a call in the thread of the sinks, and waits for it."""
+        if self._thread is None:
+            call()
+        else:
+            self._thread.submit(call).result()
+
+    @property
+    def has_thread(self) -> bool:
+        """Whether :meth:`begin_publish` may be called."""
+        return self._thread is not None
 
     @property
     def views(self) -> dict[str, ServedSink]:
@@ -216,7 +241,22 @@ class EpochSinks:
         return tuple([sink.staged for sink in self._sinks])
 
     def publish(self, epoch: int, outputs: Sequence[Output], watermark: int) -> None:
-        """Shows the rows of an epoch, one end after the other; see :class:`EpochSink`, as for the other methods."""
+        """Shows the rows of an epoch; see :class:`EpochSink`, as for the other methods."""
+        self._call(lambda: self._publish(epoch, outputs, watermark))
+
+    def begin_publish(self, epoch: int, outputs: Sequence[Output], watermark: int) -> Future[None]:
+        """Does the same in the background. Until its end, only :meth:`sync` and :meth:`abandon` may be called."""
+        assert self._thread is not None
+        return self._thread.submit(lambda: self._publish(epoch, outputs, watermark))
+
+    def abandon(self, grace_s: float) -> None:
+        """Waits for the epoch in flight of a stream that has failed; for its servers, only for some seconds."""
+        if self._thread is not None:
+            self._thread.abandon(grace_s)
+
+    def _publish(self, epoch: int, outputs: Sequence[Output], watermark: int) -> None:
+        self._check_held()  # an epoch of a replay has no new journal entry that would tell of a takeover
+        commits: list[tuple[str, Callable[[], None]]] = []
         for number, sink in enumerate(self._sinks):
             found = [one for one in outputs if one.end == number]
             if found and epoch in self._unchecked and not isinstance(sink, ServedSink):
@@ -226,7 +266,12 @@ class EpochSinks:
                 if not journalled or isinstance(sink, OutputFolder):  # which keeps a folder that has these files
                     found = journalled
             if found:
-                sink.publish(epoch, found, watermark)
+                commits.append((self._groups[number], functools.partial(sink.publish, epoch, found, watermark)))
+        if self._thread is not None:
+            self._thread.run_commits(commits)
+        else:
+            for _, commit in commits:
+                commit()
 
     def clear(self) -> None:
         """Removes what was staged and not published, because a worker has died."""
@@ -251,5 +296,11 @@ class EpochSinks:
             sink.finish()
 
     def leave(self) -> None:
+        if self._thread is None:
+            self._leave()
+        else:
+            self._thread.close(self._leave)
+
+    def _leave(self) -> None:
         for sink in self._sinks:
             sink.leave()

@@ -24,7 +24,7 @@ def play(seeds):
 
 
 def test_no_story_of_a_stream_breaks_a_law():
-    assert play(range(SEEDS)).keys() >= TRANSITIONS
+    assert play(range(SEEDS)).keys() >= TRANSITIONS | {"died.before a commit", "died.after a commit"}
 
 
 @pytest.mark.soak
