@@ -7,6 +7,7 @@ messages. The worker reads rows from a :class:`PartitionReader`. Positions are b
 
 from __future__ import annotations
 
+import sys
 import time
 from typing import Any, Generic, NamedTuple, TypeVar
 
@@ -184,12 +185,15 @@ class PartitionReader(Generic[B]):
         needs_cut: it reads nothing until the journal has its position.
         has_own_clock: whether it overrides :meth:`clock_s`.
         takes_turns: partitions that are equally far in time are read in turn, and not one after the other.
+        rows_max, bytes_max: about where a read should end; it goes by the one that it can measure.
     """
 
     is_pending = False
     needs_cut = False
     has_own_clock = False
     takes_turns = False
+    rows_max = sys.maxsize
+    bytes_max = sys.maxsize
     replay_advice = "start over with a new state and output"
     """For the user, if a replay finds fewer rows than the journal has."""
 

@@ -180,9 +180,9 @@ def _plan_of(
     workers = resources.workers or 1
     if not 1 <= workers <= WORKERS_MAX:
         raise UsageError(f"{workers} workers: a stream takes 1 to {WORKERS_MAX}")
-    if workers > 1 and not code.is_shared and not is_command:  # which says so itself
-        note_unused(["workers"], "this kind of stream, which runs in one process")
-    workers = workers if code.is_shared else 1
+    if workers > 1 and (reason := _single_worker_reason(code, sinks, workers, memory)):
+        note(f"using one worker instead of {workers}: {reason}")
+        workers = 1
     if memory < MEMORY_MIN * workers:
         raise UsageError(f"a stream needs {MEMORY_MIN * workers >> 20} MiB of memory or more, got {memory:,} bytes")
     timed = [TimedSource(number, one.idle_us) for number, one in code.sources.items() if one.clock is not None]
@@ -218,6 +218,17 @@ def _plan_of(
         _tables_of(code, memory),
         begun,
     )
+
+
+def _single_worker_reason(code: StreamCode, sinks: Sequence[Sink], workers: int, memory: int) -> str:
+    """Returns why a stream cannot use several workers, with the remedy; empty if it can."""
+    if code.single_worker_reason or not code.program.ran_in_one_process:
+        return code.single_worker_reason
+    if memory < MEMORY_MIN * workers:
+        return f"they need {MEMORY_MIN * workers >> 20} MiB or more: raise the stream's memory, or ask for fewer"
+    from mrcore.streaming.runner.in_process import in_process_reason
+
+    return in_process_reason(code, [sink.end for sink in sinks])
 
 
 def _check_sinks(sinks: Sequence[Sink], state: bytes) -> None:

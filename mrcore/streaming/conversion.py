@@ -228,14 +228,19 @@ SEEN, UNSEEN, WAITING = range(3)
 closing of the windows that had closed; and those behind it. The rows that the look and the closing give are dropped."""
 
 
-def restore_python_windows(operators: OperatorGraph, name: str, path: bytes, watermark: int) -> None:
-    """Moves such a checkpoint into the aggregate of a name."""
+def restore_python_windows(
+    operators: OperatorGraph, name: str, path: bytes, watermark: int, *, takes_rows: bool
+) -> None:
+    """Moves such a checkpoint into the aggregate of a name. All workers need its row count; one takes the rows."""
     windows, seen = pickle.loads(read_state(path))  # the file is ours
     fed = operators.fed[functions_name(name)]
     aggregate = operators.stateful[name]
     encoder = fed.encoder
     assert encoder is not None
     rows = rows_of(windows)
+    fed.surplus = len(rows)
+    if not takes_rows:
+        rows = []
     for partition, ids in seen.items():
         operators.entries[0].turn(partition)
         known = enumerate(ids_of(ids))
@@ -250,7 +255,6 @@ def restore_python_windows(operators: OperatorGraph, name: str, path: bytes, wat
             closed = aggregate.close(TIME_MIN if phase == SEEN else watermark, is_early=phase == SEEN)
             collections.deque(aggregate.rows([[strand] for strand in closed]), maxlen=0)
     operators.counters()
-    fed.surplus = len(rows)
 
 
 def _feed(operators: OperatorGraph, fed: FedRows, rows: Iterable[tuple[int, int, tuple[Any, ...], int]]) -> None:

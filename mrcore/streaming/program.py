@@ -336,18 +336,37 @@ class Program(msgspec.Struct, frozen=True, dict=True, tag="graph"):
 
     @property
     def is_shared(self) -> bool:
-        """Whether several workers can run it; if not, one reads all partitions.
+        """Whether several workers can run it; if not, one reads all partitions."""
+        return not self.single_worker_reason
 
-        That one knows the ids of all partitions, and how many rows were added to those that were read.
-        """
+    @property
+    def single_worker_reason(self) -> str:
+        """The step for which one worker must read all partitions, with the remedy; empty if there is none."""
+        if any(map(self.clock_of_ids, self.sources)):
+            return "distinct(within=) keeps its ids in one process: drop repeated events in process() instead"
+        if any(isinstance(operator, PythonAggregate) and operator.kind != "pairs" for operator in self.operators):
+            return "late() of sessions runs in one process: write the late rows from a stream of their own"
+        return ""
+
+    @property
+    def ran_in_one_process(self) -> bool:
+        """Whether mrcore 0.11.0 ignored ``workers=`` because of its functions or the numbers of its rows."""
         for operator in self.operators:
             for given in operator.inputs:
                 origin = self.named[given.origin]
                 is_fed = isinstance(origin, Functions) and self.source_of(given) is not None
                 if (is_fed and isinstance(operator, Aggregate | Sink)) or self.adds_rows(operator, given):
-                    return False
-        has_ids = any(map(self.clock_of_ids, self.sources))
-        return not has_ids and not any(isinstance(operator, PythonAggregate) for operator in self.operators)
+                    return True
+        return any(isinstance(operator, PythonAggregate) for operator in self.operators)
+
+    @functools.cached_property
+    def source_functions(self) -> dict[str, int]:
+        """The operators that run Python functions on rows as they are read, each with the number of its source."""
+        return {
+            operator.name: source.number
+            for operator in self.operators
+            if isinstance(operator, Functions | PythonAggregate) and (source := self.source_of(operator.inputs[0]))
+        }
 
 
 def source_name(number: int) -> str:

@@ -172,7 +172,7 @@ class Converted:
             old.restart(watermark)
             return
         old.windows.write(old.path)
-        restore_python_windows(self._native.graph, "window", old.path, watermark)
+        restore_python_windows(self._native.graph, "window", old.path, watermark, takes_rows=True)
         self._native.times = old.times
         self._native.late = old.late
         self.played = self._native

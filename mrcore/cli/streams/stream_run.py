@@ -75,8 +75,6 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     with prints_are_notes(), naming_arguments():
         how = {"state": arguments.state, **stream_options_of(arguments)}
         handle = stream_to(_sink_of(arguments), Local(arguments.workers, arguments.memory), how, is_command=True)
-        if handle.workers < (arguments.workers or 1) and not arguments.quiet:
-            write_note("mrcore: using one worker: this kind of stream cannot run in parallel")
         result = _attend(handle, arguments)
     arguments.is_drained = result.is_drained  # for the service
     if not arguments.quiet:

@@ -352,6 +352,11 @@ class Lineage:
             return 0
         return self._file.read_into(buffer, offset)
 
+    def note_unread(self) -> None:
+        """Notes that rows of the last read were left for the next one, so that a truncation would lose them."""
+        if isinstance(self._file, OpenFile):
+            self._file.is_behind = True
+
     @property
     def is_costly_to_leave(self) -> bool:
         """See :class:`mrcore.connectors.files.packed_file.PackedFile`."""

@@ -228,6 +228,9 @@ class MessagePartition(PartitionReader["Columns"]):
             self.is_pending |= limit is not None
             return None
         start = bisect.bisect_left(messages.offsets, self._offset)
+        stop = start + self.rows_max
+        if stop < len(messages.offsets) and (limit is None or messages.offsets[stop] < limit):
+            return messages.part(start, stop)
         if limit is not None and messages.next_offset > limit:
             return messages.part(start, bisect.bisect_left(messages.offsets, limit))._replace(next_offset=limit)
         return messages.part(start, len(messages.values)) if start else messages

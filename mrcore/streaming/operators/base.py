@@ -43,6 +43,9 @@ class StatefulOperator:
     A worker with several parts (:class:`mrcore.storage.epochs.epoch_records.Layout`) then has an operator for each.
     """
 
+    is_in_first_part: bool = False
+    """Whether part 0 has all keys. The other workers get its runs through :meth:`restore_types`."""
+
     key_columns: int = -1
     """How many columns of a record's key decide which worker makes its rows; -1: all bytes of the key."""
 
@@ -129,3 +132,6 @@ class StatefulOperator:
 
     def restore(self, path: bytes, segment: int, watermark: int) -> None:
         """Takes back what :meth:`write` wrote, when everything up to a watermark had closed."""
+
+    def restore_types(self, path: bytes) -> None:
+        """Takes from a run of another worker only the types that later rows must have."""

@@ -36,7 +36,9 @@ if TYPE_CHECKING:
     from mrcore.streaming.operators.base import Take
 
 SURPLUS = b".surplus"
-"""Ends the name of a file in a snapshot that has a count of rows, from which the numbers of later rows follow."""
+"""Ends the name of a file in a snapshot that has a count of rows, from which the numbers of later rows follow.
+
+Numbers need only rise within a partition. So each worker restores the greatest count, whichever partitions it gets."""
 
 
 def write_count(path: bytes, count: int) -> list[StateRun]:
@@ -187,7 +189,7 @@ class FedRows:
         return write_count(path, self.surplus)
 
     def restore(self, path: bytes, segment: int, watermark: int) -> None:
-        self.surplus = int(read_state(path))
+        self.surplus = max(self.surplus, int(read_state(path)))
 
 
 class PassedLines:

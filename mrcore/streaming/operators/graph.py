@@ -353,7 +353,7 @@ class RowNumbers:
         return write_count(path, self._next)
 
     def restore(self, path: bytes, segment: int, watermark: int) -> None:
-        self._next = int(read_state(path))
+        self._next = max(self._next, int(read_state(path)))
 
 
 def _run_steps(steps: NativeSteps, take: Take, moves_first: bool, batch: Any, partition: int, first: int) -> None:

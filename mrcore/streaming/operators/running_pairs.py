@@ -3,6 +3,9 @@
 The pairs of an epoch are collected and folded as a map task of a batch job does it, and the results are made as by its
 reduce tasks. So both are the same, errors included. What aggregates store of the keys is in a
 :class:`mrcore.streaming.state.running_values.RunningValues`.
+
+Every worker runs the functions on its partitions and folds their pairs. The first one keeps all keys and makes the
+results, because the first values of an epoch decide how all its lines are spelled.
 """
 
 from __future__ import annotations
@@ -24,6 +27,7 @@ from mrcore.errors import UserCodeError
 from mrcore.kernels.python.chain import Chain
 from mrcore.kernels.python.codec import KeyCodec, ValueCodec
 from mrcore.kernels.python.groups import read_groups, read_stored
+from mrcore.kernels.python.key_types import KeyTypeError, common_kinds, show_kinds
 from mrcore.kernels.python.output import Output
 from mrcore.kernels.python.reduce import Reducer
 from mrcore.kernels.shuffle.merge import encode_bytes_record, put_before
@@ -64,6 +68,10 @@ class PairFunctions(NamedTuple):
     types: tuple[str, ...] = ()
 
 
+class _Summary(bytes):
+    """What a worker tells all others at a cut: a pickle of the type of its keys, and of the partitions with pairs."""
+
+
 class RunningPairs(StatefulOperator):
     """The operator of any such program; see :class:`mrcore.streaming.operators.base.StatefulOperator`.
 
@@ -71,6 +79,8 @@ class RunningPairs(StatefulOperator):
         memory: bytes that it may hold.
         folder: takes what does not fit.
     """
+
+    is_in_first_part = True
 
     def __init__(self, functions: PairFunctions, memory: int, folder: bytes) -> None:
         self._functions = functions
@@ -120,11 +130,39 @@ class RunningPairs(StatefulOperator):
 
     def close(self, watermark: int, *, is_early: bool) -> Sequence[Iterable[Buffer]]:
         self._collect()
-        return (self._changes.take(),)
+        summary = _Summary(pickle.dumps((self._collector.keys.type, self._places)))
+        self._places = {}
+        return self._changes.take(), [summary]
+
+    def divide(self, block: Buffer, parts: int, segment_partition: int | None = None) -> tuple[bytes, list[int]]:
+        if isinstance(block, _Summary):
+            return block * parts, [len(block)] * parts
+        records = bytes(block)
+        return records, [len(records)] + [0] * (parts - 1)
+
+    def _widen_keys(self, key_type: str) -> None:
+        """Makes the type of the keys include another one. No pairs may be waiting in the collector."""
+        own_type = self._collector.keys.type
+        try:
+            common_type = common_kinds(own_type, key_type)
+        except KeyTypeError as remedy:
+            raise UserCodeError(
+                f"some partitions have keys of type {show_kinds(own_type)}, and others of type {show_kinds(key_type)}: "
+                f"{remedy}, or start once with one worker and skip_bad=, so that the first key decides"
+            ) from None
+        if common_type != own_type:
+            self._begin(common_type)
 
     # ---- results ------------------------------------------------------------------------------------
 
     def rows(self, closed: Sequence[Sequence[Iterable[Buffer]]]) -> Iterator[tuple[int, Buffer]]:
+        changes, summaries = closed
+        places: dict[bytes, None] = {}
+        for key_type, worker_places in map(pickle.loads, itertools.chain.from_iterable(summaries)):
+            self._widen_keys(key_type)
+            places |= worker_places
+        if not changes:
+            return
         program = self._program
         made = list[bytes]()
         output = Output(
@@ -135,7 +173,7 @@ class RunningPairs(StatefulOperator):
             types=self._functions.types,
         )
         reducer = Reducer(
-            blocks_of(self._records(closed[0][0])),
+            blocks_of(self._records(self._changes.merged(changes), len(places))),
             KeyCodec(self._collector.keys.type),
             self._values,
             Chain(program.after, output, self._input.ctx),
@@ -171,12 +209,10 @@ class RunningPairs(StatefulOperator):
         bad.results += reducer.records - before
         return has_more
 
-    def _by_key(self, changes: Iterable[Buffer]) -> Iterator[tuple[bytes, list[bytes]]]:
+    def _by_key(self, changes: Iterable[Buffer], place_count: int) -> Iterator[tuple[bytes, list[bytes]]]:
         """Yields the keys that have got values, in their order, with those of each partition behind its number."""
-        places = self._places
-        self._places = {}
         placed = ((key[PLACE_BYTES:], [key[:PLACE_BYTES] + values]) for key, values in read_stored(changes))
-        if len(places) < 2:
+        if place_count < 2:
             yield from placed
             return
         for _, of_place in itertools.groupby(placed, lambda one: one[1][0][:PLACE_BYTES]):
@@ -209,9 +245,9 @@ class RunningPairs(StatefulOperator):
             found: bytes = aggregate.encode(aggregate.decode(values))
         return found
 
-    def _records(self, changes: Iterable[Buffer]) -> Iterator[bytes]:
+    def _records(self, changes: Iterable[Buffer], place_count: int) -> Iterator[bytes]:
         """Adds new values to those of before. Yields records with all that is stored of the keys that have results."""
-        for key, held in self._stored.update(self._by_key(changes), self._with):
+        for key, held in self._stored.update(self._by_key(changes, place_count), self._with):
             for part in _parts_of(held):
                 yield encode_bytes_record(key, part[PLACE_BYTES:])
 
@@ -228,7 +264,11 @@ class RunningPairs(StatefulOperator):
             return
         key_type, stored = pickle.loads(read_state(path))  # the file is ours; up to version 3, it has all keys
         self._stored.migrate(stored, lambda held: held)
-        self._begin(key_type)
+        self._widen_keys(key_type)
+
+    def restore_types(self, path: bytes) -> None:
+        if not path.endswith(VALUES):
+            self._widen_keys(pickle.loads(read_state(path))[0])
 
 
 def _parts_of(stored: Stored) -> tuple[bytes, ...]:

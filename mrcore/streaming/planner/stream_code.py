@@ -112,9 +112,11 @@ class StreamCode(NamedTuple):
         return next(filter(None, [source.listener for source in self.sources.values()]), None)
 
     @property
-    def is_shared(self) -> bool:
-        """Whether several workers can do it; else one reads all partitions."""
-        return self.listener is None and self.program.is_shared
+    def single_worker_reason(self) -> str:
+        """See :attr:`mrcore.streaming.program.Program.single_worker_reason`."""
+        if self.listener is not None:
+            return "listen() receives in one process: send the lines to several files or to a Kafka topic instead"
+        return self.program.single_worker_reason
 
 
 def is_passing(end: Node) -> bool:

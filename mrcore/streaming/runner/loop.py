@@ -402,6 +402,8 @@ class StreamLoop:
             case WriteJournal(record):
                 self._letters.append(record.epoch, self.ledger.counters.get("records_skipped", 0))
                 self.state.append(record)
+                if self.state.program.source_functions:
+                    self._reports.tell_unused_workers(self.ledger.cuts.values(), len(self._rests_us))
             case Retract(epoch):
                 self._output.retract(epoch)
             case Publish(epoch, outputs):

@@ -80,6 +80,7 @@ class Reports:
         self._told_s: dict[str, float] = {}
         self._empty_s = 0.0  # since when a partition has been empty beside others
         self._found: dict[Kind, None] = {}
+        self._has_counted_partitions = False
 
     def tell_findings(self, findings: Iterable[Finding]) -> None:
         """Prints a note the first time that a kind of thing is found in the data."""
@@ -126,6 +127,18 @@ class Reports:
                 f"{shown(split_partition_name(empty[0].name)[1])} has had no messages, and holds back the watermark"
                 f"{others}: no window closes. With with_time(..., exclude_idle='1m'), the stream goes on without "
                 "silent partitions"
+            )
+
+    def tell_unused_workers(self, cuts: Collection[PartitionCut], workers: int) -> None:
+        """Prints, once, that some workers have had no partition on which to run the functions."""
+        if not cuts or self._has_counted_partitions:
+            return
+        self._has_counted_partitions = True
+        count = 1 + max([cut.number for cut in cuts])
+        if count < workers:
+            self._note(
+                f"only {count} of {workers} workers can read so far: one worker runs the functions on each file or "
+                f"partition, and the input has {count}: divide it into {workers} or more, or use fewer workers"
             )
 
     def tell_totals(self, totals: Mapping[str, int]) -> None:

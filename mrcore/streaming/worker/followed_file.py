@@ -245,6 +245,12 @@ class FollowedFile(PartitionReader[B]):
             return self._take(jump if jump > self._offset else stop)
         return iter(())
 
+    def _note_unread(self) -> None:
+        """Notes that :attr:`bytes_max` has ended a read before the last line that is there."""
+        self.is_at_end = False
+        if isinstance(self._lineage, Lineage):
+            self._lineage.note_unread()
+
     def _skip_long_line(self, text: bytearray, error: MrcoreError) -> None:
         """Skips the line at the offset, of whose row a full buffer has the beginning, as soon as it has an end."""
         bad = bad_rows.current()

@@ -177,7 +177,10 @@ class FollowedRows(FollowedFile["Columns"]):
         if 0 <= stop <= before:
             return
         if end := text.buffer.rfind(b"\n", 0, held) + 1:
-            yield from self._parse(file, end, end if stop < 0 else min(end, stop - self._offset), may_go_on=True)
+            last = min(end, self.bytes_max if stop < 0 else stop - self._offset)
+            yield from self._parse(file, end, last, may_go_on=True)
+            if self.bytes_max <= self._offset - before < end:
+                self._note_unread()
         if self._offset == before and held < len(text.buffer):
             self._tail = bytes(text.buffer[:held])
             if isinstance(text.form, Csv) and b"\n" in self._tail:

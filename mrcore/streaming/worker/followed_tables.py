@@ -153,11 +153,11 @@ class FollowedTables(FollowedFile["Columns"]):
             with reading(file.path):
                 for segment in reader.segments(fd, file.path, self._offset):
                     end = segment.stop if stop < 0 else min(segment.stop, stop)
-                    read_end = self._offset + segment.batch_rows
+                    read_end = self._offset + min(segment.batch_rows, self.rows_max)
                     for columns in self._read_rows(file.path, segment, end):
                         ends_read = self._offset >= min(read_end, end)
                         if ends_read:
-                            read_end = self._offset + segment.batch_rows
+                            read_end = self._offset + min(segment.batch_rows, self.rows_max)
                         yield columns, ends_read
                     if 0 <= stop <= self._offset:
                         return

@@ -67,8 +67,10 @@ class FollowedText(FollowedFile[memoryview]):
         path = self._lineage.path
         held = self._lineage.read_into(text.buffer, self._offset)
         last = held if stop < 0 else min(held, stop - self._offset)
-        end = text.buffer.rfind(b"\n", 0, last) + 1
+        end = text.buffer.find(b"\n", self.bytes_max, last) + 1 or text.buffer.rfind(b"\n", 0, last) + 1
         self.is_at_end = stop < 0 and held < len(text.buffer) and not self._lineage.packing
+        if text.buffer.find(b"\n", end, last) >= 0:
+            self._note_unread()
         if end:
             self._batch = (path, text.buffer, self._offset, end)
             self._counted = (0, self.lines)

@@ -192,7 +192,9 @@ class PartGraphs:
                     if run.segment < 0:
                         from mrcore.streaming.conversion import restore_python_windows
 
-                        restore_python_windows(graph, name, path, run.watermark)
+                        restore_python_windows(graph, name, path, run.watermark, takes_rows=not part)
+                    elif part and name in graph.stateful and graph.stateful[name].is_in_first_part:
+                        graph.stateful[name].restore_types(path)
                     else:
                         graph.restore(name, path, run.segment, run.watermark)
                 if name in graph.watermarks and runs:  # also if another worker has all of these runs
@@ -203,7 +205,9 @@ class PartGraphs:
         settings = self._settings
         folder = settings.begun or settings.state
         operator = self._own.stateful.get(name)
-        if operator is None or not operator.keeps_keys:
+        if operator is None or operator.is_in_first_part or any(run.segment < 0 for run in runs):
+            runs = runs if part == settings.number else []  # every worker needs their row numbers or types
+        elif not operator.keeps_keys:
             runs = runs[settings.number :: settings.workers] if part == settings.number else []
         elif action.before == action.now and action.now.parts <= action.now.workers:
             # All workers must decide alike, because the runs of each may have keys of the others' parts.

@@ -42,8 +42,9 @@ from mrcore.streaming.worker.bad_rows import BadRows, History, Skipping, express
 from mrcore.streaming.worker.exchange import Laid, Merge
 from mrcore.streaming.worker.part_graphs import PartGraphs
 from mrcore.streaming.worker.partition_time import PartitionTime, SharedTime, StreamClock
+from mrcore.streaming.worker.read_limit import ReadLimit
 from mrcore.streaming.worker.stopwatch import EXCHANGE, OPERATOR, SINK, SNAPSHOT, SOURCE, Stopwatch
-from mrcore.windowing.times import TIME_MIN
+from mrcore.windowing.times import TIME_MAX, TIME_MIN
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -255,6 +256,11 @@ class StreamWorker:
         self._stateful_names = [operator.name for operator in program.stateful]
         self._has_keyed = any(isinstance(operator, Keyed) for operator in program.operators)
         self._may_idle = any(shared.idle_us is not None for shared in self._shared_times.values())
+        self._limits: dict[int, ReadLimit] = {}  # by source
+        if settings.workers > 1:
+            readings = [getattr(functions[name], "reading", None) for name in program.source_functions]
+            has_batches = any(reading and reading.program.batches for reading in readings)
+            self._limits = {number: ReadLimit(has_batches=has_batches) for number in program.source_functions.values()}
         self._partitions: dict[str, _Partition] = {}
         self._changed: dict[str, _Partition] = {}
         self._has_rows = False
@@ -318,6 +324,10 @@ class StreamWorker:
         if self._may_idle:
             self._filtered_us = min([one.quiet_us for one in waiting], default=0)
         due = TIME_MIN if self._has_counted(now_s) else self._graphs.due
+        if self._limits and found and not is_at_end:
+            epoch_s = max([limit.epoch_s for limit in self._limits.values()])
+            if now_s - self._counted_s < epoch_s:
+                due = TIME_MAX
         return Reported(
             self._settings.number,
             progress,
@@ -447,6 +457,9 @@ class StreamWorker:
         bad.history = partition.history
         bad.first = file.records
         bad.is_forked = entry.is_forked
+        limit = None if bad.is_replaying else self._limits.get(partition.source)
+        if limit is not None:
+            limit.begin(file)
         with self._findings, bad:
             self._findings.file = partition.own_name
             try:
@@ -458,7 +471,10 @@ class StreamWorker:
             raise bad.error
         watch.rows += file.rows - rows
         self._rows_read[partition.source] += file.rows - rows
-        watch.size += file.take_size()
+        size = file.take_size()
+        watch.size += size
+        if limit is not None:
+            limit.end(file.rows - rows, size)
         if file.records + file.unreadable == before:
             if bad.error:
                 return False

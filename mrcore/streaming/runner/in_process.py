@@ -1,0 +1,111 @@
+"""Decides whether the functions that get a stream's input can leave the program's process.
+
+Up to mrcore 0.11.0 they stayed there whatever ``workers=`` said. So what workers could not run alike is no error: the
+stream keeps one worker, and says why.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import importlib
+import pickle
+from types import FunctionType, ModuleType
+
+from mrcore.engine.python.fingerprint import fingerprint_of
+from mrcore.engine.udf.job_file import job_modules
+from mrcore.engine.udf.module_files import find_modules, places_of_modules
+from mrcore.engine.udf.pickling import dump_program, load_program
+from mrcore.errors import SerializationError
+from mrcore.executors.local.dedicated_workers import DedicatedWorkers
+from mrcore.plan.explain import show_node
+from mrcore.plan.nodes import Ends, walk
+from mrcore.streaming.planner.side_effects import SideEffects
+from mrcore.wire.frames import FRAME_MAX
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    import socket
+    from collections.abc import Sequence
+
+    from mrcore.plan.nodes import Node
+    from mrcore.streaming.planner.stream_code import StreamCode
+
+_LOAD_IN_WORKER = "create models, connections and caches in a function with @functools.cache"
+
+
+def in_process_reason(code: StreamCode, ends: Sequence[Node]) -> str:
+    """Returns which step must run in this process, why, and the remedy; empty if workers can run all steps."""
+    steps = [
+        (show_node(node), function)
+        for node in walk(Ends(tuple(ends)))
+        for field in ("code", "aggregate", "combine", "reduce")
+        if not node.is_bounded and (function := getattr(node, field, None)) is not None
+    ]
+    sent_modules = ["__main__", *[module.__name__ for module in job_modules()]]  # workers get their present globals
+    step_of_global: dict[tuple[str, str], str] = {}
+    for step, function in steps:
+        effects = SideEffects(function)
+        if effects.changed:
+            return (
+                f"{step} changes {effects.changed[0]}, of which each worker would have a copy: keep state in "
+                f"process(), and {_LOAD_IN_WORKER}"
+            )
+        step_of_global |= {place: step for place in effects.module_globals if place[0] not in sent_modules}
+    sources = [source.messages.source for source in code.sources.values() if source.messages is not None]
+    try:
+        dumped = dump_program((code.functions, sources))
+    except SerializationError as error:
+        return _unpicklable([*steps, *[(type(source).__name__, source) for source in sources]]) or str(error)
+    if len(dumped) > FRAME_MAX // 2:
+        return f"its functions hold {len(dumped):,} bytes, too many to send to workers: {_LOAD_IN_WORKER}"
+    return _try_in_worker(dumped, step_of_global) if step_of_global else ""
+
+
+def _unpicklable(steps: Sequence[tuple[str, object]]) -> str:
+    for step, function in steps:
+        try:
+            dump_program(function)
+        except SerializationError as error:
+            return f"{step} cannot be pickled for workers ({error.__cause__}): {_LOAD_IN_WORKER}"
+    return ""
+
+
+def _try_in_worker(dumped: bytes, step_of_global: dict[tuple[str, str], str]) -> str:
+    """Workers import the user's modules anew, which may fail, and loses what the program has assigned there."""
+    with contextlib.closing(DedicatedWorkers(__name__, ())) as supply, contextlib.closing(supply.take()) as process:
+        process.control.setblocking(True)
+        try:
+            process.control.sendall(pickle.dumps((places_of_modules(), dumped, list(step_of_global))))
+            with process.control.makefile("rb") as answers:
+                answer: str | list[str] = pickle.load(answers)  # of our own child
+        except (OSError, EOFError):
+            answer = "the import ends the process"
+    if isinstance(answer, str):
+        steps = ", ".join(dict.fromkeys(step_of_global.values()))
+        return f"workers cannot import {steps} ({answer}): define it in the script, or in a module beside it"
+    for ((module, name), step), fingerprint in zip(step_of_global.items(), answer, strict=True):
+        if fingerprint != _fingerprint(module, name):
+            return (
+                f"{step} uses {module}.{name}, which differs when a worker imports {module}: pass values with "
+                f"functools.partial(), and {_LOAD_IN_WORKER}"
+            )
+    return ""
+
+
+def serve(control: socket.socket) -> None:
+    """Runs in the worker of :func:`_try_in_worker`. It answers with the fingerprints of globals, or with an error."""
+    with control.makefile("rb") as questions:
+        places, dumped, module_globals = pickle.load(questions)
+    find_modules(places)
+    try:
+        load_program(dumped)
+        answer: str | list[str] = [_fingerprint(module, name) for module, name in module_globals]
+    except Exception as error:  # imports run the user's code
+        answer = repr(error.__cause__ or error)
+    control.sendall(pickle.dumps(answer))
+
+
+def _fingerprint(module: str, name: str) -> str:
+    value = getattr(importlib.import_module(module), name, None)
+    # What the code uses of functions and modules is compared by itself.
+    return value.__name__ if isinstance(value, FunctionType | ModuleType) else fingerprint_of(value)
