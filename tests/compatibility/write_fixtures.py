@@ -227,6 +227,18 @@ def stream_on_servers(folder):
                 stream.stop()
 
 
+def partial_epochs(folder):
+    """Streams whose sink has a part of an epoch, and the rows to which the release goes on."""
+    from tests.compatibility import partial_epoch_case
+
+    for name in partial_epoch_case.PROGRAMS:
+        with tempfile.TemporaryDirectory() as running, _entered(running):
+            partial_epoch_case.crash(name)
+            shutil.copytree(running, folder / name, ignore=SOCKETS)
+            partial_epoch_case.drain(name, 2)
+            (folder / name / "expected.json").write_text(json.dumps(partial_epoch_case.stored_rows()))
+
+
 def views(folder):
     """Views of a stream: in its state, and in a folder where a batch job has replaced the first part of the events."""
     from tests.compatibility import stream_cases
@@ -371,7 +383,7 @@ def main():
     if HAS_NEWER_CASES:
         kinds += [upgraded_streams, script_streams, merged_stream]
     if HAS_CASES_OF_0_11:
-        kinds += [stream_in_store, typed_keys, stream_on_servers]
+        kinds += [stream_in_store, typed_keys, stream_on_servers, partial_epochs]
     if HAS_CASES_OF_0_11 and mr.__version__ != "0.11.0":
         kinds.append(counted_ones)
     os.umask(0o022)
