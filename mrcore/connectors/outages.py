@@ -14,7 +14,7 @@ from mrcore.errors import Unavailable
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
+    from collections.abc import Callable, Hashable, Iterator
 
     from mrcore.errors import MrcoreError
 
@@ -50,6 +50,7 @@ class Outages:
         self._noted_s: dict[str, float] = {}
         self._began_s: dict[str, float] = {}
         self.current: dict[str, str] = {}
+        self._calls: dict[object, tuple[str, str]] = {}  # under way, oldest first: the arguments of watched()
 
     def give_up_soon(self) -> None:
         """Ends present and future waits after a few seconds, because the stream is to stop; from any thread."""
@@ -76,6 +77,22 @@ class Outages:
         """Whether nobody may wait any more."""
         return self._giving_up_count > 0 or time.monotonic() >= self._give_up_s
 
+    def watched(self, name: str, task: str, call: Callable[[], T]) -> T:
+        """Returns the result of a call, during which the stream waits for a source or sink to do a task."""
+        key = object()
+        self._calls[key] = name, task
+        try:
+            return call()
+        finally:
+            del self._calls[key]
+
+    def unanswered(self) -> dict[Hashable, str]:
+        """Returns a key and a text for each name's oldest call under way. The text is empty if a note has its error."""
+        oldest = {name: (key, task) for key, (name, task) in reversed(self._calls.copy().items())}
+        recent_s = time.monotonic() - NOTE_EVERY_S - 2 * PAUSE_MAX_S  # an attempt that hangs makes no further notes
+        noted = [name for name, noted_s in self._noted_s.copy().items() if noted_s > recent_s]
+        return {key: "" if name in noted else f"{name} to {task}" for name, (key, task) in oldest.items()}
+
     def retry(self, name: str, call: Callable[[], T], patience_s: float = math.inf) -> T:
         """Returns the result of a call, which is repeated with exponential backoff while its server is unavailable.
 
@@ -90,7 +107,7 @@ class Outages:
         pause_s = FIRST_PAUSE_S
         while True:
             try:
-                result = call()
+                result = self.watched(name, "answer", call)
             except Unavailable as error:
                 if self.has_given_up or time.monotonic() >= until_s:
                     raise

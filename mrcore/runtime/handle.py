@@ -5,9 +5,9 @@ from __future__ import annotations
 import threading
 from typing import Generic
 
-from mrcore.errors import JobCancelledError, short_tracebacks
+from mrcore.errors import JobCancelledError, MrcoreError, short_tracebacks
 from mrcore.executors.job_events import Consumed, Ended
-from mrcore.runtime.job_control import JobControl
+from mrcore.runtime.job_control import JobControl, has_interrupt_ended_program
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -229,7 +229,11 @@ class JobHandle(Generic[R]):
         try:
             self._run()
         except BaseException as error:  # which wait() raises, unless the program is over, so that nobody can wait
-            if isinstance(error, Exception) and not threading.main_thread().is_alive():
+            if isinstance(error, MrcoreError) and has_interrupt_ended_program():
+                from mrcore.base.notes import note
+
+                note(f"the interrupted job has failed: {error}")
+            elif isinstance(error, Exception) and not threading.main_thread().is_alive():
                 raise
 
     def __repr__(self) -> str:

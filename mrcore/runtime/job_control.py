@@ -96,12 +96,12 @@ class JobControl(Watcher):
 
     def check(self) -> None:
         """See :class:`mrcore.executors.job_events.Watcher`."""
-        if self._stop is None and _has_interrupt_ended_program():
+        if self._stop is None and has_interrupt_ended_program():
             self.stop(KeyboardInterrupt())
         if self._stop is not None:
             raise self._stop
 
 
-def _has_interrupt_ended_program() -> bool:
+def has_interrupt_ended_program() -> bool:
     """Whether the main thread has ended with Ctrl-C. The process then only waits for jobs that nobody waits for."""
     return not threading.main_thread().is_alive() and isinstance(getattr(sys, "last_value", None), KeyboardInterrupt)

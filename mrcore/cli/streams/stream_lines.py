@@ -39,6 +39,7 @@ def progress_text(status: StreamStatus) -> str:
     parts += [f"{status.lag_bytes / 1e6:,.1f} MB to read"] if status.lag_bytes else []
     parts += [f"{counted(status.lag_messages, 'message')} to read"] if status.lag_messages else []
     parts += [f"waiting for {counted(len(status.outages), 'server')}"] if status.outages else []
+    parts += [f"waiting for {shown(cause)}" for cause in status.waits[:1]]
     parts += [f"up to {status.watermark}"] if status.watermark not in ("", "end") else []
     parts += [f"waiting for {shown(one.name)}" for one in status.graph if one.silent_s is not None]
     return ", ".join(parts)
@@ -65,7 +66,7 @@ def status_lines(stream: StoredStream, status: StreamStatus) -> list[str]:
         facts["dead letters"] = os.fsdecode(path_of_letters(os.fsencode(stream.path)))
     lines = [f"stream {shown(stream.path)}: {status.state}, epoch {status.epoch:,}"]
     lines += [f"  {name:<12}  {shown(str(value))}" for name, value in facts.items()]
-    lines += [f"  {'waiting for':<12}  {shown(outage)}" for outage in status.outages]
+    lines += [f"  {'waiting for':<12}  {shown(cause)}" for cause in (*status.outages, *status.waits)]
     if status.graph:
         lines += ["", *_graph_lines(status.graph, is_running=bool(status.pid)), *_silence_lines(stream, status)]
     if status.operators:

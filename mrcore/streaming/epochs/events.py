@@ -53,6 +53,7 @@ class Reported(NamedTuple):
         operators: what they have done, if an epoch has ended since the last report. Its rows do not wait for this.
         is_full: the rows of this epoch fill the sort buffer of a keyed operator.
         needs_cut: a partition waits until the journal has its position.
+        stalled: the partitions whose source has for a while neither delivered a message nor confirmed their end.
     """
 
     worker: int
@@ -67,6 +68,7 @@ class Reported(NamedTuple):
     operators: tuple[OperatorCounts, ...] = ()
     is_full: bool = False
     needs_cut: bool = False
+    stalled: tuple[str, ...] = ()
 
 
 class CutDone(NamedTuple):

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import threading
 
-from mrcore.errors import MrcoreError, UsageError
+from mrcore.errors import MrcoreError, UsageError, short_tracebacks
 from mrcore.runtime.handle import JobHandle
+from mrcore.runtime.job_control import has_interrupt_ended_program
 from mrcore.streaming.runner.run import StreamResult
 from mrcore.streaming.runner.standby import run_in_turn
 from mrcore.streaming.runner.status import status_of_loop
+from mrcore.streaming.runner.watchdog import Watchdog
 from mrcore.streaming.sinks.publishing_thread import stream_thread
 from mrcore.streaming.view.view import view_of
 from mrcore.streaming.view.view_reader import StreamView
@@ -54,9 +56,15 @@ class StreamHandle(JobHandle[StreamResult]):
 
     def _work_on(self, control: JobControl) -> StreamResult:
         try:
-            return run_in_turn(self._plan, self._began, self._waits, self._stopped)
+            with Watchdog(self._plan.outages, lambda: self._loop, self._stop_if_interrupted):
+                return run_in_turn(self._plan, self._began, self._waits, self._stopped)
         finally:
             self._is_open.set()
+
+    def _stop_if_interrupted(self) -> None:
+        """Stops the stream if Ctrl-C has ended the program outside :meth:`wait`, because it would never exit."""
+        if has_interrupt_ended_program() and not self._stopped.is_set():
+            self.cancel()
 
     def _began(self, loop: StreamLoop, views: Mapping[str, ServedSink]) -> None:
         with self._starting:
@@ -77,6 +85,7 @@ class StreamHandle(JobHandle[StreamResult]):
         """Whether the stream was started with ``standby=True``, and has neither taken over nor ended."""
         return self._plan.settings.standby and not self._is_open.is_set()
 
+    @short_tracebacks
     def cut(self) -> Cut:
         """Ends the current epoch and returns its source offsets, called a *cut*.
 
@@ -153,6 +162,7 @@ class StreamHandle(JobHandle[StreamResult]):
             self._served[found.end.at] = ServedView(found.end.at)
         return self._served[found.end.at]
 
+    @short_tracebacks
     def stop(self) -> StreamResult:
         """Writes a checkpoint and stops the stream. A later run with the same state resumes from it.
 
@@ -172,6 +182,7 @@ class StreamHandle(JobHandle[StreamResult]):
         """
         return self._end_stream(drains=False)
 
+    @short_tracebacks
     def drain(self) -> StreamResult:
         """Reads the input that has arrived, closes all windows, emits their rows, and ends the stream permanently.
 
@@ -194,8 +205,11 @@ class StreamHandle(JobHandle[StreamResult]):
 
     def _interrupt(self) -> None:
         """Ends the stream as :meth:`stop` does, because it would never end. A second Ctrl-C waits no more."""
-        self.ask_to_end(drains=False)
-        self._done.wait()
+        try:
+            self.ask_to_end(drains=False)
+            self._done.wait()
+        except KeyboardInterrupt as interrupt:
+            raise interrupt from None  # the first one has only frames of ours
 
     def _check_outside(self, name: str, remedy: str) -> None:
         if stream_thread() is self._thread:

@@ -116,6 +116,9 @@ class Workers(Protocol):
     def wait(self, watched: Sequence[int], patience_s: float) -> None:
         """Waits until there may be something to hear, or a descriptor can be read."""
 
+    def awaited(self) -> list[tuple[int, int, int]]:
+        """Returns number, process ID and count of messages of each worker that owes one. Any thread may call this."""
+
     def close(self) -> None:
         """Ends all workers."""
 
@@ -165,6 +168,8 @@ class StreamLoop:
         self._has_several_sources = bool(options.sources)
         self.source_progress: Sequence[SourceProgress] = ()  # for other threads, as are the silent ones among them
         self.silent_sources: Sequence[SourceProgress] = ()
+        self.stalled: list[tuple[str, ...]] = [()] * workers  # as each has reported last
+        self.waits: tuple[str, ...] = ()  # set by mrcore.streaming.runner.watchdog
         self._rests_us = [0] * workers  # for how long each has found nothing to read
         self._snapshot = state.snapshot  # the last one
         # what sources and sinks know, for the next one
@@ -240,6 +245,10 @@ class StreamLoop:
     def _files_lost(self) -> int:
         """Since the state began. A source begins at the snapshot, so it may meet losses that the journal has."""
         return max(self._lost_before + self.source.counters().get(_LOST, 0), self.ledger.totals.get(_LOST, 0))
+
+    def awaited_workers(self) -> list[tuple[int, int, int]]:
+        """See :meth:`Workers.awaited`. There are none before the stream runs."""
+        return self._workers.awaited() if hasattr(self, "_workers") else []
 
     def run(self) -> bool:
         """Runs the stream to its end. Returns whether it was drained."""
@@ -321,6 +330,7 @@ class StreamLoop:
             self._catching_up.note(event)
         if isinstance(event, Reported):
             self._rests_us[event.worker] = event.silence_us
+            self.stalled[event.worker] = event.stalled
             if event.operators:
                 self.meter.hear_operators(event.worker, event.operators)
         if isinstance(event, CutDone | Staged) and not self.ledger.is_replaying:

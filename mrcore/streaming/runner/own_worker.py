@@ -92,6 +92,10 @@ class OwnWorker:
             self._worker.prepare()
         select.select(watched, [], [], min(patience_s, self._rest_s if len(watched) > 1 else self._worker.poll_s))
 
+    def awaited(self) -> list[tuple[int, int, int]]:
+        """Returns none: this worker is the coordinator's thread."""
+        return []
+
     def close(self) -> None:
         """Ends the worker."""
         self._worker.close()

@@ -80,6 +80,7 @@ class StreamStatus(msgspec.Struct, frozen=True):
         graph: the operators of its program, each behind its inputs.
         lag_messages: of all partitions of messages; None: there are none, or the stream does not run.
         outages: the errors of the servers for which it waits.
+        waits: what else has kept it waiting for some seconds, without an error.
     """
 
     state: str
@@ -106,6 +107,7 @@ class StreamStatus(msgspec.Struct, frozen=True):
     graph: tuple[OperatorStatus, ...] = ()
     lag_messages: int | None = None
     outages: tuple[str, ...] = ()
+    waits: tuple[str, ...] = ()
 
 
 def status_of_stream(state: str, progress: StreamProgress, sources: StreamSources | None = None) -> StreamStatus:
@@ -158,6 +160,7 @@ def status_of_loop(loop: StreamLoop) -> StreamStatus:
         series=meter.series,
         graph=graph_of_loop(loop, progress, now, sizes),
         outages=tuple(loop.outages.current.values()),
+        waits=() if loop.ledger.has_ended else loop.waits,
     )
 
 

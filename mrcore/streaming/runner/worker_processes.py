@@ -13,7 +13,7 @@ import socket
 
 from mrcore.executors.local.dedicated_workers import DedicatedWorkers
 from mrcore.net.unix import LocalConnection
-from mrcore.streaming.epochs.events import Assign, Lost
+from mrcore.streaming.epochs.events import Assign, CutDone, Lost, Seal, Sealed, Staged
 from mrcore.streaming.runner.worker_messages import (
     Answer,
     Begin,
@@ -56,6 +56,8 @@ class _Worker:
         self, process: WorkerProcess, begin: Begin, files: list[int], watch: Callable[[int, int], None]
     ) -> None:
         self.process = process
+        self.heard_count = 0
+        self.last_action: Action | None = None  # None: it has answered, and waits for the others
         frame = encode_message(begin)
         sent = 0
         with contextlib.suppress(OSError):  # it is dead already, which will be heard
@@ -128,6 +130,7 @@ class WorkerProcesses:
     def perform(self, action: Action) -> None:
         """Has a worker do what the ledger wants. Its answer is heard later."""
         worker = self._workers[action.worker]
+        worker.last_action = action
         if isinstance(action, Assign):
             handle = self._sources.hand_over(
                 action.cut.name, lambda source, message: worker.send(Sent(source, message)), is_remote=True
@@ -165,6 +168,10 @@ class WorkerProcesses:
 
     def _take(self, number: int, message: Any) -> list[Event]:
         """Takes a message of a worker. Returns what the ledger has to know."""
+        worker = self._workers[number]
+        worker.heard_count += 1
+        if isinstance(message, Sealed if isinstance(worker.last_action, Seal) else (CutDone, Laid, Staged)):
+            worker.last_action = None
         if isinstance(message, Failed):
             raise message.error()
         if isinstance(message, Laid):
@@ -177,7 +184,7 @@ class WorkerProcesses:
             return [message]
         answer = self._sources.take(message.source, number, message.note)
         if message.asks:
-            self._workers[number].send(Answer(answer))
+            worker.send(Answer(answer))
         return []
 
     def _merge(self, laid: Laid) -> None:
@@ -187,7 +194,12 @@ class WorkerProcesses:
             all_laid = [self._laid[number] for number in range(len(self._workers))]
             self._laid = {}
             for merge in merges_of(all_laid, len(self._workers)):
-                self._workers[merge.worker].send(merge)
+                self.perform(merge)
+
+    def awaited(self) -> list[tuple[int, int, int]]:
+        """Returns the workers that owe a report or an answer."""
+        workers = enumerate(self._workers)
+        return [(number, worker.process.pid, worker.heard_count) for number, worker in workers if worker.last_action]
 
     def close(self) -> None:
         """Ends all processes, and waits for that."""

@@ -160,6 +160,7 @@ class EpochSinks:
         is_checked: bool = True,
     ) -> None:
         self._sinks = list[EpochSink]()
+        self._names = [end.name for end in ends]
         self._groups = list[str]()  # the commit group of each
         self._check_held = state.check_recent
         self._outages = outages or Outages()
@@ -204,7 +205,7 @@ class EpochSinks:
             raise
 
     def _open(self, end: StreamEnd, place: SinkPlace) -> None:
-        self._sinks.append(end.open(place))
+        self._sinks.append(self._outages.watched(end.name, "open", lambda: end.open(place)))
         self._groups.append(end.sink.commit_group if hasattr(end, "sink") else "")
 
     def _call(self, call: Callable[[], None]) -> None:
@@ -266,7 +267,11 @@ class EpochSinks:
                 if not journalled or isinstance(sink, OutputFolder):  # which keeps a folder that has these files
                     found = journalled
             if found:
-                commits.append((self._groups[number], functools.partial(sink.publish, epoch, found, watermark)))
+                publish = functools.partial(sink.publish, epoch, found, watermark)
+                watched = functools.partial(
+                    self._outages.watched, self._names[number], f"commit epoch {epoch}", publish
+                )
+                commits.append((self._groups[number], watched))
         if self._thread is not None:
             self._thread.run_commits(commits)
         else:
@@ -302,5 +307,5 @@ class EpochSinks:
             self._thread.close(self._leave)
 
     def _leave(self) -> None:
-        for sink in self._sinks:
-            sink.leave()
+        for sink, name in zip(self._sinks, self._names, strict=False):  # not all may have opened
+            self._outages.watched(name, "close", sink.leave)

@@ -49,6 +49,11 @@ class Stopwatch:
         self._since = now
         return before
 
+    @property
+    def last_turn(self) -> tuple[int, int]:
+        """The present stage, and when it began."""
+        return self._stage, self._since
+
     def read(self) -> Spent:
         """Returns all up to now, so that a function which never returns shows, too."""
         # no call, so no other thread comes between

@@ -65,6 +65,7 @@ SLICES_S = 0.0005
 """How long slices of a snapshot are written before rows are read again: the last slice may take a millisecond more."""
 POLL_S = 0.002
 POLL_MAX_S = 0.02
+STALLED_S = 2.0
 COUNT_S = 1.0
 """An epoch of that age ends if it has late, untimed, future-dated or skipped rows, so that these get reported."""
 
@@ -124,6 +125,7 @@ class _Partition:
         empty_s: when a read first found nothing behind the last row; 0: the last read has found rows.
         silence_us: how long after that another read still found nothing.
         read_at: the number of the last read of the worker that has found rows here.
+        pending_s: since when all reads have been pending; 0: the last one was not.
     """
 
     def __init__(self, cut: PartitionCut, file: PartitionReader[Any], shared_time: SharedTime) -> None:
@@ -141,6 +143,7 @@ class _Partition:
         self.silence_us = 0
         self.is_new = True
         self.read_at = 0
+        self.pending_s = 0.0
 
     def note_empty(self, now_s: float) -> None:
         """Notes that a read has found nothing."""
@@ -297,6 +300,7 @@ class StreamWorker:
         is_at_end = False
         self._bad.is_replaying = False
         has_piece = False
+        stalled: tuple[str, ...] = ()
         waiting = [one for one in self._partitions.values() if not one.file.is_finished]
         if len(waiting) > 1:
             waiting.sort(key=_turn_of)
@@ -307,7 +311,14 @@ class StreamWorker:
                 found.append(partition)
                 self._reads += 1
                 partition.read_at = self._reads
+                partition.pending_s = 0.0
                 has_piece |= not partition.time.is_dropping
+            elif not partition.file.is_pending:
+                partition.pending_s = 0.0
+            elif not partition.pending_s:
+                partition.pending_s = time.monotonic()
+            elif time.monotonic() - partition.pending_s >= STALLED_S:
+                stalled += (partition.own_name,)
         else:
             is_at_end = bool(found) and all(one.file.is_at_end for one in found)
         has_found = bool(found or self._bad.error)  # the input has not ended
@@ -341,6 +352,7 @@ class StreamWorker:
             counts,
             self._has_keyed and self._graphs.is_full,
             any(one.file.needs_cut for one in waiting),
+            stalled,
         )
 
     def _silence_among(self, partitions: Sequence[_Partition], now_s: float) -> int:

@@ -3,6 +3,7 @@
 import json
 import os
 import shutil
+import threading
 
 import pytest
 import xxhash
@@ -183,6 +184,42 @@ def test_a_holder_that_has_lost_its_lease_publishes_nothing(tmp_path, objects, i
         access.put(f"{URL}leases/lease-2", b'{"is_free": true}')
         stream.drain()
         assert [row["ts"] for row in Chain(tmp_path).rows()] == [0, 1]
+
+
+@pytest.mark.parametrize("wakes_first", [False, True])
+def test_a_holder_that_wakes_with_an_epoch_in_flight_publishes_nothing_that_its_successor_lacks(tmp_path, wakes_first):
+    is_suspended = threading.Event()
+    wakes = threading.Event()
+    offered = []
+
+    class Suspended(Chain):
+        def commit(self, epoch, previous, rows):
+            offered.append((epoch, rows.checksum))
+            is_suspended.set()
+            wakes.wait(60)
+            super().commit(epoch, previous, rows)
+
+    def wake():
+        wakes.set()
+        with pytest.raises(mr.OutputExistsError, match="another process has taken over"):
+            first.wait(60)
+
+    log = Log(tmp_path)
+    log.send_clicks(1)
+    first = clicks(tmp_path).submit(Suspended(tmp_path), state=URL, epoch="5ms", snapshot="1ms")
+    until(is_suspended.is_set)
+    log.send_clicks(1)
+    until(lambda: first._loop.ledger.is_queued)
+    log.send_clicks(1)
+    access.put(f"{URL}leases/lease-2", b'{"is_free": true}')
+    if wakes_first:
+        wake()
+    successor = clicks(tmp_path).submit(Chain(tmp_path), state=URL, epoch="5ms")
+    until(lambda: len(Chain(tmp_path).rows()) == 3)
+    wake()
+    successor.drain()
+    assert [row["ts"] for row in Chain(tmp_path).rows()] == [0, 1, 2]
+    assert offered == [(epoch["epoch"], epoch["checksum"]) for epoch in Chain(tmp_path).epochs()[:1]]
 
 
 def test_a_holder_recovers_if_another_process_has_written_its_next_entry(tmp_path, monkeypatch):
