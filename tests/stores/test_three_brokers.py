@@ -44,11 +44,16 @@ def producing(cluster, topic):
     assert producer.flush(PATIENCE_S) == 0
 
 
+def epoch_count(stream):
+    status = stream.describe()
+    return 0 if status is None else status.epochs
+
+
 def wait_for_epochs(stream):
     """Returns the seconds until the stream has published more epochs than can have been under way."""
     began_s = time.monotonic()
-    wanted = stream.describe().epochs + 5
-    while stream.describe().epochs < wanted:
+    wanted = epoch_count(stream) + 5
+    while epoch_count(stream) < wanted:
         assert time.monotonic() - began_s < PATIENCE_S, stream.describe()
         with contextlib.suppress(TimeoutError):
             stream.wait(0.2)
