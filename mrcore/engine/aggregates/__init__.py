@@ -155,9 +155,9 @@ def _result_of(aggregate: Aggregation, stored: Iterable[Any], /) -> Any:
 
 def _encode(values: Iterable[Any]) -> bytes:
     from mrcore.engine.value_pickles import dumps
-    from mrcore.kernels.python.codec import encode_values
+    from mrcore.kernels.python.state_values import encode_states
 
-    return encode_values(values, dumps)
+    return encode_states(values, dumps)
 
 
 def _decode(data: bytes) -> list[Any]:

@@ -1,6 +1,7 @@
 # cython: language_level=3
 """Folds the values of groups with users' functions: one of two arguments, an aggregate, or a combiner."""
 cimport cython
+from cpython.object cimport PyObject
 
 from mrcore.kernels.base._c cimport int64_t, uint8_t
 from mrcore.kernels.base.memory cimport Scratch
@@ -9,6 +10,7 @@ from mrcore.kernels.python.chain cimport END
 from mrcore.kernels.python.codec cimport KeyCodec, ValueCodec, put_int_value
 from mrcore.kernels.python.fold cimport Folder
 from mrcore.kernels.python.groups cimport Groups, Values, values_of
+from mrcore.kernels.python.state_values cimport encode_state
 from mrcore.kernels.shuffle._c cimport MR_RECORD_VALUES
 
 from mrcore.kernels.python.chain import elements_of_group
@@ -47,7 +49,8 @@ cdef class BinaryFolder(Folder):
         if at == NULL:  # most words of a text occur once
             return append(out, first, self.first.used)
         state = self.function(self.codec.decode(&first, first + self.first.used), self.codec.decode(&at, end))
-        return self.codec.encode(self.with_rest(state, groups), out)
+        state = self.with_rest(state, groups)
+        return encode_state(self.codec, <PyObject *>state, out, False)
 
     cdef object result(self, Groups groups):
         cdef int64_t total = 0
@@ -104,7 +107,8 @@ cdef class StatesFolder(Folder):
             if element is END:
                 self.states = None
                 break
-            self.codec.encode(self.state_of(element), out)
+            state = self.state_of(element)
+            encode_state(self.codec, <PyObject *>state, out, False)
         self.has_more = self.states is not None
         return 0
 

@@ -31,6 +31,7 @@ from mrcore.kernels.base cimport _c
 from mrcore.kernels.base._c cimport int64_t, mr_string, mr_type, uint8_t, uint32_t, uint64_t
 from mrcore.kernels.base.memory cimport Scratch, room_for
 from mrcore.kernels.python.codec cimport ValueCodec, value_end
+from mrcore.kernels.python.state_values cimport encode_state
 from mrcore.kernels.shuffle._c cimport mr_varint_get, mr_varint_put
 from mrcore.kernels.streaming.event_records cimport (
     OUTPUT_BYTES, WAKE_UP, WAKE_UP_TAG, Event, OutputRows, add_time, key_object, read_event, read_row,
@@ -672,7 +673,7 @@ cdef class KeyedCalls:
                 value.used = mr_varint_put(out + 1, len(text)) - value.bytes
                 value.put(text, len(text))
             try:
-                self.codec.encode(key.state, value)
+                encode_state(self.codec, <PyObject *>key.state, value, True)
             except Exception as error:
                 self.on_unfit(self.object_of_key(key), error, False)
         if value.used + len(key.encoded) > self.memory:
