@@ -2020,6 +2020,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         coalesce: bool = True,
         check_sortedness: bool = True,
         name: str | None = None,
+        grace: str | Timedelta | None = None,
+        delete: str | Expr | None = None,
     ) -> Dataset[dict[str, Any]]:
         """Gives each row the columns of the row of ``other`` that is closest in time, or nulls if there is none.
 
@@ -2028,7 +2030,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
         Two streams are joined by event time, ``backward``, and keep one row of ``other`` for each key. So are bounded
         datasets whose :meth:`with_time` names the column of ``on``. Then the results have no order, and late rows go
-        to :meth:`late`.
+        to :meth:`late`. A late row of ``other`` still counts for the rows after the watermark that made it late.
 
         Args:
             on: the column to search by: times, numbers or text. With two names, pass ``left_on`` and ``right_on``.
@@ -2041,6 +2043,11 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             coalesce: False keeps the right column of ``on``, even if both sides have the same name for it.
             check_sortedness: has no effect; Polars has it.
             name: names the join in a stream's status. An upgrade finds its state by it.
+            grace: by how much a row of ``other`` may be late and still count; by default, any time. ``"0s"`` drops
+                all late rows.
+            delete: marks the rows of ``other`` that delete their key, so that later rows get nulls: a condition, or the
+                name of a bool column, which is then not joined. Null is false. A stream frees the key's row, and keeps
+                the time of the deletion for ``grace``, so that no late older row brings the key back.
 
         Raises:
             UsageError: a column does not exist, the types of a pair differ, or only one side is a stream.
@@ -2067,6 +2074,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             suffix=suffix,
             coalesce=coalesce,
             name=name,
+            grace=grace,
+            delete=delete,
         )
 
     def group_by(self, /, *columns: Any, **computed: Any) -> Grouped[Any]:
@@ -2319,6 +2328,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
         On the result of such an operator, it returns the late rows of its input. For a join, these have the columns of
         both sides, with nulls for the other one. Windows accept some of these rows; see :meth:`Windowed.late`.
+        :meth:`join_asof` still uses those of its right side for later rows.
 
         Raises:
             UsageError: the rows have no event time.

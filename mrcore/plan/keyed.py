@@ -6,7 +6,7 @@ from typing import Any
 
 from mrcore.engine.column_names import EVENT_TIME, HIDDEN, ORDER, TIMES
 from mrcore.engine.expr.expressions import Call, Col
-from mrcore.engine.keyed.steps import LEFT, PICKLED, Process, Side, TimeOrder
+from mrcore.engine.keyed.steps import DELETED, LEFT, PICKLED, Process, Side, TimeOrder
 from mrcore.errors import UsageError
 from mrcore.formats.row_form import Column
 from mrcore.plan.clocks import (
@@ -59,6 +59,8 @@ def keyed_node(
                 "same columns"
             )
         names = dict.fromkeys([*[column.name for column in known.columns if not _is_of_time(column.name)], *key])
+        flags = [DELETED] if DELETED in names else []
+        names.pop(DELETED, None)
         described.append(Side(tuple([Column(name, known[name].type) for name in names]), tuple(key)))
         if len(sides) > 1 and not has_event_time(rows):
             side = ("left", "right")[number]
@@ -67,7 +69,7 @@ def keyed_node(
             )
         for branch in timed_branches(rows, method):
             orders = [column.name for column in columns_of(branch) or () if column.name.startswith(ORDER)]
-            inputs.append((number, _selected(branch, [*names, *TIMES, *orders])))
+            inputs.append((number, _selected(branch, [*names, *flags, *TIMES, *orders])))
     inputs.sort(key=lambda pair: -pair[0] if right_first else pair[0])
     step = make(sides=tuple(described), input_sides=tuple([number for number, _ in inputs]))
     return Keyed(tuple([branch for _, branch in inputs]), step, code, name)

@@ -31,10 +31,19 @@ def digest(rows):
     return hashlib.sha256("\n".join(lines(rows)).encode()).hexdigest()
 
 
+class SourceEvents(list):
+    """The events of a source that are on time.
+
+    Attributes:
+        arrivals: for the late rows too, the first time that was not late when the row came, its own time, and the row.
+    """
+
+
 def split_late(partitions, disorder_ms):
     """Returns the events that are on time, by time, partition and row; and the rows that are late."""
     events = []
     late = []
+    arrivals = []
     for rows in partitions:
         greatest = float("-inf")
         for row in rows:
@@ -42,8 +51,11 @@ def split_late(partitions, disorder_ms):
                 late.append(row)
             else:
                 events.append((row["ts"] * MS, row))
+            arrivals.append((max(row["ts"], greatest - disorder_ms) * MS, row["ts"] * MS, row))
             greatest = max(greatest, row["ts"])
-    return in_order(events), late
+    on_time = SourceEvents(in_order(events))
+    on_time.arrivals = in_order(arrivals)
+    return on_time, late
 
 
 class Context:
@@ -139,17 +151,21 @@ def interval_join(left, right, how, before_ms, after_ms):
     return in_order(results)
 
 
-def asof_join(left, right, *, tolerance_ms=None, allows_equal=True, by=("k",)):
-    """Gives each left row the last right row of its key that is not later."""
+def asof_join(left, right, *, tolerance_ms=None, allows_equal=True, by=("k",), grace_ms=None, deletes=None):
+    """Gives each left row the latest right row of its key that has arrived, unless that is a deletion."""
     right_names = [name for name in right[0][1] if name not in (*by, "ts")]
+    arrivals = right.arrivals if isinstance(right, SourceEvents) else [(time, time, row) for time, row in right]
+    versions = sorted(arrivals, key=operator.itemgetter(1))
     results = []
     for time, row in left:
         found = {}
-        for other_time, other in right:
-            is_earlier = other_time <= time if allows_equal else other_time < time
+        for arrival, other_time, other in versions:
+            if grace_ms is not None and arrival - other_time > grace_ms * MS:
+                continue
+            is_earlier = arrival <= time if allows_equal else arrival < time
             is_near = tolerance_ms is None or time - other_time <= tolerance_ms * MS
             if is_earlier and is_near and all(row[name] is not None and row[name] == other[name] for name in by):
-                found = other
+                found = {} if deletes and deletes(other) else other
         results.append((time, _pair(row, found, right_names)))
     return results
 

@@ -7,21 +7,26 @@ import math
 from decimal import Decimal
 from typing import Any
 
+from msgspec.structs import replace
+
 from mrcore.dataflow.expr.operands import call
 from mrcore.dataflow.expr.selection import plain_names
 from mrcore.dataflow.methods.column_checks import check_keys_of
+from mrcore.dataflow.methods.deletions import with_delete_flag
 from mrcore.dataflow.methods.keyed_methods import asof_join, is_by_event_time
 from mrcore.dataflow.methods.operand_columns import OperandColumns, as_timestamps, parsed_times
 from mrcore.dataflow.methods.row_methods import column
 from mrcore.engine.analytic.steps import Asof, SingleJoin
+from mrcore.engine.expr.expressions import Col
+from mrcore.engine.keyed.steps import DELETED
 from mrcore.errors import UsageError
 from mrcore.formats.row_form import NUMBERS, WIDE_TYPES
 from mrcore.kernels.analytic.asof_join import STRATEGIES
 from mrcore.kernels.values.cell_types import scale_of
 from mrcore.plan import nodes
 from mrcore.plan.coercion import fit_join_keys
-from mrcore.plan.schemas import DAYS, SECONDS, TIMEDELTA
-from mrcore.windowing.times import DAY, UNITS, parse_duration
+from mrcore.plan.schemas import DAYS, SECONDS, TIMEDELTA, unused_name
+from mrcore.windowing.times import DAY, TIME_MAX, UNITS, parse_duration
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -62,6 +67,8 @@ def join_asof(
     suffix: str,
     coalesce: bool,
     name: str | None = None,
+    grace: Any = None,
+    delete: Any = None,
 ) -> Rows:
     """Returns the join. The first three arguments have an item for the left side, and one for the right side."""
     if strategy not in STRATEGIES:
@@ -71,20 +78,30 @@ def join_asof(
             f"join_asof(strategy={strategy!r}) would wait for later rows of a stream: use 'backward', or join() with "
             "before= and after="
         )
+    if strategy != "backward" and delete is not None:
+        raise UsageError(f"join_asof(strategy={strategy!r}) cannot take delete=, which ends a version: use 'backward'")
+    grace_us = TIME_MAX if grace is None else parse_duration(grace, "grace")
     keys = [(*own_by, *own_on) for own_by, own_on in zip(by, on, strict=True)]
     names = [OperandColumns(METHOD, rows).names for rows in inputs]  # which refuses rows of unknown columns
     for rows, own_keys in zip(inputs, keys, strict=True):
         check_keys_of(rows.plan, own_keys)
+    versions, flag = with_delete_flag(METHOD, inputs[1], delete, keys[1])
+    if flag:
+        names[1] = [old for old in names[1] if old != flag]
     dropped = {*by[1], *(on[1] if coalesce and on[0] == on[1] else ())}
     taken = [(old + suffix if old in names[0] else old, old) for old in names[1] if old not in dropped]
     _check_names([*names[0], *[new for new, _ in taken]])
     dataset = type(inputs[0])
-    fitted = fit_join_keys([rows.plan for rows in inputs], keys)
+    fitted = fit_join_keys([inputs[0].plan, versions.plan], keys)
     times = (on[0][0], on[1][0])
     if strategy == "backward" and is_by_event_time(fitted, times):
         sides = [dataset(side) for side in fitted]
+        if flag:
+            sides[1] = dataset(nodes.Select(fitted[1], (*[(old, Col(old)) for old in names[1]], (DELETED, Col(flag)))))
         return dataset(
-            asof_join(sides, times, by, dict(taken), tolerance=tolerance, allows_equal=allows_equal, name=name)
+            asof_join(
+                sides, times, by, dict(taken), tolerance=tolerance, grace=grace_us, allows_equal=allows_equal, name=name
+            )
         )
     left, right = [OperandColumns(METHOD, dataset(side)) for side in fitted]
     by_columns = [_equal_keys((left, right), pair) for pair in zip(*by, strict=True)]
@@ -102,7 +119,21 @@ def join_asof(
         tuple(taken),
         Asof(left_on, right_on, strategy, bool(allows_equal), distance),
     )
+    if flag:
+        return _join_live_versions(left.projected(), matchable, step, flag)
     return dataset(nodes.Over((left.projected().plan, matchable.plan), step))
+
+
+def _join_live_versions(left: Rows, right: Rows, step: SingleJoin, flag: str) -> Rows:
+    """Returns a join in which a row whose match is a deletion gets nulls.
+
+    No expression sets nested values to null. So a first join fetches the flag, and a second one has it in its key.
+    """
+    names = tuple(OperandColumns(METHOD, left).names)
+    fetched = unused_name(flag, [*names, *dict(step.taken)])
+    flagged = nodes.Over((left.plan, right.plan), replace(step, kept=names, taken=((fetched, flag),)))
+    by_flag = replace(step, partition_by=(*step.partition_by, fetched), right_by=(*step.right_by, flag))
+    return type(left)(nodes.Over((flagged, right.filter(~column(flag)).plan), by_flag))
 
 
 def _check_names(names: Sequence[str]) -> None:

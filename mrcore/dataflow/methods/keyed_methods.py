@@ -192,6 +192,7 @@ def asof_join(
     taken: Mapping[str, str],
     *,
     tolerance: Any,
+    grace: int,
     allows_equal: bool,
     name: Any,
 ) -> Node:
@@ -202,7 +203,7 @@ def asof_join(
     """
     _check_same_kind("join_asof", inputs[0].plan, inputs[1].plan)
     timed = [_timed_by(rows, column) for rows, column in zip(inputs, on, strict=True)]
-    make = functools.partial(AsofJoin, None if tolerance is None else parse_duration(tolerance, "tolerance"))
+    make = functools.partial(AsofJoin, None if tolerance is None else parse_duration(tolerance, "tolerance"), grace)
     keyed = keyed_node(
         "join_asof", _with_common_keys(timed, by), make, name=operator_name(name), right_first=allows_equal
     )

@@ -11,9 +11,10 @@ import functools
 from msgspec.structs import replace
 
 from mrcore.base.notes import note
+from mrcore.engine.keyed.steps import AsofJoin
 from mrcore.errors import UsageError, shown
 from mrcore.formats.row_form import TextLines
-from mrcore.plan.nodes import Ends, Scan, Table, Write, rebuild, walk
+from mrcore.plan.nodes import Ends, Keyed, Scan, Table, Write, rebuild, walk
 from mrcore.plan.rewrite.line_tables import read_line_tables
 from mrcore.streaming.planner.begun_columns import (
     changed_column,
@@ -31,7 +32,7 @@ from mrcore.streaming.planner.stream_code import plan_stream
 from mrcore.streaming.planner.up_to_cut import with_close_delay
 from mrcore.streaming.program import Functions, PythonAggregate
 from mrcore.streaming.runner.stream_inputs import inputs_of, is_same_input
-from mrcore.windowing.times import CLOSE_DELAY
+from mrcore.windowing.times import CLOSE_DELAY, TIME_MAX
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -58,9 +59,18 @@ def as_begun(sinks: Sequence[Sink], state: bytes, begun: Identity, *, is_upgrade
         sinks = [_with_begun_form(sink, files) for sink, files in zip(sinks, begun.program.ends, strict=True)]
     if begun.close_delay != CLOSE_DELAY:
         sinks = _with_begun_sessions(sinks, state, begun)
+    if begun.keeps_old_defaults and not is_upgrade and "join_asof(" in begun.steps:
+        sinks = [sink._replace(end=rebuild(sink.end, _without_zero_grace)) for sink in sinks]
     sinks = _with_begun_columns(sinks, state, begun, is_upgrade=is_upgrade)
     sinks = _with_begun_comparisons(sinks, state, begun)
     return _with_begun_expressions(sinks, state, begun, is_upgrade=is_upgrade)
+
+
+def _without_zero_grace(node: Node) -> Node:
+    """Hides ``join_asof(grace="0s")`` from the comparison with a stored program that has this rule by default."""
+    if isinstance(node, Keyed) and isinstance(node.step, AsofJoin) and not node.step.grace:
+        return replace(node, step=replace(node.step, grace=TIME_MAX))
+    return node
 
 
 def _with_begun_form(sink: Sink, files: Output) -> Sink:

@@ -66,6 +66,8 @@ def event_writer(step: steps.KeyedStep, number: int, columns: Sequence[Column]) 
         side,
         is_taken=not only_checks,
         check_after=check_after,
+        grace=step.grace if isinstance(step, steps.AsofJoin) and side == RIGHT else 0,
+        deleted=names.index(steps.DELETED) if steps.DELETED in names else -1,
     )
 
 
@@ -191,18 +193,19 @@ class AsofJoin(KeyedOperator):
     def __init__(self, step: steps.AsofJoin | steps.TimeOrder, memory: int, folder: RunFolder) -> None:
         super().__init__(memory, folder)
         tolerance = step.tolerance if isinstance(step, steps.AsofJoin) else None
-        self._tolerance = TIME_MAX if tolerance is None else tolerance
-        self._values = KeyedValues(memory * (SHARES - BUFFER_SHARES) // SHARES, folder)
+        tolerance = TIME_MAX if tolerance is None else tolerance
+        # After the grace, no version that is older than a tombstone is taken any more.
+        grace = step.grace if isinstance(step, steps.AsofJoin) else 0
+        self._values = KeyedValues(memory * (SHARES - BUFFER_SHARES) // SHARES, folder, tolerance, grace)
         self.stores = {VALUES_OR_LEFT_ROWS: self._values}
         output = OutputRows(*[_types(side.columns) for side in step.sides])
-        self._join = time_joins.AsofJoin(self._values.table, output, self._tolerance)
+        self._join = time_joins.AsofJoin(self._values.table, output, tolerance)
 
     def _run(self, events: bytes, limit: bytes | None) -> Iterator[Columns]:
         return self._join.run(events)
 
     def _advance(self, time: int) -> None:
-        if self._tolerance != TIME_MAX:
-            self._values.expire(add(time, -self._tolerance))
+        self._values.expire(time)
 
 
 def operator_of(step: steps.AnyKeyedStep, function: Any, memory: int, folder: RunFolder, skip: Skip) -> KeyedOperator:

@@ -12,7 +12,7 @@ import msgspec
 from mrcore.engine.column_names import EVENT_TIME, HIDDEN, ORDER
 from mrcore.formats.row_form import Column
 from mrcore.kernels.values.cell_types import logical_type
-from mrcore.windowing.times import show_duration
+from mrcore.windowing.times import TIME_MAX, show_duration
 
 LEFT, RIGHT = range(2)
 
@@ -21,6 +21,9 @@ PICKLED = Column(f"{HIDDEN}pickled", "binary")
 
 LATEST = Column("latest", "int")
 """The only column of the further inputs that a batch job gives a function with timers: the greatest time of a clock."""
+
+DELETED = f"{HIDDEN}deleted"
+"""A further column of the right inputs of an as-of join: whether a row deletes its key. It is never null."""
 
 ADDED = (Column(EVENT_TIME, "int"), Column(ORDER, "binary"))
 """The last columns of every result."""
@@ -167,15 +170,19 @@ class IntervalJoin(KeyedStep, frozen=True, tag="interval join"):
 
 
 class AsofJoin(KeyedStep, frozen=True, tag="as-of join"):
-    """Gives each left row the last right row of its key that is taken before it.
+    """Gives each left row the latest right row of its key that is taken before it.
 
     The order of the inputs therefore decides whether a right row of the same time counts.
 
     Attributes:
         tolerance: microseconds by which that row may be earlier; None: any.
+        grace: microseconds by which a right row may be late; ``TIME_MAX``: any. It is then taken just after the
+            watermark of its partition, which no left row can have passed, whatever the speed of reading. The stored
+            programs of mrcore 0.11.0 lack the field, and so go on dropping such rows.
     """
 
     tolerance: int | None = None
+    grace: int = 0
 
     @property
     def method(self) -> str:
@@ -188,7 +195,8 @@ class AsofJoin(KeyedStep, frozen=True, tag="as-of join"):
     def __str__(self) -> str:
         tolerance = "" if self.tolerance is None else f", tolerance={show_duration(self.tolerance)!r}"
         exact = "" if self.input_sides[0] == RIGHT else ", allow_exact_matches=False"
-        return f"join_asof(by={_paired(self.sides)}{tolerance}{exact})"
+        grace = "" if self.grace == TIME_MAX else f", grace={show_duration(self.grace)!r}"
+        return f"join_asof(by={_paired(self.sides)}{tolerance}{exact}{grace})"
 
 
 class TimeOrder(KeyedStep, frozen=True, tag="time order"):

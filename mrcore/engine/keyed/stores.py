@@ -22,7 +22,7 @@ from mrcore.kernels.streaming.hashed_runs import HashedRun
 from mrcore.kernels.streaming.keyed_table import KeyedTable, ValueCounts, newest_values
 from mrcore.kernels.streaming.time_joins import KeptRows, StoredRows, rows_from
 from mrcore.storage.filesystem.files import read_error
-from mrcore.windowing.times import TIME_MIN
+from mrcore.windowing.times import TIME_MIN, add
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -207,10 +207,16 @@ def _unless_finished(merging: Iterator[None]) -> Iterator[None]:
 
 
 class KeyedValues(Store):
-    """A value for each key; see :mod:`mrcore.kernels.streaming.keyed_table`."""
+    """A value for each key; see :mod:`mrcore.kernels.streaming.keyed_table`.
 
-    def __init__(self, memory: int, folder: RunFolder) -> None:
+    Args:
+        keep, keep_tombstones: microseconds by which values and tombstones outlast the time of :meth:`expire`.
+    """
+
+    def __init__(self, memory: int, folder: RunFolder, keep: int = 0, keep_tombstones: int = 0) -> None:
         super().__init__(VALUES_OR_LEFT_ROWS, memory, folder)
+        self._keep = keep
+        self._keep_tombstones = keep_tombstones
         # A weak reference, because a cycle would keep the table's memory until the next garbage collection.
         spill = weakref.WeakMethod(self._empty_table)
         self.table = KeyedTable(memory * 7 // 8, lambda: (spill() or _gone)())
@@ -242,14 +248,17 @@ class KeyedValues(Store):
         for count, run in enumerate(reversed(self._runs), 1):
             stored = run.file.segment.records - run.values.deletions
             deleted = min(deletions, stored)  # most deletions are of recent keys
-            expired = run.values.expiring if run.values.last_touched <= self._expired else 0
+            age = self._expired - run.values.last_touched
+            expired = run.values.tombstones if age >= self._keep_tombstones else 0
+            if age >= self._keep:
+                expired = run.values.expiring
             if stored and GROWTH * max(deleted, expired) >= stored:
                 due = max(due, count)
-            deletions += run.values.deletions - deleted
+            deletions += run.values.deletions + run.values.tombstones - deleted
         return due
 
     def _needed(self, records: bytes, expired: int, older: list[HashedRun]) -> bytes:
-        return newest_values(records, expired, older)
+        return newest_values(records, add(expired, -self._keep), older, add(expired, -self._keep_tombstones))
 
     def _note_block(self, run: StoredRun, block: bytes | memoryview) -> None:
         run.values.add_block(block)

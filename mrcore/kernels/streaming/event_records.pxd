@@ -8,6 +8,7 @@ cdef enum:
     ROW = 0
     PARTNER_CHECK = 2  # of a row that comes out depending on whether it has found a partner
     WAKE_UP = 4  # of a key that has timers
+    LATE_VERSION = 5  # a late right row of an as-of join
     NULL_KEY = 8  # is added if a column of the key is null
     # The bytes behind the time in the key of a record that is no row. Rows have the number of their input there.
     PARTNER_CHECK_TAG = 0xFE

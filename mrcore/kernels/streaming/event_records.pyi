@@ -19,6 +19,8 @@ class EventWriter:
         *,
         is_taken: bool = True,
         check_after: int | None = None,
+        grace: int = 0,
+        deleted: int = -1,
     ) -> None: ...
     def add(self, batch: Columns, position: int, rows: RecordBuffer, checks: RecordBuffer) -> None: ...
 

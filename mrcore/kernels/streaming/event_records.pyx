@@ -15,6 +15,9 @@ The grammar is that of sort buffers in a stream's state. Words are big-endian, a
     row      := nulls value*           one bit for each column; a value only for those that are not null
     value    := 8 bytes, little-endian | length bytes
 
+In an as-of join, a right row that deletes its key has an empty ``row``. One that is late has the first time after its
+watermark as ``time``, and its own time as a word before ``row``.
+
 No two rows have the same time and order, and neither depends on who has read them or when.
 """
 from libc.string cimport memcpy, memset
@@ -217,7 +220,7 @@ cdef const uint8_t *read_event(const uint8_t *at, const uint8_t *end, Event *eve
     event.kind = record.value[WORD] & ~NULL_KEY
     event.has_null_key = record.value[WORD] & NULL_KEY
     event.key = mr_varint_get(record.value + WORD + 1, end, &size)
-    if event.key == NULL or size > <uint64_t>(end - event.key) or event.kind > WAKE_UP:
+    if event.key == NULL or size > <uint64_t>(end - event.key) or event.kind > LATE_VERSION:
         damaged()
     event.key_size = size
     event.row = event.key + size
@@ -237,9 +240,11 @@ cdef class EventWriter:
         side: 1 for the right side of a join; else 0.
         is_taken: False: the rows are only checked for a partner.
         check_after: microseconds after a row at which that is done; None: never.
+        grace: microseconds by which a right row of an as-of join may be late, and still become an event.
+        deleted: index of the bool column that says whether such a row deletes its key; -1: none does.
 
     Attributes:
-        late: how many rows were left out, because they were not ahead of their watermark.
+        late: how many rows were not ahead of their watermark.
     """
 
     cdef tuple types
@@ -248,19 +253,24 @@ cdef class EventWriter:
     cdef uint32_t time, watermark
     cdef uint8_t number, side
     cdef bint is_taken, is_checked
-    cdef int64_t check_after
+    cdef int64_t check_after, grace
+    cdef int deleted
     cdef uint64_t position
     cdef uint32_t count  # of the rows that have had this position
     cdef Scratch head, value
     cdef public size_t late
 
     def __init__(self, types, times, key, row, order, uint8_t number, uint8_t side=0, *, bint is_taken=True,
-                 check_after=None):
+                 check_after=None, int64_t grace=0, int deleted=-1):
         self.types = tuple(types)
         if not all(0 <= index < len(self.types) for index in (*times, *key, *row, *order)):
             raise IndexError(f"a column that is not among {self.types}")
         if [self.types[index] for index in times] != ["int", "int"] or number >= PARTNER_CHECK_TAG or side > 1:
             raise ValueError(f"input {number} of side {side}, with times of {self.types}")
+        if deleted >= len(self.types) or (deleted >= 0 and self.types[deleted] != "bool"):
+            raise ValueError(f"column {deleted} of {self.types} is no bool")
+        self.grace = grace
+        self.deleted = deleted
         self.time, self.watermark = times
         self.key = numbers_of(key)
         self.key_count = len(key)
@@ -285,6 +295,7 @@ cdef class EventWriter:
         cdef const int64_t *times
         cdef const int64_t *watermarks
         cdef size_t row
+        cdef bint is_late
         if batch.types != self.types:
             raise ValueError(f"columns of {batch.types}, not of {self.types}")
         if position != self.position:
@@ -293,13 +304,15 @@ cdef class EventWriter:
         times = <const int64_t *>batch.column[self.time].numbers
         watermarks = <const int64_t *>batch.column[self.watermark].numbers
         for row in range(batch.rows):
-            if times[row] <= watermarks[row]:
+            is_late = times[row] <= watermarks[row]
+            if is_late:
                 self.late += 1
-                continue
+                if add_time(times[row], self.grace) <= watermarks[row]:
+                    continue
             self.encode_head(batch, row)
-            self.encode_value(batch, row)
+            self.encode_value(batch, row, is_late)
             if self.is_taken:  # its key is the head without the first byte
-                put_time(self.head.bytes + 1, times[row])
+                put_time(self.head.bytes + 1, watermarks[row] + 1 if is_late else times[row])
                 memcpy(rows.begin(self.head.bytes + 1, self.head.used - 1, self.value.used), self.value.bytes,
                        self.value.used)
             if self.is_checked:
@@ -323,7 +336,7 @@ cdef class EventWriter:
         self.count += 1
         return 0
 
-    cdef int encode_value(self, Columns batch, size_t row) except -1:
+    cdef int encode_value(self, Columns batch, size_t row, bint is_late) except -1:
         cdef const uint32_t *columns = <const uint32_t *><char *>self.row
         cdef size_t start = WORD + 2  # of a short key, whose length takes one byte
         cdef size_t key_size
@@ -335,13 +348,18 @@ cdef class EventWriter:
         has_null = put_ordered(self.value, batch, <const uint32_t *><char *>self.key, self.key_count, row)
         key_size = self.value.used - start
         put_word(self.value.bytes, _c.mr_hash_xxh3(self.value.bytes + start, key_size, 0))
-        self.value.bytes[WORD] = ROW + self.side + (NULL_KEY if has_null else 0)
+        self.value.bytes[WORD] = (LATE_VERSION if is_late else ROW + self.side) + (NULL_KEY if has_null else 0)
         if key_size < 0x80:
             self.value.bytes[WORD + 1] = <uint8_t>key_size
         else:
             long_key = (<const char *>self.value.bytes + start)[:key_size]
             self.value.used = mr_varint_put(self.value.bytes + WORD + 1, key_size) - self.value.bytes
             self.value.put(long_key, key_size)
+        if is_late:
+            put_time(room_for(self.value, WORD), <int64_t>batch.column[self.time].numbers[row])
+            self.value.used += WORD
+        if self.deleted >= 0 and batch.column[self.deleted].numbers[row]:
+            return 0
         out = room_for(self.value, row_room(batch, columns, self.row_count, row))
         self.value.used = put_row(out, batch, columns, self.row_count, row) - self.value.bytes
         return 0

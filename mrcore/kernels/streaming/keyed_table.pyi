@@ -20,7 +20,8 @@ class KeyedTable:
 class ValueCounts:
     deletions: int
     expiring: int
+    tombstones: int
     last_touched: int
     def add_block(self, block: bytes | memoryview) -> None: ...
 
-def newest_values(records: bytes, expired: int, older: list[HashedRun]) -> bytes: ...
+def newest_values(records: bytes, expired: int, older: list[HashedRun], tombstones_expired: int = ...) -> bytes: ...

@@ -4,11 +4,13 @@
 A record has the hash and the key as its key (:mod:`mrcore.kernels.streaming.hashed_runs`), and this value::
 
     value := (nothing)                       the key was deleted
+           | touched:word 00                 a tombstone: an as-of join remembers when the key was deleted
            | touched:word timers ...         the time from which its ttl counts, and the number of its timers as LEB128
 
 The table holds the records as the runs do, so that it writes them without a copy.
 """
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize
+from libc.stdint cimport INT64_MIN
 from libc.string cimport memcmp, memcpy
 
 from mrcore.errors import BudgetError, CorruptionError
@@ -24,6 +26,7 @@ from mrcore.kernels.streaming.sorted_records cimport (
 cdef enum:
     ALIGNMENT = 8  # of entries, whose offsets count in these units
     SLOTS_MIN = 1024
+    TOMBSTONE_BYTES = WORD + 1
     BYTES_A_KEY = sizeof(Entry) + sizeof(uint32_t)  # beside its entry and its slots: to note and to sort a change
 
 MEMORY_MAX = 16 * 1024**3  # that offsets of 31 bits reach
@@ -227,10 +230,12 @@ cdef class ValueCounts:
         deletions: how many hide the values of older runs.
         expiring: how many are values without timers.
         last_touched: the latest time of these.
+        tombstones: how many of these are tombstones.
     """
 
     cdef readonly size_t deletions
     cdef readonly size_t expiring
+    cdef readonly size_t tombstones
     cdef readonly int64_t last_touched
 
     def add_block(self, const uint8_t[::1] block not None):
@@ -246,6 +251,7 @@ cdef class ValueCounts:
                 if not self.expiring or get_time(record.value) > self.last_touched:
                     self.last_touched = get_time(record.value)
                 self.expiring += 1
+                self.tombstones += record.value_size == TOMBSTONE_BYTES
 
 
 cdef bint may_have(list runs, uint64_t hash) except -1:
@@ -256,13 +262,15 @@ cdef bint may_have(list runs, uint64_t hash) except -1:
     return False
 
 
-def newest_values(bytes records not None, int64_t expired, list older not None):
+def newest_values(bytes records not None, int64_t expired, list older not None, int64_t tombstones_expired=INT64_MIN):
     """Returns the first of the sorted records of each key, without what nobody needs any more.
 
     Args:
         expired: a key that has no timers and was last touched up to this time counts as deleted.
         older: the runs from which deletions must go on hiding their keys.
+        tombstones_expired: a tombstone also counts as deleted up to this time.
     """
+    cdef int64_t limit
     cdef const uint8_t *at = records
     cdef const uint8_t *end = at + len(records)
     cdef const uint8_t *start
@@ -276,7 +284,8 @@ def newest_values(bytes records not None, int64_t expired, list older not None):
         if not compare(record.key, record.key_size, last.key, last.key_size):
             continue
         last = record
-        if record.value_size > WORD and (record.value[WORD] or get_time(record.value) > expired):
+        limit = max(expired, tombstones_expired) if record.value_size == TOMBSTONE_BYTES else expired
+        if record.value_size > WORD and (record.value[WORD] or get_time(record.value) > limit):
             memcpy(out, start, at - start)
             out += at - start
         elif may_have(older, get_word(record.key)):

@@ -19,7 +19,7 @@ from mrcore.kernels.base._c cimport int64_t, mr_string, uint8_t, uint32_t, uint6
 from mrcore.kernels.base.memory cimport Scratch, room_for
 from mrcore.kernels.shuffle._c cimport mr_varint_get, mr_varint_put
 from mrcore.kernels.streaming.event_records cimport (
-    OUTPUT_BYTES, PARTNER_CHECK, ROW, Event, OutputRows, add_time, read_event,
+    LATE_VERSION, OUTPUT_BYTES, PARTNER_CHECK, ROW, Event, OutputRows, add_time, read_event,
 )
 from mrcore.kernels.streaming.hashed_runs cimport HashedRun
 from mrcore.kernels.streaming.keyed_table cimport KeyedTable
@@ -489,7 +489,9 @@ cdef class IntervalJoin:
 
 
 cdef class AsofJoin:
-    """Gives each left row the last right row of its key that has come before it, or nulls.
+    """Gives each left row the latest right row of its key that has come before it, or nulls.
+
+    A deletion is kept as an empty row, a *tombstone*, so that a late older version does not bring the key back.
 
     Args:
         table: keeps that row of each key, with its time.
@@ -520,15 +522,11 @@ cdef class AsofJoin:
         cdef const uint8_t *end = start + len(events)
         cdef Event event
         cdef mr_string partner
-        cdef uint8_t *value
         while at < end and self.output.rows.used < OUTPUT_BYTES:
             at = read_event(at, end, &event)
             if event.kind != ROW:
                 if not event.has_null_key:
-                    value = room_for(self.value, WORD + 1 + event.row_size)
-                    put_time(value, event.time)[0] = 0  # it has no timers
-                    memcpy(value + WORD + 1, event.row, event.row_size)
-                    self.table.store(event.hash, event.key, event.key_size, value, WORD + 1 + event.row_size)
+                    self.keep(&event)
                 continue
             self.table.find(event.hash, event.key, event.key_size, &partner)
             if partner.size and add_time(get_time(partner.at), self.tolerance) >= event.time:
@@ -538,3 +536,20 @@ cdef class AsofJoin:
             self.output.add(event.time, event.order, event.order_size, NULL, 0, event.row, event.row_size, partner.at,
                             partner.size)
         return at - start
+
+    cdef inline int keep(self, Event *event) except -1:
+        """Makes a right row the version of its key, unless that has a later one."""
+        cdef mr_string current
+        if event.kind == LATE_VERSION:
+            if event.row_size < WORD:
+                raise CorruptionError("a late row of an as-of join does not parse")
+            event.time = get_time(event.row)
+            event.row += WORD
+            event.row_size -= WORD
+            self.table.find(event.hash, event.key, event.key_size, &current)
+            if current.size and get_time(current.at) > event.time:
+                return 0
+        cdef uint8_t *value = room_for(self.value, WORD + 1 + event.row_size)
+        put_time(value, event.time)[0] = 0  # it has no timers
+        memcpy(value + WORD + 1, event.row, event.row_size)
+        return self.table.store(event.hash, event.key, event.key_size, value, WORD + 1 + event.row_size)

@@ -149,7 +149,8 @@ def test_an_event_that_does_not_parse_is_an_error():
     records = [
         (key[:8], value),
         (key, value + b"\0"),
-        event(0, b"\0", 5, b"key", row),
+        event(0, b"\0", 6, b"key", row),
+        event(0, b"\0", 5, b"key", row[:7]),  # a late version without its time
         *[(key, value[:size]) for size in range(len(value)) if size != len(value) - len(row)],  # no row: nulls
     ]
     for record in records:
