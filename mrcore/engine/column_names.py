@@ -27,3 +27,6 @@ EVENT_TIME = f"{HIDDEN}event time"
 
 ORDER = f"{HIDDEN}order"
 """Begins the names of the columns that order such rows if their times are equal."""
+
+BATCH_INDEX = f"{HIDDEN}batch index"
+"""Of the row of which steps have made a result; see :mod:`mrcore.streaming.operators.sort_keys`."""

@@ -99,6 +99,10 @@ class SortBuffer(EventQueue):
         self._writers[number].add(batch, position, self.buffers[first], self.buffers[first + 1])
         self.fit()
 
+    def break_ties(self, number: int) -> None:
+        """Has later rows of an input keep the order in which they come, if nothing else tells them apart."""
+        self._writers[number].breaks_ties = True
+
     def take_late(self) -> int:
         """Returns how many rows were late since the last call."""
         late = sum([writer.late for writer in self._writers.values()])
@@ -178,6 +182,10 @@ class IntervalJoin(KeyedOperator):
         self._join = time_joins.IntervalJoin(
             self._left.rows, self._right.rows, output, step.before, step.after, keeps_matched=step.how == "semi"
         )
+
+    def record_sort_keys(self, keys: list[bytes]) -> None:
+        """Has a list get the sort key of each later row. A pair comes out at the later one of its rows."""
+        self._join.sort_keys = keys
 
     def _run(self, events: bytes, limit: bytes | None) -> Iterator[Columns]:
         return self._join.run(events)

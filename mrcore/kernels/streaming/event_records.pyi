@@ -7,6 +7,7 @@ INPUTS_MAX: int
 
 class EventWriter:
     late: int
+    breaks_ties: bool
     def __init__(
         self,
         types: Sequence[str],

@@ -10,6 +10,7 @@ The grammar is that of sort buffers in a stream's state. Words are big-endian, a
               | FF key                 the wake-up of a key that has timers
     tie      := position:word count:u32      of a source's row: its partition and batch, and its place among the rows
               | ordered*                     of another operator's row: the values by which that one orders its rows
+              | ordered* position:word count:u32      the same, if several rows may have these values
     key      := ordered*
     ordered  := 00 | 01 word | 01 bytes 00 00      null, a number, a string in which 00 is written as 00 FF
     row      := nulls value*           one bit for each column; a value only for those that are not null
@@ -245,6 +246,7 @@ cdef class EventWriter:
 
     Attributes:
         late: how many rows were not ahead of their watermark.
+        breaks_ties: whether positions also order the rows that are equal in the columns of ``order``.
     """
 
     cdef tuple types
@@ -259,6 +261,7 @@ cdef class EventWriter:
     cdef uint32_t count  # of the rows that have had this position
     cdef Scratch head, value
     cdef public size_t late
+    cdef public bint breaks_ties
 
     def __init__(self, types, times, key, row, order, uint8_t number, uint8_t side=0, *, bint is_taken=True,
                  check_after=None, int64_t grace=0, int deleted=-1):
@@ -330,8 +333,9 @@ cdef class EventWriter:
         self.head.used = WORD + 2
         if self.order_count:
             put_ordered(self.head, batch, <const uint32_t *><char *>self.order, self.order_count, row)
-            return 0
-        put_word(put_word(out + 1, self.position), <uint64_t>self.count << 32)
+            if not self.breaks_ties:
+                return 0
+        put_word(put_word(room_for(self.head, 2 * WORD), self.position), <uint64_t>self.count << 32)
         self.head.used += WORD + 4
         self.count += 1
         return 0

@@ -30,6 +30,7 @@ class KeptRows:
     def advance(self, time: int) -> None: ...
 
 class IntervalJoin:
+    sort_keys: list[bytes] | None
     def __init__(
         self, left: KeptRows, right: KeptRows, output: OutputRows, before: int, after: int, keeps_matched: bool = False
     ) -> None: ...

@@ -394,6 +394,9 @@ cdef class IntervalJoin:
 
     A pair has the time of its left row. A row that is checked for a partner comes out alone if it has none, or with
     ``keeps_matched`` if it has one.
+
+    Attributes:
+        sort_keys: unless it is None, this list gets for each row the key of the event at which the row was made.
     """
 
     cdef KeptRows left, right
@@ -403,6 +406,7 @@ cdef class IntervalJoin:
     cdef Scratch order
     cdef Event event
     cdef bint is_searching  # for more partners of that event
+    cdef public list sort_keys
 
     def __init__(self, KeptRows left not None, KeptRows right not None, OutputRows output not None, int64_t before,
                  int64_t after, bint keeps_matched=False):
@@ -455,6 +459,11 @@ cdef class IntervalJoin:
         else:
             self.left.search(&self.event, add_time(time, -self.after), add_time(time, self.before))
 
+    cdef inline int note_sort_key(self) except -1:
+        if self.sort_keys is not None:
+            self.sort_keys.append((<const char *>self.event.order - WORD)[:WORD + self.event.order_size])
+        return 0
+
     cdef int pair(self) except -1:
         """Adds the next pair of the event to the output. Behind the last one, it keeps the event."""
         cdef Event *event = &self.event
@@ -464,6 +473,7 @@ cdef class IntervalJoin:
         if not (self.right if is_left else self.left).next_partner(&partner):
             self.is_searching = False
             return self.left.add(event, self.right) if is_left else self.right.add(event, self.left)
+        self.note_sort_key()
         # Pairs of one time are ordered by their left rows, and then by the time and the order of their right ones.
         order = room_for(self.order, WORD + event.order_size + partner.order.size)
         if is_left:
@@ -484,6 +494,7 @@ cdef class IntervalJoin:
         is_matched = not event.has_null_key and (self.right if is_left else self.left).next_partner(&partner)
         if is_matched != self.keeps_matched:
             return 0
+        self.note_sort_key()
         return self.output.add(time, event.order + 1, event.order_size - 1, NULL, 0, event.row,
                                event.row_size if is_left else 0, event.row, 0 if is_left else event.row_size)
 

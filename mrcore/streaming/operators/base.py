@@ -25,6 +25,12 @@ if TYPE_CHECKING:
     Take = Callable[[Any, int, int], None]
     """Takes a batch of rows, lines or text, with the numbers of its partition and of its first record."""
 
+    SortKeys = Callable[[Any], list[bytes]]
+    """Returns the sort key of each row of a batch."""
+
+    TakeKeys = Callable[[list[bytes]], None]
+    """Takes the sort keys of the next rows."""
+
 ROW_BITS = 40  # of the number of a row in its partition, as of mrcore.kernels.streaming.windows.Numbers
 
 
@@ -117,6 +123,13 @@ class StatefulOperator:
             closed: of each strand, what :meth:`close` has returned in the workers that have something of the same keys.
         """
         return iter(())
+
+    def sort_keys(self) -> SortKeys:
+        """Returns a function that must then get each batch of :meth:`rows`. The keys ascend within an epoch.
+
+        Only operators that several workers share need it. Those of aggregates follow from the program.
+        """
+        raise NotImplementedError
 
     def write(self, path: bytes) -> Iterable[StateRun | None]:
         """Writes the state into a new run file, in slices, so that no row waits for all of it.

@@ -34,6 +34,7 @@ if TYPE_CHECKING:
 
     from mrcore.formats.row_form import Column
     from mrcore.streaming.operators.base import Take
+    from mrcore.streaming.operators.sort_keys import PendingKeys
 
 SURPLUS = b".surplus"
 """Ends the name of a file in a snapshot that has a count of rows, from which the numbers of later rows follow.
@@ -241,12 +242,16 @@ class MappedResults:
     Args:
         given, made: the columns of these rows, and those of the results; None: the results are lines.
         forward: takes the results.
+
+    Attributes:
+        keys: the sort keys of the rows; None: no sink needs them.
     """
 
     def __init__(
         self, functions: ResultFunctions, given: tuple[Column, ...], made: tuple[Column, ...] | None, forward: Take
     ) -> None:
         self._functions = functions
+        self.keys: PendingKeys | None = None
         self._names = tuple([column.name for column in given])
         self._forward = forward
         self._place = (0, 0)
@@ -254,7 +259,13 @@ class MappedResults:
 
     def take(self, batch: Columns, partition: int, first: int) -> None:
         """Takes a batch."""
-        results = self._results_of(batch)
+        if self.keys is None:
+            results = self._results_of(batch, None)
+        else:
+            origins: list[int] = []
+            results = self._results_of(batch, origins)
+            self.keys.pass_on(origins)
+            self.keys.end_batch(batch.rows)
         if self._feed is None:
             if results:
                 self._forward((len(results), b"".join(results)), partition, first)
@@ -267,8 +278,12 @@ class MappedResults:
     def _flush(self, batch: Columns) -> None:
         self._forward(batch, *self._place)
 
-    def _results_of(self, batch: Columns) -> list[Any]:
-        """Returns the results of a batch, without those of rows that fail and may be skipped."""
+    def _results_of(self, batch: Columns, origins: list[int] | None) -> list[Any]:
+        """Returns the results of a batch, without those of rows that fail and may be skipped.
+
+        Args:
+            origins: gets for each result the index of its row.
+        """
         bad = bad_rows.current()
         before = bad.results
         rows = enumerate(batch.dicts(self._names))
@@ -281,8 +296,10 @@ class MappedResults:
         while True:
             try:
                 with UserCode(lambda: _where(failed())):
-                    for at, row in rows:  # noqa: B007 - failed() reads it
+                    for at, row in rows:
                         results += self._results_of_row(row)
+                        if origins is not None:
+                            origins += [at] * (len(results) - len(origins))
             except UserCodeError as error:
                 bad.results = before + at + 1
                 bad.skip_result(failed(), error, bad_rows.reason_of(error, _where(failed())))

@@ -13,7 +13,7 @@ from typing import Any, Protocol
 
 from msgspec.structs import replace
 
-from mrcore.engine.operators.row_spec import Clock, Lookup, Pieces
+from mrcore.engine.operators.row_spec import Clock, Explode, Lookup, Pieces
 from mrcore.engine.rows.row_pipeline import IDS_SHARE
 from mrcore.errors import MrcoreError
 from mrcore.streaming import program as spec
@@ -38,7 +38,9 @@ if TYPE_CHECKING:
     from mrcore.engine.spec import RowSource
     from mrcore.kernels.join.lookup import LookupTable
     from mrcore.storage.epochs.epoch_records import StateRun
-    from mrcore.streaming.operators.base import StatefulOperator, Take
+    from mrcore.streaming.operators.base import SortKeys, StatefulOperator, Take, TakeKeys
+    from mrcore.streaming.operators.keyed import KeyedRows
+    from mrcore.streaming.operators.sort_keys import PendingKeys
 
     Functions = Mapping[str, Any]
     """What operators call, by their names: functions of the user, and those that do what native code cannot."""
@@ -77,6 +79,7 @@ class OperatorGraph:
         sinks: by their names.
         memory: bytes of the worker, or of that part.
         folder: takes what does not fit.
+        key_takers: for each sink whose parts are merged, by its name: takes the number of an input and sort keys.
 
     Attributes:
         entries: take what is read, by the numbers of the sources.
@@ -89,7 +92,13 @@ class OperatorGraph:
     """
 
     def __init__(
-        self, program: spec.Program, functions: Functions, sinks: Mapping[str, Sink], memory: int, folder: bytes
+        self,
+        program: spec.Program,
+        functions: Functions,
+        sinks: Mapping[str, Sink],
+        memory: int,
+        folder: bytes,
+        key_takers: Mapping[str, Callable[[int, list[bytes]], None]] = {},
     ) -> None:
         self._program = program
         self._functions = functions
@@ -99,6 +108,14 @@ class OperatorGraph:
         self._steps: list[NativeSteps] = []
         self._lines: list[PassedLines] = []
         self._later_clocks: list[Any] = []  # that give the rows of operators new times
+        self._tied_inputs: list[tuple[KeyedRows, int]] = []  # whose rows may be equal in time and order
+        self._key_readers: dict[str, list[TakeKeys]] = {}  # by the name of the stateful operator
+        self._keys_of_steps: dict[tuple[str, int], PendingKeys] = {}  # by the operator and the number of its input
+        self._keys_of_functions: dict[str, PendingKeys] = {}
+        for name, take_keys in key_takers.items():
+            for number, given in enumerate(program.named[name].inputs):
+                if program.source_of(given) is None:
+                    self._connect_keys(program.named[name], number, functools.partial(take_keys, number))
         self.entries = {source.number: SourceEntry(source, program) for source in program.sources}
         self.stateful: dict[str, StatefulOperator] = {}
         self.states: dict[str, State] = {}
@@ -118,6 +135,7 @@ class OperatorGraph:
             elif not isinstance(operator, spec.Source):
                 self.stateful[operator.name] = self._add_stateful(operator)
                 self.states[operator.name] = self.stateful[operator.name]
+        self._sort_keys = {name: self._sort_keys_of(name) for name in self._key_readers}
         for source, _, clock in with_ids:
             entry = self.entries[source.number]
             self.states[source.ids_name] = entry.keep_ids(clock.within, self._ids_memory // len(with_ids), folder)
@@ -154,8 +172,14 @@ class OperatorGraph:
                 totals[name] = totals.get(name, 0) + count
         return totals
 
-    def end_reading(self, watermark: int, latest: Mapping[int, int]) -> None:
-        """Notes that the rows of an epoch were read, with the sources' watermark and their greatest event times."""
+    def end_reading(self, watermark: int, latest: Mapping[int, int], *, is_ordered: bool = True) -> None:
+        """Notes that the rows of an epoch were read, with the sources' watermark and their greatest event times.
+
+        Args:
+            is_ordered: as of :class:`mrcore.storage.epochs.epoch_records.Epoch`.
+        """
+        for keyed, number in self._tied_inputs if is_ordered else ():
+            keyed.break_ties(number)
         for entry in self.entries.values():
             entry.forget(watermark)
         for lines in self._lines:
@@ -174,10 +198,14 @@ class OperatorGraph:
     def emit(self, name: str, closed: Sequence[Sequence[Iterable[Any]]], epoch: int) -> None:
         """Has an operator make the rows of what the workers have closed, and hands them on."""
         readers = self._readers[name]
+        sort_keys = self._sort_keys.get(name)
         count = 0
         for batch in self.stateful[name].rows(closed):
             partition, first = divmod((epoch << EPOCH_ROW_BITS) + count, 1 << ROW_BITS)
             count += batch[0] if isinstance(batch, tuple) else batch.rows
+            if sort_keys is not None and (keys := sort_keys(batch)):
+                for take_keys in self._key_readers[name]:
+                    take_keys(keys)
             for take in readers:
                 take(batch, partition, first)
         self.made[name] += count
@@ -202,12 +230,47 @@ class OperatorGraph:
         if given.steps:
             columns = self._program.columns_of(given.origin)
             assert columns is not None
-            steps = NativeSteps(columns, given.steps, are_tried=self._is_tried(given))
+            if (keys := self._keys_of_steps.get((operator.name, number))) is None:
+                steps = NativeSteps(columns, given.steps, are_tried=self._is_tried(given))
+            else:
+                from mrcore.streaming.operators.sort_keys import TracedSteps
+
+                steps = TracedSteps(columns, given.steps, keys)
             self._steps.append(steps)
             self._note_clock(given, steps.clock)
             moves_first = isinstance(operator, spec.Aggregate)
             take = functools.partial(_run_steps, steps, take, moves_first)
         self._readers[given.origin].append(take)
+
+    def _connect_keys(self, operator: spec.OperatorSpec, number: int, take_keys: TakeKeys) -> None:
+        """Has the sort keys of the stateful operator before an input follow its rows to a function."""
+        from mrcore.streaming.operators.sort_keys import PendingKeys, keeps_rows
+
+        given = operator.inputs[number]
+        origin = self._program.named[given.origin]
+        if not all(map(keeps_rows, given.steps)):
+            self._keys_of_steps[operator.name, number] = PendingKeys(take_keys)
+            take_keys = self._keys_of_steps[operator.name, number].add
+        if isinstance(origin, spec.Functions):
+            assert origin.name not in self._keys_of_functions, "functions behind an operator have one reader"
+            self._keys_of_functions[origin.name] = PendingKeys(take_keys)
+            self._connect_keys(origin, 0, self._keys_of_functions[origin.name].add)
+        elif not isinstance(origin, spec.PythonAggregate):  # all of whose rows are in one part
+            self._key_readers.setdefault(origin.name, []).append(take_keys)
+
+    def _sort_keys_of(self, name: str) -> SortKeys:
+        from mrcore.streaming.operators.sort_keys import aggregate_keys
+
+        operator = self._program.named[name]
+        if isinstance(operator, spec.Aggregate):
+            return aggregate_keys(operator, self._program.columns_of(name) or ())
+        return self.stateful[name].sort_keys()
+
+    def _may_tie(self, given: spec.Input) -> bool:
+        """Whether an input may make several rows of one row of an operator, or give two of them one time."""
+        has_functions = isinstance(self._program.named[given.origin], spec.Functions)
+        has_steps = any(isinstance(step, Explode | Lookup | Clock) for step in given.steps)
+        return self._program.source_of(given) is None and (has_functions or has_steps)
 
     def _is_tried(self, given: spec.Input) -> bool:
         """Whether the rows on which an input's first steps fail are found before these get them."""
@@ -244,6 +307,7 @@ class OperatorGraph:
         forward = functools.partial(_give, self._readers[operator.name])
         if isinstance(functions, ResultFunctions):
             mapped = MappedResults(functions, self._program.columns_in(given), operator.columns, forward)
+            mapped.keys = self._keys_of_functions.get(operator.name)
             self._connect(operator, 0, mapped.take)
             return
         assert isinstance(functions, SourceFunctions)
@@ -283,6 +347,8 @@ class OperatorGraph:
         keyed = KeyedRows(operator.step, self._functions.get(operator.name), columns, memory, self._folder)
         for number in range(len(operator.inputs)):
             self._connect(operator, number, functools.partial(keyed.take_input, number))
+            if self._may_tie(operator.inputs[number]):
+                self._tied_inputs.append((keyed, number))
         return keyed
 
     def _add_aggregate(self, operator: spec.Aggregate, memory: int) -> StatefulOperator:

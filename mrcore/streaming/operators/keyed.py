@@ -9,12 +9,14 @@ later. Other sinks pay too much for a commit.
 
 from __future__ import annotations
 
+import functools
 import itertools
 from typing import Any
 
 from mrcore.engine.keyed import operators
 from mrcore.engine.keyed.runs import ARRIVED, TIMERS, RunFile, RunFolder
 from mrcore.engine.keyed.stores import BLOCK_BYTES
+from mrcore.kernels.streaming.part_order import column_keys
 from mrcore.kernels.streaming.sorted_records import divide_by_hash
 from mrcore.streaming.operators.base import ROW_BITS, StatefulOperator
 from mrcore.streaming.state.sorted_runs import SpillPaths, begun
@@ -32,6 +34,7 @@ if TYPE_CHECKING:
     from mrcore.formats.row_form import Column
     from mrcore.kernels.values.columns import Columns
     from mrcore.storage.epochs.epoch_records import StateRun
+    from mrcore.streaming.operators.base import SortKeys
 
 
 class KeyedRows(StatefulOperator):
@@ -80,6 +83,23 @@ class KeyedRows(StatefulOperator):
     def take_input(self, number: int, batch: Columns, partition: int, first: int) -> None:
         """Takes a batch of one input."""
         self._buffer.add(number, batch, (partition << ROW_BITS) + first)
+
+    def break_ties(self, number: int) -> None:
+        """See :meth:`mrcore.engine.keyed.operators.SortBuffer.break_ties`."""
+        self._buffer.break_ties(number)
+
+    def sort_keys(self) -> SortKeys:
+        if not isinstance(self._operator, operators.IntervalJoin):
+            return functools.partial(column_keys, [-2, -1], -1)  # the columns of steps.ADDED
+        recorded: list[bytes] = []
+        self._operator.record_sort_keys(recorded)
+
+        def keys_of(batch: Columns) -> list[bytes]:
+            keys = recorded[: batch.rows]
+            del recorded[: batch.rows]
+            return keys
+
+        return keys_of
 
     def counters(self) -> dict[str, int]:
         late = self._buffer.take_late()

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 from mrcore.engine.least_memory import combiner_least
 from mrcore.engine.text.combiner import Combiner, Scheme, TokenTooLong, UndecodableText
 from mrcore.engine.text.keys import KeyFeed, table_keys
@@ -18,6 +20,7 @@ if TYPE_CHECKING:
 
     from mrcore.engine.spec import KeyExtraction
     from mrcore.storage.epochs.epoch_records import StateRun
+    from mrcore.streaming.operators.base import SortKeys
 
 
 class RunningCounts(StatefulOperator):
@@ -62,6 +65,9 @@ class RunningCounts(StatefulOperator):
     def rows(self, closed: Sequence[Sequence[Iterable[Buffer]]]) -> Iterator[tuple[int, Buffer]]:
         for block in self._changes.merged(closed[0]):
             yield from self._totals.add(block)
+
+    def sort_keys(self) -> SortKeys:
+        return lambda lines: re.findall(rb"(.*)\t.*\n", bytes(lines[1]))
 
     def write(self, path: bytes) -> Iterator[StateRun | None]:
         return self._totals.write(path)

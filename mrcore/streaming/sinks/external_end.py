@@ -30,6 +30,7 @@ from mrcore.connectors.sinks import SinkContext, SinkCursor
 from mrcore.errors import CorruptionError, Unavailable, UsageError, shown
 from mrcore.storage.filesystem.small_files import read_own_file, replace_file
 from mrcore.streaming.sinks.noted_epoch import NotedSink
+from mrcore.streaming.sinks.part_merge import merge_parts
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -73,6 +74,11 @@ class ExternalEnd(NamedTuple):
     @property
     def paths(self) -> tuple[str, ...]:
         return ()
+
+    @property
+    def is_ordered(self) -> bool:
+        """Whether the order of rows can be seen. In an append to a table, it cannot."""
+        return not getattr(self.sink, "ignores_order", False)
 
     def open(self, place: SinkPlace) -> ExternalSink:
         return ExternalSink(self, place)
@@ -133,7 +139,8 @@ class ExternalSink(NotedSink):
         checksum = checksum_of(outputs)
         # A replay that is not checked may have other rows. Later starts compare the cursor with the journal's.
         is_changed = self._checksums.setdefault(epoch, checksum) != checksum
-        files = [StagedFile(path, one.rows) for path, one in zip(self.paths_of(outputs), outputs, strict=True)]
+        merged = merge_parts(self.staged, outputs, self._place.files)
+        files = [StagedFile(path, one.rows) for path, one in zip(self.paths_of(merged), merged, strict=True)]
         with self._lock:
             self._raise_refresh_error()
             if is_changed and self._cursor.epoch == epoch:

@@ -11,6 +11,7 @@ import os
 from typing import NamedTuple
 
 from mrcore.streaming.program import ADDED
+from mrcore.streaming.sinks.part_merge import merge_parts
 from mrcore.streaming.sinks.staged_folder import make_staged, remove_epoch
 
 TYPE_CHECKING = False
@@ -45,6 +46,14 @@ class ServedEnd(NamedTuple):
     def paths(self) -> tuple[str, ...]:
         return (os.fsdecode(self.at),) if self.at else ()
 
+    @property
+    def is_ordered(self) -> bool:
+        """Whether several workers may make rows of one key, of which the last one counts."""
+        from mrcore.streaming.planner.view_forms import has_groups, key_of
+
+        key = set(self.rows.key)
+        return bool(key) and not (has_groups(self.plan) and key.issuperset(key_of(self.plan)))
+
     def open(self, place: SinkPlace) -> ServedSink:
         return ServedSink(self, place)
 
@@ -73,6 +82,7 @@ class ServedSink:
         return open_live_part(self.end, self._place, self._own, cut)
 
     def publish(self, epoch: int, outputs: Sequence[Output], watermark: int) -> None:
+        outputs = merge_parts(self.staged, outputs, self._place.files)
         if self.live is not None:
             self.live.publish(epoch, [os.path.join(self.staged, one.name.encode()) for one in outputs], watermark)
         rows = [] if self.memory is None else [one for one in outputs if not one.name.endswith(ADDED)]

@@ -53,7 +53,9 @@ class PartGraphs:
         self._unwanted: list[str] = []  # operators of which nobody wants more than these changes
         first_end = 0
         for sink in program.sinks:
-            self._sinks[sink.name] = SinkWriter(sink.output, first_end, settings.staged, settings.state)
+            self._sinks[sink.name] = SinkWriter(
+                sink.output, first_end, settings.staged, settings.state, ()
+            )
             first_end += len(sink.output.ends)
             if sink.output.added:
                 self._added[sink.inputs[0].origin] = StagedStates(program, sink, settings.staged)
@@ -61,6 +63,7 @@ class PartGraphs:
                 self._unwanted.append(sink.inputs[0].origin)
         self._memory = settings.memory - (settings.memory // TABLES_SHARE if program.lookups else 0)
         self._make = functools.partial(OperatorGraph, program, functions, self._sinks, folder=settings.state)
+        self._is_ordered = True  # the epoch at its end
         self._use_graphs({settings.number: self._make(self._memory)})
         self._rows_written = dict.fromkeys(self._sinks, 0)
 
@@ -117,8 +120,9 @@ class PartGraphs:
 
     def end_reading(self, action: Close) -> list[Output]:
         """Stages the rows that have come out as they were read."""
+        self._is_ordered = action.is_ordered
         for graph in self._graphs.values():
-            graph.end_reading(action.watermark, dict(action.latest))
+            graph.end_reading(action.watermark, dict(action.latest), is_ordered=action.is_ordered)
         outputs = []
         for sink in self._sinks.values():
             if sink.holds_rows:
@@ -135,7 +139,7 @@ class PartGraphs:
         added = self._added.get(name)
         strands = closed if added is None else [[added.tee(closed[0], file_name(epoch, part))]]
         for sink in self._sinks.values():
-            sink.begin_part(epoch, part)
+            sink.begin_part(epoch, part, stages_keys=self._is_ordered)
         if name in self._unwanted:
             collections.deque(strands[0][0], maxlen=0)
         elif graph.stateful[name].keeps_keys or any(closed):
@@ -183,8 +187,11 @@ class PartGraphs:
         number = self._settings.number
         parts = range(number, action.now.parts, self._settings.workers)
         keeps_keys = any(operator.keeps_keys for operator in self._own.stateful.values())
+        key_takers = {name: sink.take_keys for name, sink in self._sinks.items() if sink.is_ordered}
         if keeps_keys and len(parts) > 1:  # more workers have made the epochs that are read again
-            self._use_graphs({part: self._make(self._memory // len(parts)) for part in parts})
+            self._use_graphs({part: self._make(self._memory // len(parts), key_takers=key_takers) for part in parts})
+        elif key_takers and action.now.parts > 1:
+            self._use_graphs({number: self._make(self._memory, key_takers=key_takers)})
         for part, graph in self._graphs.items():
             for name in graph.states:
                 runs = [run for run in action.runs if run.operator == name]

@@ -16,7 +16,7 @@ from mrcore.streaming.worker.staged_rows import StageAhead, StagedFiles, stage_r
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Container, Iterator
 
     from typing_extensions import Buffer
 
@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from mrcore.storage.epochs.epoch_records import Output
     from mrcore.streaming.operators.base import Lines, Take
     from mrcore.streaming.program import Output as Files
+    from mrcore.streaming.sinks.part_merge import StagedKeys
 
 HELD_BYTES = 4 << 20
 """Text of an epoch that is held in memory. If there is more, all of it goes into a file without a name."""
@@ -42,12 +43,15 @@ class SinkWriter:
         first_end: the number of its first end.
         staged: the folder of each end of the stream.
         folder: takes what does not fit.
+        ordered_ends: as of :class:`mrcore.streaming.worker.worker.Settings`.
 
     Attributes:
         rows: how many it has taken in all.
     """
 
-    def __init__(self, output: Files, first_end: int, staged: tuple[bytes, ...], folder: bytes) -> None:
+    def __init__(
+        self, output: Files, first_end: int, staged: tuple[bytes, ...], folder: bytes, ordered_ends: Container[int]
+    ) -> None:
         self._output = output
         self._first_end = first_end
         self._folders = staged[first_end : first_end + len(output.ends)]
@@ -57,6 +61,11 @@ class SinkWriter:
         self._is_prepared = False  # whether its first files can be opened before there are rows
         self._open: dict[int, _OpenFiles] = {}  # by input
         self._name = (0, 0)  # the epoch and the part of the rows that operators make now
+        self._ordered = [  # the folder and the ending of the files of each end that needs sort keys
+            (staged[number], end.ending) for number, end in enumerate(output.ends, first_end) if number in ordered_ends
+        ]
+        self._keys: dict[int, list[StagedKeys]] = {}  # by input
+        self._stages_keys = False  # in this epoch
         self.rows = 0
 
     def input(self, number: int, *, is_read: bool) -> Take:
@@ -83,6 +92,23 @@ class SinkWriter:
             self.rows += files.add(batch)
 
         return hold if is_read else stage
+
+    @property
+    def is_ordered(self) -> bool:
+        """Whether one of its ends merges the parts of an epoch."""
+        return bool(self._ordered)
+
+    def take_keys(self, number: int, keys: list[bytes]) -> None:
+        """Takes the sort keys of the next rows of an input, at least one."""
+        if self._stages_keys and number not in self._keys:
+            from mrcore.streaming.sinks.part_merge import StagedKeys
+
+            epoch, part = self._name
+            for folder, ending in self._ordered:
+                path = os.path.join(folder, f"{file_name(epoch, part, number)}.{ending}".encode())
+                self._keys.setdefault(number, []).append(StagedKeys(path, part))
+        for staged in self._keys.get(number, ()):
+            staged.add(keys)
 
     @property
     def _names(self) -> list[str]:
@@ -116,9 +142,10 @@ class SinkWriter:
             self._held = _HeldText(self._folder)
         return outputs
 
-    def begin_part(self, epoch: int, part: int) -> None:
+    def begin_part(self, epoch: int, part: int, *, stages_keys: bool) -> None:
         """Says to which files the rows belong that an operator makes next."""
         self._name = (epoch, part)
+        self._stages_keys = stages_keys
 
     def end_part(self) -> list[Output]:
         """Completes these files."""
@@ -126,6 +153,8 @@ class SinkWriter:
         for number in sorted(self._open):
             outputs += self._open[number].finish()
             del self._open[number]
+            for keys in self._keys.pop(number, ()):
+                keys.finish()
         return outputs
 
     def close(self) -> None:
@@ -134,6 +163,9 @@ class SinkWriter:
         self._held.close()
         while self._open:
             self._open.popitem()[1].staged.discard()
+        while self._keys:
+            for keys in self._keys.popitem()[1]:
+                keys.discard()
 
 
 class _OpenFiles:

@@ -1,0 +1,150 @@
+"""Merges the parts of an epoch into the order that one worker gives, for a sink that can see the order of its rows.
+
+Each part of an operator's rows is sorted. Its worker stages the sort keys beside it, and the coordinator merges::
+
+    epoch-N/part-00001.csv         the rows, whose checksum is in the journal
+    epoch-N/part-00001.csv.keys    a run file with a record for each row; see mrcore.kernels.streaming.part_order
+    epoch-N/merged.csv             the rows of all parts
+
+The journal has no checksum of the keys: a replay gives the same order, but the keys depend on how input was batched.
+Files without keys stay as they are: rows that pass straight through, and the epochs of earlier releases.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import re
+from typing import Any
+
+from msgspec.structs import replace
+
+from mrcore.errors import CorruptionError, shown
+from mrcore.kernels.shuffle.merge import Merge
+from mrcore.kernels.streaming.part_order import interleave_rows, key_records, parts_of
+from mrcore.storage.filesystem.files import writing
+from mrcore.storage.intermediate.runfile import BLOCK_SIZE, RunReader, RunWriter
+from mrcore.storage.outputs.partfile import PartWriter, pieces_of_part
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Mapping, Sequence
+
+    from mrcore.storage.epochs.epoch_records import Output
+    from mrcore.streaming.program import Output as Files
+
+KEYS = b".keys"
+_PART = r"part-\d+"
+
+
+class StagedKeys:
+    """Writes the sort keys of a part, given the path of its rows."""
+
+    def __init__(self, path: bytes, part: int) -> None:
+        with writing(path):
+            os.makedirs(os.path.dirname(path), exist_ok=True)
+        self._run = RunWriter(path + KEYS, part + 1, kind="values", sync=False, compress=False)
+        self._run.begin()
+        self._part = part
+        self._count = 0
+        self._greatest = b""
+
+    def add(self, keys: list[bytes]) -> None:
+        """Takes the keys of the next rows, at least one."""
+        block, self._greatest = key_records(keys, self._part, self._greatest)
+        self._run.block(block)
+        self._count += len(keys)
+
+    def finish(self) -> None:
+        """Completes the file."""
+        with self._run:
+            self._run.end(self._part, self._count)
+
+    def discard(self) -> None:
+        """Removes the file, which is not complete."""
+        self._run.abandon()
+
+
+def merge_parts(folder: bytes, outputs: Sequence[Output], files: Files) -> list[Output]:
+    """Returns the files that one worker would have staged, in their order. A merged one has no size or checksum.
+
+    Args:
+        outputs: of one end and epoch, sorted by name.
+
+    Raises:
+        CorruptionError: keys are damaged.
+    """
+    if len(outputs) == 1:
+        return list(outputs)
+    inputs: dict[str, list[Output]] = {}  # the files of each input of the sink, by the name of its part 0
+    for output in outputs:
+        inputs.setdefault(re.sub(_PART, "part-00000", output.name), []).append(output)
+    placed: dict[str, Output] = {}
+    for name, parts in inputs.items():
+        if not any(os.path.exists(_path_of(folder, part) + KEYS) for part in parts):
+            placed |= {part.name: part for part in parts}
+        else:
+            placed[name] = parts[0] if len(parts) == 1 else _merge(folder, parts, files)
+    return [placed[name] for name in sorted(placed)]
+
+
+def _path_of(folder: bytes, output: Output) -> bytes:
+    return os.path.join(folder, output.name.encode())
+
+
+def _merge(folder: bytes, parts: Sequence[Output], files: Files) -> Output:
+    rows = sum([part.rows for part in parts])
+    merged = replace(parts[0], name=re.sub(_PART, "merged", parts[0].name), rows=rows, size=0, check="")
+    target = _path_of(folder, merged)
+    with writing(target), contextlib.suppress(FileNotFoundError):
+        os.unlink(target)  # of a commit that has failed
+    with contextlib.ExitStack() as opened:
+        paths = {}  # by the number of the part
+        runs = []
+        for part in parts:
+            path = _path_of(folder, part)
+            keys = opened.enter_context(RunReader(path + KEYS))
+            segment = keys.segment(0)
+            if segment.records != part.rows:
+                raise CorruptionError(f"{shown(path)} has {part.rows:,} rows, but {segment.records:,} sort keys")
+            paths[segment.partition] = path
+            runs.append(keys.blocks(segment))
+        order = map(parts_of, Merge(runs, "records", room=BLOCK_SIZE, kind="values"))
+        if files.ending == "arrow":
+            _interleave_batches(paths, order, target)
+        else:
+            file = opened.enter_context(PartWriter(target, sync=False))
+            file.write(files.head)
+            pieces = {number: pieces_of_part(path, len(files.head)) for number, path in paths.items()}
+            interleave_rows(pieces, order, file.write, is_csv=files.ending == "csv")
+    return merged
+
+
+def _interleave_batches(paths: Mapping[int, bytes], order: Iterable[bytes], target: bytes) -> None:
+    """Does for files of Arrow what ``interleave_rows`` does for text. It holds one batch of each part."""
+    from mrcore.formats.arrow.arrow_library import import_pyarrow
+
+    arrow = import_pyarrow("Arrow")
+    from pyarrow.compute import sort_indices
+
+    with writing(target), contextlib.ExitStack() as opened:
+        batches = {}
+        for number, path in sorted(paths.items()):
+            reader = arrow.ipc.open_file(opened.enter_context(open(path, "rb")))
+            batches[number] = filter(len, map(reader.get_batch, range(reader.num_record_batches)))
+        writer = opened.enter_context(arrow.ipc.new_file(opened.enter_context(open(target, "xb")), reader.schema))
+        unread: dict[int, Any] = {number: next(of_part) for number, of_part in batches.items()}
+        for parts in order:
+            while size := len(parts):
+                while any(parts.count(number, 0, size) > len(batch) for number, batch in unread.items()):
+                    size //= 2
+                assert size, "a staged file has fewer rows than sort keys"
+                taken = []
+                for number, batch in unread.items():
+                    count = parts.count(number, 0, size)
+                    taken.append(batch[:count])
+                    unread[number] = batch[count:] if count < len(batch) else next(batches[number], batch[:0])
+                # The taken rows are the wanted ones after a stable sort by part. A second sort inverts that.
+                numbers = arrow.Array.from_buffers(arrow.uint8(), size, [None, arrow.py_buffer(parts)])
+                writer.write_table(arrow.Table.from_batches(taken).take(sort_indices(sort_indices(numbers))))
+                parts = parts[size:]
