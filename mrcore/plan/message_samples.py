@@ -55,4 +55,5 @@ def _lines_of(messages: MessageInput, table: Table) -> list[bytes]:
         return []
     if messages.format.name == "text":
         values = [b'"%b"' % value.replace(b'"', b'""') for value in values]
-    return [value.rstrip(b"\r\n") + table.form.delimiter.encode() * len(messages.format.metadata) for value in values]
+    nulls = table.form.delimiter.encode() * len(messages.format.rules.added)
+    return [value.rstrip(b"\r\n") + nulls for value in values]

@@ -186,9 +186,11 @@ def _texts_of_messages(read: Text | Rows) -> list[str]:
         return []
     from mrcore.engine.python.fingerprint import fingerprint_of
 
-    name, decode, metadata = messages.format
+    name, decode, rules, _ = messages.format
     is_users = decode is not None and name == "jsonl"  # a decoder of ours has only a cache and a password
-    return [repr((name, metadata)), fingerprint_of(decode) if is_users else ""]
+    stated = rules.schemas if rules.resolution == "stated" else name == "avro" and rules.resolution == "writer"
+    options = filter(None, [rules.key_columns, rules.key_format, rules.tombstones, stated])
+    return [repr((name, rules.metadata, *options)), fingerprint_of(decode) if is_users else ""]
 
 
 def _text_of(value: object) -> str:

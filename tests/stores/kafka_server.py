@@ -30,7 +30,9 @@ advertised.listeners=PLAIN://127.0.0.1:{plain},PROXIED://127.0.0.1:{proxy},SECUR
 listener.security.protocol.map=PLAIN:PLAINTEXT,PROXIED:PLAINTEXT,SECURE:SASL_SSL,CONTROLLER:PLAINTEXT
 sasl.enabled.mechanisms=PLAIN
 listener.name.secure.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required \
-user_{user}="{password}";
+user_{user}="{password}" user_limited="{password}";
+authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
+super.users=User:ANONYMOUS;User:{user}
 ssl.keystore.type=PEM
 ssl.keystore.location=keystore.pem
 log.dirs=data
@@ -55,7 +57,8 @@ class Kafka:
 
     Attributes:
         brokers: its address, without TLS or a password.
-        secure_brokers, secure_config: another one, and the settings of a client for its TLS and SASL.
+        secure_brokers, secure_config: another one, and the settings of a client for its TLS and SASL. The user
+            ``limited`` has the same password, and may do only what ACLs allow.
         proxied_brokers: a third one, which works during :meth:`proxy`.
     """
 

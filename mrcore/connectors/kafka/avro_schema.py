@@ -31,11 +31,11 @@ _TYPES = {
     "string": "string",
 }
 _OTHER_TYPES = {"enum": "string", "fixed": "binary", "record": "json", "array": "json", "map": "json"}
-_CHILD = {"array": "items", "map": "values"}
+CHILD = {"array": "items", "map": "values"}
 
 
 class AvroSchema:
-    """A writer's schema.
+    """A writer's or a reader's schema.
 
     Inside it, a type is a dict, a list for a union, or the full name of a definition.
 
@@ -47,13 +47,14 @@ class AvroSchema:
     """
 
     def __init__(self, text: str, referenced: Iterable[str] = ()) -> None:
-        self._definitions: dict[str, dict[str, Any]] = {}
-        for other in referenced:
+        self.texts = (text, *referenced)
+        self.definitions: dict[str, dict[str, Any]] = {}
+        for other in self.texts[1:]:
             self._normalized(json.loads(other), "")
-        self._root = self._normalized(json.loads(text), "")
-        branches = [branch for branch in self._branches(self._root) if branch["type"] != NULL]
+        self.root = self._normalized(json.loads(text), "")
+        branches = [branch for branch in self.branches(self.root) if branch["type"] != NULL]
         self.is_record = bool(branches) and all(branch["type"] == "record" for branch in branches)
-        self.is_bytes = self._root == {"type": "bytes"}
+        self.is_bytes = self.root == {"type": "bytes"}
 
     def _normalized(self, node: Any, namespace: str) -> Any:
         if isinstance(node, list):
@@ -63,8 +64,8 @@ class AvroSchema:
         kind = "record" if node["type"] == "error" else node["type"]
         if not isinstance(kind, str) or (kind not in _TYPES and kind not in _OTHER_TYPES):
             return self._normalized(kind, namespace)
-        if kind in _CHILD:
-            return {"type": kind, _CHILD[kind]: self._normalized(node[_CHILD[kind]], namespace)}
+        if kind in CHILD:
+            return {"type": kind, CHILD[kind]: self._normalized(node[CHILD[kind]], namespace)}
         if kind in _TYPES:
             return {"type": kind} | logical_type_of(node)
         name = _full_name(node["name"], node.get("namespace", namespace))
@@ -72,28 +73,25 @@ class AvroSchema:
             inner = name.rpartition(".")[0]
             own = {"fields": [field | {"type": self._normalized(field["type"], inner)} for field in node["fields"]]}
         elif kind == "enum":
-            own = {"symbols": node["symbols"]}
+            own = {"symbols": node["symbols"], "other": node.get("default")}
         else:
             own = {"size": node["size"], **logical_type_of(node)}
-        self._definitions[name] = {"type": kind, "name": name, **own}
+        self.definitions[name] = {"type": kind, "name": name, "aliases": node.get("aliases") or [], **own}
         return name
 
     def _defined(self, name: str) -> dict[str, Any]:
         # Java's parser also finds a type without a namespace from inside one.
-        found = self._definitions.get(name) or self._definitions.get(name.rpartition(".")[2])
+        found = self.definitions.get(name) or self.definitions.get(name.rpartition(".")[2])
         if found is None:
             raise ValueError(f"the type {name} is not defined")
         return found
 
-    def _branches(self, node: Any) -> list[dict[str, Any]]:
+    def branches(self, node: Any) -> list[dict[str, Any]]:
+        """Returns the definitions of a union's types, or that of any other type."""
         nodes = node if isinstance(node, list) else [node]
         return [self._defined(one) if isinstance(one, str) else one for one in nodes]
 
     # ---- columns
-
-    def fields(self) -> list[dict[str, Any]]:
-        """Returns the fields of its record, or of all records of its union."""
-        return [field for branch in self._branches(self._root) for field in branch.get("fields", ())]
 
     def columns(self) -> Iterator[tuple[str, str]]:
         """Yields names and types, then those of the fields of nested records, such as ``after.id``.
@@ -101,9 +99,9 @@ class AvroSchema:
         In a union of records a name may recur. A column that is always null has the type ``NULL``.
         """
         if not self.is_record:
-            yield VALUE, self._type_of(self._root)
+            yield VALUE, self._type_of(self.root)
             return
-        records = [("", branch, [branch.get("name")]) for branch in self._branches(self._root)]
+        records = [("", branch, [branch.get("name")]) for branch in self.branches(self.root)]
         inner_count = 0
         for prefix, record, around in records:  # which grows
             for field in record.get("fields", ()):
@@ -111,19 +109,19 @@ class AvroSchema:
                 if inner_count > INNER_COLUMNS_MAX:
                     return
                 yield prefix + field["name"], self._type_of(field["type"])
-                branches = [one for one in self._branches(field["type"]) if one["type"] != NULL]
+                branches = [one for one in self.branches(field["type"]) if one["type"] != NULL]
                 if len(branches) == 1 and branches[0]["type"] == "record" and branches[0]["name"] not in around:
                     records.append((f"{prefix}{field['name']}.", branches[0], [*around, branches[0]["name"]]))
 
     def _type_of(self, node: Any) -> str:
-        kinds = list(dict.fromkeys(_column_type(one) for one in self._branches(node) if one["type"] != NULL))
+        kinds = list(dict.fromkeys(_column_type(one) for one in self.branches(node) if one["type"] != NULL))
         return "json" if len(kinds) > 1 else [*kinds, NULL][0]
 
     # ---- reading
 
     def for_reading(self) -> Any:
         """Returns the schema for fastavro: without references, recursion and defaults, and with our logical types."""
-        return self._unrolled(self._root, 0, {})[0]
+        return self._unrolled(self.root, 0, {})[0]
 
     def _unrolled(self, node: Any, depth: int, made: dict[tuple[str, int], tuple[str, int]]) -> tuple[Any, int]:
         """Returns a type, and the number of its values if it takes no bytes, or else 0.
@@ -135,20 +133,20 @@ class AvroSchema:
             return [self._unrolled(branch, depth, made)[0] for branch in node], 0
         node = self._defined(node) if isinstance(node, str) else node
         kind = node["type"]
-        if kind in _CHILD:
-            child, empty_values = self._unrolled(node[_CHILD[kind]], depth, made)
+        if kind in CHILD:
+            child, empty_values = self._unrolled(node[CHILD[kind]], depth, made)
             if kind == "array" and empty_values:  # a few bytes could ask for billions of these
-                return {"type": kind, "items": _refused("an array of items that take no bytes", child)}, 0
-            return {"type": kind, _CHILD[kind]: child}, 0
+                return {"type": kind, "items": refused("an array of items that take no bytes", child)}, 0
+            return {"type": kind, CHILD[kind]: child}, 0
         if kind in _TYPES:
-            return (node if len(node) > 1 else kind), int(kind == NULL)
+            return (node if len(node) > 1 else kind), int(node == {"type": NULL})
         if (node["name"], depth) in made:
             return made[node["name"], depth]
         own = dict(node)
         empty_values = int(node.get("size") == 0)
         if kind == "record":
             if depth == DEPTH_MAX:
-                return _refused(f"records that are nested more than {DEPTH_MAX} deep"), 0
+                return refused(f"records that are nested more than {DEPTH_MAX} deep"), 0
             types = [self._unrolled(field["type"], depth + 1, made) for field in node["fields"]]
             pairs = zip(node["fields"], types, strict=True)
             own["fields"] = [{"name": field["name"], "type": unrolled} for field, (unrolled, _) in pairs]
@@ -160,7 +158,7 @@ class AvroSchema:
         return own, empty_values
 
 
-def _refused(what: str, first: Any = NULL) -> dict[str, Any]:
+def refused(what: str, first: Any = NULL) -> dict[str, Any]:
     """Returns a type whose first value makes a message malformed. It keeps ``first``, which may define names."""
     refusal = {"type": NULL, "logicalType": PREFIX + REFUSED, "what": what}
     if not isinstance(first, dict) or "name" not in first:

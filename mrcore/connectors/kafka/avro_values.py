@@ -78,7 +78,20 @@ def _refuse(value: None, schema: dict[str, Any], _: object) -> None:
     raise BadRecordError(f"a message with {schema['what']}")
 
 
-READERS = {
+def _resolved_record(record: dict[str, Any], schema: dict[str, Any], _: object) -> dict[str, Any]:
+    return {name: record[source] if source else schema["defaults"][name] for name, source in schema["sources"].items()}
+
+
+def _resolved_symbol(symbol: str, schema: dict[str, Any], _: object) -> Any:
+    if symbol not in schema["known"] and schema["other"] is None:
+        raise BadRecordError(f"a message with the symbol {symbol}, for which reader_schema= has no default")
+    return symbol if symbol in schema["known"] else schema["other"]
+
+
+READERS: dict[str, Any] = {
+    f"record-{PREFIX}resolved": _resolved_record,
+    f"enum-{PREFIX}resolved": _resolved_symbol,
+    **{f"{kind}-{PREFIX}float": lambda number, *_: float(number) for kind in ("int", "long", "float")},
     f"long-{PREFIX}timestamp": _timestamp,
     f"int-{PREFIX}date": _date,
     f"int-{PREFIX}time": _time,

@@ -7,10 +7,13 @@ import math
 import time
 from typing import Any
 
+import msgspec
+
 from mrcore.connectors.kafka.offsets import request_offsets, split_name
 from mrcore.connectors.source_reader import Messages, ReadStatus, SourceReader
 from mrcore.engine.scan.joined_values import JoinedValues, concatenated, joined
 from mrcore.errors import Unavailable
+from mrcore.formats.message_rules import ALL_HEADERS, HEADER
 from mrcore.kernels.formats.message_runs import values_of_run
 
 TYPE_CHECKING = False
@@ -203,7 +206,7 @@ class KafkaReader(SourceReader):
         own = self._partitions[f"{messages[0].topic()}/{messages[0].partition()}"]
         first = messages[0].offset()
         end = messages[-1].offset() + 1
-        size = BATCH_BYTES + (METADATA_BYTES * len(values) if self._source.has_metadata else 0)
+        size = BATCH_BYTES + (METADATA_BYTES * len(values) if self._source.fetched else 0)
         offsets: Sequence[int] = range(first, end)
         if len(offsets) != len(values):
             offsets = [message.offset() for message in messages]
@@ -213,7 +216,10 @@ class KafkaReader(SourceReader):
             size += len(kept.text)
         else:
             size += sum(map(len, filter(None, values))) + OBJECT_BYTES * len(values)
-        metadata = _metadata_of(messages, offsets) if self._source.has_metadata else {}
+        metadata = {name: _metadata_of(name, messages, offsets) for name in self._source.fetched}
+        for name, column in metadata.items():
+            if name == "key" or name.startswith(HEADER):
+                size += sum(map(len, filter(None, column))) + OBJECT_BYTES * len(values)
         own.waiting.append((Messages(kept, offsets, end, metadata), size))
         own.size += size
         self._size += size
@@ -257,19 +263,36 @@ class KafkaReader(SourceReader):
             )
 
 
-def _metadata_of(messages: list[Any], offsets: Sequence[int]) -> dict[str, Sequence[Any]]:
+def _metadata_of(name: str, messages: list[Any], offsets: Sequence[int]) -> Sequence[Any]:
+    kind = type(messages[0])
+    if name == "offset":
+        return offsets
+    if name == "key":
+        return list(map(kind.key, messages))
+    if name in ("partition", "topic"):
+        return [getattr(messages[0], name)()] * len(messages)
+    if name == ALL_HEADERS:
+        return [msgspec.json.encode(list(map(_header_object, _headers_of(message)))) for message in messages]
+    if name.startswith(HEADER):
+        name = name.removeprefix(HEADER)
+        return [dict(_headers_of(message)).get(name) for message in messages]
     import numpy
 
-    kind = type(messages[0])
     stamps = numpy.array([stamp for _, stamp in map(kind.timestamp, messages)], "int64")
     has_time = (stamps >= 0) & (stamps < 253_402_300_800_000)  # the year 10000
-    return {
-        "key": list(map(kind.key, messages)),
-        "timestamp": numpy.where(has_time, stamps.astype("datetime64[ms]"), numpy.datetime64("NaT")).tolist(),
-        "partition": [messages[0].partition()] * len(messages),
-        "offset": offsets,
-        "topic": [messages[0].topic()] * len(messages),
-    }
+    return list(numpy.where(has_time, stamps.astype("datetime64[ms]"), numpy.datetime64("NaT")).tolist())
+
+
+def _headers_of(message: Any) -> Sequence[tuple[str, bytes | None]]:
+    return message.headers() or ()
+
+
+def _header_object(header: tuple[str, bytes | None]) -> dict[str, object]:
+    name, value = header
+    try:
+        return {"key": name, "value": None if value is None else value.decode()}
+    except UnicodeDecodeError:
+        return {"key": name, "base64": value}  # as msgspec writes bytes
 
 
 def _joined(batches: Sequence[Messages]) -> Messages:

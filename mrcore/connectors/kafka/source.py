@@ -25,8 +25,12 @@ class KafkaSource(StreamSource):
     """The arguments are those of :func:`mrcore.read_kafka`.
 
     Args:
-        start: ``earliest``, ``latest``, or milliseconds since 1970.
-        has_metadata: whether messages come with their ``metadata_columns``.
+        start: ``earliest``, ``latest``, ``high_watermark``, or milliseconds since 1970.
+        headers: their names by column.
+
+    Attributes:
+        fetched: the metadata with which messages come; see :class:`mrcore.formats.message_rules.MessageRules`.
+        held_back: says where an open transaction has kept messages back between the last two listings; or empty.
     """
 
     reader_name = "read_kafka"
@@ -39,7 +43,7 @@ class KafkaSource(StreamSource):
         numbers: Sequence[int] | None = None,
         start: str | int = "earliest",
         group: str | None = None,
-        has_metadata: bool = False,
+        headers: Mapping[str, str] | None = None,
     ) -> None:
         brokers.check(CONSUMER_SETTINGS)
         self.brokers = brokers
@@ -47,14 +51,17 @@ class KafkaSource(StreamSource):
         self.numbers = numbers
         self.start = start
         self.group = group
-        self.has_metadata = has_metadata
+        self.headers = headers or {}
         self.name = ",".join(topics)
         self.metadata_columns = METADATA | ({"topic": "string"} if len(topics) > 1 else {})
+        self.fetched = tuple(self.metadata_columns)
+        self.held_back = ""
+        self._stable: dict[str, int] = {}  # the last stable offsets of the last listing
         self._admin: Client | None = None
         self._has_told_refusal = False
 
     def __getstate__(self) -> dict[str, Any]:
-        return vars(self) | {"_admin": None}
+        return vars(self) | {"_admin": None, "held_back": "", "_stable": {}}
 
     @property
     def prefix(self) -> str:
@@ -90,20 +97,31 @@ class KafkaSource(StreamSource):
         spec = admin.kafka.admin.OffsetSpec
         with admin.errors(f"listing the offsets of {self.name}"):
             try:
-                # In this order, a first offset is never behind the end.
+                # In this order, a first offset is never behind the end, and no message after the time is passed over.
                 firsts = self._offsets(names, spec.earliest())
-                timed = self._offsets(names, spec.for_timestamp(self.start)) if isinstance(self.start, int) else {}
                 ends = self._offsets(names, spec.latest())
+                timed = self._offsets(names, spec.for_timestamp(self.start)) if isinstance(self.start, int) else {}
+                stable = self._stable_offsets(ends)
             except admin.kafka.KafkaException as error:
                 if error.args[0].name().lstrip("_").startswith("UNKNOWN_"):  # the next call finds out
                     raise Unavailable(f"{self.name} is being created or deleted: {admin.address}: try again") from None
                 raise
-        starts = {name: timed[name] if timed.get(name, -1) >= 0 else ends[name] for name in names}
-        starts = firsts if self.start == "earliest" else starts
+        starts = firsts if self.start == "earliest" else stable if self.start == "latest" else timed
+        starts = {name: min(starts[name], ends[name]) if starts.get(name, -1) >= 0 else ends[name] for name in names}
         return [
             SourcePartition(name, min(firsts[name], ends[name]), ends[name], starts[name], log_ids[name])
             for name in names
         ]
+
+    def _stable_offsets(self, ends: Mapping[str, int]) -> dict[str, int]:
+        """Returns the last stable offsets, given the high watermarks, and sets ``held_back``."""
+        before = self._stable
+        self._stable = dict(ends)
+        if moved := [name for name, end in ends.items() if before.get(name) != end]:
+            self._stable |= self._offsets(moved, self._client().kafka.admin.OffsetSpec.latest(), "READ_COMMITTED")
+        held = next((name for name in moved if before.get(name) == self._stable[name] < ends[name]), "")
+        self.held_back = held and f"an open transaction of another producer holds {held} at offset {before[held]}"
+        return self._stable
 
     def _log_ids(self, admin: Client) -> dict[str, str]:
         """Returns the ID of the topic of each partition."""

@@ -14,6 +14,7 @@ from mrcore.base.notes import note
 from mrcore.base.urls import stop_checks
 from mrcore.connectors import outages
 from mrcore.connectors.messages.enumerator import call_source, list_partitions
+from mrcore.connectors.messages.message_input import MessageInput
 from mrcore.connectors.messages.range_reader import RangeReader, check_log, listed_again, unavailable
 from mrcore.engine.scan.job_sources import JobSource
 from mrcore.errors import Unavailable, shown
@@ -24,9 +25,9 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
 
-    from mrcore.connectors.messages.message_input import MessageInput
     from mrcore.connectors.source_reader import SourcePartition
     from mrcore.connectors.sources import StreamSource
+    from mrcore.engine.scan.message_rows import MessageFormat
 
     Listing = Mapping[str, SourcePartition]
 
@@ -54,6 +55,7 @@ class JobRanges:
         self._is_for_job = is_for_job
         self._keys: list[tuple[MessageInput, bytes]] = []
         self._sources: list[StreamSource] = []
+        self._formats: list[MessageFormat] = []
         self.fixed: list[SourceRanges] = []
 
     def inputs_of(self, messages: MessageInput, cut: bytes) -> list[Input]:
@@ -69,7 +71,12 @@ class JobRanges:
             # A stream or another job may use the user's object meanwhile, and a source gets one call at a time.
             source = call_source(messages.source, "__getstate__", lambda: copy.deepcopy(messages.source))
             with contextlib.closing(source):
-                self.fixed.append(self._fix(source, cut))
+                self.fixed.append(self._fix(MessageInput(source, messages.format), cut))
+            rules = messages.format.rules
+            if rules.resolution == "inferred":  # a resumed job keeps the schemas that it began with
+                schemas = self.fixed[-1].schemas
+                rules = replace(rules, resolution="writer") if schemas is None else replace(rules, schemas=schemas)
+            self._formats.append(messages.format._replace(rules=rules))
             self._keys.append((messages, cut))
             self._sources.append(source)
         ranges = self.fixed[self._keys.index((messages, cut))].ranges
@@ -77,8 +84,8 @@ class JobRanges:
 
     def for_tasks(self) -> list[JobSource]:
         """Returns what tasks need of each source."""
-        pairs = zip(self._sources, self._keys, strict=True)
-        return [JobSource(RangeReader(source, outages.BATCH_S), messages.format) for source, (messages, _) in pairs]
+        pairs = zip(self._sources, self._formats, strict=True)
+        return [JobSource(RangeReader(source, outages.BATCH_S), message_format) for source, message_format in pairs]
 
     def check(self, *, waits: bool) -> None:
         """Checks that no log was replaced during the job. A reader does not notice that if the new log is long enough.
@@ -100,7 +107,8 @@ class JobRanges:
                 for url, one in filled.items():
                     check_log(one, url, listed)
 
-    def _fix(self, source: StreamSource, cut: bytes) -> SourceRanges:
+    def _fix(self, messages: MessageInput, cut: bytes) -> SourceRanges:
+        source = messages.source
         number = len(self.fixed)
         inputs = tuple(source.inputs)
         earlier = self._earlier[number] if number < len(self._earlier) else None
@@ -118,7 +126,9 @@ class JobRanges:
         if earlier is not None and [replace(one, offset_bytes=1) for one in earlier.ranges] == ranges:
             return earlier
         offset_bytes, sample = _sample(source, ranges)
-        return SourceRanges(inputs, tuple([replace(one, offset_bytes=offset_bytes) for one in ranges]), tuple(sample))
+        sized = tuple([replace(one, offset_bytes=offset_bytes) for one in ranges])
+        rules = _patiently(source, lambda: messages.rules_at_start(outages.Outages(0)))
+        return SourceRanges(inputs, sized, tuple(sample), rules.schemas if rules.resolution == "inferred" else None)
 
     def _present_ranges(self, number: int, source: StreamSource, listed: Listing) -> list[MessageRange]:
         stable_ends = _patiently(source, lambda: call_source(source, "stable_ends", source.stable_ends))

@@ -4,18 +4,22 @@ from __future__ import annotations
 
 import contextlib
 import time
+from typing import Any
+
+from msgspec.structs import replace
 
 from mrcore.connectors.messages.enumerator import call_source, list_partitions
 from mrcore.connectors.messages.partition import checked_messages
 from mrcore.connectors.outages import FIRST_CONTACT_S, Outages
 from mrcore.connectors.source_reader import ReadStatus
-from mrcore.errors import Unavailable
+from mrcore.errors import AuthenticationError, InputError, Unavailable
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.connectors.source_reader import SourcePartition, SourceReader
     from mrcore.connectors.sources import StreamSource
     from mrcore.engine.scan.message_rows import MessageFormat
+    from mrcore.formats.message_rules import MessageRules
 
 SAMPLE_MESSAGES = 2000
 SAMPLE_BYTES = 1 << 20
@@ -29,6 +33,23 @@ class MessageInput:
     def __init__(self, source: StreamSource, message_format: MessageFormat) -> None:
         self.source = source
         self.format = message_format
+
+    def known_schemas(self, outages: Outages) -> tuple[tuple[str, ...], ...]:
+        """Returns the Avro schemas of its subjects and of a sample. Raises InputError if there are none."""
+        name = ", ".join(self.source.inputs)
+        decoder: Any = self.format.decode
+        values = sample_of(self.source)
+        schemas = outages.retry(name, lambda: decoder.known_schemas(name, values))
+        return tuple(dict.fromkeys([schema.texts for schema in schemas]))
+
+    def rules_at_start(self, outages: Outages) -> MessageRules:
+        """Returns the rules with the reader's schemas of Avro, which a table with stated columns has not fetched."""
+        rules = self.format.rules
+        if rules.resolution == "inferred" and not rules.schemas:
+            # A topic may still be empty, and a login may only read schemas by ID. Reading reports any other cause.
+            with contextlib.suppress(InputError, AuthenticationError):
+                rules = replace(rules, schemas=self.known_schemas(outages))
+        return rules
 
 
 def sample_of(source: StreamSource) -> list[bytes]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import datetime
+import os
 from typing import Any
 
 from mrcore.dataflow.arguments import explains_calls, function_of, whole_number
@@ -15,6 +16,7 @@ if TYPE_CHECKING:
     from mrcore.connectors.sources import StreamSource
     from mrcore.dataflow.dataset import Dataset
     from mrcore.dataflow.readers.sources import Schema
+    from mrcore.formats.message_rules import MessageRules
 
 FORMATS = ("jsonl", "csv", "text", "avro")
 
@@ -36,12 +38,17 @@ def read_kafka(
     group: str | None = None,
     config: Mapping[str, Any] | None = None,
     registry: str | Mapping[str, Any] | None = None,
+    headers: bool | str | Sequence[str] | Mapping[str, str] = False,
+    tombstones: str | None = None,
+    key_schema: Schema | None = None,
+    key_format: str | None = None,
+    reader_schema: str | os.PathLike[str] | Mapping[str, Any] | Sequence[Any] | None = None,
 ) -> Dataset[dict[str, Any]]:
     """Returns a dataset of the messages of a Kafka topic: one row for each. It needs the extra ``kafka``.
 
-    Only committed messages are read. Tombstones are skipped and counted. A stream keeps its offsets in its own state,
-    and finds new partitions within seconds. If messages expire before they are read, or the topic is created again, it
-    fails, unless it has ``on_gap="skip"``. It waits out an outage, during which no partition becomes idle.
+    Only committed messages are read. A stream keeps its offsets in its own state, and finds new partitions within
+    seconds. If messages expire before they are read, or the topic is created again, it fails, unless it has
+    ``on_gap="skip"``. It waits out an outage, during which no partition becomes idle.
 
     A batch job reads the offsets that exist at its start, and keeps them for ``resume=True``. It opens a connection for
     each split, so tiny splits are slow. Its byte counts are estimates, it writes nested JSON to Parquet as text, and
@@ -59,17 +66,18 @@ def read_kafka(
         brokers: ``host:port``, or a list of these.
         topic: its name, or a list of topics with the same columns.
         format: ``jsonl``, a JSON object; ``csv``, one row without a header; ``text``, for one column ``value``; or
-            ``avro``, in Confluent's wire format. Avro has a column for each field of the writers' schemas, which is
-            null in a message whose schema lacks the field.
+            ``avro``, in Confluent's wire format.
         schema: the columns, as for :func:`mrcore.read_csv`; CSV needs it. By default they are inferred from about
             2,000 messages, and a stream keeps them in its state.
         types: types by column, overriding inference, as for :func:`mrcore.read_jsonl`.
         follow: read without end, as a stream. By default a job reads the messages that are there when it starts.
         start: where a job or a new stream begins: ``earliest``, ``latest``, or at a time, which is UTC unless it has
             a zone. A stream that resumes ignores it, and reads partitions that were added later from their beginning.
+            ``latest`` is the last stable offset, before any open transaction; ``high_watermark`` is behind it.
         partitions: the numbers of those to read; by default all. Several streams can divide a topic this way.
         metadata: add the columns ``key``, ``timestamp``, ``partition`` and ``offset``, and ``topic`` if there are
             several. A string is a prefix for these names. The key is text, unless ``types`` makes it ``binary``.
+            They hide a message's fields of the same names, which must not be columns.
         decode: returns a dict for the bytes of a message, in any other format, such as Protobuf. If it raises, the
             message is malformed; but after :class:`mrcore.Unavailable` or a connection error it is called again.
         delimiter: of CSV.
@@ -80,6 +88,19 @@ def read_kafka(
             ``bearer.auth.token``, ``ssl.ca.location``, ``ssl.certificate.location``, ``ssl.key.location`` and
             ``ssl.key.password``. That file may have them too, behind ``schema.registry.``; they then hold only for its
             ``schema.registry.url``, which is the default. An outage of the registry is waited for.
+        headers: the names of headers to add as columns, or a dict of these by column. Each has the header's last value
+            or null, as text unless ``types`` says otherwise. The name ``*`` gives all headers as JSON text, such as
+            ``[{"key":"a","value":"text"},{"key":"b","base64":"/w=="}]``, which ``write_kafka(headers=)`` writes
+            unchanged. True means ``{"headers": "*"}``.
+        tombstones: the name of a bool column to add. A message without a value is then a row with true there, and with
+            null in the columns of the value. By default it is skipped and counted.
+        key_schema: columns to read from each message's key, such as ``"id int"``. They replace the value's columns of
+            the same names. A message is malformed if its key is missing or lacks one of them.
+        key_format: ``json``, an object or the value of the only column; ``text``, that value without quotes; or
+            ``avro``. The default is ``avro`` for Avro messages, and ``json`` for all others.
+        reader_schema: the Avro schema against which messages are resolved: a dict, JSON or a path. By default, the
+            newest schema of ``TOPIC-value`` and those of sampled messages give the columns, defaults and aliases. A
+            stream keeps them until it is upgraded. With ``"writer"``, a field that a message lacks is null.
 
     Raises:
         UsageError: an argument is invalid, or confluent-kafka or fastavro is missing.
@@ -107,7 +128,7 @@ def read_kafka(
         numbers=_numbers_of(partitions),
         start=_start_of(start),
         group=group,
-        has_metadata=bool(metadata),
+        headers=_headers_of(headers),
     )
     confluent()
     return read_source(
@@ -120,7 +141,22 @@ def read_kafka(
         decode=decode,
         delimiter=delimiter,
         registry=registry,
+        tombstones=tombstones,
+        key_schema=key_schema,
+        key_format=key_format,
+        reader_schema=reader_schema,
     )
+
+
+def _headers_of(headers: Any) -> dict[str, str]:
+    """Returns the names of headers by column."""
+    if headers is True or not headers:
+        return {"headers": "*"} if headers else {}
+    names = headers if isinstance(headers, list | tuple) else [headers]
+    pairs = headers.items() if hasattr(headers, "items") else [(name, name) for name in names]
+    if not all(isinstance(name, str) for pair in pairs for name in pair):
+        raise UsageError(f"headers={headers!r}: write True, a list of names, or a dict such as {{'trace': 'trace-id'}}")
+    return dict(pairs)
 
 
 def _numbers_of(partitions: Iterable[int] | None) -> list[int] | None:
@@ -133,8 +169,8 @@ def _numbers_of(partitions: Iterable[int] | None) -> list[int] | None:
 
 
 def _start_of(start: object) -> str | int:
-    """Returns ``earliest``, ``latest``, or milliseconds since 1970."""
-    if isinstance(start, str) and start in ("earliest", "latest"):
+    """Returns ``earliest``, ``latest``, ``high_watermark``, or milliseconds since 1970."""
+    if isinstance(start, str) and start in ("earliest", "latest", "high_watermark"):
         return start
     try:
         moment = start if isinstance(start, datetime.datetime) else datetime.datetime.fromisoformat(str(start))
@@ -156,19 +192,27 @@ def read_source(
     decode: Callable[[bytes], dict[str, Any]] | None = None,
     delimiter: str = ",",
     registry: str | Mapping[str, Any] | None = None,
+    tombstones: str | None = None,
+    key_schema: Schema | None = None,
+    key_format: str | None = None,
+    reader_schema: str | os.PathLike[str] | Mapping[str, Any] | Sequence[Any] | None = None,
 ) -> Dataset[dict[str, Any]]:
     """Returns a dataset of the messages of your own :class:`mrcore.StreamSource`: one row for each.
 
     The other arguments are those of :func:`mrcore.read_kafka`. ``metadata`` adds the source's ``metadata_columns``.
     For Avro, the source's ``name`` takes the place of the topic in the subject ``TOPIC-value``.
+    ``key_schema`` needs the metadata column ``key``.
 
     :class:`mrcore.StreamSource` has an example.
 
     Raises:
         UsageError: an argument is invalid.
     """
+    from mrcore.connectors.kafka.source import KafkaSource
     from mrcore.connectors.sources import StreamSource
     from mrcore.dataflow.readers.message_tables import MessageTable
+    from mrcore.engine.scan.message_rows import MessageFormat
+    from mrcore.formats.message_rules import HEADER, MessageRules
 
     if not isinstance(source, StreamSource):
         raise UsageError(f"read_source() needs an instance of a subclass of mr.StreamSource, got {source!r}")
@@ -184,12 +228,57 @@ def read_source(
         raise UsageError(f"metadata={metadata!r}: write True, or a prefix for the names of its columns")
     if metadata and not source.metadata_columns:
         raise UsageError(f"{type(source).__name__} has no metadata_columns: remove metadata=")
-    if format_name == "avro":
+    prefix = metadata if isinstance(metadata, str) else ""
+    added = [(prefix + name, name) for name in source.metadata_columns] if metadata else []
+    if isinstance(source, KafkaSource):
+        added += [(column, HEADER + name) for column, name in source.headers.items()]
+    key_types = _key_types(key_schema)
+    if key_types and key_format is None:
+        key_format = "avro" if format_name == "avro" else "json"
+    if tombstones is not None and (not isinstance(tombstones, str) or not tombstones):
+        raise UsageError(f"tombstones={tombstones!r}: name the column that marks them, as in tombstones='deleted'")
+    rules = MessageRules(tuple(added), tuple(key_types), key_format or "", tombstones or "", hides_fields=True)
+    _check_rules(source, rules)
+    if isinstance(source, KafkaSource):
+        source.fetched = rules.fetched
+    message_format = MessageFormat(format_name, None if decode is None else function_of("decode", decode), rules)
+    table = MessageTable
+    if reader_schema is not None and format_name != "avro":
+        raise UsageError("reader_schema= is only for Avro: add format='avro', or remove it")
+    if "avro" in (format_name, key_format):
+        from mrcore.connectors.kafka.avro import AvroDecoder
         from mrcore.connectors.kafka.registry import Registry
-        from mrcore.dataflow.readers.avro_tables import AvroTable
+        from mrcore.dataflow.readers.avro_tables import AvroTable, with_reader_schema
 
-        return AvroTable(source, Registry(registry), metadata).dataset(schema, types, follow=follow)
-    if registry is not None:
+        topics = source.topics if isinstance(source, KafkaSource) else [source.name]
+        decoder = AvroDecoder(Registry(registry), [f"{topic}-value" for topic in topics])
+        message_format = message_format._replace(decode_key=decoder.key_of)
+        if format_name == "avro":
+            message_format = message_format._replace(decode=decoder, rules=with_reader_schema(rules, reader_schema))
+            table = AvroTable
+    elif registry is not None:
         raise UsageError("registry= is only for Avro: add format='avro', or remove it")
-    function = None if decode is None else function_of("decode", decode)
-    return MessageTable(source, format_name, function, metadata, delimiter).dataset(schema, types, follow=follow)
+    return table(source, message_format, key_types, delimiter).dataset(schema, types, follow=follow)
+
+
+def _key_types(key_schema: Any) -> dict[str, str]:
+    from mrcore.dataflow.readers.reader_arguments import types_translated
+    from mrcore.formats.schemas.schema import read_schema
+
+    if not isinstance(key_schema, str | bytes | os.PathLike):
+        return {} if key_schema is None else types_translated(key_schema)
+    columns = read_schema(key_schema, is_json=True)
+    return {column.name: f"{column.type}({column.format})" if column.format else column.type for column in columns}
+
+
+def _check_rules(source: StreamSource, rules: MessageRules) -> None:
+    if rules.key_format not in ("", "json", "text", "avro"):
+        raise UsageError(f"key_format={rules.key_format!r}: write 'json', 'text' or 'avro'")
+    if rules.key_format and not rules.key_columns:
+        raise UsageError("key_format= needs the columns of the key: add them, as in key_schema='id int'")
+    if rules.key_format == "text" and len(rules.key_columns) > 1:
+        raise UsageError("key_format='text' gives one column: remove the others from key_schema=")
+    if rules.key_columns and "key" not in source.metadata_columns:
+        raise UsageError(f"{type(source).__name__} has no 'key' in its metadata_columns: remove key_schema=")
+    if twice := next((name for name in rules.added if rules.added.count(name) > 1), None):
+        raise UsageError(f"the reader adds the column {twice!r} twice: rename one, as with metadata='kafka_'")

@@ -97,8 +97,7 @@ class MessageReader:
 
     def sample_of(self, values: Sequence[bytes]) -> Iterator[Columns]:
         """Yields :attr:`columns` for those of some values that are rows. Their metadata is null."""
-        metadata = {own: [None] * len(values) for _, own in self._format.metadata}
-        for found in self._parsed(values, metadata) if values else ():
+        for found in self._parsed(values, None) if values else ():
             if isinstance(found, Batch) and not (self._parser.json and self._parser.json.normalize()):
                 yield self.columns
 

@@ -18,10 +18,13 @@ from mrcore.base.findings import Kind, report
 from mrcore.engine.scan.csv_rows import CsvRows
 from mrcore.engine.scan.joined_values import JoinedValues, joined
 from mrcore.engine.scan.json_rows import JsonRows
+from mrcore.engine.scan.message_keys import key_columns
 from mrcore.engine.skipped_rows import OFFSET, SkippedRow
 from mrcore.errors import AuthenticationError, BadRecordError, MrcoreError, Unavailable, plain_text, shown
 from mrcore.formats.csv.csv_header import Header
+from mrcore.formats.message_rules import MessageRules
 from mrcore.formats.row_form import BOM, Csv
+from mrcore.kernels.formats.message_runs import object_tails
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -47,12 +50,13 @@ class MessageFormat(NamedTuple):
     Attributes:
         name: ``jsonl``, ``csv``, ``text``, or that of a format which ``decode`` reads.
         decode: returns a dict for the bytes of a message.
-        metadata: pairs of a column's name and the source's name for its values. In CSV, they are the last columns.
+        decode_key: reads a key of Avro; None: there is no registry.
     """
 
     name: str
     decode: Callable[[bytes], Any] | None = None
-    metadata: tuple[tuple[str, str], ...] = ()
+    rules: MessageRules = MessageRules()
+    decode_key: Callable[[bytes], Any] | None = None
 
 
 class Batch(NamedTuple):
@@ -86,7 +90,7 @@ def error_of(letter: SkippedRow) -> BadRecordError:
 
 
 def report_tombstones(partition: str, values: Sequence[bytes | None], offsets: Sequence[int]) -> None:
-    """Counts the tombstones among messages that were read."""
+    """Counts the tombstones among messages that gave neither a row nor a fault."""
     if not isinstance(values, JoinedValues) and (count := values.count(None)):
         report(TOMBSTONES, count, f"offset {offsets[values.index(None)]} of {partition}")
 
@@ -101,10 +105,11 @@ class MessageRows:
 
     def __init__(self, source: RowSource, message_format: MessageFormat, memory: int) -> None:
         self._format = message_format
+        self._rules = message_format.rules
         self._form = source.form
         self._types = {column.name: column.type for column in source.columns}
-        if for_columns := getattr(message_format.decode, "for_columns", None):  # Avro converts between text and bytes
-            self._format = message_format._replace(decode=for_columns(self._types))
+        if for_columns := getattr(message_format.decode, "for_columns", None):  # Avro
+            self._format = message_format._replace(decode=for_columns(self._types, self._rules))
         self._files: CsvRows | JsonRows
         self._reader: TextReader
         if isinstance(source.form, Csv):
@@ -116,16 +121,18 @@ class MessageRows:
             self._files = JsonRows(source, memory)
             self._reader = self._files.open_text(b"a message")
         self.columns = self._files.columns
-        added = [name for name, _ in message_format.metadata]
+        added = self._rules.added
         stated = [column for column in source.columns if len(column.path) == 1 and not column.guessed]
         self._unseen_keys = [one.name for one in stated if one.name not in added and isinstance(self._files, JsonRows)]
         self.size = 0
         """Bytes of the text of the last messages."""
 
     def read(
-        self, partition: str, values: Sequence[bytes | None], metadata: Mapping[str, Sequence[Any]]
+        self, partition: str, values: Sequence[bytes | None], metadata: Mapping[str, Sequence[Any]] | None
     ) -> Iterator[Batch | Fault]:
-        """Yields the rows and faults of messages in their order, and nothing for a tombstone.
+        """Yields the rows and faults of messages in their order, and nothing for a tombstone that is skipped.
+
+        Without ``metadata``, all added columns are null.
 
         Raises:
             Unavailable: ``decode`` cannot reach its schema registry. Nothing was yielded.
@@ -134,8 +141,8 @@ class MessageRows:
         lines, text = self._lines(values, faults)
         if self._unseen_keys:
             self._look_for_keys(partition, lines)
-        if self._format.metadata:
-            lines = self._with_metadata(lines, metadata, faults)
+        if self._rules.added:
+            lines = self._with_added(lines, metadata, faults)
             text = None
         self.size = 0
         start = 0
@@ -208,31 +215,51 @@ class MessageRows:
             return [_csv_line(at, value, quote, faults) for at, value in enumerate(values)], None
         return [_json_line(at, value, faults) for at, value in enumerate(values)], None
 
-    def _with_metadata(
-        self, lines: Sequence[bytes], metadata: Mapping[str, Sequence[Any]], faults: Faults
+    def _with_added(
+        self, lines: Sequence[bytes], metadata: Mapping[str, Sequence[Any]] | None, faults: Faults
     ) -> Sequence[bytes]:
-        """Returns lines with the columns of the metadata."""
+        """Returns lines with the added columns. Tombstones that are kept lose their faults."""
+        rules = self._rules
+        added: dict[str, Sequence[Any]] = dict.fromkeys(rules.added, (None,) * len(lines))
+        if rules.tombstones:
+            lines = list(lines)
+            nulls = b"{}"
+            if isinstance(self._form, Csv):
+                nulls = self._form.delimiter.encode() * (len(self._form.names or ()) - len(added) - 1)
+            marks = [False] * len(lines)
+            for at in [at for at, reason in faults.items() if not reason]:
+                del faults[at]
+                lines[at] = nulls
+                marks[at] = True
+            added[rules.tombstones] = marks
+        if metadata is not None:
+            added |= {name: metadata[own] for name, own in rules.metadata if name in self._types}
+            if any(name in self._types for name in rules.key_columns):
+                decode = {"avro": self._format.decode_key, "text": lambda key: key}.get(rules.key_format)
+                added |= key_columns(metadata["key"], rules.key_columns, decode, faults)
         if isinstance(self._form, Csv):
             quote = self._form.quote.encode()
-            columns = [
-                _csv_fields(self._encoded(name, metadata[own], faults), quote) for name, own in self._format.metadata
-            ]
+            columns = [_csv_fields(self._encoded(name, column, faults), quote) for name, column in added.items()]
             return list(map(self._form.delimiter.encode().join, zip(lines, *columns, strict=True)))
-        wanted = [(name, own) for name, own in self._format.metadata if name in self._types]
+        wanted = [name for name in added if name in self._types]
         if not wanted:
             return lines
-        keys = [msgspec.json.encode(name).replace(b"%", b"%%") for name, _ in wanted]
-        template = b"{%b%%b" % b",".join([key + b":%b" for key in keys])
-        rests = [b"," + line[1:] if line[1:].lstrip()[:1] != b"}" else line[1:] for line in lines]
-        columns = [self._encoded(name, metadata[own], faults) for name, own in wanted]
+        keys = [msgspec.json.encode(name) for name in wanted]
+        template = b"{%b%%b" % b",".join([key.replace(b"%", b"%%") + b":%b" for key in keys])
+        spellings = {*keys, *[json.dumps(name).encode() for name in wanted]}  # which escapes all but ASCII
+        rests = object_tails(lines, tuple(spellings) if rules.hides_fields else ())
+        columns = [self._encoded(name, added[name], faults) for name in wanted]
         return list(map(template.__mod__, zip(*columns, rests, strict=True)))
 
     def _encoded(self, name: str, column: Sequence[Any], faults: Faults) -> list[bytes]:
         """Returns the JSON of each value. Bytes are text, unless the column is binary."""
         if name not in self._types:
             return [b"null"] * len(column)
-        if self._types[name] != "binary" and any(type(value) is bytes for value in column):
-            column = [_text_of(at, name, value, faults) for at, value in enumerate(column)]
+        if self._types[name] != "binary" and bytes in map(type, column):
+            try:
+                column = list(map(bytes.decode, column))
+            except (TypeError, UnicodeDecodeError):
+                column = [_text_of(at, name, value, faults) for at, value in enumerate(column)]
         return _encode_lines(column).split(b"\n")[:-1]
 
 

@@ -43,11 +43,13 @@ class SourceRanges(msgspec.Struct, frozen=True, array_like=True):
     Attributes:
         inputs: the URLs of the source.
         sample: the values from which the job chooses ranges of keys.
+        schemas: the inferred reader's schemas of Avro; None: no such schemas apply, as in mrcore 0.11.0.
     """
 
     inputs: tuple[str, ...]
     ranges: tuple[MessageRange, ...]
     sample: tuple[bytes, ...] = ()
+    schemas: tuple[tuple[str, ...], ...] | None = None
 
 
 def unit_of(path: str | bytes) -> str:

@@ -1,6 +1,6 @@
 """Takes the values out of the message objects of a client library, in one pass and while they are in the cache."""
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_CheckExact, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
-from libc.string cimport memchr, memcpy
+from libc.string cimport memchr, memcmp, memcpy, memset
 
 
 def values_of_run(list messages not None, Py_ssize_t start, error, value, partition, topic=None):
@@ -50,3 +50,52 @@ def join_lines(list values not None):
         out[size] = b"\n"
         out += size + 1
     return text, are_objects
+
+
+def object_tails(lines, tuple hidden not None):
+    """Returns each JSON object as the text that continues another one: a comma takes the place of its brace.
+
+    Its own members with a key in ``hidden``, which are written with their quotes, become blanks.
+    """
+    cdef list tails = []
+    cdef bytes line, key
+    cdef char *text
+    cdef Py_ssize_t size, comma, start, end
+    for line in lines:
+        size = len(line)
+        tail = PyBytes_FromStringAndSize(NULL, size)
+        tails.append(tail)
+        text = PyBytes_AS_STRING(tail)
+        memcpy(text, PyBytes_AS_STRING(line), size)
+        comma = 0
+        while comma < size and (comma == 0 or text[comma] == b","):
+            start = comma + 1
+            while text[start] in b" \t\r":  # bytes end with a NUL
+                start += 1
+            text[comma] = c' ' if comma == 0 and text[start] == b"}" else c','
+            end = _member_end(text, start, size)
+            for key in hidden:
+                if len(key) < end - start and memcmp(text + start, PyBytes_AS_STRING(key), len(key)) == 0:
+                    memset(text + comma, c' ', end - comma)
+            comma = end
+    return tails
+
+
+cdef Py_ssize_t _member_end(const char *text, Py_ssize_t at, Py_ssize_t size) noexcept:
+    """Returns the offset of the comma or bracket behind a member; ``size`` if there is none."""
+    cdef Py_ssize_t depth = 0
+    while at < size:
+        if text[at] == b'"':
+            at += 1
+            while at < size and text[at] != b'"':
+                if text[at] == b"\\":
+                    at += 1
+                at += 1
+        elif text[at] in b"{[":
+            depth += 1
+        elif text[at] in b",]}":
+            if depth == 0:
+                return at
+            depth -= text[at] != b","
+        at += 1
+    return size

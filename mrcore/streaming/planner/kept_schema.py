@@ -6,6 +6,7 @@ import msgspec
 from msgspec.structs import replace
 
 from mrcore.formats.discovery.paths import messages_of
+from mrcore.formats.message_rules import MessageRules
 from mrcore.formats.row_form import Column, Csv, RowForm
 from mrcore.plan.nodes import FollowedTable, walk
 
@@ -22,12 +23,14 @@ class KeptSchema(msgspec.Struct, frozen=True):
     Attributes:
         arguments: of the reader that has found them, as text. Empty: an earlier release began the stream, and only the
             columns that its program reads are known.
+        rules: by which messages become rows. None: they are files, or have the rules of mrcore 0.11.0.
     """
 
     form: RowForm
     columns: tuple[Column, ...]
     inner: tuple[Column, ...] = ()
     arguments: str = ""
+    rules: MessageRules | None = None
 
 
 def schema_of(ends: Sequence[Node], paths: tuple[str | bytes, ...]) -> KeptSchema | None:

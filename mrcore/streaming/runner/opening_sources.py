@@ -64,7 +64,9 @@ def _source_of(plan: StreamPlan, state: StateFolder, number: int) -> ReadSource:
     paths = state.identity.paths[number]
     code = plan.code.sources.get(number)  # the program before an upgrade may have had another source
     if code is not None and code.messages is not None:
-        return ReadSource(code.messages.source, code.messages.format)
+        from mrcore.streaming.runner.kept_rules import source_by_kept_rules
+
+        return source_by_kept_rules(code.messages, state, number)
     if code is not None and code.listener is not None:
         from mrcore.streaming.inputs.listening import ListeningSource
 

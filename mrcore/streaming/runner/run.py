@@ -139,6 +139,10 @@ def run_stream(plan: StreamPlan, began: Began) -> StreamResult:
         note(f"{name}: no such folder: {shown(olddir)}: unless rotation creates it, check the name")
     with StreamControl(plan.state, wanted.output) as control, spelled(is_command=plan.is_command):
         first = FirstStart(wanted.id, plan.state, [path for path, kind in places if kind == "output"])
+        if any(source.messages for source in plan.code.sources.values()):
+            from mrcore.streaming.runner.kept_rules import with_rules
+
+            wanted = with_rules(plan, wanted)
         identity = fit_state(plan, wanted, _recover)
         first.is_kept = identity.id != wanted.id
         with _open_state(plan, identity) as state, first, _opened(plan, state) as (loop, output):

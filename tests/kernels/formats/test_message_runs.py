@@ -1,10 +1,13 @@
 """The values of messages as runs and as lines, against plain Python."""
 
 import itertools
+import json
 import random
 from operator import itemgetter
 
-from mrcore.kernels.formats.message_runs import join_lines, values_of_run
+import pytest
+
+from mrcore.kernels.formats.message_runs import join_lines, object_tails, values_of_run
 
 
 def test_runs_end_at_an_error_and_at_another_partition():
@@ -31,3 +34,16 @@ def test_lines_are_joined_unless_a_value_is_no_line():
             if all(isinstance(value, bytes) and b"\n" not in value for value in values):
                 expected = b"".join(value + b"\n" for value in values), all(value[:1] == b"{" for value in values)
             assert join_lines(values) == expected
+
+
+def test_tails_lack_only_their_own_hidden_members():
+    draw = random.Random(0)
+    values = [1, None, '\\", "key": {', "\\", {"key": [1, {}]}, [{"a": 1, "key": 2}, []]]
+    for _ in range(500):
+        row = {name: draw.choice(values) for name in draw.sample(["key", "keys", "ke", "at", ""], draw.randrange(5))}
+        line = json.dumps(row, indent=draw.choice([None, 1])).replace("\n", "\t").encode()
+        tails = object_tails([line[:size] for size in range(len(line) + 1)], (b'"key"', b'"at"'))
+        assert json.loads(b'{"key":0,"at":0' + tails.pop()) == row | {"key": 0, "at": 0}
+        for tail in tails[::5]:
+            with pytest.raises(json.JSONDecodeError):
+                json.loads(b'{"key":0' + tail)

@@ -123,8 +123,8 @@ def test_schemas_evolve_and_a_stream_keeps_its_columns(logs, registry, got, stat
     stream = got.start(read(logs, registry), state)
     wait_for(stream, lambda: len(got.rows) == 2)
     stream.stop()
-    assert got.rows == [{"n": 1.0, "added": None, "gone": "a"}, {"n": 2.5, "added": "b", "gone": None}]
-    assert "field added is null in older messages" in capfd.readouterr().err
+    assert got.rows == [{"n": 1.0, "added": "x", "gone": "a"}, {"n": 2.5, "added": "b", "gone": None}]
+    assert "Avro messages without gone have null" in capfd.readouterr().err
     logs.expire(2)
     logs.append(written(registry, record(added="string", n="double"), [{"n": 3.0, "added": "c"}]))
     got.start(read(logs, registry), state).drain()

@@ -69,7 +69,7 @@ def partition_of(topic, number=0):
 class TestKafkaSource(SourceContract):
     @pytest.fixture
     def source(self, kafka):
-        return KafkaSource(Brokers(kafka.brokers), [kafka.new_topic(2)], has_metadata=True)
+        return KafkaSource(Brokers(kafka.brokers), [kafka.new_topic(2)])
 
     @pytest.fixture
     def append(self, kafka, source):

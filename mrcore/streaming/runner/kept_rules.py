@@ -1,0 +1,67 @@
+"""Keeps the rules of each source of messages in the state, so that restarts and replays make the same rows."""
+
+from __future__ import annotations
+
+import copy
+
+from msgspec.structs import replace
+
+from mrcore.base.notes import note
+from mrcore.connectors.kafka.source import KafkaSource
+from mrcore.connectors.outages import FIRST_CONTACT_S, Outages
+from mrcore.errors import Unavailable, UsageError
+from mrcore.formats.message_rules import HEADER, MessageRules
+from mrcore.streaming.runner.state_folder import read_begun
+from mrcore.streaming.worker.worker_sources import ReadSource
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.connectors.messages.message_input import MessageInput
+    from mrcore.streaming.runner.run import StreamPlan
+    from mrcore.streaming.runner.state_folder import Identity, StateFolder
+
+SCHEMAS_MAX = 200
+
+
+def with_rules(plan: StreamPlan, wanted: Identity) -> Identity:
+    """Returns the identity of a first start or an upgrade with the rules of its readers."""
+    begun = read_begun(plan.state)
+    if begun is not None and not plan.settings.upgrade:
+        return wanted
+    sources = list(wanted.sources)
+    for index, source in enumerate(sources):
+        messages = plan.code.sources[source.number].messages
+        if messages is None or source.schema is None:
+            continue
+        try:
+            rules = messages.rules_at_start(Outages(FIRST_CONTACT_S))
+        except Unavailable as error:  # the stream waits for the server once it runs
+            note(f"the newest defaults and aliases of Avro apply only after a start with upgrade=True: {error}")
+            rules = messages.format.rules
+        kept = None if begun is None else _kept_rules(begun, source.number)
+        if kept is not None and kept.resolution == rules.resolution == "inferred":  # old columns keep their defaults
+            rules = replace(rules, schemas=tuple(dict.fromkeys([*rules.schemas, *kept.schemas]))[:SCHEMAS_MAX])
+        sources[index] = replace(source, schema=replace(source.schema, rules=rules))
+    return replace(wanted, sources=tuple(sources))
+
+
+def source_by_kept_rules(messages: MessageInput, state: StateFolder, number: int) -> ReadSource:
+    """Returns a source that follows the rules in the state, whatever arguments its reader has now."""
+    given = messages.format.rules
+    metadata = tuple([(name, own) for name, own in given.metadata if not own.startswith(HEADER)])
+    rules = _kept_rules(state.identity, number) or MessageRules(metadata)
+    if state.program.sources != state.identity.program.sources:  # a new program rebuilds the state, with its columns
+        rules = replace(given, resolution=rules.resolution, schemas=rules.schemas, hides_fields=rules.hides_fields)
+    if rules.key_format == "avro" and messages.format.decode_key is None:
+        raise UsageError("the stream reads keys of Avro: start the old program once more, stop it, and then upgrade")
+    source = messages.source
+    if isinstance(source, KafkaSource):
+        source = copy.copy(source)
+        source.fetched = rules.fetched
+        if source.start == "latest" and state.identity.keeps_old_defaults:
+            source.start = "high_watermark"
+    return ReadSource(source, messages.format._replace(rules=rules))
+
+
+def _kept_rules(identity: Identity, number: int) -> MessageRules | None:
+    return next((source.schema.rules for source in identity.sources if source.number == number and source.schema), None)
