@@ -10,6 +10,7 @@ from mrcore.connectors.postgres.column_types import RowColumn
 from mrcore.connectors.postgres.sink import PostgresSink
 from mrcore.connectors.postgres.statements import RowLayout
 from mrcore.connectors.postgres.tables import TableName
+from mrcore.dataflow.methods.deletions import with_delete_flag
 from mrcore.engine.column_names import BOUNDS
 from mrcore.errors import UsageError
 from mrcore.formats.json.json_text import row_text
@@ -30,7 +31,7 @@ if TYPE_CHECKING:
 
 
 def postgres_sink(
-    rows: Dataset[Any], dsn: str, table: object, key: Any, *, create: bool, invalid_text: str
+    rows: Dataset[Any], dsn: str, table: object, key: Any, *, create: bool, invalid_text: str, delete: object = None
 ) -> tuple[PostgresSink, Node]:
     """Returns the sink, and the plan of the rows that it gets.
 
@@ -50,6 +51,10 @@ def postgres_sink(
     if not rows._plan.is_bounded:
         _check_stream(rows._plan, columns)
     _note_overwritten_groups(rows._plan, columns, names)
+    if delete is not None and not names:
+        raise UsageError("write_postgres(delete=...) needs key=: name the columns that identify a row")
+    rows, flag = with_delete_flag("write_postgres", rows, delete, names)
+    columns = columns_of(rows._plan) or ()
     given_types = {column.name: column.type for column in columns}
     plan, columns = with_numbers(rows._plan, columns, keys=names)
     rows = type(rows)(plan)
@@ -60,7 +65,7 @@ def postgres_sink(
     sink = PostgresSink(
         Address(dsn),
         TableName.parse(table),
-        RowLayout(typed, names),
+        RowLayout(typed, names, delete=flag),
         creates=create,
         replaces_invalid_text=invalid_text == "replace",
     )

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import glob
 import os
+import shutil
 import signal
 import tempfile
 import uuid
@@ -108,3 +109,22 @@ def postgres() -> Iterator[Postgres]:
         server.prepare()
         server.start()
         yield server
+
+
+@contextlib.contextmanager
+def pgbouncer(server: Postgres) -> Iterator[int]:
+    """PgBouncer in transaction mode, which uses its connections to a database in turn. Yields its port."""
+    program = shutil.which("pgbouncer", path=os.pathsep.join([*os.get_exec_path(), "/usr/sbin"]))
+    if program is None:
+        raise RuntimeError("pgbouncer is missing: install your system's package")
+    with contextlib.ExitStack() as stack:
+        launcher = Launcher(stack, user="nobody")
+        (launcher.home / "users").write_text(f'"{USER}" "{PASSWORD}"\n')
+        (launcher.home / "pgbouncer.ini").write_text(
+            f"[databases]\n* = host=127.0.0.1 port={server.port}\n"
+            f"[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = {launcher.port}\nunix_socket_dir =\n"
+            "auth_type = md5\nauth_file = users\npool_mode = transaction\nserver_round_robin = 1\n"
+        )
+        launcher.start([program, "pgbouncer.ini"])
+        launcher.wait_until(lambda: Database(launcher.port, "postgres").run("select 1"))
+        yield launcher.port

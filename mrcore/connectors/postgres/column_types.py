@@ -69,6 +69,8 @@ def conversion(column: RowColumn, target: TableColumn) -> str | None:
         return ""
     if column.has_markers and target.category == _STRINGS:
         return ""
+    if column.kind == "string" and target.type_name in ("numeric", "time"):  # as Avro's wide decimals and times are
+        return ""
     if column.kind == "string":
         return "" if target.category in _PARSED_FROM_TEXT and target.type_name != "bytea" else None
     if column.type in ("decimal(0)", "decimal(38,0)") and target.type_name in _NUMBERS:

@@ -1,4 +1,4 @@
-"""Makes staged CSV safe for ``COPY``. All pieces have whole rows."""
+"""Makes staged CSV safe for ``COPY``, and splits it into rows. All pieces have whole rows."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ if TYPE_CHECKING:
 
 _END_MARKER = re.compile(rb"^\\\.$", re.MULTILINE)
 _FIELD = re.compile(rb'((?:"[^"]*")+|[^,\n]*)([,\n])')
+_ROW = re.compile(rb'((?:[^"\n]++|"[^"]*+")*+)\n')
 _JSON_ESCAPE = re.compile(rb"\\\\|\\u0000")
 
 
@@ -41,3 +42,26 @@ def _replace_escaped_nuls(piece: bytes, json_fields: Collection[int]) -> bytes:
         parts += [_JSON_ESCAPE.sub(lambda found: found[0].replace(b"0000", b"fffd"), field) if is_json else field, end]
         position = position + 1 if end == b"," else 0
     return b"".join(parts)
+
+
+def split_rows(piece: bytes) -> list[bytes]:
+    """Returns the rows without their line feeds."""
+    return _ROW.findall(piece) if b'"' in piece else piece.split(b"\n")[:-1]
+
+
+def record_literal(row: bytes, number: int) -> bytes:
+    """Returns a row and its number as the text of a composite value, which has the quotes and nulls of CSV."""
+    return b"(%b,%d)" % (row.replace(b"\\", b"\\\\").replace(b")", b"\\)"), number)
+
+
+def blank_deletions(pieces: Iterator[bytes], flag_field: int, kept_fields: Collection[int]) -> Iterator[bytes]:
+    """Sets all but the kept fields to null in rows whose flag is true, so that their values cannot fail a deletion."""
+
+    def blanked(row: bytes) -> bytes:
+        fields = [field for field, _ in _FIELD.findall(row + b"\n")] if b'"' in row else row.split(b",")
+        if fields[flag_field] != b"true":
+            return row
+        return b",".join([field if position in kept_fields else b"" for position, field in enumerate(fields)])
+
+    for piece in pieces:
+        yield b"\n".join([blanked(row) if b"true" in row else row for row in split_rows(piece)]) + b"\n"

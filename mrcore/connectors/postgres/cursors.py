@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
+import contextlib
+
 import xxhash
 
-from mrcore.connectors.postgres.tables import TableName
+from mrcore.connectors.postgres.tables import TableName, literal
 from mrcore.connectors.sinks import SinkCursor
-from mrcore.errors import Unavailable
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Iterator
 
     from mrcore.connectors.postgres.session import Session
 
@@ -30,16 +31,21 @@ def lock_key(name: str) -> int:
     return xxhash.xxh3_64_intdigest(f"mrcore {name}".encode()) >> 1
 
 
-def lock_stream(session: Session, stream_id: str, check_held: Callable[[], None]) -> None:
-    """Takes the stream's lock for the present transaction, and ends the transaction that has it.
+@contextlib.contextmanager
+def locked_transaction(
+    session: Session, stream_id: str, check_held: Callable[[], None], *, commits: bool = True
+) -> Iterator[None]:
+    """Runs the body in a transaction that has the stream's lock. It first ends any other transaction that has it.
 
     That one belongs to a lost connection, or to a process that was suspended and has lost the state.
     """
     key = lock_key(stream_id)
-    if not session.run("select pg_try_advisory_xact_lock(%s::bigint)", key).fetchone()[0]:
-        check_held()
-        session.run(_TERMINATE, key)
-        session.run("select pg_advisory_xact_lock(%s::bigint)", key)
+    with session.transaction(f"pg_try_advisory_xact_lock({key})", commits=commits) as is_locked:
+        if not is_locked:
+            check_held()
+            session.run(_TERMINATE, key)
+            session.run("select pg_advisory_xact_lock(%s::bigint)", key)
+        yield
 
 
 def lock_creation(session: Session) -> None:
@@ -76,22 +82,20 @@ class StoredCursor:
         statement = f"select stream from {self._escaped} where target = %s and stream <> %s and epoch > 0 order by 1"
         return [stream for (stream,) in self._session.run(statement, target, self._stream_id).fetchall()]
 
-    def move(self, previous: int, cursor: SinkCursor, target: str) -> None:
-        """Stores a cursor if the stored one is at ``previous``. A test for "lower" would accept a restored database.
+    def move_statement(self, previous: int, cursor: SinkCursor, target: str) -> str:
+        """Returns a statement that stores a cursor, and returns a row, if the stored one is at ``previous``.
 
-        Raises:
-            Unavailable: it is elsewhere.
+        A test for "lower" would accept a restored database.
         """
-        values = (cursor.epoch, cursor.checksum, target, self._stream_id)
-        statement = (
-            f"update {self._escaped} set epoch = %s, checksum = %s, target = %s, committed_at = now() "
-            "where stream = %s and epoch = %s"
+        stream = literal(self._stream_id)
+        values = f"{cursor.epoch}, {literal(cursor.checksum)}, {literal(target)}"
+        update = f"set (epoch, checksum, target, committed_at) = ({values}, now()) where c.epoch = {previous}"
+        if previous:
+            return f"update {self._table} c {update} and stream = {stream} returning 1"
+        return (
+            f"insert into {self._table} as c (stream, epoch, checksum, target) values ({stream}, {values}) "
+            f"on conflict (stream) do update {update} returning 1"
         )
-        if self._session.run(statement, *values, previous).rowcount:
-            return
-        statement = f"insert into {self._escaped} (epoch, checksum, target, stream) values (%s, %s, %s, %s)"
-        if previous or not self._session.run(f"{statement} on conflict do nothing", *values).rowcount:
-            raise Unavailable(f"the cursor of {self._stream_id} in {CURSORS} is no longer at epoch {previous}")
 
     def remove(self) -> None:
         """Deletes the row."""

@@ -57,7 +57,8 @@ def _check(session: Session, address: Address, name: TableName | None) -> Iterat
     if session.server_version < NULLS_NOT_DISTINCT_SINCE:
         yield DatabaseFinding("warning", "server", "null keys need version 15: call fill_null() on the key columns")
     if not may_stage:
-        yield DatabaseFinding("warning", "privileges", "key= needs temporary tables: grant TEMPORARY on the database")
+        text = "key=, skip_bad and row-level security need temporary tables: grant TEMPORARY on the database"
+        yield DatabaseFinding("warning", "privileges", text)
     table = None if name is None else read_table(session, name)
     if name is not None and table is None:
         yield DatabaseFinding("warning", "table", f"no such table: {name}: check its name and case, or have it created")
@@ -71,6 +72,11 @@ def _check(session: Session, address: Address, name: TableName | None) -> Iterat
             yield DatabaseFinding("warning", "table", "streams refuse an unlogged table: alter it with SET LOGGED")
         yield from _check_privileges(session, table.name, "error", ["INSERT"])
         yield from _check_privileges(session, table.name, "warning", ["SELECT", "UPDATE", "DELETE"], " for key=")
+        if table.denied(["INSERT"]):
+            yield DatabaseFinding("error", "privileges", "row-level security allows no INSERT: create a policy")
+        elif denied := table.denied(["SELECT", "UPDATE", "DELETE"]):
+            text = f"row-level security allows no {', '.join(denied)}: create a policy if you use key="
+            yield DatabaseFinding("warning", "privileges", text)
     yield from _check_cursors(session, table.name.schema if table else (name and name.schema) or schema or "")
 
 

@@ -8,11 +8,12 @@ from __future__ import annotations
 
 import contextlib
 import os
+import re
 import select
 import socket
 import threading
 import time
-from typing import Any
+from typing import Any, NamedTuple
 
 from mrcore.connectors.postgres.address import SilentServer, import_psycopg, one_line
 from mrcore.connectors.sinks import SinkContext
@@ -32,26 +33,51 @@ POLL_S = 0.25
 
 # Local to the transaction, for connection poolers. A commit that a crash of the server takes back could be behind the
 # stream's checkpoint. The timeout ends the transaction of a suspended process that its successor may not terminate.
-_BEGIN = """begin isolation level read committed; select pg_backend_pid();
-set local timezone = 'UTC'; set local intervalstyle = postgres; set local standard_conforming_strings = on;
-set local idle_in_transaction_session_timeout = '60s'; set local jit = off;
-select set_config('synchronous_commit', 'on', true) where current_setting('synchronous_commit') = 'off'"""
+_BEGIN = """begin isolation level read committed;
+select pg_backend_pid(), {expression}, set_config('timezone', 'UTC', true), set_config('jit', 'off', true),
+set_config('intervalstyle', 'postgres', true), set_config('standard_conforming_strings', 'on', true),
+set_config('idle_in_transaction_session_timeout', '60s', true),
+case when current_setting('synchronous_commit') = 'off' then set_config('synchronous_commit', 'on', true) end"""
 
 _IS_AT_WORK = """select count(*) from pg_stat_activity
 where pid = %s and state = 'active' and coalesce(wait_event_type, '') <> all(%s)"""
 
 _TRANSIENT = ("08", "40001", "40P01", "53100", "53200", "53300", "55P03", "57P0", "25006", "25P03", "25P04")
 """SQLSTATE prefixes: connections, deadlocks, resources, lock timeouts, shutdowns, and a server that is read-only."""
+ROW_FAULT = "^(?!0|2[^1-3]|2200H|3|4[02]|5|72|F0|HV|XX)|^5400[01]|^42501new row violates row-level security"
+"""Matches SQLSTATE and message of an error that a row causes, in Python and in SQL.
+
+A trigger may raise any code, so this lists the server's classes that are not about values. 2200H is an exhausted
+sequence, and 54000 and 54001 are a value that is too large or too deep. A policy has the code of a missing privilege.
+"""
+INPUT_FAULT = f"{ROW_FAULT}|^(42601|XX000)"
+"""The same while text is parsed, for which types such as tsvector and hstore have further codes."""
 _REMEDIES = {
     "23505": "pass key= to upsert, or change the constraint, and start again",
-    "23": "change the constraint, or drop such rows with a BEFORE trigger and key=, and start again",
+    "23": "change the constraint, and start again",
     "22021": "pass invalid_text='replace', and start again",
     "22P05": "pass invalid_text='replace', and start again",
-    "22": "widen the type of the column, and start again",
-    "42501": "grant the privilege, and start again",
+    "22": "change the type of the column, and start again",
+    "42501": "grant the privilege or change the policy, and start again",
     "42P10": "create a unique index on exactly the columns of key=",
     "57014": "raise statement_timeout, and start again",
 }
+
+
+class Refusal(NamedTuple):
+    """An error of the server that is no outage. ``code`` is its SQLSTATE."""
+
+    code: str
+    message: str
+    detail: str = ""
+    constraint: str = ""
+    context: str = ""
+
+    def __str__(self) -> str:
+        details = [one_line(text)[:300] for text in (self.detail, self.context) if text]
+        said = "; ".join([one_line(self.message), *details]).removesuffix(".")
+        remedy = next((text for prefix, text in _REMEDIES.items() if self.code.startswith(prefix)), "check the table")
+        return f"{shown(said)} (SQLSTATE {self.code}): {remedy}"
 
 
 class Session:
@@ -60,6 +86,9 @@ class Session:
     Args:
         place: the table, for errors.
         context: says when to wait no longer.
+
+    Attributes:
+        row_fault: the error of the last transaction, if a row may have caused it.
     """
 
     def __init__(self, address: Address, place: str, context: SinkContext | None = None) -> None:
@@ -67,26 +96,45 @@ class Session:
         self._place = place
         self._connection = address.connect()
         self.server_version: int = self._connection.info.server_version
+        self.row_fault: Refusal | None = None
         self._watchdog = _Watchdog(address, self._connection, context or SinkContext())
 
     @contextlib.contextmanager
-    def transaction(self, *, commits: bool = True) -> Iterator[None]:
-        """Runs the body in a transaction. After an error, only :meth:`close` may follow, which rolls it back.
+    def transaction(self, expression: str = "null", *, commits: bool = True) -> Iterator[Any]:
+        """Runs the body in a transaction. After an error, the next transaction or :meth:`close` rolls it back.
+
+        To save round trips, it yields the value of an SQL expression, and the body's last request may commit.
 
         Raises:
             Unavailable: it may succeed on a new connection.
             UsageError: the server has refused a statement or a row.
         """
+        self.row_fault = None
         try:
-            begun = self.run(_BEGIN)
-            begun.nextset()
-            self._watchdog.backend = begun.fetchone()[0]  # behind a pooler, it changes with each transaction
-            yield
-            self.run("commit" if commits else "rollback")
+            if self._is_in_transaction:
+                self.run("rollback")
+            # Behind a pooler, the backend changes with each transaction.
+            self._watchdog.backend, value, *_ = self.fetch_each([_BEGIN.format(expression=expression)])[-1][0]
+            yield value
+            if self._is_in_transaction:
+                self.run("commit" if commits else "rollback")
             return
         except import_psycopg().Error as error:
             failure = self._failure(error)
         raise failure
+
+    @property
+    def _is_in_transaction(self) -> bool:
+        return bool(self._connection.info.transaction_status != import_psycopg().pq.TransactionStatus.IDLE)
+
+    def fetch_each(self, statements: Iterable[str]) -> list[list[Any]]:
+        """Runs statements in one round trip, and returns the rows of each."""
+        cursor = self.run("; ".join(statements))
+        results = []
+        while True:
+            results.append(cursor.fetchall() if cursor.description else [])
+            if not cursor.nextset():
+                return results
 
     def run(self, statement: str, *parameters: object) -> Any:
         """Runs statements, and returns psycopg's cursor. Without parameters, a ``%`` in them means nothing."""
@@ -124,10 +172,10 @@ class Session:
             return Unavailable(f"PostgreSQL is unavailable: {self._address}: {shown(said)}")
         if not code and isinstance(error, import_psycopg().OperationalError):
             return Unavailable(f"lost the connection to PostgreSQL: {self._address}: {shown(said)}")
-        details = [one_line(text)[:300] for text in (error.diag.message_detail, error.diag.context) if text]
-        remedy = next((text for prefix, text in _REMEDIES.items() if code.startswith(prefix)), "check the table")
-        said = "; ".join([said, *details]).removesuffix(".")
-        return UsageError(f"PostgreSQL refused the write: {self._place}: {shown(said)} (SQLSTATE {code}): {remedy}")
+        refusal = Refusal(code, said, error.diag.message_detail or "", context=error.diag.context or "")
+        if code and re.match(INPUT_FAULT, code + said):
+            self.row_fault = refusal
+        return UsageError(f"PostgreSQL refused the write: {self._place}: {refusal}")
 
 
 class _Watchdog:

@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 from mrcore.base.notes import note
+from mrcore.connectors.postgres.address import one_line
 from mrcore.connectors.postgres.column_types import RowColumn
-from mrcore.connectors.postgres.copy_text import quote_end_markers, replace_invalid_text
-from mrcore.connectors.postgres.cursors import CURSORS, StoredCursor, lock_creation, lock_stream
-from mrcore.connectors.postgres.session import Session
-from mrcore.connectors.postgres.statements import REPLACES, RowLayout, create_table, statements_for
-from mrcore.connectors.postgres.tables import check_name, listed, read_table
+from mrcore.connectors.postgres.copy_text import blank_deletions, quote_end_markers, replace_invalid_text
+from mrcore.connectors.postgres.cursors import CURSORS, StoredCursor, lock_creation, locked_transaction
+from mrcore.connectors.postgres.row_search import MAY_SEARCH, write_accepted_rows
+from mrcore.connectors.postgres.session import Refusal, Session
+from mrcore.connectors.postgres.statements import NULL_KEY, REPLACES, RowLayout, Statements, create_table
+from mrcore.connectors.postgres.tables import catalog_queries, check_name, listed, literal, parse_table, read_table
 from mrcore.connectors.sinks import SinkContext, SinkCursor, StreamSink
 from mrcore.engine.column_names import BOUNDS
-from mrcore.errors import UsageError, did_you_mean, shown
+from mrcore.errors import Unavailable, UsageError, did_you_mean, shown
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -19,7 +21,6 @@ if TYPE_CHECKING:
 
     from mrcore.connectors.epoch_rows import EpochRows
     from mrcore.connectors.postgres.address import Address
-    from mrcore.connectors.postgres.statements import Statements
     from mrcore.connectors.postgres.tables import Table, TableName
 
 
@@ -71,7 +72,7 @@ class PostgresSink(StreamSink):
         columns = tuple([known.get(one.name) or RowColumn(one.name, one.type) for one in context.columns])
         optional = tuple([column.name for column in columns if column.name not in known])
         self._context = context
-        self._layout = RowLayout(columns, given.key, optional)
+        self._layout = given._replace(columns=columns, optional=optional)
         if context.is_updating and not given.key:
             raise UsageError(
                 f"results that are updated need key=: {self._place}: name the columns that identify a row, such as "
@@ -92,13 +93,15 @@ class PostgresSink(StreamSink):
         self._stream_id = stream_id
         session = Session(self._address, self._place, self._context)
         self._session = session
-        with session.transaction(commits=not self._context.is_batch):
-            lock_stream(session, stream_id, self._context.check_held)
+        with locked_transaction(session, stream_id, self._context.check_held, commits=not self._context.is_batch):
             found = self._prepare(session)
+            # Tables of one server keep their order, for foreign keys, under whatever address it is reached.
+            started_s = session.run("select extract(epoch from pg_postmaster_start_time())").fetchone()[0]
+            self.commit_group = f"PostgreSQL server {started_s}"
             if found is None and not self._context.is_batch and not self._layout.key:
                 self._note_other_streams()
             session.run("savepoint trial")
-            self._cursor.move(found.epoch if found else 0, found or SinkCursor(0, ""), self._table.table)
+            self._begin_epoch(session, found.epoch if found else 0, found or SinkCursor(0, ""))
             self._write(session, (), 0)
             session.run("rollback to savepoint trial")
         return found
@@ -116,12 +119,7 @@ class PostgresSink(StreamSink):
         is_new = table is None
         if table is None:
             table = self._create(session)
-        self._statements = statements_for(table, self._layout, self._place, self._stream_id)
-        if table.is_unlogged and not self._context.is_batch:
-            raise UsageError(
-                f"the table is unlogged, so a crash of the server would empty it behind the stream's cursor: "
-                f"{self._place}: run: alter table {shown(table.name.sql)} set logged"
-            )
+        self._fit(table)
         self._cursor = StoredCursor(session, table.name.schema, self._stream_id)
         self._cursor.create_table()
         found = self._cursor.read()
@@ -131,6 +129,14 @@ class PostgresSink(StreamSink):
                 "restore it; or create it yourself, to go on without these rows; or use a new state"
             )
         return found
+
+    def _fit(self, table: Table) -> None:
+        self._statements = Statements(table, self._layout, self._place, is_batch=self._context.is_batch)
+        if table.is_unlogged and not self._context.is_batch:
+            raise UsageError(
+                f"the table is unlogged, so a crash of the server would empty it behind the stream's cursor: "
+                f"{self._place}: run: alter table {shown(table.name.sql)} set logged"
+            )
 
     def _create(self, session: Session) -> Table:
         if not self._creates:
@@ -142,40 +148,99 @@ class PostgresSink(StreamSink):
         return table
 
     def commit(self, epoch: int, previous: int, rows: EpochRows) -> None:
-        """Moves the cursor and writes the rows."""
+        """Moves the cursor and writes the rows: all at once, or else those that the server accepts."""
         session = self._session
         assert session is not None
-        with session.transaction():
-            lock_stream(session, self._stream_id, self._context.check_held)
+        cursor = SinkCursor(epoch, rows.checksum)
+        try:
+            self._try_commit(session, previous, cursor, rows, None)
+            return
+        except UsageError:
+            if session.row_fault is None:
+                raise
+        self._try_commit(session, previous, cursor, rows, session.row_fault)
+
+    def _try_commit(
+        self, session: Session, previous: int, cursor: SinkCursor, rows: EpochRows, fault: Refusal | None
+    ) -> None:
+        with locked_transaction(session, self._stream_id, self._context.check_held):
             if self._context.is_batch:
                 self._prepare(session)
-            self._cursor.move(previous, SinkCursor(epoch, rows.checksum), self._table.table)
-            self._write(session, self._text_of(rows), len(rows))
+            self._begin_epoch(session, previous, cursor)
+            if fault is not None or self._statements.needs_single_rows:
+                self._write_accepted(session, rows, fault)
+            else:
+                # A batch job that is cancelled during its last statement must not commit.
+                self._write(session, self._text_of(rows), len(rows), commits=not self._context.is_batch)
+
+    def _begin_epoch(self, session: Session, previous: int, cursor: SinkCursor) -> None:
+        """Moves the cursor, locks the table's definition and adapts to it, usually in one round trip."""
+        known = self._statements
+        name = known.table.name
+        moved, _, staging, *catalog = session.fetch_each(
+            [
+                self._cursor.move_statement(previous, cursor, self._table.table),
+                # This takes the lock of an INSERT. LOCK TABLE would refuse a role that has privileges on columns only.
+                f"explain insert into {name.sql} select where false",
+                # Behind a connection pooler, each transaction may be in another session.
+                f"select 1 where to_regclass({literal(known.staging)}) is not null",
+                *catalog_queries(name),
+            ]
+        )
+        if not moved:
+            raise Unavailable(f"the cursor of {self._stream_id} in {CURSORS} is no longer at epoch {previous}")
+        table = parse_table(name, catalog)
+        assert table is not None
+        if has_changed := table != known.table:
+            self._fit(table)
+            session.run(f"drop table if exists {known.staging}, {self._statements.staging}")
+        if (has_changed or not staging) and not self._statements.is_direct:
+            session.run(self._statements.create_staging())
 
     def _text_of(self, rows: EpochRows) -> Iterator[bytes]:
         pieces = rows.csv()
         columns = self._layout.columns
+        if flag := self._layout.delete:
+            names = [column.name for column in columns]
+            kept_fields = {names.index(name) for name in (flag, *self._layout.key, *self._layout.optional)}
+            pieces = blank_deletions(pieces, names.index(flag), kept_fields)
         if self._replaces_invalid_text:
             pieces = replace_invalid_text(pieces, [at for at, column in enumerate(columns) if column.type == "json"])
         return quote_end_markers(pieces) if len(columns) == 1 else pieces
 
-    def _write(self, session: Session, pieces: Iterable[bytes], count: int) -> None:
+    def _write(self, session: Session, pieces: Iterable[bytes], count: int, *, commits: bool = False) -> None:
         statements = self._statements
-        # Behind a connection pooler, each transaction may be in another session.
-        if statements.staged and session.run("select to_regclass(%s) is null", statements.staged).fetchone()[0]:
-            session.run(statements.stage)
         if (copied := session.copy(statements.copy, pieces)) != count:
             raise UsageError(
                 f"PostgreSQL took {copied:,} of {count:,} rows: {self._place}: remove the trigger that drops or "
                 "redirects rows, or pass key="
             )
-        if statements.find_null_key and session.run(statements.find_null_key).rowcount:
+        if not statements.is_direct:
+            session.run(statements.apply(statements.staging) + ("; commit" if commits else ""))
+
+    def _write_accepted(self, session: Session, rows: EpochRows, fault: Refusal | None) -> None:
+        """Writes the rows that the server accepts, and reports the others. ``fault`` is the error of all at once."""
+        if not session.run(MAY_SEARCH).fetchone()[0]:
             raise UsageError(
-                f"a key is null, and the table's index would store it once per epoch: {self._place}: create a unique "
-                f"index on ({shown(listed(self._layout.key))}) with NULLS NOT DISTINCT, and start again"
+                f"PostgreSQL refused the write: {self._place}: {fault or 'a privilege is missing'}. To write or skip "
+                "single rows, grant TEMPORARY on the database and USAGE on the language plpgsql"
             )
-        if statements.apply:
-            session.run(statements.apply)
+        if self._statements.is_direct:
+            session.run(self._statements.create_staging())
+        with rows.deferred_refusals():
+            for index, refusal in write_accepted_rows(session, self._statements, self._text_of(rows)):
+                reason = str(refusal)
+                if refusal.constraint == NULL_KEY:
+                    reason = (
+                        "a key is null, which the table's index cannot find: allow nulls, create a unique index on "
+                        f"({shown(listed(self._layout.key))}) with NULLS NOT DISTINCT, and start again"
+                    )
+                try:
+                    rows.refuse(index, UsageError(reason))
+                except UsageError as error:
+                    if fault and fault.context and fault.message == refusal.message:  # only COPY names the column
+                        error.args = (f"{error} ({shown(one_line(fault.context)[:300])})",)
+                    raise
 
     def remove_cursor(self) -> None:
         """Deletes the cursor of a batch job."""

@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from mrcore.connectors.postgres.tables import Table, TableName
 
 REPLACES = "replaces"
+NULL_KEY = "mrcore_null_key"  # the constraint of the staging table
 NULLS_NOT_DISTINCT_SINCE = 150000  # the server's version
 
 
@@ -29,33 +30,146 @@ class RowLayout(NamedTuple):
         columns: in the order of the fields.
         key: the columns of an upsert; empty: rows are appended.
         optional: the columns that a stream adds to updating results. They are written only if the table has them.
+        delete: the bool column that marks deletions, which is not written; empty: there is none.
     """
 
     columns: tuple[RowColumn, ...]
     key: tuple[str, ...] = ()
     optional: tuple[str, ...] = ()
+    delete: str = ""
+
+    @property
+    def stored(self) -> list[RowColumn]:
+        """The columns that a table may get."""
+        return [column for column in self.columns if column.name != self.delete]
 
 
-class Statements(NamedTuple):
-    """What writes the rows of an epoch, in this order. Those that are not needed are empty.
+class Statements:
+    """The statements that write rows to one definition of a table.
+
+    Args:
+        place: the table and its database, for errors.
 
     Attributes:
-        stage: creates the temporary table ``staged``.
+        is_direct: ``copy`` writes to the table itself, and not to the staging table.
         copy: takes the CSV.
-        find_null_key: returns a row if a key has a null, which the table's index would not find again.
-        apply: moves the rows from the temporary table.
+        staging: the name of a temporary table with the columns of the rows, and then their number. It changes with
+            the definition, so a session of a connection pooler never offers an outdated one.
+        has_null_key: the condition on a staged row that the table's index would not find its key; empty: never.
+        needs_single_rows: rows must be applied one by one, because the order of different keys matters.
+
+    Raises:
+        UsageError: the rows do not fit the table.
     """
 
-    stage: str
-    copy: str
-    find_null_key: str = ""
-    apply: str = ""
-    staged: str = ""
+    def __init__(self, table: Table, layout: RowLayout, place: str, *, is_batch: bool) -> None:
+        self.table = table
+        self._layout = layout
+        self._conversions = _conversions(table, layout, place)
+        names = [column.name for column in layout.columns]
+        prefix = "mrcore_row"
+        while any(name.startswith(prefix) for name in names):
+            prefix += "_"
+        self._number = quoted(prefix)
+        self._is_deleted = quoted(f"{prefix}_deleted")
+        self._replaces = quoted(f"{prefix}_replaces")  # without the conversion to the table's type
+        self.has_null_key = _has_null_key(table, layout, place) if layout.key else ""
+        self.needs_single_rows = bool(layout.delete) and table.cascades_to_itself
+        # COPY refuses a table with row-level security.
+        self.is_direct = not layout.key and not any(self._conversions.values()) and table.policies is None
+        targets = [table.columns[name] for name in self._conversions]
+        # A stream keeps its staging table, which spares the catalog, unless that would block a migration's DROP TYPE.
+        self._keeps_staging = not (is_batch or self.is_direct or any(target.is_enum_or_domain for target in targets))
+        definition = repr((layout, targets, self.has_null_key, self._keeps_staging))
+        self.staging = f"pg_temp.mrcore_{xxhash.xxh3_64_hexdigest(definition.encode())}"
+        destination = table.name.sql if self.is_direct else self.staging
+        self.copy = f"copy {destination} ({listed(names)}) from stdin (format csv)"
+
+    def create_staging(self) -> str:
+        """Returns the statements that create the staging table."""
+        fields = ", ".join([f"{self._staged_type(column)} as {quoted(column.name)}" for column in self._layout.columns])
+        check = f", add constraint {NULL_KEY} check (not ({self.has_null_key}))" if self.has_null_key else ""
+        return (
+            f"create temporary table {self.staging} on commit {'delete rows' if self._keeps_staging else 'drop'} "
+            f"as select {fields} from {self.table.name.sql} t with no data; "
+            f"alter table {self.staging} add {self._number} bigint generated always as identity (cache 1000000){check}"
+        )
+
+    def _staged_type(self, column: RowColumn) -> str:
+        """Returns an expression of the type that a column has in the staging table."""
+        if self._conversions.get(column.name) != "":
+            return f"null::{column.created}"
+        target = self.table.columns[column.name]
+        if self._layout.delete and column.name not in self._layout.key and target.is_enum_or_domain:
+            return f"null::{target.base}"  # a domain may refuse the null of a deletion
+        return f"t.{quoted(column.name)}"  # so that keys compare as they do in the table
+
+    def apply(self, source: str) -> str:
+        """Returns the statements that write the rows of a relation with the columns of the staging table."""
+        layout = self._layout
+        names = listed(self._conversions)
+        values = [f"{self._conversions.get(name) or quoted(name)} as {quoted(name)}" for name, *_ in layout.columns]
+        if REPLACES in layout.optional:
+            values.append(f"{quoted(REPLACES)} as {self._replaces}")
+        rows = f"(select {', '.join(values)}, {self._number} from {source} staged) s"
+        insert = f"insert into {self.table.name.sql} ({names}) overriding system value select {names} from"
+        if not layout.key:
+            return f"{insert} {rows}"
+        flag = quoted(layout.delete) if layout.delete else "false"
+        changes = f"select {names}, {self._number}, {flag} as {self._is_deleted} from {rows}"
+        merges_sessions = REPLACES in layout.optional and any(bound in layout.key for bound in BOUNDS)
+        if merges_sessions:
+            changes += f" union all {self._replaced_sessions(rows)}"
+        key = listed(layout.key)
+        others = [quoted(name) for name in self._conversions if name not in layout.key]
+        updates = ", ".join([f"{name} = excluded.{name}" for name in others])
+        # The order of the keys keeps two writers of one table from a deadlock, and the index's pages in the cache.
+        latest = f"select distinct on ({key}) * from ({changes}) c order by {key}, {self._number} desc"
+        upsert = (
+            f"{insert} ({latest}) s where not {self._is_deleted} "
+            f"on conflict ({key}) do {f'update set {updates}' if updates else 'nothing'}"
+        )
+        if not layout.delete and not merges_sessions:
+            return upsert
+        # A key that returns is deleted too, so the columns that only the table has do not depend on the epochs.
+        return f"{self._delete(f'(select {key} from ({changes}) c where {self._is_deleted}) r')}; {upsert}"
+
+    def _replaced_sessions(self, rows: str) -> str:
+        """Returns a query with a deletion for each session that a row replaces.
+
+        A row that replaces its own key updates it instead, which keeps the columns that only the table has.
+        """
+        key = self._layout.key
+        bounds = {name: f"(r.bounds ->> {number})::timestamptz" for number, name in enumerate(BOUNDS) if name in key}
+        fields = ", ".join([bounds.get(name, f"s.{quoted(name)}") for name in self._conversions])
+        differs = " or ".join([f"{text} <> s.{quoted(name)}" for name, text in bounds.items()])
+        return (
+            f"select {fields}, s.{self._number}, true from {rows}, "
+            f"jsonb_array_elements(s.{self._replaces}::jsonb) r(bounds) where {differs}"
+        )
+
+    def _delete(self, keys: str) -> str:
+        """Returns the statements that delete the keys of a subquery with the alias ``r``."""
+        delete = f"delete from {self.table.name.sql} t using {keys} where"
+        equal = {name: f"t.{quoted(name)} = r.{quoted(name)}" for name in self._layout.key}
+        statements = f"{delete} {' and '.join(equal.values())}"
+        if nullable := [name for name in equal if not self.table.columns[name].is_not_null]:
+            # No index serves IS NOT DISTINCT FROM. One serves this form less well than equality, so only nulls use it.
+            for name in nullable:
+                equal[name] = f"({equal[name]} or t.{quoted(name)} is null and r.{quoted(name)} is null)"
+            has_null = " or ".join([f"r.{quoted(name)} is null" for name in nullable])
+            conditions = [f"exists (select from {keys} where {has_null})", f"({has_null})", *equal.values()]
+            statements += f"; {delete} {' and '.join(conditions)}"
+        # The planner knows nothing of the temporary table, and would read the whole target in each epoch.
+        return (
+            f"set local enable_hashjoin = off; set local enable_mergejoin = off; {statements}; "
+            "set local enable_hashjoin = on; set local enable_mergejoin = on"
+        )
 
 
 def create_table(name: TableName, layout: RowLayout, server_version: int) -> str:
     """Returns the statement that creates a table for the rows."""
-    wanted = [one for one in layout.columns if one.name != REPLACES or one.name not in layout.optional]
+    wanted = [one for one in layout.stored if one.name != REPLACES or one.name not in layout.optional]
     parts = [f"{quoted(column.name)} {column.created}" for column in wanted]
     if layout.key:  # group_by() keeps the null group, which a primary key would refuse
         kind = "unique nulls not distinct" if server_version >= NULLS_NOT_DISTINCT_SINCE else "primary key"
@@ -63,65 +177,21 @@ def create_table(name: TableName, layout: RowLayout, server_version: int) -> str
     return f"create table if not exists {name.sql} ({', '.join(parts)})"
 
 
-def statements_for(table: Table, layout: RowLayout, place: str, stream_id: str) -> Statements:
-    """Returns the statements.
-
-    Args:
-        place: the table and its database, for errors.
-
-    Raises:
-        UsageError: the rows do not fit the table.
-    """
-    conversions = _conversions(table, layout, place)
-    names = [column.name for column in layout.columns]
-    options = "from stdin (format csv)"
-    if not layout.key and not any(conversions.values()):
-        return Statements("", f"copy {table.name.sql} ({listed(names)}) {options}")
-    order = "mrcore_row"  # the column that numbers the rows
-    while any(name.startswith(order) for name in names):
-        order += "_"
-    # Unconverted columns have the table's types, so keys compare as they do there.
-    fields = [
-        f"t.{quoted(one.name)}" if conversions.get(one.name) == "" else f"null::{one.created} as {quoted(one.name)}"
-        for one in layout.columns
-    ]
-    declared = [table.columns[name].declared for name in conversions]
-    staged = "pg_temp.mrcore_" + xxhash.xxh3_64_hexdigest(repr((stream_id, fields, declared)).encode())
-    stage = (
-        f"create temporary table {staged} on commit delete rows as select {', '.join(fields)} from {table.name.sql} t "
-        f"with no data; alter table {staged} add {quoted(order)} bigint generated always as identity (cache 1000000)"
-    )
-    values = ", ".join([f"{text or quoted(name)} as {quoted(name)}" for name, text in conversions.items()])
-    rows = f"(select {values}, {quoted(order)} from {staged}) s"
-    insert = f"insert into {table.name.sql} ({listed(conversions)}) overriding system value select"
-    copy = f"copy {staged} ({listed(names)}) {options}"
-    if not layout.key:
-        return Statements(stage, copy, "", f"{insert} {listed(conversions)} from {rows}", staged)
-    key = listed(layout.key)
-    updates = ", ".join([f"{quoted(name)} = excluded.{quoted(name)}" for name in conversions if name not in layout.key])
-    # The order of the keys keeps two writers of one table from a deadlock, and the index's pages in the cache.
-    upsert = (
-        f"{insert} distinct on ({key}) {listed(conversions)} from {rows} order by {key}, {quoted(order)} desc "
-        f"on conflict ({key}) do {f'update set {updates}' if updates else 'nothing'}"
-    )
-    if REPLACES in layout.optional and any(bound in layout.key for bound in BOUNDS):
-        rows = f"(select {values}, {quoted(order)}, {quoted(REPLACES)} as {quoted(order + '_replaces')} from {staged})"
-        upsert = f"{_delete_replaced(table, layout.key, staged, rows, order)}; {upsert}"
-    return Statements(stage, copy, _find_null_key(table, layout.key, place, staged), upsert, staged)
-
-
 def _conversions(table: Table, layout: RowLayout, place: str) -> dict[str, str]:
     """Returns the result of :func:`conversion` for each column that is written, or raises UsageError."""
     if table.kind not in ("r", "p"):
         raise UsageError(f"not a table: {place}: name a table, and no view or foreign table")
-    written = [one for one in layout.columns if one.name in table.columns or one.name not in layout.optional]
+    if denied := table.denied(["INSERT", "SELECT", "DELETE"] if layout.delete else ["INSERT"]):
+        raise UsageError(f"row-level security allows no {', '.join(denied)}: {place}: create a policy for this role")
+    written = [one for one in layout.stored if one.name in table.columns or one.name not in layout.optional]
     names = [column.name for column in written]
     both = f"the rows have {_named(names)}, and the table has {_named(list(table.columns))}"
     if missing := [name for name in names if name not in table.columns]:
         remedy = "add the column to the table, or rename() or drop() it"
         raise UsageError(f"the table has no column {_named(missing)}: {place}: {both}: {remedy}")
     required = [one.name for one in table.columns.values() if one.is_not_null and not one.has_default]
-    if (unfilled := [name for name in required if name not in names]) and not table.has_triggers:
+    may_only_delete = bool(layout.delete) and len(names) == len(layout.key)
+    if (unfilled := [name for name in required if name not in names]) and not (table.has_triggers or may_only_delete):
         remedy = "add it with with_columns(), or give it a default"
         raise UsageError(f"the table requires the column {_named(unfilled)}: {place}: {both}: {remedy}")
     conversions = {}
@@ -143,8 +213,9 @@ def _named(names: Sequence[str]) -> str:
     return ", ".join(map(repr, names))
 
 
-def _find_null_key(table: Table, key: Sequence[str], place: str, staged: str) -> str:
-    """Returns that field of :class:`Statements`, or raises UsageError if no index fits the key."""
+def _has_null_key(table: Table, layout: RowLayout, place: str) -> str:
+    """Returns that attribute of :class:`Statements`, or raises UsageError if no index fits the key."""
+    key = layout.key
     fitting = [index for index in table.indexes if sorted(index.columns) == sorted(key)]
     if not fitting:
         found = " and on ".join([f"({_named(index.columns)})" for index in table.indexes])
@@ -152,52 +223,11 @@ def _find_null_key(table: Table, key: Sequence[str], place: str, staged: str) ->
             f"no unique index fits key=({_named(key)}): {place}: the table has {f'one on {found}' if found else 'none'}"
             f": change key=, or run: create unique index on {shown(table.name.sql)} ({shown(listed(key))})"
         )
-    nullable = [name for name in key if not table.columns[name].is_not_null]
-    if not nullable or any(index.nulls_are_equal for index in fitting):
-        return ""
-    return f"select from {staged} where {' or '.join([f'{quoted(name)} is null' for name in nullable])} limit 1"
-
-
-def _delete_replaced(table: Table, key: Sequence[str], staged: str, rows: str, order: str) -> str:
-    """Returns statements that delete the sessions that rows replace: from the table, and from the earlier rows.
-
-    A row that replaces its own key updates it instead, which keeps the columns that only the table has.
-    """
-    bounds = {name: f"(old.bounds ->> {number})::timestamptz" for number, name in enumerate(BOUNDS) if name in key}
-    fields = ", ".join([f"{bounds.get(name, f's.{quoted(name)}')} as {quoted(name)}" for name in key])
-    differs = " or ".join([f"{text} <> s.{quoted(name)}" for name, text in bounds.items()])
-    replaced = (
-        f"(select {fields}, s.{quoted(order)} from {rows} s, "
-        f"jsonb_array_elements(s.{quoted(order + '_replaces')}::jsonb) old(bounds) where {differs}) r"
-    )
-    others = [name for name in key if name not in bounds]
-    has_null = " or ".join([f"r.{quoted(name)} is null" for name in others]) or "false"
-
-    def matches(alias: str, operator: str) -> str:
-        signs = {name: operator if name in others else "=" for name in key}
-        return " and ".join([f"{alias}.{quoted(name)} {sign} r.{quoted(name)}" for name, sign in signs.items()])
-
-    # Neither an index nor a hash join serves IS NOT DISTINCT FROM, so only keys with nulls use it.
-    cases = [("", "="), (f"({has_null}) and ", "is not distinct from")]
-    number = quoted(order)
-    from_table = [
-        f"delete from {table.name.sql} t using {replaced} where {guard}{matches('t', operator)}"
-        for guard, operator in cases
-    ]
-    superseded = " union all ".join(
-        [
-            f"select e.{number} from {rows} e, {replaced} where e.{number} < r.{number} and "
-            f"{guard}{matches('e', operator)}"
-            for guard, operator in cases
-        ]
-    )
-    # The planner knows nothing of the temporary table, and would read the whole target in each epoch.
-    return "; ".join(
-        [
-            "set local enable_hashjoin = off; set local enable_mergejoin = off",
-            from_table[0],
-            "set local enable_hashjoin = on; set local enable_mergejoin = on",
-            from_table[1],
-            f"delete from {staged} where {number} in ({superseded})",
-        ]
-    )
+    conditions = []
+    for name in key:
+        if table.columns[name].is_not_null:
+            if layout.delete:  # the table itself refuses the other rows
+                conditions.append(f"{quoted(layout.delete)} and {quoted(name)} is null")
+        elif not any(index.nulls_are_equal for index in fitting):
+            conditions.append(f"{quoted(name)} is null")
+    return " or ".join(conditions)

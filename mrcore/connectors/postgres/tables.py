@@ -2,33 +2,42 @@
 
 from __future__ import annotations
 
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from mrcore.errors import UsageError, shown
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Iterable, Sequence
 
     from mrcore.connectors.postgres.session import Session
 
 NAME_BYTES = 63
 
-_TABLE = """select c.oid, n.nspname, c.relkind, c.relpersistence = 'u', c.relhastriggers
-from pg_class c join pg_namespace n on n.oid = c.relnamespace where c.oid = to_regclass(%s)"""
+# The bits 7 of tgtype are BEFORE INSERT FOR EACH ROW. The role 0 is PUBLIC.
+_TABLE = """select n.nspname, c.relkind, c.relpersistence = 'u',
+c.relhastriggers and (c.relkind = 'p' or exists (select from pg_trigger where tgrelid = c.oid and tgtype & 7 = 7)),
+exists (select from pg_constraint where conrelid = c.oid and confrelid = c.oid and confdeltype in ('c', 'n', 'd')),
+case when row_security_active(c.oid) then array(
+    select polcmd::text from pg_policy, unnest(polroles) grantee
+    where polrelid = c.oid and polpermissive and (grantee = 0 or pg_has_role(grantee, 'usage'))
+) end
+from pg_class c join pg_namespace n on n.oid = c.relnamespace where c.oid = {oid}"""
+_POLICY_COMMANDS = {"SELECT": "r", "INSERT": "a", "UPDATE": "w", "DELETE": "d"}
 
 # A domain counts as its base type.
 _COLUMNS = """with recursive types(number, type, not_null, has_default) as (
     select attnum, atttypid, attnotnull, atthasdef or attidentity <> ''
-    from pg_attribute where attrelid = %s and attnum > 0 and not attisdropped
+    from pg_attribute where attrelid = {oid} and attnum > 0 and not attisdropped
     union all
     select number, typbasetype, not_null or typnotnull, has_default or typdefault is not null
     from types join pg_type on oid = type where typtype = 'd'
 )
 select a.attname, format_type(a.atttypid, a.atttypmod), format_type(t.oid, -1), t.typname, t.typcategory,
-    coalesce(e.typname, ''), not_null, has_default, a.attgenerated <> ''
+    coalesce(e.typname, ''), not_null, has_default, a.attgenerated <> '', a.attcollation,
+    t.oid <> a.atttypid or t.typtype = 'e'
 from types join pg_type t on t.oid = type and t.typtype <> 'd'
-join pg_attribute a on a.attrelid = %s and a.attnum = number
+join pg_attribute a on a.attrelid = {oid} and a.attnum = number
 left join pg_type e on e.oid = t.typelem and t.typcategory = 'A'
 order by number"""
 
@@ -38,12 +47,17 @@ _UNIQUE = """select array(
     where attrelid = indrelid and attnum = any((indkey::int2[])[:indnkeyatts - 1])
 ), coalesce((to_jsonb(i) ->> 'indnullsnotdistinct')::boolean, false)
 from pg_index i
-where indrelid = %s and indisunique and indisvalid and indimmediate and indpred is null and indexprs is null"""
+where indrelid = {oid} and indisunique and indisvalid and indimmediate and indpred is null and indexprs is null"""
 
 
 def quoted(name: str) -> str:
     """Returns a name as an identifier of SQL."""
     return '"' + name.replace('"', '""') + '"'
+
+
+def literal(text: str) -> str:
+    """Returns text as a constant of SQL, for a request with several statements, which cannot have parameters."""
+    return "E'" + text.replace("\\", "\\\\").replace("'", "''") + "'"
 
 
 def listed(names: Iterable[str]) -> str:
@@ -107,6 +121,8 @@ class TableColumn(NamedTuple):
     is_not_null: bool
     has_default: bool
     is_generated: bool
+    collation_oid: int
+    is_enum_or_domain: bool
 
 
 class UniqueIndex(NamedTuple):
@@ -117,22 +133,46 @@ class UniqueIndex(NamedTuple):
 
 
 class Table(NamedTuple):
-    """A relation that exists. Its ``name`` has a schema, and ``kind`` is ``relkind``."""
+    """A relation that exists. Its ``name`` has a schema, and ``kind`` is ``relkind``.
+
+    Attributes:
+        has_triggers: a trigger may fill the columns of a new row.
+        cascades_to_itself: deleting a row may delete or change other rows of it, through a foreign key.
+        policies: ``polcmd`` of the permissive policies for this role; None if row-level security does not apply.
+    """
 
     name: TableName
     kind: str
     is_unlogged: bool
     has_triggers: bool
+    cascades_to_itself: bool
+    policies: list[str] | None
     columns: dict[str, TableColumn]
     indexes: list[UniqueIndex]
+
+    def denied(self, commands: Iterable[str]) -> list[str]:
+        """Returns those commands, such as ``INSERT``, for which row-level security allows no row at all."""
+        if self.policies is None or "*" in self.policies:
+            return []
+        return [command for command in commands if _POLICY_COMMANDS[command] not in self.policies]
 
 
 def read_table(session: Session, name: TableName) -> Table | None:
     """Returns what the catalog says of a table; None if there is none."""
-    found = session.run(_TABLE, name.sql).fetchone()
-    if found is None:
+    return parse_table(name, session.fetch_each(catalog_queries(name)))
+
+
+def catalog_queries(name: TableName) -> list[str]:
+    """Returns the queries whose results :func:`parse_table` takes."""
+    return [query.format(oid=f"to_regclass({literal(name.sql)})") for query in (_TABLE, _COLUMNS, _UNIQUE)]
+
+
+def parse_table(name: TableName, results: Sequence[list[Any]]) -> Table | None:
+    """Returns the table that the results describe; None if there is none."""
+    table_rows, column_rows, index_rows = results
+    if not table_rows:
         return None
-    oid, schema, kind, is_unlogged, has_triggers = found
-    columns = {row[0]: TableColumn(*row) for row in session.run(_COLUMNS, oid, oid)}
-    indexes = [UniqueIndex(*row) for row in session.run(_UNIQUE, oid)]
-    return Table(TableName(schema, name.table), kind, is_unlogged, has_triggers, columns, indexes)
+    schema, *properties = table_rows[0]
+    columns = {row[0]: TableColumn(*row) for row in column_rows}
+    indexes = [UniqueIndex(*row) for row in index_rows]
+    return Table._make([TableName(schema, name.table), *properties, columns, indexes])

@@ -14,6 +14,7 @@ if TYPE_CHECKING:
     from typing_extensions import Unpack
 
     from mrcore.dataflow.executors import Executor
+    from mrcore.dataflow.expr.expressions import Expr
     from mrcore.dataflow.sink import Sink
     from mrcore.dataflow.streams import StreamOptions
     from mrcore.runtime.results import JobResult
@@ -36,6 +37,7 @@ class PostgresMethods:
         table: Names,
         *,
         key: Names = (),
+        delete: str | Expr | None = None,
         create: bool = False,
         invalid_text: str = "fail",
         split: int | str | None = None,
@@ -52,6 +54,7 @@ class PostgresMethods:
         *,
         run: Literal[False],
         key: Names = (),
+        delete: str | Expr | None = None,
         create: bool = False,
         invalid_text: str = "fail",
         **stream: Unpack[StreamOptions],
@@ -64,6 +67,7 @@ class PostgresMethods:
         *,
         state: Path,
         key: Names = (),
+        delete: str | Expr | None = None,
         create: bool = False,
         invalid_text: str = "fail",
         executor: Executor | None = None,
@@ -77,6 +81,7 @@ class PostgresMethods:
         table: Names,
         *,
         key: Names = (),
+        delete: str | Expr | None = None,
         create: bool = False,
         invalid_text: str = "fail",
         split: int | str | None = None,
@@ -91,7 +96,8 @@ class PostgresMethods:
         A stream commits one transaction per epoch, and a batch job one in all. Each also stores a cursor in the table
         ``mrcore_cursors``, which is created in the same schema. A stream waits out an outage, and a batch job waits for
         a minute. The table is checked before any input is read: columns are matched by name, and further ones get
-        their defaults. Timestamps are in UTC.
+        their defaults. Each epoch uses the table's current definition. A row that the server refuses follows
+        ``skip_bad``. Timestamps are in UTC.
 
         Args:
             dsn: a libpq connection string, as a URL or as ``key=value`` pairs. ``PGPASSWORD``, ``~/.pgpass`` and
@@ -99,9 +105,11 @@ class PostgresMethods:
             table: ``"table"``, ``"schema.table"`` or ``("schema", "table")``. Names are quoted, so case matters.
             key: the columns of a unique index. The last row of each key then replaces the table's, and sessions that
                 have merged are deleted. Required for results that are updated: ``changes()``, ``early=``, ``grace=``.
+            delete: the name of a bool column, which is then not written, or a bool expression. A row for which it is
+                true deletes its ``key``, in order with the upserts, and its other columns are ignored. Null is false.
             create: create the table if it is missing, with a unique index on ``key``.
-            invalid_text: PostgreSQL cannot store NUL characters or invalid UTF-8 as text. With ``fail`` they are an
-                error, and with ``replace`` they become U+FFFD.
+            invalid_text: PostgreSQL cannot store NUL characters or invalid UTF-8 as text. With ``fail`` their row is
+                refused, and with ``replace`` they become U+FFFD.
             split, executor, workers, memory, run, stream: as for :meth:`write_csv`.
 
         Raises:
@@ -126,5 +134,7 @@ class PostgresMethods:
 
         executor = with_limits(executor, workers, memory, run=run)
         check_option_names(PostgresMethods.write_postgres, stream)
-        sink, plan = postgres_sink(self._rows(), dsn, table, key, create=create, invalid_text=invalid_text)
+        sink, plan = postgres_sink(
+            self._rows(), dsn, table, key, create=create, invalid_text=invalid_text, delete=delete
+        )
         return write_to(sink, plan, executor, split, stream, run=run)
