@@ -52,6 +52,7 @@ class PostgresSink(StreamSink):
             if layout.key.count(name) > 1:
                 raise UsageError(f"key= has the column {name!r} twice: remove one")
         self.name = f"PostgreSQL table {table}" + (f" of {shown(address.database)}" if address.database else "")
+        self.ignores_order = not layout.key  # an append needs no merge of the parts of workers
         self._address = address
         self._table = table
         self._place = f"{table} at {address}"
