@@ -42,8 +42,19 @@ def start_workers(
     skipping = Skipping(limit, state.path, code.listener is not None, letters.count > 0, retry)
     sources = {number: SourceSettings(one.idle_us, one.clock) for number, one in code.sources.items()}
     tables = os.path.join(state.path, TABLES)
+    ordered_ends = tuple([number for number, end in enumerate(plan.ends) if getattr(end, "is_ordered", False)])
     settings = [
-        Settings(number, state.runs, output.staged, memory, count, sources=sources, skipping=skipping, tables=tables)
+        Settings(
+            number,
+            state.runs,
+            output.staged,
+            memory,
+            count,
+            sources=sources,
+            skipping=skipping,
+            tables=tables,
+            ordered_ends=ordered_ends,
+        )
         for number in range(count)
     ]
     if supply is not None:

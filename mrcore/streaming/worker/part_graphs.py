@@ -54,7 +54,7 @@ class PartGraphs:
         first_end = 0
         for sink in program.sinks:
             self._sinks[sink.name] = SinkWriter(
-                sink.output, first_end, settings.staged, settings.state, ()
+                sink.output, first_end, settings.staged, settings.state, settings.ordered_ends
             )
             first_end += len(sink.output.ends)
             if sink.output.added:

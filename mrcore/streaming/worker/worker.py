@@ -94,6 +94,7 @@ class Settings(msgspec.Struct, frozen=True):
         begun: the folder of the runs with which the worker begins; empty: it is the same.
         sources: by their numbers.
         tables: the folder with the tables of joins.
+        ordered_ends: the numbers of the ends that can see the order of rows, and so merge the parts of an epoch.
     """
 
     number: int
@@ -105,6 +106,7 @@ class Settings(msgspec.Struct, frozen=True):
     sources: dict[int, SourceSettings] = {}
     skipping: Skipping = Skipping()
     tables: bytes = b""
+    ordered_ends: tuple[int, ...] = ()
 
 
 def _turn_of(partition: _Partition) -> tuple[bool, bool, int, int]:
