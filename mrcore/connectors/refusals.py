@@ -78,15 +78,11 @@ class RefusalLog:
         return len(self._offsets)
 
     @contextlib.contextmanager
-    def attempt(self, rows: EpochRows, checksum: str) -> Iterator[None]:
-        """Takes the refusals of the call of ``commit()`` in the block.
-
-        Args:
-            checksum: of the staged files. If a replay has changed it, the earlier numbers are those of other rows.
-        """
+    def attempt(self, rows: EpochRows) -> Iterator[None]:
+        """Takes the refusals of the call of ``commit()`` in the block."""
         self._start = rows.start
         self._row_count = len(rows)
-        self._checksum = checksum
+        self._checksum = rows.checksum
         self._refused = {row for row in self._offsets if row <= rows.start}
         self._texts = _RowTexts(rows, os.path.dirname(self.path))
         rows.refusals = self
@@ -155,7 +151,7 @@ class RefusalLog:
             raise CorruptionError(f"invalid log of refused rows: {shown(self.path)}: {error}: {remedy}") from None
 
     def _index(self, entry: _Entry, size: int) -> None:
-        if entry.checksum != self._logged_checksum:
+        if entry.checksum != self._logged_checksum:  # a replay has given other rows the earlier numbers
             self._offsets = {row: offset for row, offset in self._offsets.items() if row <= entry.start}
             self._logged_checksum = entry.checksum
         self._offsets[entry.letter.row] = self._size

@@ -173,7 +173,7 @@ class ExternalSink(Unresumed):
                 start = 0 if cursor is None else cursor.rows or 0
                 rows = EpochRows(self._files, self._form, self._columns, self._checksum, start)
                 is_in_doubt = True
-                with log.attempt(rows, self._checksum):
+                with log.attempt(rows):
                     connection.call("commit()", lambda: self._sink.commit(EPOCH, stored, rows))
 
         self._check_stop = stop_checks.get(threading.get_ident())

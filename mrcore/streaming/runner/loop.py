@@ -21,6 +21,7 @@ import msgspec
 from mrcore.connectors.files.cut import Cut
 from mrcore.connectors.outages import STOPPING_S
 from mrcore.errors import UsageError
+from mrcore.storage.epochs.dead_letters import with_refused
 from mrcore.streaming.epochs.events import (
     AwaitPublished,
     BeginPublish,
@@ -238,7 +239,7 @@ class StreamLoop:
     @property
     def counters(self) -> dict[str, int]:
         """The totals of the journal, and what the source has counted in this run."""
-        found = self.source.counters() | self.ledger.totals
+        found = self.source.counters() | with_refused(self.ledger.totals, self._letters.refused)
         return found | {_LOST: lost} if (lost := self._files_lost) else found
 
     @property

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from mrcore.base.notes import note
 from mrcore.errors import plain_text, shown
-from mrcore.storage.epochs.dead_letters import DeadLetters
+from mrcore.storage.epochs.dead_letters import DeadLetters, with_refused
 from mrcore.storage.outputs.output_guard import Kind, check_output, claim_output
 from mrcore.streaming.epochs.options import Options
 from mrcore.streaming.failover.entries import SKIPPED
@@ -35,6 +35,7 @@ from mrcore.streaming.runner.upgrade import fit_state
 from mrcore.streaming.runner.worker_processes import start_supply
 from mrcore.streaming.sinks.epoch_sinks import EpochSinks
 from mrcore.streaming.sinks.output_folder import FolderEnd
+from mrcore.streaming.sinks.refused_rows import StreamRefusals
 from mrcore.streaming.state.table_files import TABLES
 
 TYPE_CHECKING = False
@@ -210,7 +211,10 @@ def _opened(
         supply = None
         is_checked = plan.options.checks_replay
         open_source = source_opener(plan, state)
-        output = EpochSinks(plan.ends, state, plan.memory // 4, plan.sync, plan.outages, is_checked=is_checked)
+        refusals = StreamRefusals(state, plan.settings.skip_bad)
+        output = EpochSinks(
+            plan.ends, state, plan.memory // 4, plan.sync, plan.outages, refusals, is_checked=is_checked
+        )
         opened.callback(output.leave)
         if plan.workers > 1:
             supply = start_supply()  # it loads while the state is read
@@ -233,6 +237,8 @@ def _opened(
             syncs=plan.sync == "epoch",
         )
         opened.callback(letters.clear)
+        totals = with_refused(totals, letters.refused)
+        refusals.recover(letters)
         start = functools.partial(start_workers, supply, plan, state, output, meter, letters)
         has_keyed = any(isinstance(operator, Keyed) for operator in state.program.operators)
         shown_letters = os.fsencode(plan.url + SKIPPED) if plan.url else letters.path

@@ -29,6 +29,7 @@ if TYPE_CHECKING:
     from mrcore.streaming.program import Output as Files
     from mrcore.streaming.program import Program
     from mrcore.streaming.runner.state_folder import StateFolder
+    from mrcore.streaming.sinks.refused_rows import StreamRefusals
 
 
 class EpochSink(Protocol):
@@ -93,6 +94,7 @@ class SinkPlace(NamedTuple):
         is_first_start: whether the stream has never run, so that a server that does not answer is likely mistyped.
         journalled: the epochs behind the snapshot that have rows for this end, each with its files.
         check_held: as of :class:`mrcore.streaming.runner.state_folder.StateFolder`.
+        refusals: takes the rows that a server refuses.
     """
 
     stream: str
@@ -113,6 +115,7 @@ class SinkPlace(NamedTuple):
     is_first_start: bool = False
     journalled: tuple[tuple[int, tuple[Output, ...]], ...] = ()
     check_held: Callable[[], None] = lambda: None
+    refusals: StreamRefusals | None = None
 
 
 class StreamEnd(Protocol):
@@ -141,7 +144,7 @@ class EpochSinks:
         state: of the stream.
         memory: bytes that each end may hold.
         sync: as of :class:`SinkPlace`.
-        outages: as of :class:`SinkPlace`.
+        outages, refusals: as of :class:`SinkPlace`.
         is_checked: False: the journal's epochs may come with other rows. Only views take these in place of the old.
 
     Raises:
@@ -156,6 +159,7 @@ class EpochSinks:
         memory: int,
         sync: str,
         outages: Outages | None = None,
+        refusals: StreamRefusals | None = None,
         *,
         is_checked: bool = True,
     ) -> None:
@@ -195,6 +199,7 @@ class EpochSinks:
                     state.is_first_start,
                     journalled,
                     state.check_held,
+                    refusals,
                 )
                 self._call(functools.partial(self._open, end, place))
             if {sink.is_finished for sink in self._sinks} - {None} == {True}:

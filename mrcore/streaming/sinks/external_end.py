@@ -128,9 +128,18 @@ class ExternalSink(NotedSink):
             super().leave()
             raise
         self._attempted = 0
+        assert place.refusals is not None
+        self._refusals = place.refusals
+        self._refusals.register(place.number, end.name, self._is_due)
         if self._kind == "expiring":
             self._refresher = threading.Thread(target=self._refresh, name="mrcore-sink-cursor", daemon=True)
             self._refresher.start()
+
+    def publish(self, epoch: int, outputs: Sequence[Output], watermark: int) -> None:
+        """Commits the rows unless the sink has them, and makes dead letters of those that it has refused."""
+        self._refusals.count_rows(self._place.number, epoch, sum([output.rows for output in outputs]))
+        super().publish(epoch, outputs, watermark)
+        self._refusals.settle(self._place.number)
 
     def _is_due(self, epoch: int) -> bool:
         return epoch > self._cursor.epoch or (epoch == self._cursor.epoch and self._cursor.rows is not None)
@@ -158,7 +167,8 @@ class ExternalSink(NotedSink):
         rows = EpochRows(files, form, self._columns, self._checksums[epoch], start)
         if self._is_due(epoch):
             self._attempted = epoch
-            self._connection.call(f"epoch {epoch}", lambda: self._sink.commit(epoch, stored.epoch, rows))
+            with self._refusals.log(self._place.number, epoch).attempt(rows):
+                self._connection.call(f"epoch {epoch}", lambda: self._sink.commit(epoch, stored.epoch, rows))
             self._stored_s = time.monotonic()
         self._cursor = SinkCursor(epoch, rows.checksum)
 
@@ -284,6 +294,7 @@ class ExternalSink(NotedSink):
 
     def keep(self, epoch: int) -> tuple[str, ...]:
         """Writes the cursor for the checkpoint of an epoch."""
+        self._refusals.keep(self._place.number)
         self._raise_refresh_error()
         with self._lock:
             self._checkpointed = self._cursor
@@ -311,6 +322,7 @@ class ExternalSink(NotedSink):
 
     def finish(self) -> None:
         """Notes that a later start has nothing to write, so that it is refused instead of seeming to succeed."""
+        self._refusals.settle(self._place.number)
         if self.is_finished is not None:
             replace_file(self._finished_path, b"")
 

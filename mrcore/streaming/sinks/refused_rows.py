@@ -37,7 +37,7 @@ if TYPE_CHECKING:
 
 
 class StreamRefusals:
-    """The refused rows of all ends, which are known by their numbers. Different ends may call from different threads."""
+    """The refused rows of all ends, by their numbers. Different ends may call from different threads."""
 
     def __init__(self, state: StateFolder, limit: SkipLimit) -> None:
         self._state = state
@@ -97,8 +97,9 @@ class StreamRefusals:
                 self._publish(end, epoch, log)
                 self._state.remove_refusal_log(log.path)
 
-    def keep(self) -> None:
+    def keep(self, end: int) -> None:
         """Stores what a rate has counted, because a checkpoint's epochs are not replayed."""
+        self.settle(end)
         with self._lock:
             if self._limit.per_million and self._failure is None:
                 self._write_totals()
