@@ -10,7 +10,9 @@ from mrcore.dataflow.starting import run_now
 from mrcore.engine.scan.column_rows import ColumnReader
 from mrcore.engine.spec import RowSource, Span
 from mrcore.errors import BudgetError, MrcoreError
-from mrcore.formats.row_form import ColumnFiles
+from mrcore.formats.arrow.arrow_types import STORED
+from mrcore.formats.registry import ARROW_MEMORY
+from mrcore.formats.row_form import PLAIN_TYPES, Columnar, ColumnFiles
 from mrcore.kernels.join.lookup import build_table
 from mrcore.plan import nodes
 from mrcore.plan.physical.lower import job_graph
@@ -35,7 +37,16 @@ def write_join_table(rows: nodes.Node, join: Lookup, memory: int, path: bytes) -
         MrcoreError: as of a batch job.
     """
     cell = CacheCell()
-    options = options_of(Inline(memory=max(memory, JOB_MEMORY_MIN)))
+    job_memory = max(memory, JOB_MEMORY_MIN)
+    tables = [node for node in nodes.walk(rows) if isinstance(node, nodes.Table) and isinstance(node.form, Columnar)]
+    if any(
+        column.type not in PLAIN_TYPES or column.arrow.startswith(STORED)
+        for table in tables
+        for column in table.columns
+    ):
+        # A batch job reserves this for pyarrow in its driver and in its task. A stream's budget leaves pyarrow out.
+        job_memory += 2 * ARROW_MEMORY
+    options = options_of(Inline(memory=job_memory))
     run_now((job_graph(nodes.Size(nodes.Cache(rows, cell)), options), options, [None]))
     stored = cell.stored
     if stored is None:

@@ -6,13 +6,14 @@ stateful operator or a sink ends the flows that it reads, and only then is it kn
 
 from __future__ import annotations
 
+import functools
 import itertools
 from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
 from mrcore.engine.column_names import BOUNDS, HIDDEN, TIMES
-from mrcore.engine.expr.expressions import Call, Col
+from mrcore.engine.expr.expressions import Call, Col, Lit
 from mrcore.engine.operators import row_spec
 from mrcore.engine.operators.row_spec import (
     Lookup,
@@ -34,6 +35,7 @@ from mrcore.plan.physical.bucket_steps import with_buckets
 from mrcore.plan.properties import columns_of, fields_of
 from mrcore.streaming.operators.functions import ResultFunctions, SourceFunctions
 from mrcore.streaming.planner.encoded_rows import IS_KEPT, EncodedRows
+from mrcore.streaming.planner.pickled_columns import pickled_results, stored_values, unpickled
 from mrcore.streaming.planner.planned_sources import PlannedSources
 from mrcore.streaming.planner.python_steps import (
     EXPRESSION_STEPS,
@@ -49,12 +51,13 @@ from mrcore.streaming.program import PANES, Aggregate, Functions, Input, Keyed, 
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Sequence
+    from collections.abc import Callable, Collection, Iterable, Sequence
 
     from mrcore.plan.nodes import Node
     from mrcore.streaming.operators.element_input import Reading
     from mrcore.streaming.planner.operator_names import OperatorNames
     from mrcore.streaming.planner.planned_sources import NumberOf
+    from mrcore.streaming.planner.python_steps import Run
 
 _UPDATING = (
     "the results of changes(), grace= or early= may be updated, so they cannot feed {}: remove that, or write them"
@@ -71,6 +74,7 @@ class Flow(NamedTuple):
         clocked: of a table: the step that gives its rows their times.
         panes: the columns that say how a row changes earlier ones; None: none does.
         decode: returns what a row of the origin stands for; None: itself.
+        pickled: the columns after the steps that have pickles (:mod:`mrcore.streaming.planner.pickled_columns`).
     """
 
     origin: str | nodes.Table
@@ -80,6 +84,11 @@ class Flow(NamedTuple):
     clocked: nodes.Clocked | None = None
     panes: tuple[Column, ...] | None = None
     decode: Callable[[Any], Any] | None = None
+    pickled: tuple[str, ...] = ()
+
+    def with_pickles(self, names: tuple[str, ...]) -> Flow:
+        """Returns the same rows, of which some columns have pickles."""
+        return self._replace(pickled=names, decode=functools.partial(unpickled, names)) if names else self
 
     def then(self, step: RowStep, node: Node | None = None) -> Flow:
         """Returns the rows after a further step, which stands for a node."""
@@ -109,8 +118,10 @@ class GraphBuilder:
             state is, so they stay.
         keeps_program: that program goes on, so it also needs the functions that a new one could do without.
         has_fixed_types: an end has files whose columns cannot take other types.
+        pickles_tables: the nested and wide columns of joined tables become pickles; else no step may need them.
 
     Attributes:
+        has_nested_tables: whether a joined table has such columns.
         functions: what the operators call, by their names.
         tables: of the joins, by the numbers that their steps have, once :meth:`operators` was called.
     """
@@ -123,7 +134,10 @@ class GraphBuilder:
         *,
         keeps_program: bool,
         has_fixed_types: bool,
+        pickles_tables: bool,
     ) -> None:
+        self.has_nested_tables = False
+        self._pickles_tables = pickles_tables
         self.names = names
         self.stored = {} if stored is None else stored.named
         self.keeps_program = keeps_program
@@ -195,6 +209,8 @@ class GraphBuilder:
     def _behind(self, flow: Flow, node: Node, reader: str) -> Flow:
         """Returns a flow after the steps that end with a node, of which Python takes those that it must."""
         steps = steps_above(node)[0]
+        if flow.pickled:
+            return self._behind_pickles(flow, steps, reader) if steps else flow
         in_python = [at for at, step in enumerate(steps) if native_step(step) is None]
         if not in_python and flow.decode is None:
             return with_steps(flow, steps)
@@ -205,6 +221,28 @@ class GraphBuilder:
         functions = ResultFunctions(run_of(steps[start:stop], flow.decode))
         name = self.add_functions(reader, self.input_of(given, given.names, is_exact=True), functions, columns)
         return with_steps(Flow(name, columns), steps[stop:])
+
+    def _behind_pickles(self, flow: Flow, steps: list[Node], reader: str) -> Flow:
+        """Returns a flow with pickles after some steps, all of which Python takes."""
+        columns = _known_columns(steps[-1])
+        names = tuple([column.name for column in columns if column.type not in PLAIN_TYPES])
+        columns = tuple([Column(column.name, "binary") if column.name in names else column for column in columns])
+        run = functools.partial(pickled_results, run_of(steps, flow.decode), names)
+        delay = sum([step.delay for step in steps if isinstance(step, nodes.Delayed)])
+        return self._mapped(flow, run, columns, reader)._replace(delay=delay).with_pickles(names)
+
+    def _without_pickles(self, flow: Flow, rows: Node, names: Collection[str], reader: str) -> Flow:
+        """Returns the flow of some rows for a stateful operator that reads some of their columns or fields."""
+        if not any(f"{name}.".startswith(f"{pickled}.") for name in names for pickled in flow.pickled):
+            return flow
+        types = dict.fromkeys(TIMES, "int") | {column.name: column.type for column in fields_of(rows) or ()}
+        columns = tuple([Column(name, types[name]) for name in names])
+        _check_plain(columns, f"the state of {reader}", (*PLAIN_TYPES, "json"))
+        return self._mapped(flow, functools.partial(stored_values, flow.pickled, columns), columns, reader)
+
+    def _mapped(self, flow: Flow, run: Run, columns: tuple[Column, ...], reader: str) -> Flow:
+        given = self.input_of(_final([flow], "a function before a join")[0], flow.names, is_exact=True)
+        return Flow(self.add_functions(reader, given, ResultFunctions(run), columns), columns)
 
     def _fed_flow(self, fed: Node, reader: str, clocked: nodes.Clocked | None) -> Flow:
         key = fed.digest, clocked and clocked.digest
@@ -277,6 +315,7 @@ class GraphBuilder:
     def _joined(self, flow: Flow, join: nodes.Join) -> Flow:
         """Returns a flow that is joined with a table. Keys of ints that meet floats become floats."""
         assert join.columns is not None
+        _check_plain([Column(name, "json") for name in join.left_on if name in flow.pickled], "the key of a join", ())
         keys = [list(join.left_on), list(join.right_on)]
         floats: list[list[tuple[str, Any]]] = [[], []]
         for at in [at for at, is_float in enumerate(join.floats) if is_float]:
@@ -287,6 +326,16 @@ class GraphBuilder:
         flow = flow.then(row_spec.Select(tuple(floats[0]), keeps=True)) if floats[0] else flow
         left, right = [[column.name for column in columns] for columns in join.columns]
         taken = () if join.how in ("semi", "anti") else renamed(join, left, right)
+        types = {column.name: column.type for column in join.columns[1]}
+        nested = {new: old for new, old in taken if types[old] not in PLAIN_TYPES}
+        self.has_nested_tables |= bool(nested)
+        if nested and self._pickles_tables:
+            pickles = {
+                f"{HIDDEN}pickled {old}": Call("cells.pickled", (Col(old), Lit("binary"))) for old in nested.values()
+            }
+            table = nodes.Select(table, tuple(pickles.items()), keeps=True)
+            taken = tuple([(new, f"{HIDDEN}pickled {old}" if new in nested else old) for new, old in taken])
+            flow = flow.with_pickles((*flow.pickled, *nested))
         # Only in ends that need times, the left side has a clock, and the table has lost its keys without a column.
         rows = join.right
         if isinstance(rows, nodes.InnerSelect) and all(value == Col(name) for name, value in rows.columns):
@@ -304,7 +353,7 @@ class GraphBuilder:
         taken = tuple(self._taken[step.side].items())
         names = dict.fromkeys([name for _, name in (*step.on, *taken)])
         columns = tuple([Column(column.name, column.type) for column in step.columns if column.name in names])
-        _check_plain(columns, "the table of a join", PLAIN_TYPES)
+        _check_plain(columns, "the key of a join", PLAIN_TYPES)
         whole = dict(self._joins.values())[step.side]
         number = list(self._taken).index(step.side)
         self.tables[number] = whole._replace(rows=nodes.Select(whole.rows, row_spec.selection_of(columns).columns))
@@ -317,7 +366,11 @@ class GraphBuilder:
             (flow,) = _final(self.flows(branch, name), f"{node.step.method}()")
             has_text = isinstance(flow.origin, nodes.Table) and isinstance(flow.origin.form, Columnar)
             columns = _known_columns(branch)
-            _check_plain(columns, f"{node.step.method}()", PLAIN_TYPES if has_text else (*PLAIN_TYPES, "json"))
+            unpickled_columns = [column for column in columns if column.name not in flow.pickled]
+            _check_plain(
+                unpickled_columns, f"{node.step.method}()", PLAIN_TYPES if has_text else (*PLAIN_TYPES, "json")
+            )
+            flow = self._without_pickles(flow, branch, [column.name for column in columns], name)
             inputs.append(self.input_of(flow, [column.name for column in columns], is_exact=True))
         return Flow(self.add(Keyed(name=name, inputs=tuple(inputs), step=node.step), node.code), node.step.results)
 
@@ -410,6 +463,10 @@ class GraphBuilder:
     def _aggregated(self, aggregate: Aggregate, flows: list[Flow], groups: nodes.GroupBy) -> Flow:
         """Adds an aggregate with its inputs."""
         inputs = []
+        read = [*columns_used(groups.by, groups.aggregates)]
+        if aggregate.windows is not None:
+            read = [*dict.fromkeys([*[name for name in read if name not in BOUNDS], *TIMES])]
+        flows = [self._without_pickles(flow, groups.input, read, aggregate.name) for flow in flows]
         if len(flows) > 1:
             _check_alike(flows, [name for name in columns_used(groups.by, groups.aggregates) if name not in BOUNDS])
         for flow in _final(flows, "an aggregate"):

@@ -141,11 +141,26 @@ def plan_stream(
     groups = sharing_groups(writes, stored)
     common = [_prepared(common_end(group)) for group in groups]
     has_fixed_types = any(end.format in COLUMNAR for end in common)
-    names = OperatorNames(common, stored)
-    builder = GraphBuilder(names, stored, number_of, keeps_program=not is_upgrade, has_fixed_types=has_fixed_types)
-    for number, (end, group) in enumerate(zip(common, groups, strict=True)):
-        inputs, output = _sink_of(builder, end, sink_name(number))
-        builder.add(Sink(name=sink_name(number), inputs=inputs, output=shared_output(output, group)))
+    # Pickles move the steps behind a join into Python. Only the whole graph tells whether any step needs their columns.
+    for pickles_tables in (False, True):
+        names = OperatorNames(common, stored)
+        builder = GraphBuilder(
+            names,
+            stored,
+            number_of,
+            keeps_program=not is_upgrade,
+            has_fixed_types=has_fixed_types,
+            pickles_tables=pickles_tables,
+        )
+        try:
+            for number, (end, group) in enumerate(zip(common, groups, strict=True)):
+                inputs, output = _sink_of(builder, end, sink_name(number))
+                builder.add(Sink(name=sink_name(number), inputs=inputs, output=shared_output(output, group)))
+            operators = builder.operators()
+            break
+        except UsageError:
+            if pickles_tables or not builder.has_nested_tables:
+                raise
     every_node = walk(nodes.Ends(tuple(ends)))
     followed = [node for node in every_node if not node.is_bounded]
     called = [getattr(node, name, None) for node in followed for name in ("code", "aggregate", "combine", "reduce")]
@@ -157,7 +172,7 @@ def plan_stream(
         clock = None if clocked is None else clock_of(clocked, needs_watermark=needs_watermark)
         sources[source.number] = SourceCode(source.leaf, None if clocked is None else clocked.step, clock)
     early = min(filter(None, map(_early_of, followed)), default=0)
-    program = Program(builder.operators(), digest)
+    program = Program(operators, digest)
     tables = tuple([builder.tables[number] for number in sorted(builder.tables)])
     return StreamCode(program, builder.functions, sources, tables, early, names.renamed)
 
@@ -259,7 +274,7 @@ def _rows_for_sink(
     in_python |= not written  # the branches of a union have different columns
     if flow.decode is None and not in_python and not has_objects and all(map(native_step, steps)):
         return builder.input_of(with_steps(flow, steps), [column.name for column in output.columns], is_exact=True)
-    count = 0 if is_grouped else len(list(itertools.takewhile(native_step, steps)))
+    count = 0 if is_grouped or flow.pickled else len(list(itertools.takewhile(native_step, steps)))
     flow = with_steps(flow, steps[:count])
     names = [column.name for column in columns_of(steps[count - 1] if count else base) or ()]
     given = builder.input_of(flow, flow.names if is_grouped else names, is_exact=True)
