@@ -18,7 +18,8 @@ class MessageRules(msgspec.Struct, frozen=True, omit_defaults=True):
         metadata: pairs of a column's name and the source's name for its values.
         key_columns, key_format: the columns that come from the key, which is ``json``, ``text`` or ``avro``.
         tombstones: the column that marks them; empty: they are skipped.
-        hides_fields: whether an added column hides a field of its name. Otherwise that field is a duplicate key.
+        revision: of added columns. In 0, a field of the same name is a duplicate key, text is no number beside JSON,
+            and binary values are base64 beside CSV.
         resolution: of Avro; see :mod:`mrcore.connectors.kafka.avro_resolution`.
         schemas: the reader's schemas, newest first. Each is its text, followed by those to which it refers.
     """
@@ -27,7 +28,7 @@ class MessageRules(msgspec.Struct, frozen=True, omit_defaults=True):
     key_columns: tuple[str, ...] = ()
     key_format: str = ""
     tombstones: str = ""
-    hides_fields: bool = False
+    revision: int = 0
     resolution: Literal["writer", "inferred", "stated"] = "writer"
     schemas: tuple[tuple[str, ...], ...] = ()
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import re
 import socket
 import threading
@@ -70,6 +71,7 @@ def check_brokers(brokers: Brokers, topic: str = "") -> Iterator[BrokerFinding]:
         found = list(_guarded("topic", "error", lambda: _check_topic(brokers, topic, cluster.topics[topic])))
         yield from found
         if found[0].level == "ok":
+            yield from _guarded("ACLs", "warning", lambda: _check_acls(admin, topic))
             yield from _guarded("retention", "warning", lambda: _check_retention(admin, topic))
     yield from _guarded("transactions", "warning", lambda: _check_transactions(brokers, admin, list(cluster.brokers)))
 
@@ -130,10 +132,24 @@ def _check_topic(brokers: Brokers, topic: str, metadata: Any) -> Iterator[Broker
         yield BrokerFinding("warning", "partitions", f"{empty} are empty, and hold back a stream's watermark: {remedy}")
 
 
+def _check_acls(admin: Client, topic: str) -> Iterator[BrokerFinding]:
+    """Yields what the user may not do. That is only a warning, since it may want only to read, or only to write."""
+    topics = admin.kafka.TopicCollection([topic])
+    with admin.errors(f"looking for topic {topic}"):
+        answers = admin.raw.describe_topics(topics, include_authorized_operations=True, request_timeout=ANSWER_S)
+        allowed = [operation.name for operation in answers[topic].result().authorized_operations or ()]
+    for operation, purpose in (("Read", "read it, or to write exactly once"), ("Write", "write to it")):
+        if allowed and operation.upper() not in allowed:
+            remedy = f"grant this user {operation} on the topic {topic} to {purpose}"
+            yield BrokerFinding("warning", "ACLs", f"an ACL is missing: {remedy}")
+
+
 def _settings_of(admin: Client, kind: str, name: str) -> dict[str, str]:
     resource = admin.kafka.admin.ConfigResource(kind, name)
     with admin.errors(f"reading the settings of {kind} {name}"):
         (future,) = admin.raw.describe_configs([resource], request_timeout=ANSWER_S).values()
+        if (failure := future.exception()) is not None and "AUTHORIZATION_FAILED" in str(failure):
+            raise AuthenticationError(f"not checked: an ACL is missing: grant this user DescribeConfigs on the {kind}")
         return {entry.name: entry.value for entry in future.result().values() if entry.value is not None}
 
 
@@ -166,6 +182,9 @@ def _check_transactions(brokers: Brokers, admin: Client, broker_ids: Sequence[in
     try:
         with producer.errors(f"starting transactions as {TRANSACTIONAL_ID}"):
             producer.raw.init_transactions(ANSWER_S)
+        group = [admin.kafka.ConsumerGroupTopicPartitions(TRANSACTIONAL_ID)]
+        with contextlib.suppress(Unavailable), admin.errors(f"reading the offsets of group {TRANSACTIONAL_ID}"):
+            admin.raw.list_consumer_group_offsets(group, request_timeout=ANSWER_S)[TRANSACTIONAL_ID].result()
     except MrcoreError as error:
         text = _too_few_brokers(admin, broker_ids) or str(error)
         yield BrokerFinding("warning", "transactions", f"{text}; or write with --delivery at-least-once")

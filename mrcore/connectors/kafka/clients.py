@@ -41,6 +41,12 @@ _TRANSIENT = (
     "NOT_ENOUGH_REPLICAS_AFTER_APPEND", "KAFKA_STORAGE_ERROR", "FENCED_LEADER_EPOCH", "UNKNOWN_LEADER_EPOCH",
     "UNSTABLE_OFFSET_COMMIT", "CONCURRENT_TRANSACTIONS",
 )  # fmt: skip
+_GRANTS = {
+    "topic": "Read on the topic, and Write to write to it",
+    "group": "Read on the group; those of sinks begin with mrcore-",
+    "transactional id": "Write on the transactional IDs that begin with mrcore-",
+    "cluster": "Write on the topic, and with older brokers IdempotentWrite on the cluster",
+}
 
 
 def confluent() -> Any:
@@ -190,13 +196,15 @@ class Client:
         """
         place = f"Kafka at {self.address}, {what}"
         text = self._cleaned(error.str())
-        if error.name().endswith("AUTHORIZATION_FAILED"):
-            return AuthenticationError(f"not authorized: {place}: {text}: grant this user access in the cluster's ACLs")
+        if refusal := self._missing_acl(error, place):
+            return refusal
         if error.name() not in (*_TRANSIENT, "_AUTHENTICATION", "_SSL") and not error.retriable():
             return MrcoreError(f"{text}: {place}")
         if not self._is_consumer:  # whose poll would take a message; its reader serves the callbacks
             self.raw.poll(0)
         cause = self._failures[-1] if self._failures else error
+        if refusal := self._missing_acl(cause, place):
+            return refusal
         text = self._cleaned(cause.str())
         if cause.name() == "_AUTHENTICATION" and "disconnected" not in text.lower():
             return AuthenticationError(f"login refused: {place}: {text}: check the settings sasl.*")
@@ -206,7 +214,14 @@ class Client:
             self.timeout_s = min(2 * self.timeout_s, REQUEST_MAX_S)
         return Unavailable(f"no answer: {place}: {text}: check the address, the broker, and security.protocol")
 
+    def _missing_acl(self, error: Any, place: str) -> AuthenticationError | None:
+        """Returns the error for a missing ACL. librdkafka repeats some such requests, and names it only in the text."""
+        for resource, grant in _GRANTS.items():
+            if f"{resource} authorization failed" in f"{error.name()} {error.str()}".lower().replace("_", " "):
+                return AuthenticationError(f"not authorized: {place}: an ACL is missing: grant this user {grant}")
+        return None
+
     def _cleaned(self, text: str) -> str:
         for secret in self._secrets:
             text = text.replace(secret, "***")
-        return re.sub(r" \(after \d+ms in state [^)]*\)", "", text)
+        return re.sub(r" \(after \d+ms in state (\(s\)|[^)])*\)", "", text)

@@ -2,18 +2,20 @@
 
 from __future__ import annotations
 
+import contextlib
 from typing import Any
 
 from mrcore.base.notes import note
+from mrcore.connectors.kafka.clients import REQUEST_S
 from mrcore.connectors.kafka.offsets import request_offsets, split_name
 from mrcore.connectors.kafka.reader import CONSUMER_SETTINGS, KafkaReader
 from mrcore.connectors.source_reader import SourcePartition
 from mrcore.connectors.sources import StreamSource
-from mrcore.errors import InputError, MrcoreError, Unavailable, did_you_mean
+from mrcore.errors import AuthenticationError, InputError, MrcoreError, Unavailable, did_you_mean
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
+    from collections.abc import Iterator, Mapping, Sequence
 
     from mrcore.connectors.kafka.clients import Brokers, Client
     from mrcore.connectors.source_reader import SourceReader
@@ -58,6 +60,7 @@ class KafkaSource(StreamSource):
         self.held_back = ""
         self._stable: dict[str, int] = {}  # the last stable offsets of the last listing
         self._admin: Client | None = None
+        self._timeout_s = REQUEST_S
         self._has_told_refusal = False
 
     def __getstate__(self) -> dict[str, Any]:
@@ -75,15 +78,26 @@ class KafkaSource(StreamSource):
 
     def _client(self) -> Client:
         admin = self._admin or self.brokers.open("AdminClient", {}, {})
+        admin.timeout_s = self._timeout_s
         self._admin = admin
         return admin
+
+    @contextlib.contextmanager
+    def _errors(self, admin: Client, what: str) -> Iterator[None]:
+        """Also replaces a client that got no answer, since it would keep asking a dead broker although others run."""
+        try:
+            with admin.errors(what):
+                yield
+        except Unavailable:
+            self._timeout_s = admin.timeout_s
+            self._admin = None
+            raise
 
     def _result(self, future: Any) -> Any:
         """Waits for an answer. librdkafka may overlook its own timeout when it has lost all of its connections."""
         try:
             return future.result(2 * self._client().timeout_s)
         except TimeoutError:
-            self._admin = None
             raise Unavailable(f"no answer: Kafka at {self.brokers.address}: check the broker") from None
 
     def _offsets(self, names: Sequence[str], which: Any, isolation: str = "READ_UNCOMMITTED") -> dict[str, int]:
@@ -95,7 +109,7 @@ class KafkaSource(StreamSource):
         log_ids = self._log_ids(admin)
         names = list(log_ids)
         spec = admin.kafka.admin.OffsetSpec
-        with admin.errors(f"listing the offsets of {self.name}"):
+        with self._errors(admin, f"listing the offsets of {self.name}"):
             try:
                 # In this order, a first offset is never behind the end, and no message after the time is passed over.
                 firsts = self._offsets(names, spec.earliest())
@@ -130,7 +144,7 @@ class KafkaSource(StreamSource):
         )
         found: dict[str, str] = {}
         for topic in self.topics:
-            with admin.errors(f"looking for topic {topic}"):
+            with self._errors(admin, f"looking for topic {topic}"):
                 try:
                     description = self._result(futures[topic])
                 except admin.kafka.KafkaException as error:
@@ -152,7 +166,7 @@ class KafkaSource(StreamSource):
     def stable_ends(self) -> Mapping[str, int]:
         admin = self._client()
         names = list(self._log_ids(admin))
-        with admin.errors(f"listing the offsets of {self.name}"):
+        with self._errors(admin, f"listing the offsets of {self.name}"):
             return self._offsets(names, admin.kafka.admin.OffsetSpec.latest(), "READ_COMMITTED")
 
     def open_reader(self, memory: int) -> SourceReader:
@@ -167,7 +181,7 @@ class KafkaSource(StreamSource):
         partitions = [kafka.TopicPartition(*split_name(name), offset) for name, offset in offsets.items()]
         request = [kafka.ConsumerGroupTopicPartitions(self.group, partitions)]
         try:
-            with admin.errors(f"committing the offsets of group {self.group}"):
+            with self._errors(admin, f"committing the offsets of group {self.group}"):
                 futures = admin.raw.alter_consumer_group_offsets(request, request_timeout=admin.timeout_s)
                 done = self._result(futures[self.group])
                 if refused := next((one.error for one in done.topic_partitions if one.error), None):
@@ -176,9 +190,9 @@ class KafkaSource(StreamSource):
             raise
         except MrcoreError as error:
             if not self._has_told_refusal:
-                note(
-                    f"lag monitors will not see this stream: {error}. A group that other consumers use takes no offsets"
-                )
+                is_denied = isinstance(error, AuthenticationError)
+                cause = "" if is_denied else ". A group that other consumers use takes no offsets"
+                note(f"lag monitors will not see this stream: {error}{cause}")
             self._has_told_refusal = True
 
     def close(self) -> None:

@@ -115,7 +115,10 @@ class JobRanges:
         earlier = earlier if earlier is not None and earlier.inputs == inputs else None
         listed = _patiently(source, lambda: list_partitions(source))
         if cut:
-            ranges = _ranges_of_cut(number, source, cut, listed)
+            from mrcore.connectors.files.cut import Cut
+
+            (read,) = Cut.decode(cut).messages
+            ranges = _ranges_of_cut(number, source, read, listed)
         elif earlier is not None and all(_is_kept(one, listed.get(source.prefix + one.name)) for one in earlier.ranges):
             ends = {one.name: one.end for one in earlier.ranges}
             if any(one.end > ends.get(one.name, one.first) for one in listed.values()):
@@ -127,6 +130,8 @@ class JobRanges:
             return earlier
         offset_bytes, sample = _sample(source, ranges)
         sized = tuple([replace(one, offset_bytes=offset_bytes) for one in ranges])
+        if cut:
+            return SourceRanges(inputs, sized, tuple(sample), read.schemas)
         rules = _patiently(source, lambda: messages.rules_at_start(outages.Outages(0)))
         return SourceRanges(inputs, sized, tuple(sample), rules.schemas if rules.resolution == "inferred" else None)
 
@@ -172,10 +177,7 @@ def _is_kept(earlier: MessageRange, now: SourcePartition | None) -> bool:
     return _start_of(now) == max(earlier.start, now.first)
 
 
-def _ranges_of_cut(number: int, source: StreamSource, cut: bytes, listed: Listing) -> list[MessageRange]:
-    from mrcore.connectors.files.cut import Cut
-
-    (read,) = Cut.decode(cut).messages
+def _ranges_of_cut(number: int, source: StreamSource, read: SourceRanges, listed: Listing) -> list[MessageRange]:
     ranges = {source.prefix + one.name: replace(one, source=number) for one in read.ranges}
     for url, one in ranges.items():
         if one.size:

@@ -237,7 +237,7 @@ def read_source(
         key_format = "avro" if format_name == "avro" else "json"
     if tombstones is not None and (not isinstance(tombstones, str) or not tombstones):
         raise UsageError(f"tombstones={tombstones!r}: name the column that marks them, as in tombstones='deleted'")
-    rules = MessageRules(tuple(added), tuple(key_types), key_format or "", tombstones or "", hides_fields=True)
+    rules = MessageRules(tuple(added), tuple(key_types), key_format or "", tombstones or "", revision=1)
     _check_rules(source, rules)
     if isinstance(source, KafkaSource):
         source.fetched = rules.fetched

@@ -10,6 +10,7 @@ import contextlib
 import itertools
 import json
 import math
+import re
 from typing import Any, NamedTuple
 
 import msgspec
@@ -238,8 +239,7 @@ class MessageRows:
                 decode = {"avro": self._format.decode_key, "text": lambda key: key}.get(rules.key_format)
                 added |= key_columns(metadata["key"], rules.key_columns, decode, faults)
         if isinstance(self._form, Csv):
-            quote = self._form.quote.encode()
-            columns = [_csv_fields(self._encoded(name, column, faults), quote) for name, column in added.items()]
+            columns = [self._fields(name, column, faults) for name, column in added.items()]
             return list(map(self._form.delimiter.encode().join, zip(lines, *columns, strict=True)))
         wanted = [name for name in added if name in self._types]
         if not wanted:
@@ -247,9 +247,19 @@ class MessageRows:
         keys = [msgspec.json.encode(name) for name in wanted]
         template = b"{%b%%b" % b",".join([key.replace(b"%", b"%%") + b":%b" for key in keys])
         spellings = {*keys, *[json.dumps(name).encode() for name in wanted]}  # which escapes all but ASCII
-        rests = object_tails(lines, tuple(spellings) if rules.hides_fields else ())
+        rests = object_tails(lines, tuple(spellings) if rules.revision else ())
         columns = [self._encoded(name, added[name], faults) for name in wanted]
         return list(map(template.__mod__, zip(*columns, rests, strict=True)))
+
+    def _fields(self, name: str, column: Sequence[Any], faults: Faults) -> list[bytes]:
+        """Returns the field of CSV for each value."""
+        quote = self._form.quote.encode()
+        fields = _csv_fields(self._encoded(name, column, faults), quote)
+        if self._rules.revision and self._types.get(name) == "binary":
+            for at, value in enumerate(column):
+                if isinstance(value, bytes):
+                    fields[at] = quote + value.replace(quote, 2 * quote) + quote
+        return fields
 
     def _encoded(self, name: str, column: Sequence[Any], faults: Faults) -> list[bytes]:
         """Returns the JSON of each value. Bytes are text, unless the column is binary."""
@@ -260,7 +270,11 @@ class MessageRows:
                 column = list(map(bytes.decode, column))
             except (TypeError, UnicodeDecodeError):
                 column = [_text_of(at, name, value, faults) for at, value in enumerate(column)]
-        return _encode_lines(column).split(b"\n")[:-1]
+        text = _encode_lines(column)
+        if self._rules.revision and self._types[name] in ("int", "float", "bool") and b'"' in text:  # a key or a header
+            are_digits = b'""' not in text and not text.translate(None, b'0123456789"\n')
+            text = text.replace(b'"', b"") if are_digits else re.sub(rb'(?m)^"([-+.\deE]+|true|false)"$', rb"\1", text)
+        return text.split(b"\n")[:-1]
 
 
 def lines_of_sample(values: Sequence[bytes], message_format: MessageFormat) -> list[bytes]:

@@ -51,7 +51,7 @@ def source_by_kept_rules(messages: MessageInput, state: StateFolder, number: int
     metadata = tuple([(name, own) for name, own in given.metadata if not own.startswith(HEADER)])
     rules = _kept_rules(state.identity, number) or MessageRules(metadata)
     if state.program.sources != state.identity.program.sources:  # a new program rebuilds the state, with its columns
-        rules = replace(given, resolution=rules.resolution, schemas=rules.schemas, hides_fields=rules.hides_fields)
+        rules = replace(given, resolution=rules.resolution, schemas=rules.schemas, revision=rules.revision)
     if rules.key_format == "avro" and messages.format.decode_key is None:
         raise UsageError("the stream reads keys of Avro: start the old program once more, stop it, and then upgrade")
     source = messages.source

@@ -148,6 +148,12 @@ class StreamSources:
             (self._paths[number], one.cut(epoch, [(cut.name, cut.position) for cut in unfinished[number]], future))
             for number, one in self._enumerators.items()
         ]
+        for index, number in enumerate(self._enumerators):  # a batch job resolves Avro as the stream has
+            message_format = self.sources[number].message_format
+            if message_format is not None and message_format.rules.resolution == "inferred":
+                paths, cut = cuts[index]
+                ranges = [replace(ranges, schemas=message_format.rules.schemas) for ranges in cut.messages]
+                cuts[index] = paths, replace(cut, messages=tuple(ranges))
         return joined_cuts(epoch, cuts)
 
 
