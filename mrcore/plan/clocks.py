@@ -50,7 +50,7 @@ if TYPE_CHECKING:
 
 _NEVER_LATE = Lit(EVENT_MIN - 1)
 _EARLIER_TIME = f"{HIDDEN}earlier time"
-_JOINS_IN_ORDER = ("inner", "left", "semi", "anti")  # each of whose rows stems from one left row
+JOINS_IN_ORDER = ("inner", "left", "semi", "anti")  # each of whose rows stems from one left row
 _LONGEST_MONTH = 32 * DAY  # with a change of the zone's offset
 
 
@@ -174,7 +174,7 @@ def steps_with_times(plan: Node) -> tuple[list[Node], Node]:
     while (
         isinstance(plan, Where | Select | Explode)
         or (isinstance(plan, Apply) and plan.kind in ("map", "filter", "flat_map"))
-        or (isinstance(plan, Join) and plan.how in _JOINS_IN_ORDER and plan.right.is_bounded)
+        or (isinstance(plan, Join) and plan.how in JOINS_IN_ORDER and plan.right.is_bounded)
     ):
         steps.append(plan)
         plan = plan.inputs[0]

@@ -573,6 +573,7 @@ class Keyed(Node, frozen=True, eq=False):
         code: the user's :class:`mrcore.KeyedProcess`, if the step has one.
         name: by which a stream finds its state; empty: it is named by its kind and place.
         columns: the schema of each input; set by state_columns().
+        is_serial: a batch job evaluates all keys in one partition, so its rows come in the order of a stream's.
     """
 
     branches: tuple[Node, ...]
@@ -580,6 +581,7 @@ class Keyed(Node, frozen=True, eq=False):
     code: Any = None
     name: str = ""
     columns: tuple[tuple[Column, ...], ...] = ()
+    is_serial: bool = False
 
     @property
     def inputs(self) -> tuple[Node, ...]:

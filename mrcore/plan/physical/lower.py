@@ -439,7 +439,7 @@ class _Lowering:
 
     def _keyed(self, node: nodes.Keyed, inputs: list[Stage]) -> Stage:
         """The tasks that read an input take its last steps. They know the last event if these begin with its clock."""
-        from mrcore.stages.keyed.plan import KeyedByTime
+        from mrcore.stages.keyed.plan import KeyedByTime, SerialKeyedByTime
 
         count = len(node.step.input_sides)
         scans = [_timed_scan(rows, columns) for rows, columns in zip(inputs[:count], node.columns, strict=False)]
@@ -449,7 +449,8 @@ class _Lowering:
             scan or self._materialize(rows, columns, ordered=True).sources[0]
             for scan, rows, columns in itertools.islice(itertools.zip_longest(scans, inputs, node.columns), taken)
         ]
-        reducer = KeyedByTime(node.step, wrap(node.code), has_clocks and len(inputs) > count)
+        kind = SerialKeyedByTime if node.is_serial else KeyedByTime
+        reducer = kind(node.step, wrap(node.code), has_clocks and len(inputs) > count)
         return self._close_as_rows(Stage(tuple(sources), reducer=reducer), node.step.results)
 
     def _limit(self, node: nodes.Limit, stage: Stage) -> Stage:

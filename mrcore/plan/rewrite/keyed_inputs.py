@@ -56,7 +56,7 @@ def with_native_columns(node: nodes.Keyed) -> Node:
         given = [name for name, *_ in _encodings(step.sides[0].columns)]
         code = WithPickledColumns(code, tuple(given), tuple([name for name, *_ in decodings]), step.sides[0].key)
         native = replace(native, schema=_pickled(native.schema))
-    keyed = nodes.Keyed(tuple(inputs), native, code, node.name, tuple(map(_pickled, node.columns)))
+    keyed = replace(node, branches=tuple(inputs), step=native, code=code, columns=tuple(map(_pickled, node.columns)))
     return nodes.Operate(keyed, Builtin("map", "DecodeValues", (decodings,))) if decodings else keyed
 
 

@@ -13,7 +13,7 @@ from mrcore.formats.row_form import ColumnFiles
 from mrcore.plan.physical.scans import MaterializedRows
 from mrcore.runtime.stages.runner import StageTasks
 from mrcore.runtime.stages.scan_sources import row_sources
-from mrcore.stages.keyed.plan import KeyedByTime
+from mrcore.stages.keyed.plan import KeyedByTime, SerialKeyedByTime
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -65,7 +65,7 @@ class KeyedTasks(StageTasks):
         steps.has_keyed_operators = True
         grant = steps.grant
         encoded_step = msgspec.msgpack.encode(reducer.step)
-        partitions = self._count_partitions()
+        partitions = 1 if isinstance(reducer, SerialKeyedByTime) else self._count_partitions()
         target = ShuffleWrite(partitions, compress=steps.sizing.compresses_buckets(steps.options))
         specs: list[TaskSpec] = []
         for number in range(len(self.sources)):

@@ -64,6 +64,10 @@ class KeyedByTime(StageKind, frozen=True):
         return identity._replace(work=[steps, fingerprint(plan.compile())])
 
 
+class SerialKeyedByTime(KeyedByTime, frozen=True):
+    """Evaluates all keys in one partition. It is a class, because a further field would change stored identities."""
+
+
 class TimedRows(StageKind, frozen=True):
     """Writes rows to column files after steps on event time, which only the kernels of a fused stage can run."""
 

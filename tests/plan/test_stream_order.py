@@ -1,0 +1,73 @@
+"""A batch job that ends in an upsert takes its rows in the order of the stream with the same steps."""
+
+import datetime
+import json
+import random
+
+import pytest
+
+import mrcore as mr
+from mrcore.plan.stream_order import in_stream_order
+from mrcore.stages.keyed import driver
+
+SCHEMA = "ts int, depot int, parcel int"
+
+
+class Scans(mr.KeyedProcess):
+    def on_row(self, key, row, ctx):
+        ctx.set_timer("quiet", ctx.time + datetime.timedelta(seconds=2))
+        yield row
+        yield row | {"parcel": -row["parcel"]}
+
+    def on_timer(self, key, name, ctx):
+        yield {"ts": ctx.time.second, "depot": key, "parcel": 0}
+
+
+def depots():
+    return mr.from_dict({"depot": [4, 0, 2, 2, 1], "zone": [1, 2, 4, 3, 5]})
+
+
+PROGRAMS = {
+    "table": lambda rows, _: rows.join(depots(), on="depot", how="left").filter(lambda row: row["parcel"] != 1),
+    "two tables": lambda rows, _: rows.join(depots(), on="depot").join(depots(), on="zone", how="semi"),
+    "process": lambda rows, _: rows.group_by("depot").process(Scans(), schema=SCHEMA).join(depots(), on="depot"),
+    "objects": lambda rows, _: rows.group_by("depot").process(Scans()).named(ts=int, depot=int, parcel=int),
+    "as-of": lambda rows, other: rows.join_asof(other, on="ts", by="depot"),
+    "interval": lambda rows, other: rows.join(other, on="depot", how="outer", before="1s", after="2s"),
+    "sliding": lambda rows, _: rows.window(mr.Sliding("4s", "2s")).group_by("depot").len().join(depots(), on="depot"),
+    "sessions": lambda rows, _: rows.window(mr.Sessions("2s")).group_by("depot").len(),
+}
+QUICK = ("table", "process", "interval")
+
+
+@pytest.mark.parametrize(
+    "name", [pytest.param(name, marks=() if name in QUICK else pytest.mark.slow) for name in PROGRAMS]
+)
+def test_the_rows_come_in_the_order_of_the_stream(tmp_path, monkeypatch, name):
+    monkeypatch.setattr(driver, "PARTITION_BYTES", 1000)
+    draw = random.Random(0)
+    paths = [tmp_path / "left.jsonl", tmp_path / "right.jsonl"]
+    for path in paths:
+        scans = [{"ts": number // 3, "depot": draw.randrange(6), "parcel": draw.randrange(9)} for number in range(90)]
+        path.write_text("".join(json.dumps(scan) + "\n" for scan in scans))
+
+    def program(follow):
+        sides = [mr.read_jsonl(path, schema=SCHEMA, follow=follow) for path in paths]
+        return PROGRAMS[name](*[rows.with_time("ts", unit="s", disorder="0s") for rows in sides])
+
+    streamed = []
+    sink = mr.ForEachEpoch(lambda _, rows: streamed.extend(rows))
+    program(True).submit(sink, state=tmp_path / "state", executor=mr.Local(1, memory="2GiB")).drain()
+    assert len(streamed) > 10
+    assert mr.Dataset(in_stream_order(program(False).plan)).collect() == streamed
+
+
+def test_the_last_value_behind_a_join_is_that_of_the_input():
+    orders = mr.from_dict({"id": [1, 1], "depot": [4, 0], "status": ["packed", "delivered"]})
+    latest = orders.join(depots(), on="depot").group_by("id").agg(status=mr.last("status"))
+    assert mr.Dataset(in_stream_order(latest.plan)).collect() == [{"id": 1, "status": "delivered"}]
+
+
+def test_a_sort_keeps_its_order():
+    rows = depots().join(depots(), on="depot").sort("zone")
+    assert in_stream_order(rows.plan) is rows.plan
