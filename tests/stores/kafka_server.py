@@ -145,9 +145,9 @@ class Kafka:
         finally:
             self.start()
 
-    def proxy(self) -> TcpProxy:
+    def proxy(self, kind: type[TcpProxy] = TcpProxy) -> TcpProxy:
         """Returns the proxy at ``proxied_brokers``, which is a context manager."""
-        return TcpProxy(self._ports["behind_proxy"], self._ports["proxy"])
+        return kind(self._ports["behind_proxy"], self._ports["proxy"])
 
     # ---- clients
 
