@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from mrcore.streaming.runner.meter import Meter
     from mrcore.streaming.runner.run import StreamPlan
     from mrcore.streaming.runner.state_folder import StateFolder
-    from mrcore.streaming.sinks.epoch_sinks import EpochSinks
+    from mrcore.streaming.sinks.epoch_sinks import EpochSinks, StreamEnd
     from mrcore.streaming.worker.bad_rows import Retry
 
 
@@ -42,7 +42,7 @@ def start_workers(
     skipping = Skipping(limit, state.path, code.listener is not None, letters.count > 0, retry)
     sources = {number: SourceSettings(one.idle_us, one.clock) for number, one in code.sources.items()}
     tables = os.path.join(state.path, TABLES)
-    ordered_ends = tuple([number for number, end in enumerate(plan.ends) if getattr(end, "is_ordered", False)])
+    ordered_ends = tuple([number for number, end in enumerate(plan.ends) if _sees_order(end, skips_rows=bool(limit))])
     settings = [
         Settings(
             number,
@@ -60,3 +60,8 @@ def start_workers(
     if supply is not None:
         return WorkerProcesses(supply, state.program, settings, source, meter.hear, code.functions)
     return OwnWorker(state.program, plan.code.functions, settings[0], source, meter.watch)
+
+
+def _sees_order(end: StreamEnd, *, skips_rows: bool) -> bool:
+    """If a sink may refuse rows, even an append shows their order: a unique index refuses the later one of two."""
+    return getattr(end, "is_ordered", False) or (skips_rows and getattr(end, "is_external", False))
