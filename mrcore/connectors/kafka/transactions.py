@@ -156,7 +156,14 @@ class Transactions:
         partition = confluent().TopicPartition(writer.topic, 0)
         with contextlib.closing(consumer.raw), writer.errors():
             self._group_metadata = consumer.raw.consumer_group_metadata()
-            (found,) = consumer.raw.committed([partition], writer.answer_s)
+            try:
+                (found,) = consumer.raw.committed([partition], writer.answer_s)
+            except confluent().KafkaException:
+                # Without an ACL for the group, the request times out, and only an event says why.
+                for event in consumer.raw.consume(100, 0):
+                    if event.error().name() == "GROUP_AUTHORIZATION_FAILED":
+                        raise confluent().KafkaException(event.error()) from None
+                raise
             if found.error is not None:
                 raise confluent().KafkaException(found.error)
         if found.offset < 0:

@@ -1,0 +1,144 @@
+"""Messages are resolved against the reader's schemas, which a stream keeps."""
+
+import datetime
+import io
+import itertools
+import json
+from decimal import Decimal
+
+import pytest
+from log_source import wait_for
+
+import mrcore as mr
+from mrcore.connectors.kafka.avro import AvroDecoder
+from mrcore.connectors.kafka.registry import Registry
+from mrcore.formats.message_rules import MessageRules
+from tests.stores.kafka_avro.messages import logical, record, written
+
+pytestmark = pytest.mark.stores
+
+
+def with_field(schema, name, kind, **more):
+    return schema | {"fields": [*schema["fields"], {"name": name, "type": kind, **more}]}
+
+
+def enum(*symbols, **more):
+    return {"type": "enum", "name": "Suit", "symbols": symbols, **more}
+
+
+def read(logs, registry, **arguments):
+    return mr.read_source(logs, format="avro", registry=registry.url, **arguments)
+
+
+ID = record(id="long")
+ORDER = with_field(ID, "quantity", "int", default=1)
+INNER = record("Inner", a="int")
+VALUES = [
+    ("int", 1),
+    ("long", 2**40),
+    ("float", 0.5),
+    ("double", 0.25),
+    ("string", "é"),
+    ("bytes", b"a"),
+    (["null", "int"], None),
+    (["null", "string", "double"], "x"),
+    (enum("A", "B"), "B"),
+    (enum("A", "C", default="A"), "C"),
+    ({"type": "fixed", "name": "Fixed", "size": 1}, b"a"),
+    ({"type": "fixed", "name": "Fixed", "size": 2}, b"ab"),
+    (INNER, {"a": 1}),
+    (with_field(INNER, "b", "string", default="b"), {"a": 1, "b": "c"}),
+    (with_field(record("Inner"), "c", "double", aliases=["a"]), {"c": 1.5}),
+    (["null", record("Other", a="long") | {"aliases": ["Inner"]}], {"a": 3}),
+]
+
+
+@pytest.mark.parametrize("container", ["field", "array", "map"])
+def test_a_stated_schema_resolves_as_in_fastavro(registry, container):
+    import fastavro
+
+    pairs = {
+        "field": VALUES,
+        "array": [({"type": "array", "items": kind}, [value]) for kind, value in VALUES],
+        "map": [({"type": "map", "values": kind}, {"k": value}) for kind, value in VALUES],
+    }[container]
+    decoder = AvroDecoder(Registry(registry.url))
+    for (kind, value), (wanted, _) in itertools.product(pairs, repeat=2):
+        [message] = written(registry, record(x=kind), [{"x": value}])
+        rules = MessageRules(resolution="stated", schemas=((json.dumps(record(x=wanted)),),))
+        decode = decoder.for_columns({"x": "json"}, rules)
+        try:
+            expected = fastavro.schemaless_reader(io.BytesIO(message[5:]), record(x=kind), record(x=wanted))
+        except fastavro.read.SchemaResolutionError:
+            with pytest.raises(mr.BadRecordError, match="reader_schema="):
+                decode(message)
+        else:
+            assert repr(decode(message)) == repr(expected), (kind, wanted)
+
+
+@pytest.mark.parametrize("is_stated", [False, True])
+def test_defaults_have_the_types_of_their_columns(logs, registry, is_stated):
+    defaults = {
+        "raw": ("bytes", "\xff", b"\xff"),
+        "price": (logical("bytes", "decimal", precision=4, scale=2), "\xff", Decimal("-0.01")),
+        "day": ([logical("int", "date"), "null"], 1, datetime.date(1970, 1, 2)),
+        "inner": (with_field(INNER, "b", enum("A"), default="A"), {"a": 1}, {"a": 1, "b": "A"}),
+        "next": (["null", "Row"], None, None),
+    }
+    schema = ID
+    for name, (kind, default, _) in defaults.items():
+        schema = with_field(schema, name, kind, default=default)
+    logs.append(written(registry, ID, [{"id": 1}]))
+    registry.register("other" if is_stated else "logs-value", schema)
+    rows = read(logs, registry, reader_schema=schema if is_stated else None).collect()
+    assert rows == [{"id": 1} | {name: value for name, (_, _, value) in defaults.items()}]
+
+
+def test_inferred_schemas_lose_nothing_that_was_written(logs, registry, capfd):
+    logs.append(
+        written(registry, record(old="int", suit=enum("A"), at=INNER), [{"old": 1, "suit": "A", "at": {"a": 1}}])
+    )
+    rows = read(logs, registry)
+    later = with_field(record(suit=enum("A", "B"), at=with_field(INNER, "b", "int")), "new", "long", aliases=["old"])
+    logs.append(written(registry, record("Ping"), [{}]))
+    logs.append(written(registry, later, [{"new": 2, "suit": "B", "at": {"a": 1, "b": 2}}]))
+    assert [(row["old"], row["suit"], row["at"]) for row in rows.collect()] == [
+        (1, "A", {"a": 1}),
+        (None, None, None),
+        (2, "B", {"a": 1, "b": 2}),
+    ]
+    assert "Avro messages without at, old, suit have null" in capfd.readouterr().err
+    assert [row["new"] for row in read(logs, registry, schema="new int").collect()] == [1, None, 2]
+
+
+@pytest.mark.parametrize(("schema", "workers"), [(None, 1), ("id int, quantity int", 2)])
+def test_a_stream_keeps_its_schemas_until_an_upgrade(logs, registry, got, state, schema, workers):
+    def run(**options):
+        count = len(got.rows)
+        logs.append(written(registry, ID, [{"id": 2}], "other"))
+        rows = read(logs, registry, schema=schema, follow=True)
+        stream = got.start(rows, state, executor=mr.Local(workers=workers), **options)
+        wait_for(stream, lambda: len(got.rows) > count)
+        in_batch = rows.upto(stream.cut()).collect()[-1]
+        stream.stop()
+        assert in_batch == got.rows[-1]
+
+    registry.register("logs-value", ORDER)
+    run()
+    registry.register("logs-value", with_field(ID, "quantity", "int", default=5))
+    run()
+    run(upgrade=True)
+    registry.register("logs-value", ID)
+    run(upgrade=True)
+    assert got.column("quantity") == [1, 1, 5, 5]
+
+
+def test_a_field_that_disappears_without_a_default(logs, registry, got, state):
+    logs.append(written(registry, record(id="long", price="int"), [{"id": 1, "price": 3}]))
+    rows = read(logs, registry, follow=True)
+    logs.append(written(registry, ID, [{"id": 2}]))
+    assert rows.select("id").submit(state.with_name("ids"), state=state.with_name("other")).drain().rows == 2
+    with pytest.raises(mr.BadRecordError, match=r"no field price in Row, and no default.*offset 1"):
+        got.start(rows, state).drain()
+    got.start(read(logs, registry, follow=True, reader_schema="writer"), state, upgrade=True).drain()
+    assert got.column("price") == [3, None]
