@@ -185,6 +185,8 @@ class PartitionReader(Generic[B]):
         needs_cut: it reads nothing until the journal has its position.
         has_own_clock: whether it overrides :meth:`clock_s`.
         takes_turns: partitions that are equally far in time are read in turn, and not one after the other.
+        is_compactable: rows may vanish while the others keep their positions, so a replay may find fewer.
+        is_modified: the last replay has ended behind other bytes than the first reading.
         rows_max, bytes_max: about where a read should end; it goes by the one that it can measure.
     """
 
@@ -194,8 +196,8 @@ class PartitionReader(Generic[B]):
     takes_turns = False
     rows_max = sys.maxsize
     bytes_max = sys.maxsize
-    replay_advice = "start over with a new state and output"
-    """For the user, if a replay finds fewer rows than the journal has."""
+    is_compactable = False
+    is_modified = False
 
     def __init__(self, records: int) -> None:
         self.records = records
@@ -262,6 +264,10 @@ class PartitionReader(Generic[B]):
         Args:
             index: of the row; in text, of the first byte of the line. It must not be less than in the call before.
         """
+        raise NotImplementedError
+
+    def batch_offsets(self) -> Sequence[int]:
+        """Returns the offset of each row of the last batch. Only a compactable partition has them."""
         raise NotImplementedError
 
     def go_back(self, index: int) -> None:

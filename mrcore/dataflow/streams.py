@@ -59,6 +59,10 @@ class StreamOptions(TypedDict, total=False):
             epoch keeps its own. Only mrcore's readers see each row once at any moment.
         on_gap: what happens when input was deleted before it was read: with ``fail`` the stream ends, and the error
             names the file or the offsets; with ``skip`` it continues, and ``files_lost`` or ``gaps_skipped`` counts it.
+        on_partial: what happens when a sink has committed only the first rows of an epoch, the rest is gone with its
+            machine, and the replay gives other rows. ``fail`` ends the stream. ``resend`` sends the whole replayed
+            epoch, which repeats input. ``resume`` leaves out as many rows as the sink has, which is exact if only
+            values differ, and otherwise loses or repeats rows.
         upgrade: resume although stateless transformations, functions or ``disorder`` changed, or inputs were removed.
             Positions, open windows and the output stay. A change that the state cannot survive is still refused.
             The state of an operator is found by its ``name=``, and the tables of joins are read again.
@@ -86,6 +90,7 @@ class StreamOptions(TypedDict, total=False):
     snapshot: str | Timedelta
     compact: int | str
     on_gap: str
+    on_partial: str
     upgrade: bool
     drop_state: str | Sequence[str]
     skip_bad: int | str

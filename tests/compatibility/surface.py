@@ -52,6 +52,7 @@ VARIABLES = (
     "RAW_CONTROL_CHARS",
     "SERVER",
     "SPLIT_ADVICE",
+    "STRICT_REPLAY",
     "TOKEN",
     "TOKEN_FILE",
     "TRACEBACK",

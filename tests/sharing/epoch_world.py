@@ -280,7 +280,9 @@ class World:
                 if self.plan.is_synced:
                     self.journal.synced = len(self.journal.epochs)
                 self.laws.journal(record)
-            case events.Publish(epoch, outputs):
+            case events.Publish(epoch, outputs, journalled):
+                if journalled not in (None, outputs):
+                    raise CorruptionError(f"epoch {epoch} produced different rows on replay")
                 self._show(epoch, outputs)
             case events.BeginPublish():
                 self._in_flight = action

@@ -18,7 +18,7 @@ from mrcore.errors import CorruptionError, InputError, MrcoreError, Unavailable,
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
+    from collections.abc import Iterable, Iterator, Sequence
 
     from mrcore.connectors.partitions import WorkerPlace
     from mrcore.connectors.source_reader import SourcePartition, SourceReader
@@ -99,10 +99,7 @@ class MessagePartition(PartitionReader["Columns"]):
 
     has_own_clock = True
     takes_turns = True
-    replay_advice = (
-        "messages were compacted or deleted since the last checkpoint: keep them longer, as with Kafka's "
-        "min.compaction.lag.ms, and start over with a new state and output"
-    )
+    is_compactable = True
 
     def __init__(self, shared: MessagePartitions, listed: Listed, position: bytes, records: int) -> None:
         super().__init__(records)
@@ -205,6 +202,10 @@ class MessagePartition(PartitionReader["Columns"]):
         letter = letter_of(self._url, messages.offsets[first + index], messages.values[first + index] or b"")
         return letter, records + self.unreadable + index
 
+    def batch_offsets(self) -> Sequence[int]:
+        messages, first, records = self._batch
+        return messages.offsets[first : first + self.records - records]
+
     def go_back(self, index: int) -> None:
         messages, first, records = self._batch
         self._offset = messages.offsets[first + index]
@@ -214,7 +215,8 @@ class MessagePartition(PartitionReader["Columns"]):
 
     def _next_messages(self) -> Messages | None:
         """Returns the messages at the offset, up to the end of a replay or a drain; None: there are none now."""
-        if self._is_doubted or self.listed.partition.log_id != self._log_id:
+        is_replayed = self._until is not None and self._offset >= self._until.offset
+        if not is_replayed and (self._is_doubted or self.listed.partition.log_id != self._log_id):
             self._check_position()
             return None
         limit = self.listed.drain_end if self._until is None else self._until.offset
@@ -279,7 +281,9 @@ class MessagePartition(PartitionReader["Columns"]):
             return
         what = describe_gap(self._url, self._position, now)
         if self._until is not None and self.listed.skips_gaps:
-            raise InputError(f"{what}: start the stream again")  # which leaves these epochs out
+            has_expired = now.log_id == self._log_id and self._offset < now.first
+            self._offset = min(now.first, self._until.offset) if has_expired else self._until.offset
+            return
         if not self.listed.skips_gaps:
             raise InputError(f"{what}: go on without the missing messages with on_gap='skip', or use a new state")
         self.needs_cut = True

@@ -56,7 +56,10 @@ def with_inputs(records: Sequence[Record], inputs: Sequence[str]) -> list[Record
 
 
 def lost_partitions(records: Sequence[Record], listed: Mapping[str, SourcePartition]) -> dict[int, PartitionCut]:
-    """Returns the last cut of each partition whose epochs have read messages that are gone, by its number.
+    """Returns the last cut of each partition whose epochs cannot be replayed at all, by its number.
+
+    Its log was truncated or created again. A replay passes over expired messages by itself, unless an earlier release
+    has journaled failed rows by their numbers alone.
 
     Args:
         listed: the partitions of one source, by their names in the journal.
@@ -71,7 +74,9 @@ def lost_partitions(records: Sequence[Record], listed: Mapping[str, SourcePartit
                 continue
             assert isinstance(record, Epoch)
             ends = [offset_position(one.position) for one in (before, cut)]
-            if not all(end is not None and end.is_in(listed[cut.name]) for end in ends):
+            needs_all_rows = cut.skips is not None and cut.skips.failed and not cut.skips.failed_offsets
+            log = listed[cut.name] if needs_all_rows else listed[cut.name]._replace(first=0)
+            if not all(end is not None and end.is_in(log) for end in ends):
                 lost.append(cut.number)
     return {number: last[number] for number in lost}
 

@@ -44,12 +44,14 @@ class Skips(msgspec.Struct, frozen=True, array_like=True):
             number is inverted (``~``).
         jumps: lines since the cut before that were skipped because of the memory or the clock: the position of each,
             and the offset behind it.
+        failed_offsets: of the messages in ``failed``, whose numbers compaction can change. Since version 8.
     """
 
     unreadable: int
     recent: tuple[int, int, int]
     failed: tuple[int, ...] = ()
     jumps: tuple[tuple[bytes, int], ...] = ()
+    failed_offsets: tuple[int, ...] = ()
 
 
 class PartitionCut(msgspec.Struct, frozen=True, array_like=True):

@@ -71,6 +71,17 @@ class Reported(NamedTuple):
     stalled: tuple[str, ...] = ()
 
 
+class InputChange(NamedTuple):
+    """A replay has found other input in a partition than the journal has.
+
+    Attributes:
+        missing_rows: how many messages are gone; 0: a file was modified.
+    """
+
+    partition: str
+    missing_rows: int
+
+
 class CutDone(NamedTuple):
     """A worker has stopped between two rows.
 
@@ -90,6 +101,7 @@ class CutDone(NamedTuple):
     findings: tuple[Finding, ...] = ()
     filtered_us: int = 0
     latest: tuple[tuple[int, int], ...] = ()
+    input_changes: tuple[InputChange, ...] = ()
 
 
 class OperatorCounts(NamedTuple):
@@ -286,11 +298,15 @@ class WriteJournal(NamedTuple):
 class Publish(NamedTuple):
     """Show staged rows to readers.
 
-    It may have happened before, and these are the same rows. But a power failure may have damaged what readers see.
+    In a replay, it may have happened before. But a power failure may have damaged what readers see.
+
+    Attributes:
+        journalled: what the journal has for a replayed epoch, which may differ; None: the epoch is new.
     """
 
     epoch: int
     outputs: tuple[Output, ...]
+    journalled: tuple[Output, ...] | None = None
 
 
 class BeginPublish(NamedTuple):

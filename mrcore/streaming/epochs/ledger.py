@@ -12,7 +12,7 @@ goes this way::
    dies in between, the rows that were seen are made again from the journal, as the same bytes.
 3. When a worker has died, or all have, new ones begin with the last snapshot and read again up to each cut of the
    journal. These epochs are published once more, because nobody knows whether readers have all of them: it must do no
-   harm.
+   harm, even if their rows differ (:mod:`mrcore.streaming.runner.reconciler`).
 4. A snapshot is written while workers read on (:mod:`mrcore.streaming.epochs.sealing`).
 5. An epoch for a server is published in the background. While it is *in flight*, the next one is read, cut and staged,
    but not journaled, and its own snapshot does not count. An epoch that somebody waits for is never in flight: that of
@@ -129,7 +129,7 @@ class Ledger:
         machine: counts the transitions of epochs.
 
     Raises:
-        CorruptionError: the records do not follow each other, or the input gives other rows than before.
+        CorruptionError: the records do not follow each other.
         WorkerLostError: workers die again and again.
     """
 
@@ -520,14 +520,15 @@ class Ledger:
         return tuple(sorted(self.counters.items()))
 
     def _publish(self, answers: list[Staged], now_us: int) -> list[Action]:
-        """Journals an epoch whose rows are staged, and shows them. One that is read again must have the same rows."""
+        """Journals an epoch whose rows are staged, and shows them."""
         self._step(STAGED)
         found = [output for answer in answers for output in answer.outputs]
         outputs = sorted(found, key=lambda one: (one.end, one.name))
         record = msgspec.structs.replace(self._record, outputs=tuple(outputs))
         made = list[Action]()
         is_awaited = self.is_replaying or record.is_last or self._is_wanted or self._pauses or self._moves_keys
-        if not self.is_replaying:
+        journalled = self._replayed.popleft().outputs if self.is_replaying else None
+        if journalled is None:
             record = msgspec.structs.replace(record, counters=self._count(answers))
             self._journal.append(record)
             self._losses.clear()
@@ -535,17 +536,11 @@ class Ledger:
             if record.is_early:
                 self._early_us = now_us
                 self._owes_early = False
-        elif record != self._replayed.popleft() and self._options.checks_replay:
-            raise CorruptionError(
-                f"epoch {record.epoch} produced different rows on replay: its input changed, or a function is not "
-                "deterministic: start over with a new state and output, or keep what was published and continue with "
-                "upgrade=True"
-            )
         if outputs and self._overlaps and not is_awaited:
             self._in_flight = _InFlight(self.epoch)
             made.append(BeginPublish(self.epoch, record.outputs))
-        elif outputs:
-            made.append(Publish(self.epoch, record.outputs))
+        elif outputs or journalled:
+            made.append(Publish(self.epoch, record.outputs, journalled))
         self._cut_us = now_us
         self._backlog.note_cut(now_us, input_waits=self._had_backlog)  # the time of operators grows with their rows
         if record.is_last:

@@ -23,7 +23,6 @@ class Options(NamedTuple):
         snapshot_us: how long after a snapshot the next one begins.
         idle_us: if no row has come for so long, time goes on with the clock; None: never.
         is_paced: all epochs are that long, except for those that a stop or a cut ends.
-        checks_replay: an epoch that is read again must give the rows that it gave before.
         sources: those that have times, if the stream has several sources; else none.
         rests: rows are due nearly all the time, so epochs are ``epoch_us`` apart even if no input waits.
         cuts_when_full: an epoch ends early if rows would else be spilled while they wait for it. Sinks must be quick.
@@ -35,7 +34,6 @@ class Options(NamedTuple):
     snapshot_us: int = 10_000_000
     idle_us: int | None = None
     is_paced: bool = False
-    checks_replay: bool = True
     sources: tuple[TimedSource, ...] = ()
     rests: bool = False
     cuts_when_full: bool = False

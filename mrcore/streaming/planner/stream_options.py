@@ -46,6 +46,7 @@ class StreamSettings(NamedTuple):
     olddir: bytes | None = None
     drop_state: tuple[str, ...] = ()
     standby: bool = False
+    on_partial: str = "fail"
 
 
 class Option(NamedTuple):
@@ -110,6 +111,9 @@ OPTIONS = {
     "snapshot": Option("checkpoint interval (default: 10s)", "TIME", _duration("snapshot", least=1)),
     "compact": Option("merge the files of old epochs up to this size", "SIZE", _compact),
     "on_gap": Option("when unread input was deleted (default: fail)", choices=("fail", "skip")),
+    "on_partial": Option(
+        "when a sink has part of an epoch whose replay differs (default: fail)", choices=("fail", "resend", "resume")
+    ),
     "upgrade": Option("resume with changed transformations or fewer inputs"),
     "drop_state": Option("upgrade, and discard the state of these operators (a,b)", "NAMES", _names),
     "skip_bad": Option("skip up to N malformed or failing rows; a total or a percentage", "N", _skip_bad),

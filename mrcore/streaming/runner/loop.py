@@ -65,6 +65,7 @@ if TYPE_CHECKING:
     from mrcore.streaming.epochs.options import Options
     from mrcore.streaming.epochs.source_marks import SourceProgress
     from mrcore.streaming.runner.meter import Meter
+    from mrcore.streaming.runner.reconciler import Reconciler
     from mrcore.streaming.runner.reports import Reports
     from mrcore.streaming.runner.state_folder import StateFolder
     from mrcore.streaming.runner.stream_sources import StreamSources
@@ -137,6 +138,7 @@ class StreamLoop:
         letters: takes the rows that workers skip.
         tables: of its joins.
         outages: of the servers of its sources and sinks.
+        reconciler: decides what the sinks get of a replay.
     """
 
     def __init__(
@@ -152,8 +154,10 @@ class StreamLoop:
         letters: DeadLetters,
         tables: StreamTables,
         outages: Outages,
+        reconciler: Reconciler,
     ) -> None:
         self.outages = outages
+        self._reconciler = reconciler
         self.meter = meter
         self._turn = meter.watch.turn
         self._open_source = open_source
@@ -267,6 +271,7 @@ class StreamLoop:
             finally:
                 self._workers.close()
                 self._output.abandon(0)
+                self._reconciler.report()
                 self._reports.tell_totals(self.counters)
         except Exception as failure:
             self._failure = str(failure)
@@ -339,6 +344,8 @@ class StreamLoop:
             if isinstance(event, CutDone) and not event.worker:
                 lost = self._files_lost - self.ledger.counters.get(_LOST, 0)
                 event = event._replace(counters=(*event.counters, (_LOST, lost))) if lost else event
+        elif isinstance(event, CutDone):
+            self._reconciler.note_input(event.input_changes)
         actions = self.ledger.handle(event, _now_us())
         if isinstance(event, CutDone) and self._has_several_sources:
             self.source_progress = self.ledger.sources  # so that none seems to be behind the watermark of all
@@ -350,7 +357,7 @@ class StreamLoop:
         if self.source.clear() or now_s - self._looked_s >= LOOK_S:
             self._look_for_files()
             self._looked_s = now_s
-        if self.source.wants_snapshot():
+        if self._reconciler.report() or self.source.wants_snapshot():
             self.ledger.hasten_snapshot(_now_us())
         if now_s - self._reported_s >= REPORT_S:
             self._reported_s = now_s
@@ -417,8 +424,11 @@ class StreamLoop:
                     self._reports.tell_unused_workers(self.ledger.cuts.values(), len(self._rests_us))
             case Retract(epoch):
                 self._output.retract(epoch)
-            case Publish(epoch, outputs):
-                self._output.publish(epoch, outputs, self.ledger.watermark)
+            case Publish(epoch, outputs, journalled):
+                due = outputs
+                if journalled is not None:
+                    due = self._reconciler.reconcile(epoch, journalled, outputs, self.ledger.watermark)
+                self._output.publish(epoch, due, self.ledger.watermark)
                 self._note_published(epoch, outputs)
             case BeginPublish(epoch, outputs):
                 outcome = self._output.begin_publish(epoch, outputs, self.ledger.watermark)
@@ -492,6 +502,7 @@ class StreamLoop:
         """Ends all workers, and removes what they have written since the last snapshot."""
         self._workers.close()
         self.source.close()
+        self._reconciler.report()
         self._output.clear()
         self.state.go_back()
         self._looked_s = -math.inf

@@ -24,6 +24,7 @@ from mrcore.streaming.runner.first_start import FirstStart
 from mrcore.streaming.runner.loop import StreamLoop
 from mrcore.streaming.runner.meter import Meter
 from mrcore.streaming.runner.opening_sources import check_apart, source_opener
+from mrcore.streaming.runner.reconciler import Reconciler
 from mrcore.streaming.runner.reports import Reports
 from mrcore.streaming.runner.starting_workers import start_workers
 from mrcore.streaming.runner.state_folder import VERSION, Identity, SourceIdentity, StateFolder
@@ -71,6 +72,7 @@ class StreamPlan(NamedTuple):
         begun: what the state said when this was planned.
         replan: returns the plan for a state that says something else.
         url, open_state: those of a state in a store, while it is held.
+        replay_cause: why the replay is expected to differ, for its note; empty: it is not.
     """
 
     code: StreamCode
@@ -90,6 +92,7 @@ class StreamPlan(NamedTuple):
     replan: Callable[[Identity | None], StreamPlan] | None = None
     url: str = ""
     open_state: Callable[[Identity], StateFolder] | None = None
+    replay_cause: str = ""
 
 
 class StreamResult(NamedTuple):
@@ -209,11 +212,10 @@ def _opened(
         plan = plan._replace(workers=1)
     with contextlib.ExitStack() as opened:
         supply = None
-        is_checked = plan.options.checks_replay
         open_source = source_opener(plan, state)
         refusals = StreamRefusals(state, plan.settings.skip_bad)
         output = EpochSinks(
-            plan.ends, state, plan.memory // 4, plan.sync, plan.outages, refusals, is_checked=is_checked
+            plan.ends, state, plan.memory // 4, plan.sync, plan.outages, refusals, on_partial=plan.settings.on_partial
         )
         opened.callback(output.leave)
         if plan.workers > 1:
@@ -244,7 +246,18 @@ def _opened(
         shown_letters = os.fsencode(plan.url + SKIPPED) if plan.url else letters.path
         reports = reporter(totals, is_command=plan.is_command, letters=shown_letters, has_keyed=has_keyed)
         loop = StreamLoop(
-            plan.options, plan.workers, open_source, start, state, output, meter, reports, letters, tables, plan.outages
+            plan.options,
+            plan.workers,
+            open_source,
+            start,
+            state,
+            output,
+            meter,
+            reports,
+            letters,
+            tables,
+            plan.outages,
+            Reconciler(plan, state.program, output.sinks),
         )
         opened.callback(lambda: loop.source.close())  # the last one
         yield loop, output

@@ -77,7 +77,7 @@ def fit_state(plan: StreamPlan, wanted: Identity, recover: Recover) -> Identity:
     if epochs and epochs[-1].is_last:
         return current  # it was drained
     if lost := _lost_partitions(plan, records) if skips_gaps else {}:
-        _recover(_unchecked(plan), current, final, without_lost(records, lost), recover)
+        _recover(_expecting(plan, "some of its input is gone"), current, final, without_lost(records, lost), recover)
         name = shown(next(iter(lost.values())).name)
         _note(plan, f"{name} is missing: open windows and totals lack its rows between last checkpoint and crash")
     elif epochs and (plan.settings.upgrade or final.program != current.program):
@@ -233,8 +233,10 @@ def _tell_upgrade(plan: StreamPlan, current: Identity, final: Identity, epoch: i
         note(f"{state}: later epochs have other columns: {found}. Read them separately from earlier ones")
 
 
-def _unchecked(plan: StreamPlan) -> StreamPlan:
-    return plan._replace(options=plan.options._replace(checks_replay=False))
+def _expecting(plan: StreamPlan, cause: str) -> StreamPlan:
+    """Returns the plan for a replay that may differ. The option that has led here also accepts repeated rows."""
+    on_partial = "resend" if plan.settings.on_partial == "fail" else plan.settings.on_partial
+    return plan._replace(replay_cause=cause, settings=plan.settings._replace(on_partial=on_partial))
 
 
 def _recover(plan: StreamPlan, current: Identity, final: Identity, records: list[Record], recover: Recover) -> None:
@@ -247,8 +249,8 @@ def _recover(plan: StreamPlan, current: Identity, final: Identity, records: list
     }
     options = plan.options._replace(sources=tuple([one for one in plan.options.sources if one.number in current.paths]))
     plan = plan._replace(workers=1, ends=tuple(ends), code=plan.code._replace(sources=sources), options=options)
-    if has_python_windows(program):  # whose rows have another order
-        recover(_unchecked(plan), current, records, final.program)
+    if has_python_windows(program):
+        recover(_expecting(plan, "mrcore 0.9.0 wrote these windows in another order"), current, records, final.program)
         return
     old = plan.code.functions if final.program == program else load_functions(plan.state, program.functions)
     if old is not None or not program.has_functions:
@@ -265,5 +267,6 @@ def _recover(plan: StreamPlan, current: Identity, final: Identity, records: list
             f"{shown(plan.state)}: the old program cannot be replayed, which this upgrade needs after a crash: start "
             "the old program once more, stop it, and then upgrade"
         )
-    recover(_unchecked(plan), current, [replace(record, tables=()) for record in records], final.program)
+    plan = _expecting(plan, "the upgraded program ran it")
+    recover(plan, current, [replace(record, tables=()) for record in records], final.program)
     _note(plan, "the old program could not be replayed, so the new one rebuilt the state from the last checkpoint")

@@ -15,10 +15,8 @@ from mrcore.errors import UsageError, shown
 from mrcore.storage.epochs.epoch_records import Epoch
 from mrcore.storage.filesystem.files import writing
 from mrcore.storage.filesystem.removal import remove_tree
-from mrcore.streaming.sinks.output_folder import OutputFolder
 from mrcore.streaming.sinks.publishing_thread import PublishingThread
 from mrcore.streaming.sinks.served_end import ServedSink
-from mrcore.streaming.sinks.staged_folder import remove_epoch
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -35,8 +33,8 @@ if TYPE_CHECKING:
 class EpochSink(Protocol):
     """Shows the rows of epochs to the readers of an end.
 
-    It gets the epochs in their order. After a crash it gets those behind the last snapshot once more, with the same
-    rows, because nobody else knows which of them its readers have. The same happens when only a worker has died.
+    It gets the epochs in their order. After a crash it gets those behind the last snapshot once more, because
+    nobody else knows which of them its readers have. The same happens when only a worker has died.
     """
 
     staged: bytes
@@ -50,6 +48,14 @@ class EpochSink(Protocol):
         Args:
             outputs: the files in ``staged`` that have them.
             watermark: windows that end up to this time have closed.
+        """
+
+    def reconcile(self, epoch: int, journalled: Sequence[Output], outputs: Sequence[Output]) -> Sequence[Output] | None:
+        """Returns the staged files to publish for a replayed epoch; None: readers keep the version that they have.
+
+        Args:
+            journalled: the files that the epoch had at first.
+            outputs: those of the replay, which may differ or be none.
         """
 
     def retract(self, epoch: int) -> None:
@@ -94,6 +100,7 @@ class SinkPlace(NamedTuple):
         is_first_start: whether the stream has never run, so that a server that does not answer is likely mistyped.
         journalled: the epochs behind the snapshot that have rows for this end, each with its files.
         check_held: as of :class:`mrcore.streaming.runner.state_folder.StateFolder`.
+        on_partial: as of :class:`mrcore.dataflow.streams.StreamOptions`.
         refusals: takes the rows that a server refuses.
     """
 
@@ -115,6 +122,7 @@ class SinkPlace(NamedTuple):
     is_first_start: bool = False
     journalled: tuple[tuple[int, tuple[Output, ...]], ...] = ()
     check_held: Callable[[], None] = lambda: None
+    on_partial: str = "fail"
     refusals: StreamRefusals | None = None
 
 
@@ -145,7 +153,7 @@ class EpochSinks:
         memory: bytes that each end may hold.
         sync: as of :class:`SinkPlace`.
         outages, refusals: as of :class:`SinkPlace`.
-        is_checked: False: the journal's epochs may come with other rows. Only views take these in place of the old.
+        on_partial: as of :class:`SinkPlace`.
 
     Raises:
         UsageError: the stream was drained.
@@ -161,7 +169,7 @@ class EpochSinks:
         outages: Outages | None = None,
         refusals: StreamRefusals | None = None,
         *,
-        is_checked: bool = True,
+        on_partial: str = "fail",
     ) -> None:
         self._sinks = list[EpochSink]()
         self._names = [end.name for end in ends]
@@ -172,7 +180,6 @@ class EpochSinks:
         is_external = {end.is_external for end in ends if hasattr(end, "is_external")}
         self._thread = PublishingThread(self._outages) if is_external == {True} else None
         epochs = [one for one in state.records if isinstance(one, Epoch)]
-        self._unchecked = {} if is_checked else {one.epoch: one.outputs for one in epochs}
         kept = state.snapshot.kept
         last = state.snapshot.epoch
         try:
@@ -199,6 +206,7 @@ class EpochSinks:
                     state.is_first_start,
                     journalled,
                     state.check_held,
+                    on_partial,
                     refusals,
                 )
                 self._call(functools.partial(self._open, end, place))
@@ -224,6 +232,11 @@ class EpochSinks:
     def has_thread(self) -> bool:
         """Whether :meth:`begin_publish` may be called."""
         return self._thread is not None
+
+    @property
+    def sinks(self) -> Sequence[EpochSink]:
+        """The sink of each end."""
+        return self._sinks
 
     @property
     def views(self) -> dict[str, ServedSink]:
@@ -265,12 +278,6 @@ class EpochSinks:
         commits: list[tuple[str, Callable[[], None]]] = []
         for number, sink in enumerate(self._sinks):
             found = [one for one in outputs if one.end == number]
-            if found and epoch in self._unchecked and not isinstance(sink, ServedSink):
-                journalled = [one for one in self._unchecked[epoch] if one.end == number]
-                if not journalled:
-                    remove_epoch(sink.staged, found)
-                if not journalled or isinstance(sink, OutputFolder):  # which keeps a folder that has these files
-                    found = journalled
             if found:
                 publish = functools.partial(sink.publish, epoch, found, watermark)
                 watched = functools.partial(

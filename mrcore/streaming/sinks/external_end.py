@@ -7,6 +7,10 @@
     STATE/done-0                 see mrcore/streaming/sinks/noted_epoch.py; it counts only without a cursor
     STATE/resume-0               written by the user: the last epoch that a sink has whose cursor has expired
     STATE/finished-0             empty; the stream was drained, and the sink has all rows
+
+The checksum in a cursor begins with that of the epoch's files in the journal, which ties the cursor to this state. If
+the sink got other rows from a replay, their checksum follows. It thus identifies the rows of which a sink has a part,
+after any number of replays, and the journal never has to change.
 """
 
 from __future__ import annotations
@@ -31,6 +35,7 @@ from mrcore.errors import CorruptionError, Unavailable, UsageError, shown
 from mrcore.storage.filesystem.small_files import read_own_file, replace_file
 from mrcore.streaming.sinks.noted_epoch import NotedSink
 from mrcore.streaming.sinks.part_merge import merge_parts
+from mrcore.streaming.sinks.unfinished_epoch import UnfinishedEpoch
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -43,6 +48,7 @@ if TYPE_CHECKING:
 
 NOTHING = SinkCursor(0, "")
 REFRESH_RETRY_S = 10.0
+_CHECKSUM_DIGITS = 16  # of checksum_of()
 _ANEW = "use a new state, which writes all rows again"
 
 
@@ -101,6 +107,8 @@ class ExternalSink(NotedSink):
         self._sink = end.sink
         self._place = place
         self._kind = end.sink.cursor_kind
+        self._unfinished = UnfinishedEpoch(place)
+        self._unfinished.save()
         super().__init__(place, self._commit, is_synced=self._kind == "expiring")
         self._finished_path = os.path.join(place.state, b"finished-%d" % place.number)
         self.is_finished = os.path.exists(self._finished_path) if end.is_external else None
@@ -144,27 +152,65 @@ class ExternalSink(NotedSink):
     def _is_due(self, epoch: int) -> bool:
         return epoch > self._cursor.epoch or (epoch == self._cursor.epoch and self._cursor.rows is not None)
 
-    def _commit(self, epoch: int, outputs: Sequence[Output]) -> None:
+    def reconcile(self, epoch: int, journalled: Sequence[Output], outputs: Sequence[Output]) -> Sequence[Output] | None:
+        """See :meth:`NotedSink.reconcile`. A partly committed epoch is completed from its own files, if possible."""
+        self._refusals.count_rows(self._place.number, epoch, sum([output.rows for output in journalled]))
+        with self._lock:
+            if not self._is_due(epoch):
+                return None
+            self._checksums[epoch] = checksum_of(journalled)
+            if self._cursor.epoch == epoch and self._cursor.checksum != self._cursor_checksum(epoch, outputs):
+                return self._unfinished.restore(self._cursor.checksum, journalled) or outputs
+        return outputs
+
+    def _cursor_checksum(self, epoch: int, outputs: Sequence[Output]) -> str:
         checksum = checksum_of(outputs)
-        # A replay that is not checked may have other rows. Later starts compare the cursor with the journal's.
-        is_changed = self._checksums.setdefault(epoch, checksum) != checksum
+        journalled = self._checksums.setdefault(epoch, checksum)
+        return checksum if checksum == journalled else journalled + checksum
+
+    def _first_row(self, epoch: int, checksum: str) -> int:
+        """Returns how many rows of an epoch to leave out, because the sink has them."""
+        stored = self._cursor
+        if stored.epoch != epoch or not stored.rows:
+            return 0
+        if stored.checksum == checksum:
+            return stored.rows
+        what = (
+            f"{shown(self._sink.name)} has only the first {stored.rows:,} rows of epoch {epoch}, whose replay differs"
+        )
+        resend = (
+            f"sends the whole replayed epoch, which loses nothing but repeats the input of up to {stored.rows:,} rows"
+        )
+        resume = (
+            f"leaves out its first {stored.rows:,} rows, which is exact if only values differ, but loses or repeats "
+            "rows if their number or order does"
+        )
+        choice = self._place.on_partial
+        if choice == "fail":
+            raise UsageError(f"{what}: to continue, on_partial='resend' {resend}; on_partial='resume' {resume}")
+        note(f"{what}: the stream {resend if choice == 'resend' else resume}")
+        return 0 if choice == "resend" else stored.rows
+
+    def _commit(self, epoch: int, outputs: Sequence[Output]) -> None:
+        checksum = self._cursor_checksum(epoch, outputs)
         merged = merge_parts(self.staged, outputs, self._place.files)
         files = [StagedFile(path, one.rows) for path, one in zip(self.paths_of(merged), merged, strict=True)]
         with self._lock:
             self._raise_refresh_error()
-            if is_changed and self._cursor.epoch == epoch:
-                note(f"{shown(self._sink.name)}: epoch {epoch} has changed, so its first rows are written again")
-                self._cursor = self._cursor._replace(rows=0)
-            self._outages.retry(self._sink.name, functools.partial(self._try_commit, epoch, files))
+            if self._kind != "none":
+                self._unfinished.begin(checksum, outputs)
+            self._outages.retry(self._sink.name, functools.partial(self._try_commit, epoch, checksum, files))
 
-    def _try_commit(self, epoch: int, files: Sequence[StagedFile]) -> None:
+    def _try_commit(self, epoch: int, checksum: str, files: Sequence[StagedFile]) -> None:
         if not self._connection.is_open:
             self._open()
         stored = self._cursor
-        start = stored.rows or 0 if stored.epoch == epoch else 0
+        start = self._first_row(epoch, checksum)
+        if start and stored.checksum != checksum and start >= sum([file.rows for file in files]):
+            return  # no replayed row is left, so the next epoch moves the cursor
         staged = self._place.files
         form = staged.form if staged.table is None else staged.table.form
-        rows = EpochRows(files, form, self._columns, self._checksums[epoch], start)
+        rows = EpochRows(files, form, self._columns, checksum, start)
         if self._is_due(epoch):
             self._attempted = epoch
             with self._refusals.log(self._place.number, epoch).attempt(rows):
@@ -219,7 +265,7 @@ class ExternalSink(NotedSink):
                 f"later backup of the destination; or {_ANEW}; or accept the gap, and set the cursor of "
                 f"{self._connection.stream_id} to epoch {kept.epoch} and checksum {kept.checksum}"
             )
-        if known.get(found.epoch) != found.checksum:
+        if found.epoch not in known or known[found.epoch][:_CHECKSUM_DIGITS] != found.checksum[:_CHECKSUM_DIGITS]:
             own = f"checksum {known[found.epoch]}" if found.epoch in known else "no rows in that epoch"
             raise UsageError(
                 f"the sink has other rows than the state: {has} with checksum {shown(found.checksum)}, but {state} has "
@@ -299,6 +345,7 @@ class ExternalSink(NotedSink):
         with self._lock:
             self._checkpointed = self._cursor
             self._checksums = {}
+        self._unfinished.discard()
         if self._kind == "none" and not self._destination_id:
             return ()
         name = f"{epoch:012}{self._suffix}"
@@ -323,6 +370,7 @@ class ExternalSink(NotedSink):
     def finish(self) -> None:
         """Notes that a later start has nothing to write, so that it is refused instead of seeming to succeed."""
         self._refusals.settle(self._place.number)
+        self._unfinished.discard()
         if self.is_finished is not None:
             replace_file(self._finished_path, b"")
 
@@ -332,4 +380,5 @@ class ExternalSink(NotedSink):
         if self._refresher is not None:
             self._refresher.join()
         self._connection.abandon()
+        self._unfinished.save()
         super().leave()

@@ -156,7 +156,7 @@ class LivePart:
     def publish(self, epoch: int, paths: Sequence[bytes], watermark: int) -> None:
         """Takes the files that an end has got for an epoch."""
         if epoch > self._epoch:
-            if is_wanted := self._files.wants(epoch):
+            if is_wanted := bool(paths) and self._files.wants(epoch):
                 self._files.add(epoch, self._records(paths))
             self._epoch = epoch
             if is_wanted or epoch == self._whole_epoch:

@@ -59,6 +59,10 @@ class NotedSink:
             self._note(epoch)
         remove_epoch(self.staged, outputs)
 
+    def reconcile(self, epoch: int, journalled: Sequence[Output], outputs: Sequence[Output]) -> Sequence[Output] | None:
+        """Takes the replayed rows, unless the epoch was delivered."""
+        return outputs if self._is_due(epoch) else None
+
     def paths_of(self, outputs: Sequence[Output]) -> list[bytes]:
         """Returns the paths of staged files."""
         return [os.path.join(self.staged, output.name.encode()) for output in outputs]

@@ -7,6 +7,7 @@
     OUT/_stream                               whose output it is
     OUT/_SUCCESS                              the stream was drained: nothing will follow
     OUT/_CURRENT, OUT/_merged, OUT/_replaced  see mrcore/streaming/sinks/merged_epochs.py
+    STATE/replayed-0                          JSON: by epoch, the files that a replay gave in place of the journal's
 
 A reader therefore sees all rows of an epoch or none, and no file ever changes, whatever process dies. Only a power
 failure may take epochs back, or damage them, unless each one is synced before it is shown.
@@ -21,22 +22,24 @@ import functools
 import os
 from typing import NamedTuple
 
-from mrcore.errors import UsageError, shown
+import msgspec
+
+from mrcore.errors import CorruptionError, UsageError, shown
 from mrcore.formats.discovery.epoch_folders import epochs_of
 from mrcore.formats.discovery.inputs import OUTPUT_MARKER, OUTPUT_STAGED
+from mrcore.storage.epochs.epoch_records import Output
 from mrcore.storage.epochs.stream_marker import StreamMarker
 from mrcore.storage.filesystem.files import sync_file, writing
 from mrcore.storage.filesystem.removal import list_names, remove_empty, remove_tree
-from mrcore.storage.filesystem.small_files import replace_file
+from mrcore.storage.filesystem.small_files import read_own_file, replace_file
 from mrcore.storage.inputs.remote_files import dataset_of
 from mrcore.storage.outputs.partfile import file_check, write_back
 from mrcore.streaming.sinks.merged_epochs import EpochMerger, check_retract, mend
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
+    from collections.abc import Callable, Iterable, Sequence
 
-    from mrcore.storage.epochs.epoch_records import Output
     from mrcore.streaming.sinks.epoch_sinks import SinkPlace
 
 
@@ -62,7 +65,25 @@ class FolderEnd(NamedTuple):
         merger = functools.partial(
             EpochMerger, self.path, place.files, self.compact, place.settled, since=place.columns_since
         )
-        return OutputFolder(self.path, place.stream, place.sync, merger if self.compact else None)
+        return OutputFolder(self.path, place.stream, place.sync, merger if self.compact else None, _Replayed(place))
+
+
+class _Replayed:
+    """Records the files of a replay that differs. The next replay could not tell them from damaged ones otherwise."""
+
+    def __init__(self, place: SinkPlace) -> None:
+        self._path = os.path.join(place.state, b"replayed-%d" % place.number)
+        self._settled = place.settled
+        try:
+            self.epochs = msgspec.json.decode(read_own_file(self._path) or b"{}", type=dict[int, tuple[Output, ...]])
+        except msgspec.MsgspecError as error:
+            remedy = "delete it, which may rewrite the epochs since the last checkpoint"
+            raise CorruptionError(f"invalid list of replayed files: {shown(self._path)}: {remedy}") from error
+
+    def add(self, epoch: int, outputs: Sequence[Output]) -> None:
+        self.epochs = {number: files for number, files in self.epochs.items() if number > self._settled()}
+        self.epochs[epoch] = tuple(outputs)
+        replace_file(self._path, msgspec.json.encode(self.epochs))
 
 
 class OutputFolder:
@@ -73,18 +94,27 @@ class OutputFolder:
         stream: id of the stream, whose folder it must be, unless it is empty.
         sync: ``epoch``: readers see rows when they are durable; ``interval``: :meth:`sync` makes them so.
         merger: returns what merges epochs; None: nobody does.
+        replayed: only :meth:`reconcile` needs it.
 
     Raises:
         OutputExistsError: the folder has other files or another running stream, or cannot be written.
         UsageError: it is a dataset of a cluster.
     """
 
-    def __init__(self, path: bytes, stream: str, sync: str, merger: Callable[[], EpochMerger] | None = None) -> None:
+    def __init__(
+        self,
+        path: bytes,
+        stream: str,
+        sync: str,
+        merger: Callable[[], EpochMerger] | None = None,
+        replayed: _Replayed | None = None,
+    ) -> None:
         if dataset_of(path) is not None:
             raise UsageError(f"a stream cannot write to an immutable dataset: {shown(path)}: choose a directory")
         self.path = path
         self.staged = os.path.join(path, OUTPUT_STAGED)
         self._sync = sync
+        self._replayed = replayed
         self._marker = StreamMarker(path, stream, sync=sync != "none")
         with contextlib.ExitStack() as undo:
             undo.callback(self._marker.close)
@@ -120,6 +150,27 @@ class OutputFolder:
                     sync_file(self.path)
             if self._sync == "interval":
                 self._unsynced.append(shown_as)
+
+    def reconcile(self, epoch: int, journalled: Sequence[Output], outputs: Sequence[Output]) -> Sequence[Output] | None:
+        """Keeps a folder that is intact. One that is missing or damaged gets the replayed rows."""
+        assert self._replayed is not None
+        expected = self._replayed.epochs.get(epoch, journalled)
+        if outputs == expected:
+            return outputs
+        if not expected:
+            return None
+        folder = os.path.dirname(journalled[0].name.encode())
+        shown_as = os.path.join(self.path, folder)
+        with writing(shown_as):
+            if os.path.isdir(shown_as):
+                if self._is_whole(folder, expected):
+                    if self._sync != "none":  # the run that published it may have died before the sync
+                        self._unsynced.append(shown_as)
+                    return None
+                remove_tree(shown_as)
+                sync_file(self.path)
+        self._replayed.add(epoch, outputs)
+        return outputs
 
     def sync(self) -> None:
         """Makes durable what was published so far. Any thread may call this."""

@@ -71,6 +71,7 @@ class ServedSink:
     def __init__(self, end: ServedEnd, place: SinkPlace) -> None:
         self.end = end
         self._place = place
+        self._published = 0  # the last epoch of this run
         self.memory = None if end.at else end.rows.open(place)
         self.staged = make_staged(place) if self.memory is None else self.memory.staged
         self._own = os.path.join(place.state, b"live-%d" % place.number)
@@ -81,7 +82,12 @@ class ServedSink:
 
         return open_live_part(self.end, self._place, self._own, cut)
 
+    def reconcile(self, epoch: int, journalled: Sequence[Output], outputs: Sequence[Output]) -> Sequence[Output] | None:
+        """Takes the replayed rows after a restart, because a view is rebuilt from the checkpoint as all state is."""
+        return outputs if epoch > self._published else None
+
     def publish(self, epoch: int, outputs: Sequence[Output], watermark: int) -> None:
+        self._published = epoch
         outputs = merge_parts(self.staged, outputs, self._place.files)
         if self.live is not None:
             self.live.publish(epoch, [os.path.join(self.staged, one.name.encode()) for one in outputs], watermark)

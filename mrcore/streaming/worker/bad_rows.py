@@ -27,7 +27,7 @@ from mrcore.storage.epochs.dead_letters import LetterSpool
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Sequence
 
     from mrcore.connectors.partitions import PartitionReader
     from mrcore.storage.epochs.epoch_records import Skips
@@ -67,7 +67,7 @@ class History:
     """The bad rows of a partition.
 
     Attributes:
-        failed: as of :class:`mrcore.storage.epochs.epoch_records.Skips`, since the last cut.
+        failed, failed_offsets: as of :class:`mrcore.storage.epochs.epoch_records.Skips`, since the last cut.
         replayed: what the epoch that is read again has skipped.
         known: its rows that functions failed on.
     """
@@ -75,6 +75,8 @@ class History:
     def __init__(self, skips: Skips | None) -> None:
         self.recent: Recent = (0, 0, 0) if skips is None else skips.recent
         self.failed: list[int] = []
+        self.failed_offsets: list[int] = []
+        self.known_offsets: dict[int, int] = {}  # the journal's entry in ``failed`` for each of its offsets
         self.replayed: Skips | None = None
         self.known: frozenset[int] = frozenset()
 
@@ -83,6 +85,18 @@ class History:
         self.replayed = skips
         self.known = frozenset(() if skips is None else skips.failed)
         self.recent = self.recent if skips is None else skips.recent
+        self.known_offsets = {} if skips is None else dict(zip(skips.failed_offsets, skips.failed, strict=False))
+
+    def renumber(self, first: int, offsets: Sequence[int]) -> None:
+        """Sets ``known`` for a replayed batch of messages, whose first record has the number ``first``."""
+        known = self.known_offsets
+        self.known = frozenset(
+            [
+                ~number if known[offset] < 0 else number
+                for number, offset in enumerate(offsets, first)
+                if offset in known
+            ]
+        )
 
 
 class BadRows:
@@ -180,6 +194,8 @@ class BadRows:
         self._write(msgspec.structs.replace(row, reason=reason))
         if is_function:
             self.history.failed.append(~(self.first + index) if is_partial or self.is_forked else self.first + index)
+            if self.file.is_compactable:
+                self.history.failed_offsets.append(row.at)
         return True
 
     def skip_result(self, row: object, error: MrcoreError, reason: str) -> None:

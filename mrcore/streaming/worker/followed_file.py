@@ -113,6 +113,7 @@ class FollowedFile(PartitionReader[B]):
 
     def end_replay(self, *, is_finished: bool) -> None:
         self.catch_up(self._until, is_finished=is_finished)
+        self.is_modified = _has_other_bytes(self._until, self.position)
         self._until = None
 
     def read(self, now_s: float, until: Position | None = None) -> Iterator[B]:
@@ -305,3 +306,11 @@ class FollowedFile(PartitionReader[B]):
     def _take_tail(self, file: Opened) -> Iterator[B]:
         """Yields the tail as the last record of a complete file."""
         raise NotImplementedError
+
+
+def _has_other_bytes(before: Position | None, now: Position | None) -> bool:
+    """Whether two positions are the same place of one file, and different bytes precede it."""
+    if before is None or now is None:
+        return False
+    is_same_place = (before.file.key, before.offset, before.checked) == (now.file.key, now.offset, now.checked)
+    return is_same_place and before.check != now.check

@@ -27,6 +27,7 @@ from mrcore.streaming.epochs.events import (
     Close,
     Cut,
     CutDone,
+    InputChange,
     OperatorCounts,
     Progress,
     Read,
@@ -192,8 +193,11 @@ class _Partition:
         history = self.history
         if not file.unreadable and not any(history.recent):
             return None
-        skips = Skips(file.unreadable, history.recent, tuple(history.failed), tuple(file.jumps))
+        skips = Skips(
+            file.unreadable, history.recent, tuple(history.failed), tuple(file.jumps), tuple(history.failed_offsets)
+        )
         history.failed = []
+        history.failed_offsets = []
         file.jumps = []
         return skips
 
@@ -408,9 +412,10 @@ class StreamWorker:
                 self._graphs.use_tables(tables)
             case Cut(_, epoch, until):
                 self._bad.is_replaying = until is not None
-                for cut in until or ():
-                    self._read_again(self._partitions[cut.name], cut)
-                return self._cut(epoch)
+                if until is None:
+                    return self._cut(epoch)
+                changes = [self._read_again(self._partitions[cut.name], cut) for cut in until]
+                return self._cut(epoch)._replace(input_changes=tuple(filter(None, changes)))
             case Close():
                 with self._findings, self._bad:
                     return self._close(action)
@@ -526,6 +531,8 @@ class StreamWorker:
         for batch in batches:
             turn(OPERATOR)
             if is_careful:
+                if partition.history.known_offsets:
+                    partition.history.renumber(bad.first, file.batch_offsets())
                 self._take_carefully(entry, batch, number)
                 if retry and retry.partition == name and file.records >= retry.records:
                     bad.error = bad.error or retry.error  # it has not failed again
@@ -582,23 +589,34 @@ class StreamWorker:
         partition.is_new = True
         return True
 
-    def _read_again(self, partition: _Partition, cut: PartitionCut) -> None:
-        """Reads a partition up to where it was cut before."""
+    def _read_again(self, partition: _Partition, cut: PartitionCut) -> InputChange | None:
+        """Reads a partition up to where it was cut before. Returns how its input has changed since, if it has."""
+        file = partition.file
+        missing_rows = 0
         partition.time.replay(cut)
         partition.history.replay(cut.skips)
-        partition.file.begin_replay(cut.position, () if cut.skips is None else cut.skips.jumps)
+        file.begin_replay(cut.position, () if cut.skips is None else cut.skips.jumps)
         while partition.is_behind(cut):
-            if not self._read(partition, math.inf):
+            if self._read(partition, math.inf):
+                continue
+            if not file.is_compactable:
                 raise MrcoreError(
-                    f"the input has fewer rows on replay: {partition.own_name}: {partition.file.rows:,} of "
-                    f"{cut.rows_read:,}: {partition.file.replay_advice}"
+                    f"the input has fewer rows on replay: {partition.own_name}: {file.rows:,} of "
+                    f"{cut.rows_read:,}: restore the files, or start over with a new state and output"
                 )
+            # The journal's later cuts count the missing rows, too.
+            unreadable = cut.skips.unreadable if cut.skips else 0
+            missing_rows = max(0, cut.rows - file.records) + max(0, unreadable - file.unreadable)
+            file.records = cut.rows
+            file.unreadable = unreadable
         partition.history.replay(None)
         partition.state = cut.state
-        if cut.state in ("idle", "finished"):
+        if cut.state in ("idle", "finished") or missing_rows:
             partition.time.times = cut.times
             partition.time.watermark = cut.watermark
-        partition.file.end_replay(is_finished=cut.state == "finished")
+        file.end_replay(is_finished=cut.state == "finished")
+        has_changed = missing_rows or file.is_modified or file.records > cut.rows
+        return InputChange(partition.own_name, missing_rows) if has_changed else None
 
     # ---- the end of an epoch ------------------------------------------------------------------------
 

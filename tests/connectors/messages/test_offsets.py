@@ -158,16 +158,54 @@ def test_messages_of_the_journal_that_have_expired(logs, got, state, capfd):
     with pytest.raises(mr.InputError, match="is 0, but it has offsets 12 to 29"):
         got.start(counts(logs), state).drain()
     got.start(counts(logs), state, on_gap="skip").drain()
+    assert got.column("count") == [10, 8, 10]
+    assert "has removed 12 of the messages of source://logs/0" in capfd.readouterr().err
+
+
+def test_a_log_of_the_journal_that_was_created_again(logs, got, state, capfd):
+    logs.append(rows(15))
+    crash(run_to(got, counts(logs), state, [15]), logs)
+    logs.create()
+    logs.append(rows(15, 30))
+    got.start(counts(logs), state, on_gap="skip").drain()
     assert got.column("count") == [10, 5, 10]
     assert "source://logs/0 is missing: open windows and totals lack its rows" in capfd.readouterr().err
 
 
-def test_a_replay_notices_compaction(logs, got, state):
+def compact(logs, *offsets):
+    logs.change(lambda entries: [b"" if offset in offsets else entry for offset, entry in enumerate(entries)])
+
+
+@pytest.mark.parametrize("workers", [1, pytest.param(2, marks=pytest.mark.slow)])
+def test_replays_go_on_after_compaction(logs, got, state, capfd, monkeypatch, workers):
+    monkeypatch.setattr("mrcore.streaming.epochs.ledger.HASTE_US", 1 << 40)
+    options = {"snapshot": "1h", "executor": mr.Local(workers=workers)}
     logs.append(rows(15))
-    crash(run_to(got, counts(logs), state, [15]), logs)
-    logs.change(lambda entries: [b"", *entries[1:]])
-    with pytest.raises(mr.MrcoreError, match=r"fewer rows on replay: source://logs/0: 14 of 15: .*compacted"):
-        got.start(counts(logs), state).drain()
+    crash(run_to(got, counts(logs), state, [15], **options), logs)
+    compact(logs, 0, 14)
+    logs.append(rows(15, 25))
+    crash(run_to(got, counts(logs), state, [25], **options), logs)
+    compact(logs, 11, 21, 22)
+    capfd.readouterr()
+    got.start(counts(logs), state, **options).drain()
+    assert got.column("count") == [10, 9, 3]
+    (note,) = capfd.readouterr().err.splitlines()
+    assert "removed 5 of the messages of source://logs/0" in note and "state lack the missing messages" in note
+
+
+@pytest.mark.parametrize("step", ["map", "flat_map"])
+def test_compaction_does_not_move_the_rows_that_were_skipped(logs, got, state, step):
+    def checked(row):
+        assert row["n"] not in (12, 14)
+        return row if step == "map" else [row]
+
+    timed = getattr(numbers(logs), step)(checked).with_time("n", unit="s", disorder="0s")
+    sums = timed.window(mr.Tumbling("10s")).agg(total=mr.sum("n"))
+    logs.append([*rows(18), b"{"])
+    crash(run_to(got, sums, state, [19], skip_bad=3, snapshot="1h"), logs)
+    compact(logs, 0, 12, 18)
+    assert got.start(sums, state).drain().counters == {"records_skipped": 3}
+    assert got.column("total") == [45, 10 + 11 + 13 + 15 + 16 + 17]
 
 
 def test_a_partition_that_has_disappeared_is_an_error(logs, got, state):

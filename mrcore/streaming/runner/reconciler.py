@@ -1,0 +1,123 @@
+"""Compares a replay with the journal, decides what each sink gets of it, and tells the user what has differed.
+
+The journal fixes which input belongs to an epoch. So a sink counts each input once if it takes exactly one version of
+each epoch, whichever that is. An epoch that had no rows for a sink counts as committed there.
+
+A difference is an error if a followed file has been modified, because the user can restore it. Without functions and
+messages, that is the only explanation.
+"""
+
+from __future__ import annotations
+
+import collections
+import os
+
+from mrcore.base.notes import note
+from mrcore.errors import CorruptionError, shown
+from mrcore.streaming.sinks.served_end import ServedSink
+from mrcore.streaming.sinks.staged_folder import remove_epoch
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Sequence
+
+    from mrcore.storage.epochs.epoch_records import Output
+    from mrcore.streaming.epochs.events import InputChange
+    from mrcore.streaming.program import Program
+    from mrcore.streaming.runner.run import StreamPlan
+    from mrcore.streaming.sinks.epoch_sinks import EpochSink
+
+_UNKNOWN_CAUSE = "its input changed, or a function is not deterministic"
+
+
+class Reconciler:
+    """Reconciles the replays of one run with its sinks, which are in the order of the plan's ends."""
+
+    def __init__(self, plan: StreamPlan, program: Program, sinks: Sequence[EpochSink]) -> None:
+        self._plan = plan
+        self._sinks = sinks
+        self._has_state = bool(program.stateful)
+        has_messages = any(source.messages is not None for source in plan.code.sources.values())
+        self._may_differ = (program.has_functions or has_messages) and os.environ.get("MRCORE_STRICT_REPLAY") != "1"
+        self._reset()
+
+    def _reset(self) -> None:
+        self._missing = collections.Counter[str]()  # messages, by partition
+        self._modified = ""  # the name of a partition
+        self._epochs: list[int] = []  # whose rows differ
+        self._receivers: dict[str, None] = {}  # the names of the sinks that got such rows
+        self._sinks_differ = False
+
+    def note_input(self, changes: Iterable[InputChange]) -> None:
+        """Takes what a worker has noticed while it read an epoch again."""
+        for change in changes:
+            if change.missing_rows:
+                self._missing[change.partition] += change.missing_rows
+            else:
+                self._modified = change.partition
+
+    def reconcile(
+        self, epoch: int, journalled: Sequence[Output], replayed: Sequence[Output], watermark: int
+    ) -> tuple[Output, ...]:
+        """Returns the files to publish for a replayed epoch, and removes the other staged ones.
+
+        Raises:
+            CorruptionError: the rows differ from the journal's, and must not.
+        """
+        if replayed != journalled:
+            if not self._plan.replay_cause and (self._modified or not (self._may_differ or self._missing)):
+                cause = self._cause()
+                self._reset()  # the error replaces the note
+                raise CorruptionError(
+                    f"epoch {epoch} produced different rows on replay: {cause}: restore the input, start over "
+                    "with a new state and output, or keep what was published and continue with upgrade=True"
+                )
+            self._epochs.append(epoch)
+        published: list[Output] = []
+        takes_replayed = set[bool]()  # among the sinks whose rows differ
+        for number, sink in enumerate(self._sinks):
+            old = tuple([output for output in journalled if output.end == number])
+            new = tuple([output for output in replayed if output.end == number])
+            is_view = isinstance(sink, ServedSink)
+            due = sink.reconcile(epoch, old, new) if old or (new and is_view) else None
+            if due:
+                published += due
+            elif due is not None and is_view:
+                sink.publish(epoch, (), watermark)  # its readers wait for this epoch
+            else:
+                remove_epoch(sink.staged, new)
+            if new != old:
+                takes_replayed.add(due == new)
+                if due == new:
+                    self._receivers[self._plan.ends[number].name] = None
+        self._sinks_differ |= len(takes_replayed) > 1
+        return tuple(published)
+
+    def report(self) -> bool:
+        """Prints one note if the replay has differed, and returns whether it has."""
+        if not (self._epochs or self._missing or self._modified):
+            return False
+        sentences = [f"the replay since the last checkpoint differed: {self._cause()}"]
+        if self._epochs:
+            later = f" and {len(self._epochs) - 1:,} more" if len(self._epochs) > 1 else ""
+            sentences.append(f"Epoch {self._epochs[0]}{later} produced other rows, but what sinks had committed stays")
+        if self._receivers:
+            sentences.append(f"The replayed rows go to {', '.join(self._receivers)}")
+        if self._sinks_differ:
+            sentences.append("The sinks now differ from each other in these epochs")
+        if self._has_state and self._missing:
+            sentences.append("Open windows, totals and other state lack the missing messages")
+        elif self._has_state:
+            sentences.append("Later rows follow from the replayed state, and may not match the committed ones")
+        note(f"{shown(self._plan.url or self._plan.state)}: {'. '.join(sentences)}")
+        self._reset()
+        return True
+
+    def _cause(self) -> str:
+        if self._modified:
+            return f"{shown(self._modified)} was modified after it was read"
+        if self._missing:
+            others = " and other partitions" if len(self._missing) > 1 else ""
+            place = f"{shown(min(self._missing))}{others}"
+            return f"compaction or deletion has removed {self._missing.total():,} of the messages of {place}"
+        return self._plan.replay_cause or _UNKNOWN_CAUSE
