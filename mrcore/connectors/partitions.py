@@ -219,6 +219,10 @@ class PartitionReader(Generic[B]):
         """
         raise NotImplementedError
 
+    def is_still_empty(self) -> bool:
+        """Whether a read is known to change nothing since the last one, which found no rows. It costs far less."""
+        return False
+
     def take_size(self) -> int:
         """Returns how many bytes were read since the last call; of a compressed file, those that it unpacks to."""
         taken = self._taken

@@ -124,6 +124,7 @@ class MessagePartition(PartitionReader["Columns"]):
         self._batch: tuple[Messages, int, int]  # its messages, its first index in these, and its first record
         self._clock_s = 1.0
         self._confirmed_s = 0.0
+        self._empty_listed: Listed | None = None  # ``listed`` at the last read, if the reader was at its end then
 
     @property
     def _position(self) -> OffsetPosition:
@@ -156,7 +157,14 @@ class MessagePartition(PartitionReader["Columns"]):
             time.sleep(REPLAY_POLL_S)
             yield from self._read_once()
 
+    def is_still_empty(self) -> bool:
+        if self._empty_listed is not self.listed or self.is_pending:
+            return False
+        is_still_at_end = getattr(self._shared.reader, "is_still_at_end", None)  # only Kafka's reader can tell
+        return is_still_at_end is not None and is_still_at_end(self._name)
+
     def _read_once(self) -> Iterator[Columns]:
+        self._empty_listed = None
         self.is_pending = True
         self.is_at_end = False
         if self.needs_cut or self._shared.is_waiting:
@@ -261,6 +269,7 @@ class MessagePartition(PartitionReader["Columns"]):
                 self._clock_s += confirmed_s - self._confirmed_s
             self._confirmed_s = confirmed_s
         if found is ReadStatus.AT_END:
+            self._empty_listed = self.listed
             self.is_pending = False
             return None
         self._fetched_to = checked_messages(reader, found, self._fetched_to).next_offset

@@ -313,6 +313,8 @@ class StreamWorker:
         for partition in waiting:
             if self._bad.error or (has_piece and partition.state != "idle"):
                 break
+            if partition.empty_s and partition.file.is_still_empty():
+                continue
             if self._read(partition, time.time()):
                 found.append(partition)
                 self._reads += 1
