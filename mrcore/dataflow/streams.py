@@ -266,7 +266,7 @@ def _for_store(settings: StreamSettings, state: bytes) -> StreamSettings:
 def _for_external_sinks(settings: StreamSettings) -> StreamSettings:
     """Returns the options of a stream with a :class:`mrcore.StreamSink`.
 
-    A power failure must not take an epoch from the journal that the sink has. And nothing is read during a commit, so
+    A power failure must not take an epoch from the journal that the sink has. And a commit takes round trips, so
     commits should be rare.
     """
     if settings.sync == "none":

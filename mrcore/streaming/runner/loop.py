@@ -265,12 +265,10 @@ class StreamLoop:
                     self._go_on()
                 if (error := self._error or (self._retry and self._retry.error)) is not None:
                     raise error
-            except Exception:
-                self._output.abandon(STOPPING_S)  # the rows before a failure should reach their readers
-                raise
             finally:
                 self._workers.close()
-                self._output.abandon(0)
+                # Rows before a failure should reach their readers, and an open transaction would hold up consumers.
+                self._output.abandon(STOPPING_S)
                 self._reconciler.report()
                 self._reports.tell_totals(self.counters)
         except Exception as failure:

@@ -8,8 +8,10 @@ to its thread, share a connection, or depend on each other's rows. Only sinks th
 from __future__ import annotations
 
 import concurrent.futures
+import contextlib
 import contextvars
 import itertools
+import sys
 import threading
 
 from mrcore.connectors.outages import STOPPING_S
@@ -17,12 +19,15 @@ from mrcore.net.thread_pool import ThreadPool
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Iterator, Sequence
     from concurrent.futures import Future
 
     from mrcore.connectors.outages import Outages
 
     Call = Callable[[], object]
+
+SWITCH_INTERVAL_S = 0.00025
+"""A sink needs the GIL back after each round trip, and a busy Python function would keep it for 5 ms by default."""
 
 _owner = threading.local()
 
@@ -30,6 +35,20 @@ _owner = threading.local()
 def stream_thread() -> threading.Thread:
     """Returns the thread of the stream for which the current thread publishes, or else the current thread."""
     return getattr(_owner, "thread", None) or threading.current_thread()
+
+
+@contextlib.contextmanager
+def _switching_quickly() -> Iterator[None]:
+    """Lowers the interpreter's switch interval during a block, unless another stream or the user has done so."""
+    usual_s = sys.getswitchinterval()
+    is_lowered = usual_s > 2 * SWITCH_INTERVAL_S
+    if is_lowered:
+        sys.setswitchinterval(SWITCH_INTERVAL_S)
+    try:
+        yield
+    finally:
+        if is_lowered:
+            sys.setswitchinterval(usual_s + 1e-7)  # which is rounded down to microseconds
 
 
 class PublishingThread:
@@ -47,6 +66,7 @@ class PublishingThread:
         self._last = self._pool.submit(self._context.run, self._run, [call])
         return self._last
 
+    @_switching_quickly()
     def run_commits(self, commits: Sequence[tuple[str, Call]]) -> None:
         """Runs commits, each given with its group, from within a call. One without a group overlaps with no other."""
         for _, neighbours in itertools.groupby(commits, key=lambda pair: bool(pair[0])):

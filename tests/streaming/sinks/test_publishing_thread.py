@@ -3,6 +3,7 @@
 import decimal
 import os
 import sqlite3
+import sys
 import threading
 import time
 from pathlib import Path
@@ -153,6 +154,13 @@ def test_a_failed_commit_ends_the_stream_during_the_outage_of_another_server(sta
     with pytest.raises(mr.UserCodeError, match="ZeroDivisionError"):
         start(Memory(unavailable, "a", "a"), Memory(lambda: 1 / 0, "b", "b")).wait(60)
     assert not {"mrcore-publish", "mrcore-commit"} & {thread.name for thread in threading.enumerate()}
+
+
+def test_the_switch_interval_is_lower_only_during_a_commit(start):
+    usual_s = sys.getswitchinterval()
+    seen_s = []
+    start(Memory(lambda: seen_s.append(sys.getswitchinterval()))).drain()
+    assert seen_s[0] < sys.getswitchinterval() == usual_s
 
 
 def test_a_sink_cannot_wait_for_its_own_stream(start):
