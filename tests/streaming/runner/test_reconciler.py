@@ -109,7 +109,7 @@ def test_a_view_is_rebuilt_from_the_replayed_rows(tmp_path, is_on_disk, before, 
         stream = submit(tmp_path, stamped(tmp_path, "a", ids).submit(view, run=False))
         try:
             cut_behind(stream, 2)
-            assert [number for number in range(2) if stream.view("rows").get(number)] == ids
+            assert [number for number in range(2) if stream.view.get(number)] == ids
         finally:
             crash(stream)
 
