@@ -1,6 +1,6 @@
 """The public interface of sinks that write to other systems, such as a database or a message broker.
 
-Once the journal of a stream has an epoch, its rows are fixed. So exactly-once output needs no two-phase commit: a sink
+Once the journal of a stream has an epoch, its input is fixed. So exactly-once output needs no two-phase commit: a sink
 stores a cursor together with the rows, and the stream asks for that cursor after a crash or an outage.
 """
 

@@ -120,9 +120,9 @@ class ForEachEpoch(NamedTuple):
     """A stream sink that calls your function with the rows of each epoch, in order.
 
     Delivery is at-least-once. If the process dies during a call or just after it, the next start repeats the call with
-    the same epoch number and rows. After a power failure several epochs may be repeated, and they have the same rows
-    only with ``sync="epoch"``. For exactly-once output, store the epoch number together with the rows, and ignore
-    epochs that are not newer.
+    the same epoch number, and with the rows that the same input gives then. After a power failure several epochs may be
+    repeated, and they have the same input only with ``sync="epoch"``. For exactly-once output, store the epoch number
+    together with the rows, and ignore epochs that are not newer.
 
     The stream pauses during a call. If the function raises, the stream fails with a :class:`mrcore.UserCodeError`, and
     the next start retries the same epoch.

@@ -342,8 +342,8 @@ class StreamLoop:
             if isinstance(event, CutDone) and not event.worker:
                 lost = self._files_lost - self.ledger.counters.get(_LOST, 0)
                 event = event._replace(counters=(*event.counters, (_LOST, lost))) if lost else event
-        elif isinstance(event, CutDone):
-            self._reconciler.note_input(event.input_changes)
+        elif isinstance(event, CutDone | Staged):
+            self._reconciler.hear(event)
         actions = self.ledger.handle(event, _now_us())
         if isinstance(event, CutDone) and self._has_several_sources:
             self.source_progress = self.ledger.sources  # so that none seems to be behind the watermark of all

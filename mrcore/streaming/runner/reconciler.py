@@ -14,15 +14,16 @@ import os
 
 from mrcore.base.notes import note
 from mrcore.errors import CorruptionError, shown
+from mrcore.streaming.epochs.events import CutDone
 from mrcore.streaming.sinks.served_end import ServedSink
 from mrcore.streaming.sinks.staged_folder import remove_epoch
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
+    from collections.abc import Sequence
 
     from mrcore.storage.epochs.epoch_records import Output
-    from mrcore.streaming.epochs.events import InputChange
+    from mrcore.streaming.epochs.events import Staged
     from mrcore.streaming.program import Program
     from mrcore.streaming.runner.run import StreamPlan
     from mrcore.streaming.sinks.epoch_sinks import EpochSink
@@ -47,10 +48,12 @@ class Reconciler:
         self._epochs: list[int] = []  # whose rows differ
         self._receivers: dict[str, None] = {}  # the names of the sinks that got such rows
         self._sinks_differ = False
+        self._failed_rows = 0  # in or behind an operator, where the journal does not say which rows had failed
 
-    def note_input(self, changes: Iterable[InputChange]) -> None:
+    def hear(self, answer: CutDone | Staged) -> None:
         """Takes what a worker has noticed while it read an epoch again."""
-        for change in changes:
+        self._failed_rows += dict(answer.counters).get("records_skipped", 0)
+        for change in answer.input_changes if isinstance(answer, CutDone) else ():
             if change.missing_rows:
                 self._missing[change.partition] += change.missing_rows
             else:
@@ -96,6 +99,7 @@ class Reconciler:
     def report(self) -> bool:
         """Prints one note if the replay has differed, and returns whether it has."""
         if not (self._epochs or self._missing or self._modified):
+            self._failed_rows = 0
             return False
         sentences = [f"the replay since the last checkpoint differed: {self._cause()}"]
         if self._epochs:
@@ -105,6 +109,8 @@ class Reconciler:
             sentences.append(f"The replayed rows go to {', '.join(self._receivers)}")
         if self._sinks_differ:
             sentences.append("The sinks now differ from each other in these epochs")
+        if self._failed_rows:
+            sentences.append(f"Failing rows were skipped without new dead letters: {self._failed_rows:,}")
         if self._has_state and self._missing:
             sentences.append("Open windows, totals and other state lack the missing messages")
         elif self._has_state:

@@ -207,6 +207,7 @@ class BadRows:
         if not is_of_row(error) or (self.is_replaying and not self._skipping.has_skipped):
             raise error
         if self.is_replaying:
+            self.count += 1  # only for the note of a replay that differs: the journal has the totals
             return
         if why := self._refusal(self._of_results, self.results - 1):
             raise _with(error, why)

@@ -171,6 +171,20 @@ def test_a_modified_file_is_an_error(tmp_path, has_function, old, new, cause):
     assert written(tmp_path) == before
 
 
+def test_the_note_counts_results_that_fail_in_the_replay(tmp_path, capsys):
+    failing = tmp_path / "failing"
+    groups = followed(tmp_path).group_by("id").agg(n=mr.count()).changes(every="1ms")
+    rows = groups.filter(lambda row: 1 / (str(row["id"]) not in failing.read_text()))
+    add_input(tmp_path, range(3))
+    for ids in ("0", "0 1"):
+        failing.write_text(ids)
+        stream = submit(tmp_path, rows.write_csv(tmp_path / "out", run=False), skip_bad=9)
+        cut_behind(stream, 3)
+        crash(stream)
+    assert stream.stream.counters == {"records_skipped": 1}
+    assert "without new dead letters: 2" in capsys.readouterr().err
+
+
 def test_a_strict_replay_refuses_other_rows(tmp_path, monkeypatch):
     monkeypatch.setenv("MRCORE_STRICT_REPLAY", "1")
     add_input(tmp_path, [0])
