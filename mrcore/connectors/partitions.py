@@ -219,9 +219,9 @@ class PartitionReader(Generic[B]):
         """
         raise NotImplementedError
 
-    def is_still_empty(self) -> bool:
-        """Whether a read is known to change nothing since the last one, which found no rows. It costs far less."""
-        return False
+    def source_has_changed(self) -> bool:
+        """Whether any partition of its source may have changed since the last call. If not, none needs a read."""
+        return True
 
     def take_size(self) -> int:
         """Returns how many bytes were read since the last call; of a compressed file, those that it unpacks to."""

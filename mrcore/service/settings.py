@@ -41,9 +41,10 @@ class Option(NamedTuple):
 
 
 def is_text(name: str, value: str, path: str) -> bool:
-    """Whether the value of an option of kind ``path`` is no path: a schema itself, or the built-in stop words."""
-    is_schema = name == "schema" and (" " in value or "\n" in value) and not is_url(value)
-    return (is_schema or (name, value) == ("stop-words", "english")) and not os.path.lexists(path)
+    """Whether the value of an option of kind ``path`` is no path: a schema itself, or the name of something built in."""
+    is_schema = name in ("schema", "message-key") and (" " in value or "\n" in value) and not is_url(value)
+    is_word = (name, value) in (("stop-words", "english"), ("avro-schema", "writer"))
+    return (is_schema or is_word) and not os.path.lexists(path)
 
 
 class Grammar(NamedTuple):

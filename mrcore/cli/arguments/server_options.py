@@ -39,7 +39,7 @@ def add_topic_input(parser: Parser) -> None:
     group.add_argument("--registry", metavar="URL", help="schema registry; implies --format avro")
     group.add_argument("--avro-schema", metavar="FILE", help="the reader's schema; writer: missing fields are null")
     group.add_argument("--tombstones", metavar="COLUMN", help="keep tombstones as rows, with true in this new column")
-    group.add_argument("--message-key", metavar="SCHEMA", help="read these columns from the key, such as 'id int'")
+    group.add_argument("--message-key", metavar="FILE", help="columns to read from the key, as for --schema: 'id int'")
     group.add_argument("--message-key-format", choices=("json", "text", "avro"), help="default: json, or avro for Avro")
     group.add_argument("--message-header", action="append", metavar="NAME", help="add a column with this header")
     add_kafka_config(group)

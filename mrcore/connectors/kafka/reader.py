@@ -35,8 +35,9 @@ BATCH_BYTES = 400
 ASK_S = 0.2
 FRESH_S = 1.0
 """How often the ends of partitions are asked for, and for how long an answer holds."""
-POLLED_S = 0.001
-"""For how long one empty poll of the consumer holds for all partitions."""
+ASK_PARTITION_S = 0.006
+ASK_MAX_S = 0.8
+"""A request takes 0.1 ms for each partition, so a reader of many asks less often the longer they are all silent."""
 REPLACE_S = 3.0
 """How long an admin client may fail before it is replaced. It may be asking a dead broker although others run."""
 
@@ -63,7 +64,6 @@ class _Partition:
         is_caught_up: the consumer has found nothing more behind them.
         end, confirmed_s: its high watermark, and when that was asked for.
         blocked_at: the reader's count of reads when this partition last found the buffers full.
-        told_s: ``confirmed_s`` when the last read returned ``AT_END``; -1: it returned something else.
     """
 
     def __init__(self, name: str, offset: int) -> None:
@@ -77,7 +77,6 @@ class _Partition:
         self.end = math.inf
         self.confirmed_s = 0.0
         self.blocked_at = -1
-        self.told_s = -1.0
 
 
 class KafkaReader(SourceReader):
@@ -114,8 +113,10 @@ class KafkaReader(SourceReader):
         self._reads = 0
         self._asked: dict[str, Any] = {}  # futures of high watermarks
         self._asked_s = -math.inf
+        self._ask_s = ASK_S
         self._failing_s = math.inf  # since when these requests have failed
-        self._polled_s = -math.inf  # when the consumer last had nothing
+        self._consumed_s = time.monotonic()  # when the consumer last had something
+        self._has_changed = True
 
     def assign(self, partition: str, offset: int) -> None:
         if (before := self._partitions.get(partition)) is not None:
@@ -141,7 +142,6 @@ class KafkaReader(SourceReader):
 
     def read(self, partition: str) -> Messages | ReadStatus:
         own = self._partitions[partition]
-        own.told_s = -1.0
         if not own.waiting and own.is_out_of_range:
             return ReadStatus.OUT_OF_RANGE
         if not own.waiting and not own.is_fetched:
@@ -153,17 +153,20 @@ class KafkaReader(SourceReader):
             return self._take(own)
         self._confirm_ends()
         is_at_end = own.next_offset == own.end or (own.next_offset > own.end and own.is_caught_up)
-        if not is_at_end or self.confirmation_age(partition) > FRESH_S:
-            return ReadStatus.PENDING
-        own.told_s = own.confirmed_s
-        return ReadStatus.AT_END
+        is_fresh = self.confirmation_age(partition) <= FRESH_S + self._ask_s - ASK_S
+        return ReadStatus.AT_END if is_at_end and is_fresh else ReadStatus.PENDING
 
-    def is_still_at_end(self, partition: str) -> bool:
-        """Whether a read would only repeat its last ``AT_END``, as the read of another partition has just shown."""
-        own = self._partitions[partition]
-        now_s = time.monotonic()
-        is_current = now_s - self._polled_s <= POLLED_S and now_s - own.confirmed_s <= FRESH_S
-        return is_current and own.told_s == own.confirmed_s and not own.waiting and not own.is_out_of_range
+    def has_changed(self) -> bool:
+        """Whether a message or an answer has come since the last call, or an answer is overdue."""
+        try:
+            if not self._size:
+                self._consume()
+        except Unavailable:
+            return True
+        self._confirm_ends()
+        has_changed = self._has_changed or time.monotonic() - self._asked_s > FRESH_S - ASK_S
+        self._has_changed = False
+        return has_changed or self._size > 0 or self._failing_s < math.inf
 
     def confirmation_age(self, partition: str) -> float:
         return time.monotonic() - self._partitions[partition].confirmed_s
@@ -207,8 +210,9 @@ class KafkaReader(SourceReader):
         with self._consumer.errors(f"reading {self._source.name}"):
             consumed = self._consumer.raw.consume(CONSUME_MESSAGES, 0)
         if not consumed:
-            self._polled_s = time.monotonic()
             return False
+        self._consumed_s = time.monotonic()
+        self._has_changed = True
         kind = type(consumed[0])
         topic = kind.topic if len(self._source.topics) > 1 else None
         start = 0
@@ -280,8 +284,11 @@ class KafkaReader(SourceReader):
                 self._admin = self._source.brokers.open("AdminClient", {}, {})
                 self._failing_s = math.inf
             self._asked = {}
+            self._has_changed = True
             self._admin.raw.poll(0)  # else its reports of failed connections would pile up
-        if time.monotonic() - self._asked_s >= ASK_S:
+            silence_s = self._asked_s - self._consumed_s
+            self._ask_s = max(ASK_S, min(silence_s / 4, len(self._partitions) * ASK_PARTITION_S, ASK_MAX_S))
+        if time.monotonic() - self._asked_s >= self._ask_s:
             self._asked_s = time.monotonic()
             self._asked = request_offsets(
                 self._admin, list(self._partitions), self._admin.kafka.admin.OffsetSpec.latest()

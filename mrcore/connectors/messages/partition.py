@@ -9,6 +9,7 @@ from typing import Any
 from xxhash import xxh3_64_intdigest
 
 from mrcore.base.findings import Kind, report
+from mrcore.connectors.kafka.reader import KafkaReader
 from mrcore.connectors.messages.enumerator import Jumped, Listed, Outage, call_source, failure_of, list_partitions
 from mrcore.connectors.messages.positions import OffsetPosition, offset_position
 from mrcore.connectors.partitions import Halted, PartitionOpener, PartitionReader
@@ -47,6 +48,7 @@ class MessagePartitions(PartitionOpener):
         self._reader: SourceReader | None = None
         self._partitions: dict[str, MessagePartition] = {}
         self._retry_s = 0.0  # when the source may be called again; 0: there is no outage
+        self._has_heard = False
 
     def open(self, handle: Listed, position: bytes, records: int, *, is_first_cut: bool) -> MessagePartition:
         partition = MessagePartition(self, handle, position, records)
@@ -55,6 +57,13 @@ class MessagePartitions(PartitionOpener):
 
     def hear(self, message: Listed) -> None:
         self._partitions[message.url].listed = message
+        self._has_heard = True
+
+    def has_changed(self) -> bool:
+        """See :meth:`MessagePartition.source_has_changed`. Only Kafka's reader can tell."""
+        has_heard = self._has_heard
+        self._has_heard = False
+        return has_heard or not isinstance(self._reader, KafkaReader) or self._reader.has_changed()
 
     @property
     def reader(self) -> SourceReader:
@@ -124,7 +133,6 @@ class MessagePartition(PartitionReader["Columns"]):
         self._batch: tuple[Messages, int, int]  # its messages, its first index in these, and its first record
         self._clock_s = 1.0
         self._confirmed_s = 0.0
-        self._empty_listed: Listed | None = None  # ``listed`` at the last read, if the reader was at its end then
 
     @property
     def _position(self) -> OffsetPosition:
@@ -157,14 +165,10 @@ class MessagePartition(PartitionReader["Columns"]):
             time.sleep(REPLAY_POLL_S)
             yield from self._read_once()
 
-    def is_still_empty(self) -> bool:
-        if self._empty_listed is not self.listed or self.is_pending:
-            return False
-        is_still_at_end = getattr(self._shared.reader, "is_still_at_end", None)  # only Kafka's reader can tell
-        return is_still_at_end is not None and is_still_at_end(self._name)
+    def source_has_changed(self) -> bool:
+        return self._shared.has_changed()
 
     def _read_once(self) -> Iterator[Columns]:
-        self._empty_listed = None
         self.is_pending = True
         self.is_at_end = False
         if self.needs_cut or self._shared.is_waiting:
@@ -269,7 +273,6 @@ class MessagePartition(PartitionReader["Columns"]):
                 self._clock_s += confirmed_s - self._confirmed_s
             self._confirmed_s = confirmed_s
         if found is ReadStatus.AT_END:
-            self._empty_listed = self.listed
             self.is_pending = False
             return None
         self._fetched_to = checked_messages(reader, found, self._fetched_to).next_offset

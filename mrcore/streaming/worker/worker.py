@@ -284,6 +284,9 @@ class StreamWorker:
         # since when no partition has had rows
         self._empty_s = 0.0
         self._silence_us = 0
+        # While nothing is found: a partition of each source, and the report that holds until one of these changes.
+        self._silent_files: dict[int, PartitionReader[Any]] = {}
+        self._silent_report: Reported
         self._writing: _Writing | None = None
         self._findings = Findings(has_driver=False)
         # of the epoch, so far
@@ -301,6 +304,9 @@ class StreamWorker:
         them, and those of others would make these late. One whose new rows were all dropped does not count as that
         piece: it stays behind, so the others would never be read.
         """
+        unchanged = [source for source, file in self._silent_files.items() if not file.source_has_changed()]
+        if unchanged and len(unchanged) == len(self._silent_files):
+            return self._silent_report
         counts = self._take_counts() if self._owes_counts else ()
         found = list[_Partition]()
         is_at_end = False
@@ -313,7 +319,7 @@ class StreamWorker:
         for partition in waiting:
             if self._bad.error or (has_piece and partition.state != "idle"):
                 break
-            if partition.empty_s and partition.file.is_still_empty():
+            if partition.source in unchanged:
                 continue
             if self._read(partition, time.time()):
                 found.append(partition)
@@ -347,7 +353,7 @@ class StreamWorker:
             epoch_s = max([limit.epoch_s for limit in self._limits.values()])
             if now_s - self._counted_s < epoch_s:
                 due = TIME_MAX
-        return Reported(
+        report = Reported(
             self._settings.number,
             progress,
             due,
@@ -362,6 +368,11 @@ class StreamWorker:
             any(one.file.needs_cut for one in waiting),
             stalled,
         )
+        self._silent_files = {}
+        if silence and not self._has_rows and not progress and not counts:
+            self._silent_files = {partition.source: partition.file for partition in waiting}
+            self._silent_report = report
+        return report
 
     def _silence_among(self, partitions: Sequence[_Partition], now_s: float) -> int:
         """Returns for how long nothing was found. The clock of a partition leaves out the outages of its server."""
@@ -400,6 +411,7 @@ class StreamWorker:
     def handle(self, action: Action) -> Answer | None:
         """Does what the ledger wants, and returns the answer, if it waits for one."""
         self._watch.turn(EXCHANGE if isinstance(action, Merge) else OPERATOR)
+        self._silent_files = {}
         match action:
             case Assign(_, cut):
                 source, _ = split_partition_name(cut.name)
