@@ -10,7 +10,7 @@ from mrcore.connectors.postgres.cursors import CURSORS, StoredCursor, lock_creat
 from mrcore.connectors.postgres.row_search import MAY_SEARCH, write_accepted_rows
 from mrcore.connectors.postgres.session import Refusal, Session
 from mrcore.connectors.postgres.statements import NULL_KEY, REPLACES, RowLayout, Statements, create_table
-from mrcore.connectors.postgres.tables import catalog_queries, check_name, listed, literal, parse_table, read_table
+from mrcore.connectors.postgres.tables import check_name, listed, literal, read_table, version_query
 from mrcore.connectors.sinks import SinkContext, SinkCursor, StreamSink
 from mrcore.engine.column_names import BOUNDS
 from mrcore.errors import Unavailable, UsageError, did_you_mean, shown
@@ -37,6 +37,7 @@ class PostgresSink(StreamSink):
     _session: Session | None = None
     _stream_id: str
     _statements: Statements
+    _table_version: object = None  # of the definition for which the statements were made
     _cursor: StoredCursor
 
     def __init__(
@@ -132,6 +133,7 @@ class PostgresSink(StreamSink):
         return found
 
     def _fit(self, table: Table) -> None:
+        self._table_version = None
         self._statements = Statements(table, self._layout, self._place, is_batch=self._context.is_batch)
         if table.is_unlogged and not self._context.is_batch:
             raise UsageError(
@@ -159,6 +161,7 @@ class PostgresSink(StreamSink):
         except UsageError:
             if session.row_fault is None:
                 raise
+        self._table_version = None  # it does not cover domains and roles, whose change may refuse every row
         self._try_commit(session, previous, cursor, rows, session.row_fault)
 
     def _try_commit(
@@ -178,23 +181,24 @@ class PostgresSink(StreamSink):
         """Moves the cursor, locks the table's definition and adapts to it, usually in one round trip."""
         known = self._statements
         name = known.table.name
-        moved, _, staging, *catalog = session.fetch_each(
+        moved, _, staging, version = session.fetch_each(
             [
                 self._cursor.move_statement(previous, cursor, self._table.table),
                 # This takes the lock of an INSERT. LOCK TABLE would refuse a role that has privileges on columns only.
                 f"explain insert into {name.sql} select where false",
                 # Behind a connection pooler, each transaction may be in another session.
                 f"select 1 where to_regclass({literal(known.staging)}) is not null",
-                *catalog_queries(name),
+                version_query(name),
             ]
         )
         if not moved:
             raise Unavailable(f"the cursor of {self._stream_id} in {CURSORS} is no longer at epoch {previous}")
-        table = parse_table(name, catalog)
+        table = known.table if version == self._table_version else read_table(session, name)
         assert table is not None
         if has_changed := table != known.table:
             self._fit(table)
             session.run(f"drop table if exists {known.staging}, {self._statements.staging}")
+        self._table_version = version
         if (has_changed or not staging) and not self._statements.is_direct:
             session.run(self._statements.create_staging())
 

@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from mrcore.connectors.postgres.tables import Table, TableName
 
 REPLACES = "replaces"
+_ENUMS = "E"  # their typcategory
 NULL_KEY = "mrcore_null_key"  # the constraint of the staging table
 NULLS_NOT_DISTINCT_SINCE = 150000  # the server's version
 
@@ -79,7 +80,8 @@ class Statements:
         self.is_direct = not layout.key and not any(self._conversions.values()) and table.policies is None
         targets = [table.columns[name] for name in self._conversions]
         # A stream keeps its staging table, which spares the catalog, unless that would block a migration's DROP TYPE.
-        self._keeps_staging = not (is_batch or self.is_direct or any(target.is_enum_or_domain for target in targets))
+        has_custom_key = any(table.columns[name].is_enum_or_domain for name in layout.key)
+        self._keeps_staging = not (is_batch or self.is_direct or has_custom_key)
         definition = repr((layout, targets, self.has_null_key, self._keeps_staging))
         self.staging = f"pg_temp.mrcore_{xxhash.xxh3_64_hexdigest(definition.encode())}"
         destination = table.name.sql if self.is_direct else self.staging
@@ -100,37 +102,44 @@ class Statements:
         if self._conversions.get(column.name) != "":
             return f"null::{column.created}"
         target = self.table.columns[column.name]
-        if self._layout.delete and column.name not in self._layout.key and target.is_enum_or_domain:
-            return f"null::{target.base}"  # a domain may refuse the null of a deletion
-        return f"t.{quoted(column.name)}"  # so that keys compare as they do in the table
+        if column.name in self._layout.key or not target.is_enum_or_domain:
+            return f"t.{quoted(column.name)}"  # so that keys compare as they do in the table
+        # The type itself would block DROP TYPE, and a domain may refuse the null of a deletion.
+        return "null::text" if target.category == _ENUMS else f"null::{target.base}"
+
+    def _value(self, name: str) -> str:
+        """Returns an expression that gives a staged column a type that the table accepts."""
+        text = self._conversions.get(name)
+        if text == "" and self.table.columns[name].category == _ENUMS:
+            return f"{quoted(name)}::{self.table.columns[name].base}"
+        return text or quoted(name)
 
     def apply(self, source: str) -> str:
         """Returns the statements that write the rows of a relation with the columns of the staging table."""
         layout = self._layout
         names = listed(self._conversions)
-        values = [f"{self._conversions.get(name) or quoted(name)} as {quoted(name)}" for name, *_ in layout.columns]
+        values = [f"{self._value(column.name)} as {quoted(column.name)}" for column in layout.columns]
         if REPLACES in layout.optional:
             values.append(f"{quoted(REPLACES)} as {self._replaces}")
         rows = f"(select {', '.join(values)}, {self._number} from {source} staged) s"
-        insert = f"insert into {self.table.name.sql} ({names}) overriding system value select {names} from"
+        insert = f"insert into {self.table.name.sql} ({names}) overriding system value select"
         if not layout.key:
-            return f"{insert} {rows}"
-        flag = quoted(layout.delete) if layout.delete else "false"
-        changes = f"select {names}, {self._number}, {flag} as {self._is_deleted} from {rows}"
-        merges_sessions = REPLACES in layout.optional and any(bound in layout.key for bound in BOUNDS)
-        if merges_sessions:
-            changes += f" union all {self._replaced_sessions(rows)}"
+            return f"{insert} {names} from {rows}"
         key = listed(layout.key)
         others = [quoted(name) for name in self._conversions if name not in layout.key]
         updates = ", ".join([f"{name} = excluded.{name}" for name in others])
+        on_conflict = f"on conflict ({key}) do {f'update set {updates}' if updates else 'nothing'}"
         # The order of the keys keeps two writers of one table from a deadlock, and the index's pages in the cache.
-        latest = f"select distinct on ({key}) * from ({changes}) c order by {key}, {self._number} desc"
-        upsert = (
-            f"{insert} ({latest}) s where not {self._is_deleted} "
-            f"on conflict ({key}) do {f'update set {updates}' if updates else 'nothing'}"
-        )
+        order = f"order by {key}, {self._number} desc"
+        merges_sessions = REPLACES in layout.optional and any(bound in layout.key for bound in BOUNDS)
         if not layout.delete and not merges_sessions:
-            return upsert
+            return f"{insert} distinct on ({key}) {names} from {rows} {order} {on_conflict}"
+        flag = quoted(layout.delete) if layout.delete else "false"
+        changes = f"select {names}, {self._number}, {flag} as {self._is_deleted} from {rows}"
+        if merges_sessions:
+            changes += f" union all {self._replaced_sessions(rows)}"
+        latest = f"select distinct on ({key}) * from ({changes}) c {order}"
+        upsert = f"{insert} {names} from ({latest}) s where not {self._is_deleted} {on_conflict}"
         # A key that returns is deleted too, so the columns that only the table has do not depend on the epochs.
         return f"{self._delete(f'(select {key} from ({changes}) c where {self._is_deleted}) r')}; {upsert}"
 

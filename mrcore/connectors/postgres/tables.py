@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from mrcore.errors import UsageError, shown
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
+    from collections.abc import Iterable
 
     from mrcore.connectors.postgres.session import Session
 
@@ -48,6 +48,14 @@ _UNIQUE = """select array(
 ), coalesce((to_jsonb(i) ->> 'indnullsnotdistinct')::boolean, false)
 from pg_index i
 where indrelid = {oid} and indisunique and indisvalid and indimmediate and indpred is null and indexprs is null"""
+
+# A change of a row of the catalog gives it a new xmin. Renaming a type, or validating an index, may not.
+_VERSION = """select oid, xmin::text, row_security_active(oid), array(
+    select concat(xmin, format_type(atttypid, null)) from pg_attribute where attrelid = c.oid and attnum > 0
+    union all select concat(xmin, indisvalid) from pg_index where indrelid = c.oid
+    union all select xmin::text from pg_trigger where tgrelid = c.oid
+    union all select xmin::text from pg_policy where polrelid = c.oid
+) from pg_class c where oid = {oid}"""
 
 
 def quoted(name: str) -> str:
@@ -159,20 +167,20 @@ class Table(NamedTuple):
 
 def read_table(session: Session, name: TableName) -> Table | None:
     """Returns what the catalog says of a table; None if there is none."""
-    return parse_table(name, session.fetch_each(catalog_queries(name)))
-
-
-def catalog_queries(name: TableName) -> list[str]:
-    """Returns the queries whose results :func:`parse_table` takes."""
-    return [query.format(oid=f"to_regclass({literal(name.sql)})") for query in (_TABLE, _COLUMNS, _UNIQUE)]
-
-
-def parse_table(name: TableName, results: Sequence[list[Any]]) -> Table | None:
-    """Returns the table that the results describe; None if there is none."""
-    table_rows, column_rows, index_rows = results
+    queries = [query.format(oid=_oid_of(name)) for query in (_TABLE, _COLUMNS, _UNIQUE)]
+    table_rows, column_rows, index_rows = session.fetch_each(queries)
     if not table_rows:
         return None
     schema, *properties = table_rows[0]
     columns = {row[0]: TableColumn(*row) for row in column_rows}
     indexes = [UniqueIndex(*row) for row in index_rows]
     return Table._make([TableName(schema, name.table), *properties, columns, indexes])
+
+
+def version_query(name: TableName) -> str:
+    """Returns a query whose result changes with the table's definition. It is cheaper than :func:`read_table`."""
+    return _VERSION.format(oid=_oid_of(name))
+
+
+def _oid_of(name: TableName) -> str:
+    return f"to_regclass({literal(name.sql)})"
