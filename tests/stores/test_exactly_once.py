@@ -21,16 +21,26 @@ from tests.stores.kafka_proxy import END_TXN, KafkaProxy
 
 PARTITIONS = 3
 PATIENCE_S = 180
+ITEM_COUNT = 500
+COMPACTED = {"cleanup.policy": "compact", "segment.ms": 500, "min.cleanable.dirty.ratio": 0}
 SINK_REQUESTS = (kafka_proxy.PRODUCE, kafka_proxy.ADD_OFFSETS_TO_TXN, kafka_proxy.TXN_OFFSET_COMMIT, END_TXN)
 
 
 class Shop(threading.Thread):
-    """Sends about 1,000 orders a second. Most are paid, some twice and some too late."""
+    """Sends about 1,000 orders a second. Most are paid, some twice and some too late.
+
+    Attributes:
+        units: of each item, after the changes that it has sent to the topic ``stock``.
+        refused: the items of the changes that the table must refuse.
+    """
 
     def __init__(self, kafka):
         super().__init__(daemon=True)
         self.orders = kafka.new_topic(PARTITIONS)
         self.payments = kafka.new_topic(PARTITIONS)
+        self.stock = kafka.new_topic(PARTITIONS, config=COMPACTED)
+        self.units = {}
+        self.refused = []
         self._producer = kafka.producer()
         self._is_closed = threading.Event()
 
@@ -40,8 +50,26 @@ class Shop(threading.Thread):
             self._send(self.orders, order, {"ts": order, "order": order, "shop": f"shop {draw.randrange(40)}"})
             paid = order - draw.randrange(PAID_WITHIN_MS * 6 // 5)
             self._send(self.payments, order, {"ts": order, "order": paid, "cents": draw.randrange(10_000)})
+            if order % 5 == 0:
+                self._change_stock(order, draw)
             if order % 50 == 0 and self._is_closed.wait(0.05):
                 return
+
+    def _change_stock(self, order, draw):
+        # Half of the items change often, so that compaction removes what a replay would read. The others are soon
+        # left alone, so that no later change hides a lost one.
+        item = draw.randrange(ITEM_COUNT) + draw.choice([0, order // 20])
+        units = None if draw.random() < 0.3 else order
+        if order % 2000 == 0:
+            item = -1 - order
+            units = -1
+            self.refused.append(item)
+        elif units is None:
+            self.units.pop(item, None)
+        else:
+            self.units[item] = units
+        value = None if units is None else json.dumps({"units": units})
+        self._producer.produce(self.stock, value, json.dumps({"item": item}))
 
     def _send(self, topic, number, row):
         while len(self._producer) > 50_000:
@@ -69,7 +97,7 @@ class Processes:
         self._start()
 
     def _start(self):
-        settings = json.dumps(self._settings | {"workers": self._draw.choice([1, 1, 2])})
+        settings = json.dumps(self._settings | {"workers": self._draw.choice([2, 2, 2, 2, 1])})
         with open(self._folder / "log", "ab") as log:
             process = subprocess.Popen(
                 [sys.executable, "-P", "-m", "paid_orders", settings], cwd=self._folder, env=self._env, stderr=log
@@ -173,6 +201,12 @@ def expected_totals(orders, payments):
     return sorted((*key, *total) for key, total in totals.items())
 
 
+def refused_items(bucket):
+    letters = [json.loads(line) for key in bucket.keys("state/skipped/") for line in bucket.get(key).splitlines()]
+    assert all("stock_units_check" in letter["reason"] for letter in letters)
+    return [json.loads(letter["text"])["item"] for letter in letters]
+
+
 def survive(kafka, postgres, database, minio, shell, folder, *, kills, seconds, restarts):
     """Returns what happened, in words."""
     began_s = time.monotonic()
@@ -180,11 +214,13 @@ def survive(kafka, postgres, database, minio, shell, folder, *, kills, seconds, 
     bucket = minio.fresh()
     shop = Shop(kafka)
     totals = kafka.new_topic(PARTITIONS)
+    database.run("create table stock (item bigint primary key, units bigint check (units >= 0))")
     settings = {
         "brokers": kafka.proxied_brokers,
         "orders": shop.orders,
         "payments": shop.payments,
         "totals": totals,
+        "stock": shop.stock,
         "dsn": database.dsn.replace(f":{postgres.env['PGPASSWORD']}", ""),
         "state": f"{bucket.url}/state/",
     }
@@ -211,11 +247,17 @@ def survive(kafka, postgres, database, minio, shell, folder, *, kills, seconds, 
     assert len(expected) > 100
     assert sorted(in_topic) == expected
     assert sorted(in_table) == expected
+    assert dict(database.run("select item, units from stock")) == shop.units
+    assert sorted(refused_items(bucket)) == sorted(shop.refused)
+    change_count = sum(kafka.end_offsets(shop.stock))
+    compacted_count = change_count - len(kafka.messages(shop.stock))
     aborted = len(kafka.messages(totals, "read_uncommitted")) - len(in_topic)
     orders = sum(kafka.end_offsets(shop.orders))
     return (
         f"{time.monotonic() - began_s:.0f} s, {kills} kills of the holder: {orders:,} orders "
-        f"gave {len(expected):,} rows, each once in the topic and the table; {aborted:,} messages were aborted"
+        f"gave {len(expected):,} rows, each once in the topic and the table; {aborted:,} messages were aborted. "
+        f"{change_count:,} changes, of which {compacted_count:,} were compacted and {len(shop.refused)} refused, "
+        f"left the right {len(shop.units):,} items"
     )
 
 
