@@ -248,6 +248,7 @@ def test_all_pages_with_commands_are_read():
         str(page.relative_to(ROOT)) for page in pages if re.search(r"^```(sh|python|sql)$", page.read_text(), re.M)
     }
     own_tests = ["operations/service", "operations/stream-failover", "guides/stores", "guides/kafka", "guides/postgres"]
+    own_tests.append("guides/change-data-capture")
     assert with_commands == {*PAGES, *[f"docs/{page}.md" for page in own_tests]}
 
 

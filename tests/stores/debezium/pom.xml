@@ -1,0 +1,20 @@
+<!-- The jars of Kafka Connect and of Debezium's connector for PostgreSQL. tests/stores/install copies them on request. -->
+<project>
+  <modelVersion>4.0.0</modelVersion>
+  <groupId>mrcore</groupId>
+  <artifactId>debezium-for-tests</artifactId>
+  <version>1</version>
+  <packaging>pom</packaging>
+  <dependencies>
+    <dependency>
+      <groupId>org.apache.kafka</groupId>
+      <artifactId>connect-runtime</artifactId>
+      <version>4.1.1</version>
+    </dependency>
+    <dependency>
+      <groupId>io.debezium</groupId>
+      <artifactId>debezium-connector-postgres</artifactId>
+      <version>3.4.3.Final</version>
+    </dependency>
+  </dependencies>
+</project>
