@@ -18,6 +18,7 @@ _PATHS = re.compile(
 def calls_of(steps: str) -> list[str]:
     """Splits the steps of a stream into calls, and leaves out the paths that it follows."""
     steps = _PATHS.sub(r"\1...", steps)
+    steps = re.sub(r" at 0x[0-9a-f]+>", ">", steps)  # a callable object has another address at each start
     calls = []
     depth = 0
     start = 0

@@ -14,7 +14,6 @@ import base64
 import datetime
 import math
 import operator
-import pickle
 from decimal import Decimal
 from fractions import Fraction
 from typing import Any
@@ -26,6 +25,7 @@ from mrcore.engine.expr.wide_values import key_of
 from mrcore.engine.functions.row_functions import RowOfGroup, value_of_column
 from mrcore.engine.operators.row_spec import RowAggregate
 from mrcore.engine.python.user_code import shown_value
+from mrcore.engine.value_pickles import dumps_by_name, loads
 from mrcore.formats.row_form import Column
 from mrcore.kernels.values.columns import encode_key
 from mrcore.kernels.values.value import counted
@@ -38,7 +38,6 @@ if TYPE_CHECKING:
 
 KEY = f"{HIDDEN}key"
 _FIRST = f"{KEY} first"
-_PROTOCOL = 5
 _SIZE_BYTES = 4
 _STRING = encode_key([""])
 
@@ -72,7 +71,7 @@ class UntypedGroups:
             cells += _STRING + text.encode(), None
         elif self._by:
             key = [value_of_column(row, name) for name in self._by]
-            cells += key_of(key), pickle.dumps(key, _PROTOCOL)
+            cells += key_of(key), dumps_by_name(key)
         for encode in self._encoders:
             cells += encode(row, number)
         return cells
@@ -81,7 +80,7 @@ class UntypedGroups:
         """Returns the key and the results of a group, from the native results."""
         made = {}
         if pickled := group.get(_FIRST):
-            made = dict(zip(self._by, map(plain, pickle.loads(pickled)), strict=True))
+            made = dict(zip(self._by, map(plain, loads(pickled)), strict=True))
         elif self._by:
             made = {self._single: group[KEY][len(_STRING) :].decode()}
         for part in self._parts:
@@ -147,11 +146,11 @@ class _Pickled(_Part):
     TYPES = ("binary",)
 
     def _cells(self, value: Any, number: int) -> tuple[Any, ...]:
-        return (pickle.dumps(value, _PROTOCOL),)
+        return (dumps_by_name(value),)
 
     def result(self, *results: Any) -> Any:
         (found,) = results
-        return _loaded(found) if type(found) is list else found and pickle.loads(found)
+        return _loaded(found) if type(found) is list else found and loads(found)
 
 
 class _Floats(_Part):
@@ -178,7 +177,7 @@ class _Numbers(_Part):
         real = self._float(value)
         if hasattr(value, "__index__") and abs(whole := operator.index(value)) <= INT_MAX and not self._is_wide:
             return whole, real, None
-        return None, real, pickle.dumps(value, _PROTOCOL)
+        return None, real, dumps_by_name(value)
 
     def result(self, *results: Any) -> Any:
         of_ints, ints, of_all, count, others = results
@@ -199,7 +198,7 @@ class _Ordered(_Part):
 
     def _cells(self, value: Any, number: int) -> tuple[Any, ...]:
         key = _sort_key(value)
-        pickled = pickle.dumps(value, _PROTOCOL)
+        pickled = dumps_by_name(value)
         if key is None:
             return None, pickled
         place = encode_key([-number if self._descends else number])  # 1 or 1.0: the first one
@@ -208,7 +207,7 @@ class _Ordered(_Part):
     def result(self, *results: Any) -> Any:
         found, others = results
         encoded = map(base64.b64decode, found) if type(found) is list else [found] if found else []
-        values = [plain(pickle.loads(one[-_SIZE_BYTES - int.from_bytes(one[-_SIZE_BYTES:]) :])) for one in encoded]
+        values = [plain(loads(one[-_SIZE_BYTES - int.from_bytes(one[-_SIZE_BYTES:]) :])) for one in encoded]
         if others:
             return self._in_python([*values, *_loaded(others)])
         return values if type(found) is list else next(iter(values), None)
@@ -224,7 +223,7 @@ class _Distinct(_Part):
         key = _sort_key(value)
         if key is None:
             dict.fromkeys([value])  # a list fails at its row, and not when the window closes
-        return key, None if key else pickle.dumps(value, _PROTOCOL)
+        return key, None if key else dumps_by_name(value)
 
     def result(self, *results: Any) -> Any:
         count, others = results
@@ -265,7 +264,7 @@ _ENCODINGS: dict[str, type[_Part]] = {
 
 def _loaded(collected: list[str]) -> list[Any]:
     """Returns the values of collected pickles, which a list of native code has in base64."""
-    return [pickle.loads(base64.b64decode(one)) for one in collected]  # the state is ours
+    return [loads(base64.b64decode(one)) for one in collected]  # the state is ours
 
 
 def _sort_key(value: Any) -> bytes | None:

@@ -17,6 +17,7 @@ from mrcore.engine.keyed.event_queue import EventQueue, border_of, time_of
 from mrcore.engine.keyed.runs import ARRIVED, RIGHT_ROWS, TIMERS, VALUES_OR_LEFT_ROWS, Run
 from mrcore.engine.keyed.steps import LEFT, RIGHT
 from mrcore.engine.keyed.stores import JoinRows, KeyedValues
+from mrcore.engine.udf.running_code import RunningCode
 from mrcore.kernels.shuffle.merge import first_key
 from mrcore.kernels.streaming import time_joins
 from mrcore.kernels.streaming.event_records import EventWriter, OutputRows
@@ -249,6 +250,7 @@ class Process(KeyedOperator):
         self.stores = {VALUES_OR_LEFT_ROWS: self._values}
         self._output = OutputRows(_types(step.schema or (steps.PICKLED,)))
         self._guard = functools.partial(user_calls.guard, step.shown)
+        self._code = RunningCode(function)
         self.calls = KeyedCalls(
             function.on_row,
             function.on_timer,
@@ -269,7 +271,7 @@ class Process(KeyedOperator):
     def _run(self, events: bytes, limit: bytes | None) -> Iterator[Columns]:
         offset: int | None = 0
         while offset is not None:
-            with self._guard():
+            with self._guard(), self._code.running():
                 offset = self.calls.run(events, limit, offset)
             yield from self._output.batches()
 
@@ -278,6 +280,6 @@ class Process(KeyedOperator):
             self._values.expire(add(time, -self._ttl))
 
     def checkpoint(self) -> list[Iterable[StateRun | None]]:
-        with self._guard():
+        with self._guard(), self._code.running():
             self.calls.save()
         return super().checkpoint()

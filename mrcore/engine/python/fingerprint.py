@@ -40,7 +40,7 @@ from xxhash import xxh3_128_hexdigest
 from mrcore.base.tuples import NamedTuple
 from mrcore.engine.flag_pickles import repair_flag_pickles
 from mrcore.engine.udf.annotations import annotations_of
-from mrcore.engine.udf.canonical import CanonicalHasher, SetTooLargeError
+from mrcore.engine.udf.canonical import CanonicalHasher, SetTooLargeError, address_of
 from mrcore.engine.udf.enum_parts import unpickled_member_state
 from mrcore.engine.udf.installed import LibraryModules
 from mrcore.engine.udf.interpreter_settings import DecimalSettings, decimal_settings
@@ -96,10 +96,10 @@ def _returns_value(function: object) -> bool:
     return code is None or not code.co_flags & inspect.CO_GENERATOR
 
 
-def fingerprint_of(value: object) -> str:
+def fingerprint_of(value: object, *, counts_files: bool = True) -> str:
     """Returns the XXH3-128 of a value, as 32 hexadecimal digits. Raises nothing but MemoryError."""
     found, opaque = _walk(value)
-    if opaque:  # a part of it cannot be compared, so the users' files count instead
+    if opaque and counts_files:  # a part of it cannot be compared, so the users' files count instead
         checks = sorted(checks_of_modules().values())
         found = xxh3_128_hexdigest("".join([found, *checks, _check_of_main()]).encode())
     return found
@@ -110,15 +110,25 @@ def opaque_type(program: Program) -> str:
     return _walk(program._replace(verify=False))[1]
 
 
+def definitions_in(value: object) -> list[Any]:
+    """Returns the user's classes and functions that a value reaches, even if it cannot be pickled."""
+    return list(_finished_walk(value)[1].definitions.values())
+
+
 def _walk(value: object) -> tuple[str, str]:
     """Returns the hash of a value, and the type of a part of it that cannot be compared, if there is one."""
+    digest, walk = _finished_walk(value)
+    return digest, walk.opaque
+
+
+def _finished_walk(value: object) -> tuple[str, _ObjectWalk]:
     repair_flag_pickles()  # the hash must not depend on whether anything was pickled before
     walk = _ObjectWalk()
     try:
-        return walk.walk(value), walk.opaque
+        return walk.walk(value), walk
     except SetTooLargeError:
         walk = _ObjectWalk(members_by_type=True)
-        return walk.walk(value), walk.opaque
+        return walk.walk(value), walk
 
 
 def _check_of_main() -> str:
@@ -142,6 +152,7 @@ class _ObjectWalk(CanonicalHasher):
         super().__init__(members_by_type=members_by_type)
         self._installed = LibraryModules()
         self.opaque = ""  # the type of an object that cannot be compared
+        self.definitions: dict[int, object] = {}  # the user's classes and functions, by their addresses
 
     def other(self, value: Any) -> None:
         kind = type(value)
@@ -166,6 +177,8 @@ class _ObjectWalk(CanonicalHasher):
         place = self._installed.place(value)
         if place is not None:
             self.keep_head(value, "library", *place)
+        else:
+            self.definitions[address_of(value)] = value
         return place is not None
 
     # ---- functions -----------------------------------------------------------------------------

@@ -15,6 +15,7 @@ the following differs between its releases, is wrong, or is missing, so this mod
 from __future__ import annotations
 
 import builtins
+import contextlib
 import dataclasses
 import enum
 import functools
@@ -31,6 +32,7 @@ from mrcore.engine.flag_pickles import intern_flag
 from mrcore.engine.udf.annotations import LAZY_TYPES, annotations_of, lazy_type_parts
 from mrcore.engine.udf.enum_parts import enum_parts
 from mrcore.engine.udf.job_file import job_modules
+from mrcore.engine.udf.running_code import RUNNING, RunningCode, local_definition, named_definition
 from mrcore.engine.udf.user_main import (
     define_class,
     define_sentinel,
@@ -45,9 +47,14 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from typing_extensions import Buffer
+
+SPARE_CLASS_BYTES_MAX = 256 << 10
+SPARE_BYTES_MAX = 1 << 20  # of all classes, which each worker gets in its first message
+
 # Every function that singledispatch makes has this code.
 _DISPATCH_CODE = getattr(functools.singledispatch(len), "__code__")  # noqa: B009
-_NAMED = (type, types.FunctionType, functools._lru_cache_wrapper)
+DEFINITION_TYPES = (type, types.FunctionType, functools._lru_cache_wrapper)
 _SENTINELS = {name: getattr(dataclasses, name) for name in ("MISSING", "KW_ONLY")}
 _LAZY_ANNOTATIONS = sys.version_info >= (3, 14)
 # Python 3.15
@@ -77,13 +84,45 @@ def dump_with_names(value: object, sent: dict[str, Any]) -> bytes:
     return out.getvalue()
 
 
+def dump_state(value: object, code: RunningCode) -> bytes:
+    """Returns a pickle that refers to the definitions of the running code, and has all others by value."""
+    out = io.BytesIO()
+    _StatePickler(out, code).dump(value)
+    return out.getvalue()
+
+
+def dump_script_classes() -> dict[str, bytes]:
+    """Returns a pickle of each small class of ``__main__``: a state may hold one that no function names any more."""
+    pickles: dict[str, bytes] = {}
+    for name, value in list(vars(sys.modules["__main__"]).items()):
+        if isinstance(value, type) and sum(map(len, pickles.values())) < SPARE_BYTES_MAX:
+            with contextlib.suppress(Exception):  # it runs the user's code, and most classes are never needed
+                ValuePickler(out := LimitedFile(SPARE_CLASS_BYTES_MAX)).dump(value)
+                pickles[name] = out.getvalue()
+    return pickles
+
+
+class LimitedFile(io.BytesIO):
+    """Stops a pickler whose output grows too large."""
+
+    def __init__(self, bytes_max: int) -> None:
+        super().__init__()
+        self.bytes_max = bytes_max
+
+    def write(self, data: Buffer, /) -> int:
+        """Appends bytes, or raises PicklingError."""
+        if self.tell() + memoryview(data).nbytes > self.bytes_max:
+            raise pickle.PicklingError(f"the pickle has more than {self.bytes_max:,} bytes")
+        return super().write(data)
+
+
 class _NamePickler(pickle.Pickler):
     def __init__(self, out: io.BytesIO, sent: dict[str, Any]) -> None:
         super().__init__(out, 5)
         self._sent = sent
 
     def reducer_override(self, value: Any) -> Any:
-        if isinstance(value, _NAMED):
+        if isinstance(value, DEFINITION_TYPES):
             if is_of_main(value):
                 self._sent[value.__qualname__] = value
             elif not is_importable(value):
@@ -118,7 +157,7 @@ class ValuePickler(cloudpickle.Pickler):  # type: ignore[misc]  # it has no type
             return parts
         if kind is _LAZY_IMPORT:
             return _itself, (value.resolve(),)
-        if isinstance(value, _NAMED):
+        if isinstance(value, DEFINITION_TYPES):
             return self._named_parts(value)
         if isinstance(value, enum.Enum) and not is_importable(kind):
             return _member_parts(value)
@@ -153,7 +192,35 @@ class ValuePickler(cloudpickle.Pickler):  # type: ignore[misc]  # it has no type
             state = (fill, state, annotations)
             fill = _fill_annotated_class
         owner = found("__main__", name.partition(".")[0]) if name else None
-        return define_class, (token_of(value), make, arguments), (name, fill, state, owner), None, None, fill_class
+        definition = (token_of(value), make, arguments, value.__qualname__)
+        return define_class, definition, (name, fill, state, owner), None, None, fill_class
+
+    def function_parts(self, function: Any) -> Any:
+        """Returns how a function is pickled with a copy of its globals, even if it can be imported."""
+        if type(function) is not types.FunctionType:
+            return _cached_parts(function)
+        if function.__code__ is _DISPATCH_CODE:
+            return _dispatch_parts(function)
+        return self._dynamic_function_reduce(_with_evaluated_annotations(function) if _LAZY_ANNOTATIONS else function)
+
+
+class _StatePickler(ValuePickler):
+    def __init__(self, out: io.BytesIO, code: RunningCode) -> None:
+        super().__init__(out)
+        self._code = code
+
+    def _named_parts(self, value: Any) -> Any:
+        name = (value.__module__, value.__qualname__)
+        if is_importable(value) or is_of_main(value):
+            return NotImplemented
+        if RUNNING.copies and RUNNING.copies.get(name) is value:
+            return named_definition, name
+        # After an edit, a lambda's name may be that of quite another one.
+        if value.__name__ == "<lambda>" or self._code.find(*name) is not value:
+            return super()._named_parts(value)
+        if value not in self._code.pickles:
+            self._code.pickles[value] = dump_by_value(value)
+        return local_definition, (*name, self._code.pickles[value])
 
 
 def is_importable(value: Any) -> bool:
@@ -265,6 +332,23 @@ def _fill_dispatch(function: Any, kinds: dict[type, Callable[..., Any]]) -> None
 def _attributes(wrapper: Any) -> dict[str, Any]:
     made_anew = ("__annotate__", "__wrapped__", "cache_parameters")
     return {name: value for name, value in vars(wrapper).items() if name not in made_anew}
+
+
+def class_parts(kind: type) -> Any:
+    """Returns how a class is pickled so that each load makes a new one, even if it can be imported."""
+    made_anew = ("__annotate_func__", "__classdictcell__", "_abc_impl")
+    attributes = {
+        name: value
+        for name, value in vars(kind).items()
+        if name not in made_anew and not isinstance(value, types.MemberDescriptorType | types.GetSetDescriptorType)
+    }
+    attributes["__qualname__"] = kind.__qualname__
+    return _make_slotted, _slotted(kind), attributes, None, None, _set_attributes
+
+
+def _set_attributes(kind: type, attributes: dict[str, Any]) -> None:
+    for name, value in attributes.items():
+        type.__setattr__(kind, name, value)
 
 
 def _slotted(kind: type) -> tuple[Any, ...]:

@@ -10,15 +10,18 @@ and loading does not change the class.
 from __future__ import annotations
 
 import builtins
+import pickle
 import secrets
 import sys
 import types
 from typing import Any
 from weakref import WeakKeyDictionary, WeakValueDictionary
 
+from mrcore.engine.udf.running_code import RUNNING
+
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Mapping
 
 _OWN: WeakKeyDictionary[type, str] = WeakKeyDictionary()
 """Tokens of classes that this process defined and sent by value. A class that is defined anew gets a new token."""
@@ -33,7 +36,7 @@ _BARE: WeakKeyDictionary[type, frozenset[str]] = WeakKeyDictionary()
 class WorkerMain(types.ModuleType):
     """The module that replaces a worker's own ``__main__``."""
 
-    def __init__(self, own: types.ModuleType) -> None:
+    def __init__(self, own: types.ModuleType, spare: Mapping[str, bytes]) -> None:
         super().__init__("__main__")
         self.__spec__ = own.__spec__
         self.__file__ = getattr(own, "__file__", None)
@@ -41,13 +44,24 @@ class WorkerMain(types.ModuleType):
         self.mrcore_names: set[str] = set()  # of what the job has put here
         self.mrcore_classes: set[type] = set()  # that were filled for the job
         self.mrcore_is_kept = False  # whether the job's definitions are loaded
+        self.mrcore_spare = dict(spare)  # see stand_in()
+
+    def __getattr__(self, name: str) -> Any:
+        if name not in self.mrcore_spare:
+            raise AttributeError(f"module '__main__' has no attribute {name!r}")
+        setattr(self, name, pickle.loads(self.mrcore_spare.pop(name)))
+        return getattr(self, name)
 
 
-def stand_in() -> None:
-    """Replaces this worker's ``__main__`` with a :class:`WorkerMain`; a second call does nothing."""
+def stand_in(spare: Mapping[str, bytes] | None = None) -> None:
+    """Replaces this worker's ``__main__`` with a :class:`WorkerMain`; a second call does nothing.
+
+    Args:
+        spare: pickles of further classes by their names, which are loaded if they are asked for.
+    """
     own = sys.modules["__main__"]
     if not isinstance(own, WorkerMain):
-        sys.modules["__main__"] = WorkerMain(own)
+        sys.modules["__main__"] = WorkerMain(own, spare or {})
 
 
 def keep_main() -> None:
@@ -91,12 +105,15 @@ def token_of(kind: type) -> str:
     return token
 
 
-def define_class(token: str, make: Callable[..., type], arguments: tuple[Any, ...]) -> type:
+def define_class(token: str, make: Callable[..., type], arguments: tuple[Any, ...], qualname: str = "") -> type:
     """Returns the class of a token, and makes it if this process does not have it yet."""
     known = _CLASSES.get(token)
+    if not qualname and RUNNING.code is not None:  # a state of 0.11.0 has a copy where it means the program's class
+        known = RUNNING.code.find_class(arguments[1]) or known
     if known is None:
         known = make(*arguments)
         if known not in _OWN:  # cloudpickle, which has tokens of its own, may return one of these
+            known.__qualname__ = qualname or known.__qualname__  # which cloudpickle loses
             _MADE[known] = token
             _BARE.setdefault(known, frozenset(vars(known)))
             _CLASSES[token] = known
@@ -112,7 +129,7 @@ def fill_class(kind: type, state: tuple[str, Callable[[type, Any], None], Any, t
             outermost class in which it is defined.
     """
     name, fill, inside, _ = state
-    if kind in _OWN:
+    if kind not in _MADE:
         return
     if isinstance(main := sys.modules["__main__"], WorkerMain):
         if not main.mrcore_is_kept:
@@ -148,6 +165,8 @@ def define_sentinel(name: str) -> object:
 def _put(name: str, value: object) -> None:
     main = sys.modules["__main__"]
     if not isinstance(main, WorkerMain) or not name or "." in name:  # with a dot, its class has it, which came with it
+        return
+    if RUNNING.code is not None:  # a copy in a state gets no name, because the next worker would not find it by that
         return
     if not (main.mrcore_is_kept and name in main.mrcore_names):
         setattr(main, name, value)

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import array
 import os
-import pickle
 import struct
 from typing import Any, NamedTuple
 
@@ -16,6 +15,7 @@ from mrcore.engine.column_names import TIMES
 from mrcore.engine.functions.row_functions import value_of_column
 from mrcore.engine.functions.window_functions import time_of, visible
 from mrcore.engine.python.user_code import UserCode
+from mrcore.engine.value_pickles import dumps_by_name, loads
 from mrcore.errors import UserCodeError
 from mrcore.kernels.python.chain import Sink
 from mrcore.kernels.python.groups import read_groups
@@ -154,7 +154,7 @@ class LateSessionRows(StatefulOperator):
             store.waiting.runs.append(run_of(path, segment))
             store.due = TIME_MIN + 1  # nobody knows; the next epoch does
         else:  # up to version 3, a snapshot is a pickle
-            old, _ = pickle.loads(read_state(path))  # the file is ours
+            old, _ = loads(read_state(path))  # the file is ours
             store.bounds.migrate(old._sessions._sessions, _packed)
             for row in old._queue._waiting:
                 store.take(row)
@@ -178,7 +178,7 @@ class _Sessions:
 
     def take(self, row: Queued[tuple[Any, int, Any]]) -> None:
         turn = _TURN.pack(row.watermark - TIME_MIN, row.partition.encode(), *divmod(row.position, 1 << 32))
-        self._new.append((turn, event := pickle.dumps(row.event)))
+        self._new.append((turn, event := dumps_by_name(row.event)))
         self._size = self._size + len(turn) + len(event)
         self.due = min(self.due, row.watermark + 1)
         if self._size >= CHUNK_BYTES:
@@ -199,7 +199,7 @@ class _Sessions:
         border = None if watermark == TIME_MAX else (watermark - TIME_MIN).to_bytes(8)
         for block in self._take_before(border):
             events = read_groups([block])
-            rows = [(_TURN.unpack(turn)[0] + TIME_MIN, *pickle.loads(event)) for turn, (event,) in events]
+            rows = [(_TURN.unpack(turn)[0] + TIME_MIN, *loads(event)) for turn, (event,) in events]
             for number in self._late_among(rows):
                 yield rows[number][3]
         self.waiting.runs = [run for run in self.waiting.runs if not run.is_empty]

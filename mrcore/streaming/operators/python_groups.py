@@ -7,13 +7,13 @@ median. A group keeps the states of its aggregates for each partition, because t
 from __future__ import annotations
 
 import itertools
-import pickle
 from typing import Any, NamedTuple
 
 from mrcore.engine.operators import row_spec
 from mrcore.engine.operators.row_spec import columns_after
 from mrcore.engine.python.user_code import UserCode, UserErrors
 from mrcore.engine.rows.row_pipeline import RowPipeline
+from mrcore.engine.value_pickles import dumps_by_name, loads
 from mrcore.errors import UserCodeError
 from mrcore.kernels.python.groups import read_groups
 from mrcore.kernels.values.columns import Columns
@@ -90,7 +90,7 @@ class PythonGroups(StatefulOperator):
                 for number, read in enumerate(self._rows_of(batch), first):  # noqa: B007 - errors name the number
                     for row in functions.before(read):
                         groups.setdefault(functions.key_of(row), []).append(functions.kept(row))
-            records = [record_of(key, pickle.dumps({partition: self._fold(groups[key])})) for key in sorted(groups)]
+            records = [record_of(key, dumps_by_name({partition: self._fold(groups[key])})) for key in sorted(groups)]
         self._changes.add(b"".join(records))
 
     def _group_carefully(
@@ -155,13 +155,13 @@ class PythonGroups(StatefulOperator):
 
     def _with(self, key: bytes, before: Any, new: list[bytes]) -> bytes:
         """Returns the states of a group that has got rows, and leaves them in ``_states``."""
-        states: dict[int, list[Any]] = {} if before is None else pickle.loads(before)
+        states: dict[int, list[Any]] = {} if before is None else loads(before)
         for part in new:
-            for partition, later in pickle.loads(part).items():
+            for partition, later in loads(part).items():
                 states.setdefault(partition, []).extend(later)
         with UserErrors(_of_a_group):
             self._states = {partition: self._functions.aggregate.merge(one, []) for partition, one in states.items()}
-        return pickle.dumps(self._states)
+        return dumps_by_name(self._states)
 
     def write(self, path: bytes) -> Iterator[StateRun | None]:
         return self._groups.write(path)
@@ -170,11 +170,11 @@ class PythonGroups(StatefulOperator):
         if path.endswith(VALUES):
             self._groups.restore(path, segment)
         else:  # up to version 3, a snapshot has all rows, each with its partition and its number there
-            self._groups.migrate(pickle.loads(read_state(path)), self._of_rows)  # the file is ours
+            self._groups.migrate(loads(read_state(path)), self._of_rows)  # the file is ours
 
     def _of_rows(self, rows: list[tuple[tuple[int, int], Any]]) -> bytes:
         by_partition = itertools.groupby(sorted(rows, key=lambda placed: placed[0]), lambda placed: placed[0][0])
-        return pickle.dumps({partition: self._fold([row for _, row in placed]) for partition, placed in by_partition})
+        return dumps_by_name({partition: self._fold([row for _, row in placed]) for partition, placed in by_partition})
 
 
 def _of_a_group() -> str:

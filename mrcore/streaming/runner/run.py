@@ -11,6 +11,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from mrcore.base.notes import note
+from mrcore.engine.udf.running_code import RunningCode
 from mrcore.errors import plain_text, shown
 from mrcore.storage.epochs.dead_letters import DeadLetters, with_refused
 from mrcore.storage.outputs.output_guard import Kind, check_output, claim_output
@@ -155,7 +156,7 @@ def run_stream(plan: StreamPlan, began: Began) -> StreamResult:
             if letters is not None:
                 claim_output(letters)
             if state.program.functions:
-                store_functions(plan.state, state.program.functions, plan.code.functions)
+                store_functions(plan.state, state.identity, plan.code.functions)
             state.commit()
             first.is_kept = True
             is_drained = _run(loop, control, output, began)
@@ -211,6 +212,7 @@ def _opened(
     if not state.program.is_shared:  # which may be that of an earlier start
         plan = plan._replace(workers=1)
     with contextlib.ExitStack() as opened:
+        opened.enter_context(RunningCode(plan.code.functions).running())
         supply = None
         open_source = source_opener(plan, state)
         refusals = StreamRefusals(state, plan.settings.skip_bad)

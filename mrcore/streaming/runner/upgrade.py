@@ -22,6 +22,8 @@ from mrcore.base.urls import is_url
 from mrcore.connectors.files.changed_inputs import with_inputs
 from mrcore.connectors.files.lost_epochs import lost_partitions, without_lost
 from mrcore.connectors.messages import positions
+from mrcore.engine.keyed.steps import AsofJoin
+from mrcore.engine.udf.running_code import replaying
 from mrcore.errors import CorruptionError, UsageError, UserCodeError, plain_text, shown
 from mrcore.storage.epochs.epoch_records import Epoch, Snapshot, of_source, partition_name, with_source
 from mrcore.streaming.planner.stream_options import as_flags
@@ -252,21 +254,35 @@ def _recover(plan: StreamPlan, current: Identity, final: Identity, records: list
     if has_python_windows(program):
         recover(_expecting(plan, "mrcore 0.9.0 wrote these windows in another order"), current, records, final.program)
         return
-    old = plan.code.functions if final.program == program else load_functions(plan.state, program.functions)
+    new_program = _with_grace_of(final.program, program)
+    is_unchanged = new_program == program and calls_of(final.steps) == calls_of(current.steps)
+    functions = plan.code.functions
+    old, copies = (functions, {}) if is_unchanged else load_functions(plan.state, current, functions)
     if old is not None or not program.has_functions:
-        with contextlib.suppress(CorruptionError, UserCodeError):  # a class has changed, or a file that they read
+        with replaying(copies), contextlib.suppress(CorruptionError, UserCodeError):  # a file that they read is changed
             recover(
                 plan._replace(code=plan.code._replace(functions=dict(old or {})), tables=()), current, records, program
             )
             return
     if not plan.settings.upgrade:
         recover(plan, current, records, program)
-        return
-    if final.paths.keys() != current.paths.keys() or plan.code.renamed or plan.settings.drop_state:
+    elif final.paths.keys() != current.paths.keys() or plan.code.renamed or plan.settings.drop_state:
         raise UsageError(
             f"{shown(plan.state)}: the old program cannot be replayed, which this upgrade needs after a crash: start "
             "the old program once more, stop it, and then upgrade"
         )
-    plan = _expecting(plan, "the upgraded program ran it")
-    recover(plan, current, [replace(record, tables=()) for record in records], final.program)
+    else:
+        plan = _expecting(plan, "the upgraded program ran it")
+        recover(plan, current, [replace(record, tables=()) for record in records], new_program)
     _note(plan, "the old program could not be replayed, so the new one rebuilt the state from the last checkpoint")
+
+
+def _with_grace_of(new: Program, old: Program) -> Program:
+    """Returns a program for a replay, whose as-of joins take the same late rows as those that have run."""
+    operators = []
+    for operator in new.operators:
+        before = getattr(old.named.get(operator.name), "step", None)
+        if isinstance(operator, Keyed) and isinstance(operator.step, AsofJoin) and isinstance(before, AsofJoin):
+            operator = replace(operator, step=replace(operator.step, grace=before.grace))
+        operators.append(operator)
+    return replace(new, operators=tuple(operators))

@@ -14,6 +14,7 @@ import time
 import traceback
 from typing import Any
 
+from mrcore.engine.udf.running_code import RunningCode
 from mrcore.errors import MrcoreError, class_name
 from mrcore.net.unix_socket import receive_with_descriptors
 from mrcore.streaming.epochs.events import Cut, Read
@@ -112,7 +113,7 @@ class Process:
         self._link = link
         begin: Begin = link.take()
         settings = begin.settings
-        sources = _loaded(begin.sources, begin.places) if isinstance(begin.sources, bytes) else begin.sources
+        sources = _loaded(begin.sources, begin) if isinstance(begin.sources, bytes) else begin.sources
         self._sources = WorkerSources(
             begin.program, sources, settings.memory, self._tell, link.check_coordinator, is_remote=True
         )
@@ -120,7 +121,8 @@ class Process:
         self._watch = Stopwatch()
         self._told = Spent()
         self._told_s = 0.0
-        functions = _loaded(begin.functions, begin.places) if begin.functions else {}
+        functions = _loaded(begin.functions, begin) if begin.functions else {}
+        self.code = RunningCode(functions)
         self._worker = StreamWorker(begin.program, functions, settings, exchange, self._sources.open, self._watch)
         self._may_read = False
         self._read_s = 0.0
@@ -194,12 +196,14 @@ class Process:
         return True
 
 
-def _loaded(dumped: bytes, places: tuple[bytes, ...]) -> Any:
+def _loaded(dumped: bytes, begin: Begin) -> Any:
     """Loads objects of the user."""
     from mrcore.engine.udf.module_files import find_modules
     from mrcore.engine.udf.pickling import load_program
+    from mrcore.engine.udf.user_main import stand_in
 
-    find_modules(places)
+    stand_in(begin.script_classes)
+    find_modules(begin.places)
     return load_program(dumped)
 
 
@@ -208,7 +212,9 @@ def serve(control: socket.socket) -> None:
     link = Link(control)
     with contextlib.suppress(Gone, BrokenPipeError, ConnectionResetError):
         try:
-            Process(link).serve()
+            process = Process(link)
+            with process.code.running():
+                process.serve()
         except MrcoreError as error:
             link.send(Failed(class_name(error), str(error), getattr(error, "user_traceback", "")))
         except (Gone, ConnectionError):

@@ -29,6 +29,7 @@ class Begin(NamedTuple):
         sources: by their numbers. If they may have code of the user, they are dumped as the functions are.
         functions: as :func:`mrcore.engine.udf.pickling.dump_program` returns them; empty: the program has none.
         places: where their modules are; see :func:`mrcore.engine.operators.program.find_modules`.
+        script_classes: see :func:`mrcore.engine.udf.by_value.dump_script_classes`.
     """
 
     program: Program
@@ -36,6 +37,7 @@ class Begin(NamedTuple):
     sources: dict[int, ReadSource] | bytes
     functions: bytes = b""
     places: tuple[bytes, ...] = ()
+    script_classes: dict[str, bytes] | None = None
 
 
 class Given(NamedTuple):

@@ -212,7 +212,7 @@ class WorkerProcesses:
 
 def _to_send(
     sources: dict[int, ReadSource], functions: Functions
-) -> tuple[dict[int, ReadSource] | bytes, bytes, tuple[bytes, ...]]:
+) -> tuple[dict[int, ReadSource] | bytes, bytes, tuple[bytes, ...], dict[str, bytes]]:
     """Returns the last fields of :class:`mrcore.streaming.runner.worker_messages.Begin`.
 
     Raises:
@@ -220,9 +220,10 @@ def _to_send(
     """
     has_messages = any(source.message_format is not None for source in sources.values())
     if not has_messages and not functions:
-        return sources, b"", ()
+        return sources, b"", (), {}
+    from mrcore.engine.udf.by_value import dump_script_classes
     from mrcore.engine.udf.module_files import places_of_modules
     from mrcore.engine.udf.pickling import dump_program
 
     dumped_sources = dump_program(sources) if has_messages else sources
-    return dumped_sources, dump_program(functions) if functions else b"", places_of_modules()
+    return dumped_sources, dump_program(functions) if functions else b"", places_of_modules(), dump_script_classes()

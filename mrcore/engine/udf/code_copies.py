@@ -1,0 +1,130 @@
+"""Pickles the user's code so that it can run again after its source was edited.
+
+Functions, classes and modules of the user go by value, even if they can be imported. Classes are not left to
+cloudpickle: it would load the old methods into the live class, if this process has pickled that.
+
+A class that still has its fingerprint when the pickle is loaded is not copied. The fingerprint covers all that the
+class reaches, so such a class never meets the edited version of one that was copied. The same goes for a global that
+cannot be copied. Thus a class of pydantic, a lock or a large array is in the way only if it has changed.
+"""
+
+from __future__ import annotations
+
+import enum
+import io
+import pickle
+import types
+import typing
+from typing import Any
+
+from mrcore.engine.python.fingerprint import fingerprint_of
+from mrcore.engine.udf.by_value import DEFINITION_TYPES, LimitedFile, ValuePickler, class_parts
+from mrcore.engine.udf.canonical import address_of
+from mrcore.engine.udf.enum_parts import enum_parts
+from mrcore.engine.udf.installed import LibraryModules
+from mrcore.engine.udf.running_code import RUNNING, RunningCode
+from mrcore.engine.udf.user_main import found
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from mrcore.engine.udf.running_code import Copies
+
+_PLAIN_METACLASS_MODULES = ("abc", "builtins", "enum", "typing")
+
+
+def dump_code(functions: object, bytes_max: int) -> bytes:
+    """Returns two pickles that share a memo: of some functions, and of their copies. Raises what pickling raises."""
+    out = LimitedFile(bytes_max)
+    pickler = _CodePickler(out)
+    pickler.dump(functions)
+    pickler.dump(dict(pickler.copies))
+    return out.getvalue()
+
+
+def load_code(pickled: bytes, current_functions: object) -> tuple[Any, Copies]:
+    """Returns the functions, and the copies of their modules' definitions. Raises what unpickling raises."""
+    unpickler = pickle.Unpickler(io.BytesIO(pickled))
+    with RunningCode(current_functions).running():
+        return unpickler.load(), unpickler.load()
+
+
+class _CodePickler(ValuePickler):
+    """With ``tried``, it only finds out whether that class or global can be copied, and leaves out the others."""
+
+    def __init__(self, out: LimitedFile, tried: object = None) -> None:
+        super().__init__(out)
+        self._bytes_max = out.bytes_max
+        self._tried = tried
+        self._libraries = LibraryModules()
+        self._global_names: dict[int, tuple[str, str]] = {}  # by the addresses of their values
+        self.copies: dict[tuple[str, str], Any] = {}
+
+    def reducer_override(self, value: Any) -> Any:
+        if isinstance(value, types.ModuleType) and self._is_users(value.__name__):
+            return types.ModuleType, (value.__name__,), self._note_globals(value.__name__, vars(value))
+        if isinstance(value, typing.TypeVar):  # cloudpickle would bring its whole module along
+            return typing.TypeVar, (value.__name__,)
+        if isinstance(value, DEFINITION_TYPES) and self._is_users(value.__module__):
+            return self._definition_parts(value)
+        name = self._global_names.get(address_of(value))
+        if name is not None and not self._is_copied(value):
+            return _define, (name, self._fingerprint(value), None, ())
+        return super().reducer_override(value)
+
+    def _definition_parts(self, value: Any) -> Any:
+        name = (value.__module__, value.__qualname__)
+        if found(*name) is value:
+            self.copies[name] = value
+        if not isinstance(value, type):
+            self._note_globals(value.__module__, getattr(value, "__globals__", {}))
+            return self.function_parts(value)
+        if typing.is_typeddict(value):  # it has no code, and its objects are plain dicts
+            return type, ({},)
+        modules = [metaclass.__module__ for metaclass in type.mro(type(value))]
+        is_plain = all(module in _PLAIN_METACLASS_MODULES or self._is_users(module) for module in modules)
+        if not is_plain or not self._is_copied(value):
+            return _define, (name, self._fingerprint(value), None, ())
+        make, arguments, state, _, _, fill = (enum_parts if isinstance(value, enum.EnumType) else class_parts)(value)
+        return _define, (name, self._fingerprint(value), make, arguments), (name, fill, state), None, None, _fill
+
+    def _note_globals(self, module: str, namespace: dict[str, Any]) -> dict[str, Any]:
+        members = {name: value for name, value in list(namespace.items()) if not name.startswith("__")}
+        self._global_names |= {address_of(value): (module, name) for name, value in members.items()}
+        return members
+
+    def _is_users(self, module: str) -> bool:
+        return self._libraries.version(module) is None
+
+    def _is_copied(self, value: object) -> bool:
+        if self._tried is not None:
+            return value is self._tried
+        try:
+            _CodePickler(LimitedFile(self._bytes_max), value).dump(value)
+        except Exception:  # it runs the user's code
+            return False
+        return True
+
+    def _fingerprint(self, value: object) -> str:
+        return fingerprint_of(value, counts_files=False) if self._tried is None else ""
+
+
+def _current(name: tuple[str, str]) -> Any:
+    assert RUNNING.code is not None
+    in_module = found(*name)
+    return RUNNING.code.find(*name) if in_module is None else in_module
+
+
+def _define(name: tuple[str, str], fingerprint: str, make: Callable[..., Any] | None, arguments: Any) -> Any:
+    if fingerprint_of(current := _current(name), counts_files=False) == fingerprint:
+        return current
+    if make is None:
+        raise pickle.UnpicklingError(f"{name[1]} has changed, and there is no copy of it")
+    return make(*arguments)
+
+
+def _fill(kind: type, state: tuple[tuple[str, str], Callable[[type, Any], None], Any]) -> None:
+    name, fill, attributes = state
+    if kind is not _current(name):
+        fill(kind, attributes)
