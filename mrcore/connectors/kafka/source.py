@@ -106,7 +106,7 @@ class KafkaSource(StreamSource):
 
     def partitions(self) -> Sequence[SourcePartition]:
         admin = self._client()
-        log_ids = self._log_ids(admin)
+        log_ids = self.log_ids()
         names = list(log_ids)
         spec = admin.kafka.admin.OffsetSpec
         with self._errors(admin, f"listing the offsets of {self.name}"):
@@ -137,8 +137,9 @@ class KafkaSource(StreamSource):
         self.held_back = held and f"an open transaction of another producer holds {held} at offset {before[held]}"
         return self._stable
 
-    def _log_ids(self, admin: Client) -> dict[str, str]:
+    def log_ids(self) -> dict[str, str]:
         """Returns the ID of the topic of each partition."""
+        admin = self._client()
         futures = admin.raw.describe_topics(
             admin.kafka.TopicCollection(list(self.topics)), request_timeout=admin.timeout_s
         )
@@ -165,7 +166,7 @@ class KafkaSource(StreamSource):
 
     def stable_ends(self) -> Mapping[str, int]:
         admin = self._client()
-        names = list(self._log_ids(admin))
+        names = list(self.log_ids())
         with self._errors(admin, f"listing the offsets of {self.name}"):
             return self._offsets(names, admin.kafka.admin.OffsetSpec.latest(), "READ_COMMITTED")
 

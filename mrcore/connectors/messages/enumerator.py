@@ -6,6 +6,7 @@ import threading
 from typing import Any, NamedTuple
 
 from mrcore.base.notes import note
+from mrcore.connectors.kafka.source import KafkaSource
 from mrcore.connectors.messages.positions import is_below, offset_position
 from mrcore.connectors.outages import FIRST_CONTACT_S
 from mrcore.connectors.partitions import PartitionEnumerator
@@ -109,6 +110,7 @@ class MessageEnumerator(PartitionEnumerator):
         self._log_ids: dict[str, str] = {}  # as workers know them
         self._starts: dict[str, int] = {}  # of those that look() has returned
         self._drain_ends: dict[str, int] | None = None
+        self._skips_left = 0  # how many refreshes need no offsets
         self._has_looked = False
         self._has_jumped = False
         self._failure: BaseException | None = None
@@ -129,11 +131,22 @@ class MessageEnumerator(PartitionEnumerator):
         with self._calling:
             return list_partitions(self._source)
 
+    def _refresh(self) -> None:
+        """Lists the partitions. The offsets of many silent ones cost much, so in between only the IDs are compared."""
+        if self._skips_left and isinstance(self._source, KafkaSource):
+            self._skips_left -= 1
+            with self._calling:
+                if self._source.log_ids() == {partition.name: partition.log_id for partition in self._listed.values()}:
+                    return
+        listed = self._list()
+        self._skips_left = min(4, len(listed) // 32) if listed == self._listed else 0
+        self._listed = listed
+
     def _keep_listing(self) -> None:
         try:
             while not self._is_closed.wait(LIST_S):
                 try:
-                    self._listed = self._list()
+                    self._refresh()
                     self._outages.note_up(self._name)
                     self._tell_offsets()
                 except (Unavailable, InputError) as error:

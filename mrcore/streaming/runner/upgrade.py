@@ -145,7 +145,10 @@ def _records_for(records: list[Record], before: Identity, now: Mapping[int, Mapp
 
 def _upgraded(current: Identity, wanted: Identity) -> Identity:
     sources = [
-        source if current.began >= 3 else SourceIdentity(source.number, source.places) for source in wanted.sources
+        source
+        if current.began >= 3 or (source.schema and source.schema.rules)
+        else SourceIdentity(source.number, source.places)
+        for source in wanted.sources
     ]
     return replace(
         current,
