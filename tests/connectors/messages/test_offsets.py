@@ -180,11 +180,17 @@ def compact(logs, *offsets):
 def test_replays_go_on_after_compaction(logs, got, state, capfd, monkeypatch, workers):
     monkeypatch.setattr("mrcore.streaming.epochs.ledger.HASTE_US", 1 << 40)
     options = {"snapshot": "1h", "executor": mr.Local(workers=workers)}
+
+    def crash_after(windows):
+        stream = got.start(counts(logs), state, **options)
+        wait_for(stream, lambda: len(got.rows) == windows)
+        crash(stream, logs)
+
     logs.append(rows(15))
-    crash(run_to(got, counts(logs), state, [15], **options), logs)
+    crash_after(1)
     compact(logs, 0, 14)
     logs.append(rows(15, 25))
-    crash(run_to(got, counts(logs), state, [25], **options), logs)
+    crash_after(2)
     compact(logs, 11, 21, 22)
     capfd.readouterr()
     got.start(counts(logs), state, **options).drain()

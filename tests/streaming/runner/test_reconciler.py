@@ -198,7 +198,11 @@ def test_the_death_of_a_worker_changes_no_sink(tmp_path, monkeypatch, small_read
     monkeypatch.setenv(DEATH, f"1 Close before 5 {tmp_path / 'died'}")
     add_input(tmp_path, [0])
     groups = followed(tmp_path).group_by("id").agg(n=mr.count()).changes(every="1ms")
-    rows = groups.with_columns(text=lambda row: f"x{os.urandom(4).hex()}").select("id", "text")
+
+    def token(row) -> str:
+        return f"x{os.urandom(4).hex()}"
+
+    rows = groups.with_columns(text=token).select("id", "text")
     files = rows.write_csv(tmp_path / "out", run=False)
     stream = submit(tmp_path, table(tmp_path, rows), files, executor=mr.Local(workers=2))
     for number in range(1, 7):
@@ -218,7 +222,9 @@ folder = pathlib.Path(sys.argv[2])
 calls = itertools.count()
 hook = lambda event: next(calls) == int(sys.argv[3]) and os.kill(os.getpid(), 9)
 groups = followed(folder).group_by("id").agg(n=mr.count()).changes(every="1ms")
-rows = groups.with_columns(text=lambda row: os.urandom(4).hex()).select("id", "text")
+def token(row) -> str:
+    return os.urandom(4).hex()
+rows = groups.with_columns(text=token).select("id", "text")
 table = rows.submit(SqliteSink(folder / "db", hook, part_rows=4), run=False)
 sinks = [table, rows.write_csv(folder / "out", run=False)]
 stream = mr.submit(sinks, state=folder / "state", compact="1MiB", executor=mr.Local(workers=int(sys.argv[4])))
