@@ -43,10 +43,8 @@ class Order:
     class Phase(enum.Enum):
         OPEN = 1
 
+    Line = collections.namedtuple("OtherName", "content")  # which no module has under its name
     content: object
-
-
-Renamed = collections.namedtuple("OtherName", "content")
 
 
 def handler():
@@ -68,7 +66,7 @@ def new_process():
 
     class Graphs(mr.KeyedProcess):
         singletons = (Phase.PAID, Order.Phase.OPEN, Color.RED, Order, Box, handler, local_handler)
-        classes = (Rights, Cents, Pair, Order, Renamed, Box)
+        classes = (Rights, Cents, Pair, Order, Box)
 
         def on_row(self, key, row, ctx):
             draw = random.Random(row["v"])
@@ -77,7 +75,7 @@ def new_process():
             leaves = [*self.singletons, Rights(3), Cents(5), True, -0.0, 2**70, decimal.Decimal("1E+3")]
             leaves.append(datetime.datetime(2026, 1, 2, fold=1))
             first, second = [draw.choice(objects if objects and draw.random() < 0.5 else leaves) for _ in range(2)]
-            containers = [[first], {"a": first}, Pair(first, second), Order(first), Renamed(first), Box(first)]
+            containers = [[first], {"a": first}, Pair(first, second), Order(first), Order.Line(first), Box(first)]
             added = draw.choice([*containers, collections.defaultdict(lambda: Phase.PAID, a=first)])
             ctx.state = (*(ctx.state or ())[-3:], added, second)
             if lists := [value for value in objects if type(value) is list]:
@@ -87,7 +85,7 @@ def new_process():
             for number, known in enumerate([*self.singletons, *objects]):
                 if value is known:
                     return number
-            kind = (type(value).__name__, type(value) in self.classes)
+            kind = (type(value).__name__, type(value) in (*self.classes, Order.Line))
             if isinstance(value, dict):
                 parts = [*value.values(), getattr(value, "default_factory", int)()]
             elif isinstance(value, tuple | list | Order | Box):

@@ -112,7 +112,8 @@ def opaque_type(program: Program) -> str:
 
 def definitions_in(value: object) -> list[Any]:
     """Returns the user's classes and functions that a value reaches, even if it cannot be pickled."""
-    return list(_finished_walk(value)[1].definitions.values())
+    # The __main__ of a worker has a file of mrcore, but the definitions of the user's script.
+    return list(_finished_walk(value, ("__main__",))[1].definitions.values())
 
 
 def _walk(value: object) -> tuple[str, str]:
@@ -121,13 +122,13 @@ def _walk(value: object) -> tuple[str, str]:
     return digest, walk.opaque
 
 
-def _finished_walk(value: object) -> tuple[str, _ObjectWalk]:
+def _finished_walk(value: object, own_modules: tuple[str, ...] = ()) -> tuple[str, _ObjectWalk]:
     repair_flag_pickles()  # the hash must not depend on whether anything was pickled before
-    walk = _ObjectWalk()
+    walk = _ObjectWalk(own_modules)
     try:
         return walk.walk(value), walk
     except SetTooLargeError:
-        walk = _ObjectWalk(members_by_type=True)
+        walk = _ObjectWalk(own_modules, members_by_type=True)
         return walk.walk(value), walk
 
 
@@ -148,9 +149,9 @@ class _ModuleUse(NamedTuple):
 
 
 class _ObjectWalk(CanonicalHasher):
-    def __init__(self, *, members_by_type: bool = False) -> None:
+    def __init__(self, own_modules: tuple[str, ...] = (), *, members_by_type: bool = False) -> None:
         super().__init__(members_by_type=members_by_type)
-        self._installed = LibraryModules()
+        self._installed = LibraryModules(own_modules)
         self.opaque = ""  # the type of an object that cannot be compared
         self.definitions: dict[int, object] = {}  # the user's classes and functions, by their addresses
 

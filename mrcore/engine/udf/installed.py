@@ -24,10 +24,10 @@ _HEAP_TYPE = 1 << 9  # Py_TPFLAGS_HEAPTYPE: made at run time, as by a class stat
 
 
 class LibraryModules:
-    """Finds out which modules belong to libraries, and remembers the answers."""
+    """Finds out which modules belong to libraries, and remembers the answers. ``own`` never do."""
 
-    def __init__(self) -> None:
-        self._versions: dict[str, str | None] = {}
+    def __init__(self, own: tuple[str, ...] = ()) -> None:
+        self._versions: dict[str, str | None] = dict.fromkeys(own)
 
     def version(self, module: object) -> str | None:
         """Returns the version, perhaps empty, of the library that a module belongs to; None if it is the user's."""
