@@ -76,3 +76,18 @@ class Numbers:
         for stream in self.streams:
             if stream.status == "running":
                 stream.stop()
+
+
+def write_rows(kafka, topic, folder, rows, schema, *, follow, skip_bad=0, **options) -> list[dict]:
+    """Writes rows to a topic with a stream or a batch job, and returns the dead letters."""
+    (folder / "in.jsonl").write_text("".join([json.dumps(row) + "\n" for row in rows]))
+    source = mr.read_jsonl(folder / "in.jsonl", schema=schema, follow=follow)
+    sink = source.write_kafka(kafka.brokers, topic, run=False, **options)
+    skipping = {"skip_bad": skip_bad, "skipped": folder / "skipped.jsonl"}
+    if follow:
+        result = mr.submit([sink], state=folder / "state", executor=mr.Local(1), **skipping).drain()
+    else:
+        (result,) = mr.run([sink], executor=mr.Local(1, **skipping))
+    letters = list(map(json.loads, (folder / "skipped.jsonl").read_text().splitlines()))
+    assert result.counters.get("records_skipped", 0) == len(letters)
+    return letters

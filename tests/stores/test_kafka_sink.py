@@ -341,7 +341,7 @@ def test_a_refused_message_is_named_and_sent_when_the_topic_allows_it(numbers, k
     def encode(row):
         return json.dumps(row).ljust(5000 if row["n"] == 3 else 0)
 
-    with pytest.raises(mr.MrcoreError, match=r"too large: .*row 4 of epoch . has 5,002 bytes.*allows 2,000.*'n': 3"):
+    with pytest.raises(mr.MrcoreError, match=r'too large: .*has 5,072 bytes.*allows 2,000.*row 4 of epoch .: {"n":3'):
         numbers.start(encode=encode, config=config, delivery=delivery).drain()
     limit = ConfigEntry("max.message.bytes", "9000", incremental_operation=AlterConfigOpType.SET)
     resource = ConfigResource("topic", numbers.topic, incremental_configs=[limit])
@@ -409,6 +409,10 @@ def test_the_settings_of_transactions_cannot_be_changed(numbers):
         ({"encode": "json"}, "needs a function"),
         ({"delivery": "once"}, "write 'exactly_once' or 'at_least_once'"),
         ({"delivery": "exactly_once"}, "of a batch job is at-least-once"),
+        ({"delete": mr.col("n") > 0}, "needs key="),
+        ({"timestamp": "user"}, "has the type string"),
+        ({"headers": "n"}, "put it in a list"),
+        ({"headers": {"source": "shop"}}, "no column 'shop'.*mr.lit"),
         ({"name": ""}, "write a name"),
         ({"keys": "n"}, "keys"),
     ],
@@ -416,3 +420,13 @@ def test_the_settings_of_transactions_cannot_be_changed(numbers):
 def test_invalid_arguments(options, message):
     with pytest.raises(mr.UsageError, match=message):
         mr.from_dicts([{"n": 1, "user": "a", 'a"b': 2}]).write_kafka("127.0.0.1:1", "t", run=False, **options)
+
+
+@pytest.mark.parametrize(("form", "value"), [("jsonl", b'{"k":"a","n":1,"pane":"on_time"}'), ("csv", b"a,1,on_time")])
+@pytest.mark.parametrize("written", ["stream"], indirect=True)
+def test_a_window_keeps_its_pane_beside_a_timestamp(written, form, value):
+    def read(path, follow):
+        windows = mr.read_csv(path, follow=follow).with_time("ts").window(mr.Tumbling("1m"), grace="1m")
+        return windows.group_by("k").agg(n=mr.count()).select("k", "n")
+
+    assert written(read, "k,ts\na,2024-01-01T00:00:00\n", format=form, timestamp="n")[1] == [value]

@@ -1,26 +1,43 @@
-"""Makes the keys and values of Kafka messages from rows. Unless a function encodes them, no bytecode runs per row."""
+"""Makes Kafka messages from rows. For keys and values without ``encode``, no bytecode runs per row.
+
+With ``delete=``, ``headers=`` or ``timestamp=``, the staged rows have *attribute columns* that are no part of the
+value, of which ``DELETE`` is the first. The rows say which they have, because an upgrade may replay older rows.
+"""
 
 from __future__ import annotations
 
+import functools
 import itertools
 import operator
+import re
 from typing import Any, NamedTuple
 
 import msgspec
 
-from mrcore.errors import UsageError
+from mrcore.engine.python.user_code import UserErrors
+from mrcore.errors import MrcoreError, Unavailable, UsageError, UserCodeError
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Sequence
+    from collections.abc import Callable, Iterator, Mapping, Sequence
 
     from mrcore.connectors.epoch_rows import EpochRows
 
 FORMATS = ("jsonl", "csv", "text")
 ENCODED_ROWS = 256
 """Rows that a function encodes before they are sent."""
+DELETE = "mrcore:delete"
+TIMESTAMP = "mrcore:timestamp"
+HEADERS = "mrcore:headers"
+HEADER_PREFIX = "mrcore:header:"
 
 Payload = bytes | str | None
+Headers = list[tuple[str, Payload]]
+_RawFields = dict[str, msgspec.Raw]
+_BATCH_HEADER_BYTES = 61
+_FRAMING_BYTES_MAX = 100  # of a batch with one message that has no headers
+_ATTRIBUTES_START = f',"{DELETE}":'.encode()  # no string has it, because its quotes would be escaped
+_CSV_FIELD = rb'(?:(?:"[^"]*")+|[^,]*)'
 _PAYLOAD_TYPES = (bytes, str, type(None))
 _DECODED_TYPES: dict[str, Any] = {"string": str | None, "binary": bytes | None}
 _UNESCAPED_TYPES = ("int", "float", "bool", "date", "timestamp")
@@ -29,24 +46,55 @@ _NULL: dict[bytes, None] = {b"null": None}
 
 
 class Messages(NamedTuple):
-    """Messages in the order of their rows. Text is sent as UTF-8.
+    """The messages of consecutive rows. Text is sent as UTF-8.
 
     Attributes:
+        first: the index of the first row.
         values: None is a tombstone.
-        keys: as many; None if no message has one.
+        headers, timestamps: empty if no message has any. Timestamps are milliseconds since 1970.
+        errors: by the index of the row, for rows that give no message.
+        bytes_bound: no key and value together are larger; 0: unknown.
     """
 
+    first: int
     values: list[Payload]
-    keys: list[Payload] | None
+    keys: list[Payload]
+    headers: list[Headers]
+    timestamps: list[int | None]
+    errors: dict[int, MrcoreError]
+    bytes_bound: int = 0
 
     def between(self, start: int, stop: int | None = None) -> Messages:
         """Returns a slice of them."""
-        return Messages(self.values[start:stop], self.keys and self.keys[start:stop])
+        part = slice(start, stop)
+        indexes = range(self.first, self.first + len(self.values))[part]
+        errors = {index: self.errors[index] for index in indexes if index in self.errors} if self.errors else {}
+        lists = (self.values[part], self.keys[part], self.headers[part], self.timestamps[part])
+        return Messages(self.first + start, *lists, errors, self.bytes_bound)
 
-    def sizes(self) -> list[int]:
-        """Returns the bytes of each key and value together."""
-        keys = self.keys or [None] * len(self.values)
-        return [_size(value) + _size(key) for value, key in zip(self.values, keys, strict=True)]
+    def may_exceed(self, size: int) -> bool:
+        """Whether a :meth:`batch_size` may be above a size; much faster than computing them."""
+        if 0 < self.bytes_bound < size - _FRAMING_BYTES_MAX:
+            return False
+        lengths = [max(map(len, filter(None, payloads)), default=0) for payloads in (self.keys, self.values)]
+        headers = max(map(len, map(msgspec.json.encode, self.headers)), default=0)
+        return 4 * (sum(lengths) + headers) + _FRAMING_BYTES_MAX > size  # a character has up to four bytes
+
+    def batch_size(self, at: int) -> int:
+        """Returns the bytes of an uncompressed record batch with only one of the messages."""
+        headers = self.headers[at] if self.headers else []
+        sizes = map(_size, [self.keys[at], self.values[at], *itertools.chain.from_iterable(headers)])
+        # The attributes and the deltas of time and offset have a byte each.
+        record = 3 + _varint_size(len(headers)) + sum([_varint_size(size) + size for size in sizes])
+        return _BATCH_HEADER_BYTES + _varint_size(record) + record
+
+
+class _Header(msgspec.Struct, forbid_unknown_fields=True):
+    """A header as ``read_kafka(headers=True)`` gives it."""
+
+    key: str
+    value: str | None = None
+    base64: bytes | None = None
 
 
 class MessageForm(NamedTuple):
@@ -64,31 +112,117 @@ class MessageForm(NamedTuple):
     encode: Callable[[Any], Payload] | None = None
 
     def messages(self, rows: EpochRows) -> Iterator[Messages]:
-        """Yields the messages of some rows, in batches of bounded size.
+        """Yields the messages of some rows, in batches of bounded size."""
+        types = {column.name: column.type for column in rows.columns}
+        if self.encode is None and (self.format == "jsonl" or self.text_column is not None):
+            return self._of_json(rows, types)
+        return self._of_csv(rows, types) if self.format == "csv" else self._of_elements(rows, types)
 
-        Raises:
-            UsageError: an element lacks a column of the key, or cannot be the value of a message.
-        """
-        keys = itertools.chain.from_iterable(self._keys(rows))
-        for values in self._values(rows):
-            yield Messages(values, list(itertools.islice(keys, len(values))) if self.key else None)
+    def _of_json(self, rows: EpochRows, types: Mapping[str, str]) -> Iterator[Messages]:
+        first = 0
+        for piece in rows.json_lines():
+            lines = _lines(piece)
+            names = []
+            if types and _ATTRIBUTES_START in lines[0]:
+                names = list(msgspec.json.decode(lines[0], type=_RawFields))
+            attributes = _attributes_among(names)
+            batch = self._envelopes(piece, first, len(lines), types, attributes)
+            first += len(lines)
+            values: list[Any] = lines
+            if self.text_column is not None:
+                values = _texts_of_column(piece, self.text_column, types)
+            elif attributes and attributes[-1] == names[-1] and piece.count(_ATTRIBUTES_START) == len(lines):
+                values = [line.rpartition(_ATTRIBUTES_START)[0] + b"}" for line in lines]
+            elif attributes:  # the column "pane" follows them, or a nested object has a field of the same name
+                values = [_without_attributes(line, attributes) for line in lines]
+            batch = _filled(batch, values) if attributes else batch._replace(values=values)
+            yield batch._replace(bytes_bound=2 * len(piece))
 
-    def _values(self, rows: EpochRows) -> Iterator[list[Any]]:
-        if self.encode is not None:
-            return _checked(map(self.encode, rows.dicts()), is_encoded=True)
-        if self.format == "jsonl":
-            return map(_lines, rows.json_lines())
-        if self.format == "csv":
-            return map(_csv_rows, rows.csv())
-        if self.text_column is not None:
-            return _texts_of_column(rows, self.text_column)
-        return _checked(rows.dicts(), is_encoded=False)
+    def _of_csv(self, rows: EpochRows, types: Mapping[str, str]) -> Iterator[Messages]:
+        attributes = _attributes_among(list(types))
+        before = list(types).index(DELETE) if attributes else 1
+        more = b"(?:,%b)" % _CSV_FIELD
+        around_attributes = re.compile(
+            rb"(?s)(%b%b{%d})%b{%d}(.*)" % (_CSV_FIELD, more, before - 1, more, len(attributes))
+        )
+        lines = itertools.chain.from_iterable(map(_lines, rows.json_lines()))
+        first = 0
+        for values in map(_csv_rows, rows.csv()):
+            piece = b"\n".join([*itertools.islice(lines, len(values)), b""]) if self.key or attributes else b""
+            batch = self._envelopes(piece, first, len(values), types, attributes)
+            first += len(values)
+            if attributes:
+                yield _filled(batch, [b"".join(around_attributes.findall(value)[0]) for value in values])
+            else:
+                yield batch._replace(values=list(values))
 
-    def _keys(self, rows: EpochRows) -> Iterator[list[Any]]:
+    def _of_elements(self, rows: EpochRows, types: Mapping[str, str]) -> Iterator[Messages]:
+        attributes = _attributes_among(list(types))
+        elements = rows.dicts()
+        pieces = rows.json_lines()
+        first = 0
+        while first < len(rows):
+            piece = next(pieces) if self.key or attributes else b""
+            count = piece.count(b"\n") or min(ENCODED_ROWS, len(rows) - first)
+            envelopes = self._envelopes(piece, first, count, types, attributes)
+            first += count
+            for start in range(0, count, ENCODED_ROWS):
+                batch = envelopes.between(start, start + ENCODED_ROWS)
+                self._encode(batch, itertools.islice(elements, len(batch.values)), attributes)
+                yield batch
+
+    def _encode(self, batch: Messages, elements: Iterator[Any], attributes: Sequence[str]) -> None:
+        """Fills in the values of a batch, but for its tombstones."""
+        values = batch.values
+        for at, element in enumerate(elements):
+            if values[at] is None:
+                continue
+            for name in attributes:
+                del element[name]
+            try:
+                values[at] = value_of(self.encode, element)
+            except (Unavailable, MemoryError):  # which are no fault of the row
+                raise
+            except Exception as error:
+                batch.errors[batch.first + at] = _error_of_row(error)
+
+    def _envelopes(
+        self, piece: bytes, first: int, count: int, types: Mapping[str, str], attributes: Sequence[str]
+    ) -> Messages:
+        """Returns the messages of some JSON lines with empty values; those of tombstones are None."""
+        errors: dict[int, MrcoreError] = {}
+        try:
+            keys = self._keys(piece, types) if self.key else [None] * count
+        except msgspec.ValidationError:
+            keys = [None] * count
+            for at, line in enumerate(_lines(piece)):
+                try:
+                    (keys[at],) = self._keys(line, types)
+                except msgspec.ValidationError as error:
+                    errors[first + at] = UsageError(f"key= needs dicts with {', '.join(map(repr, self.key))}: {error}")
+        values: list[Payload] = [b""] * count
+        if attributes:
+            values = [None if is_deleted else b"" for is_deleted in _column(piece, DELETE, bool)]
+        headers: list[Headers] = []
+        if HEADERS in attributes:
+            for index, text in enumerate(_texts_of_column(piece, HEADERS, {}), first):
+                try:
+                    headers.append(_decode_headers(text))
+                except msgspec.DecodeError as error:
+                    headers.append([])
+                    expected = 'write [{"key": "name", "value": "text"}] or {"name": "text"}'
+                    errors[index] = UsageError(f"headers= names a column with invalid headers: {error}: {expected}")
+        elif columns := [name for name in attributes if name.startswith(HEADER_PREFIX)]:
+            names = [name.removeprefix(HEADER_PREFIX) for name in columns]
+            by_row = zip(*[_texts_of_column(piece, name, types) for name in columns], strict=True)
+            headers = [[pair for pair in zip(names, texts, strict=True) if pair[1] is not None] for texts in by_row]
+        timestamps = _column(piece, TIMESTAMP, int | None) if TIMESTAMP in attributes else []
+        return Messages(first, values, keys, headers, timestamps, errors)
+
+    def _keys(self, piece: bytes, types: Mapping[str, str]) -> list[Any]:
         if len(self.key) == 1:
-            return _texts_of_column(rows, self.key[0])
-        encoder = msgspec.json.Encoder()
-        return (_lines(encoder.encode_lines(fields)) for fields in _fields(rows, self.key, msgspec.Raw))
+            return _texts_of_column(piece, self.key[0], types)
+        return _lines(msgspec.json.Encoder().encode_lines(_decoder(self.key, msgspec.Raw).decode_lines(piece)))
 
 
 def value_of(encode: Callable[[Any], Payload] | None, element: Any) -> bytes | None:
@@ -118,38 +252,74 @@ def _csv_rows(piece: bytes) -> list[bytes]:
     return [b"\n".join(lines[begin:end]) for begin, end in itertools.pairwise([0, *ends])]
 
 
-def _fields(rows: EpochRows, names: Sequence[str], kind: Any) -> Iterator[list[Any]]:
-    """Yields batches of structs with some columns of each row, as the fields ``f0``, ``f1`` and so on."""
+def _without_attributes(line: bytes, attributes: Sequence[str]) -> bytes:
+    fields = msgspec.json.decode(line, type=_RawFields)
+    for name in attributes:
+        del fields[name]
+    return msgspec.json.encode(fields)
+
+
+def _filled(envelopes: Messages, values: Sequence[Payload]) -> Messages:
+    """Returns the messages with these values, but for the tombstones."""
+    pairs = zip(envelopes.values, values, strict=True)
+    return envelopes._replace(values=[None if blank is None else value for blank, value in pairs])
+
+
+def _attributes_among(names: list[str]) -> list[str]:
+    later = names[names.index(DELETE) :] if DELETE in names else []
+    return [name for name in later if name.startswith("mrcore:")]
+
+
+@functools.lru_cache(maxsize=256)
+def _decoder(names: tuple[str, ...], kind: Any) -> msgspec.json.Decoder[Any]:
+    """Returns a decoder of structs with some columns of a row, as the fields ``f0``, ``f1`` and so on."""
     renamed = {f"f{number}": name for number, name in enumerate(names)}
     struct = msgspec.defstruct("Fields", [(field, kind) for field in renamed], rename=renamed, gc=False)
-    decoder = msgspec.json.Decoder(struct)
-    for piece in rows.json_lines():
-        try:
-            yield decoder.decode_lines(piece)
-        except msgspec.ValidationError as error:
-            raise UsageError(f"key= needs dicts with {', '.join(map(repr, names))}: {error}") from None
+    return msgspec.json.Decoder(struct)
 
 
-def _texts_of_column(rows: EpochRows, name: str) -> Iterator[list[Any]]:
-    """Yields batches of a column's values as text: the JSON of each, but a string without quotes, and null as None."""
-    kind = next((column.type for column in rows.columns if column.name == name), "json")
-    for fields in _fields(rows, [name], _DECODED_TYPES.get(kind, msgspec.Raw)):
-        values = map(operator.attrgetter("f0"), fields)
-        if kind in _DECODED_TYPES:
-            yield list(values)
-        elif kind in _UNESCAPED_TYPES:
-            texts = b"\n".join(values).replace(b'"', b"").split(b"\n")
-            yield list(map(_NULL.get, texts, texts))
-        else:
-            yield [msgspec.json.decode(text) if text[0] in b'"n' else text for text in map(bytes, values)]
+def _column(piece: bytes, name: str, kind: Any) -> list[Any]:
+    return list(map(operator.attrgetter("f0"), _decoder((name,), kind).decode_lines(piece)))
 
 
-def _checked(values: Iterator[Any], *, is_encoded: bool) -> Iterator[list[Any]]:
-    while batch := list(itertools.islice(values, ENCODED_ROWS)):
-        if not all(map(isinstance, batch, itertools.repeat(_PAYLOAD_TYPES))):
-            wrong = next(value for value in batch if not isinstance(value, _PAYLOAD_TYPES))
-            raise _no_payload(wrong, is_encoded=is_encoded)
-        yield batch
+def _texts_of_column(piece: bytes, name: str, types: Mapping[str, str]) -> list[Any]:
+    """Returns a column's values as text: the JSON of each, but a string without quotes, and null as None."""
+    kind = types.get(name, "json")
+    values = _column(piece, name, _DECODED_TYPES.get(kind, msgspec.Raw))
+    if kind in _DECODED_TYPES:
+        return values
+    if kind in _UNESCAPED_TYPES:
+        texts = b"\n".join(values).replace(b'"', b"").split(b"\n")
+        return list(map(_NULL.get, texts, texts))
+    return [msgspec.json.decode(text) if text[0] in b'"n' else text for text in map(bytes, values)]
+
+
+@functools.cache
+def _headers_decoder() -> msgspec.json.Decoder[Any]:
+    return msgspec.json.Decoder(list[_Header | tuple[str, str | None]] | dict[str, str | None] | None)
+
+
+def _decode_headers(text: Payload) -> Headers:
+    headers = _headers_decoder().decode(text or "null") or []
+    if isinstance(headers, dict):
+        return list(headers.items())
+    return [
+        header if isinstance(header, tuple) else (header.key, header.value if header.base64 is None else header.base64)
+        for header in headers
+    ]
+
+
+def _error_of_row(error: Exception) -> MrcoreError:
+    """Returns our error for one of ``encode``. Raises it if the row is not at fault, as with a full disk."""
+    try:
+        with UserErrors(lambda: "encode= of write_kafka()"):
+            raise error
+    except (UserCodeError, UsageError) as wrapped:
+        return wrapped
+
+
+def _varint_size(number: int) -> int:
+    return number.bit_length() // 7 + 1  # in zigzag encoding, which takes a bit for the sign
 
 
 def _no_payload(value: object, *, is_encoded: bool) -> UsageError:

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import contextlib
+import dataclasses
 import itertools
 import math
 import time
 import traceback
 
+from mrcore.connectors.kafka.limits import TOO_LARGE, suspect_of
 from mrcore.connectors.kafka.transactions import Transactions
-from mrcore.connectors.kafka.writer import MessageTooLarge, TopicWriter
+from mrcore.connectors.kafka.writer import BatchRefused, TopicWriter
 from mrcore.connectors.sinks import SinkContext, SinkCursor, StreamSink
 from mrcore.errors import MrcoreError, Unavailable
 
@@ -26,7 +28,11 @@ TRANSACTION_ROWS = 100_000
 """A transaction ends with the batch that reaches so many rows. A whole epoch might outlast its timeout every time."""
 TIMEOUT_SHARE = 0.25
 """It also ends after this share of its timeout, because rows may be large or slow to encode."""
-SHOWN_CHARACTERS = 120
+SEARCH_BYTES = 2 << 20
+"""Of the messages that are held while the sink searches for those that the broker refuses."""
+BATCH_BYTES_MIN = 16 << 10
+"""The batches for a topic with an unknown limit shrink down to the default of Java's producer."""
+_NEW_LIMITS = "the limits of the topic have changed"
 
 
 @contextlib.contextmanager
@@ -66,58 +72,141 @@ class KafkaSink(StreamSink):
     def setup(self, context: SinkContext) -> None:
         self._context = context
         self._writer = TopicWriter(self._brokers, self._topic, context.should_give_up)
-        self._acknowledged = SinkCursor(0, "")  # so that an outage does not repeat a long epoch from its start
+        # These outlast an outage, so that it does not repeat a long epoch from its start.
+        self._epoch = SinkCursor(0, "")
+        self._done = 0  # how many of the epoch's rows are delivered or left out
+        self._refused: set[int] = set()  # indexes in the epoch
 
     @_releasing_clients()
     def open(self, stream_id: str) -> SinkCursor | None:
-        self._writer.open_topic()
-        self._writer.open_producer()
+        self._stream_id = stream_id
+        cursor = self._connect()
         self.destination_id = self._writer.topic_id
-        return None
+        self.commit_group = f"Kafka topic {self._writer.topic_id}"
+        return cursor
 
     @_releasing_clients()
     def commit(self, epoch: int, previous: int, rows: EpochRows) -> None:
-        last = self._acknowledged
-        done = last.rows or 0 if (last.epoch, last.checksum) == (epoch, rows.checksum) else 0
-        with self._naming_large_rows(epoch, rows):
-            self._writer.check_topic()
-            batches = _without_first(self._form.messages(rows), done)
-            while sent := self._send_part(batches, math.inf):
-                self._writer.flush()
-                self._writer.check_topic()
-                done += sent
-                self._acknowledged = SinkCursor(epoch, rows.checksum, done)
+        if self._epoch != SinkCursor(epoch, rows.checksum):
+            self._epoch = SinkCursor(epoch, rows.checksum)
+            self._done = 0
+            self._refused = set()
+        self._begin(previous, rows)
+        self._limits = dataclasses.replace(self._writer.limits)  # a copy, to which refusals of the broker add
+        self._has_fresh_limits = False
+        for index in sorted(self._refused):
+            if index >= rows.start:
+                rows.refuse(index - rows.start, "an earlier attempt has left it out")
+        if not rows:
+            self._deliver(rows, iter(()))
+        batches = self._undelivered(rows)
+        search_end = 0
+        while self._done < rows.start + len(rows):
+            if self._done < search_end:
+                self._search(rows, _take(batches, SEARCH_BYTES))
+            elif error := self._try_deliver(rows, batches):
+                search_end = self._done if error == _NEW_LIMITS else self._sent
+                batches = self._undelivered(rows)
 
     def close(self) -> None:
         self._writer.close()
 
-    def _send_part(self, batches: Iterator[Messages], duration_s: float) -> int:
-        """Sends batches until there are enough rows or the time is over, and returns how many rows."""
-        until_s = time.monotonic() + duration_s
-        sent = 0
-        for batch in batches:
-            self._writer.send(batch)
-            sent += len(batch.values)
-            if sent >= TRANSACTION_ROWS or time.monotonic() >= until_s:
-                break
-        return sent
+    def _connect(self) -> SinkCursor | None:
+        self._writer.open_topic()
+        self._writer.open_producer()
+        return None
 
-    @contextlib.contextmanager
-    def _naming_large_rows(self, epoch: int, rows: EpochRows) -> Iterator[None]:
-        """Names the largest row if a message is refused for its size. The broker does not say which it was."""
+    def _begin(self, previous: int, rows: EpochRows) -> None:
+        self._writer.check_topic()
+
+    def _deliver(self, rows: EpochRows, batches: Iterator[Messages]) -> None:
+        """Delivers the first batches, and advances ``_done``."""
+        self._send_part(rows, batches, math.inf)
+        self._writer.flush()
+        self._writer.check_topic()
+        self._done = self._sent
+
+    def _undelivered(self, rows: EpochRows) -> Iterator[Messages]:
+        return _from_row(self._form.messages(rows), self._done - rows.start)
+
+    def _try_deliver(self, rows: EpochRows, batches: Iterator[Messages]) -> str:
+        """Returns the name of the error if the broker refuses a batch, and then replaces the producer."""
         try:
-            yield
-        except MessageTooLarge as error:
-            sizes = itertools.chain.from_iterable(batch.sizes() for batch in self._form.messages(rows))
-            index, size = max(enumerate(sizes), key=lambda pair: pair[1])
-            row = next(itertools.islice(rows.dicts(), index, None))
-            where = f"row {rows.start + index + 1:,}" + ("" if self._context.is_batch else f" of epoch {epoch}")
-            limit = self._writer.bytes_max
-            allowed = "" if limit is None else f", and the topic allows {limit:,} with the headers of a batch"
-            raise MrcoreError(
-                f"message too large: {self._writer.place}: {where} has {size:,} bytes{allowed} "
-                f"({row!r:.{SHOWN_CHARACTERS}}...): raise {error}, and start again"
-            ) from None
+            self._deliver(rows, batches)
+            return ""
+        except BatchRefused as refusal:
+            error = str(refusal)
+        limits = self._writer.limits
+        if error == TOO_LARGE and limits.bytes_max is None:  # small messages may have made too large a batch
+            self._writer.batch_bytes = max(BATCH_BYTES_MIN, self._writer.batch_bytes // 2)
+        self.close()
+        self._reconnect()
+        if self._writer.limits == limits:
+            return error
+        self._limits = dataclasses.replace(self._writer.limits)
+        return _NEW_LIMITS
+
+    def _reconnect(self) -> None:
+        self._connect()
+
+    def _search(self, rows: EpochRows, batches: list[Messages]) -> None:
+        """Delivers batches, and bisects them until each message that the broker refuses was sent alone."""
+        error = ""
+        while error in ("", _NEW_LIMITS):
+            batches = list(_from_row(iter(batches), self._done - rows.start))
+            if not batches:
+                return
+            error = self._try_deliver(rows, iter(batches))
+        batch = batches[0]
+        count = len(batch.values)
+        if len(batches) > 1:
+            self._search(rows, batches[: len(batches) // 2])
+            self._search(rows, batches[len(batches) // 2 :])
+        elif count > 1:
+            suspect = suspect_of(batch, error)
+            for start, stop in itertools.pairwise(sorted({0, suspect, suspect + 1, count // 2, count})):
+                self._search(rows, [batch.between(start, stop)])
+        else:
+            self._refuse(rows, batch.first, self._writer.limits.reason(batch, 0, error))
+            self._limits.learn(batch, error)
+            self._deliver(rows, iter(batches))
+
+    def _send_part(self, rows: EpochRows, batches: Iterator[Messages], duration_s: float) -> None:
+        """Sends batches until there are enough rows or the time is over. ``_sent`` is the index of the next row."""
+        until_s = time.monotonic() + duration_s
+        self._sent = self._done
+        with rows.deferred_refusals():
+            for batch in batches:
+                self._sent += len(batch.values)
+                self._send_batch(rows, batch)
+                if self._sent - self._done >= TRANSACTION_ROWS or time.monotonic() >= until_s:
+                    break
+        assert self._done < self._sent <= rows.start + len(rows) or not rows, "the rows differ from their count"
+
+    def _send_batch(self, rows: EpochRows, batch: Messages) -> None:
+        for index, error in batch.errors.items():
+            self._refuse(rows, index, error)
+        for at, name in self._limits.violations(batch, is_compressed=self._writer.is_compressed):
+            self._refuse_for_limit(rows, batch, at, name)
+        count = len(batch.values)
+        first = rows.start + batch.first
+        gaps = [at for at in range(count) if first + at in self._refused] if self._refused else []
+        for gap, stop in itertools.pairwise([-1, *gaps, count]):
+            run = batch.between(gap + 1, stop) if gaps else batch
+            for at in self._writer.send(run):
+                self._refuse_for_limit(rows, run, at, TOO_LARGE)
+
+    def _refuse_for_limit(self, rows: EpochRows, batch: Messages, at: int, error: str) -> None:
+        """Refuses a message that the broker has not seen, unless the topic's settings have changed meanwhile."""
+        if not self._has_fresh_limits:
+            self._has_fresh_limits = True
+            if self._writer.read_limits() != self._writer.limits:
+                raise BatchRefused(_NEW_LIMITS)
+        self._refuse(rows, batch.first + at, self._writer.limits.reason(batch, at, error))
+
+    def _refuse(self, rows: EpochRows, index: int, reason: str | MrcoreError) -> None:
+        rows.refuse(index, reason)
+        self._refused.add(rows.start + index)
 
 
 class TransactionalKafkaSink(KafkaSink):
@@ -125,39 +214,39 @@ class TransactionalKafkaSink(KafkaSink):
 
     cursor_kind = "expiring"  # after the broker's offsets.retention.minutes
     _transactions: Transactions | None = None
-    _stored_epoch = 0
+    _cursor: SinkCursor | None = None
 
-    @_releasing_clients()
-    def open(self, stream_id: str) -> SinkCursor | None:
-        self._transactions = Transactions(self._writer, f"mrcore-{stream_id}")
-        cursor = self._transactions.open(self._context.check_held)
-        self.destination_id = self._writer.topic_id
-        self._stored_epoch = 0 if cursor is None else cursor.epoch
-        return cursor
+    def _connect(self) -> SinkCursor | None:
+        self._transactions = Transactions(self._writer, f"mrcore-{self._stream_id}")
+        self._cursor = self._transactions.open(self._context.check_held)
+        return self._cursor
 
-    @_releasing_clients()
-    def commit(self, epoch: int, previous: int, rows: EpochRows) -> None:
+    def _reconnect(self) -> None:
+        expected = self._cursor
+        if self._connect() != expected:
+            raise Unavailable(f"the cursor has moved: {self._writer.place}")
+
+    def _begin(self, previous: int, rows: EpochRows) -> None:
+        stored = 0 if self._cursor is None else self._cursor.epoch
+        if previous != stored:  # nobody else can have moved the cursor without fencing this producer
+            raise Unavailable(f"the cursor has epoch {stored}, not {previous}: {self._writer.place}")
+        self._done = rows.start
+
+    def _deliver(self, rows: EpochRows, batches: Iterator[Messages]) -> None:
         assert self._transactions is not None
-        if previous != self._stored_epoch:  # nobody else can have moved the cursor without fencing this producer
-            raise Unavailable(f"the cursor has epoch {self._stored_epoch}, not {previous}: {self._writer.place}")
-        batches = self._form.messages(rows)
-        remaining = len(rows)
-        with self._naming_large_rows(epoch, rows):
-            while self._stored_epoch != epoch or remaining:
-                with self._transactions.transaction():
-                    sent = self._send_part(batches, TIMEOUT_SHARE * self._transactions.timeout_s)
-                    assert 0 < sent <= remaining or sent == remaining, "the rows differ from their count"
-                    remaining -= sent
-                    done = rows.start + len(rows) - remaining
-                    self._transactions.commit(SinkCursor(epoch, rows.checksum, done if remaining else None))
-                self._stored_epoch = epoch
+        with self._transactions.transaction():
+            self._send_part(rows, batches, TIMEOUT_SHARE * self._transactions.timeout_s)
+            cursor = self._epoch._replace(rows=self._sent if self._sent < rows.start + len(rows) else None)
+            self._transactions.commit(cursor)
+        self._cursor = cursor
+        self._done = self._sent
 
     @_releasing_clients()
     def store_cursor(self, cursor: SinkCursor) -> None:
         assert self._transactions is not None
         with self._transactions.transaction():
             self._transactions.commit(cursor)
-        self._stored_epoch = cursor.epoch
+        self._cursor = cursor
 
     def close(self) -> None:
         if self._transactions is not None:
@@ -165,8 +254,16 @@ class TransactionalKafkaSink(KafkaSink):
             self._transactions = None
 
 
-def _without_first(batches: Iterator[Messages], rows: int) -> Iterator[Messages]:
+def _from_row(batches: Iterator[Messages], index: int) -> Iterator[Messages]:
     for batch in batches:
-        if rows < len(batch.values):
-            yield batch.between(rows) if rows else batch
-        rows = max(0, rows - len(batch.values))
+        if index < batch.first + len(batch.values):
+            yield batch.between(index - batch.first) if index > batch.first else batch
+
+
+def _take(batches: Iterator[Messages], size: int) -> list[Messages]:
+    """Returns the next batches, until they have so many bytes."""
+    taken = []
+    while size > 0 and (batch := next(batches, None)) is not None:
+        taken.append(batch)
+        size -= sum(map(batch.batch_size, range(len(batch.values))))
+    return taken

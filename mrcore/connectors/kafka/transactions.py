@@ -23,7 +23,6 @@ from __future__ import annotations
 
 import collections
 import contextlib
-import os
 import re
 import threading
 import time
@@ -31,7 +30,7 @@ from typing import Any
 
 import msgspec
 
-from mrcore.connectors.kafka.clients import CONFIG_VARIABLE, Brokers, confluent, read_settings
+from mrcore.connectors.kafka.clients import Brokers, confluent
 from mrcore.connectors.sinks import SinkCursor
 from mrcore.errors import Unavailable, UsageError
 
@@ -101,7 +100,7 @@ class Transactions:
         }
         self._made_s = time.monotonic()
         writer.open_producer(settings)
-        self.timeout_s = self._configured_timeout_ms() / 1000
+        self.timeout_s = float(writer.user_settings.get("transaction.timeout.ms", TIMEOUT_MS)) / 1000
         self._discarder.start()
         check_held()
         writer.request(writer.producer.init_transactions)
@@ -141,10 +140,6 @@ class Transactions:
         writer.request(writer.producer.commit_transaction)
         self._commits += 1
         self._committed_s = time.monotonic()
-
-    def _configured_timeout_ms(self) -> float:
-        of_file = read_settings(path) if (path := os.environ.get(CONFIG_VARIABLE)) else {}
-        return float((of_file | self._writer.brokers.config).get("transaction.timeout.ms", TIMEOUT_MS))
 
     def _read_cursor(self) -> SinkCursor | None:
         writer = self._writer

@@ -8,11 +8,13 @@ import contextlib
 import functools
 import itertools
 import operator
+import os
 import threading
 import time
 from typing import Any
 
-from mrcore.connectors.kafka.clients import REQUEST_MAX_S, REQUEST_S, confluent
+from mrcore.connectors.kafka.clients import CONFIG_VARIABLE, REQUEST_MAX_S, REQUEST_S, confluent, read_settings
+from mrcore.connectors.kafka.limits import INVALID_RECORD, INVALID_TIMESTAMP, TOO_LARGE, TopicLimits
 from mrcore.errors import MrcoreError, Unavailable, UsageError
 
 TYPE_CHECKING = False
@@ -20,7 +22,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping
 
     from mrcore.connectors.kafka.clients import Brokers, Client
-    from mrcore.connectors.kafka.outgoing import Messages
+    from mrcore.connectors.kafka.outgoing import Messages, Payload
 
 QUEUE_BYTES = 16 << 20
 """Bytes of messages that may wait for the broker, unless the topic takes larger messages."""
@@ -39,7 +41,7 @@ STOP_CHECK_S = 0.1
 _MISSING = ("UNKNOWN_TOPIC_OR_PART", "UNKNOWN_TOPIC_ID", "_UNKNOWN_TOPIC", "_UNKNOWN_PARTITION")
 _REBOOTSTRAPS_SINCE = 0x020A0000
 """librdkafka 2.10, which drops all its brokers whenever it has lost the connections to them."""
-_TOO_LARGE = ("MSG_SIZE_TOO_LARGE", "RECORD_LIST_TOO_LARGE")
+_TOO_LARGE = (TOO_LARGE, "RECORD_LIST_TOO_LARGE")
 _NEEDS_NEW_PRODUCER = (
     "_FENCED",
     "PRODUCER_FENCED",
@@ -58,8 +60,8 @@ _NEEDS_NEW_PRODUCER = (
 )
 
 
-class MessageTooLarge(MrcoreError):
-    """The producer or the broker has refused a message for its size. Its text names the settings to raise."""
+class BatchRefused(MrcoreError):
+    """The broker has refused a batch for the content of some message. The text is the name of the broker's error."""
 
 
 class TopicWriter:
@@ -71,7 +73,9 @@ class TopicWriter:
     Attributes:
         place: the cluster and the topic, for errors.
         topic_id: which differs for a topic that was deleted and created again; empty until it was opened.
-        bytes_max: the topic's limit for a message; None if this user may not see it.
+        limits: of the topic, as far as this user may see them.
+        batch_bytes: no batch of the next producer is larger, unless it has a single message.
+        user_settings: of the producer.
         answer_s: how long to wait for the answer to a request of the producer.
     """
 
@@ -82,7 +86,9 @@ class TopicWriter:
         self._what = f"writing topic {topic}"
         self.place = f"Kafka at {brokers.address}, {self._what}"
         self.topic_id = ""
-        self.bytes_max: int | None = None
+        self.limits = TopicLimits()
+        self.batch_bytes = BATCH_BYTES
+        self.user_settings: dict[str, Any] = {}
         self.answer_s = ANSWER_S
         self._admin_timeout_s = REQUEST_S
         self._admin: Client | None = None
@@ -96,8 +102,13 @@ class TopicWriter:
         assert self._producer is not None
         return self._producer.raw
 
+    @property
+    def is_compressed(self) -> bool:
+        """Whether the producer compresses batches, so that their size is unknown."""
+        return any(self.user_settings.get(f"compression.{name}", "none") != "none" for name in ("type", "codec"))
+
     def open_topic(self) -> None:
-        """Reads the ID and the limit of the topic.
+        """Reads the ID and the limits of the topic.
 
         Raises:
             UsageError: as of :meth:`check_topic`.
@@ -105,7 +116,7 @@ class TopicWriter:
         self._admin = self.brokers.open("AdminClient", {}, {})
         self._admin.timeout_s = self._admin_timeout_s
         self.check_topic()
-        self.bytes_max = self._read_bytes_max()
+        self.limits = self.read_limits()
 
     def open_producer(self, transactional: Mapping[str, Any] | None = None) -> None:
         """Makes the producer, after :meth:`open_topic`.
@@ -113,13 +124,15 @@ class TopicWriter:
         Args:
             transactional: the settings of one with transactions, whose commit reports failed deliveries.
         """
-        bytes_max = min(self.bytes_max or BATCH_BYTES, MESSAGE_BYTES_RANGE[1])
+        of_file = read_settings(path) if (path := os.environ.get(CONFIG_VARIABLE)) else {}
+        self.user_settings = of_file | self.brokers.config
+        bytes_max = min(self.limits.bytes_max or BATCH_BYTES, MESSAGE_BYTES_RANGE[1])
         defaults = {
             "partitioner": "murmur2_random",
             "enable.idempotence": True,
             "linger.ms": 100,  # a flush does not wait for it
             "message.max.bytes": max(bytes_max, MESSAGE_BYTES_RANGE[0]),
-            "batch.size": min(bytes_max, BATCH_BYTES),  # the topic's limit is for batches; librdkafka splits none
+            "batch.size": min(bytes_max, self.batch_bytes),  # the topic limits batches; librdkafka splits none
             "queue.buffering.max.kbytes": max(bytes_max, QUEUE_BYTES) // 1024 + 1,
         }
         if confluent().libversion()[1] >= _REBOOTSTRAPS_SINCE:
@@ -173,14 +186,14 @@ class TopicWriter:
         description = self._result(answers[self.topic], _MISSING)
         return "" if description is None else str(description.topic_id)
 
-    def _read_bytes_max(self) -> int | None:
+    def read_limits(self) -> TopicLimits:
+        """Returns the limits that the topic has now."""
         assert self._admin is not None
         admin = self._admin
         resource = admin.kafka.admin.ConfigResource("topic", self.topic)
         answers = admin.raw.describe_configs([resource], request_timeout=admin.timeout_s)
         settings = self._result(answers[resource], ("TOPIC_AUTHORIZATION_FAILED", *_MISSING)) or {}
-        entry = settings.get("max.message.bytes")
-        return None if entry is None or entry.value is None else int(entry.value)
+        return TopicLimits.from_settings({name: entry.value for name, entry in settings.items() if entry.value})
 
     def _result(self, answer: concurrent.futures.Future[Any], tolerated: tuple[str, ...]) -> Any:
         """Waits for an answer of the admin client, and returns it; None for an error with one of some names."""
@@ -222,28 +235,49 @@ class TopicWriter:
                 raise error
         return result
 
-    def send(self, messages: Messages) -> None:
+    def send(self, messages: Messages) -> list[int]:
         """Hands messages to the producer, and waits whenever its queue is full.
 
+        Returns:
+            The positions of those that are too large for the producer.
+
         Raises:
-            MessageTooLarge: this may also come from :meth:`flush`, or from a commit.
+            BatchRefused: this may also come from :meth:`flush`, or from a commit.
         """
-        values = iter(messages.values)
-        keys = itertools.repeat(None) if messages.keys is None else iter(messages.keys)
-        produce = self.producer.produce
+        too_large = []
+        flushed_at = -1
+        start = 0
         with self.errors():
-            while True:
+            while start < len(messages.values):
+                rest = messages.between(start) if start else messages
+                values = iter(rest.values)
                 try:
-                    collections.deque(map(produce, itertools.repeat(self.topic), values, keys), 0)
+                    self._produce(rest, values)
                     break
-                except BufferError:
-                    refused = len(messages.values) - operator.length_hint(values) - 1
-                self.flush()
-                try:
-                    produce(self.topic, messages.values[refused], messages.keys and messages.keys[refused])
-                except BufferError:
-                    raise MessageTooLarge("queue.buffering.max.kbytes in config=") from None
+                except (BufferError, confluent().KafkaException) as error:
+                    is_full = isinstance(error, BufferError)
+                    if not is_full and error.args[0].name() != TOO_LARGE:
+                        raise
+                start = len(messages.values) - operator.length_hint(values) - 1
+                if is_full and start != flushed_at:
+                    self.flush()
+                    flushed_at = start
+                else:
+                    too_large.append(start)
+                    start += 1
             self.producer.poll(0)  # a message occupies the queue until its report is served
+        return too_large
+
+    def _produce(self, messages: Messages, values: Iterator[Payload]) -> None:
+        """Queues messages. After an error, ``values`` is behind the value of the one that has failed."""
+        produce = self.producer.produce
+        if not messages.headers and not messages.timestamps:
+            collections.deque(map(produce, itertools.repeat(self.topic), values, messages.keys), 0)
+            return
+        for value, key, headers, timestamp in itertools.zip_longest(
+            values, messages.keys, messages.headers, messages.timestamps
+        ):
+            produce(self.topic, value, key, timestamp=timestamp or 0, headers=headers or None)
 
     def flush(self) -> None:
         """Waits until the broker has answered for all messages, for as long as it makes progress."""
@@ -290,12 +324,11 @@ class TopicWriter:
     def _error_of(self, error: Any) -> MrcoreError:
         assert self._producer is not None
         if error.name() in _TOO_LARGE:
-            return MessageTooLarge("the topic's max.message.bytes, and any message.max.bytes in config=")
+            return BatchRefused(TOO_LARGE)
         if error.name() in _NEEDS_NEW_PRODUCER:
             return Unavailable(f"the producer must be replaced: {self.place}: {error.name().lstrip('_')}")
-        if error.name() == "INVALID_RECORD":
-            remedy = "if the topic is compacted, give each message a key, with key="
-            return MrcoreError(f"the broker has refused a message as invalid: {self.place}: {remedy}")
+        if error.name() in (INVALID_RECORD, INVALID_TIMESTAMP, "_INVALID_DIFFERENT_RECORD"):
+            return BatchRefused(error.name())
         if error.name() == "_TIMED_OUT":
             self.answer_s = min(2 * self.answer_s, REQUEST_MAX_S)
         try:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import functools
+from collections.abc import Mapping
 from typing import Any, Literal, cast, overload
 
 from mrcore.dataflow.arguments import Path, explains_methods, function_of
@@ -12,7 +13,7 @@ from mrcore.plan.properties import columns_of, element_type
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
+    from collections.abc import Callable, Sequence
 
     from typing_extensions import Unpack
 
@@ -20,12 +21,14 @@ if TYPE_CHECKING:
     from mrcore.connectors.sinks import SinkFormat
     from mrcore.dataflow.dataset import Dataset
     from mrcore.dataflow.executors import Executor
+    from mrcore.dataflow.expr.expressions import Expr
     from mrcore.dataflow.sink import Sink
     from mrcore.dataflow.streams import StreamOptions
     from mrcore.runtime.results import JobResult
     from mrcore.streaming.runner.run import StreamResult
 
     Names = str | Sequence[str]
+    Headers = Names | Mapping[str, str | Expr]
     Encode = Callable[[Any], bytes | str | None]
 
 DELIVERIES = ("exactly_once", "at_least_once")
@@ -44,6 +47,9 @@ class KafkaMethods:
         topic: str,
         *,
         key: Names | None = None,
+        delete: str | Expr | None = None,
+        headers: Headers | None = None,
+        timestamp: str | Expr | None = None,
         format: str | None = None,
         encode: Encode | None = None,
         config: Mapping[str, Any] | None = None,
@@ -62,6 +68,9 @@ class KafkaMethods:
         *,
         run: Literal[False],
         key: Names | None = None,
+        delete: str | Expr | None = None,
+        headers: Headers | None = None,
+        timestamp: str | Expr | None = None,
         format: str | None = None,
         encode: Encode | None = None,
         config: Mapping[str, Any] | None = None,
@@ -77,6 +86,9 @@ class KafkaMethods:
         *,
         state: Path,
         key: Names | None = None,
+        delete: str | Expr | None = None,
+        headers: Headers | None = None,
+        timestamp: str | Expr | None = None,
         format: str | None = None,
         encode: Encode | None = None,
         config: Mapping[str, Any] | None = None,
@@ -93,6 +105,9 @@ class KafkaMethods:
         topic: str,
         *,
         key: Names | None = None,
+        delete: str | Expr | None = None,
+        headers: Headers | None = None,
+        timestamp: str | Expr | None = None,
         format: str | None = None,  # noqa: A002
         encode: Encode | None = None,
         config: Mapping[str, Any] | None = None,
@@ -111,20 +126,28 @@ class KafkaMethods:
         It waits for as long as the brokers are unavailable. A batch job sends its result when that is complete, from
         the process that started it, and may repeat messages after an outage.
 
-        Messages have no headers, and carry the time of sending. Each update of a result is a message; replaced sessions
-        get no tombstones. A stream commits a transaction for each epoch, or for each 100,000 rows of a longer one.
+        Each update of a result is a message; replaced sessions get no tombstones. A stream commits a transaction for
+        each epoch, or for each 100,000 rows of a longer one. A row follows ``skip_bad`` if its message is too large,
+        has no key in a compacted topic, has an invalid timestamp or invalid headers, or if ``encode`` fails on it.
 
         Args:
             brokers: ``host:port``, or several of these in a list or with commas.
             key: the column whose text is the message's key: a string without quotes, binary as it is, and anything else
                 as in JSON. Null gives no key. Several columns give a JSON object. A key selects the same partition as
                 with Java's producer, and the messages of a key keep their order.
+            delete: a bool column, which is not written, or a bool expression. Where it is true, the message is a
+                tombstone: its key without a value. Null is false. It needs ``key``.
+            headers: a column with all headers, as ``read_kafka(headers=True)`` gives it or as a JSON object of strings;
+                a list of columns, each of which is a header; or a dict from names of headers to columns or expressions.
+                The last two are written like a key, and null gives no header. Columns that are named here are left out
+                of the value, unless they are in ``key``.
+            timestamp: a column or an expression with the message's time: a timestamp, a date, or an int of milliseconds
+                since 1970. The column stays in the value. By default, and for null, it is the time of sending.
             format: ``jsonl``, the default: a JSON value, as :meth:`write_jsonl` writes a line. ``csv``: a row without a
                 header. ``text``: a line of text; of rows, the only column, or the only one that is not in ``key``.
                 It is written like a key, so null gives a tombstone.
             encode: instead of ``format``, a function from an element to bytes, a str, or None for a tombstone. It may
-                be called more than once for an element. ``skip_bad`` does not cover it: correct the function and
-                restart.
+                be called more than once for an element.
             config: settings of librdkafka, such as ``security.protocol``, ``sasl.password`` or ``compression.type``.
                 They take precedence over those in the file that ``MRCORE_KAFKA_CONFIG`` names, and are never stored.
             delivery: ``exactly_once``, the default of streams; or ``at_least_once``, which uses no transactions, and is
@@ -138,7 +161,7 @@ class KafkaMethods:
                 rows of which the state knows nothing.
             AuthenticationError: the cluster refuses the login or the access.
             Unavailable: no broker answers at the first start, after a stop, or for a minute in a batch job.
-            MrcoreError: a message is larger than the topic allows.
+            MrcoreError: a row is refused, and ``skip_bad`` does not allow that.
 
         Example:
             This needs a Kafka broker with the topic ``counts``, and runs until it is interrupted.
@@ -163,6 +186,8 @@ class KafkaMethods:
             raise UsageError(f"write_kafka(name={name!r}): write a name, such as 'mirror'")
         form = _checked_form(key, format, encode)
         label = name or _default_name(topic, form, is_exact=is_exact)
+        if delete is not None or headers is not None or timestamp is not None:
+            dataset = _with_attributes(dataset, form, delete, headers, timestamp)
         dataset, form = _fitted(dataset, form)
         confluent()
         kind = TransactionalKafkaSink if is_exact else KafkaSink
@@ -205,13 +230,75 @@ def _default_name(topic: str, form: MessageForm, *, is_exact: bool) -> str:
     return f"write_kafka({', '.join(arguments)})"
 
 
+def _with_attributes(
+    dataset: Dataset[Any], form: MessageForm, delete: object, headers: object, timestamp: object
+) -> Dataset[Any]:
+    """Returns the rows with the attribute columns of :mod:`mrcore.connectors.kafka.outgoing`, or raises UsageError."""
+    from mrcore.connectors.kafka.outgoing import DELETE, HEADER_PREFIX, HEADERS, TIMESTAMP
+    from mrcore.dataflow.expr.expressions import Expr, lit
+    from mrcore.dataflow.expr.selection import column_names, no_columns
+    from mrcore.dataflow.methods.deletions import with_delete_flag
+    from mrcore.dataflow.methods.row_methods import column
+
+    if delete is not None and not form.key:
+        raise UsageError("write_kafka(delete=...) needs key=, which says what a tombstone deletes")
+    rows = dataset if columns_of(dataset.plan) is not None else dataset._rows(needs_types=True)
+    if columns_of(rows.plan) is None:
+        raise no_columns("write_kafka", rows.plan)
+    rows, flag = with_delete_flag("write_kafka", rows, delete, form.key)
+    names = column_names("write_kafka", rows.plan)
+
+    def resolve(argument: str, given: object) -> tuple[Expr, str]:
+        """Returns the expression for a column or an expression, and its type."""
+        if isinstance(given, str) and given not in names:
+            remedy = did_you_mean(given, names, f"choose {argument}= among {', '.join(names)}, or write mr.lit(...)")
+            raise UsageError(f"write_kafka() has no column {given!r}{remedy}")
+        value = column(given) if isinstance(given, str) else given
+        if not isinstance(value, Expr) or not (typed := columns_of(rows.select(value=value).plan)):
+            raise UsageError(f"write_kafka() needs a column name or an expression in {argument}=, got {given!r}")
+        return value, typed[0].type
+
+    attributes = {DELETE: column(flag) if flag else lit(False)}
+    left_out = {flag}
+    if timestamp is not None:
+        value, kind = resolve("timestamp", timestamp)
+        if not kind.startswith(("int", "date", "timestamp")):
+            raise UsageError(f"write_kafka(timestamp={timestamp!r}) has the type {kind}: cast() it to a timestamp")
+        attributes[TIMESTAMP] = value if kind.startswith("int") else value.dt.epoch("ms")
+    sources = {} if headers is None else {HEADERS: headers}
+    if isinstance(headers, Mapping | list | tuple):
+        pairs = headers.items() if isinstance(headers, Mapping) else [(name, name) for name in headers]
+        for name, _ in pairs:
+            if not isinstance(name, str) or not _is_plain(name):
+                raise UsageError(f"write_kafka() needs header names without quotes and escapes, got {name!r}")
+        sources = {HEADER_PREFIX + name: source for name, source in pairs}
+    for name, source in sources.items():
+        value, kind = resolve("headers", source)
+        if name == HEADERS and kind not in ("string", "json"):
+            raise UsageError(f"write_kafka(headers={source!r}) has the type {kind}: for one header, put it in a list")
+        attributes[name] = value
+        if isinstance(source, str):
+            left_out.add(source)
+    kept = [name for name in names if name in form.key or name not in left_out]
+    if form.format == "text" and isinstance(timestamp, str) and len({*kept} - {*form.key}) > 1:
+        kept = [name for name in kept if name in form.key or name != timestamp]
+    if not kept:
+        raise UsageError("write_kafka() has no column left for the value: to keep one, write mr.col(...) in headers=")
+    return rows.select(*map(column, kept), *[value.alias(name) for name, value in attributes.items()])
+
+
+def _is_plain(name: str) -> bool:
+    """Whether msgspec can find a field of this name."""
+    return not any(character in '"\\' or character < " " for character in name)
+
+
 def _fitted(dataset: Dataset[Any], form: MessageForm) -> tuple[Dataset[Any], MessageForm]:
     """Returns the dataset to stage, and the form of its messages.
 
     Raises:
         UsageError: the elements do not have the columns that the form needs.
     """
-    from mrcore.connectors.kafka.outgoing import MessageForm, value_of
+    from mrcore.connectors.kafka.outgoing import DELETE, MessageForm, value_of
     from mrcore.dataflow.expr.selection import no_columns
 
     is_json = form.format == "jsonl" and form.encode is None
@@ -222,6 +309,8 @@ def _fitted(dataset: Dataset[Any], form: MessageForm) -> tuple[Dataset[Any], Mes
         if columns_of(dataset.plan) is None and not may_be_dicts:
             raise no_columns("write_kafka", dataset.plan)
     names = [column.name for column in columns_of(dataset.plan) or ()]
+    if DELETE in names:
+        del names[names.index(DELETE) :]
     if not names and not is_json and dataset.plan.is_bounded:  # a batch job stages no Python objects
         values = dataset.map(functools.partial(value_of, form.encode)).named(value=bytes)
         return values, MessageForm("text", (), "value")
@@ -235,7 +324,7 @@ def _fitted(dataset: Dataset[Any], form: MessageForm) -> tuple[Dataset[Any], Mes
             raise UsageError(f"write_kafka(format='text') needs one column besides the key, got {names}: select() it")
         form = form._replace(text_column=values_in[0])
     for name in (*form.key, form.text_column or ""):
-        if any(character in '"\\' or character < " " for character in name):  # msgspec finds no such field
+        if not _is_plain(name):
             raise UsageError(f"write_kafka() cannot pick a column with a quote or an escape: {name!r}: rename() it")
     return dataset, form
 
