@@ -42,8 +42,8 @@ class StagedFile(NamedTuple):
 class EpochRows:
     r"""The rows of an epoch, as :meth:`mrcore.StreamSink.commit` gets them.
 
-    Each method reads them anew from files, in pieces of bounded size. Their order is the same in all forms and on every
-    replay, also with another number of workers. ``len(rows)`` is the number of rows that the methods yield.
+    Each method reads them anew from files, in pieces of bounded size. Their order is the same in all forms, on every
+    replay, and for any number of workers. ``len(rows)`` is the number of rows that the methods yield.
 
     Attributes:
         columns: each has a ``name`` and a ``type``; empty if the elements have no known columns.

@@ -48,16 +48,21 @@ class StagedKeys:
         self._part = part
         self._count = 0
         self._greatest = b""
+        self._block = bytearray()  # batches may be small, and each block costs the coordinator a read
 
     def add(self, keys: list[bytes]) -> None:
         """Takes the keys of the next rows, at least one."""
-        block, self._greatest = key_records(keys, self._part, self._greatest)
-        self._run.block(block)
+        if len(self._block) >= BLOCK_SIZE:
+            self._run.block(bytes(self._block))
+            self._block.clear()
+        records, self._greatest = key_records(keys, self._part, self._greatest)
+        self._block += records
         self._count += len(keys)
 
     def finish(self) -> None:
         """Completes the file."""
         with self._run:
+            self._run.block(bytes(self._block))
             self._run.end(self._part, self._count)
 
     def discard(self) -> None:

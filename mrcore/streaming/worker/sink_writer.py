@@ -2,7 +2,8 @@
 
 Rows that come out as they are read have a file for each partition, and wait in memory until their epoch ends. Rows of
 an operator have a file for each part of its keys. Each input of a sink has files of its own. So the files are the same
-for any number of workers, and whenever a partition was read.
+for any number of workers, and whenever a partition was read. An end that merges the parts also gets their sort keys
+(:mod:`mrcore.streaming.sinks.part_merge`).
 """
 
 from __future__ import annotations
