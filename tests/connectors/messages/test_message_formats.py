@@ -196,3 +196,26 @@ def test_metadata_can_have_a_prefix(logs, got, state):
     logs.append([{"offset": 9}, {}])
     got.start(mr.read_source(logs, follow=True, metadata="log_").select("offset", "log_offset"), state).drain()
     assert got.rows == [{"offset": 9, "log_offset": 0}, {"offset": None, "log_offset": 1}]
+
+
+def test_added_columns_hide_fields_of_their_names(logs):
+    logs.append([b'{"offset": "own", "n": 1, "gone": [2]}', None, b"{}"])
+    rows = mr.read_source(logs, schema="n int", metadata=True, tombstones="gone").collect()
+    assert [(row["n"], row["offset"], row["gone"]) for row in rows] == [
+        (1, 0, False),
+        (None, 1, True),
+        (None, 2, False),
+    ]
+
+
+def test_a_stream_skips_tombstones_until_an_upgrade(logs, got, state):
+    def run(count, tombstones, **options):
+        logs.append([None, b'{"n": 1}'])
+        stream = got.start(mr.read_source(logs, tombstones=tombstones, follow=True).select("n"), state, **options)
+        wait_for(stream, lambda: len(got.rows) >= count)
+        stream.stop()
+
+    run(1, None)
+    run(2, "gone")
+    run(4, "gone", upgrade=True)
+    assert got.column("n") == [1, 1, None, 1]
