@@ -364,7 +364,7 @@ ONLY_RECEIVED = {"Context", "Dataset", "EpochRows", "Expr", "JobHandle", "JobRes
 PRIVATE = {
     "Context": "other_key spec env",
     "Dataset": "plan",
-    "EpochRows": "column_batches",
+    "EpochRows": "column_batches letter_texts",
     "Expr": "made output_name unresolved",
     "ForEachEpoch": "end_of",
     "JobHandle": "start",

@@ -156,7 +156,7 @@ class StreamSink:
             epoch: increases from call to call, with gaps: epochs without rows are skipped.
             previous: the epoch of the stored cursor; 0 if there is none. If the destination has another one, store
                 nothing and raise :class:`mrcore.Unavailable`. It equals ``epoch`` if a part of that is stored already.
-            rows: valid until the call returns.
+            rows: valid until the call returns. To leave one out, call :meth:`mrcore.EpochRows.refuse` first.
         """
         raise NotImplementedError(f"{type(self).__name__} must implement commit()")
 

@@ -57,8 +57,9 @@ class Local(NamedTuple):
         tmp: folder for intermediate files; by default ``$TMPDIR`` or ``/tmp``.
         tmp_limit: the maximum total size of these files; by default unlimited.
         max_attempts: the maximum number of attempts per task before the job fails.
-        skip_bad: how many records the job may skip, as a number or a rate such as ``"1%"``: malformed rows, and records
-            on which your functions failed twice. Streams also accept this and ``skipped``.
+        skip_bad: how many records the job may skip, as a number or a rate such as ``"1%"``: malformed rows, records
+            on which your functions failed twice, and rows that a sink refuses.
+            Streams also accept this and ``skipped``.
         speculation: ``"auto"`` starts speculative attempts for stragglers; ``"off"`` disables them.
         timeout: seconds without read progress after which a task attempt is stopped and counts as failed; None: never.
         resources: what each task needs, such as ``{"memory": "2GiB", "cpu": 1}``. Only as many tasks run at a time as

@@ -69,8 +69,8 @@ class StreamOptions(TypedDict, total=False):
         drop_state: upgrade, and discard the state of the operators with these names, which then begin empty. A restart
             with the same option does not discard it again.
         skip_bad: how many bad rows may be skipped: a total since the stream started, or a rate such as ``"1%"`` of the
-            last rows of each file or partition. A row is bad if it cannot be parsed, or if an expression or a function
-            fails on it.
+            last rows of each file or partition. A row is bad if it cannot be parsed, if an expression or a function
+            fails on it, or if a sink refuses it.
         skipped: the dead-letter file, to which each such row is appended once; by default ``skipped.jsonl`` in the
             state. A state in a store takes no other place, and has an object for each epoch in ``skipped/``.
         olddir: a folder into which the logs are rotated, if it is not near them: logrotate's directive of that name.
