@@ -10,9 +10,8 @@ from mrcore.dataflow.starting import run_now
 from mrcore.engine.scan.column_rows import ColumnReader
 from mrcore.engine.spec import RowSource, Span
 from mrcore.errors import BudgetError, MrcoreError
-from mrcore.formats.arrow.arrow_types import STORED
 from mrcore.formats.registry import ARROW_MEMORY
-from mrcore.formats.row_form import PLAIN_TYPES, Columnar, ColumnFiles
+from mrcore.formats.row_form import Columnar, ColumnFiles
 from mrcore.kernels.join.lookup import build_table
 from mrcore.plan import nodes
 from mrcore.plan.physical.lower import job_graph
@@ -36,19 +35,14 @@ def write_join_table(rows: nodes.Node, join: Lookup, memory: int, path: bytes) -
         BudgetError: it needs more than ``memory``.
         MrcoreError: as of a batch job.
     """
-    cell = CacheCell()
     job_memory = max(memory, JOB_MEMORY_MIN)
-    tables = [node for node in nodes.walk(rows) if isinstance(node, nodes.Table) and isinstance(node.form, Columnar)]
-    if any(
-        column.type not in PLAIN_TYPES or column.arrow.startswith(STORED)
-        for table in tables
-        for column in table.columns
-    ):
+    try:
+        stored = _cached(rows, job_memory).stored
+    except BudgetError:
+        if not any(isinstance(getattr(node, "form", None), Columnar) for node in nodes.walk(rows)):
+            raise
         # A batch job reserves this for pyarrow in its driver and in its task. A stream's budget leaves pyarrow out.
-        job_memory += 2 * ARROW_MEMORY
-    options = options_of(Inline(memory=job_memory))
-    run_now((job_graph(nodes.Size(nodes.Cache(rows, cell)), options), options, [None]))
-    stored = cell.stored
+        stored = _cached(rows, job_memory + 2 * ARROW_MEMORY).stored
     if stored is None:
         raise MrcoreError("the table of a join has changed while it was read: start again when it is complete")
     known = {column.name: column for column in join.columns}
@@ -73,3 +67,10 @@ def write_join_table(rows: nodes.Node, join: Lookup, memory: int, path: bytes) -
         os.unlink(path)
     write_table(path, table, lambda count: None, sync=True, disk=None)
     return sum([part.rows for part in stored.parts])
+
+
+def _cached(rows: nodes.Node, memory: int) -> CacheCell:
+    cell = CacheCell()
+    options = options_of(Inline(memory=memory))
+    run_now((job_graph(nodes.Size(nodes.Cache(rows, cell)), options), options, [None]))
+    return cell

@@ -46,6 +46,8 @@ TABLE_FORMS = {"field": ["parquet"], "first": ["jsonl"], "list key": ["jsonl"]}
 
 
 def table_of(form):
+    if form == "dict":
+        return mr.from_dict(OF_JSON)
     if form == "jsonl":
         Path("table.jsonl").write_text("".join(json.dumps(row) + "\n" for row in pa.table(OF_JSON).to_pylist()))
         return mr.read_jsonl("table.jsonl")
@@ -95,6 +97,10 @@ def folder(tmp_path, monkeypatch):
 @pytest.mark.parametrize("program", ["whole", "two joins", "window", "process"])
 def test_a_table_of_parquet_keeps_its_values(program):
     check(program, "parquet", "jsonl")
+
+
+def test_a_table_of_the_program_fits_the_default_memory():
+    check("whole", "dict", "csv")
 
 
 @pytest.mark.slow

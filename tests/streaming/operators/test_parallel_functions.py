@@ -64,7 +64,7 @@ def ending(rows, kind):
         return rows
     if kind == "changes":
         return rows.group_by("user").agg(**aggregates).changes()
-    windows = mr.Tumbling("1h") if kind == "window" else mr.Session("1h")
+    windows = mr.Tumbling("1h") if kind == "window" else mr.Sessions("1h")
     return rows.with_time("ts", unit="s").window(windows).group_by("user").agg(**aggregates)
 
 
@@ -83,7 +83,8 @@ def check(step, kind, worker_counts):
     partitions = make_partitions(60 * len(worker_counts))
     for start, workers in enumerate(worker_counts):
         append(partitions, 60 * start, 60 * (start + 1))
-        source = mr.read_jsonl("in/", follow=True, schema={"ts": int, "user": str, "v": int})
+        logs = [f"in/{number}.jsonl" for number in range(PARTITIONS)]  # the files of a folder would finish in time
+        source = mr.read_jsonl(logs, follow=True, schema={"ts": int, "user": str, "v": int})
         stream = submit(ending(apply(source), kind), workers, skip_bad=1000)
         assert stream.workers == workers
         while stream.cut() and sum(cut.rows for cut in stream.stream.partitions) < PARTITIONS * 60 * (start + 1):
