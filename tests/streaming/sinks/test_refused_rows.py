@@ -3,6 +3,7 @@
 import json
 import os
 import random
+import threading
 
 import pytest
 from failover_streams import Log
@@ -11,6 +12,7 @@ from sqlite_sink import SCHEMA, SqliteSink, add_input, stored_ids, wait_for
 import mrcore as mr
 from mrcore.connectors import epoch_rows
 from mrcore.storage.epochs.dead_letters import DeadLetters
+from mrcore.storage.stores import access
 from mrcore.streaming.runner.state_folder import StateFolder
 from mrcore.streaming.runner.stored import StoredStream
 from mrcore.streaming.sinks.refused_rows import StreamRefusals
@@ -156,3 +158,32 @@ def test_a_batch_job_refuses_rows_in_any_order(tmp_path, monkeypatch, form):
     for limit in (0, 199, "0.9%"):
         with pytest.raises(mr.MrcoreError, match=r"sqlite has refused row .* of the result.*skip_bad"):
             mr.run([sink], executor=mr.Local(1, skip_bad=limit))
+
+
+@pytest.mark.parametrize("wakes_in", ["open", "begin", "committed"])
+def test_a_suspended_holder_commits_while_its_successor_starts(tmp_path, objects, wakes_in):  # noqa: F811
+    case = Case(tmp_path, URL, objects)
+    is_suspended = threading.Event()
+    wakes = threading.Event()
+
+    class Suspended(SqliteSink):
+        def commit(self, epoch, previous, rows):
+            for index in BAD:
+                rows.refuse(index, "no")
+            is_suspended.set()
+            wakes.wait(60)
+            super().commit(epoch, previous, rows)
+
+        def add_rows(self, epoch, rows):
+            super().add_rows(epoch, [row for row in rows if row["id"] in GOOD])
+
+    def wake(event):
+        if event == wakes_in:
+            wakes.set()
+            with pytest.raises(mr.OutputExistsError, match="another process has taken over"):
+                first.wait(60)
+
+    first = case.start(Suspended(tmp_path / "db", name="db"), skip_bad=3)
+    wait_for(is_suspended.is_set, first)
+    access.put(f"{URL}leases/lease-2", b'{"is_free": true}')
+    case.assert_exact(case.start(case.sink(wake), skip_bad=3))
