@@ -40,6 +40,21 @@ def test_a_killed_stream_goes_on_from_its_snapshot_and_its_epochs(release, name,
             assert sorted("|".join(map(str, row.values())).replace(" ", "T") for row in rows) == expected()["out"]
 
 
+WITH_FUNCTIONS = ("python-windows", "python-sessions", "pairs", "python-passing", "added-rows")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("release", "name"), [case for case in cases_in("streams") if case[1] in WITH_FUNCTIONS])
+def test_a_killed_stream_with_functions_goes_on_with_more_workers(release, name, tmp_path, monkeypatch):
+    monkeypatch.syspath_prepend(Path(__file__).parents[2])  # where workers find the functions
+    with same_everywhere(unpack(release, "streams", tmp_path, name)):
+        stream_cases.append_part(2)
+        stream = stream_cases.submit(CASES[name], workers=3)
+        assert stream.drain().is_drained
+        assert stream.workers == 3
+        assert written_rows(CASES[name].key) == expected()
+
+
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize("name", stream_cases.GRAPH_CASES)
 def test_the_rows_of_a_fixture_are_those_of_a_stream_that_never_stops(name, tmp_path):

@@ -243,6 +243,8 @@ def test_an_error_of_a_function_names_it_and_its_record(tmp_path, monkeypatch, m
     monkeypatch.syspath_prepend(Path(__file__).parents[3])  # where workers find this module
     sink = program(make, tmp_path, follow=True).write_jsonl(tmp_path / "out", run=False)
     for workers in (1, 2):
+        if workers > 1:  # either may fail first
+            place = place.replace(r"a\.", r"[ab]\.")
         stream = mr.submit([sink], state=tmp_path / "state", executor=mr.Local(workers=workers))
         with pytest.raises(mr.UserCodeError, match=f"ValueError: no such thing: .*{place}.*see its traceback") as error:
             stream.drain()

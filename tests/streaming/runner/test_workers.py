@@ -122,12 +122,12 @@ def test_an_epoch_of_several_workers_is_made_again_by_one(tmp_path, ends):
     assert max(len(record.outputs) for record in stored.epochs) == 2
 
 
-def test_a_program_with_functions_has_one_worker(tmp_path):
+def test_a_program_with_functions_has_all_workers(tmp_path):
     make_inputs(tmp_path, 100)
     rows = mr.read_csv(tmp_path / "in0.csv", types={"ts": int}, follow=True).map(dict).with_time("ts", unit="ms")
     sink = rows.window(mr.Tumbling("1s")).agg(n=mr.count()).write_jsonl(tmp_path / "out", run=False)
     stream = mr.submit([sink], state=tmp_path / "state", executor=mr.Local(workers=2))
-    assert stream.workers == 1
+    assert stream.workers == 2
     assert stream.drain().is_drained
 
 
