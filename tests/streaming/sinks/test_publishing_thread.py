@@ -2,6 +2,7 @@
 
 import decimal
 import os
+import signal
 import sqlite3
 import sys
 import threading
@@ -101,6 +102,20 @@ def test_a_stop_commits_the_staged_epoch_and_reads_no_further(log, start):
     assert stream.wait().rows == 2
     assert sink.times == [0, 1]
     assert StoredStream(os.fsencode(log.parent / "state")).snapshot.epoch == sink.cursor.epoch
+
+
+@pytest.mark.slow
+def test_a_worker_dies_while_a_sink_reads_its_files(log, start):
+    gate = threading.Event()
+    sink = Memory(lambda: gate.wait(60))
+    stream = start(sink, workers=2, snapshot="1ms")
+    until(sink.has_begun.is_set)
+    os.kill(stream._loop._workers._workers[0].process.pid, signal.SIGKILL)
+    until(lambda: stream._loop.losses)
+    append(log, (1, "a"))
+    gate.set()
+    assert stream.drain().rows == 2
+    assert sink.times == [0, 1]
 
 
 def test_a_bad_row_ends_the_stream_after_the_epoch_in_flight(log, start):
