@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import os
 from typing import TypedDict
@@ -122,8 +123,7 @@ def stream_of(
         UsageError: an argument is wrong, or streams do not have a step of the dataset.
     """
     from mrcore.connectors.outages import Outages
-    from mrcore.streaming.runner.handle import StreamHandle
-    from mrcore.streaming.runner.state_folder import read_begun
+    from mrcore.streaming.runner.worker_processes import start_supply
 
     if any(sink.end.is_bounded for sink in sinks):
         raise _not_a_stream(how)
@@ -132,7 +132,19 @@ def stream_of(
     plan_for = functools.partial(_plan_of, sinks, executor, given, state, Outages(), is_command=is_command)
     if is_url(state):
         _check_sinks(sinks, state)  # before the first request
-    return StreamHandle(plan_for(read_begun(state))._replace(replan=plan_for))
+    with contextlib.ExitStack() as unused:
+        # Workers load their code while this process imports the planner and the runner, which takes as long.
+        supply = None
+        if (options_of(executor).workers or 1) > 1 and not is_url(state):  # a lease may take any time to get
+            supply = unused.enter_context(contextlib.closing(start_supply()))
+        from mrcore.streaming.runner.handle import StreamHandle
+        from mrcore.streaming.runner.state_folder import read_begun
+
+        plan = plan_for(read_begun(state))._replace(replan=plan_for)
+        if plan.workers > 1 and not plan.settings.standby:
+            plan = plan._replace(supply=supply)
+            unused.pop_all()
+        return StreamHandle(plan)
 
 
 def _not_a_stream(how: Mapping[str, object]) -> UsageError:

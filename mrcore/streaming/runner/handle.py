@@ -60,6 +60,8 @@ class StreamHandle(JobHandle[StreamResult]):
                 return run_in_turn(self._plan, self._began, self._waits, self._stopped)
         finally:
             self._is_open.set()
+            if self._plan.supply is not None:
+                self._plan.supply.close()
 
     def _stop_if_interrupted(self) -> None:
         """Stops the stream if Ctrl-C has ended the program outside :meth:`wait`, because it would never exit."""

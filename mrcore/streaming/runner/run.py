@@ -45,6 +45,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping
 
     from mrcore.connectors.outages import Outages
+    from mrcore.executors.local.dedicated_workers import DedicatedWorkers
     from mrcore.storage.epochs.epoch_records import Record
     from mrcore.streaming.planner.kept_schema import KeptSchema
     from mrcore.streaming.program import Program
@@ -74,6 +75,7 @@ class StreamPlan(NamedTuple):
         replan: returns the plan for a state that says something else.
         url, open_state: those of a state in a store, while it is held.
         replay_cause: why the replay is expected to differ, for its note; empty: it is not.
+        supply: of worker processes, if it was started ahead. The stream's handle closes it.
     """
 
     code: StreamCode
@@ -94,6 +96,7 @@ class StreamPlan(NamedTuple):
     url: str = ""
     open_state: Callable[[Identity], StateFolder] | None = None
     replay_cause: str = ""
+    supply: DedicatedWorkers | None = None
 
 
 class StreamResult(NamedTuple):
@@ -221,8 +224,8 @@ def _opened(
         )
         opened.callback(output.leave)
         if plan.workers > 1:
-            supply = start_supply()  # it loads while the state is read
-            opened.callback(supply.close)
+            # A new one loads while the state is read.
+            supply = plan.supply or opened.enter_context(contextlib.closing(start_supply()))
         meter = Meter(plan.workers)
         last = state.records[-1] if state.records else state.snapshot
         tables = StreamTables(plan.tables, os.path.join(state.path, TABLES), last.tables)

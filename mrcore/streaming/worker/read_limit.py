@@ -13,7 +13,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.connectors.partitions import PartitionReader
 
-READ_S = 0.02  # a read and its report cost about half a millisecond
+READ_S = 0.05  # a read and its report cost about a millisecond
 GROWTH_MAX = 4  # the last rows may have been unusually cheap
 EPOCH_READS = 20
 EPOCH_MAX_S = 2.0
