@@ -289,7 +289,10 @@ def _itself(value: object) -> object:
 
 
 def _make_function(code: types.CodeType, module: str, name: str, cells: Any) -> types.FunctionType:
-    return types.FunctionType(code, vars(sys.modules[module]), name, None, cells)
+    namespace = vars(sys.modules[module])
+    if RUNNING.copies:  # a lambda in a state must use the same classes as the code that replays
+        namespace = namespace | {key[1]: copy for key, copy in RUNNING.copies.items() if key[0] == module}
+    return types.FunctionType(code, namespace, name, None, cells)
 
 
 def fill_function_state(function: types.FunctionType, state: tuple[dict[str, Any], dict[str, Any]]) -> None:

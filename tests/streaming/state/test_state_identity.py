@@ -89,5 +89,5 @@ stream.%s()
 def test_workers_find_a_script_s_class_that_no_function_names_any_more(tmp_path):
     append(tmp_path / "a.csv", (1, "ann"), (20, "ann"), (30, "ann"))
     for parts in (("Total()", "stop"), ("None", "drain")):
-        subprocess.run([sys.executable, "-c", SCRIPT % parts], cwd=tmp_path, check=True, timeout=120)
+        subprocess.run([sys.executable, "-P", "-c", SCRIPT % parts], cwd=tmp_path, check=True, timeout=120)
     assert lines_of(tmp_path / "out") == ["1", "2", "3"]
