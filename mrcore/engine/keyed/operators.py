@@ -17,7 +17,7 @@ from mrcore.engine.keyed.event_queue import EventQueue, border_of, time_of
 from mrcore.engine.keyed.runs import ARRIVED, RIGHT_ROWS, TIMERS, VALUES_OR_LEFT_ROWS, Run
 from mrcore.engine.keyed.steps import LEFT, RIGHT
 from mrcore.engine.keyed.stores import JoinRows, KeyedValues
-from mrcore.engine.udf.running_code import RunningCode
+from mrcore.engine.python.local_definitions import RunningCode
 from mrcore.kernels.shuffle.merge import first_key
 from mrcore.kernels.streaming import time_joins
 from mrcore.kernels.streaming.event_records import EventWriter, OutputRows

@@ -32,7 +32,7 @@ from mrcore.engine.flag_pickles import intern_flag
 from mrcore.engine.udf.annotations import LAZY_TYPES, annotations_of, lazy_type_parts
 from mrcore.engine.udf.enum_parts import enum_parts
 from mrcore.engine.udf.job_file import job_modules
-from mrcore.engine.udf.running_code import RUNNING, RunningCode, local_definition, named_definition
+from mrcore.engine.udf.running_code import RUNNING, local_definition, named_definition
 from mrcore.engine.udf.user_main import (
     define_class,
     define_sentinel,
@@ -48,6 +48,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from typing_extensions import Buffer
+
+    from mrcore.engine.python.local_definitions import RunningCode
 
 SPARE_CLASS_BYTES_MAX = 256 << 10
 SPARE_BYTES_MAX = 1 << 20  # of all classes, which each worker gets in its first message

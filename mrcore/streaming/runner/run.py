@@ -11,7 +11,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from mrcore.base.notes import note
-from mrcore.engine.udf.running_code import RunningCode
+from mrcore.engine.python.local_definitions import RunningCode
 from mrcore.errors import plain_text, shown
 from mrcore.storage.epochs.dead_letters import DeadLetters, with_refused
 from mrcore.storage.outputs.output_guard import Kind, check_output, claim_output

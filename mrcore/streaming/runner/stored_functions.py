@@ -2,7 +2,7 @@
 
 The epochs behind the last snapshot were made by the old functions, whose source the user may have changed since.
 ``STATE/functions`` is a line with their digest, that of the steps and the build of mrcore, and then the pickles of
-:mod:`mrcore.engine.udf.code_copies`.
+:mod:`mrcore.engine.python.code_copies`.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ def load_functions(state: bytes, identity: Identity, current: Functions) -> tupl
     head = _head(identity)
     if not data.startswith(head):
         return None, {}
-    from mrcore.engine.udf.code_copies import load_code
+    from mrcore.engine.python.code_copies import load_code
 
     try:
         return load_code(data[len(head) :], current)
@@ -53,7 +53,7 @@ def _head(identity: Identity) -> bytes:
 
 
 def _dump(functions: Functions) -> bytes:
-    from mrcore.engine.udf.code_copies import dump_code
+    from mrcore.engine.python.code_copies import dump_code
 
     try:
         return dump_code(functions, PICKLE_BYTES_MAX)

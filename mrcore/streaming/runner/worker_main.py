@@ -14,7 +14,7 @@ import time
 import traceback
 from typing import Any
 
-from mrcore.engine.udf.running_code import RunningCode
+from mrcore.engine.python.local_definitions import RunningCode
 from mrcore.errors import MrcoreError, class_name
 from mrcore.net.unix_socket import receive_with_descriptors
 from mrcore.streaming.epochs.events import Cut, Read

@@ -1,0 +1,60 @@
+"""Finds the classes and functions that some code reaches by their names; see :mod:`mrcore.engine.udf.running_code`."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+from typing import Any
+
+from mrcore.engine.udf.running_code import RUNNING
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+
+class RunningCode:
+    """The functions of a stream or of one operator. They are only examined if a state has a local definition.
+
+    Attributes:
+        pickles: of the local definitions that states have held so far.
+    """
+
+    def __init__(self, functions: object) -> None:
+        self._functions = functions
+        self.pickles: dict[object, bytes] = {}
+
+    @contextlib.contextmanager
+    def running(self) -> Iterator[None]:
+        """Makes this the code of the thread."""
+        outer = RUNNING.code
+        RUNNING.code = self
+        try:
+            yield
+        finally:
+            RUNNING.code = outer
+
+    def find(self, module: str, qualname: str) -> Any:
+        """Returns the definition of a name; None if the code reaches none, or several."""
+        namesakes = self._by_last_name.get(qualname.rpartition(".")[2], ())
+        return _only([value for value in namesakes if (value.__module__, value.__qualname__) == (module, qualname)])
+
+    def find_class(self, name: str) -> Any:
+        """Does the same for a class in a state of mrcore 0.11.0, which has only the last part of its name."""
+        classes = [value for value in self._by_last_name.get(name, ()) if isinstance(value, type)]
+        return _only([kind for kind in classes if kind.__module__ == "__main__" or "<" in kind.__qualname__])
+
+    @functools.cached_property
+    def _by_last_name(self) -> dict[str, list[Any]]:
+        from mrcore.engine.python.fingerprint import definitions_in
+
+        by_name: dict[str, list[Any]] = {}
+        for definition in definitions_in(self._functions):
+            by_name.setdefault(definition.__qualname__.rpartition(".")[2], []).append(definition)
+        return by_name
+
+
+def _only(definitions: list[Any]) -> Any:
+    # dataclass(slots=True) makes a second class, whose methods may still refer to the first.
+    definitions = [value for value in definitions if "__slots__" in vars(value)] or definitions
+    return definitions[0] if len(definitions) == 1 else None
