@@ -32,7 +32,7 @@ from mrcore.engine.flag_pickles import intern_flag
 from mrcore.engine.udf.annotations import LAZY_TYPES, annotations_of, lazy_type_parts
 from mrcore.engine.udf.enum_parts import enum_parts
 from mrcore.engine.udf.job_file import job_modules
-from mrcore.engine.udf.running_code import RUNNING, local_definition, named_definition
+from mrcore.engine.udf.running_code import RUNNING, LocalDefinitions, local_definition, named_definition
 from mrcore.engine.udf.user_main import (
     define_class,
     define_sentinel,
@@ -48,8 +48,6 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from typing_extensions import Buffer
-
-    from mrcore.engine.python.local_definitions import RunningCode
 
 SPARE_CLASS_BYTES_MAX = 256 << 10
 SPARE_BYTES_MAX = 1 << 20  # of all classes, which each worker gets in its first message
@@ -86,7 +84,7 @@ def dump_with_names(value: object, sent: dict[str, Any]) -> bytes:
     return out.getvalue()
 
 
-def dump_state(value: object, code: RunningCode) -> bytes:
+def dump_state(value: object, code: LocalDefinitions) -> bytes:
     """Returns a pickle that refers to the definitions of the running code, and has all others by value."""
     out = io.BytesIO()
     _StatePickler(out, code).dump(value)
@@ -207,7 +205,7 @@ class ValuePickler(cloudpickle.Pickler):  # type: ignore[misc]  # it has no type
 
 
 class _StatePickler(ValuePickler):
-    def __init__(self, out: io.BytesIO, code: RunningCode) -> None:
+    def __init__(self, out: io.BytesIO, code: LocalDefinitions) -> None:
         super().__init__(out)
         self._code = code
 

@@ -4,8 +4,8 @@ A class in a state must be the very class that the code uses, or ``isinstance``,
 enums fail after a restart. Pickle finds classes in their modules, which is not enough in two cases:
 
 - A *local* definition, made inside a function, is in no module. It is found among those that the code reaches.
-- A replay runs *stored copies* of definitions that were edited since (:mod:`mrcore.engine.python.code_copies`). They take
-  the place of the edited ones in this thread only, because the user's other threads go on using the modules.
+- A replay runs *stored copies* of definitions that were edited since (:mod:`mrcore.engine.python.code_copies`). They
+  take the place of the edited ones in this thread only, because the user's other threads go on using the modules.
 
 States name :func:`named_definition` and :func:`local_definition`, so these belong to a stored format.
 """
@@ -17,20 +17,28 @@ import functools
 import importlib
 import pickle
 import threading
-from typing import Any
+from typing import Any, Protocol
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
-    from mrcore.engine.python.local_definitions import RunningCode
-
     Copies = Mapping[tuple[str, str], Any]
     """Classes and functions by their modules and qualified names."""
 
 
+class LocalDefinitions(Protocol):
+    """See :class:`mrcore.engine.python.local_definitions.RunningCode`."""
+
+    pickles: dict[object, bytes]
+
+    def find(self, module: str, qualname: str) -> Any: ...
+
+    def find_class(self, name: str) -> Any: ...
+
+
 class _Running(threading.local):
-    code: RunningCode | None = None
+    code: LocalDefinitions | None = None
     copies: Copies | None = None
 
 
