@@ -159,7 +159,7 @@ class PartitionOpener:
         """Takes a message of the enumerator."""
 
     def fileno(self) -> int:
-        """Returns a descriptor that can be read when there may be new rows; -1: ask often. Only of a remote worker."""
+        """Returns a descriptor that can be read when there may be new rows; -1: ask often, or ask the enumerator."""
         return -1
 
     def clear(self) -> None:

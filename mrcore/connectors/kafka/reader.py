@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import collections
+import contextlib
 import math
 import time
 from typing import Any
 
 import msgspec
 
+from mrcore.connectors.kafka.blocking_poll import BlockingPoll
 from mrcore.connectors.kafka.offsets import request_offsets, split_name
 from mrcore.connectors.source_reader import Messages, ReadStatus, SourceReader
 from mrcore.engine.scan.joined_values import JoinedValues, concatenated, joined
@@ -35,9 +37,11 @@ BATCH_BYTES = 400
 ASK_S = 0.2
 FRESH_S = 1.0
 """How often the ends of partitions are asked for, and for how long an answer holds."""
-ASK_PARTITION_S = 0.006
-ASK_MAX_S = 0.8
+ASK_PARTITION_S = 0.012
+ASK_MAX_S = 0.75
 """A request takes 0.1 ms for each partition, so a reader of many asks less often the longer they are all silent."""
+SILENT_S = 1.0
+"""After so long without a message, a thread waits for the next one."""
 REPLACE_S = 3.0
 """How long an admin client may fail before it is replaced. It may be asking a dead broker although others run."""
 
@@ -116,9 +120,12 @@ class KafkaReader(SourceReader):
         self._ask_s = ASK_S
         self._failing_s = math.inf  # since when these requests have failed
         self._consumed_s = time.monotonic()  # when the consumer last had something
+        self._poll: BlockingPoll | None = None
         self._has_changed = True
 
     def assign(self, partition: str, offset: int) -> None:
+        if self._poll is not None:
+            self._consume(ends_poll=True)
         if (before := self._partitions.get(partition)) is not None:
             self._stop_fetching(before)
             self._size -= before.size
@@ -166,12 +173,25 @@ class KafkaReader(SourceReader):
         self._confirm_ends()
         has_changed = self._has_changed or time.monotonic() - self._asked_s > FRESH_S - ASK_S
         self._has_changed = False
-        return has_changed or self._size > 0 or self._failing_s < math.inf
+        if has_changed or self._size or self._failing_s < math.inf:
+            return True
+        is_silent = self._poll is None and time.monotonic() - self._consumed_s >= SILENT_S
+        if is_silent and all(partition.is_fetched for partition in self._partitions.values()):
+            self._poll = BlockingPoll(self._consumer.raw)
+        return False
+
+    def fileno(self) -> int:
+        """Returns a descriptor that is readable when a message has come, until the next call of a method; or -1."""
+        return -1 if self._poll is None else self._poll.fd
 
     def confirmation_age(self, partition: str) -> float:
         return time.monotonic() - self._partitions[partition].confirmed_s
 
     def close(self) -> None:
+        if self._poll is not None:
+            with contextlib.suppress(self._consumer.kafka.KafkaException):
+                self._poll.finish()
+            self._poll = None
         self._consumer.raw.close()
         self._partitions = {}
         del self._admin
@@ -205,10 +225,14 @@ class KafkaReader(SourceReader):
         self._reads += 1
         return _joined(batches)._replace(is_last=own.is_caught_up and not own.waiting)
 
-    def _consume(self) -> bool:
+    def _consume(self, *, ends_poll: bool = False) -> bool:
         """Moves what the consumer has into the buffers. Returns whether it may have more."""
+        poll = self._poll
+        if poll is not None and not poll.is_done and not ends_poll:
+            return False
+        self._poll = None
         with self._consumer.errors(f"reading {self._source.name}"):
-            consumed = self._consumer.raw.consume(CONSUME_MESSAGES, 0)
+            consumed = (poll and poll.finish()) or self._consumer.raw.consume(CONSUME_MESSAGES, 0)
         if not consumed:
             return False
         self._consumed_s = time.monotonic()
@@ -223,7 +247,7 @@ class KafkaReader(SourceReader):
             else:
                 self._take_event(consumed[start])
             start += len(values) or 1
-        return len(consumed) == CONSUME_MESSAGES
+        return len(consumed) == CONSUME_MESSAGES or poll is not None
 
     def _add(self, messages: list[Any], values: list[bytes | None]) -> None:
         """Adds messages of one partition to its buffer."""

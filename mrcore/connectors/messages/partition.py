@@ -59,6 +59,9 @@ class MessagePartitions(PartitionOpener):
         self._partitions[message.url].listed = message
         self._has_heard = True
 
+    def fileno(self) -> int:
+        return self._reader.fileno() if isinstance(self._reader, KafkaReader) else -1
+
     def has_changed(self) -> bool:
         """See :meth:`MessagePartition.source_has_changed`. Only Kafka's reader can tell."""
         has_heard = self._has_heard

@@ -90,6 +90,8 @@ class OwnWorker:
             self._has_performed = False
         else:
             self._worker.prepare()
+        if len(watched) == 1 and self._rest_s == WAIT_S:
+            watched = [*watched, *self._opened.descriptors()]
         select.select(watched, [], [], min(patience_s, self._rest_s if len(watched) > 1 else self._worker.poll_s))
 
     def awaited(self) -> list[tuple[int, int, int]]:

@@ -2,6 +2,7 @@
 
 import datetime
 import json
+import threading
 import uuid
 from decimal import Decimal
 
@@ -9,6 +10,7 @@ import pytest
 from log_source import Collected, offsets_of, wait_for
 
 import mrcore as mr
+from mrcore.connectors.kafka import reader
 from tests.stores.kafka_avro.messages import letters_in, record, written
 from tests.stores.schema_registry import SchemaRegistry
 
@@ -93,3 +95,23 @@ def test_a_start_during_a_transaction(kafka, tmp_path, start, expected):
     producer.commit_transaction(60)
     stream.drain()
     assert got.column("value") == expected
+
+
+def test_a_silent_stream_sleeps_until_a_message_or_a_partition_comes(kafka, tmp_path, monkeypatch):
+    def is_sleeping():
+        return any(thread.name == "mrcore-kafka-poll" for thread in threading.enumerate())
+
+    monkeypatch.setattr(reader, "SILENT_S", 0.0)
+    topic = kafka.new_topic(2)
+    got = Collected()
+    stream = got.start(mr.read_kafka(kafka.brokers, topic, schema="n int", follow=True), tmp_path / "state")
+    for partition in (1, 2):
+        wait_for(stream, is_sleeping)
+        if partition == 2:
+            kafka.add_partitions(topic, 3)
+        kafka.send(topic, 3 * [{"n": partition}], partition)
+        wait_for(stream, lambda count=3 * partition: len(got.rows) >= count)
+    wait_for(stream, is_sleeping)
+    stream.drain()
+    assert got.column("n") == [1, 1, 1, 2, 2, 2]
+    assert not is_sleeping()
