@@ -149,7 +149,7 @@ class EpochRows:
 
     def letter_texts(self) -> Iterator[bytes]:
         """Yields pieces with a line for each row, even if JSON cannot express it; no part of the public interface."""
-        from mrcore.engine.skipped_rows import text_of
+        from mrcore.engine.python.letter_text import text_of
 
         if self._form in ("csv", "jsonl"):
             yield from self.json_lines()

@@ -91,7 +91,7 @@ class RefusalLog:
         finally:
             rows.refusals = None
             self._texts.close()
-        self._offsets = {row: self._offsets[row] for row in self._refused}
+        self._offsets = {row: self._offsets[row] for row in sorted(self._refused)}
 
     def refuse(self, index: int, reason: str | Exception) -> None:
         """See :meth:`mrcore.EpochRows.refuse`."""

@@ -10,7 +10,7 @@ from mrcore.connectors.postgres.column_types import RowColumn
 from mrcore.connectors.postgres.sink import PostgresSink
 from mrcore.connectors.postgres.statements import RowLayout
 from mrcore.connectors.postgres.tables import TableName
-from mrcore.dataflow.methods.deletions import with_delete_flag
+from mrcore.dataflow.expr.deletions import with_delete_flag
 from mrcore.engine.column_names import BOUNDS
 from mrcore.errors import UsageError
 from mrcore.formats.json.json_text import row_text

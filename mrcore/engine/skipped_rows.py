@@ -66,19 +66,6 @@ class SkippedRow(msgspec.Struct, frozen=True, array_like=True):
         return made | ({"text": _text(self.text)} if self.text else {})
 
 
-def text_of(row: object) -> bytes:
-    """Returns the text for the letter of a row that has none in a file: JSON, if it can be that."""
-    from mrcore.engine.column_names import HIDDEN
-    from mrcore.engine.python.user_code import shown_value
-
-    if isinstance(row, dict):
-        row = {name: value for name, value in row.items() if not str(name).startswith(HIDDEN)}
-    try:
-        return msgspec.json.encode(row, enc_hook=repr)
-    except (TypeError, ValueError, OverflowError, RecursionError):
-        return shown_value(row).encode()
-
-
 def _text(data: bytes) -> str:
     return data.decode("utf-8", "backslashreplace")
 

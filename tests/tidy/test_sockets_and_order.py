@@ -11,6 +11,8 @@ from source_tree import Breach, Rule, Tree, breaches, imports, nodes_in, python_
 
 MAY_ASK_ADDRESSES = {
     "mrcore/distributed/shared_values.py::_ValueTable.with_references": "knows objects again; the specs give the order",
+    "mrcore/connectors/kafka/avro_resolution.py::Resolution._type": "finds the records that it has resolved already",
+    "mrcore/streaming/planner/side_effects.py::SideEffects._visit": "finds the objects that it has visited already",
     "mrcore/engine/needs.py::names_in": "knows lists again; the specs give the order",
     "mrcore/engine/expr/expressions.py::_listed": "finds the calls that it has met; their arguments decide the order",
     "mrcore/engine/operators/user_functions.py::UserObject.__hash__": "equal plans share a file; no order follows",

@@ -10,7 +10,7 @@ if TYPE_CHECKING:
 
 _END_MARKER = re.compile(rb"^\\\.$", re.MULTILINE)
 _FIELD = re.compile(rb'((?:"[^"]*")+|[^,\n]*)([,\n])')
-_ROW = re.compile(rb'((?:[^"\n]++|"[^"]*+")*+)\n')
+_ROW = re.compile(rb'((?>[^"\n]++|"[^"]*+")*+)\n')
 _JSON_ESCAPE = re.compile(rb"\\\\|\\u0000")
 
 

@@ -9,10 +9,10 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from mrcore.dataflow.expr.deletions import with_delete_flag
 from mrcore.dataflow.expr.operands import call
 from mrcore.dataflow.expr.selection import plain_names
 from mrcore.dataflow.methods.column_checks import check_keys_of
-from mrcore.dataflow.methods.deletions import with_delete_flag
 from mrcore.dataflow.methods.keyed_methods import asof_join, is_by_event_time
 from mrcore.dataflow.methods.operand_columns import OperandColumns, as_timestamps, parsed_times
 from mrcore.dataflow.methods.row_methods import column

@@ -235,9 +235,9 @@ def _with_attributes(
 ) -> Dataset[Any]:
     """Returns the rows with the attribute columns of :mod:`mrcore.connectors.kafka.outgoing`, or raises UsageError."""
     from mrcore.connectors.kafka.outgoing import DELETE, HEADER_PREFIX, HEADERS, TIMESTAMP
+    from mrcore.dataflow.expr.deletions import with_delete_flag
     from mrcore.dataflow.expr.expressions import Expr, lit
     from mrcore.dataflow.expr.selection import column_names, no_columns
-    from mrcore.dataflow.methods.deletions import with_delete_flag
     from mrcore.dataflow.methods.row_methods import column
 
     if delete is not None and not form.key:

@@ -60,7 +60,9 @@ def as_begun(sinks: Sequence[Sink], state: bytes, begun: Identity, *, is_upgrade
     if begun.close_delay != CLOSE_DELAY:
         sinks = _with_begun_sessions(sinks, state, begun)
     if begun.keeps_old_defaults and not is_upgrade and "join_asof(" in begun.steps:
-        sinks = [sink._replace(end=rebuild(sink.end, _without_zero_grace)) for sink in sinks]
+        sinks = [
+            sink._replace(end=replace(sink.end, input=rebuild(sink.end.input, _without_zero_grace))) for sink in sinks
+        ]
     sinks = _with_begun_columns(sinks, state, begun, is_upgrade=is_upgrade)
     sinks = _with_begun_comparisons(sinks, state, begun)
     return _with_begun_expressions(sinks, state, begun, is_upgrade=is_upgrade)

@@ -247,7 +247,7 @@ class MessageRows:
         keys = [msgspec.json.encode(name) for name in wanted]
         template = b"{%b%%b" % b",".join([key.replace(b"%", b"%%") + b":%b" for key in keys])
         spellings = {*keys, *[json.dumps(name).encode() for name in wanted]}  # which escapes all but ASCII
-        rests = object_tails(lines, tuple(spellings) if rules.revision else ())
+        rests = object_tails(lines, tuple(sorted(spellings)) if rules.revision else ())
         columns = [self._encoded(name, added[name], faults) for name in wanted]
         return list(map(template.__mod__, zip(*columns, rests, strict=True)))
 

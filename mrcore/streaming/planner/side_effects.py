@@ -7,6 +7,7 @@ local aliases and calls of the user's functions, and does not look into librarie
 
 from __future__ import annotations
 
+import builtins
 import contextlib
 import dis
 import functools
@@ -144,7 +145,7 @@ class SideEffects:
             return [*map(variables.get, names)]
         elif operation == "LOAD_GLOBAL":
             self._note_global(function, name)
-            return [_Variable(name, function.__globals__.get(name, function.__builtins__.get(name, _UNKNOWN)))]
+            return [_Variable(name, function.__globals__.get(name, getattr(builtins, name, _UNKNOWN)))]
         elif operation in ("LOAD_ATTR", "LOAD_METHOD") and stack[-1]:
             return [None] * (size - len(stack)) + [self._attribute(stack[-1], name)]
         elif operation == "BINARY_SUBSCR" or (operation == "BINARY_OP" and instruction.argrepr == "[]"):
@@ -176,8 +177,9 @@ class SideEffects:
         elif isinstance(value, staticmethod | classmethod):
             value = getattr(owner.value, name)
         elif isinstance(value, FunctionType) and self._libraries.version(value.__module__) is None:
+            method = MethodType(value, owner.value)
             if getattr(type(owner.value), name, None) is value:
-                value = MethodType(value, owner.value)
+                value = method
         elif name in _MUTATORS:
             self.changed.append(owner.name)
         return _Variable(f"{owner.name}.{name}", value)

@@ -21,10 +21,11 @@ from msgspec.structs import replace
 
 from mrcore.errors import CorruptionError, shown
 from mrcore.kernels.shuffle.merge import Merge
-from mrcore.kernels.streaming.part_order import interleave_rows, key_records, parts_of
+from mrcore.kernels.streaming.part_order import interleave_rows, parts_of
 from mrcore.storage.filesystem.files import writing
-from mrcore.storage.intermediate.runfile import BLOCK_SIZE, RunReader, RunWriter
+from mrcore.storage.intermediate.runfile import BLOCK_SIZE, RunReader
 from mrcore.storage.outputs.partfile import PartWriter, pieces_of_part
+from mrcore.streaming.worker.staged_keys import KEYS
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -33,41 +34,7 @@ if TYPE_CHECKING:
     from mrcore.storage.epochs.epoch_records import Output
     from mrcore.streaming.program import Output as Files
 
-KEYS = b".keys"
 _PART = r"part-\d+"
-
-
-class StagedKeys:
-    """Writes the sort keys of a part, given the path of its rows."""
-
-    def __init__(self, path: bytes, part: int) -> None:
-        with writing(path):
-            os.makedirs(os.path.dirname(path), exist_ok=True)
-        self._run = RunWriter(path + KEYS, part + 1, kind="values", sync=False, compress=False)
-        self._run.begin()
-        self._part = part
-        self._count = 0
-        self._greatest = b""
-        self._block = bytearray()  # batches may be small, and each block costs the coordinator a read
-
-    def add(self, keys: list[bytes]) -> None:
-        """Takes the keys of the next rows, at least one."""
-        if len(self._block) >= BLOCK_SIZE:
-            self._run.block(bytes(self._block))
-            self._block.clear()
-        records, self._greatest = key_records(keys, self._part, self._greatest)
-        self._block += records
-        self._count += len(keys)
-
-    def finish(self) -> None:
-        """Completes the file."""
-        with self._run:
-            self._run.block(bytes(self._block))
-            self._run.end(self._part, self._count)
-
-    def discard(self) -> None:
-        """Removes the file, which is not complete."""
-        self._run.abandon()
 
 
 def merge_parts(folder: bytes, outputs: Sequence[Output], files: Files) -> list[Output]:
@@ -127,11 +94,11 @@ def _merge(folder: bytes, parts: Sequence[Output], files: Files) -> Output:
 
 def _interleave_batches(paths: Mapping[int, bytes], order: Iterable[bytes], target: bytes) -> None:
     """Does for files of Arrow what ``interleave_rows`` does for text. It holds one batch of each part."""
+    import numpy
+
     from mrcore.formats.arrow.arrow_library import import_pyarrow
 
     arrow = import_pyarrow("Arrow")
-    from pyarrow.compute import sort_indices
-
     with writing(target), contextlib.ExitStack() as opened:
         batches = {}
         for number, path in sorted(paths.items()):
@@ -150,6 +117,6 @@ def _interleave_batches(paths: Mapping[int, bytes], order: Iterable[bytes], targ
                     taken.append(batch[:count])
                     unread[number] = batch[count:] if count < len(batch) else next(batches[number], batch[:0])
                 # The taken rows are the wanted ones after a stable sort by part. A second sort inverts that.
-                numbers = arrow.Array.from_buffers(arrow.uint8(), size, [None, arrow.py_buffer(parts)])
-                writer.write_table(arrow.Table.from_batches(taken).take(sort_indices(sort_indices(numbers))))
+                by_part = numpy.frombuffer(parts, "uint8", size).argsort(kind="stable")
+                writer.write_table(arrow.Table.from_batches(taken).take(by_part.argsort()))
                 parts = parts[size:]

@@ -21,8 +21,8 @@ from mrcore.storage.filesystem.files import writing
 from mrcore.storage.filesystem.removal import list_names, remove_tree
 from mrcore.storage.filesystem.small_files import read_own_file, replace_file
 from mrcore.storage.outputs.partfile import file_check
-from mrcore.streaming.sinks.part_merge import KEYS
 from mrcore.streaming.sinks.staged_folder import STAGED
+from mrcore.streaming.worker.staged_keys import KEYS
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

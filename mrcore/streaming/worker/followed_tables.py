@@ -13,9 +13,10 @@ from typing import cast
 import msgspec
 
 from mrcore.connectors.partitions import Halted
+from mrcore.engine.python.letter_text import text_of
 from mrcore.engine.scan.bad_values import BadValue
 from mrcore.engine.scan.row_reader import reader_of
-from mrcore.engine.skipped_rows import SkippedRow, text_of
+from mrcore.engine.skipped_rows import SkippedRow
 from mrcore.errors import InputError, shown
 from mrcore.formats.row_form import file_format
 from mrcore.storage.filesystem.files import reading

@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from mrcore.storage.epochs.epoch_records import Output
     from mrcore.streaming.operators.base import Lines, Take
     from mrcore.streaming.program import Output as Files
-    from mrcore.streaming.sinks.part_merge import StagedKeys
+    from mrcore.streaming.worker.staged_keys import StagedKeys
 
 HELD_BYTES = 4 << 20
 """Text of an epoch that is held in memory. If there is more, all of it goes into a file without a name."""
@@ -102,7 +102,7 @@ class SinkWriter:
     def take_keys(self, number: int, keys: list[bytes]) -> None:
         """Takes the sort keys of the next rows of an input, at least one."""
         if self._stages_keys and number not in self._keys:
-            from mrcore.streaming.sinks.part_merge import StagedKeys
+            from mrcore.streaming.worker.staged_keys import StagedKeys
 
             epoch, part = self._name
             for folder, ending in self._ordered:

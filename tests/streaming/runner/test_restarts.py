@@ -187,7 +187,7 @@ def test_a_narrower_input_would_read_files_again_and_is_refused(folder):
         start("logs/a.log", upgrade=True).wait()
 
 
-def test_a_state_of_version_3_goes_on_as_version_7(folder):
+def test_a_state_of_version_3_goes_on_as_version_8(folder):
     run(folder, "logs/a.log", 2, crash)
     program = folder / "state" / "program.json"
     found = json.loads(program.read_text())
@@ -203,4 +203,4 @@ def test_a_state_of_version_3_goes_on_as_version_7(folder):
     write(folder / "logs" / "b.log", 3)
     stream.drain()
     found = json.loads(program.read_text())
-    assert (ids(folder), found["version"], found["began"]) == ([1, 2, 3], 7, 3)
+    assert (ids(folder), found["version"], found["began"]) == ([1, 2, 3], 8, 3)

@@ -6,7 +6,7 @@ from typing import Any
 
 from mrcore.dataflow.expr.expressions import Expr
 from mrcore.dataflow.expr.selection import column_names, expressions_of, is_bool
-from mrcore.dataflow.methods.row_methods import column
+from mrcore.engine.expr.expressions import Col
 from mrcore.errors import UsageError, did_you_mean, shown
 from mrcore.plan.properties import schema_of
 from mrcore.plan.schemas import unused_name
@@ -46,7 +46,8 @@ def with_delete_flag(method: str, rows: Dataset[Any], delete: object, key: Colle
         rows = rows.with_columns(delete.alias(flag))
     else:
         raise UsageError(f"{method}() needs a column name or one expression as delete=, got {delete!r}: {example}")
-    if not is_bool(rows.plan, column(flag).unresolved):
+    is_deletion = Expr(Col(flag))
+    if not is_bool(rows.plan, is_deletion.unresolved):
         raise UsageError(f"{method}(delete={delete!r}) is not of type bool: {example}")
     # The conjunction also reads a text column of "true" and "false".
-    return rows.with_columns((column(flag) & True).fill_null(False).alias(flag)), flag
+    return rows.with_columns((is_deletion & True).fill_null(False).alias(flag)), flag
