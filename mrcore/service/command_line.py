@@ -100,8 +100,7 @@ class CommandLines:
         return memory
 
     def _options(self, options: Mapping[str, Value], known: Mapping[str, Option]) -> Iterator[str]:
-        formats = [options.get(name) for name in ("format", "message-key-format", "message_key_format")]
-        if "avro" in formats and "registry" not in options:  # the job would use that of its settings
+        if options.get("format") == "avro" and "registry" not in options:  # the job would use that of its settings
             raise UsageError("the format avro needs a schema registry: name an allowed one as the option registry")
         for given, value in options.items():
             name = given.replace("_", "-")

@@ -42,7 +42,7 @@ class Option(NamedTuple):
 
 def is_text(name: str, value: str, path: str) -> bool:
     """Whether the value of an option of kind ``path`` is no path: a schema itself, or a built-in name."""
-    is_schema = name in ("schema", "message-key") and (" " in value or "\n" in value) and not is_url(value)
+    is_schema = name == "schema" and (" " in value or "\n" in value) and not is_url(value)
     is_word = (name, value) in (("stop-words", "english"), ("avro-schema", "writer"))
     return (is_schema or is_word) and not os.path.lexists(path)
 

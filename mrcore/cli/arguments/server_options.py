@@ -6,10 +6,7 @@ import argparse
 
 from mrcore.cli.parser import Parser
 
-TOPIC_INPUT = (
-    "start", "partitions", "metadata", "metadata_prefix", "registry", "group", "avro_schema", "tombstones",
-    "message_key", "message_key_format", "message_header",
-)  # fmt: skip
+TOPIC_INPUT = ("start", "partitions", "metadata", "metadata_prefix", "registry", "group", "avro_schema")
 SERVER_OUTPUT = ("table", "output_key", "create", "invalid_text", "delivery")
 MESSAGE_FORMATS = ("text", "avro")
 """Formats of messages that files do not have."""
@@ -38,10 +35,6 @@ def add_topic_input(parser: Parser) -> None:
     group.add_argument("--metadata-prefix", metavar="TEXT", help="add them with this prefix, such as kafka_")
     group.add_argument("--registry", metavar="URL", help="schema registry; implies --format avro")
     group.add_argument("--avro-schema", metavar="FILE", help="the reader's schema; writer: missing fields are null")
-    group.add_argument("--tombstones", metavar="COLUMN", help="keep tombstones as rows, with true in this new column")
-    group.add_argument("--message-key", metavar="FILE", help="columns to read from the key, as for --schema: 'id int'")
-    group.add_argument("--message-key-format", choices=("json", "text", "avro"), help="default: json, or avro for Avro")
-    group.add_argument("--message-header", action="append", metavar="NAME", help="add a column with this header")
     add_kafka_config(group)
 
 

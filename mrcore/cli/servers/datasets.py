@@ -48,10 +48,6 @@ def read_topics(arguments: argparse.Namespace, *, as_bytes: bool = False) -> Dat
         metadata=arguments.metadata_prefix or arguments.metadata,
         delimiter=delimiter_of(arguments) or ",",
         group=getattr(arguments, "group", None),
-        headers=arguments.message_header or False,
-        tombstones=arguments.tombstones,
-        key_schema=arguments.message_key,
-        key_format=arguments.message_key_format,
         reader_schema=arguments.avro_schema,
         **avro,
     )

@@ -27,7 +27,6 @@ _OF_OUTPUTS = {
     r"\bUSER:PASSWORD@(HOST:PORT/DATABASE, with special characters percent-encoded), or '.*'$": r"USER@\1",
     r", or \('schema', 'table'\) if a name has a dot": "",
 }
-_FLAGS = {"reader_schema": "avro-schema", "key_schema": "message-key", "key_format": "message-key-format"}
 _OF_INPUTS = {
     r"schema=\{'ts': int, 'user': str\}": "--schema 'ts int, user string'",
     r"(--type .+?)(?: \(types=\{[^{}]*\}\)|, or types=\{[^{}]*\})": r"\1",  # the flag is there already
@@ -35,9 +34,7 @@ _OF_INPUTS = {
     r"\bpass registry='([^']*)'": r"add --registry \1",
     r"metadata='(\w+)'": r"--metadata-prefix \1",
     r"(?<!\S)metadata=True": "--metadata",
-    r"\b(reader_schema|key_schema|key_format|tombstones)=('[^']*')?": (
-        lambda found: f"--{_FLAGS.get(found[1], found[1])} {found[2] or ''}".rstrip()
-    ),
+    r"\breader_schema=('[^']*')?": lambda match: f"--avro-schema {match[1] or ''}".rstrip(),
     r"(?<!\S)follow=True": "--follow",
     r"(?<=--skip-bad) \(skip_bad=\)": "",
     r",? or pass a function as decode=": "",

@@ -97,6 +97,9 @@ class _Header(msgspec.Struct, forbid_unknown_fields=True):
     base64: bytes | None = None
 
 
+_HEADERS_DECODER = msgspec.json.Decoder(list[_Header] | None)
+
+
 class MessageForm(NamedTuple):
     """How a row becomes a message.
 
@@ -210,7 +213,7 @@ class MessageForm(NamedTuple):
                     headers.append(_decode_headers(text))
                 except msgspec.DecodeError as error:
                     headers.append([])
-                    expected = 'write [{"key": "name", "value": "text"}] or {"name": "text"}'
+                    expected = 'write [{"key": "name", "value": "text"}]'
                     errors[index] = UsageError(f"headers= names a column with invalid headers: {error}: {expected}")
         elif columns := [name for name in attributes if name.startswith(HEADER_PREFIX)]:
             names = [name.removeprefix(HEADER_PREFIX) for name in columns]
@@ -294,19 +297,9 @@ def _texts_of_column(piece: bytes, name: str, types: Mapping[str, str]) -> list[
     return [msgspec.json.decode(text) if text[0] in b'"n' else text for text in map(bytes, values)]
 
 
-@functools.cache
-def _headers_decoder() -> msgspec.json.Decoder[Any]:
-    return msgspec.json.Decoder(list[_Header | tuple[str, str | None]] | dict[str, str | None] | None)
-
-
 def _decode_headers(text: Payload) -> Headers:
-    headers = _headers_decoder().decode(text or "null") or []
-    if isinstance(headers, dict):
-        return list(headers.items())
-    return [
-        header if isinstance(header, tuple) else (header.key, header.value if header.base64 is None else header.base64)
-        for header in headers
-    ]
+    headers = _HEADERS_DECODER.decode(text or "null") or []
+    return [(header.key, header.value if header.base64 is None else header.base64) for header in headers]
 
 
 def _error_of_row(error: Exception) -> MrcoreError:

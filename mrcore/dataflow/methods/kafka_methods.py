@@ -137,10 +137,10 @@ class KafkaMethods:
                 with Java's producer, and the messages of a key keep their order.
             delete: a bool column, which is not written, or a bool expression. Where it is true, the message is a
                 tombstone: its key without a value. Null is false. It needs ``key``.
-            headers: a column with all headers, as ``read_kafka(headers=True)`` gives it or as a JSON object of strings;
-                a list of columns, each of which is a header; or a dict from names of headers to columns or expressions.
-                The last two are written like a key, and null gives no header. Columns that are named here are left out
-                of the value, unless they are in ``key``.
+            headers: a column with all headers, as ``read_kafka(headers=True)`` gives it; a list of columns, each of
+                which is a header; or a dict from names of headers to columns or expressions. The last two are written
+                like a key, and null gives no header. Columns that are named here are left out of the value, unless
+                they are in ``key``.
             timestamp: a column or an expression with the message's time: a timestamp, a date, or an int of milliseconds
                 since 1970. The column stays in the value. By default, and for null, it is the time of sending.
             format: ``jsonl``, the default: a JSON value, as :meth:`write_jsonl` writes a line. ``csv``: a row without a
