@@ -98,8 +98,8 @@ def _returns_value(function: object) -> bool:
 
 def fingerprint_of(value: object, *, counts_files: bool = True) -> str:
     """Returns the XXH3-128 of a value, as 32 hexadecimal digits. Raises nothing but MemoryError."""
-    found, opaque = _walk(value)
-    if opaque and counts_files:  # a part of it cannot be compared, so the users' files count instead
+    found, walk = _walk(value)
+    if walk.opaque and counts_files:  # a part of it cannot be compared, so the users' files count instead
         checks = sorted(checks_of_modules().values())
         found = xxh3_128_hexdigest("".join([found, *checks, _check_of_main()]).encode())
     return found
@@ -107,22 +107,17 @@ def fingerprint_of(value: object, *, counts_files: bool = True) -> str:
 
 def opaque_type(program: Program) -> str:
     """Returns the type of an object for which the bytes of files count, or an empty text if all can be compared."""
-    return _walk(program._replace(verify=False))[1]
+    return _walk(program._replace(verify=False))[1].opaque
 
 
 def definitions_in(value: object) -> list[Any]:
     """Returns the user's classes and functions that a value reaches, even if it cannot be pickled."""
     # The __main__ of a worker has a file of mrcore, but the definitions of the user's script.
-    return list(_finished_walk(value, ("__main__",))[1].definitions.values())
+    return list(_walk(value, ("__main__",))[1].definitions.values())
 
 
-def _walk(value: object) -> tuple[str, str]:
-    """Returns the hash of a value, and the type of a part of it that cannot be compared, if there is one."""
-    digest, walk = _finished_walk(value)
-    return digest, walk.opaque
-
-
-def _finished_walk(value: object, own_modules: tuple[str, ...] = ()) -> tuple[str, _ObjectWalk]:
+def _walk(value: object, own_modules: tuple[str, ...] = ()) -> tuple[str, _ObjectWalk]:
+    """Returns the hash of a value, and the finished walk."""
     repair_flag_pickles()  # the hash must not depend on whether anything was pickled before
     walk = _ObjectWalk(own_modules)
     try:

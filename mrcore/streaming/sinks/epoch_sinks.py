@@ -10,7 +10,6 @@ import functools
 import os
 from typing import NamedTuple, Protocol
 
-from mrcore.connectors.outages import Outages
 from mrcore.errors import UsageError, shown
 from mrcore.storage.epochs.epoch_records import Epoch
 from mrcore.storage.filesystem.files import writing
@@ -23,6 +22,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
     from concurrent.futures import Future
 
+    from mrcore.connectors.outages import Outages
     from mrcore.storage.epochs.epoch_records import Output
     from mrcore.streaming.program import Output as Files
     from mrcore.streaming.program import Program
@@ -151,9 +151,7 @@ class EpochSinks:
         ends: to open.
         state: of the stream.
         memory: bytes that each end may hold.
-        sync: as of :class:`SinkPlace`.
-        outages, refusals: as of :class:`SinkPlace`.
-        on_partial: as of :class:`SinkPlace`.
+        sync, outages, refusals, on_partial: as of :class:`SinkPlace`.
 
     Raises:
         UsageError: the stream was drained.
@@ -166,16 +164,16 @@ class EpochSinks:
         state: StateFolder,
         memory: int,
         sync: str,
-        outages: Outages | None = None,
-        refusals: StreamRefusals | None = None,
+        outages: Outages,
+        refusals: StreamRefusals,
         *,
-        on_partial: str = "fail",
+        on_partial: str,
     ) -> None:
         self._sinks = list[EpochSink]()
         self._names = [end.name for end in ends]
         self._groups = list[str]()  # the commit group of each
         self._check_held = state.check_recent
-        self._outages = outages or Outages()
+        self._outages = outages
         # Files and views are too quick to gain from a thread, and ForEachEpoch promises that the stream pauses.
         is_external = {end.is_external for end in ends if hasattr(end, "is_external")}
         self._thread = PublishingThread(self._outages) if is_external == {True} else None
