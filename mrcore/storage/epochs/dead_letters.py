@@ -186,11 +186,15 @@ class DeadLetters:
         """
         self.clear()
         self._workers = workers
-        self._reserved = self.refused
         if is_counted:
-            path = os.path.join(self._state, _COUNT)
-            with writing(path), open(path, "wb") as file:
-                file.truncate(self.count + self.refused)
+            self.recount()
+
+    def recount(self) -> None:
+        """Sets the shared count to the number of letters, while no worker reads."""
+        self._reserved = self.refused
+        path = os.path.join(self._state, _COUNT)
+        with writing(path), open(path, "wb") as file:
+            file.truncate(self.count + self.refused)
 
     def reserve(self, unsettled: int) -> int:
         """Adds the refused rows that have no letters yet to the workers' shared count, and returns that count."""
@@ -217,15 +221,19 @@ class DeadLetters:
             return
         start = b"%b%d," % (self._start, epoch)
         with self._appending() as file:
-            for path in [_spool_path(self._state, worker) for worker in range(self._workers)]:
-                with contextlib.suppress(FileNotFoundError):
-                    with open(path, "rb") as spool:
-                        file.writelines(start + letter[1:] for letter in spool)
-                    os.unlink(path)
+            file.writelines(start + letter[1:] for letter in self.take_spooled())
         self.count = count
         self._is_synced = False
         if self._syncs:
             self.sync()
+
+    def take_spooled(self) -> Iterator[bytes]:
+        """Yields the lines of the workers' files, and removes these."""
+        for path in [_spool_path(self._state, worker) for worker in range(self._workers)]:
+            with writing(path), contextlib.suppress(FileNotFoundError):
+                with open(path, "rb") as spool:
+                    yield from spool
+                os.unlink(path)
 
     def append_refused(self, epoch: int, letters: Iterable[bytes]) -> None:
         """Durably appends the JSON objects of refused rows. The call must not overlap another one that appends."""

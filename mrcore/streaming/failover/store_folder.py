@@ -133,9 +133,9 @@ class StoreFolder(StateFolder):
     def sync_refusal_log(self, path: bytes, offset: int) -> None:
         self._holder.upload_refusals(path, offset)
 
-    def publish_refused(self, epoch: int, end: int) -> None:
+    def publish_refused(self, stem: str) -> None:
         self._holder.check()
-        self._holder.move_letters(dead_letters.NAME, f"{epoch:012d}-{end}")
+        self._holder.move_letters(dead_letters.NAME, stem)
 
     def remove_refusal_log(self, path: bytes) -> None:
         self._store_notes()  # which say that the epoch is settled

@@ -344,7 +344,12 @@ class StreamLoop:
                 event = event._replace(counters=(*event.counters, (_LOST, lost))) if lost else event
         elif isinstance(event, CutDone | Staged):
             self._reconciler.hear(event)
+        was_replaying = self.ledger.is_replaying
         actions = self.ledger.handle(event, _now_us())
+        if was_replaying and isinstance(event, Staged) and not self.ledger.is_replaying:
+            # Only this last epoch can be missing from a server, so the letters precede its commit.
+            skips = self._letters.count - dict(self._snapshot.counters).get("records_skipped", 0)
+            self._reconciler.end_replay(event.epoch, skips)
         if isinstance(event, CutDone) and self._has_several_sources:
             self.source_progress = self.ledger.sources  # so that none seems to be behind the watermark of all
         return actions

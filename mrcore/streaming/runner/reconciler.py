@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from mrcore.streaming.program import Program
     from mrcore.streaming.runner.run import StreamPlan
     from mrcore.streaming.sinks.epoch_sinks import EpochSink
+    from mrcore.streaming.sinks.refused_rows import StreamRefusals
 
 _UNKNOWN_CAUSE = "its input changed, or a function is not deterministic"
 
@@ -34,7 +35,10 @@ _UNKNOWN_CAUSE = "its input changed, or a function is not deterministic"
 class Reconciler:
     """Reconciles the replays of one run with its sinks, which are in the order of the plan's ends."""
 
-    def __init__(self, plan: StreamPlan, program: Program, sinks: Sequence[EpochSink]) -> None:
+    def __init__(
+        self, plan: StreamPlan, program: Program, sinks: Sequence[EpochSink], refusals: StreamRefusals
+    ) -> None:
+        self._refusals = refusals
         self._plan = plan
         self._sinks = sinks
         self._has_state = bool(program.stateful)
@@ -48,16 +52,21 @@ class Reconciler:
         self._epochs: list[int] = []  # whose rows differ
         self._receivers: dict[str, None] = {}  # the names of the sinks that got such rows
         self._sinks_differ = False
-        self._failed_rows = 0  # in or behind an operator, where the journal does not say which rows had failed
+        self._unlettered_rows = 0
+        self._skipped_rows = 0
 
     def hear(self, answer: CutDone | Staged) -> None:
         """Takes what a worker has noticed while it read an epoch again."""
-        self._failed_rows += dict(answer.counters).get("records_skipped", 0)
+        self._skipped_rows += dict(answer.counters).get("records_skipped", 0)
         for change in answer.input_changes if isinstance(answer, CutDone) else ():
             if change.missing_rows:
                 self._missing[change.partition] += change.missing_rows
             else:
                 self._modified = change.partition
+
+    def end_replay(self, epoch: int, journalled_skips: int) -> None:
+        """Makes dead letters of the rows that failed in a replay, unless it has skipped as many as the journal."""
+        self._unlettered_rows = self._refusals.settle_replay(epoch, is_new=self._skipped_rows != journalled_skips)
 
     def reconcile(
         self, epoch: int, journalled: Sequence[Output], replayed: Sequence[Output], watermark: int
@@ -99,7 +108,7 @@ class Reconciler:
     def report(self) -> bool:
         """Prints one note if the replay has differed, and returns whether it has."""
         if not (self._epochs or self._missing or self._modified):
-            self._failed_rows = 0
+            self._skipped_rows = 0
             return False
         sentences = [f"the replay since the last checkpoint differed: {self._cause()}"]
         if self._epochs:
@@ -109,8 +118,8 @@ class Reconciler:
             sentences.append(f"The replayed rows go to {', '.join(self._receivers)}")
         if self._sinks_differ:
             sentences.append("The sinks now differ from each other in these epochs")
-        if self._failed_rows:
-            sentences.append(f"Failing rows were skipped without new dead letters: {self._failed_rows:,}")
+        if self._unlettered_rows:
+            sentences.append(f"Failing rows were skipped without new dead letters: {self._unlettered_rows:,}")
         if self._has_state and self._missing:
             sentences.append("Open windows, totals and other state lack the missing messages")
         elif self._has_state:

@@ -75,6 +75,7 @@ class StreamPlan(NamedTuple):
         replan: returns the plan for a state that says something else.
         url, open_state: those of a state in a store, while it is held.
         replay_cause: why the replay is expected to differ, for its note; empty: it is not.
+        has_fallback: whether other functions make the replay if these fail in it.
         supply: of worker processes, if it was started ahead. The stream's handle closes it.
     """
 
@@ -96,6 +97,7 @@ class StreamPlan(NamedTuple):
     url: str = ""
     open_state: Callable[[Identity], StateFolder] | None = None
     replay_cause: str = ""
+    has_fallback: bool = False
     supply: DedicatedWorkers | None = None
 
 
@@ -262,7 +264,7 @@ def _opened(
             letters,
             tables,
             plan.outages,
-            Reconciler(plan, state.program, output.sinks),
+            Reconciler(plan, state.program, output.sinks, refusals),
         )
         opened.callback(lambda: loop.source.close())  # the last one
         yield loop, output

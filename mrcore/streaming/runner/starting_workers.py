@@ -39,7 +39,8 @@ def start_workers(
     code = plan.code
     limit = plan.settings.skip_bad
     letters.begin(count, is_counted=limit.rows > 0)
-    skipping = Skipping(limit, state.path, code.listener is not None, letters.count > 0, retry)
+    journalled = letters.count - dict(state.snapshot.counters).get("records_skipped", 0)
+    skipping = Skipping(limit, state.path, code.listener is not None, journalled, retry, plan.has_fallback)
     sources = {number: SourceSettings(one.idle_us, one.clock) for number, one in code.sources.items()}
     tables = os.path.join(state.path, TABLES)
     ordered_ends = tuple([number for number, end in enumerate(plan.ends) if _sees_order(end, skips_rows=bool(limit))])

@@ -332,8 +332,8 @@ class StateFolder:
             sync_file(path)
             sync_file(self.path)
 
-    def publish_refused(self, epoch: int, end: int) -> None:
-        """Says that the dead-letter file has got the rows that an end has refused in an epoch."""
+    def publish_refused(self, stem: str) -> None:
+        """Says that the dead-letter file has got refused rows, whose object in a store is named ``stem``."""
 
     def remove_refusal_log(self, path: bytes) -> None:
         """Removes the log of a settled epoch."""

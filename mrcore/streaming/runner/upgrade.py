@@ -83,7 +83,7 @@ def fit_state(plan: StreamPlan, wanted: Identity, recover: Recover) -> Identity:
         name = shown(next(iter(lost.values())).name)
         _note(plan, f"{name} is missing: open windows and totals lack its rows between last checkpoint and crash")
     elif epochs and (plan.settings.upgrade or final.program != current.program):
-        _recover(plan, current, final, records, recover)
+        _recover(plan, current, final, records, recover, is_converted=found.version != wanted.version)
     elif not plan.settings.upgrade and final == current:
         return current
     with StateFolder(plan.state, current, plan.sync) as state:
@@ -244,7 +244,15 @@ def _expecting(plan: StreamPlan, cause: str) -> StreamPlan:
     return plan._replace(replay_cause=cause, settings=plan.settings._replace(on_partial=on_partial))
 
 
-def _recover(plan: StreamPlan, current: Identity, final: Identity, records: list[Record], recover: Recover) -> None:
+def _recover(
+    plan: StreamPlan,
+    current: Identity,
+    final: Identity,
+    records: list[Record],
+    recover: Recover,
+    *,
+    is_converted: bool = False,
+) -> None:
     """Ends the journal with a snapshot, with the old functions if they can be had."""
     program = current.program
     ends = [end._replace(compact=0) if isinstance(end, FolderEnd) else end for end in plan.ends]
@@ -263,12 +271,13 @@ def _recover(plan: StreamPlan, current: Identity, final: Identity, records: list
     old, copies = (functions, {}) if is_unchanged else load_functions(plan.state, current, functions)
     if old is not None or not program.has_functions:
         with replaying(copies), contextlib.suppress(CorruptionError, UserCodeError):  # a file that they read is changed
-            recover(
-                plan._replace(code=plan.code._replace(functions=dict(old or {})), tables=()), current, records, program
-            )
+            code = plan.code._replace(functions=dict(old or {}))
+            recover(plan._replace(code=code, tables=(), has_fallback=True), current, records, program)
             return
     if not plan.settings.upgrade:
         recover(plan, current, records, program)
+        if is_converted:  # an earlier release has other digests for the same functions
+            return
     elif final.paths.keys() != current.paths.keys() or plan.code.renamed or plan.settings.drop_state:
         raise UsageError(
             f"{shown(plan.state)}: the old program cannot be replayed, which this upgrade needs after a crash: start "

@@ -14,6 +14,7 @@ serial numbers, or overwritten in a store.
 from __future__ import annotations
 
 import functools
+import itertools
 import os
 import re
 import threading
@@ -97,6 +98,17 @@ class StreamRefusals:
                 self._publish(end, epoch, log)
                 self._state.remove_refusal_log(log.path)
 
+    def settle_replay(self, epoch: int, *, is_new: bool) -> int:
+        """Publishes the letters of a replay, which the journal cannot count either, or drops and counts them."""
+        letters = self._letters.take_spooled()
+        if is_new and (first := next(letters, None)):
+            stem = f"{epoch:012d}-replay-{self._letters.refused + 1}"
+            self._letters.append_refused(epoch, map(bytes.rstrip, itertools.chain([first], letters)))
+            self._state.publish_refused(stem)
+            self._write_totals()
+            self._letters.recount()
+        return sum(1 for _ in letters)
+
     def keep(self, end: int) -> None:
         """Stores what a rate has counted, because a checkpoint's epochs are not replayed."""
         self.settle(end)
@@ -113,7 +125,7 @@ class StreamRefusals:
                     self._reserve(end, len(log))
                 if len(log):
                     self._letters.append_refused(epoch, map(msgspec.json.encode, log.letters()))
-                    self._state.publish_refused(epoch, end)
+                    self._state.publish_refused(f"{epoch:012d}-{end}")
                 self._unsettled[end] = 0
                 totals = self._totals[end]
                 self._totals[end] = replace(totals, settled_epoch=epoch, refused=totals.refused + len(log))

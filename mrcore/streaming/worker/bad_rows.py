@@ -9,8 +9,8 @@ takes time, so a stream without ``skip_bad`` is not. When one of its operators f
 and reads the same rows again with care.
 
 A rate applies to the last 50,000 to 100,000 rows of a partition, and so depends on nothing but these rows. It counts
-1,000 good rows more, because the share in the first rows says little. A replay decides nothing: it skips what the
-journal says (:class:`mrcore.storage.epochs.epoch_records.Skips`).
+1,000 good rows more, because the share in the first rows says little. A replay skips what the journal says
+(:class:`mrcore.storage.epochs.epoch_records.Skips`); further failures of functions follow ``skip_bad``.
 """
 
 from __future__ import annotations
@@ -54,14 +54,16 @@ class Skipping(NamedTuple):
     Attributes:
         state: the folder of the stream.
         takes_unreadable: rows that cannot be parsed have no limit.
-        has_skipped: whether the epochs of the journal may have skipped anything.
+        journalled: the epochs of the journal have skipped at most so many rows.
+        is_strict: whether a replay may skip no others.
     """
 
     limit: SkipLimit = SkipLimit()
     state: bytes = b""
     takes_unreadable: bool = False
-    has_skipped: bool = True
+    journalled: int = 1 << 62
     retry: Retry | None = None
+    is_strict: bool = False
 
 
 class History:
@@ -119,6 +121,7 @@ class BadRows:
         self._is_careful = bool(skipping.limit or skipping.takes_unreadable or skipping.retry)
         self._tokens: list[Token[BadRows]] = []
         self._of_results = History(None)
+        self._journalled = skipping.journalled  # less the results that the replay has skipped
         self.file: PartitionReader[Any]
         self.history = History(None)
         self.is_replaying = False
@@ -143,7 +146,7 @@ class BadRows:
     @property
     def may_skip_results(self) -> bool:
         """Whether :meth:`skip_result` may return."""
-        return self._skipping.has_skipped if self.is_replaying else bool(self._skipping.limit)
+        return bool(self._skipping.limit or (self.is_replaying and self._journalled))
 
     @property
     def skips_unreadable(self) -> bool:
@@ -180,9 +183,8 @@ class BadRows:
             is_partial: something of the row counts, so a replay has to run the functions on it.
         """
         is_function = isinstance(error, UserCodeError)
-        if self.is_replaying:
-            if is_function and ~(self.first + index) not in self.history.known:
-                raise error
+        if self.is_replaying and (not is_function or ~(self.first + index) in self.history.known):
+            self.count += not is_function  # the worker counts those that the journal lists
             return True
         row, number = self.file.locate(index)
         if why := self._refusal(self.history, number):
@@ -190,6 +192,8 @@ class BadRows:
             if row.unit == OFFSET:
                 place = f"{shown(row.path)}, offset {row.at}"
             self.error = _with(error, why if f"{place}:" in str(error) else f"The row is in {place}. {why}")
+            if self.is_replaying:  # whose cut is fixed
+                raise self.error
             self.file.go_back(index)
             return False
         self._write(msgspec.structs.replace(row, reason=reason))
@@ -205,12 +209,11 @@ class BadRows:
         Raises:
             MrcoreError: the error, if it may not be skipped.
         """
-        if not is_of_row(error) or (self.is_replaying and not self._skipping.has_skipped):
+        if not is_of_row(error):
             raise error
-        if self.is_replaying:
-            self.count += 1  # only for the note of a replay that differs: the journal has the totals
-            return
-        if why := self._refusal(self._of_results, self.results - 1):
+        if self.is_replaying and self._journalled:  # the journal does not say which results have failed
+            self._journalled -= 1
+        elif why := self._refusal(self._of_results, self.results - 1):
             raise _with(error, why)
         self._write(SkippedRow(b"", -1, -1, -1, "row", "", reason, text_of(row)))
 
@@ -223,6 +226,8 @@ class BadRows:
 
     def _refusal(self, history: History, number: int) -> str:
         """Counts a bad row that has so many before it. Returns why it may not be skipped; empty: it may."""
+        if self.is_replaying and self._skipping.is_strict:
+            return "It did not fail before the restart"
         (block, in_block, in_previous) = history.recent
         if (now := number // BLOCK_ROWS) != block:
             in_previous = in_block if now == block + 1 else 0
@@ -236,7 +241,8 @@ class BadRows:
         return ""
 
     def _write(self, row: SkippedRow) -> None:
-        row = msgspec.structs.replace(row, reason=plain_text(row.reason), text=row.text[:TEXT_BYTES].rstrip(b"\r\n"))
+        reason = f"in a replay: {row.reason}" if self.is_replaying else row.reason
+        row = msgspec.structs.replace(row, reason=plain_text(reason), text=row.text[:TEXT_BYTES].rstrip(b"\r\n"))
         self._spool.add(msgspec.json.encode(row.as_dict()))
         self.count += 1
 

@@ -609,6 +609,8 @@ class StreamWorker:
         missing_rows = 0
         partition.time.replay(cut)
         partition.history.replay(cut.skips)
+        if cut.skips is not None:
+            self._bad.count += len(cut.skips.failed) + cut.skips.unreadable - file.unreadable
         file.begin_replay(cut.position, () if cut.skips is None else cut.skips.jumps)
         while partition.is_behind(cut):
             if self._read(partition, math.inf):

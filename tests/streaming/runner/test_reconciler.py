@@ -1,5 +1,6 @@
 """A replay that differs: what a sink has committed stays, and it gets the replayed rows of the other epochs."""
 
+import json
 import os
 import random
 import signal
@@ -171,18 +172,29 @@ def test_a_modified_file_is_an_error(tmp_path, has_function, old, new, cause):
     assert written(tmp_path) == before
 
 
-def test_the_note_counts_results_that_fail_in_the_replay(tmp_path, capsys):
+@pytest.mark.parametrize("workers", [1, pytest.param(2, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("has_operator", [False, True])
+def test_a_row_that_fails_only_in_the_replay_follows_skip_bad(tmp_path, has_operator, workers):
     failing = tmp_path / "failing"
-    groups = followed(tmp_path).group_by("id").agg(n=mr.count()).changes(every="1ms")
-    rows = groups.filter(lambda row: 1 / (str(row["id"]) not in failing.read_text()))
-    add_input(tmp_path, range(3))
-    for ids in ("0", "0 1"):
-        failing.write_text(ids)
-        stream = submit(tmp_path, rows.write_csv(tmp_path / "out", run=False), skip_bad=9)
-        cut_behind(stream, 3)
-        crash(stream)
-    assert stream.stream.counters == {"records_skipped": 1}
-    assert "without new dead letters: 2" in capsys.readouterr().err
+    rows = followed(tmp_path)
+    if has_operator:
+        rows = rows.group_by("id").agg(text=mr.max("text")).changes(every="1ms").select("id", "text")
+    rows = rows.filter(lambda row: 1 / (str(row["id"]) not in failing.read_text()))
+    options = {"skip_bad": 3, "executor": mr.Local(workers)}
+    add_input(tmp_path, range(9))
+    failing.write_text("0")
+    for _ in range(2):  # an equal replay adds no letter
+        fail(tmp_path, table(tmp_path, rows, "rows"), **options)
+    failing.write_text("012345678")
+    with pytest.raises(mr.UserCodeError, match="more than skip_bad=3"):
+        submit(tmp_path, table(tmp_path, rows), **options).drain()
+    failing.write_text("01")
+    counters = submit(tmp_path, table(tmp_path, rows), **options).drain().counters
+    assert stored_ids(tmp_path / "db") == list(range(2, 9))
+    first, *replayed = map(json.loads, (tmp_path / "state" / "skipped.jsonl").read_text().splitlines())
+    assert counters["records_skipped"] - 1 == len(replayed) == 1 + has_operator
+    assert "row 0" in first["text"]
+    assert any("row 1" in letter["text"] and letter["reason"].startswith("in a replay") for letter in replayed)
 
 
 def test_a_strict_replay_refuses_other_rows(tmp_path, monkeypatch):
