@@ -106,7 +106,7 @@ class KafkaSource(StreamSource):
 
     def partitions(self) -> Sequence[SourcePartition]:
         admin = self._client()
-        log_ids = self.log_ids()
+        log_ids = self.topic_ids_by_partition()
         names = list(log_ids)
         spec = admin.kafka.admin.OffsetSpec
         with self._errors(admin, f"listing the offsets of {self.name}"):
@@ -137,7 +137,7 @@ class KafkaSource(StreamSource):
         self.held_back = held and f"an open transaction of another producer holds {held} at offset {before[held]}"
         return self._stable
 
-    def log_ids(self) -> dict[str, str]:
+    def topic_ids_by_partition(self) -> dict[str, str]:
         """Returns the ID of the topic of each partition."""
         admin = self._client()
         futures = admin.raw.describe_topics(
@@ -166,7 +166,7 @@ class KafkaSource(StreamSource):
 
     def stable_ends(self) -> Mapping[str, int]:
         admin = self._client()
-        names = list(self.log_ids())
+        names = list(self.topic_ids_by_partition())
         with self._errors(admin, f"listing the offsets of {self.name}"):
             return self._offsets(names, admin.kafka.admin.OffsetSpec.latest(), "READ_COMMITTED")
 

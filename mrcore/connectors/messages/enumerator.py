@@ -6,7 +6,6 @@ import threading
 from typing import Any, NamedTuple
 
 from mrcore.base.notes import note
-from mrcore.connectors.kafka.source import KafkaSource
 from mrcore.connectors.messages.positions import is_below, offset_position
 from mrcore.connectors.outages import FIRST_CONTACT_S
 from mrcore.connectors.partitions import PartitionEnumerator
@@ -22,6 +21,9 @@ if TYPE_CHECKING:
     from mrcore.connectors.sources import StreamSource
     from mrcore.storage.epochs.epoch_records import FutureRows, PartitionCut, Snapshot
 
+PARTITIONS_PER_SKIP = 32
+SKIPS_MAX = 4
+"""How many listings in a row are left out while all partitions are silent."""
 LIST_S = 1.0
 CLOSE_S = 3.0
 """How long a stream that ends waits for a call to the source that is under way."""
@@ -132,14 +134,15 @@ class MessageEnumerator(PartitionEnumerator):
             return list_partitions(self._source)
 
     def _refresh(self) -> None:
-        """Lists the partitions. The offsets of many silent ones cost much, so in between only the IDs are compared."""
-        if self._skips_left and isinstance(self._source, KafkaSource):
+        """Lists the partitions. Offsets of many silent ones cost much, so between listings Kafka gives only IDs."""
+        if self._skips_left and hasattr(self._source, "topic_ids_by_partition"):
             self._skips_left -= 1
             with self._calling:
-                if self._source.log_ids() == {partition.name: partition.log_id for partition in self._listed.values()}:
-                    return
+                log_ids = self._source.topic_ids_by_partition()
+            if log_ids == {partition.name: partition.log_id for partition in self._listed.values()}:
+                return
         listed = self._list()
-        self._skips_left = min(4, len(listed) // 32) if listed == self._listed else 0
+        self._skips_left = min(SKIPS_MAX, len(listed) // PARTITIONS_PER_SKIP) if listed == self._listed else 0
         self._listed = listed
 
     def _keep_listing(self) -> None:
