@@ -351,6 +351,17 @@ def bundles(folder):
             archives.write_input(f"bundle-{name}/elements", repr(dataset.collect(mr.Inline())))
 
 
+def kafka_datasets(folder):
+    """Datasets of a topic, pickled as in a bundle. They state their columns, so no server is asked."""
+    from mrcore.engine.udf.by_value import dump_by_value
+
+    for form, registry in (("jsonl", None), ("avro", "http://registry.invalid")):
+        dataset = mr.read_kafka(
+            "broker.invalid", "pickled", format=form, registry=registry, schema="n int", metadata=True
+        )
+        archives.write_input(folder / f"{form}.pickle", dump_by_value(dataset))
+
+
 def clusters(folder):
     """For each log: a dataset that was put, one that a job wrote, one that was removed, and jobs without a driver."""
     from tests.compatibility import cluster_case
@@ -383,7 +394,7 @@ def main():
     if HAS_NEWER_CASES:
         kinds += [upgraded_streams, script_streams, merged_stream]
     if HAS_CASES_OF_0_11:
-        kinds += [stream_in_store, typed_keys, stream_on_servers, partial_epochs]
+        kinds += [stream_in_store, typed_keys, stream_on_servers, partial_epochs, kafka_datasets]
     if HAS_CASES_OF_0_11 and mr.__version__ != "0.11.0":
         kinds.append(counted_ones)
     os.umask(0o022)

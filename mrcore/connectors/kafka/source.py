@@ -66,6 +66,12 @@ class KafkaSource(StreamSource):
     def __getstate__(self) -> dict[str, Any]:
         return vars(self) | {"_admin": None, "held_back": "", "_stable": {}}
 
+    def __setstate__(self, state: dict[str, Any]) -> None:
+        if "has_metadata" in state:  # a service's bundle of mrcore 0.11.0
+            KafkaSource.__init__(self, state["brokers"], state["topics"])
+            self.fetched = self.fetched if state.pop("has_metadata") else ()
+        vars(self).update(state)
+
     @property
     def prefix(self) -> str:
         return "kafka://"

@@ -13,13 +13,13 @@ from mrcore.connectors.messages.partition import checked_messages
 from mrcore.connectors.outages import FIRST_CONTACT_S, Outages
 from mrcore.connectors.source_reader import ReadStatus
 from mrcore.errors import AuthenticationError, InputError, Unavailable
+from mrcore.formats.message_rules import MessageRules
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.connectors.source_reader import SourcePartition, SourceReader
     from mrcore.connectors.sources import StreamSource
     from mrcore.engine.scan.message_rows import MessageFormat
-    from mrcore.formats.message_rules import MessageRules
 
 SAMPLE_MESSAGES = 2000
 SAMPLE_BYTES = 1 << 20
@@ -33,6 +33,12 @@ class MessageInput:
     def __init__(self, source: StreamSource, message_format: MessageFormat) -> None:
         self.source = source
         self.format = message_format
+
+    def __setstate__(self, state: dict[str, Any]) -> None:
+        vars(self).update(state)
+        rules = state["format"].rules
+        if isinstance(rules, tuple):  # a service's bundle of mrcore 0.11.0, which had only the metadata there
+            self.format = self.format._replace(rules=MessageRules(rules))
 
     def known_schemas(self, outages: Outages) -> tuple[tuple[str, ...], ...]:
         """Returns the Avro schemas of its subjects and of a sample. Raises InputError if there are none."""
