@@ -53,12 +53,12 @@ sequence, and 54000 and 54001 are a value that is too large or too deep. A polic
 INPUT_FAULT = f"{ROW_FAULT}|^(42601|XX000)"
 """The same while text is parsed, for which types such as tsvector and hstore have further codes."""
 _REMEDIES = {
-    "23505": "pass key= to upsert, or change the constraint, and start again",
-    "23": "change the constraint, and start again",
-    "22021": "pass invalid_text='replace', and start again",
-    "22P05": "pass invalid_text='replace', and start again",
-    "22": "change the type of the column, and start again",
-    "42501": "grant the privilege or change the policy, and start again",
+    "23505": "pass key= to upsert, or change the constraint",
+    "23": "correct the row or change the constraint",
+    "22021": "pass invalid_text='replace'",
+    "22P05": "pass invalid_text='replace'",
+    "22": "correct the value or change the type of the column",
+    "42501": "grant the privilege or change the policy",
     "42P10": "create a unique index on exactly the columns of key=",
     "57014": "raise statement_timeout, and start again",
 }

@@ -37,7 +37,7 @@ KINDS = (
         "their windows stay open until that time; check the writer's clock and unit=, or raise "
         "with_time(..., max_ahead=)",
     ),
-    Kind("records_skipped", "malformed rows that were skipped", ""),
+    Kind("records_skipped", "malformed or refused rows that were skipped", ""),
     Kind("files_lost", "files that disappeared before they were read", "keep rotated files longer, or read faster"),
     Kind("lines_refused", "lines from senders that were rejected", "check the format and the length of their lines"),
     Kind("lines_cut_off", "lines from senders truncated by a closed connection", "end each line with a newline"),

@@ -98,4 +98,5 @@ class Watchdog:
         for number, (source, _) in loop.source.sources.items():
             if isinstance(reason := getattr(source, "held_back", ""), str) and reason:
                 activities[number, reason] = f"the input: {reason}"
+                activities.pop("stalled", None)  # which this explains
         return activities

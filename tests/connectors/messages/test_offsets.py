@@ -292,6 +292,7 @@ def test_the_status_has_the_lag_of_each_partition(logs, got, state):
     logs.append(rows(5), "0")
     logs.append(rows(7), "1")
     stream = run_to(got, numbers(logs), state, [0, 0])
+    stream.cut()  # before the first epoch, the offsets are 0 too, and there is no lag yet
     status = stream.describe()
     stream.stop()
     assert {one.name: one.lag_messages for one in status.partitions} == {"source://logs/0": 5, "source://logs/1": 7}
