@@ -18,7 +18,7 @@ from mrcore.formats.row_form import JsonLines, logical_column
 from mrcore.plan.nodes import Apply, Table
 from mrcore.plan.properties import columns_of, has_all_columns, schema_of
 from mrcore.plan.schemas import DAYS, NO_COLUMNS, SECONDS, TIMEDELTA
-from mrcore.plan.stream_order import in_stream_order
+from mrcore.plan.stream_order import for_upsert
 from mrcore.plan.typed_outputs import with_numbers
 
 TYPE_CHECKING = False
@@ -78,7 +78,7 @@ def postgres_sink(
         if one.type == "json" and not _is_nested(column)
     }
     plan = rows._select((), encoders, keeps=True)._plan if encoders else rows._plan
-    return sink, in_stream_order(plan) if names and plan.is_bounded else plan
+    return sink, for_upsert(plan) if names and plan.is_bounded else plan
 
 
 def _check_stream(plan: Node, columns: Sequence[Column]) -> None:

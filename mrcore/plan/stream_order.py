@@ -10,11 +10,19 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from mrcore.engine.column_names import EVENT_TIME, ORDER
+from mrcore.engine.expr.expressions import Call, Col
+from mrcore.engine.functions.other_keys import KeysAsText, RefusedKeys
 from mrcore.engine.keyed.steps import IntervalJoin
+from mrcore.formats.row_form import Column
 from mrcore.plan import nodes
 from mrcore.plan.clocks import JOINS_IN_ORDER, is_window
+from mrcore.plan.json_keys import may_have_more
 from mrcore.plan.ordering import shows_arrival_order
+from mrcore.plan.properties import columns_of, has_all_columns, schema_of
+from mrcore.plan.rewrite.projection_pushdown import column_names, selected
+from mrcore.plan.schemas import NO_COLUMNS
 
+_OTHER_KEYS = "keys outside the schema of input"
 _KEEPS_ORDER = (nodes.Where, nodes.Select, nodes.Explode, nodes.Apply, nodes.RowBatches, nodes.EventTime)
 
 
@@ -36,6 +44,42 @@ def in_stream_order(rows: nodes.Node) -> nodes.Node:
             step = replace(step, maintain_order="left")
         rows = step.reading((rows, *step.inputs[1:]))
     return rows
+
+
+def for_upsert(rows: nodes.Node) -> nodes.Node:
+    """Does the same for a writer that refuses keys of JSON outside the schema.
+
+    An ordered join of rows that may have such keys would run in Python, so they pass it packed into columns.
+    """
+    steps = []
+    base = rows
+    while isinstance(base, nodes.Where | nodes.Select | nodes.Join) and _follows_first_input(base):
+        steps.append(base)
+        base = base.inputs[0]
+    has_fields = any((schema_of(node) or NO_COLUMNS).inner for step in steps for node in step.inputs)
+    if has_fields or has_all_columns(rows) or not any(isinstance(step, nodes.Join) for step in steps):
+        return in_stream_order(rows)
+    packed = _packed(base, 0)
+    for number, step in enumerate(reversed(steps), 1):
+        packed = step.reading((packed, *[_packed(right, number) for right in step.inputs[1:]]))
+    packed = in_stream_order(packed)
+    columns = columns_of(rows) or ()
+    checks = [
+        nodes.Apply(
+            nodes.Where(packed, Call("not", (Call("is_null", (Col(name),)),))), "map", RefusedKeys(columns, name)
+        )
+        for name in column_names(packed)
+        if name.startswith(_OTHER_KEYS)
+    ]
+    return nodes.Union((selected(packed, column_names(rows)), *checks)) if checks else packed
+
+
+def _packed(rows: nodes.Node, number: int) -> nodes.Node:
+    if may_have_more(rows):
+        rows = nodes.Apply(
+            rows, "map", KeysAsText((*(columns_of(rows) or ()), Column(f"{_OTHER_KEYS} {number}", "string")))
+        )
+    return selected(rows, column_names(rows)) if columns_of(rows) else rows
 
 
 def _follows_first_input(node: nodes.Node) -> bool:

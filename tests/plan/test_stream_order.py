@@ -7,7 +7,7 @@ import random
 import pytest
 
 import mrcore as mr
-from mrcore.plan.stream_order import in_stream_order
+from mrcore.plan.stream_order import for_upsert, in_stream_order
 from mrcore.stages.keyed import driver
 
 SCHEMA = "ts int, depot int, parcel int"
@@ -71,3 +71,13 @@ def test_the_last_value_behind_a_join_is_that_of_the_input():
 def test_a_sort_keeps_its_order():
     rows = depots().join(depots(), on="depot").sort("zone")
     assert in_stream_order(rows.plan) is rows.plan
+
+
+@pytest.mark.parametrize("selects", [False, True])
+def test_a_join_of_json_with_inferred_columns_stays_native(tmp_path, selects):
+    (tmp_path / "left").write_text('{"id": 1, "depot": 4}\n{"id": 2, "depot": 0}\n')
+    (tmp_path / "right").write_text('{"depot": 0, "zone": 5}\n{"depot": 4, "zone": 6}\n')
+    rows = mr.read_jsonl(tmp_path / "left").join(mr.read_jsonl(tmp_path / "right"), on="depot")
+    ordered = mr.Dataset(for_upsert((rows.select("id", "depot", "zone") if selects else rows).plan))
+    assert "(inner on depot) [python]" not in str(ordered.explain())
+    assert ordered.collect() == [{"id": 1, "depot": 4, "zone": 6}, {"id": 2, "depot": 0, "zone": 5}]

@@ -47,6 +47,14 @@ class KeysOfText(RowMaker):
         return row if text is None else row | json.loads(text)
 
 
+class RefusedKeys(KeysOfText):
+    """Fails for such keys as a writer of CSV does, whose error has the job run again with all columns."""
+
+    def __call__(self, row: dict[str, Any]) -> dict[str, Any]:
+        key = min(json.loads(row[self.name]))
+        raise ValueError(f"a row has a key that is not a column: {key!r}: state its type when the files are read")
+
+
 class CarriedKeys(KeysAsText):
     """Like :class:`KeysAsText`, for rows that must come back as they were: with their nulls, and in their order."""
 

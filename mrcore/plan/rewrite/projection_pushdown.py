@@ -87,7 +87,8 @@ class ProjectionPushdown:
         rebuilt: dict[Node, Node] = {}
         for node, step in reversed(pruned.items()):
             inputs = [rebuilt[source] for source in step.inputs]
-            drops_other_keys = isinstance(step, nodes.RowIndex)  # native code numbers only rows without them
+            # Native code numbers only rows without them.
+            drops_other_keys = isinstance(step, nodes.RowIndex) or bool(getattr(step, "maintain_order", ""))
             for index, projection in enumerate(projections.get(node, ())):
                 inputs[index] = self._projected(inputs[index], projection, drops_other_keys=drops_other_keys)
             is_removed = step is not node and isinstance(step, nodes.Select) and step.keeps and not step.columns

@@ -187,3 +187,15 @@ def test_a_suspended_holder_commits_while_its_successor_starts(tmp_path, objects
     wait_for(is_suspended.is_set, first)
     access.put(f"{URL}leases/lease-2", b'{"is_free": true}')
     case.assert_exact(case.start(case.sink(wake), skip_bad=3))
+
+
+def test_the_letters_of_a_replay_count_beside_those_of_sinks(case):
+    case.send([9])
+    broken = case.folder / "broken"
+    rows = mr.read_source(Log(case.folder), schema=SCHEMA, follow=True)
+    rows = rows.filter(lambda row: 1 / (row["id"] < 9 or not broken.exists()))
+    with pytest.raises(mr.MrcoreError, match="id 1 is taken"):
+        rows.submit(case.sink(), state=case.state).drain()
+    broken.touch()
+    case.assert_exact(rows.submit(case.sink(), state=case.state, skip_bad=4), skipped=4)
+    assert case.refused(None) == [9]
