@@ -189,7 +189,8 @@ def test_a_suspended_holder_commits_while_its_successor_starts(tmp_path, objects
     case.assert_exact(case.start(case.sink(wake), skip_bad=3))
 
 
-def test_the_letters_of_a_replay_count_beside_those_of_sinks(case):
+def test_the_letters_of_a_replay_count_beside_those_of_sinks(case, monkeypatch):
+    monkeypatch.delenv("MRCORE_STRICT_REPLAY")
     case.send([9])
     broken = case.folder / "broken"
     rows = mr.read_source(Log(case.folder), schema=SCHEMA, follow=True)
