@@ -14,6 +14,7 @@ import functools
 import gc
 import inspect
 import sys
+from collections import defaultdict
 from types import BuiltinMethodType, CodeType, FunctionType, MethodType, MethodWrapperType, ModuleType
 from typing import Any, NamedTuple
 
@@ -24,6 +25,7 @@ _MUTATORS = frozenset(
     "put_nowait remove set setdefault subtract update write writerow __next__ __setitem__".split()
 )
 _MUTATING_FUNCTIONS = ("heappush", "heappop", "heappushpop", "heapreplace", "insort_right", "setattr", "setitem")
+_IMPLICIT_METHODS = ("__call__", "__getitem__", "__missing__", "on_row", "on_timer")
 _STORE_TARGETS = {"STORE_ATTR": -1, "DELETE_ATTR": -1, "STORE_SUBSCR": -2, "DELETE_SUBSCR": -2, "STORE_SLICE": -3}
 _ITEMS_MAX = 100  # a larger container is taken for a table of values, not of functions
 _UNKNOWN = object()
@@ -37,6 +39,13 @@ class _Variable(NamedTuple):
 
 
 _SLICE = _Variable("a slice")
+
+
+def _is_constant(factory: object) -> bool:
+    """Whether the factory of a ``defaultdict`` visibly returns the same value each time."""
+    if isinstance(factory, FunctionType):
+        return not (factory.__code__.co_names or factory.__closure__)
+    return factory is None or isinstance(factory, type)
 
 
 class SideEffects:
@@ -74,14 +83,18 @@ class SideEffects:
                 self.changed.append(name)
             elif value.__name__ in _MUTATING_FUNCTIONS and arguments and arguments[0]:
                 self.changed.append(arguments[0].name)
+            elif value.__name__ == "__getitem__":
+                parts = [value.__self__]
+        elif isinstance(value, defaultdict) and not _is_constant(value.default_factory):
+            self.changed.append(name)  # a lookup stores a value that may depend on earlier lookups
         elif any(hasattr(type(value), method) for method in ("__next__", "getrandbits", "standard_normal")):
             self.changed.append(name)  # iterators and random generators change whenever they are used
         elif isinstance(value, dict | list | tuple):
             parts = gc.get_referents(value) if len(value) <= _ITEMS_MAX else []
         elif type(value).__module__.startswith("mrcore."):  # a wrapper of the user's function
             parts = gc.get_referents(value)
-        elif self._libraries.version(type(value).__module__) is None:
-            parts = [self._attribute(variable, method).value for method in ("__call__", "on_row", "on_timer")]
+        if self._libraries.version(type(value).__module__) is None:
+            parts += [self._attribute(variable, method).value for method in _IMPLICIT_METHODS]
         for part in parts:
             self._visit(_Variable(name, part))
 

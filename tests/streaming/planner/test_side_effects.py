@@ -28,6 +28,10 @@ def counter():
         count += 1
     return step
 STEPS, APPEND, BOUND = [counter()], LIST.append, functools.partial(remember_in, seen=[])
+CODES, NAMES = collections.defaultdict(lambda: len(CODES)), collections.defaultdict(lambda: "unknown")
+class Vocabulary(dict):
+    def __missing__(self, key): return self.setdefault(key, len(self))
+WORDS, COUNTS, encode = Vocabulary(), collections.defaultdict(int), CODES.__getitem__
 score = Model().update
 def function(row):
     """
@@ -39,6 +43,9 @@ CHANGING = [
     "TABLE.get(row['k']).append(1)",
     "history = TABLE[row['k']]; history.append(1)",
     "del TABLE[1]",
+    "return CODES[row]",
+    "return encode(row)",
+    "return WORDS[row]",
     "return next(IDS)",
     "return DRAW.random()",
     "return [LIST.append(key) for key in row]",
@@ -54,6 +61,7 @@ CHANGING = [
     "try: int(row)\n    except ValueError: LIST.append(row)",
 ]
 PURE = [
+    "return NAMES[row], COUNTS[row]",
     "row['x'] = TABLE[row['k']]; row.update(TABLE); row['n'] += LIST[0]",
     "new = dict(TABLE); new['x'] = 1",
     "new = TABLE.copy(); new.pop('x')",
