@@ -330,6 +330,13 @@ class Program(msgspec.Struct, frozen=True, dict=True, tag="graph"):
         return self.has_timers or any(isinstance(operator, Functions | PythonAggregate) for operator in self.operators)
 
     @functools.cached_property
+    def has_user_functions(self) -> bool:
+        """Whether its steps were given any functions. Python may also run expressions and convert values."""
+        from mrcore.engine.python.fingerprint import fingerprint_of
+
+        return self.functions not in ("", fingerprint_of(()))
+
+    @functools.cached_property
     def has_timers(self) -> bool:
         """Whether an operator may set timers."""
         return any(isinstance(operator, Keyed) and isinstance(operator.step, Process) for operator in self.operators)

@@ -47,6 +47,7 @@ if TYPE_CHECKING:
 _PARSES_SINCE = 3  # the version of the state
 _LOGICAL_TYPES_SINCE = 5
 _COMPARES_TIMES_SINCE = 7
+_TYPED_FIELDS_SINCE = 8
 
 
 def as_begun(sinks: Sequence[Sink], state: bytes, begun: Identity, *, is_upgrade: bool = False) -> Sequence[Sink]:
@@ -97,10 +98,12 @@ def code_of(sinks: Sequence[Sink], begun: Identity | None, *, is_upgrade: bool =
     number_of = functools.partial(
         _number_of_source, begun, [leaf.paths for leaf in _leaves(ends) if not leaf.is_bounded]
     )
-    code = plan_stream(ends, begun.program, number_of, is_upgrade=is_upgrade)
+    # An upgrade does not change this: its replay, and the keys in the state, have the fields as text.
+    reads_fields = (begun.began or begun.version) >= _TYPED_FIELDS_SINCE
+    code = plan_stream(ends, begun.program, number_of, is_upgrade=is_upgrade, reads_fields=reads_fields)
     if _reads_in_python(begun.program) and _extracts(code.program) and not _extracts(begun.program):
         ends = [rebuild(end, extracting_in_python) for end in ends]
-        return plan_stream(ends, begun.program, number_of, is_upgrade=is_upgrade)
+        return plan_stream(ends, begun.program, number_of, is_upgrade=is_upgrade, reads_fields=reads_fields)
     return code
 
 

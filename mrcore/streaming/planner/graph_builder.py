@@ -119,6 +119,7 @@ class GraphBuilder:
         keeps_program: that program goes on, so it also needs the functions that a new one could do without.
         has_fixed_types: an end has files whose columns cannot take other types.
         pickles_tables: the nested and wide columns of joined tables become pickles; else no step may need them.
+        reads_fields: see :func:`mrcore.streaming.planner.stream_reading.reading_of`.
 
     Attributes:
         has_nested_tables: whether a joined table has such columns.
@@ -135,7 +136,9 @@ class GraphBuilder:
         keeps_program: bool,
         has_fixed_types: bool,
         pickles_tables: bool,
+        reads_fields: bool,
     ) -> None:
+        self.reads_fields = reads_fields
         self.has_nested_tables = False
         self._pickles_tables = pickles_tables
         self.names = names
@@ -248,7 +251,7 @@ class GraphBuilder:
         key = fed.digest, clocked and clocked.digest
         if key not in self._made:
             columns = _known_columns(fed)
-            reading = reading_of(fed)
+            reading = reading_of(fed, reads_fields=self.reads_fields)
             name = self.add_functions(reader, self.read(fed, reading, clocked), SourceFunctions(reading), columns)
             self._fed[name] = {}
             self._made[key] = [Flow(name, columns)]
@@ -452,7 +455,7 @@ class GraphBuilder:
             used = columns_used(groups.by[len(BOUNDS) :], groups.aggregates)
             types = types if used.keys() <= types.keys() else None
         rows = EncodedRows(clocked.step, run_of(between) if between else None, groups, types)
-        reading = reading_of(clocked.input)
+        reading = reading_of(clocked.input, reads_fields=self.reads_fields)
         given = self.read(clocked.input, reading, clocked)
         name = self.add_functions(aggregate.name, given, SourceFunctions(reading, rows), rows.columns)
         self._fed[name] = {}

@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from mrcore.engine.spec import RowSource
 from mrcore.errors import UsageError
 from mrcore.formats.discovery.paths import messages_of
+from mrcore.formats.row_form import JsonLines
 from mrcore.plan.explain import show_chain
 from mrcore.plan.nodes import Apply, Clocked, Scan, Table, walk
 from mrcore.streaming.planner.stream_reading import check_source, listener_of, skips_of
@@ -73,6 +74,9 @@ class PlannedSources:
         is_whole = is_whole and isinstance(leaf, Table) and bool(leaf.inner) and listener_of(leaf) is None
         for at, source in enumerate(self.sources):
             are_alike = all(source.columns.get(name, column) == column for name, column in wanted.items())
+            if is_whole and isinstance(leaf, Table) and isinstance(leaf.form, JsonLines):
+                # A field that only one reader needs would be a further key in the rows of the other.
+                are_alike &= all((field.name in wanted) == (field.name in source.columns) for field in leaf.inner)
             has_same_times = clocked is None or source.clocked is None or _times(clocked) == _times(source.clocked)
             if _files(leaf) == _files(source.leaf) and are_alike and has_same_times and is_whole == source.is_whole:
                 self.sources[at] = source._replace(columns=source.columns | wanted, clocked=source.clocked or clocked)

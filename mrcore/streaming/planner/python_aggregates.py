@@ -90,7 +90,7 @@ def _pairs(
     builder: GraphBuilder, end: nodes.Write, changes: nodes.Changes, operator: PythonAggregate
 ) -> tuple[str, Output]:
     """Adds what gives the changes of elements or pairs by functions: the only stage of a batch job, repeated."""
-    reading = reading_of(as_lines(end), has_keys=True)
+    reading = reading_of(as_lines(end), reads_fields=builder.reads_fields, has_keys=True)
     functions = PairFunctions(
         reading, isinstance(changes.input, nodes.Distinct), TYPED if end.format in OF_OBJECTS else ()
     )
@@ -128,7 +128,7 @@ def _late_sessions(
         raise UsageError("late() of sessions needs the rows of one reader: call it before a join, a union or a window")
     if clocked.step.ids:
         raise UsageError("late() does not support sessions after distinct(within=...): remove one, or run a batch job")
-    reading = reading_of(clocked.input)
+    reading = reading_of(clocked.input, reads_fields=builder.reads_fields)
     output = output_of(end)
     after = run_of(steps_above(end.input)[0], visible)
     functions = LateFunctions(

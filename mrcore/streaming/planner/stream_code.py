@@ -126,13 +126,19 @@ def is_passing(end: Node) -> bool:
 
 
 def plan_stream(
-    ends: Sequence[Node], stored: Program | None = None, number_of: NumberOf | None = None, *, is_upgrade: bool = False
+    ends: Sequence[Node],
+    stored: Program | None = None,
+    number_of: NumberOf | None = None,
+    *,
+    is_upgrade: bool = False,
+    reads_fields: bool = True,
 ) -> StreamCode:
     """Returns what a stream does.
 
     Args:
         stored: the program with which it began, whose state it takes over if it can.
         number_of: numbers its sources; None: in their order.
+        reads_fields: see :func:`mrcore.streaming.planner.stream_reading.reading_of`.
 
     Raises:
         UsageError: streams do not have a step.
@@ -151,6 +157,7 @@ def plan_stream(
             keeps_program=not is_upgrade,
             has_fixed_types=has_fixed_types,
             pickles_tables=pickles_tables,
+            reads_fields=reads_fields,
         )
         try:
             for number, (end, group) in enumerate(zip(common, groups, strict=True)):
@@ -204,7 +211,7 @@ def _sink_of(builder: GraphBuilder, end: Write, name: str) -> tuple[tuple[Input,
     for branch in branches:
         steps, base = steps_above(branch)
         if not base.inputs and not base.is_bounded and (in_python or _needs_objects(end, steps, base)):
-            reading = reading_of(as_lines(replace(end, input=branch)))
+            reading = reading_of(as_lines(replace(end, input=branch)), reads_fields=builder.reads_fields)
             functions = SourceFunctions(reading, types=TYPED if end.format in OF_OBJECTS else ())
             given = builder.read(branch, reading, None, is_whole=True)
             inputs.append(Input(builder.add_functions(name, given, functions, None)))

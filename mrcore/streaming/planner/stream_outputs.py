@@ -12,8 +12,8 @@ from mrcore.errors import UsageError
 from mrcore.formats.csv.csv_header import head_of
 from mrcore.formats.registry import COLUMNAR
 from mrcore.formats.row_form import Column, TableForm
-from mrcore.plan.nodes import Node, Write
-from mrcore.plan.properties import ROW_FORMATS
+from mrcore.plan.nodes import Join, Node, Write, walk
+from mrcore.plan.properties import ROW_FORMATS, columns_of
 from mrcore.plan.rewrite import keep_types
 from mrcore.streaming.program import OF_OBJECTS, Output
 
@@ -43,6 +43,8 @@ def sharing_groups(ends: Sequence[Write], stored: Program | None) -> list[list[W
     """
 
     def rows_and_form(end: Write) -> tuple[object, str]:
+        if end.format in COLUMNAR and _has_joined_objects(end):  # in lines that also suit text, they lose their types
+            return end.input.digest, "table"
         has_json = any(column.type == "json" and not column.arrow for column in end.columns)  # else its type is known
         return end.input.digest, end.format if has_json and end.format in ("jsonl", "elements") else ""
 
@@ -50,6 +52,12 @@ def sharing_groups(ends: Sequence[Write], stored: Program | None) -> list[list[W
     if stored is not None and len(stored.sinks) == len(by_rows):
         return by_rows
     return [list(group) for _, group in itertools.groupby(ends, rows_and_form)]
+
+
+def _has_joined_objects(end: Write) -> bool:
+    """Whether an end may write nested values of a joined table."""
+    joined = [column for node in walk(end) if isinstance(node, Join) for column in columns_of(node.right) or ()]
+    return all(any(column.type == "json" for column in columns) for columns in (joined, end.columns))
 
 
 def common_end(ends: Sequence[Write]) -> Node:

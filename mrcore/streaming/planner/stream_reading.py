@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
+import functools
+from typing import Any
+
 import msgspec
 
 from mrcore.engine.functions.elements import alone
+from mrcore.engine.operators.row_spec import Select, Where
 from mrcore.engine.spec import RowSource
 from mrcore.errors import UsageError
 from mrcore.formats.row_form import JsonLines
@@ -18,9 +22,14 @@ from mrcore.streaming.program import OF_OBJECTS
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from collections.abc import Sequence
+
     from mrcore.connectors.listen.listener import Listener
+    from mrcore.engine.operators import Operator
+    from mrcore.engine.operators.program import Program
     from mrcore.formats.row_form import Column, RowForm
 
+_JSON_TYPES = ("bool", "int", "float", "string", "json")
 _SKIPS_MAX = 1 << 62
 """Faulty rows that a stream leaves out if others send them, because nobody can mend these."""
 
@@ -57,10 +66,11 @@ def as_lines(end: Write) -> Node:
     return msgspec.structs.replace(end, input=made, format="tsv")
 
 
-def reading_of(plan: Node, *, has_keys: bool = False) -> Reading:
+def reading_of(plan: Node, *, reads_fields: bool, has_keys: bool = False) -> Reading:
     """Returns what is read for the elements of a plan, or for an end.
 
     Args:
+        reads_fields: expressions get the fields inside objects with their types; else as JSON has them.
         has_keys: equal keys come together in it, once.
 
     Raises:
@@ -89,6 +99,39 @@ def reading_of(plan: Node, *, has_keys: bool = False) -> Reading:
     assert isinstance(read, Rows)
     check_source(read.form, read.columns)
     columns = scanned(scan).columns if isinstance(read.form, JsonLines) else read.columns
+    if reads_fields and isinstance(read.form, JsonLines) and scan.row_batches is None:
+        program, fields = _with_typed_fields(program, scan.operators, read.inner)
+        columns = (*columns, *[field for field in fields if field not in columns])
     steps = () if scan.row_batches is None else scan.leading_steps
     rows = RowSource((), read.form, columns, certain=True, skips=skips_of(first_source(plan)), steps=steps)
     return Reading(program, None, rows)
+
+
+def _with_typed_fields(
+    program: Program, operators: Sequence[Operator], inner: Sequence[Column]
+) -> tuple[Program, list[Column]]:
+    """Returns the program, and the fields that its first expressions need as columns, which later steps do not see.
+
+    An expression prefers a column ``a.b`` to the field in ``a``, where a decimal or a time is only text.
+    """
+    typed = [field for field in inner if field.type not in _JSON_TYPES]
+    used: set[str] = set()
+    assigned: set[str] = set()
+    count = 0
+    for operator in operators:
+        if not isinstance(operator, Where | Select):
+            break
+        count += 1
+        used.update(operator.columns_read)
+        assigned.update(dict(operator.columns) if isinstance(operator, Select) else ())
+        if not operator.keeps_columns or any(field.path[0] in assigned for field in typed):
+            break
+    fields = [field for field in typed if field.name in used]
+    if fields and operators[count - 1].keeps_columns:
+        drop = functools.partial(_without_keys, [field.name for field in fields if field.name not in assigned])
+        program = program._replace(steps=(*program.steps[:count], ("map", drop), *program.steps[count:]))
+    return program, fields
+
+
+def _without_keys(names: list[str], row: dict[str, Any]) -> dict[str, Any]:
+    return {name: value for name, value in row.items() if name not in names}

@@ -423,7 +423,7 @@ class StreamLoop:
             case WriteJournal(record):
                 self._letters.append(record.epoch, self.ledger.counters.get("records_skipped", 0))
                 self.state.append(record)
-                if self.state.program.source_functions:
+                if self.state.program.source_functions and self.state.program.has_user_functions:
                     self._reports.tell_unused_workers(self.ledger.cuts.values(), len(self._rests_us))
             case Retract(epoch):
                 self._output.retract(epoch)
