@@ -23,7 +23,6 @@ import contextlib
 import functools
 import json
 import os
-import statistics
 import sys
 from collections.abc import Iterable, Iterator
 from pathlib import Path
@@ -100,7 +99,7 @@ class Case:
             self._settings["dsn"] = self._database.dsn_at(port).replace(f":{PASSWORD}", "")
             self._settings["brokers"] = self._broker.proxied_brokers
         if name == "sleeping-sink":
-            awake_s = statistics.median(self.run(sys.executable, 2)["seconds"] for _ in range(3))
+            awake_s = self.run(sys.executable, 2)["seconds"]
             self._settings["row_s"] = awake_s / row_count
 
     def _write_input(self, row_count: int) -> None:
@@ -138,14 +137,17 @@ class Case:
 
 def main() -> None:
     parser = option_parser(__doc__, CASES)
-    parser.add_argument("--rows", type=positive, default=3_000_000)
+    parser.add_argument("--rows", type=positive, default=2_000_000)
+    # Nothing overlaps with reading the first epoch or committing the last, and an epoch has about 500,000 rows.
+    parser.add_argument("--sleeping-rows", type=positive, default=8_000_000)
     parser.add_argument("--map-rows", type=positive, default=100_000)
     parser.add_argument("--baseline", type=absolute, metavar="PYTHON")
     options = parser.parse_args()
+    row_counts = dict.fromkeys(MAP_CASES, options.map_rows) | {"sleeping-sink": options.sleeping_rows}
     with benchmark(options) as (scratch, report):
         for name in options.cases:
             with contextlib.ExitStack() as stack:
-                case = Case(name, options.map_rows if name in MAP_CASES else options.rows, scratch, stack)
+                case = Case(name, row_counts.get(name, options.rows), scratch, stack)
                 workers = 1 if name == "files" else 2
                 programs = {"mrcore": functools.partial(case.run, sys.executable, workers)}
                 if name in MAP_CASES:

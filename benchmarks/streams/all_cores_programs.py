@@ -59,7 +59,8 @@ def sinks_of(case: str, settings: dict[str, Any]) -> list[Any]:
     if case == "map":
         return [rows.map(scored).write_jsonl("out", run=False)]
     if case == "map-window":
-        sums = timed.map(scored).window(mr.Tumbling("10s")).group_by("user").agg(amount=mr.sum("amount"))
+        timed = rows.map(scored).with_time("ts", unit="ms", disorder="0s")
+        sums = timed.window(mr.Tumbling("10s")).group_by("user").agg(amount=mr.sum("amount"))
         return [sums.write_jsonl("out", run=False)]
     totals = timed.group_by("user").process(RunningTotal(), schema=SCHEMA)
     if case == "files":
