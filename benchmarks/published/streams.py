@@ -27,7 +27,9 @@ KAFKA_IN = Measurement(
 )
 KAFKA_OUT = Measurement("kafka-out", "streams/kafka_sink.py", variables=WITH_SERVERS)
 POSTGRES = Measurement("postgres", "streams/postgres.py", variables=WITH_SERVERS)
+ALL_CORES = Measurement("stream-cores", "streams/all_cores.py", variables=WITH_SERVERS, is_addition=True)
 
+_SHARE = "{seconds}; the coordinator takes {coordinator_percent} % of {cpu_s} of CPU time"
 _LATENCIES = "median {median_s}, 99th percentile {p99_s}"
 _TAKEOVER = "{seconds}, of which the lease takes {lease_s}"
 
@@ -47,6 +49,17 @@ TABLES: dict[str, list[Row]] = {
         Compared("interval join of 2 million orders and their payments", KEYED, "interval-join", quantity="net_s"),
         Compared("Nexmark 5 with two workers, 5 million events", NEXMARK, "q5-two-workers", quantity="net_s"),
         Compared("median latency with two workers, 10,000 events a second", LATENCY, "two-workers", None, "median_s"),
+    ],
+    "stream-functions": [
+        Compared("`map` of 100 µs a row into files, 100,000 rows", ALL_CORES, "map"),
+        Compared("the same before a window", ALL_CORES, "map-window"),
+    ],
+    "stream-coordinator": [
+        Figure("that `map` into files", ALL_CORES, "map", _SHARE),
+        Figure("that `map` before a window", ALL_CORES, "map-window", _SHARE),
+        Figure("`process`, 8 million rows, into a sink that sleeps as long", ALL_CORES, "sleeping-sink", _SHARE),
+        Figure("`process`, 2 million rows, into Kafka", ALL_CORES, "kafka", _SHARE),
+        Figure("the same into Kafka and PostgreSQL, 20 ms away", ALL_CORES, "distant-servers", _SHARE),
     ],
     "stream-times": [
         Figure("latency at a million events a second, 1,000 keys", LATENCY, "few-keys", _LATENCIES),

@@ -12,6 +12,7 @@ pytestmark = [pytest.mark.stores, pytest.mark.slow]
         ("kafka-in", "--messages 3000 --avro-messages 3000"),
         ("kafka-out", "--rows 1000"),
         ("postgres", "--rows 1000 --upsert-rows 1000"),
+        ("stream-cores", "--rows 2000 --map-rows 1000 --sleeping-rows 2000"),
         ("stream-takeover", "--keys 20000 --checkpoint 1 --rate 10000"),
     ],
 )
