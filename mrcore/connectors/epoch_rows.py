@@ -138,6 +138,24 @@ class EpochRows:
 
         Raises:
             MrcoreError: ``skip_bad`` does not allow it. Roll back, and do not catch the error.
+
+        Example:
+            >>> class OnlyGermany(mr.StreamSink):
+            ...     name = "Germany"
+            ...     cursor_kind = "none"
+            ...
+            ...     def open(self, stream_id):
+            ...         return None
+            ...
+            ...     def commit(self, epoch, previous, rows):
+            ...         with rows.deferred_refusals():
+            ...             for index, row in enumerate(rows):
+            ...                 if row["country"] != "DE":
+            ...                     rows.refuse(index, "unknown country")
+            ...
+            >>> sales = mr.read_csv("sales.csv", follow=True)
+            >>> sales.submit(OnlyGermany(), state="state/", skip_bad=10).drain().counters
+            {'records_skipped': 1}
         """
         if self.refusals is None:
             raise UsageError(f"refuse() outside of the commit() of a stream or job: index {index}: {reason}")

@@ -59,7 +59,7 @@ def test_the_rows_come_in_the_order_of_the_stream(tmp_path, monkeypatch, name):
     sink = mr.ForEachEpoch(lambda _, rows: streamed.extend(rows))
     program(True).submit(sink, state=tmp_path / "state", executor=mr.Local(1, memory="2GiB")).drain()
     assert len(streamed) > 10
-    assert mr.Dataset(in_stream_order(program(False).plan)).collect() == streamed
+    assert mr.Dataset(in_stream_order(program(False).plan)).collect(mr.Inline()) == streamed
 
 
 def test_the_last_value_behind_a_join_is_that_of_the_input():
