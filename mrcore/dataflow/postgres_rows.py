@@ -17,8 +17,8 @@ from mrcore.formats.json.json_text import row_text
 from mrcore.formats.row_form import JsonLines, logical_column
 from mrcore.plan.nodes import Apply, Table
 from mrcore.plan.properties import columns_of, has_all_columns, schema_of
+from mrcore.plan.rewrite.stream_order import for_upsert
 from mrcore.plan.schemas import DAYS, NO_COLUMNS, SECONDS, TIMEDELTA
-from mrcore.plan.stream_order import for_upsert
 from mrcore.plan.typed_outputs import with_numbers
 
 TYPE_CHECKING = False

@@ -47,7 +47,6 @@ WITHOUT_EXAMPLE = {
 
 SHOWN_BY = {
     "KeyedProcess": "ProcessContext ProcessContext.set_timer ProcessContext.time",
-    "EpochRows.refuse": "EpochRows.deferred_refusals",
     "JobHandle.cancel": "JobCancelledError",
     "Store": "ObjectInfo register_store",
     "StreamSink": "SinkCursor Unavailable",

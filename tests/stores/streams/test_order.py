@@ -7,12 +7,11 @@ from ordered_streams import append_events, timed, windows
 import mrcore as mr
 
 
-class Scans(mr.KeyedProcess):
-    def on_row(self, depot, row, ctx):
-        yield {"parcel": row["v"] % 17, "scan": row["v"]}
-
-
 def test_windows_of_a_key_ascend_and_an_upsert_by_another_key_keeps_the_last_row(kafka, database, tmp_path):
+    class Scans(mr.KeyedProcess):  # local, because workers cannot import this module
+        def on_row(self, depot, row, ctx):
+            yield {"parcel": row["v"] % 17, "scan": row["v"]}
+
     append_events(tmp_path / "in", [[number, f"depot {number % 5}", number] for number in range(400)])
     rows = timed(tmp_path / "in")
     topic = kafka.new_topic()

@@ -7,7 +7,7 @@ import random
 import pytest
 
 import mrcore as mr
-from mrcore.plan.stream_order import for_upsert, in_stream_order
+from mrcore.plan.rewrite.stream_order import for_upsert, in_stream_order
 from mrcore.stages.keyed import driver
 
 SCHEMA = "ts int, depot int, parcel int"
