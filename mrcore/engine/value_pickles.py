@@ -8,7 +8,7 @@ import pickle
 from typing import Any
 
 from mrcore.engine.flag_pickles import repair_flag_pickles
-from mrcore.engine.udf.running_code import RUNNING, CopyUnpickler
+from mrcore.engine.running_code import RUNNING, CopyUnpickler
 
 repair_flag_pickles()  # here, because every process that pickles users' values imports this module first
 

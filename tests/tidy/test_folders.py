@@ -14,7 +14,7 @@ from source_tree import Breach, Tree, breaches, imports, longest_module, module_
 
 ORDERS = {
     "mrcore.engine": (
-        "column_names flag_pickles interruption least_memory record_page skipped_rows",
+        "column_names flag_pickles interruption least_memory record_page running_code skipped_rows",
         "regex/",
         "search/ udf/ text/",
         "value_pickles",

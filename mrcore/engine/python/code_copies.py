@@ -19,18 +19,18 @@ from typing import Any
 
 from mrcore.engine.python.fingerprint import fingerprint_of
 from mrcore.engine.python.local_definitions import RunningCode
+from mrcore.engine.running_code import RUNNING
 from mrcore.engine.udf.by_value import DEFINITION_TYPES, LimitedFile, ValuePickler, class_parts
 from mrcore.engine.udf.canonical import address_of
 from mrcore.engine.udf.enum_parts import enum_parts
 from mrcore.engine.udf.installed import LibraryModules
-from mrcore.engine.udf.running_code import RUNNING
 from mrcore.engine.udf.user_main import found
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from mrcore.engine.udf.running_code import Copies
+    from mrcore.engine.running_code import Copies
 
 _PLAIN_METACLASS_MODULES = ("abc", "builtins", "enum", "typing")
 

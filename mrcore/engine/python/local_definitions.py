@@ -1,4 +1,4 @@
-"""Finds the classes and functions that some code reaches by their names; see :mod:`mrcore.engine.udf.running_code`."""
+"""Finds the classes and functions that some code reaches by their names; see :mod:`mrcore.engine.running_code`."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import contextlib
 import functools
 from typing import Any
 
-from mrcore.engine.udf.running_code import RUNNING
+from mrcore.engine.running_code import RUNNING
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -29,10 +29,10 @@ from typing import Any
 import cloudpickle
 
 from mrcore.engine.flag_pickles import intern_flag
+from mrcore.engine.running_code import RUNNING, LocalDefinitions, local_definition, named_definition
 from mrcore.engine.udf.annotations import LAZY_TYPES, annotations_of, lazy_type_parts
 from mrcore.engine.udf.enum_parts import enum_parts
 from mrcore.engine.udf.job_file import job_modules
-from mrcore.engine.udf.running_code import RUNNING, LocalDefinitions, local_definition, named_definition
 from mrcore.engine.udf.user_main import (
     define_class,
     define_sentinel,

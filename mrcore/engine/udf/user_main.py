@@ -17,7 +17,7 @@ import types
 from typing import Any
 from weakref import WeakKeyDictionary, WeakValueDictionary
 
-from mrcore.engine.udf.running_code import RUNNING
+from mrcore.engine.running_code import RUNNING
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

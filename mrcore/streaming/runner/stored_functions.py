@@ -16,7 +16,7 @@ from mrcore.storage.filesystem.small_files import read_beginning, read_own_file,
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.engine.udf.running_code import Copies
+    from mrcore.engine.running_code import Copies
     from mrcore.streaming.operators.graph import Functions
     from mrcore.streaming.runner.state_folder import Identity
 

@@ -23,7 +23,7 @@ from mrcore.connectors.files.changed_inputs import with_inputs
 from mrcore.connectors.files.lost_epochs import lost_partitions, without_lost
 from mrcore.connectors.messages import positions
 from mrcore.engine.keyed.steps import AsofJoin
-from mrcore.engine.udf.running_code import replaying
+from mrcore.engine.running_code import replaying
 from mrcore.errors import CorruptionError, UsageError, UserCodeError, plain_text, shown
 from mrcore.storage.epochs.epoch_records import Epoch, Snapshot, of_source, partition_name, with_source
 from mrcore.streaming.planner.stream_options import as_flags
