@@ -1,6 +1,7 @@
 """Streams and views that a release has left go on to the rows that the release itself came to."""
 
 import contextlib
+import functools
 import json
 from collections import Counter
 from pathlib import Path
@@ -57,7 +58,9 @@ def test_a_killed_stream_with_functions_goes_on_with_more_workers(release, name,
 
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize("name", stream_cases.GRAPH_CASES)
-def test_the_rows_of_a_fixture_are_those_of_a_stream_that_never_stops(name, tmp_path):
+def test_the_rows_of_a_fixture_are_those_of_a_stream_that_never_stops(name, tmp_path, monkeypatch):
+    # A new stream keeps late versions, unless it has the option that restores the rule of the fixtures.
+    monkeypatch.setattr(mr.Dataset, "join_asof", functools.partialmethod(mr.Dataset.join_asof, grace="0s"))
     with contextlib.chdir(unpack(releases_with("streams")[-1], "streams", tmp_path, name)):
         wanted = expected()
     (tmp_path / "whole").mkdir()
