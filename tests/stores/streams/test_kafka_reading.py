@@ -11,7 +11,7 @@ from log_source import Collected, offsets_of, wait_for
 
 import mrcore as mr
 from mrcore.connectors.kafka import reader
-from tests.stores.kafka_avro.messages import letters_in, record, written
+from tests.stores.kafka_avro.messages import letters_in, logical, record, written
 from tests.stores.schema_registry import SchemaRegistry
 
 pytestmark = pytest.mark.stores
@@ -65,6 +65,21 @@ def test_a_tombstone_has_its_key_time_and_headers(kafka, tmp_path, form):
         assert not got.start(rows, tmp_path / "state").drain().counters
         for result in (got.rows, mr.read_kafka(kafka.brokers, topic, **arguments).collect()):
             assert [[row[name] for name in names] for row in result] == expected
+
+
+@pytest.mark.parametrize("follow", [False, True])
+def test_wide_decimals_and_times_of_avro_reach_their_columns(kafka, database, tmp_path, follow):
+    row = {"price": Decimal("-12345678901234567890123456.000000000001"), "opens": datetime.time(23, 59, 58, 123456)}
+    schema = record(price=logical("bytes", "decimal", precision=38, scale=12), opens=logical("long", "time-micros"))
+    database.run("create table offers (price numeric(38, 12), opens time)")
+    with SchemaRegistry() as registry:
+        topic = topic_with(kafka, [(None, *written(registry, schema, [row]), [])])
+        rows = mr.read_kafka(kafka.brokers, topic, format="avro", registry=registry.url, follow=follow)
+        if follow:
+            mr.submit([rows.write_postgres(database.dsn, "offers", run=False)], state=tmp_path / "state").drain()
+        else:
+            rows.write_postgres(database.dsn, "offers")
+    assert database.run("select price, opens from offers") == [tuple(row.values())]
 
 
 def test_a_key_that_does_not_fit_is_a_dead_letter(kafka, tmp_path):
