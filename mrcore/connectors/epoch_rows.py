@@ -7,7 +7,7 @@ import itertools
 import operator
 import os
 from decimal import Decimal
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, Protocol
 from uuid import UUID
 
 import msgspec
@@ -31,12 +31,29 @@ PIECE_ROWS = 4096
 _TYPED = ("bytes", "number")  # the columns of lines that give back the same objects
 
 
+class LazyMerge(Protocol):
+    """Has the rows of a staged file that is not written yet."""
+
+    def pieces(self) -> Iterator[bytes]:
+        """Yields the text of the file without its header, in pieces of whole rows."""
+
+    def write(self) -> None:
+        """Writes the file, unless an earlier call has done so."""
+
+
 class StagedFile(NamedTuple):
     """A file with so many rows. One of CSV begins with a header, unless ``has_header`` is False."""
 
     path: bytes
     rows: int
     has_header: bool = True
+    merge: LazyMerge | None = None
+
+    def written_path(self) -> bytes:
+        """Returns the path, and first writes the file if its parts are not merged yet."""
+        if self.merge is not None:
+            self.merge.write()
+        return self.path
 
 
 class EpochRows:
@@ -124,7 +141,7 @@ class EpochRows:
             from mrcore.formats.arrow.record_batches import batch_of_rows
 
             return (batch_of_rows(rows, self.columns) for rows in _chunks(self.dicts()))
-        return (batch for file, skipped in self._remaining() for batch in _arrow_batches(file.path, skipped))
+        return (batch for file, skipped in self._remaining() for batch in _arrow_batches(file.written_path(), skipped))
 
     def refuse(self, index: int, reason: str | Exception) -> None:
         """Reports a row that the destination does not accept. Call it before the commit that leaves the row out.
@@ -196,13 +213,16 @@ class EpochRows:
             skipped = max(0, skipped - file.rows)
 
     def _text(self, form: str) -> Iterator[bytes]:
+        is_csv = form == "csv"
         for file, skipped in self._remaining():
-            if form == self._form:
-                has_header = form == "csv" and file.has_header
-                pieces = _read(file.path, len(head_of(form, self.columns)) if has_header else 0)
+            if form != self._form:
+                pieces = _whole_rows(self._converted(file, form), is_csv=is_csv)
+            elif file.merge is not None:
+                pieces = file.merge.pieces()
             else:
-                pieces = self._converted(file, form)
-            yield from _without_first(_whole_rows(pieces, is_csv=form == "csv"), skipped, is_csv=form == "csv")
+                offset = len(head_of(form, self.columns)) if is_csv and file.has_header else 0
+                pieces = _whole_rows(_read(file.path, offset), is_csv=is_csv)
+            yield from _without_first(pieces, skipped, is_csv=is_csv)
 
     def _converted(self, file: StagedFile, form: str) -> Iterator[bytes]:
         from mrcore.engine.functions.row_functions import line_of
@@ -220,7 +240,7 @@ class EpochRows:
 
     def _elements(self, file: StagedFile) -> Iterator[Any]:
         if self._form == "arrow":
-            for batch in _arrow_batches(file.path, 0):
+            for batch in _arrow_batches(file.written_path(), 0):
                 yield from batch.to_pylist()
         elif self._form == "csv" or (self._form == "jsonl" and self.columns):
             decoders = self._decoders()
@@ -231,7 +251,7 @@ class EpochRows:
                         row[name] = None if row[name] is None else decode(row[name])
                 yield from rows
         else:
-            yield from _elements_of_lines(file.path, self._form)
+            yield from _elements_of_lines(file.written_path(), self._form)
 
     def _decoders(self) -> dict[str, Callable[[str], Any]]:
         """Returns what makes a value of its text, for each column that the native reader cannot parse."""
@@ -250,9 +270,19 @@ class EpochRows:
             [Column(one.name, "string" if one.name in as_text else one.type, path=(one.name,)) for one in self.columns]
         )
         reader = RowReader(RowSource((), form, columns, certain=True), MEMORY)
-        size = os.path.getsize(file.path)
+        size = os.path.getsize(file.written_path())
         for batch in reader.batches(Span(file.path, 0, size, size, raw=True)):
             yield reader, batch
+
+
+def count_rows(path: bytes, form: str) -> int:
+    """Returns the number of rows in a staged file without a header."""
+    if form == "arrow":
+        return sum(map(len, _arrow_batches(path, 0)))
+    pieces = _read(path, 0)
+    if form == "csv":  # every other run between quotes is part of a field
+        pieces = (b"".join(piece.split(b'"')[::2]) for piece in _whole_rows(pieces, is_csv=True))
+    return sum([piece.count(b"\n") for piece in pieces])
 
 
 def _json_or_text(text: str) -> Any:

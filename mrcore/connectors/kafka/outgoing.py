@@ -16,6 +16,7 @@ import msgspec
 
 from mrcore.engine.python.user_code import UserErrors
 from mrcore.errors import MrcoreError, Unavailable, UsageError, UserCodeError
+from mrcore.kernels.formats.message_runs import split_lines
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -124,7 +125,7 @@ class MessageForm(NamedTuple):
     def _of_json(self, rows: EpochRows, types: Mapping[str, str]) -> Iterator[Messages]:
         first = 0
         for piece in rows.json_lines():
-            lines = _lines(piece)
+            lines = split_lines(piece)
             names = []
             if types and _ATTRIBUTES_START in lines[0]:
                 names = list(msgspec.json.decode(lines[0], type=_RawFields))
@@ -148,7 +149,7 @@ class MessageForm(NamedTuple):
         around_attributes = re.compile(
             rb"(?s)(%b%b{%d})%b{%d}(.*)" % (_CSV_FIELD, more, before - 1, more, len(attributes))
         )
-        lines = itertools.chain.from_iterable(map(_lines, rows.json_lines()))
+        lines = itertools.chain.from_iterable(map(split_lines, rows.json_lines()))
         first = 0
         for values in map(_csv_rows, rows.csv()):
             piece = b"\n".join([*itertools.islice(lines, len(values)), b""]) if self.key or attributes else b""
@@ -198,7 +199,7 @@ class MessageForm(NamedTuple):
             keys = self._keys(piece, types) if self.key else [None] * count
         except msgspec.ValidationError:
             keys = [None] * count
-            for at, line in enumerate(_lines(piece)):
+            for at, line in enumerate(split_lines(piece)):
                 try:
                     (keys[at],) = self._keys(line, types)
                 except msgspec.ValidationError as error:
@@ -225,7 +226,7 @@ class MessageForm(NamedTuple):
     def _keys(self, piece: bytes, types: Mapping[str, str]) -> list[Any]:
         if len(self.key) == 1:
             return _texts_of_column(piece, self.key[0], types)
-        return _lines(msgspec.json.Encoder().encode_lines(_decoder(self.key, msgspec.Raw).decode_lines(piece)))
+        return split_lines(msgspec.json.Encoder().encode_lines(_decoder(self.key, msgspec.Raw).decode_lines(piece)))
 
 
 def value_of(encode: Callable[[Any], Payload] | None, element: Any) -> bytes | None:
@@ -236,15 +237,9 @@ def value_of(encode: Callable[[Any], Payload] | None, element: Any) -> bytes | N
     return value.encode() if isinstance(value, str) else value
 
 
-def _lines(piece: bytes) -> list[bytes]:
-    lines = piece.split(b"\n")
-    lines.pop()
-    return lines
-
-
 def _csv_rows(piece: bytes) -> list[bytes]:
     """Returns the rows in some CSV, in which a line feed within quotes ends none."""
-    lines = _lines(piece)
+    lines = split_lines(piece)
     if b'"' not in piece:
         return lines
     quotes = itertools.accumulate(map(bytes.count, lines, itertools.repeat(b'"')))

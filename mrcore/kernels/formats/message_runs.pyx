@@ -52,6 +52,19 @@ def join_lines(list values not None):
     return text, are_objects
 
 
+def split_lines(bytes text not None):
+    """Returns the lines that end with a line feed, without it. ``bytes.split`` compares one byte at a time."""
+    cdef const char *at = text
+    cdef const char *end = at + len(text)
+    cdef const char *line_feed = <const char *>memchr(at, b"\n", end - at)
+    cdef list lines = []
+    while line_feed != NULL:
+        lines.append(at[:line_feed - at])
+        at = line_feed + 1
+        line_feed = <const char *>memchr(at, b"\n", end - at)
+    return lines
+
+
 def object_tails(lines, tuple hidden not None):
     """Returns each JSON object as the text that continues another one: a comma takes the place of its brace.
 

@@ -1,4 +1,4 @@
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 
 from typing_extensions import Buffer
 
@@ -10,5 +10,5 @@ def column_keys(by: list[int], descending: int, batch: Columns) -> list[bytes]: 
 def key_records(keys: list[bytes], part: int, greatest: bytes) -> tuple[bytes, bytes]: ...
 def parts_of(records: Buffer) -> bytes: ...
 def interleave_rows(
-    pieces: Mapping[int, Iterable[bytes]], order: Iterable[bytes], write: Callable[[bytes], object], *, is_csv: bool
-) -> None: ...
+    pieces: Mapping[int, Iterable[bytes]], order: Iterable[bytes], *, is_csv: bool
+) -> Iterator[bytes]: ...

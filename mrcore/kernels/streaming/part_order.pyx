@@ -4,6 +4,7 @@
 The keys of a part are a sorted run of bytes records (``csrc/shuffle/mr_record.h``), one for each row. The value of a
 record is one byte, the number of the part. A merge of these runs therefore says from which part each row comes.
 """
+cimport cython
 from libc.string cimport memchr, memcpy
 
 from mrcore.errors import CorruptionError
@@ -16,7 +17,7 @@ from mrcore.kernels.streaming.sorted_records cimport VARINT_MAX, Record, compare
 from mrcore.kernels.values.columns cimport Columns
 
 cdef enum:
-    WRITE_BYTES = 256 << 10
+    PIECE_BYTES = 64 << 10  # which stays in the cache until the sink has read it
 
 
 def column_keys(list by not None, Py_ssize_t descending, Columns batch not None):
@@ -76,16 +77,20 @@ def parts_of(const uint8_t[::1] records not None):
     """Returns the part of each record, as bytes."""
     cdef const uint8_t *at = &records[0] if records.shape[0] else NULL
     cdef const uint8_t *end = at + records.shape[0]
-    cdef bytearray parts = bytearray()
+    cdef Scratch memory = Scratch()
+    cdef uint8_t *parts = room_for(memory, records.shape[0])
+    cdef size_t count = 0
     cdef Record record
     while at < end:
         at = mr_record_decode_bytes(at, end, &record.key, &record.key_size, &record.value, &record.value_size)
         if at == NULL or record.value_size != 1:
             raise CorruptionError("a sort key of staged rows does not parse")
-        parts.append(record.value[0])
-    return bytes(parts)
+        parts[count] = record.value[0]
+        count += 1
+    return (<char *>parts)[:count]
 
 
+@cython.final
 cdef class PartText:
     """The unread text of a part."""
 
@@ -118,8 +123,8 @@ cdef class PartText:
         return 0
 
 
-def interleave_rows(dict pieces not None, order, write, *, bint is_csv):
-    """Writes the rows of several texts as one text.
+def interleave_rows(dict pieces not None, order, *, bint is_csv):
+    """Yields the rows of several texts as one text, in pieces of whole rows.
 
     Args:
         pieces: for the number of each part, its text in pieces, which may end within a row and are not empty.
@@ -129,12 +134,12 @@ def interleave_rows(dict pieces not None, order, write, *, bint is_csv):
     cdef list texts = [PartText(pieces.get(number, ())) for number in range(256)]
     cdef Scratch out = Scratch()
     cdef bytes parts
-    cdef uint8_t part
-    room_for(out, 0)
+    cdef Py_ssize_t index
     for parts in order:
-        for part in parts:
-            (<PartText>texts[part]).copy_row(out, is_csv)
-            if out.used >= WRITE_BYTES:
-                write((<char *>out.bytes)[:out.used])
+        for index in range(len(parts)):
+            (<PartText>texts[(<const uint8_t *>parts)[index]]).copy_row(out, is_csv)
+            if out.used >= PIECE_BYTES:
+                yield (<char *>out.bytes)[:out.used]
                 out.used = 0
-    write((<char *>out.bytes)[:out.used])
+    if out.used:
+        yield (<char *>out.bytes)[:out.used]

@@ -104,11 +104,11 @@ def lines_of_part(path: bytes) -> Iterator[bytes]:
         yield from file
 
 
-def pieces_of_part(path: bytes, start: int = 0) -> Iterator[bytes]:
+def pieces_of_part(path: bytes, start: int = 0, piece_bytes: int = CHECK_BYTES) -> Iterator[bytes]:
     """Yields the bytes of a part file of ours behind an offset."""
     with reading(path), open(path, "rb", buffering=0, opener=own_opener) as file:
         file.seek(start)
-        while data := file.read(CHECK_BYTES):
+        while data := file.read(piece_bytes):
             yield data
 
 

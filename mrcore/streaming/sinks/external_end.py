@@ -34,7 +34,7 @@ from mrcore.connectors.sinks import SinkContext, SinkCursor
 from mrcore.errors import CorruptionError, Unavailable, UsageError, shown
 from mrcore.storage.filesystem.small_files import read_own_file, replace_file
 from mrcore.streaming.sinks.noted_epoch import NotedSink
-from mrcore.streaming.sinks.part_merge import merge_parts
+from mrcore.streaming.sinks.part_merge import merge_lazily
 from mrcore.streaming.sinks.unfinished_epoch import UnfinishedEpoch
 
 TYPE_CHECKING = False
@@ -193,8 +193,7 @@ class ExternalSink(NotedSink):
 
     def _commit(self, epoch: int, outputs: Sequence[Output]) -> None:
         checksum = self._cursor_checksum(epoch, outputs)
-        merged = merge_parts(self.staged, outputs, self._place.files)
-        files = [StagedFile(path, one.rows) for path, one in zip(self.paths_of(merged), merged, strict=True)]
+        files = merge_lazily(self.staged, outputs, self._place.files)
         with self._lock:
             self._raise_refresh_error()
             if self._kind != "none":

@@ -4,7 +4,7 @@ Each part of an operator's rows is sorted. Its worker stages the sort keys besid
 
     epoch-N/part-00001.csv         the rows, whose checksum is in the journal
     epoch-N/part-00001.csv.keys    a run file with a record for each row; see mrcore.kernels.streaming.part_order
-    epoch-N/merged.csv             the rows of all parts
+    epoch-N/merged.csv             the rows of all parts, unless the sink takes their text straight from the merge
 
 The journal has no checksum of the keys: a replay gives the same order, but the keys depend on how input was batched.
 Files without keys stay as they are: rows that pass straight through, and the epochs of earlier releases.
@@ -15,10 +15,12 @@ from __future__ import annotations
 import contextlib
 import os
 import re
+import threading
 from typing import Any
 
 from msgspec.structs import replace
 
+from mrcore.connectors.epoch_rows import StagedFile
 from mrcore.errors import CorruptionError, shown
 from mrcore.kernels.shuffle.merge import Merge
 from mrcore.kernels.streaming.part_order import interleave_rows, parts_of
@@ -29,7 +31,7 @@ from mrcore.streaming.worker.staged_keys import KEYS
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping, Sequence
+    from collections.abc import Iterable, Iterator, Mapping, Sequence
 
     from mrcore.storage.epochs.epoch_records import Output
     from mrcore.streaming.program import Output as Files
@@ -46,17 +48,35 @@ def merge_parts(folder: bytes, outputs: Sequence[Output], files: Files) -> list[
     Raises:
         CorruptionError: keys are damaged.
     """
+    merged = []
+    for output, merge in _plan_merges(folder, outputs, files):
+        if merge is not None:
+            merge.write()
+        merged.append(output)
+    return merged
+
+
+def merge_lazily(folder: bytes, outputs: Sequence[Output], files: Files) -> list[StagedFile]:
+    """Returns the same files as :func:`merge_parts`, but their parts are merged only when a sink reads them."""
+    planned = _plan_merges(folder, outputs, files)
+    return [StagedFile(_path_of(folder, output), output.rows, merge=merge) for output, merge in planned]
+
+
+def _plan_merges(folder: bytes, outputs: Sequence[Output], files: Files) -> list[tuple[Output, _PartMerge | None]]:
     if len(outputs) == 1:
-        return list(outputs)
+        return [(outputs[0], None)]
     inputs: dict[str, list[Output]] = {}  # the files of each input of the sink, by the name of its part 0
     for output in outputs:
         inputs.setdefault(re.sub(_PART, "part-00000", output.name), []).append(output)
-    placed: dict[str, Output] = {}
+    placed: dict[str, tuple[Output, _PartMerge | None]] = {}
     for name, parts in inputs.items():
         if not any(os.path.exists(_path_of(folder, part) + KEYS) for part in parts):
-            placed |= {part.name: part for part in parts}
+            placed |= {part.name: (part, None) for part in parts}
+        elif len(parts) == 1:
+            placed[name] = (parts[0], None)
         else:
-            placed[name] = parts[0] if len(parts) == 1 else _merge(folder, parts, files)
+            merge = _PartMerge(folder, parts, files)
+            placed[name] = (merge.output, merge)
     return [placed[name] for name in sorted(placed)]
 
 
@@ -64,32 +84,56 @@ def _path_of(folder: bytes, output: Output) -> bytes:
     return os.path.join(folder, output.name.encode())
 
 
-def _merge(folder: bytes, parts: Sequence[Output], files: Files) -> Output:
-    rows = sum([part.rows for part in parts])
-    merged = replace(parts[0], name=re.sub(_PART, "merged", parts[0].name), rows=rows, size=0, check="")
-    target = _path_of(folder, merged)
-    with writing(target), contextlib.suppress(FileNotFoundError):
-        os.unlink(target)  # of a commit that has failed
-    with contextlib.ExitStack() as opened:
-        paths = {}  # by the number of the part
-        runs = []
-        for part in parts:
-            path = _path_of(folder, part)
-            keys = opened.enter_context(RunReader(path + KEYS))
-            segment = keys.segment(0)
-            if segment.records != part.rows:
-                raise CorruptionError(f"{shown(path)} has {part.rows:,} rows, but {segment.records:,} sort keys")
-            paths[segment.partition] = path
-            runs.append(keys.blocks(segment))
-        order = map(parts_of, Merge(runs, "records", room=BLOCK_SIZE, kind="values"))
-        if files.ending == "arrow":
-            _interleave_batches(paths, order, target)
-        else:
-            file = opened.enter_context(PartWriter(target, sync=False))
-            file.write(files.head)
-            pieces = {number: pieces_of_part(path, len(files.head)) for number, path in paths.items()}
-            interleave_rows(pieces, order, file.write, is_csv=files.ending == "csv")
-    return merged
+class _PartMerge:
+    """Merges the parts of one input of a sink; see :class:`mrcore.connectors.epoch_rows.LazyMerge`."""
+
+    def __init__(self, folder: bytes, parts: Sequence[Output], files: Files) -> None:
+        self._folder = folder
+        self._parts = parts
+        self._files = files
+        self._is_written = False
+        self._lock = threading.Lock()  # a sink may read its rows in several threads
+        rows = sum([part.rows for part in parts])
+        self.output = replace(parts[0], name=re.sub(_PART, "merged", parts[0].name), rows=rows, size=0, check="")
+
+    def pieces(self) -> Iterator[bytes]:
+        start = len(self._files.head)
+        with self._open() as (paths, order):
+            texts = {number: pieces_of_part(path, start, BLOCK_SIZE) for number, path in paths.items()}
+            yield from interleave_rows(texts, order, is_csv=self._files.ending == "csv")
+
+    def write(self) -> None:
+        target = _path_of(self._folder, self.output)
+        with self._lock:
+            if self._is_written:
+                return
+            with writing(target), contextlib.suppress(FileNotFoundError):
+                os.unlink(target)  # of a commit that has failed
+            if self._files.ending == "arrow":
+                with self._open() as (paths, order):
+                    _interleave_batches(paths, order, target)
+            else:
+                with PartWriter(target, sync=False) as file:
+                    file.write(self._files.head)
+                    for piece in self.pieces():
+                        file.write(piece)
+            self._is_written = True
+
+    @contextlib.contextmanager
+    def _open(self) -> Iterator[tuple[dict[int, bytes], Iterator[bytes]]]:
+        """Gives the path of each part by its number, and for all merged rows the numbers of their parts."""
+        with contextlib.ExitStack() as opened:
+            paths = {}
+            runs = []
+            for part in self._parts:
+                path = _path_of(self._folder, part)
+                keys = opened.enter_context(RunReader(path + KEYS))
+                segment = keys.segment(0)
+                if segment.records != part.rows:
+                    raise CorruptionError(f"{shown(path)} has {part.rows:,} rows, but {segment.records:,} sort keys")
+                paths[segment.partition] = path
+                runs.append(keys.blocks(segment))
+            yield paths, map(parts_of, Merge(runs, "records", room=BLOCK_SIZE, kind="values"))
 
 
 def _interleave_batches(paths: Mapping[int, bytes], order: Iterable[bytes], target: bytes) -> None:

@@ -7,7 +7,7 @@ from operator import itemgetter
 
 import pytest
 
-from mrcore.kernels.formats.message_runs import join_lines, object_tails, values_of_run
+from mrcore.kernels.formats.message_runs import join_lines, object_tails, split_lines, values_of_run
 
 
 def test_runs_end_at_an_error_and_at_another_partition():
@@ -24,6 +24,12 @@ def test_runs_end_at_an_error_and_at_another_partition():
         assert values_of_run(messages, start, error, value, partition) == list(map(value, same))
         same = itertools.takewhile(lambda one, first=first: one[3] == first[3], same)
         assert values_of_run(messages, start, error, value, partition, topic) == list(map(value, same))
+
+
+def test_lines_are_split_at_line_feeds_only():
+    for size in range(5):
+        for text in map(bytes, itertools.product(b"\n\r\0a", repeat=size)):
+            assert split_lines(text) == text.split(b"\n")[:-1]
 
 
 def test_lines_are_joined_unless_a_value_is_no_line():

@@ -53,8 +53,7 @@ def test_rows_are_interleaved_wherever_pieces_end(piece_bytes, is_csv):
     for number in set(parts):
         text = b"".join([row for row, part in zip(rows, parts, strict=True) if part == number])
         pieces[number] = [text[start : start + piece_bytes] for start in range(0, len(text), piece_bytes)]
-    written = []
-    interleave_rows(pieces, [parts[:9], b"", parts[9:]], written.append, is_csv=is_csv)
-    assert b"".join(written) == b"".join(rows)
+    merged = interleave_rows(pieces, [parts[:9], b"", parts[9:]], is_csv=is_csv)
+    assert b"".join(merged) == b"".join(rows)
     with pytest.raises(CorruptionError, match="fewer rows"):
-        interleave_rows(pieces, [parts, b"\3"], written.append, is_csv=is_csv)
+        list(interleave_rows(pieces, [parts, b"\3"], is_csv=is_csv))

@@ -10,12 +10,12 @@ from ordered_streams import FINAL, Echo, append_events, events, fanned, joined, 
 from played_operators import give
 
 import mrcore as mr
-from mrcore.connectors.epoch_rows import EpochRows, StagedFile
+from mrcore.connectors.epoch_rows import EpochRows
 from mrcore.dataflow.external_sinks import staged_write
 from mrcore.storage.epochs.epoch_records import Layout
 from mrcore.streaming.epochs.events import Close, Restore, UseTables
 from mrcore.streaming.planner.stream_code import plan_stream
-from mrcore.streaming.sinks.part_merge import merge_parts
+from mrcore.streaming.sinks.part_merge import merge_lazily, merge_parts
 from mrcore.streaming.worker.bad_rows import BadRows
 from mrcore.streaming.worker.exchange import Exchange, Laid, merges_of, open_files
 from mrcore.streaming.worker.worker import Settings, StreamWorker
@@ -109,9 +109,8 @@ def delivered(code, folder, layout, rows):
     for outputs in staged_epochs(code, folder, layout, rows):
         for end, files in enumerate(code.program.ends):
             staged = folder / str(end)
-            merged = merge_parts(bytes(staged), [output for output in outputs if output.end == end], files)
-            paths = [StagedFile(bytes(staged / output.name), output.rows) for output in merged]
-            epochs.append(list(EpochRows(paths, files.ending, files.columns, "")))
+            merged = merge_lazily(bytes(staged), [output for output in outputs if output.end == end], files)
+            epochs.append(list(EpochRows(merged, files.ending, files.columns, "")))
     return epochs
 
 
@@ -161,6 +160,24 @@ def test_counts_come_in_the_order_of_their_bytes(tmp_path, source):
     code = planned(mr.read_text(tmp_path / "in", follow=True).count().changes(every="1s"), "csv")
     first_epoch = delivered(code, tmp_path / "run", Layout(4, 4), lines)[0]
     assert first_epoch == sorted({(line[:-1], lines[:100].count(line)) for line in lines[:100]})
+
+
+@pytest.mark.parametrize(("form", "read"), [("csv", EpochRows.csv), ("jsonl", EpochRows.json_lines)])
+def test_text_comes_straight_from_the_merge_in_pieces_of_whole_rows(tmp_path, source, form, read):
+    code = planned(processed(source).with_columns(padding=mr.lit("x\n" * 500)), form)
+    (files,) = code.program.ends
+    texts = []
+    for workers in (1, 3):
+        folder = tmp_path / str(workers)
+        outputs, *_ = staged_epochs(code, folder, Layout(workers, workers), events(900))
+        rows = EpochRows(merge_lazily(bytes(folder / "0"), outputs, files), form, files.columns, "", start=70)
+        pieces = list(read(rows))
+        assert all(piece.endswith((b'\n"\n', b"}\n")) for piece in pieces)
+        assert list(read(rows)) == pieces
+        texts.append(b"".join(pieces))
+    assert len(pieces) > 1
+    assert texts[0] == texts[1]
+    assert not list(tmp_path.rglob("merged*"))
 
 
 def test_damaged_keys_are_refused(tmp_path, source):
