@@ -58,7 +58,10 @@ class Sink(Protocol):
         ...
 
     def take(self, part: TaskResult) -> None:
-        """Takes one finished part file; an ordered sink gets the parts in order."""
+        """Takes one finished part file; an ordered sink gets the parts in order.
+
+        Of the parts that several tasks have merged, the first reports the records of all, and the others report none.
+        """
         ...
 
     def write(self, blocks: Iterable[bytes], records: int) -> int:

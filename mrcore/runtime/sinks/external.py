@@ -10,7 +10,7 @@ import threading
 import msgspec
 
 from mrcore.base.urls import stop_checks
-from mrcore.connectors.epoch_rows import EpochRows, StagedFile
+from mrcore.connectors.epoch_rows import EpochRows, StagedFile, count_rows
 from mrcore.connectors.outages import BATCH_S, FIRST_CONTACT_S, Outages
 from mrcore.connectors.refusals import RefusalLog
 from mrcore.connectors.sink_connection import SinkConnection
@@ -149,6 +149,14 @@ class ExternalSink(Unresumed):
         self._files.append(StagedFile(path, records, has_header=False))
         return size
 
+    def _counted_files(self) -> list[StagedFile]:
+        """Returns the files with their own numbers of rows, by which :class:`mrcore.EpochRows` skips them."""
+        if all(file.rows or not os.path.getsize(file.path) for file in self._files):
+            return self._files
+        files = [file._replace(rows=count_rows(file.path, self._form)) for file in self._files]
+        assert sum([file.rows for file in files]) == sum([file.rows for file in self._files]), "a part lacks rows"
+        return files
+
     def commit(
         self, job: Mapping[str, object], identity: bytes | None = None, skipped: Skipped | None = None
     ) -> tuple[bytes, ...]:
@@ -161,6 +169,7 @@ class ExternalSink(Unresumed):
         connection = self._connection
         is_in_doubt = False
         assert self._folder is not None
+        files = self._counted_files()
         path = self._folder.file("refused")
         log = RefusalLog(path, self._sink.name, "the result", self.refusals.objection, lambda offset: None)
 
@@ -171,7 +180,7 @@ class ExternalSink(Unresumed):
             stored = 0 if cursor is None else cursor.epoch
             if cursor is None or stored < EPOCH or cursor.rows is not None:
                 start = 0 if cursor is None else cursor.rows or 0
-                rows = EpochRows(self._files, self._form, self._columns, self._checksum, start)
+                rows = EpochRows(files, self._form, self._columns, self._checksum, start)
                 is_in_doubt = True
                 with log.attempt(rows):
                     connection.call("commit()", lambda: self._sink.commit(EPOCH, stored, rows))

@@ -88,7 +88,7 @@ class PartMerger:
         pieces, _ = steps.run(self._index, Step("merge", specs))
         steps.executor.remove([part.output for part in parts])
         if target.columns is None:
-            records = sum(part.records_out for part in parts)  # only the sum is known, and needed
+            records = sum(part.records_out for part in parts)  # only the sum is known
             pieces = [replace(piece, records_out=0 if piece.task else records, types=types) for piece in pieces]
         return target, pieces
 

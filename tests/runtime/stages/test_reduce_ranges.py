@@ -158,6 +158,36 @@ def test_the_bytes_are_the_same_for_any_slots(run, job, how):
     assert partitions < SLOTS <= tasks
 
 
+class ResumingSink(mr.StreamSink):
+    """Claims to have the first rows of a job already, and keeps the others."""
+
+    name = "resuming"
+
+    def __init__(self, form, committed_rows):
+        self.format = form
+        self.committed_rows = committed_rows
+
+    def open(self, stream_id):
+        return mr.SinkCursor(1, "", self.committed_rows)
+
+    def commit(self, epoch, previous, rows):
+        self.rows = list(rows)
+        assert len(self.rows) == len(rows)
+
+
+@pytest.mark.parametrize("form", ["csv", "jsonl", "arrow"])
+@pytest.mark.parametrize("committed_rows", [0, ROWS])
+def test_an_external_sink_gets_every_row_that_several_tasks_have_merged(inputs, monkeypatch, form, committed_rows):
+    if form == "arrow":
+        pytest.importorskip("pyarrow")
+    monkeypatch.setattr(sizing, "_local_slots", lambda *arguments, **options: SLOTS)
+    monkeypatch.setattr("mrcore.plan.physical.partitions.FEW_BYTES", 1)
+    dataset = joined(inputs).map(lambda row: (row["k"], row["text"])).named(k=int, text=str)
+    sink = ResumingSink(form, committed_rows)
+    mr.run([dataset.submit(sink, run=False)], executor=mr.Inline(), split="200KiB")
+    assert sink.rows == dataset.collect(mr.Inline())[committed_rows:]
+
+
 @pytest.mark.parametrize(
     ("job", "tasks"), [(Largest, SLOTS), (Numbered, 1), (ByTask, 1), (WithTeardown, 1), (Placed, 1)]
 )
