@@ -149,7 +149,8 @@ def _is_filtered(node: Node) -> bool:
     """Whether a Python function has had the rows, and may have changed them."""
     if isinstance(node, Apply):
         from mrcore.engine.functions.known_columns import KnownColumns
+        from mrcore.engine.functions.other_keys import KeysAsText
 
-        if not isinstance(node.code, KnownColumns):  # which only drops other keys
+        if not isinstance(node.code, KnownColumns | KeysAsText):  # which only drop or pack other keys
             return not getattr(node.code, "is_implied", False)
     return isinstance(node, SortBy) or (not isinstance(node, GroupBy) and any(map(_is_filtered, node.inputs)))

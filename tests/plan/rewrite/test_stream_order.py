@@ -81,3 +81,11 @@ def test_a_join_of_json_with_inferred_columns_stays_native(tmp_path, selects):
     ordered = mr.Dataset(for_upsert((rows.select("id", "depot", "zone") if selects else rows).plan))
     assert "(inner on depot) [python]" not in str(ordered.explain())
     assert ordered.collect() == [{"id": 1, "depot": 4, "zone": 6}, {"id": 2, "depot": 0, "zone": 5}]
+
+
+def test_json_that_a_broadcast_join_has_passed_becomes_no_python_objects(tmp_path):
+    (tmp_path / "left").write_text('{"id": 1, "depot": 4}\n')
+    (tmp_path / "right").write_text("depot,zone\n4,6\n")
+    rows = mr.read_jsonl(tmp_path / "left").join(mr.read_csv(tmp_path / "right"), on="depot")
+    sink = mr.Dataset(for_upsert(rows.plan)).write_csv(tmp_path / "out", run=False)
+    assert "its elements are Python objects" not in str(sink.explain())
