@@ -21,9 +21,11 @@ PIECE_ROWS = 60
 
 def start(folder, brokers, dsn, workers, topics):
     """Starts all programs as one stream. Each has a topic, and two tables that are named after it."""
+    # In a directory, a file that is reopened comes after the others, which would change the order of equal times.
+    paths = sorted(Path(folder, "in").iterdir())
     sinks = []
     for program, topic in zip(FINAL.values(), topics, strict=True):
-        rows = program(timed(Path(folder, "in"))).with_columns(label=mr.coalesce(mr.col("v"), 0) % 37)
+        rows = program(timed(paths)).with_columns(label=mr.coalesce(mr.col("v"), 0) % 37)
         sinks.append(rows.write_kafka(brokers, topic, key="label", run=False))
         sinks.append(rows.write_postgres(dsn, table_of(topic, "last"), key="label", create=True, run=False))
         sinks.append(rows.write_postgres(dsn, table_of(topic, "all"), create=True, run=False))
