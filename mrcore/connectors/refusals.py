@@ -12,6 +12,7 @@ from __future__ import annotations
 import bisect
 import contextlib
 import os
+import zlib
 from typing import IO
 
 import msgspec
@@ -47,6 +48,12 @@ class _Entry(msgspec.Struct, frozen=True, array_like=True):
     checksum: str
     start: int
     letter: Letter
+    crc: int
+
+
+def _entry_of(checksum: str, start: int, letter: Letter) -> _Entry:
+    fields = (checksum, start, letter.sink, letter.row, letter.reason, letter.text)
+    return _Entry(checksum, start, letter, zlib.crc32("\0".join(map(str, fields)).encode()))
 
 
 class RefusalLog:
@@ -110,7 +117,7 @@ class RefusalLog:
             raise error
         with self.deferred():
             if row not in self._offsets or self._checksum != self._logged_checksum:
-                entry = _Entry(self._checksum, self._start, letter)
+                entry = _entry_of(self._checksum, self._start, letter)
                 with writing(self.path), open(self.path, "ab") as file:
                     self._index(entry, file.write(msgspec.json.encode(entry) + b"\n"))
         self._refused.add(row)
@@ -145,8 +152,11 @@ class RefusalLog:
 
     def _decode(self, line: bytes) -> _Entry:
         try:
-            return msgspec.json.decode(line, type=_Entry)
-        except (msgspec.MsgspecError, UnicodeError, RecursionError) as error:
+            entry = msgspec.json.decode(line, type=_Entry)
+            if entry != _entry_of(entry.checksum, entry.start, entry.letter):
+                raise ValueError("a line differs from its CRC-32")
+            return entry
+        except (msgspec.MsgspecError, ValueError, RecursionError) as error:
             remedy = "delete it to continue without its dead letters"
             raise CorruptionError(f"invalid log of refused rows: {shown(self.path)}: {error}: {remedy}") from None
 

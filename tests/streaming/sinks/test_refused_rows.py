@@ -200,3 +200,15 @@ def test_the_letters_of_a_replay_count_beside_those_of_sinks(case, monkeypatch):
     broken.touch()
     case.assert_exact(rows.submit(case.sink(), state=case.state, skip_bad=4), skipped=4)
     assert case.refused(None) == [9]
+
+
+def test_a_changed_log_is_refused_until_it_is_deleted(tmp_path, objects):  # noqa: F811
+    case = Case(tmp_path, tmp_path / "state", objects)
+    with pytest.raises(mr.MrcoreError, match="more than skip_bad=2"):
+        case.start(skip_bad=2).drain()
+    (log,) = case.state.glob("refused-*")
+    log.write_text(log.read_text().replace('"row":2', '"row":3'))
+    with pytest.raises(mr.CorruptionError, match=r"CRC-32.*delete it"):
+        case.start(skip_bad=3).drain()
+    log.unlink()
+    case.assert_exact(case.start(skip_bad=3))
