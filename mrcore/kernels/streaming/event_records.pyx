@@ -21,6 +21,7 @@ watermark as ``time``, and its own time as a word before ``row``.
 
 No two rows have the same time and order, and neither depends on who has read them or when.
 """
+cimport cython
 from libc.string cimport memcpy, memset
 
 from array import array
@@ -229,6 +230,7 @@ cdef const uint8_t *read_event(const uint8_t *at, const uint8_t *end, Event *eve
     return at
 
 
+@cython.final
 cdef class EventWriter:
     """Makes events of the rows of one input of a keyed operator.
 

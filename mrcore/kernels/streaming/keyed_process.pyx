@@ -242,6 +242,7 @@ def plain_datetime(time):
     return datetime(time.year, time.month, time.day, time.hour, time.minute, time.second, time.microsecond)
 
 
+@cython.final
 cdef class RowEncoder:
     """Encodes the dicts that a function yields as rows (:mod:`mrcore.kernels.streaming.event_records`).
 
@@ -276,7 +277,10 @@ cdef class RowEncoder:
         if not isinstance(element, dict):
             raise YieldError(f"a function with schema= must yield dicts, got {type(element).__name__}")
         for index in range(count):
-            value = element.get(self.names[index], MISSING)
+            if type(element) is dict:  # a subclass may have its own get()
+                value = (<dict>element).get(self.names[index], MISSING)
+            else:
+                value = element.get(self.names[index], MISSING)
             found += value is not MISSING
             kind = self.columns.column[index].type
             if value is None or value is MISSING:
@@ -317,10 +321,12 @@ cdef class RowEncoder:
         elif count_of(value, &number) != <int>kind:
             return False
         if not overflow:
-            self.row.put(<const uint8_t *>&number, sizeof(number))
+            memcpy(room_for(self.row, sizeof(number)), &number, sizeof(number))
+            self.row.used += sizeof(number)
         return not overflow
 
 
+@cython.final
 cdef class KeyedCalls:
     """Runs the functions.
 
