@@ -81,10 +81,10 @@ class AvroSchema:
 
     def _defined(self, name: str) -> dict[str, Any]:
         # Java's parser also finds a type without a namespace from inside one.
-        found = self.definitions.get(name) or self.definitions.get(name.rpartition(".")[2])
-        if found is None:
+        definition = self.definitions.get(name) or self.definitions.get(name.rpartition(".")[2])
+        if definition is None:
             raise ValueError(f"the type {name} is not defined")
-        return found
+        return definition
 
     def branches(self, node: Any) -> list[dict[str, Any]]:
         """Returns the definitions of a union's types, or that of any other type."""

@@ -97,8 +97,8 @@ class MessageReader:
 
     def sample_of(self, values: Sequence[bytes]) -> Iterator[Columns]:
         """Yields :attr:`columns` for those of some values that are rows. Their metadata is null."""
-        for found in self._parsed(values, None) if values else ():
-            if isinstance(found, Batch) and not (self._parser.json and self._parser.json.normalize()):
+        for parsed in self._parsed(values, None) if values else ():
+            if isinstance(parsed, Batch) and not (self._parser.json and self._parser.json.normalize()):
                 yield self.columns
 
     def _rows_of(self, messages: Fetched) -> Iterator[Columns]:

@@ -243,8 +243,8 @@ class StreamLoop:
     @property
     def counters(self) -> dict[str, int]:
         """The totals of the journal, and what the source has counted in this run."""
-        found = self.source.counters() | with_refused(self.ledger.totals, self._letters.refused)
-        return found | {_LOST: lost} if (lost := self._files_lost) else found
+        totals = self.source.counters() | with_refused(self.ledger.totals, self._letters.refused)
+        return totals | {_LOST: lost} if (lost := self._files_lost) else totals
 
     @property
     def _files_lost(self) -> int:
