@@ -317,7 +317,13 @@ class BeginPublish(NamedTuple):
 
 
 class AwaitPublished(NamedTuple):
-    """Wait for the epoch in flight, and answer with :class:`Published`."""
+    """Wait for the epoch in flight, and answer with :class:`Published`.
+
+    Attributes:
+        queued: the files of the next epoch, if that is staged already.
+    """
+
+    queued: tuple[Output, ...] = ()
 
 
 class TellCut(NamedTuple):

@@ -85,7 +85,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
-    from mrcore.storage.epochs.epoch_records import FutureRows
+    from mrcore.storage.epochs.epoch_records import FutureRows, Output
     from mrcore.streaming.epochs.options import Options
     from mrcore.streaming.epochs.source_marks import SourceProgress
 
@@ -112,6 +112,11 @@ class _InFlight(msgspec.Struct):
     sealed: list[Sealed] = []
     staged: list[Staged] = []
     has_caught_up: bool = False
+
+
+def _outputs_of(answers: Iterable[Staged]) -> tuple[Output, ...]:
+    outputs = [output for answer in answers for output in answer.outputs]
+    return tuple(sorted(outputs, key=lambda one: (one.end, one.name)))
 
 
 class Ledger:
@@ -447,7 +452,7 @@ class Ledger:
             return self._publish(answers, now_us)
         self._step(BLOCKED)
         self._in_flight.staged = answers
-        return [AwaitPublished()]
+        return [AwaitPublished(_outputs_of(answers))]
 
     def _take_published(self, now_us: int) -> list[Action]:
         """Goes on with what has waited for the epoch in flight."""
@@ -522,9 +527,8 @@ class Ledger:
     def _publish(self, answers: list[Staged], now_us: int) -> list[Action]:
         """Journals an epoch whose rows are staged, and shows them."""
         self._step(STAGED)
-        found = [output for answer in answers for output in answer.outputs]
-        outputs = sorted(found, key=lambda one: (one.end, one.name))
-        record = msgspec.structs.replace(self._record, outputs=tuple(outputs))
+        outputs = _outputs_of(answers)
+        record = msgspec.structs.replace(self._record, outputs=outputs)
         made = list[Action]()
         is_awaited = self.is_replaying or record.is_last or self._is_wanted or self._pauses or self._moves_keys
         journalled = self._replayed.popleft().outputs if self.is_replaying else None

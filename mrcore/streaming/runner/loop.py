@@ -437,7 +437,8 @@ class StreamLoop:
                 outcome = self._output.begin_publish(epoch, outputs, self.ledger.watermark)
                 outcome.add_done_callback(lambda _: self._wake_up())
                 self._in_flight = _Publication(outcome, outputs, self.progress._replace(epoch=epoch))
-            case AwaitPublished():
+            case AwaitPublished(queued):
+                self._output.prepare(queued)
                 return self._await_published()
             case TellCut() if self._error is not None:
                 raise self._error

@@ -262,9 +262,15 @@ class EpochSinks:
         self._call(lambda: self._publish(epoch, outputs, watermark))
 
     def begin_publish(self, epoch: int, outputs: Sequence[Output], watermark: int) -> Future[None]:
-        """Does the same in the background. Until its end, only :meth:`sync` and :meth:`abandon` may be called."""
+        """Does the same in the background. Until its end, call only ``prepare``, ``sync`` and ``abandon``."""
         assert self._thread is not None
         return self._thread.submit(lambda: self._publish(epoch, outputs, watermark))
+
+    def prepare(self, outputs: Sequence[Output]) -> None:
+        """Uses the wait for the epoch in flight to begin the merge of the next one."""
+        for number, sink in enumerate(self._sinks):
+            if hasattr(sink, "prepare") and (own := [one for one in outputs if one.end == number]):
+                sink.prepare(own)
 
     def abandon(self, grace_s: float) -> None:
         """Waits for the epoch in flight of a stream that has failed; for its servers, only for some seconds."""

@@ -48,6 +48,8 @@ if TYPE_CHECKING:
 
 NOTHING = SinkCursor(0, "")
 REFRESH_RETRY_S = 10.0
+PREPARED_ROWS_MAX = 2 << 20
+"""The order of a prepared epoch takes a byte of memory for each row."""
 _CHECKSUM_DIGITS = 16  # of checksum_of()
 _ANEW = "use a new state, which writes all rows again"
 
@@ -119,6 +121,7 @@ class ExternalSink(NotedSink):
         self._destination_id = kept.destination_id
         # The epochs with rows behind the checkpoint, in their order
         self._checksums = {epoch: checksum_of(outputs) for epoch, outputs in place.journalled}
+        self._prepared: dict[tuple[Output, ...], list[StagedFile]] = {}
         self._cursor = NOTHING  # as the sink had it when it last answered
         self._stored_s = -math.inf  # an expiring cursor that is found may be about to expire
         self._lock = threading.Lock()
@@ -142,6 +145,12 @@ class ExternalSink(NotedSink):
         if self._kind == "expiring":
             self._refresher = threading.Thread(target=self._refresh, name="mrcore-sink-cursor", daemon=True)
             self._refresher.start()
+
+    def prepare(self, outputs: Sequence[Output]) -> None:
+        """Merges the sort keys of the next epoch, while another thread publishes the one before."""
+        if sum([output.rows for output in outputs]) <= PREPARED_ROWS_MAX:
+            files = merge_lazily(self.staged, outputs, self._place.files, merges_keys=True)
+            self._prepared = {tuple(outputs): files}
 
     def publish(self, epoch: int, outputs: Sequence[Output], watermark: int) -> None:
         """Commits the rows unless the sink has them, and makes dead letters of those that it has refused."""
@@ -193,7 +202,7 @@ class ExternalSink(NotedSink):
 
     def _commit(self, epoch: int, outputs: Sequence[Output]) -> None:
         checksum = self._cursor_checksum(epoch, outputs)
-        files = merge_lazily(self.staged, outputs, self._place.files)
+        files = self._prepared.pop(tuple(outputs), None) or merge_lazily(self.staged, outputs, self._place.files)
         with self._lock:
             self._raise_refresh_error()
             if self._kind != "none":

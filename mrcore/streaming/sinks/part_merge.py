@@ -56,9 +56,18 @@ def merge_parts(folder: bytes, outputs: Sequence[Output], files: Files) -> list[
     return merged
 
 
-def merge_lazily(folder: bytes, outputs: Sequence[Output], files: Files) -> list[StagedFile]:
-    """Returns the same files as :func:`merge_parts`, but their parts are merged only when a sink reads them."""
+def merge_lazily(
+    folder: bytes, outputs: Sequence[Output], files: Files, *, merges_keys: bool = False
+) -> list[StagedFile]:
+    """Returns the same files as :func:`merge_parts`, but their parts are merged only when a sink reads them.
+
+    Args:
+        merges_keys: find the order of the rows now, and keep it in memory.
+    """
     planned = _plan_merges(folder, outputs, files)
+    for _, merge in planned:
+        if merges_keys and merge is not None:
+            merge.merge_keys()
     return [StagedFile(_path_of(folder, output), output.rows, merge=merge) for output, merge in planned]
 
 
@@ -91,10 +100,15 @@ class _PartMerge:
         self._folder = folder
         self._parts = parts
         self._files = files
+        self._order: list[bytes] = []
         self._is_written = False
         self._lock = threading.Lock()  # a sink may read its rows in several threads
         rows = sum([part.rows for part in parts])
         self.output = replace(parts[0], name=re.sub(_PART, "merged", parts[0].name), rows=rows, size=0, check="")
+
+    def merge_keys(self) -> None:
+        with self._open() as (_, order):
+            self._order = list(order)
 
     def pieces(self) -> Iterator[bytes]:
         start = len(self._files.head)
@@ -120,7 +134,7 @@ class _PartMerge:
             self._is_written = True
 
     @contextlib.contextmanager
-    def _open(self) -> Iterator[tuple[dict[int, bytes], Iterator[bytes]]]:
+    def _open(self) -> Iterator[tuple[dict[int, bytes], Iterable[bytes]]]:
         """Gives the path of each part by its number, and for all merged rows the numbers of their parts."""
         with contextlib.ExitStack() as opened:
             paths = {}
@@ -133,7 +147,7 @@ class _PartMerge:
                     raise CorruptionError(f"{shown(path)} has {part.rows:,} rows, but {segment.records:,} sort keys")
                 paths[segment.partition] = path
                 runs.append(keys.blocks(segment))
-            yield paths, map(parts_of, Merge(runs, "records", room=BLOCK_SIZE, kind="values"))
+            yield paths, self._order or map(parts_of, Merge(runs, "records", room=BLOCK_SIZE, kind="values"))
 
 
 def _interleave_batches(paths: Mapping[int, bytes], order: Iterable[bytes], target: bytes) -> None:

@@ -167,16 +167,17 @@ def test_text_comes_straight_from_the_merge_in_pieces_of_whole_rows(tmp_path, so
     code = planned(processed(source).with_columns(padding=mr.lit("x\n" * 500)), form)
     (files,) = code.program.ends
     texts = []
-    for workers in (1, 3):
+    for workers in (1, 2, 3):
         folder = tmp_path / str(workers)
         outputs, *_ = staged_epochs(code, folder, Layout(workers, workers), events(900))
-        rows = EpochRows(merge_lazily(bytes(folder / "0"), outputs, files), form, files.columns, "", start=70)
+        merged = merge_lazily(bytes(folder / "0"), outputs, files, merges_keys=workers == 3)
+        rows = EpochRows(merged, form, files.columns, "", start=70)
         pieces = list(read(rows))
         assert all(piece.endswith((b'\n"\n', b"}\n")) for piece in pieces)
         assert list(read(rows)) == pieces
         texts.append(b"".join(pieces))
     assert len(pieces) > 1
-    assert texts[0] == texts[1]
+    assert texts[0] == texts[1] == texts[2]
     assert not list(tmp_path.rglob("merged*"))
 
 
