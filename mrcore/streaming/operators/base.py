@@ -134,7 +134,7 @@ class StatefulOperator:
     def write(self, path: bytes) -> Iterable[StateRun | None]:
         """Writes the state into a new run file, in slices, so that no row waits for all of it.
 
-        Whoever calls this takes the first item at once, and then has the state of that moment.
+        Whoever calls this takes the first slice at once, and then has the state of that moment.
 
         Returns:
             All runs that have the state: of the new file, if there is one, and of older ones that still count.

@@ -34,9 +34,17 @@ def spill_path(folder: bytes) -> bytes:
 
 
 def begun(runs: Iterable[StateRun | None]) -> Iterator[StateRun | None]:
-    """Returns the same items, of which the first has been taken: they have the state of this moment."""
+    """Returns the same items, of which the first slice has been taken: they have the state of this moment.
+
+    The first item is not enough, because an operator may name one run before it sets the rest of its state aside.
+    """
     left = iter(runs)
-    return itertools.chain(list(itertools.islice(left, 1)), left)
+    taken = []
+    for run in left:
+        taken.append(run)
+        if run is None:
+            break
+    return itertools.chain(taken, left)
 
 
 class SpillPaths:
