@@ -5,11 +5,12 @@ Each stream drains a backlog of JSON lines in four files, with 1,000 users. Time
 
 map, map-window   a function of 100 microseconds a row, into files or before a window; two workers against one
 sleeping-sink     process() into a sink that sleeps as long for a row as the stream needs without sleeping
+sleeping-map      the function of 100 microseconds into such a sink, with one worker, so that nothing is merged
 distant-servers   process() into Kafka and PostgreSQL behind proxies that add 20 ms each way, with epochs of 250 ms
 kafka             process() into Kafka
 files             process() into files, with one worker
 
-With --baseline, the last four are compared with another installation of mrcore. The rows of each user must have the
+With --baseline, the last five are compared with another installation of mrcore. The rows of each user must have the
 right number and sum in each output. The proxies and the servers share the two cores, but their time does not count.
 
 Run: tests/stores/install DIR, and set MRCORE_TEST_SERVERS=DIR
@@ -23,6 +24,7 @@ import contextlib
 import functools
 import json
 import os
+import statistics
 import sys
 from collections.abc import Iterable, Iterator
 from pathlib import Path
@@ -38,7 +40,8 @@ from tests.stores.postgres_server import PASSWORD, postgres
 
 MAP_CASES = ("map", "map-window")
 SERVER_CASES = ("distant-servers", "kafka")
-CASES = (*MAP_CASES, "sleeping-sink", *SERVER_CASES, "files")
+SLEEPING_CASES = ("sleeping-sink", "sleeping-map")
+CASES = (*MAP_CASES, *SLEEPING_CASES, *SERVER_CASES, "files")
 PARTITION_COUNT = 4
 USER_COUNT = 1000
 WINDOW_MS = 10_000
@@ -57,7 +60,7 @@ def events(row_count: int) -> Iterator[tuple[int, str, int]]:
 def expected_results(case: str, row_count: int) -> Iterator[Result]:
     totals = collections.Counter[tuple[int, str]]()
     for time_ms, user, amount in events(row_count):
-        if case == "map":
+        if case in ("map", "sleeping-map"):
             yield Result(user, 2 * amount)
         elif case == "map-window":
             totals[time_ms // WINDOW_MS, user] += 2 * amount
@@ -81,6 +84,7 @@ class Case:
 
     def __init__(self, name: str, row_count: int, scratch: Path, stack: contextlib.ExitStack) -> None:
         self._name = name
+        self.workers = 1 if name in ("sleeping-map", "files") else 2
         self._scratch = scratch
         self._input = scratch / f"input-{row_count}"
         self._expected = summary(expected_results(name, row_count))
@@ -98,8 +102,9 @@ class Case:
             os.environ["PGPASSWORD"] = PASSWORD
             self._settings["dsn"] = self._database.dsn_at(port).replace(f":{PASSWORD}", "")
             self._settings["brokers"] = self._broker.proxied_brokers
-        if name == "sleeping-sink":
-            awake_s = self.run(sys.executable, 2)["seconds"]
+        if name in SLEEPING_CASES:
+            # A longer or a shorter sleep lowers what an overlap can gain, so one noisy run must not decide it.
+            awake_s = statistics.median([self.run(sys.executable, self.workers)["seconds"] for _ in range(3)])
             self._settings["row_s"] = awake_s / row_count
 
     def _write_input(self, row_count: int) -> None:
@@ -144,16 +149,16 @@ def main() -> None:
     parser.add_argument("--baseline", type=absolute, metavar="PYTHON")
     options = parser.parse_args()
     row_counts = dict.fromkeys(MAP_CASES, options.map_rows) | {"sleeping-sink": options.sleeping_rows}
+    row_counts["sleeping-map"] = 3 * options.map_rows  # an epoch has about 26,000
     with benchmark(options) as (scratch, report):
         for name in options.cases:
             with contextlib.ExitStack() as stack:
                 case = Case(name, row_counts.get(name, options.rows), scratch, stack)
-                workers = 1 if name == "files" else 2
-                programs = {"mrcore": functools.partial(case.run, sys.executable, workers)}
+                programs = {"mrcore": functools.partial(case.run, sys.executable, case.workers)}
                 if name in MAP_CASES:
                     programs["one worker"] = functools.partial(case.run, sys.executable, 1)
                 elif options.baseline is not None:
-                    programs["the baseline"] = functools.partial(case.run, options.baseline, workers)
+                    programs["the baseline"] = functools.partial(case.run, options.baseline, case.workers)
                 report.add_peers(name, in_turns(programs, options.rounds))
 
 

@@ -58,6 +58,8 @@ def sinks_of(case: str, settings: dict[str, Any]) -> list[Any]:
     timed = rows.with_time("ts", unit="ms", disorder="0s")
     if case == "map":
         return [rows.map(scored).write_jsonl("out", run=False)]
+    if case == "sleeping-map":
+        return [rows.map(scored).submit(SleepingSink(settings["row_s"]), run=False)]
     if case == "map-window":
         timed = rows.map(scored).with_time("ts", unit="ms", disorder="0s")
         sums = timed.window(mr.Tumbling("10s")).group_by("user").agg(amount=mr.sum("amount"))
