@@ -111,7 +111,10 @@ class EpochRows:
         return f"<EpochRows: {len(self):,} rows, checksum {self.checksum}>"
 
     def dicts(self) -> Iterator[Any]:
-        """Yields each row as :meth:`mrcore.Dataset.collect` has it: a dict, unless the elements are no rows."""
+        """Yields each row as :meth:`mrcore.Dataset.collect` has it: a dict, unless the elements are no rows.
+
+        Without known columns, a sink with ``format="jsonl"`` gets the values of JSON, such as text for a date.
+        """
         for file, skipped in self._remaining():
             yield from itertools.islice(self._elements(file), skipped, None)
 
@@ -202,7 +205,7 @@ class EpochRows:
 
     def _require_columns(self, method: str) -> None:
         if not self.columns:
-            raise UsageError(f"{method}() needs rows with known columns: call dicts(), or select() the columns first")
+            raise UsageError(f"{method}() needs rows with known columns: call dicts(), or state them with named()")
 
     def _remaining(self) -> Iterator[tuple[StagedFile, int]]:
         """Yields the files that have rows behind ``start``, each with the number of its rows before that."""

@@ -76,11 +76,11 @@ def staged_write(plan: Node, form: SinkFormat) -> Write:
 
         import_pyarrow("Arrow")
         if not columns:
-            raise UsageError("a sink with format='arrow' needs rows with known columns: select() them first")
+            raise UsageError("a sink with format='arrow' needs rows with known columns: state them with named()")
         plan, columns = with_numbers(plan, columns)
     if plan.is_bounded:
         if not columns and form != "jsonl":
-            raise UsageError(f"a sink with format={form!r} needs rows with known columns: select() them first")
+            raise UsageError(f"a sink with format={form!r} needs rows with known columns: state them with named()")
         return Write(plan, form, True, None, columns)
     if form == "jsonl":
         return Write(plan, form, columns=columns)

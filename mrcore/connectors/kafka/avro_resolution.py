@@ -106,7 +106,8 @@ class Resolution:
                 defaults[name] = values[0]
             elif self._is_stated or (len(versions) == len(matches) and self._path_of(path, name)):
                 remedy = "state one in reader_schema=, or read null with reader_schema='writer'"
-                what = f"no field {name} in {node['name']}, and no default ({remedy}; in a stream with upgrade=True)"
+                lack = "no default of its type" if any("default" in field for _, field in versions) else "no default"
+                what = f"no field {name} in {node['name']}, and {lack} ({remedy}; in a stream with upgrade=True)"
                 return node | {"fields": [{"name": name, "type": refused(what)}]}
         if not self._is_stated:
             sources |= {name: name for name in written if name not in sources.values() or path == ""}
@@ -140,6 +141,25 @@ class Resolution:
         if any(column.startswith(inner) for column in self._columns):
             return inner
         return _READ if any(inner.startswith(f"{column}.") for column in self._columns) else None
+
+
+def check_stated(reader: AvroSchema) -> None:
+    """Raises ValueError if the names or aliases of a reader's schema would resolve to wrong values."""
+    for definition in reader.definitions.values():
+        types: dict[str, Any] = {}  # by the name of the written field
+        _names_of(definition)
+        for field in definition.get("fields", ()):
+            for name in _names_of(field):
+                if types.setdefault(name, field["type"]) != field["type"]:
+                    raise ValueError(f"two fields of {definition['name']} read {name} with different types")
+
+
+def _names_of(node: Node) -> list[str]:
+    name = node["name"]
+    aliases = node.get("aliases") or []
+    if not isinstance(aliases, list) or not all(isinstance(text, str) for text in (name, *aliases)):
+        raise ValueError(f"the name {name!r} must be a string, and its aliases {aliases!r} a list of strings")
+    return [name, *aliases]
 
 
 def _match(written: Node, branches: Sequence[Node]) -> Node | None:

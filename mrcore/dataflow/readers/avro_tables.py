@@ -9,6 +9,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from mrcore.base.notes import note
+from mrcore.connectors.kafka.avro_resolution import check_stated
 from mrcore.connectors.kafka.avro_schema import AvroSchema, common_type
 from mrcore.connectors.outages import FIRST_CONTACT_S, Outages
 from mrcore.dataflow.readers.message_tables import MessageTable
@@ -31,9 +32,10 @@ def with_reader_schema(rules: MessageRules, given: Any) -> MessageRules:
         given = read_source(os.fsencode(given))
     try:
         schema = AvroSchema(json.dumps(json.loads(given) if isinstance(given, str | bytes) else given))
+        check_stated(schema)
         schema.for_reading()
     except (ValueError, LookupError, TypeError, AttributeError, RecursionError) as error:
-        remedy = "pass an Avro schema that defines all its types, as a dict, as JSON or as a path"
+        remedy = "pass a valid Avro schema that defines all its types, as a dict, as JSON or as a path"
         raise UsageError(f"reader_schema= is invalid: {type(error).__name__}: {error}: {remedy}") from None
     return replace(rules, resolution="stated", schemas=(schema.texts,))
 

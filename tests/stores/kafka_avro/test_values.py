@@ -225,3 +225,20 @@ def test_a_schema_is_asked_for_once_and_an_unknown_id_again(registry):
     assert list(map(decode, messages)) == [{"n": 1}, {"n": 2}]
     assert len(registry.requests) == 2
     assert pickle.loads(pickle.dumps(decode))(messages[0]) == {"n": 1}
+
+
+@pytest.mark.parametrize(
+    ("field", "message"),
+    [
+        ({"name": "new", "type": "int", "aliases": "old"}, "its aliases 'old' a list of strings"),
+        ({"name": None, "type": "int"}, "the name None must be a string"),
+        ({"name": "new", "type": "double", "aliases": ["old"]}, "two fields of Row read old with different types"),
+        ({"name": "new", "type": "int", "default": "12"}, "no field new in Row, and no default of its type"),
+    ],
+)
+def test_an_invalid_field_of_the_reader_is_named(logs, registry, got, state, field, message):
+    schema = record(old="int")
+    logs.append(written(registry, schema, [{"old": 7}]))
+    schema["fields"].append(field)
+    with pytest.raises(mr.MrcoreError, match=message):
+        got.start(read(logs, registry, reader_schema=schema), state).drain()
