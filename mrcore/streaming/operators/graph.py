@@ -109,6 +109,7 @@ class OperatorGraph:
         self._lines: list[PassedLines] = []
         self._later_clocks: list[Any] = []  # that give the rows of operators new times
         self._tied_inputs: list[tuple[KeyedRows, int]] = []  # whose rows may be equal in time and order
+        self._is_ordered = True  # of the epoch at its end
         self._key_readers: dict[str, list[TakeKeys]] = {}  # by the name of the stateful operator
         self._keys_of_steps: dict[tuple[str, int], PendingKeys] = {}  # by the operator and the number of its input
         self._keys_of_functions: dict[str, PendingKeys] = {}
@@ -178,6 +179,7 @@ class OperatorGraph:
         Args:
             is_ordered: as of :class:`mrcore.storage.epochs.epoch_records.Epoch`.
         """
+        self._is_ordered = is_ordered
         for keyed, number in self._tied_inputs if is_ordered else ():
             keyed.break_ties(number)
         for entry in self.entries.values():
@@ -193,6 +195,10 @@ class OperatorGraph:
         if watermark not in (TIME_MIN, TIME_MAX):
             watermark = add(watermark, -self._program.delays[name])
         self.watermarks[name] = max(self.watermarks[name], watermark)  # an upgrade may have added to its delay
+        operator = self._program.named[name]
+        if self._is_ordered and isinstance(operator, spec.Aggregate) and not operator.panes:
+            # Another operator wants the early rows. Epochs of 0.11.0 had them here too, so their replay must.
+            is_early = False
         return self.stateful[name].close(self.watermarks[name], is_early=is_early)
 
     def emit(self, name: str, closed: Sequence[Sequence[Iterable[Any]]], epoch: int) -> None:
