@@ -58,7 +58,6 @@ TABLES: dict[str, list[Row]] = {
         Figure("that `map` into files", ALL_CORES, "map", _SHARE),
         Figure("that `map` before a window", ALL_CORES, "map-window", _SHARE),
         Figure("`process`, 8 million rows, into a sink that sleeps as long", ALL_CORES, "sleeping-sink", _SHARE),
-        Figure("that `map`, 300,000 rows, with one worker into such a sink", ALL_CORES, "sleeping-map", "{seconds}"),
         Figure("`process`, 2 million rows, into Kafka", ALL_CORES, "kafka", _SHARE),
         Figure("the same into Kafka and PostgreSQL, 20 ms away", ALL_CORES, "distant-servers", _SHARE),
     ],

@@ -148,8 +148,9 @@ def main() -> None:
     parser.add_argument("--map-rows", type=positive, default=100_000)
     parser.add_argument("--baseline", type=absolute, metavar="PYTHON")
     options = parser.parse_args()
-    row_counts = dict.fromkeys(MAP_CASES, options.map_rows) | {"sleeping-sink": options.sleeping_rows}
-    row_counts["sleeping-map"] = 3 * options.map_rows  # an epoch has about 26,000
+    row_counts = dict.fromkeys([*MAP_CASES, "sleeping-map"], options.map_rows) | {
+        "sleeping-sink": options.sleeping_rows
+    }
     with benchmark(options) as (scratch, report):
         for name in options.cases:
             with contextlib.ExitStack() as stack:

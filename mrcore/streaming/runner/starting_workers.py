@@ -55,6 +55,7 @@ def start_workers(
             skipping=skipping,
             tables=tables,
             ordered_ends=ordered_ends,
+            overlaps=output.has_thread,
         )
         for number in range(count)
     ]

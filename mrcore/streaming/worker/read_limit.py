@@ -1,7 +1,8 @@
-"""Keeps reads short where several workers run Python functions on the input.
+"""Keeps reads short where Python functions run on the input, and other workers or a sink wait for them.
 
 A cut waits until every worker has finished its read. A usual read has a MiB of rows, which takes a slow function
-seconds, and the other workers would stand still for that time. This decides where epochs end, never their results.
+seconds. The other workers would stand still for that time, and so would a sink that could commit meanwhile. This
+decides where epochs end, never their results.
 """
 
 from __future__ import annotations
@@ -23,13 +24,17 @@ BATCH_ROWS_MIN = 1000  # a function of batches may take as long for one row as f
 class ReadLimit:
     """The size of a worker's next read of one source.
 
+    Args:
+        is_alone: no other worker waits at a cut, so a small input is read at once, and epochs need not be longer.
+
     Attributes:
         epoch_s: how long an epoch should last while input waits, so that the wait at its cut is a small part of it.
     """
 
-    def __init__(self, *, has_batches: bool) -> None:
+    def __init__(self, *, has_batches: bool, is_alone: bool) -> None:
         self._rows_min = BATCH_ROWS_MIN if has_batches else 1
-        self._rows = max(self._rows_min, 16)
+        self._rows = BATCH_ROWS_MIN if has_batches or is_alone else 16
+        self._epoch_reads = 0 if is_alone else EPOCH_READS
         self._row_bytes = 64.0
         self._began_s = 0.0
         self.epoch_s = 0.0
@@ -46,4 +51,4 @@ class ReadLimit:
             elapsed_s = max(1e-6, time.perf_counter() - self._began_s)
             self._rows = max(self._rows_min, min(GROWTH_MAX * self._rows, int(rows * READ_S / elapsed_s)))
             self._row_bytes = size / rows
-            self.epoch_s = min(EPOCH_MAX_S, EPOCH_READS * elapsed_s)
+            self.epoch_s = min(EPOCH_MAX_S, self._epoch_reads * elapsed_s)

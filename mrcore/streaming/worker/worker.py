@@ -96,6 +96,7 @@ class Settings(msgspec.Struct, frozen=True):
         sources: by their numbers.
         tables: the folder with the tables of joins.
         ordered_ends: the numbers of the ends that can see the order of rows, and so merge the parts of an epoch.
+        overlaps: whether an epoch is published while the next one is read.
     """
 
     number: int
@@ -108,6 +109,7 @@ class Settings(msgspec.Struct, frozen=True):
     skipping: Skipping = Skipping()
     tables: bytes = b""
     ordered_ends: tuple[int, ...] = ()
+    overlaps: bool = False
 
 
 def _turn_of(partition: _Partition) -> tuple[bool, bool, int, int]:
@@ -266,10 +268,11 @@ class StreamWorker:
         self._has_keyed = any(isinstance(operator, Keyed) for operator in program.operators)
         self._may_idle = any(shared.idle_us is not None for shared in self._shared_times.values())
         self._limits: dict[int, ReadLimit] = {}  # by source
-        if settings.workers > 1:
-            readings = [getattr(functions[name], "reading", None) for name in program.source_functions]
-            has_batches = any(reading and reading.program.batches for reading in readings)
-            self._limits = {number: ReadLimit(has_batches=has_batches) for number in program.source_functions.values()}
+        readings = [getattr(functions.get(name), "reading", None) for name in program.source_functions]
+        has_batches = any(reading and reading.program.batches for reading in readings)
+        if settings.workers > 1 or (settings.overlaps and not has_batches):
+            for number in program.source_functions.values():
+                self._limits[number] = ReadLimit(has_batches=has_batches, is_alone=settings.workers == 1)
         self._partitions: dict[str, _Partition] = {}
         self._changed: dict[str, _Partition] = {}
         self._has_rows = False
