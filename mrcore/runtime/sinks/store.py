@@ -16,7 +16,6 @@ from __future__ import annotations
 import contextlib
 import os
 import re
-import time
 
 import msgspec
 from xxhash import xxh3_64_hexdigest
@@ -30,6 +29,7 @@ from mrcore.errors import MrcoreError, OutputExistsError, StoreUnavailableError,
 from mrcore.formats.discovery.inputs import OUTPUT_SIGNS
 from mrcore.runtime.sinks.directory import BESIDE, check_flags, files_beside
 from mrcore.runtime.sinks.part_names import with_names
+from mrcore.runtime.sinks.store_commit import COMING, MANIFEST, SUCCESS, StoreCommit
 from mrcore.storage.filesystem.files import writing
 from mrcore.storage.filesystem.locks import lock_file
 from mrcore.storage.filesystem.ownership import open_own_file, open_own_folder, others_may_write
@@ -43,8 +43,7 @@ from mrcore.storage.outputs.partfile import PartWriter
 from mrcore.storage.stores import access
 from mrcore.storage.stores.lease import NAME as LEASE
 from mrcore.storage.stores.lease import Lease
-from mrcore.storage.stores.object_reader import open_file
-from mrcore.storage.stores.request_threads import THREADS_MAX, Request, in_parallel
+from mrcore.storage.stores.request_threads import Request
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -55,12 +54,8 @@ if TYPE_CHECKING:
     from mrcore.runtime.skipped import Skipped
     from mrcore.storage.outputs.manifest import Part
 
-SUCCESS = "_SUCCESS"
-MANIFEST = "_manifest.json"
 WORK = "_work/"
 MARKER = "job.tmp"
-COMING = "manifest.tmp"
-COPY_S = 600.0  # how long a store may take to finish copies that it has accepted, as Azure does
 CLEAN_S = 5.0  # how long a job that has failed waits for its objects to be removed
 FREE_S = 1.0  # and one that keeps them, for its lease to be marked free
 _BESIDE = tuple([name.decode() for name in BESIDE])
@@ -313,32 +308,20 @@ class StoreSink:
         """Deletes the old output, copies the parts to their names, and writes ``_SUCCESS`` last. It can be repeated."""
         named = with_names(self._parts, self.ending)
         beside = files_beside(named, self.ending, job, identity, skipped)
+        commit = StoreCommit(self._url, self.upload, self._lease, self._list, self.spelling)
         try:
-            self._publish(dict(named), {name.decode(): content for name, content in beside.items()})
+            present = self._list()
+            old = [*_BESIDE[1:], *self._known(present, dict(named))]
+            commit.publish(dict(named), {name.decode(): content for name, content in beside.items()}, present, old)
         except OutputExistsError:
             if self._is_taken_over():  # which is the reason then, whatever request has failed
-                self.has_begun_commit = False
+                commit.has_begun = False
                 raise self._lease.lost() from None
             raise
+        finally:
+            self.has_begun_commit = commit.has_begun
         self._is_committed = True
         return tuple([self._in(name) for name, _ in named if name not in REPORTS])
-
-    def _publish(self, named: Mapping[str, TaskResult], beside: Mapping[str, bytes]) -> None:
-        present = self._list()
-        known = self._known(present, named)
-        moves = self._moves(named, present)
-        old = [name for name in (*_BESIDE[1:], *known) if name in present and (name in moves or name not in named)]
-        self._lease.check()
-        self.has_begun_commit = True
-        for names in filter(None, ([SUCCESS] if SUCCESS in present else [], old)):
-            access.delete([self._url + name for name in names], guard=self._lease.check)
-            self._lease.check()
-        access.put(self.upload + COMING, beside[MANIFEST], guard=self._lease.check)
-        self._move(moves)
-        self._await_copies(named)
-        for name, content in {**beside, SUCCESS: b""}.items():
-            self._lease.check()
-            access.put(self._url + name, content, guard=self._lease.check)
 
     def _is_taken_over(self) -> bool:
         request = Request(self._lease.is_held)
@@ -348,48 +331,6 @@ class StoreSink:
             return False
         finally:
             request.cancel()
-
-    def _moves(self, named: Mapping[str, TaskResult], present: Mapping[str, StoredObject]) -> dict[str, StoredObject]:
-        """Returns the staged object of each part, unless an interrupted commit has renamed it."""
-        moves = dict[str, StoredObject]()
-        was_begun = (self.upload + COMING)[len(self._url) :] in present
-        for name, part in named.items():
-            url = part.output.decode()
-            staged = present.get(url[len(self._url) :]) if url.startswith(self.upload) else None
-            found = staged or (present.get(name) if was_begun else None)
-            if found is None or found.size != part.bytes_out:
-                how = f"check that workers use the same endpoint, and start over with {self.spelling.overwrite}"
-                raise OutputExistsError(f"an uploaded part is missing or has changed: {shown(url)}: {how}")
-            moves |= {name: staged} if staged else {}
-        return moves
-
-    def _move(self, moves: Mapping[str, StoredObject]) -> None:
-        def move(name: str) -> None:
-            if limit is None or moves[name].size <= limit:
-                access.move(moves[name].url, self._url + name, guard=self._lease.check)
-                return
-            with open_file(moves[name]) as file:
-                access.put(self._url + name, file, guard=self._lease.check)
-
-        names = [*moves]
-        limit = access.store_of(self._url).copy_bytes_max
-        count = 1 if limit is not None and any(one.size > limit for one in moves.values()) else THREADS_MAX - 1
-        for first in range(0, len(names), count):
-            self._lease.check()
-            for _ in in_parallel(move, names[first : first + count]):
-                pass
-
-    def _await_copies(self, named: Mapping[str, TaskResult]) -> None:
-        until = time.monotonic() + COPY_S
-        pause = 0.1
-        while True:
-            sizes = {name: one.size for name, one in self._list().items()}
-            late = next((name for name, part in named.items() if sizes.get(name) != part.bytes_out), None)
-            if late is None:
-                return
-            if late not in sizes or time.monotonic() > until:
-                raise OutputExistsError(f"the store has not completed a copy: {shown(self._in(late))}")
-            time.sleep(pause := min(5.0, 2 * pause))
 
     def settle(self) -> None:
         """Does nothing: the staged parts are removed with the work directory, when no attempt runs any more."""
