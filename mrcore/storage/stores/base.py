@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from typing_extensions import Buffer
 
     from mrcore.storage.stores.retries import RetryPolicy
+    from mrcore.storage.stores.s3_copies import RangeCopier
 
 UNVERSIONED = "?"
 """Begins the version of an object whose store reports none. The rest is random, so no two listings agree on it."""
@@ -99,7 +100,8 @@ class Store:
     :func:`mrcore.register_store`, and test it with :class:`mrcore.testing.StoreContract`.
 
     Attributes:
-        copy_bytes_max: the largest object that :meth:`copy` takes; None: any.
+        copy_bytes_max: the largest object that :meth:`copy` takes; None: any. The driver downloads and uploads larger
+            parts of a result, except in S3.
         can_list: if not, URLs name single objects, and are never patterns.
         credentials: where they come from, for ``mrcore doctor``.
 
@@ -127,6 +129,7 @@ class Store:
     can_list = True
     credentials = ""
     _retries: RetryPolicy | None = None  # with which mrcore repeats the operations of its own stores
+    _range_copier: RangeCopier | None = None  # for objects that are too large for copy()
 
     def list(self, prefix: str, deep: bool) -> Iterable[ObjectInfo]:
         """Returns the objects in a folder, in any order; none if it does not exist.

@@ -140,6 +140,10 @@ def in_parallel(work: Callable[[S], T], items: Iterable[S]) -> Iterator[T]:
     finally:
         for request in running:
             request.cancel()
+        until = time.monotonic() + CLEANUP_S
+        for request in running:
+            if request.needs_cleanup:
+                request.wait(max(0.0, until - time.monotonic()))
 
 
 def start_thread(work: Callable[[], None]) -> threading.Thread:

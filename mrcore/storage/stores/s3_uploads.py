@@ -8,6 +8,7 @@ import functools
 import hashlib
 import queue
 import threading
+from typing import TypeVar
 from xml.etree import ElementTree
 
 from mrcore.base.notes import note
@@ -17,10 +18,12 @@ from mrcore.storage.stores.retries import OutageError, RetryPolicy, TransientErr
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
+    from collections.abc import Callable, Iterator, Mapping, Sequence
 
     from mrcore.storage.stores.s3_options import S3Options
     from mrcore.storage.stores.s3_requests import Bucket
+
+T = TypeVar("T")
 
 PARTS_IN_FLIGHT = 3
 ABORT_RETRIES = 3
@@ -61,7 +64,15 @@ class MultipartUpload:
         self._exit.close()
 
     def send_parts(self, parts: Iterator[bytes]) -> None:
-        """Uploads parts, a few at a time. This thread only waits, so it can abort while a request is stalled."""
+        """Uploads parts, a few at a time."""
+        self._add_parts(parts, self.send_part, PARTS_IN_FLIGHT)
+
+    def copy_parts(self, sources: Sequence[Mapping[str, str]], threads: int) -> None:
+        """Has the server copy parts, so many at a time. Each is given by the headers that name its source."""
+        self._add_parts(iter(sources), self._copy_part, min(threads, len(sources)))
+
+    def _add_parts(self, parts: Iterator[T], add_part: Callable[[int, T], str], threads: int) -> None:
+        """This thread only waits, so it can abort while a request is stalled."""
         numbered_parts = enumerate(parts, 1)
         reading = threading.Lock()
         outcomes = queue.SimpleQueue[BaseException | None]()
@@ -70,18 +81,18 @@ class MultipartUpload:
             try:
                 while not self._has_ended.is_set():
                     with reading:
-                        number, part = next(numbered_parts, (0, b""))
-                    if not number:
+                        number, part = next(numbered_parts, (0, None))
+                    if part is None:
                         break
-                    self._tags[number] = self._retries.run(functools.partial(self.send_part, number, part))
+                    self._tags[number] = self._retries.run(functools.partial(add_part, number, part))
                     del part  # before the next one is read
                 outcomes.put(None)
             except BaseException as error:
                 outcomes.put(error)
 
-        for _ in range(PARTS_IN_FLIGHT):
+        for _ in range(threads):
             start_thread(functools.partial(contextvars.copy_context().run, send_some))
-        running = PARTS_IN_FLIGHT
+        running = threads
         while running:
             if is_cancelled():
                 raise OutageError("the upload was interrupted: run the job again")
@@ -92,11 +103,19 @@ class MultipartUpload:
 
     def send_part(self, number: int, part: bytes) -> str:
         """Uploads a part once, and returns its ETag."""
-        if self._has_ended.is_set():
-            raise OutageError("the upload was aborted: run the job again")
-        query = {"partNumber": str(number), "uploadId": self._id}
+        query = self._part_query(number)
         with self._bucket.send("PUT", self._key, query, self._options.customer_key, part, self._timeout_s) as response:
             return response.header("etag")
+
+    def _copy_part(self, number: int, source: Mapping[str, str]) -> str:
+        headers = {**self._options.customer_key, **source}
+        result = self._bucket.ask("PUT", self._key, self._part_query(number), headers, b"", self._timeout_s)
+        return result.findtext("ETag", "")
+
+    def _part_query(self, number: int) -> dict[str, str]:
+        if self._has_ended.is_set():
+            raise OutageError("the upload was aborted: run the job again")
+        return {"partNumber": str(number), "uploadId": self._id}
 
     def complete(self, current_version: Callable[[], str]) -> None:
         """Makes the object of the parts.
