@@ -6,6 +6,7 @@ import functools
 import importlib
 import io
 import os
+import re
 import shlex
 import threading
 import time
@@ -27,11 +28,12 @@ from mrcore.errors import (
     shown,
 )
 from mrcore.storage.inputs.attachments import STORES_VARIABLE
-from mrcore.storage.stores.base import UNVERSIONED, Store
+from mrcore.storage.stores.base import UNVERSIONED, Store, is_secret_option
 from mrcore.storage.stores.request_threads import Request, call
 from mrcore.storage.stores.retries import before_each_retry
 from mrcore.storage.stores.service_errors import ExpiredCredentialsError
 from mrcore.storage.stores.settings import (
+    QUERY,
     configured,
     encode_settings,
     registered_factory,
@@ -181,9 +183,9 @@ def _before_retry(
 def _error(url: str, error: Exception, *, writes: bool) -> MrcoreError:
     why = reason(error) if isinstance(error, OSError) else f"{type(error).__name__}: {error}"
     why = without_secrets(why.partition("\n")[0])
-    if not is_http(url):  # which has no folders, and is shown without its query
-        folder = url[: url.rfind("/") + 1] if split_url(url)[1] else url
-        why = why.replace("mrcore doctor URL", f"mrcore doctor {shlex.quote(shown(folder))}")
+    why = why.replace("--store PREFIX", store_argument(url))
+    if QUERY not in settings_of(url)[1].options:  # else the URL works only with its query, which is not shown
+        why = why.replace("mrcore doctor URL", _doctor_command(url, writes=writes))
     url = url.removesuffix("/")  # a listing has added it to what may be the name of an object
     is_outage = isinstance(error, ConnectionError | ExpiredCredentialsError)
     failure: MrcoreError
@@ -193,6 +195,27 @@ def _error(url: str, error: Exception, *, writes: bool) -> MrcoreError:
     else:
         failure = (InputUnavailableError if is_outage else InputError)(f"cannot read: {shown(url)}: {why}")
     return local_fault(failure) if is_outage or isinstance(error, PermissionError) else failure
+
+
+def store_argument(url: str) -> str:
+    """Returns the ``--store`` to which advice appends a setting. It has the present ones, since it replaces them."""
+    prefix, settings = settings_of(re.sub(r"(?<=://)\d+@", "", url) if is_http(url) else url)
+    words = [prefix]
+    for name, value in (encode_settings(settings) | dict(settings.options)).items():
+        is_plain = isinstance(value, str | int | float) and "," not in str(value) and str(value).isprintable()
+        if is_plain and not is_secret_option(name, value) and not name.lower().endswith("access_key_id"):
+            words.append(name if value is True and name in settings._fields else f"{name}={value}")
+    return f"--store {shlex.quote(shown(','.join(words)))}"
+
+
+def _doctor_command(url: str, *, writes: bool) -> str:
+    """Returns the command that checks an input, or the folder of an output, with the settings of this job."""
+    place = url.removesuffix("/")  # a listing has added it to what may be the name of an object
+    prefix, settings = settings_of(url)
+    if writes and len(folder := re.sub(r"(?<=/)(_work/.*|[^/]*)$", "", url)) > len(prefix):
+        place = folder
+    command = f"mrcore doctor {shlex.quote(shown(place))}"
+    return f"{command} {store_argument(url)}" if encode_settings(settings) else command
 
 
 def is_denied(error: MrcoreError) -> bool:
@@ -320,12 +343,21 @@ def put(url: str, source: BinaryIO | bytes, *, guard: Callable[[], None] | None 
     _ask(url, work, writes=True, is_known=True, guard=guard)
 
 
+def sends_conditions(url: str) -> bool:
+    """Whether :func:`put_new` is one atomic request. With ``only_writer``, S3 gets a HEAD and a plain PUT instead."""
+    return _ask(url, lambda store, key: getattr(store, "sends_conditions", True), writes=True, is_request=False)
+
+
 def put_new(url: str, data: bytes) -> bool:
     """Creates an object unless it exists with other bytes; returns whether it has these now.
 
     A client that repeats the request after a lost answer is told that its own object exists, so that is read back.
     """
-    if _ask(url, lambda store, key: store.put_new(key, data), writes=True):
+    if settings_of(url)[1].only_writer and not sends_conditions(url):
+        if head(url, writes=True) is None:
+            put(url, data)
+            return True
+    elif _ask(url, lambda store, key: store.put_new(key, data), writes=True):
         return True
     try:
         found = head(url, writes=True)

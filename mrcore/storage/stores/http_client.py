@@ -22,7 +22,8 @@ from typing import Any, Self
 from mrcore.errors import UsageError, shown
 from mrcore.storage.stores.client_options import is_true
 from mrcore.storage.stores.http_routes import Router
-from mrcore.storage.stores.service_errors import error_code, error_for, no_answer
+from mrcore.storage.stores.http_transfer import FinalResponse, send_body
+from mrcore.storage.stores.service_errors import error_code, error_details, error_for, no_answer
 from mrcore.version import __version__
 
 TYPE_CHECKING = False
@@ -36,7 +37,9 @@ IDLE_S = 15.0  # S3 closes a connection after about 20 s without a request
 _PIECE_BYTES = 1 << 20  # that are read between two looks at the clock
 _ERROR_BYTES = 64 << 10  # that are read of the body of an error
 _REDIRECTS = (301, 302, 303, 307, 308)
-_PRIVATE_HEADERS = ("authorization", "cookie", "x-amz-")  # which do not follow a redirect to another server
+_PUBLIC_HEADERS = ("range", "if-match", "accept-encoding")  # any other one may be a secret of its origin
+# An error may quote the values of these. They are beginnings of names.
+_QUOTABLE_HEADERS = ("host", "x-amz-acl", "x-amz-storage-class", "x-amz-server-side-encryption-aws-kms-key-id")
 URL_SAFE = "/%:@!$&'()*+,;=[]"  # characters that a path keeps, as in browsers
 
 
@@ -60,8 +63,10 @@ class HttpClient:
         self._total_timeout_s: float = options["timeout"]
         trusts_all = is_true("allow_invalid_certificates", options.get("allow_invalid_certificates", False))
         self._router = Router(options, trusts_all=trusts_all)
-        self.headers = {"user-agent": str(options.get("user_agent", f"mrcore/{__version__}"))}
-        self.headers |= {name.lower(): str(value) for name, value in options.get("default_headers", {}).items()}
+        # Some firewalls refuse a request without Accept.
+        self._own_headers = {"user-agent": str(options.get("user_agent", f"mrcore/{__version__}")), "accept": "*/*"}
+        given_headers = {name.lower(): str(value) for name, value in options.get("default_headers", {}).items()}
+        self.headers = self._own_headers | given_headers
         for name, value in self.headers.items():
             if not re.fullmatch(r"[!-9;-~]+", name) or not re.fullmatch(r"[\t -~]*", value):
                 raise UsageError(f"invalid header of a store: {shown(name)!r}: use printable ASCII in name and value")
@@ -83,15 +88,25 @@ class HttpClient:
         headers = {**self.headers, **headers}
         if self._accepts_gzip and "range" in headers:
             headers["accept-encoding"] = "gzip"
+        secrets = [value for name, value in headers.items() if not name.startswith(_QUOTABLE_HEADERS)]
+        has_left_origin = False
         for _ in range(REDIRECTS_MAX + 1):
             response = self._exchange(method, url, headers, body, timeout_s or self.read_timeout_s)
+            secrets.append(url.partition("?")[2])
+            response.secrets += secrets
+            if has_left_origin and response.status in (401, 403) and self.headers != self._own_headers:
+                target = shown("{}://{}:{}".format(*_origin_of(url)))
+                response.remark = f"from {target}, to which default_headers do not follow a redirect"
             if response.is_transcoded and "accept-encoding" not in headers:
                 # Other servers would compress on the fly if they were offered gzip, so only this one is.
                 self._accepts_gzip = True
                 headers["accept-encoding"] = "gzip"
+            elif "x-amz-date" in headers and response.header("x-amz-bucket-region"):
+                return response  # if it redirects, the other region needs a new signature
             elif method in ("GET", "HEAD") and (target := response.redirect_from(url)):
                 if _origin_of(target) != _origin_of(url):
-                    headers = {name: value for name, value in headers.items() if not name.startswith(_PRIVATE_HEADERS)}
+                    has_left_origin = True
+                    headers = self._own_headers | {name: headers[name] for name in _PUBLIC_HEADERS if name in headers}
                 url = target
             else:
                 return response
@@ -108,10 +123,19 @@ class HttpClient:
             try:
                 connection.sock.settimeout(max(0.001, min(timeout_s, self._total_timeout_s)))
                 target, proxy_headers = self._router.request_target(origin, url)
+                length = {"content-length": str(len(body))} if body else {}
+                connection.response_class = FinalResponse
                 # A server may refuse an upload and close before it has read the body. Its answer has the reason.
-                with contextlib.suppress(BrokenPipeError, ConnectionResetError):
-                    connection.request(method, target, body, {**headers, **proxy_headers})
+                with contextlib.suppress(BrokenPipeError, ConnectionResetError, ssl.SSLEOFError):
+                    connection.request(method, target, None, {**headers, **proxy_headers, **length})
+                    if body:
+                        began_at = time.monotonic()
+                        is_sent = send_body(connection.sock, body, timeout_s, deadline)
+                        # The buffers of the peer and of proxies drain unseen. They get as long as the sending took.
+                        wait_s = min(timeout_s + time.monotonic() - began_at, deadline - time.monotonic())
+                        connection.sock.settimeout(max(0.001, wait_s if is_sent else 0))
                 response = Response(self, origin, connection, deadline)
+                response.secrets += proxy_headers.values()
                 # Having refused a body, MinIO may close the connection a moment later, without saying so.
                 response.keeps_connection = not body or response.status < 300
                 return response
@@ -142,7 +166,7 @@ class HttpClient:
         try:
             yield
         except ssl.SSLCertVerificationError as error:
-            how = f"set SSL_CERT_FILE to that of its issuer, or add --store {self.address},allow_invalid_certificates=1"
+            how = "set SSL_CERT_FILE to that of its issuer, or add --store PREFIX,allow_invalid_certificates=1"
             raise OSError(f"the certificate of {self.address} is not trusted ({error.verify_message}): {how}") from None
         except ssl.SSLError as error:
             if error.reason in ("WRONG_VERSION_NUMBER", "RECORD_LAYER_FAILURE", "PACKET_LENGTH_TOO_LONG"):
@@ -173,6 +197,8 @@ class Response:
         self._body = connection.getresponse()
         self.status = self._body.status
         self.keeps_connection = True  # for the next request
+        self.secrets: list[str] = []  # of the request, which the message of an error may repeat
+        self.remark = ""  # for the message of an error
 
     def header(self, name: str) -> str:
         """Returns the first value of a header; empty if there is none."""
@@ -193,8 +219,8 @@ class Response:
         return max(0.0, until - (parse_date(self.header("date")) or time.time())) if until else 0.0
 
     def redirect_from(self, url: str) -> str:
-        """Returns the URL to which the answer redirects; empty if none. Another region of S3 needs a new signature."""
-        if self.status not in _REDIRECTS or not self.header("location") or self.header("x-amz-bucket-region"):
+        """Returns the URL to which the answer redirects; empty if none."""
+        if self.status not in _REDIRECTS or not self.header("location"):
             return ""
         location = urllib.parse.quote(self.header("location").partition("#")[0].encode("latin-1"), safe=URL_SAFE + "?")
         return urllib.parse.urljoin(url, location)
@@ -221,9 +247,12 @@ class Response:
         """Returns the beginning of the body of an error."""
         return self.read(_ERROR_BYTES).decode(errors="replace")
 
-    def error(self) -> OSError:
-        """Reads the body of an error, and returns what it means."""
-        return error_for(self.status, error_code(self.error_text()), self.retry_after_s)
+    def error(self, text: str) -> OSError:
+        """Returns what an error with this body means."""
+        request_id = self.header("x-amz-request-id") or self.header("x-guploader-uploadid")
+        details = ", ".join(filter(None, [error_details(text, self.secrets, request_id), self.remark]))
+        code = error_code(text) or ("InternalError" if self.status == 200 else "")
+        return error_for(self.status, code, self.retry_after_s, details)
 
     def close(self) -> None:
         """Gives the connection back if the whole answer has arrived, and else closes it."""

@@ -17,6 +17,7 @@ import urllib.parse
 from typing import Any, TypeAlias
 
 from mrcore.errors import UsageError
+from mrcore.storage.stores.http_transfer import FinalResponse
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -82,8 +83,7 @@ class Router:
         """Returns what the first line of a request says of a URL, and the headers that a proxy needs."""
         if origin[0] == "http" and (proxy := self._proxy_for(origin)) is not None:
             return url, _proxy_headers(proxy)
-        slash = url.find("/", url.index("://") + 3)
-        return url[slash:] if slash >= 0 else "/", {}
+        return "/" + url.partition("://")[2].removeprefix(urllib.parse.urlsplit(url).netloc).removeprefix("/"), {}
 
     def _through_proxy(self, proxy: urllib.parse.SplitResult, origin: Origin) -> Any:
         scheme, host, port = origin
@@ -166,7 +166,7 @@ def _open_tunnel(sock: socket.socket, address: str, headers: Mapping[str, str]) 
     """Asks a proxy for a tunnel (RFC 9110, 9.3.6). That of ``http.client`` cannot begin on a socket with TLS."""
     lines = [f"CONNECT {address} HTTP/1.1", f"host: {address}", *[f"{name}: {headers[name]}" for name in headers]]
     sock.sendall("\r\n".join([*lines, "", ""]).encode())
-    with http.client.HTTPResponse(sock, method="CONNECT") as answer:
+    with FinalResponse(sock, method="CONNECT") as answer:
         answer.begin()
-    if answer.status != 200:
+    if answer.status >= 300:
         raise OSError(f"Tunnel connection failed: {answer.status}")

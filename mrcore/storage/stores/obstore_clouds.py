@@ -11,7 +11,7 @@ from obstore.store import AzureStore, GCSStore, S3Store
 from mrcore.errors import UsageError, shown
 from mrcore.storage.stores.aws_credentials import take_access_options
 from mrcore.storage.stores.obstore_store import ObstoreStore
-from mrcore.storage.stores.s3_options import COPY_BYTES_MAX, with_variables
+from mrcore.storage.stores.s3_options import CHECKSUMS, COPY_BYTES_MAX, OBJECT_HEADERS, with_variables
 from mrcore.storage.stores.settings import bucket_of
 
 TYPE_CHECKING = False
@@ -30,7 +30,12 @@ class ObstoreS3(ObstoreStore):
         super().__init__(root, settings)
         take_access_options(self.options)
         self.options = with_variables(self.options)
+        self.options.pop(CHECKSUMS, None)  # obstore has checksum_algorithm instead
+        if names := self.options.keys() & {*OBJECT_HEADERS}:
+            what = f"{min(names)} does not work with directory buckets and with options that only obstore has"
+            raise UsageError(f"{what}: {shown(root)}: remove it, or check the other options for mistakes")
         self._access = access
+        self.sends_conditions = not settings.only_writer
         self.region = access.region
         self.provider = None if settings.anonymous else access.credentials_for_obstore
         self.credentials = access.source

@@ -19,12 +19,27 @@ from obstore import exceptions
 
 from mrcore.errors import InputError, UsageError, did_you_mean, shown
 from mrcore.storage.stores import client_options, retries
-from mrcore.storage.stores.base import MODIFIED, UNVERSIONED, ObjectInfo, Store, StoreSettings, part_bytes_for
+from mrcore.storage.stores.base import (
+    MODIFIED,
+    UNVERSIONED,
+    ObjectInfo,
+    Store,
+    StoreSettings,
+    is_secret_option,
+    part_bytes_for,
+)
 from mrcore.storage.stores.http_client import HttpClient
 from mrcore.storage.stores.http_objects import range_header, read_range, size_in, version_from, version_in
 from mrcore.storage.stores.request_threads import cleaning_up, is_cancelled
 from mrcore.storage.stores.s3_uploads import PARTS_IN_FLIGHT
-from mrcore.storage.stores.service_errors import WRONG_REGION, NoRangesError, error_code, error_for, no_answer
+from mrcore.storage.stores.service_errors import (
+    WRONG_REGION,
+    NoRangesError,
+    error_code,
+    error_details,
+    error_for,
+    no_answer,
+)
 from mrcore.storage.stores.settings import bucket_of, check_endpoint
 from mrcore.storage.stores.web import get_checked, get_first_byte
 
@@ -273,7 +288,10 @@ class ObstoreStore(Store):
             code = error_code(text)
             if (status, code) == (409, "") and isinstance(error, exceptions.AlreadyExistsError):
                 status = 412
-            return error_for(status, code)
+            secrets = [value for name, value in self.config.items() if is_secret_option(name, value)]
+            secrets += self._client_options.get("default_headers", {}).values()
+            secrets += self.provider().values() if self.provider else ()
+            return error_for(status, code, details=error_details(text, map(str, secrets)))
         if isinstance(error, exceptions.AlreadyExistsError | exceptions.PreconditionError):
             return error_for(412, "")
         if isinstance(error, FileNotFoundError):

@@ -13,6 +13,7 @@ import contextlib
 import datetime
 import functools
 import io
+import re
 import urllib.parse
 from typing import Any
 from xml.etree import ElementTree
@@ -26,7 +27,7 @@ from mrcore.storage.stores.retries import RetryPolicy
 from mrcore.storage.stores.s3_options import COPY_BYTES_MAX, SUPPORTED, S3Options, content_md5, with_variables
 from mrcore.storage.stores.s3_requests import Bucket
 from mrcore.storage.stores.s3_uploads import MultipartUpload
-from mrcore.storage.stores.service_errors import NoRangesError, RefusalError, error_for
+from mrcore.storage.stores.service_errors import NoRangesError, RefusalError, error_details, error_for
 from mrcore.storage.stores.settings import bucket_of, check_endpoint
 
 TYPE_CHECKING = False
@@ -84,6 +85,8 @@ class S3(Store):
         self._bucket = Bucket(bucket_of(root), access, self._options, client)
         self._assembly_timeout_s = client.read_timeout_s if "read_timeout" in settings.options else ASSEMBLY_TIMEOUT_S
         self._deletes_in_bulk = self._options.deletes_in_bulk
+        self.sends_conditions = not settings.only_writer
+        self.archives = self._options.archives
 
     @property
     def region(self) -> str:
@@ -106,8 +109,6 @@ class S3(Store):
             query["delimiter"] = "/"
         while True:
             page = self._retries.run(functools.partial(self._bucket.ask, "GET", "", query))
-            if page.tag != "ListBucketResult":
-                raise OSError("the answer is no listing: check the endpoint, and virtual_hosted_style_request")
             yield from _entries_of(page)
             token = page.findtext("NextContinuationToken")
             if not token and page.findtext("IsTruncated") != "true":
@@ -123,10 +124,16 @@ class S3(Store):
                 return ObjectInfo(key, size_in(response), version_in(response))
         except FileNotFoundError:
             return None
+        except PermissionError:
+            # Without the right to list the whole bucket, AWS says this of an absent key. That for a prefix can tell.
+            with contextlib.suppress(PermissionError, RefusalError, FileNotFoundError):
+                if all(entry.key != key for entry in self._list(key, False)):
+                    return None
+            raise
 
     def _head(self, key: str) -> Response:
-        """A HEAD has no body that tells a timeout from an expired token or another region, so a GET asks again."""
-        with contextlib.suppress(RefusalError):
+        """A HEAD has no body with the reason of a refusal, such as an expired token, so a GET asks again."""
+        with contextlib.suppress(RefusalError, PermissionError):
             return self._bucket.send("HEAD", key, headers=self._options.customer_key)
         try:
             return self._bucket.send("GET", key, headers=self._options.customer_key | range_header(0, 1))
@@ -140,7 +147,7 @@ class S3(Store):
     def read_into(self, key: str, version: str, start: int, buffer: memoryview) -> Buffer:
         """See :meth:`mrcore.Store.read_into`."""
         headers = dict(self._options.customer_key)
-        if not version.startswith((MODIFIED, UNVERSIONED, "W/")):
+        if self.sends_conditions and not version.startswith((MODIFIED, UNVERSIONED, "W/")):
             headers["if-match"] = f'"{version}"'
 
         def get(first: int, stop: int) -> Response:
@@ -176,6 +183,11 @@ class S3(Store):
             self._retries.run(lambda: self._bucket.send("PUT", key, headers=headers, body=data)).close()
         except FileExistsError:
             return False
+        except RefusalError as error:
+            if error.status != 501 and not re.search("(?i)NotImplemented|If-None-Match", error.answer):
+                raise
+            how = "if no other job writes there, add --store PREFIX,only_writer (only_writer=True)"
+            raise OSError(f"{error.answer}: the store may have no conditional writes: {how}") from None
         return True
 
     def copy(self, key: str, to: str) -> None:
@@ -193,7 +205,7 @@ class S3(Store):
                     self._retries.run(functools.partial(self._delete_batch, batch))
                     continue
                 except RefusalError as error:
-                    if error.status not in (405, 501):
+                    if error.status not in (400, 405, 501):  # Google answers 400
                         raise
                     self._deletes_in_bulk = False  # the server has no such request
             for key in batch:
@@ -215,7 +227,9 @@ class S3(Store):
             if failed_keys <= {*keys}:  # else the server spells them differently
                 keys[:] = [key for key in keys if key in failed_keys]
             code = failures[0].findtext("Code", "")
-            raise error_for(403 if code == "AccessDenied" else 400, code if code.isalnum() else "")
+            secrets = () if self._options.is_anonymous else filter(None, self._access.keys())
+            details = error_details(ElementTree.tostring(failures[0], encoding="unicode"), secrets)
+            raise error_for(403 if code == "AccessDenied" else 400, code if code.isalnum() else "", details=details)
 
     def settings_for_workers(self, settings: StoreSettings) -> StoreSettings:
         """See :meth:`mrcore.storage.stores.aws_credentials.AwsAccess.settings_for_workers`."""

@@ -6,6 +6,7 @@ import base64
 import binascii
 import hashlib
 import os
+import re
 from typing import Any
 
 from mrcore.errors import UsageError, shown
@@ -17,7 +18,12 @@ if TYPE_CHECKING:
 
 CUSTOMER_KEY = "sse_customer_key_base64"
 COPY_BYTES_MAX = 5 << 30  # of an object that one request copies
+CHECKSUMS = "request_checksum_calculation"
+OBJECT_HEADERS = {"acl": "x-amz-acl", "storage_class": "x-amz-storage-class"}
+ARCHIVE_CLASS = r"(?i)GLACIER|.*ARCHIVE"  # whose objects cannot be read or copied until they are restored
 SUPPORTED = (
+    *OBJECT_HEADERS,
+    CHECKSUMS,
     "server_side_encryption",
     "sse_kms_key_id",
     "sse_bucket_key_enabled",
@@ -30,6 +36,7 @@ SUPPORTED = (
 )
 """mrcore's own client knows these. With any other option, obstore is the client."""
 _ONLY_OBSTORE = ("checksum_algorithm", "s3_express")  # whose variables count, too
+_WORK_KEY = r"(^|/)_work/(lease-[0-9]+$|[0-9a-f]{32}/)"  # see mrcore.runtime.sinks.store
 _SSE = "x-amz-server-side-encryption"
 
 
@@ -37,7 +44,8 @@ def with_variables(options: Mapping[str, Any]) -> dict[str, Any]:
     """Returns options without ``aws_`` before their names, together with those that the environment sets."""
     variables = {name: os.environ.get(f"AWS_{name.upper()}") for name in (*SUPPORTED, *_ONLY_OBSTORE)}
     given = {name.lower().removeprefix("aws_"): value for name, value in options.items()}
-    merged = {name: value for name, value in variables.items() if value} | given
+    # AWS_ACL and AWS_STORAGE_CLASS belong to other programs, and must not make a result public or archive it.
+    merged = {name: value for name, value in variables.items() if value and name not in OBJECT_HEADERS} | given
     # A key without a method would be ignored. And workers get the method, but not a customer's key.
     if "sse_kms_key_id" in merged:
         merged.setdefault("server_side_encryption", "aws:kms")
@@ -65,6 +73,14 @@ class S3Options:
 
         self.is_anonymous = is_anonymous or is_set("skip_signature")
         self.signs_payload = not is_set("unsigned_payload")
+        self.may_skip_payload_hash = "unsigned_payload" not in options
+        checksums = str(options.get(CHECKSUMS, "when_supported")).lower()
+        if checksums not in ("when_supported", "when_required"):
+            raise UsageError(f"invalid {CHECKSUMS}: {shown(checksums)}: write when_supported or when_required")
+        self._sends_checksums = checksums == "when_supported"
+        self._acl = _object_header(options, "acl", "bucket-owner-full-control")
+        self._storage_class = _object_header(options, "storage_class", "STANDARD_IA")
+        self.archives = re.fullmatch(ARCHIVE_CLASS, str(options.get("storage_class"))) is not None
         self.is_virtual_hosted = is_set("virtual_hosted_style_request")
         self.deletes_in_bulk = not is_set("disable_bulk_delete")
         requester_pays = str(options.get("request_payer")).lower() == "requester" or is_set("request_payer")
@@ -74,6 +90,30 @@ class S3Options:
         self.copy_source = {
             name.replace("x-amz-", "x-amz-copy-source-"): value for name, value in self.customer_key.items()
         }
+
+    def checksum(self, body: bytes) -> dict[str, str]:
+        """Returns the header with the checksum of an upload. CRC32 is faster, but many compatible stores refuse it."""
+        return {"content-md5": content_md5(body)} if self._sends_checksums else {}
+
+    def attributes_of(self, key: str) -> dict[str, str]:
+        """Returns the headers with the ACL and the storage class of a new object.
+
+        Work objects keep the default class, since colder ones bill a month or more for each. Manifests, markers and
+        probes are never archived, since later jobs read them.
+        """
+        is_hidden = key.rpartition("/")[2].startswith(("_", "."))
+        if re.search(_WORK_KEY, key) or (is_hidden and self.archives):
+            return self._acl
+        return self._acl | self._storage_class
+
+
+def _object_header(options: Mapping[str, Any], name: str, example: str) -> dict[str, str]:
+    """The store judges the value, since each has its own set."""
+    if options.get(name) is None:
+        return {}
+    if not re.fullmatch(r"[A-Za-z][\w-]{0,63}", str(options[name]), re.ASCII):
+        raise UsageError(f"invalid {name} of a store: {shown(str(options[name]))!r}: write a name such as {example}")
+    return {OBJECT_HEADERS[name]: str(options[name])}
 
 
 def _managed_key_headers(options: Mapping[str, Any]) -> dict[str, str]:

@@ -10,7 +10,7 @@ from xml.etree import ElementTree
 
 from mrcore.errors import shown
 from mrcore.storage.stores.s3_signing import UNSIGNED_PAYLOAD, encode_query, signed_headers
-from mrcore.storage.stores.service_errors import error_code, error_for, no_answer
+from mrcore.storage.stores.service_errors import CONTROL_CHARACTER, error_field, no_answer
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -22,12 +22,21 @@ if TYPE_CHECKING:
 
 DEFAULT_REGION = "us-east-1"
 _DOCUMENT_BYTES_MAX = 64 << 20  # a page of 1,000 keys has at most 4 MiB
-# XML 1.0 has no control characters, but keys have, and servers send them anyway. Such keys are refused later.
-_CONTROL_CHARACTER = rb"[\0-\x08\x0b\x0c\x0e-\x1f]|&#(?:x0*(?:1?[0-9a-fA-F])|0*(?:[12]?[0-9]|3[01]));"
+_HASHED_BYTES_MAX = 1 << 20  # of a body that gets both MD5 and SHA-256
+# The root of the answer, by the method and a parameter of the request. Some servers name it after the operation.
+_ROOTS = {
+    ("GET", "list-type"): "List(Bucket|Objects)(V2)?",
+    ("GET", "uploads"): "ListMultipartUploads",
+    ("GET", "uploadId"): "ListParts",
+    ("POST", "uploads"): "(Initiate|Create)MultipartUpload",
+    ("POST", "uploadId"): "CompleteMultipartUpload",
+    ("POST", "delete"): "Delete(Objects)?",
+    ("PUT", ""): "Copy(Object|Part)|UploadPartCopy",
+}
 
 
 class Bucket:
-    """The way to one bucket. Nothing here is repeated, except in another region.
+    """The way to one bucket. Nothing here is repeated, except in another region or with a signed body.
 
     Attributes:
         region: the one that was given, until the server names another.
@@ -39,6 +48,7 @@ class Bucket:
         self._access = access
         self._options = options
         self._client = client
+        self._may_skip_payload_hash = options.may_skip_payload_hash
 
     def send(
         self,
@@ -54,24 +64,38 @@ class Bucket:
         Raises:
             OSError: see :func:`mrcore.storage.stores.service_errors.error_for`.
         """
+        query = query or {}
+        headers = dict(headers or {})
+        if method == "PUT" and "x-amz-copy-source" not in headers:
+            headers |= self._options.checksum(body or b"")
+        if (method == "PUT" and not query) or (method == "POST" and "uploads" in query):
+            headers |= self._options.attributes_of(key)
+        # The signature covers the MD5, so a second pass over a large body would only double the cost.
+        skips_hash = self._may_skip_payload_hash and "content-md5" in headers and len(body or b"") > _HASHED_BYTES_MAX
         tried_regions = []
         while True:
             region = self.region
             tried_regions.append(region)
-            url = self._url(region, key, query or {})
-            signed = self._signed(method, url, headers or {}, body, region)
+            url = self._url(region, key, query)
+            signed = self._signed(method, url, headers, body, region, skips_hash=skips_hash)
             response = self._client.send(method, url, signed, body, timeout_s)
+            if not self._options.is_anonymous:
+                response.secrets += filter(None, self._access.keys())
             if 200 <= response.status < 300:
                 return response
             with response:
                 text = response.error_text()
             named_region = _region_in(response, text)
-            if not named_region or named_region in tried_regions or len(tried_regions) > 2:
+            if named_region and named_region not in tried_regions and len(tried_regions) <= 2:
+                self.region = named_region
+            elif skips_hash and response.status in (400, 403, 501):  # a server or a policy may insist on the hash
+                skips_hash = False
+                self._may_skip_payload_hash = False
+            else:
                 break
-            self.region = named_region
         if named_region and response.status < 400:
             raise OSError(f"the bucket is in the region {named_region}: give the endpoint of that region")
-        raise error_for(response.status, error_code(text), response.retry_after_s)
+        raise response.error(text)
 
     def ask(
         self,
@@ -82,22 +106,32 @@ class Bucket:
         body: bytes | None = None,
         timeout_s: float = 0.0,
     ) -> ElementTree.Element:
-        """Does what :meth:`send` does, and returns the XML of the answer, with its namespace removed.
+        """Does what :meth:`send` does, and returns the XML of the answer, with local names as its tags.
 
         A slow operation answers 200 at once, and reports its failure in the body. Only the root element tells, since
         the rest repeats keys, which may be named like errors.
         """
         with self.send(method, key, query, headers, body, timeout_s) as response:
-            text = response.read(_DOCUMENT_BYTES_MAX).strip()
+            text = response.read(_DOCUMENT_BYTES_MAX).lstrip()
         if re.search(rb"(?i)<!DOCTYPE|<html", text[:200]):
             raise OSError(f"{shown(self._client.address)} answers with a web page: give the endpoint of its S3 API")
-        text = re.sub(rb' xmlns="[^"]*"', b"", re.sub(_CONTROL_CHARACTER, b"\x7f", text), count=1)
+        if b"\0" not in text[:4]:  # else it is UTF-16
+            text = re.sub(CONTROL_CHARACTER.encode(), b"\x7f", text)  # such keys are refused later
         try:
             document = ElementTree.fromstring(text)
-        except ElementTree.ParseError:  # without a length, nothing else shows that it was cut
+        except (ElementTree.ParseError, LookupError, ValueError):  # the latter two: for the name of its encoding
+            # Without a length, nothing else shows that it was cut.
             raise no_answer(self._client.address, "connection lost") from None
-        if document.tag == "Error":
-            raise error_for(response.status, error_code(text.decode(errors="replace")) or "InternalError")
+        for element in document.iter():
+            element.tag = element.tag.rpartition("}")[2]
+            if element.text and element.tag not in ("Key", "Prefix"):
+                element.text = element.text.strip()
+        if document.tag in ("Error", "ErrorResponse"):
+            raise response.error(ElementTree.tostring(document, encoding="unicode"))
+        root = next(_ROOTS[method, name] for name in (*(query or ()), "") if (method, name) in _ROOTS)
+        if not re.fullmatch(f"({root})(Result|Output|Response)", document.tag):
+            what = f"the answer is no {'listing' if method == 'GET' else 'confirmation'}, but <{document.tag[:60]}>"
+            raise OSError(f"{what}: check the endpoint, and virtual_hosted_style_request")
         return document
 
     def _url(self, region: str, key: str, query: Mapping[str, str]) -> str:
@@ -111,12 +145,12 @@ class Bucket:
         return f"{url}?{encode_query(query)}" if query else url
 
     def _signed(
-        self, method: str, url: str, headers: Mapping[str, str], body: bytes | None, region: str
+        self, method: str, url: str, headers: Mapping[str, str], body: bytes | None, region: str, *, skips_hash: bool
     ) -> Mapping[str, str]:
         headers = {**self._client.headers, **self._options.every_request, **headers}
         if self._options.is_anonymous:
             return headers
-        is_hashed = self._options.signs_payload or not body
+        is_hashed = (self._options.signs_payload and not skips_hash) or not body
         payload_hash = hashlib.sha256(body or b"").hexdigest() if is_hashed else UNSIGNED_PAYLOAD
         return signed_headers(method, url, headers, payload_hash, self._access.keys(), region, time.time())
 
@@ -125,6 +159,5 @@ def _region_in(response: Response, error_text: str) -> str:
     """Returns the region that an error names as the bucket's; empty if it names none."""
     if response.status not in (301, 302, 307, 400, 403):
         return ""
-    in_body = re.search(r"<Region>([^<]*)</Region>", error_text)
-    region = response.header("x-amz-bucket-region") or (in_body[1] if in_body else "")
+    region = response.header("x-amz-bucket-region") or error_field(error_text, "Region")
     return region if re.fullmatch(r"[\w-]{1,64}", region, re.ASCII) else ""  # it becomes a part of a host name

@@ -2,10 +2,23 @@
 
 from __future__ import annotations
 
+import contextlib
 import re
+from typing import Any
 
+from mrcore.errors import shown
 from mrcore.storage.stores.retries import TransientError
 
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+MESSAGE_CHARS_MAX = 600  # AWS names the role, the action, the resource and the policy in about 400
+_SECRET_CHARS_MIN = 6  # hiding shorter values would garble the message
+# Such as the signature that the server has expected, or a token that a library has fetched.
+_LIKELY_SECRET = r"(?i)[a-z0-9+%]{32}[\w+/=%.-]*|(?:(?<=signature=)|(?<=token=)|(?<=\bsig=))[^\s&,]+"
+CONTROL_CHARACTER = r"[\0-\x08\x0b\x0c\x0e-\x1f]|&#(?:x0*(?:1?[0-9a-fA-F])|0*(?:[12]?[0-9]|3[01]));"
+"""XML 1.0 has no control characters, but keys have, and servers send them anyway."""
 _BUSY = "the store is busy or down: try later, or lower -j"
 _EXPIRED = "the credentials have expired: renew them"
 _NO_BUCKET = "no such bucket or container: check its name and the endpoint"
@@ -50,21 +63,61 @@ class ExpiredCredentialsError(PermissionError):
 class RefusalError(OSError):
     """A final answer for which there is no special remedy."""
 
-    def __init__(self, status: int, code: str) -> None:
-        answer = f"{status} {code}".strip()
+    def __init__(self, status: int, answer: str) -> None:
         super().__init__(f"{answer}: the store refused the request: check the URL, the endpoint and the options")
         self.status = status
+        self.answer = answer
 
 
 def error_code(body: str) -> str:
     """Returns the code in the XML of an error; empty if it has none."""
-    match = re.search(r"<Code>([\w.]{1,60})</Code>", body)
-    return match[1] if match else ""
+    code = error_field(body, "Code")
+    return code if re.fullmatch(r"[\w.]{1,60}", code) else ""
 
 
-def error_for(status: int, code: str, retry_after_s: float = 0.0) -> OSError:
-    """Returns the error for an answer. It quotes nothing but the code, since a server may repeat a signature."""
-    answer = f"{status} {code}".strip()
+def error_field(body: str, name: str) -> str:
+    """Returns the text of an element in the XML of an error, on one line; empty if there is none.
+
+    The XML may be cut, or stand inside the message of a library, so all that precedes a syntax error counts.
+    """
+    from xml.etree import ElementTree
+
+    if root := re.search(r"<([\w.-]+:)?(Error|Code)", body):  # which skips any declaration of entities
+        parser: Any = ElementTree.XMLPullParser()
+        parser.feed(re.sub(CONTROL_CHARACTER, " ", body[root.start() :]))
+        with contextlib.suppress(ElementTree.ParseError):
+            for _, element in parser.read_events():
+                if element.tag.rpartition("}")[2] == name:
+                    return " ".join((element.text or "").split())
+    return ""
+
+
+def error_details(body: str, secrets: Iterable[str], request_id: str = "") -> str:
+    """Returns the message and the request ID in the XML of an error, as printable text.
+
+    Args:
+        secrets: keys, values of headers, and queries. A server may repeat them or their words, encoded or not.
+    """
+    from urllib.parse import quote, unquote
+
+    words = {word for secret in secrets for word in (secret, *re.split(r"[\s,;&=]", secret))}
+    forms = {form for word in words for form in (word, unquote(word), quote(word), quote(word, safe=""))}
+    message = f"{error_field(body, 'Message')} {error_field(body, 'Details')}".strip()  # Google has both
+    request_id = error_field(body, "RequestId") or request_id
+    for form in sorted(forms, key=lambda form: (-len(form), form)):
+        if len(form) >= _SECRET_CHARS_MIN:
+            message = message.replace(form, "...")
+            request_id = request_id.replace(form, "...")
+    message = re.sub(_LIKELY_SECRET, "...", message)
+    details = [f'"{shown(message[:MESSAGE_CHARS_MAX])}"'] if message not in ("", error_code(body)) else []
+    if request_id:
+        details.append(f"request ID {shown(request_id[:200])}")
+    return ", ".join(details)
+
+
+def error_for(status: int, code: str, retry_after_s: float = 0.0, details: str = "") -> OSError:
+    """Returns the error for an answer, with what :func:`error_details` has found in it."""
+    answer = f"{status} {code}".strip() + (f" ({details})" if details else "")
     if code in _EXPIRED_CODES:
         return ExpiredCredentialsError(f"{answer}: {_EXPIRED}")
     if code in _WRONG_KEY_CODES:
@@ -85,7 +138,7 @@ def error_for(status: int, code: str, retry_after_s: float = 0.0) -> OSError:
         return FileExistsError("it exists: try again")
     if status == 416:
         return NoRangesError()
-    return RefusalError(status, code)
+    return RefusalError(status, answer)
 
 
 def no_answer(address: str, cause: str) -> TransientError:

@@ -99,10 +99,10 @@ class Web(Store):
 def get_checked(client: HttpClient, url: str, headers: Mapping[str, str]) -> Response:
     """Returns the answer to a GET, or raises what its error means."""
     response = client.send("GET", url, headers)
-    if response.status in (200, 206):
+    if response.status in (200, 203, 206):  # 203 comes from a proxy
         return response
     with response:
-        raise response.error()
+        raise response.error(response.error_text())
 
 
 def get_first_byte(get: Callable[[Mapping[str, str]], Response]) -> Response:
