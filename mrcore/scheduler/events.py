@@ -11,6 +11,7 @@ import enum
 import msgspec
 
 from mrcore.base.ids import AttemptId, FailureClass, LossReason
+from mrcore.scheduler.records import AttemptCommitted
 from mrcore.scheduler.spec import JobOptions, StageSpec
 
 
@@ -37,6 +38,7 @@ class JobSubmitted(Event, frozen=True):
     stages: tuple[StageSpec, ...]
     options: JobOptions = JobOptions()
     payload: bytes = b""  # the driver's; journaled with the job
+    finished: tuple[AttemptCommitted, ...] = ()  # of a new job: what workers did for a coordinator whose log is lost
 
 
 class JobCancelled(Event, frozen=True):

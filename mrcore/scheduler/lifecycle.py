@@ -16,6 +16,7 @@ from mrcore.scheduler.spec import check_job
 from mrcore.scheduler.stage import Stage
 from mrcore.scheduler.stage_ledger import NO_ATTEMPT, SHARED
 from mrcore.scheduler.task import COMMITTED, VANISHED, WANTED
+from mrcore.scheduler.worker import LOST
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -33,11 +34,24 @@ def submit(core: Core, event: JobSubmitted) -> None:
             core.actions.append(EndJob(event.job, "failed", error))
             return
         core.journal(JobAdmitted(event.job, event.stages, event.options, event.payload))
+        _commit_finished(core, event)
         begin(core, [core.ledger.jobs[event.job]])
     elif known.outcome:
         core.actions.append(EndJob(event.job, known.outcome, known.error))
     elif event.options != known.options and not check_job(known.specs, event.options):
         change_options(core, core.jobs[event.job], event.options)
+
+
+def _commit_finished(core: Core, event: JobSubmitted) -> None:
+    """Commits the first finished attempt of each task. A holder must have a lease, whose end would reveal its loss."""
+    stages = core.ledger.jobs[event.job].stages
+    for record in event.finished:
+        holder = core.workers.get(record.holder)
+        if record.holder and (holder is None or holder.state == LOST):
+            continue
+        attempts = stages[record.stage].attempts if 0 <= record.stage < len(stages) else ()
+        if 0 <= record.task < len(attempts) and attempts[record.task] == NO_ATTEMPT:
+            core.journal(record)
 
 
 def change_options(core: Core, job: Job, options: JobOptions) -> None:

@@ -43,7 +43,7 @@ from mrcore.executors.coordinator.coordinator import Coordinator
 from mrcore.executors.coordinator.replicated_log import DeposedError
 from mrcore.executors.coordinator.settings import Settings
 from mrcore.scheduler.config import SchedulerConfig
-from mrcore.scheduler.records import DriverLeft
+from mrcore.scheduler.records import AttemptCommitted, DriverLeft
 from mrcore.wire import driver_messages as told
 from mrcore.wire.cluster_fields import TEXT_MAX, clipped
 from mrcore.wire.greetings import Role
@@ -103,6 +103,7 @@ class ClusterServer:
         blobs: of all jobs.
         public_host: the address by which other machines reach this one; empty until one has connected.
         refusals: by worker, when it was last refused, and why.
+        finished: by step that is yet to be submitted, the attempts that count as committed from its start.
 
     Raises:
         UsageError: another coordinator has the state directory.
@@ -135,6 +136,7 @@ class ClusterServer:
         self.ends = dict[str, WorkerEnd]()
         self.public_host = ""
         self.refusals: dict[str, tuple[float, str]] = {}
+        self.finished: dict[str, list[AttemptCommitted]] = {}
         self._clocks = ClockWatch(self.note)
         settings = Settings(os.urandom(32), lambda: os.urandom(32), self.clock, options.scheduler, secret=secret)
         try:
@@ -229,7 +231,9 @@ class ClusterServer:
         is_known = step in self._ledger.jobs
         if not is_known:
             check_tasks(submission, self.blobs.size)
-        self.coordinator.submit(step, submission.stages, submission.options, payload, self.time.monotonic_ns())
+        finished = tuple(self.finished.pop(step, ()))
+        now_ns = self.time.monotonic_ns()
+        self.coordinator.submit(step, submission.stages, submission.options, payload, now_ns, finished)
         if is_known:
             self.snapshots.want(step)
             self._waits.forget(step)

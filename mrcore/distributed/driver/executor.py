@@ -206,7 +206,7 @@ class ClusterExecutor:
             return
         first = self._begin(name, step._replace(merge=None, stays=True), watcher)
         begin = functools.partial(self._begin_merge, watcher=watcher, stays=step.stays)
-        then = SecondHalf(merge, number, self._runs, name if first else "", begin, self._give_up)
+        then = SecondHalf(merge, number, self._runs, first.name if first else "", begin, self._give_up)
         found: list[TaskResult] = []
         for _, result in self._results(first, 0, watcher, then.tasks):
             found.append(result)
@@ -370,10 +370,14 @@ class ClusterExecutor:
             self._removed[step] = None
             return
         self._removed.pop(step, None)
-        self._loop.call(lambda: self._job.end(step))
+        self._release(step)
         for read in self._reads.pop(step, ()):
             if read in self._removed:
                 self._end(read)
+
+    def _release(self, step: str) -> None:
+        """Has the workers remove the outputs of a step."""
+        self._loop.call(lambda: self._job.end(step))
 
 
 def _tell_begin(watcher: Watcher, label: str, name: str, tasks: int) -> None:

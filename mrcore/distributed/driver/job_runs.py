@@ -14,6 +14,7 @@ name of the cluster never stands for two things.
 from __future__ import annotations
 
 import os
+import re
 from collections.abc import Sequence
 from typing import TypeVar
 
@@ -57,8 +58,9 @@ class JobRuns:
 
     def __init__(self, place: JobFiles) -> None:
         self._place = place
-        known = self._read("cluster", _Name) if place.durable else None
-        self.job, self._runs = (f"j{os.urandom(12).hex()}", 0) if known is None else (known.job, known.runs + 1)
+        known = (self._read("cluster", _Name) if place.durable else None) or _new_name()
+        self.job = known.job
+        self._runs = known.runs + 1
         if place.durable:
             self._write("cluster", _Name(self.job, self._runs))
         self._alive: Collection[str] = ()
@@ -144,11 +146,29 @@ class JobRuns:
 
     def _read(self, name: str, kind: type[T]) -> T | None:
         """Returns what a file has; None if there is none, or if it is damaged: then its step runs again."""
-        try:
-            data = read_sealed(os.path.join(self._place.folder, name.encode()))
-            return None if data is None else msgspec.msgpack.decode(data, type=kind)
-        except (CorruptionError, msgspec.DecodeError):
-            return None
+        return _read_file(os.path.join(self._place.folder, name.encode()), kind)
+
+
+def _read_file(path: bytes, kind: type[T]) -> T | None:
+    try:
+        data = read_sealed(path)
+        return None if data is None else msgspec.msgpack.decode(data, type=kind)
+    except (CorruptionError, msgspec.DecodeError):
+        return None
+
+
+def _new_name() -> _Name:
+    return _Name(f"j{os.urandom(12).hex()}", -1)
+
+
+def next_run(folder: bytes) -> tuple[str, int]:
+    """Returns the job's name and the number of the run that the next :class:`JobRuns` in a folder will have."""
+    path = os.path.join(folder, b"cluster")
+    known = _read_file(path, _Name)
+    if known is None:
+        known = _new_name()
+        write_sealed(path, msgspec.msgpack.encode(known))
+    return known.job, known.runs + 1
 
 
 def name_in(folder: bytes) -> str:
@@ -165,6 +185,6 @@ def shown_attempt(attempt: AttemptId) -> AttemptId:
 
     A second half that has begun anew numbers its attempts from 1000, so that no two attempts have the same name.
     """
-    step = attempt.job.rpartition("-")[2]
+    step = re.sub("x[0-9a-f]{16}$", "", attempt.job.rpartition("-")[2])  # on Dask and Ray, a digest follows
     number = min(attempt.attempt + (1000 if step.endswith("mm") else 0), NUMBER_MAX)
     return AttemptId(step.rstrip("m"), int(step.endswith("m")), attempt.task, number)

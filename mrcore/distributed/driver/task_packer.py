@@ -56,6 +56,7 @@ class TaskPacker:
 
     Attributes:
         here: names of outputs that the driver has fetched, so that they are files of its own.
+        shares_folder: whether workers that see the driver's folder move the outputs that it wants there.
         unwritten: the blob with the job's sources of messages; empty: it has none.
     """
 
@@ -88,6 +89,7 @@ class TaskPacker:
         self._cpu_milli = cpu_milli
         self._hedge = hedge
         self.here: set[str] = set()
+        self.shares_folder = True
         self._blobs: dict[bytes, TaskBlob] = {}  # by path, of files that do not change
         self._sent: dict[bytes, None] = {}  # files that only others read
         self._marked: MarkedFolder | None = None
@@ -114,7 +116,7 @@ class TaskPacker:
             files.append(SentFile(name, blob.name, blob.size))
         places = next((spec.code.places for spec in specs if spec.code is not None), ())
         modules = modules_of(places, self._name_and_size)
-        folder = None if stays else self._marked_folder()
+        folder = self._marked_folder() if self.shares_folder and not stays else None
         attached = self._attached()
         encoded_specs, shared_values = encode_specs(specs)
         context = StepContext(

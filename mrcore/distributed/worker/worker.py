@@ -214,8 +214,12 @@ class Worker:
                     os.unlink(path)
                 continue
             size, check = file_check(path)
-            self._disk.give(-size)
-            self._held.add(HeldFile(os.fsdecode(name), size, bytes.fromhex(check)))
+            self.hold(HeldFile(os.fsdecode(name), size, bytes.fromhex(check)))
+
+    def hold(self, file: HeldFile) -> None:
+        """Lists an output that somebody has put into the folder of its job."""
+        self._disk.give(-file.size_bytes)
+        self._held.add(file)
 
     def _take_copy(self, file: HeldFile) -> None:
         """Lists a copy soon, because readers may need it."""

@@ -213,14 +213,22 @@ class Coordinator:
                 self.close(session, now_ns)
         self._handle(events.TimePassed(), now_ns)
 
-    def submit(self, job: str, stages: tuple[StageSpec, ...], options: JobOptions, payload: bytes, now_ns: int) -> None:
+    def submit(
+        self,
+        job: str,
+        stages: tuple[StageSpec, ...],
+        options: JobOptions,
+        payload: bytes,
+        now_ns: int,
+        finished: tuple[AttemptCommitted, ...] = (),
+    ) -> None:
         """Submits a job. A job that already runs does not begin again, but takes the new options.
 
         Raises:
             UsageError: the job cannot be run.
         """
         check_submission(job, stages, options)
-        self._handle(events.JobSubmitted(job, stages, options, payload), now_ns)
+        self._handle(events.JobSubmitted(job, stages, options, payload, finished), now_ns)
 
     def keep(self, record: Loose) -> None:
         """Writes a record that the scheduler does not need; the observer hears when it is durable."""
