@@ -615,6 +615,7 @@ class TaskSpec(msgspec.Struct, frozen=True):
             moves the output if it can; None: the output stays in the job's folder.
         sync_after_s: an output that is complete sooner than this after the task's start is not synced.
         upload: the URL of a folder into which the output is uploaded (:mod:`mrcore.engine.store_tasks`).
+        is_uploaded: an earlier run has done that, so the task does nothing. The driver has its result.
     """
 
     task: int
@@ -626,6 +627,12 @@ class TaskSpec(msgspec.Struct, frozen=True):
     folder: tuple[bytes, bytes, bytes] | None = None
     sync_after_s: float = 0.0
     upload: str = ""
+    is_uploaded: bool = False
+
+    @property
+    def idle(self) -> TaskSpec:
+        """The spec without its inputs and its code, which a worker need not fetch if the task ``is_uploaded``."""
+        return msgspec.structs.replace(self, source=RunSource(keys=NO_KEYS), operators=(CopyText(),))
 
     @property
     def operator(self) -> TaskKind:

@@ -53,6 +53,8 @@ def run_task(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     On any error the attempt's file is removed. The error is an :class:`~mrcore.errors.MrcoreError`, unless it comes
     from a defect in mrcore.
     """
+    if spec.is_uploaded:
+        return TaskResult(spec.task, env.output, 0, 0, 0, 0, uploaded=0)
     if spec.keys == NO_KEYS:
         return TaskResult(spec.task, env.output, 0, 0, 0, 0, keys=NO_KEYS)
     if env.disk is not None:

@@ -186,6 +186,14 @@ def _run_ends(
     about = _about(graph, sizing)
     with JobScope(about, options, group, sizing.inputs, snapshots, identity, control, graph) as execution:
         steps = StageSteps(graph, options, sizing, sinks, execution, clock)
+        records_commit = len(group.stores) == len(sinks) and all(stage.cell is None for stage in graph.stages)
+        if records_commit:
+            from mrcore.runtime.pending_commit import find_commit, finish_commit, record_commit
+
+            if (pending := find_commit(steps)) is not None:
+                if options.cluster is not None:  # so that its workers drop the job's files at the end
+                    _enter_cluster(steps)
+                return finish_commit(steps, pending)
         try:
             part_counts = _run_checked(steps)
         except IncompleteLineError as error:
@@ -215,6 +223,8 @@ def _run_ends(
         ]
         skipped = skipped_of(steps.counters.left_out, counters[0].get("records_skipped", 0))
         refusals = _share_refusals(sinks, options, skipped)
+        if records_commit:
+            record_commit(steps, jobs, counters, skipped)
         if steps.report_sink is None:
             outputs = execution.commit(jobs, counters, skipped)
         else:  # the reports are described as the records are

@@ -412,8 +412,11 @@ def read_identity(path: bytes, *, own: bool = True) -> Identity | None:
         InputError: the file cannot be read.
     """
     data = read_sealed(path, own=own)
-    if data is None:
-        return None
+    return None if data is None else decode_identity(data, path)
+
+
+def decode_identity(data: bytes, path: bytes) -> Identity:
+    """Returns the identity in the content of a sealed file; see :func:`read_identity`."""
     try:
         return msgspec.msgpack.decode(data, type=Identity)
     except (msgspec.DecodeError, UnicodeDecodeError):

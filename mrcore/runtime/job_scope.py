@@ -47,6 +47,7 @@ if TYPE_CHECKING:
     from mrcore.runtime.job_control import JobControl
     from mrcore.runtime.progress.history_writer import HistoryWriter
     from mrcore.runtime.sinks.group import SinkGroup
+    from mrcore.runtime.sinks.store_journal import StoreJournal
     from mrcore.runtime.skipped import Skipped
     from mrcore.storage.inputs.attachments import Attachments
     from mrcore.storage.intermediate.workdir import WorkDir
@@ -93,6 +94,7 @@ class JobScope:
         self._about = about
         self._options = options
         self._sinks = sinks
+        self.stores = sinks.stores
         self._inputs = inputs
         self._snapshots = snapshots
         self._make_identity = identity
@@ -126,6 +128,16 @@ class JobScope:
     def is_resumable(self) -> bool:
         """Whether a later run can resume what this one leaves."""
         return self._sinks.is_resumable
+
+    @property
+    def journal(self) -> StoreJournal | None:
+        """The job's journal in a store; None if it writes to none, or this run cannot be resumed."""
+        return self.stores[0].journal if self.stores and self._durable else None
+
+    def save_to_stores(self) -> None:
+        """Records the decisions so far. Further outputs have a journal only to show that a run may take them over."""
+        for sink in reversed(self.stores):
+            sink.journal.save_files()
 
     @property
     def id(self) -> str:
@@ -256,6 +268,8 @@ class JobScope:
         self.has_whole_parts = known.whole_parts
         self._kept = KeptSteps(stages, len(known.stages), len(self._identity.stages))
         self.work.keep_steps(self._kept)
+        if self.journal is not None and not len(stages) == len(known.stages) == len(self._identity.stages):
+            self.journal.keep_steps(self._kept)
         return self.work.size()
 
     def executor(
@@ -283,7 +297,7 @@ class JobScope:
             from mrcore.executors.inline import Inline
 
             if self.control.record is not None:
-                self._begin_record(0)
+                self.begin_record(0)
                 self.control.add(lambda event: self._look_after_record())
             return self._stack.enter_context(
                 Inline(
@@ -392,7 +406,7 @@ class JobScope:
         is_durable = self._identity is not None and not streams  # a stream cannot be read again
         if is_durable:
             self._write_identity()
-        self._begin_record(workers)
+        self.begin_record(workers)
         self._durable = is_durable
         adopt = functools.partial(self._sinks.adopt, 1 if self._identity is None else len(self._identity.stages))
         attachments = self._attachments
@@ -414,7 +428,7 @@ class JobScope:
             identity = msgspec.structs.replace(identity, messages=tuple(self._snapshots.messages.fixed))
         write_identity(self.work.file(_IDENTITY), identity)
 
-    def _begin_record(self, workers: int) -> None:
+    def begin_record(self, workers: int) -> None:
         """Begins the job's record in the history, unless an earlier executor has."""
         from mrcore.storage.job_history.history import JobRecord
 
@@ -563,10 +577,15 @@ def earlier_identity(sinks: SinkGroup, options: Options) -> Identity | None:
     """Returns the identity of an interrupted run, if the job is to resume one."""
     if (main := resumable(sinks.main)) is None or not main.may_resume:
         return None
-    from mrcore.runtime.identity import read_identity
+    from mrcore.runtime.identity import decode_identity, read_identity
+    from mrcore.storage.filesystem.sealed import HEAD_SIZE
 
     try:
+        if sinks.stores and (sealed := sinks.stores[0].stored_identity()) is not None:
+            return decode_identity(sealed[HEAD_SIZE:], main.path)
         return read_identity(os.path.join(main.work_path(options.tmp or default_tmp()), _IDENTITY.encode()))
+    except StoreUnavailableError:  # a plan for this machine's cores would discard the finished tasks
+        raise
     except MrcoreError:  # reported when the job holds the folder
         return None
 

@@ -226,7 +226,7 @@ class LocalExecutor:
     def _repair(self, reader: Step, watcher: Watcher) -> bool:
         """Makes outputs again that a step reads and that cannot be read any more; returns whether there were any."""
         found = False
-        for number in reader.reads:
+        for number in filter(self._steps.__contains__, reader.reads):  # the driver skips steps that are all uploaded
             tasks, outputs = self._open_step(number, self._steps[number], watcher)
             self._end(tasks)
             if self._lost(outputs):

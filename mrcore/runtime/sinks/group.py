@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from mrcore.plan.options import ClusterPlace, EnginePlace
     from mrcore.runtime.sinks.base import ResumableSink, Sink
     from mrcore.runtime.sinks.dataset import DatasetSink
+    from mrcore.runtime.sinks.store import StoreSink
     from mrcore.runtime.skipped import Skipped
     from mrcore.storage.intermediate.workdir import WorkDir
 
@@ -44,6 +45,7 @@ class SinkGroup:
 
     Attributes:
         main: the sink whose work directory the job uses; None: all results stay in memory.
+        stores: the sinks that write to a prefix. The first is the main one.
         is_half_committed: a commit has failed that cannot be undone, so the work must be kept.
     """
 
@@ -58,6 +60,7 @@ class SinkGroup:
         named = [sink for sink in sinks if sink is not None]
         lasting = sorted([sink for sink in named if sink.is_resumable], key=lambda sink: not sink.is_final)
         self.main = next(iter(lasting or named), None)
+        self.stores = cast("list[StoreSink]", [sink for sink in lasting if sink.is_final])
         self._others = [sink for sink in named if sink is not self.main]
         self.is_half_committed = False
         self._works: list[tuple[Sink, WorkDir]] = []

@@ -4,11 +4,13 @@
 
     _work/lease-N             see mrcore.storage.stores.lease
     _work/ID/job.tmp          exists as long as the staged parts of this work do
+    _work/ID/journal-R-N.tmp  see mrcore.runtime.sinks.store_journal
     _work/ID/RANDOM.tmp       a part that an attempt has uploaded
     _work/ID/manifest.tmp     the coming manifest, written when the old parts are gone and before any new one appears
 
-The journal and the intermediate files are in a local directory that is named after the URL, and has the ID. An object
-is ours only if it has one of these names, or a manifest lists it; the sink deletes no other.
+An object is ours only if it has one of these names, or a manifest lists it; the sink deletes no other. The scheduler's
+journal and the intermediate files are in a local directory that is named after the URL, and has the ID. A run that
+resumes the job elsewhere takes over the ID.
 """
 
 from __future__ import annotations
@@ -30,10 +32,12 @@ from mrcore.formats.discovery.inputs import OUTPUT_SIGNS
 from mrcore.runtime.sinks.directory import BESIDE, check_flags, files_beside
 from mrcore.runtime.sinks.part_names import with_names
 from mrcore.runtime.sinks.store_commit import COMING, MANIFEST, SUCCESS, StoreCommit
+from mrcore.runtime.sinks.store_journal import NAME as BATCH
+from mrcore.runtime.sinks.store_journal import Batch, StoreJournal, read_journal, restore_files
 from mrcore.storage.filesystem.files import writing
 from mrcore.storage.filesystem.locks import lock_file
 from mrcore.storage.filesystem.ownership import open_own_file, open_own_folder, others_may_write
-from mrcore.storage.filesystem.small_files import read_beginning
+from mrcore.storage.filesystem.small_files import read_beginning, read_own_file
 from mrcore.storage.intermediate.work_files import foreign
 from mrcore.storage.intermediate.workdir import LOCK, WorkDir
 from mrcore.storage.outputs.manifest import BYTES_MAX, REPORTS, is_part_name, parse_parts
@@ -59,7 +63,7 @@ MARKER = "job.tmp"
 CLEAN_S = 5.0  # how long a job that has failed waits for its objects to be removed
 FREE_S = 1.0  # and one that keeps them, for its lease to be marked free
 _BESIDE = tuple([name.decode() for name in BESIDE])
-_STAGED = r"_work/[0-9a-f]{32}/(?:[0-9a-f]{32}|job|manifest)\.tmp"
+_STAGED = rf"_work/[0-9a-f]{{32}}/(?:(?:[0-9a-f]{{32}}|job|manifest)\.tmp|{BATCH})"
 _HALF_PUT = r"(?:.*/)?\.[^/]+\.[0-9a-f]{16}\.mrcore"  # what a killed writer leaves in a store that renames
 _ID = "result-id"
 
@@ -69,6 +73,8 @@ class StoreSink:
 
     Attributes:
         upload: the URL of the folder into which tasks upload their parts; known after :meth:`open`.
+        journal: in that folder.
+        parts: the staged parts that :meth:`commit` publishes.
     """
 
     ordered = False
@@ -87,10 +93,11 @@ class StoreSink:
         self._overwrite = overwrite
         self.upload = ""
         self._elsewhere = f"choose another prefix with {spelling.output}"
-        self._parts: list[TaskResult] = []
+        self.parts: list[TaskResult] = []
         self.has_begun_commit = False
         self._is_committed = False
         self._has_leftovers = False
+        self.journal: StoreJournal
         self._lease: Lease
         self._work: _Work
 
@@ -139,7 +146,7 @@ class StoreSink:
         with contextlib.suppress(OutputExistsError):
             work = self._begin(tmp)
             try:
-                self._lease.claim(work.name)
+                self._lease.claim(work.owner)
                 self._is_committed = _is_complete(self._list())
             finally:
                 (work.remove if self._is_committed or not work.name else work.keep)()
@@ -148,10 +155,27 @@ class StoreSink:
         """Lets the job replace the complete output that :meth:`find_finished` has found."""
         self._overwrite = True
 
+    def stored_identity(self) -> bytes | None:
+        """Returns the identity file of an interrupted job, from its journal. Planning needs it before the lease."""
+        access.refresh()
+        access.check_writable(self._url)
+        return self._find_work(self._list(WORK), "")[2].files.get("identity")
+
+    def _find_work(self, present: Mapping[str, StoredObject], local: str) -> tuple[str, int, Batch]:
+        """Returns the ID of the work to resume, if any, with the last run and the content of its journal.
+
+        Work without a journal, as mrcore 0.11.0 left it, counts only if it has the ID of the local directory.
+        """
+        for name in [key.split("/")[1] for key in _ours(present) if key.endswith(MARKER)]:
+            run, content = read_journal(f"{self._url}{WORK}{name}/", present.values(), self.spelling.overwrite)
+            if run or name == local:
+                return name, run, content
+        return "", 0, Batch()
+
     def open(self, tmp: bytes) -> WorkDir:
         """Takes the lease, and returns the local work directory; see :class:`mrcore.runtime.sinks.base.Sink`."""
         self.resumed = False
-        self._parts = []
+        self.parts = []
         self.upload = ""
         self.has_begun_commit = False
         self._is_committed = False
@@ -169,7 +193,7 @@ class StoreSink:
             with interruptible():
                 self._claim(work)
         except BaseException:
-            (work.keep if may_keep and (self.resumed or not self.upload) else work.remove)()
+            (work.keep if self.resumed or (may_keep and not self.upload) else work.remove)()
             raise
         return work
 
@@ -182,16 +206,17 @@ class StoreSink:
 
     def _begin(self, tmp: bytes) -> _Work:
         self._work = _Work(*self._lock_work(self.work_path(tmp)), self._leave)
-        self._lease = Lease(self._url + WORK, self._work.name, self._taken)
+        self._lease = Lease(self._url + WORK, self._work.owner, self._taken)
         return self._work
 
     def _claim(self, work: _Work) -> None:
-        earlier = work.name
+        earlier = work.owner
         if not (self.may_resume and earlier):
             work.name = os.urandom(16).hex()
+            work.owner = work.name
             work.clear()
         name = work.name
-        self._lease = Lease(self._url + WORK, name, self._taken)
+        self._lease = Lease(self._url + WORK, work.owner, self._taken)
         self._lease.claim(earlier)
         present = self._list()  # another job may have come and gone since the first look
         of_leases = rf"{WORK}(?:{LEASE}|\.lease-.*\.mrcore)"  # the latter is that of a rival who is losing
@@ -199,8 +224,7 @@ class StoreSink:
         if self._known(present) or SUCCESS in present:  # the commit has to delete these, which needs a right of its own
             access.delete([f"{self._url}{WORK}{name}/{os.urandom(16).hex()}.tmp"])
         guard_url(self.path, claims=True)
-        self.upload = f"{self._url}{WORK}{name}/"
-        self.resumed = f"{WORK}{name}/{MARKER}" in present
+        self._open_journal(work, present)
         if self.resumed:
             self._remove_staged([key for key in present if not key.startswith(WORK)], keeps_coming=True)
             return
@@ -209,6 +233,26 @@ class StoreSink:
         work.clear()
         self._remove_staged(present, keeps_coming=True)
         access.put(self.upload + MARKER, b"staged parts of an unfinished mrcore job\n")
+
+    def _open_journal(self, work: _Work, present: Mapping[str, StoredObject]) -> None:
+        """Chooses the ID of the work. Replaces the local directory's content, unless the last run has used it."""
+        name, run, earlier = self._find_work(present if self.may_resume else {}, work.name)
+        local = work.name, work.owner, read_own_file(work.file("identity"))
+        work.name = name or os.urandom(16).hex()  # never an old ID, under which a fenced driver may delete
+        if run and local != (name, earlier.owner, earlier.files.get("identity")):
+            work.clear()
+            restore_files(earlier, work.path)
+            if tasks := len({(task.plan, task.result.task) for task in earlier.tasks if task.receipt}):
+                note(
+                    f"{shown(self.path)}: resuming from the journal in the store; tasks with uploaded parts: {tasks:,}"
+                )
+        earlier.owner = work.owner
+        upload = f"{self._url}{WORK}{work.name}/"
+        # The lease's number is also above that of a stalled driver which has yet to write its first batch.
+        prefix = f"{upload}journal-{run + self._lease.number}-"
+        self.journal = StoreJournal(prefix, earlier, work.path, self._lease)
+        self.resumed = bool(name)
+        self.upload = upload
 
     def _lock_work(self, path: bytes) -> tuple[bytes, int]:
         """Returns the work directory with the descriptor of its lock. Others can guess its name, so it is checked."""
@@ -289,7 +333,7 @@ class StoreSink:
         if part.uploaded is None:
             staged = upload_part(part.output, FolderPart(b"", "", 0, 0, ""), self.upload)
             part = msgspec.structs.replace(part, output=staged.name)
-        self._parts.append(part)
+        self.parts.append(part)
 
     def write(self, blocks: Iterable[bytes], records: int) -> int:
         """Writes the text into a part, the only one; returns its size in bytes."""
@@ -306,7 +350,7 @@ class StoreSink:
         self, job: Mapping[str, object], identity: bytes | None = None, skipped: Skipped | None = None
     ) -> tuple[bytes, ...]:
         """Deletes the old output, copies the parts to their names, and writes ``_SUCCESS`` last. It can be repeated."""
-        named = with_names(self._parts, self.ending)
+        named = with_names(self.parts, self.ending)
         beside = files_beside(named, self.ending, job, identity, skipped)
         commit = StoreCommit(self._url, self.upload, self._lease, self._list, self.spelling)
         try:
@@ -354,7 +398,7 @@ class StoreSink:
                 if lease.is_held():  # after the listing, so that this has nothing of a later job
                     is_clean = is_whole or is_committed
                     self._remove_staged(present, keeps_coming=not is_clean)
-                elif upload:
+                elif upload and (upload + MARKER)[len(self._url) :] not in present:  # else a successor resumes it
                     own = [name for name in present if (self._url + name).startswith(upload)]
                     self._remove_staged(own, keeps_coming=not is_whole)
             lease.release(removes=is_clean)
@@ -363,6 +407,8 @@ class StoreSink:
         lease = self._lease
         upload = self.upload
         is_committed = self._is_committed
+        if upload:
+            self.journal.close(FREE_S)
         request = Request(leave)
         try:
             if (is_committed and not keeps) or request.wait(FREE_S if keeps else CLEAN_S):
@@ -400,18 +446,21 @@ class _Work(WorkDir):
 
     Attributes:
         name: the ID of the work; empty: the directory has none yet.
+        owner: identifies this directory in leases and journals. Those on other machines may have the same ID.
     """
 
     def __init__(self, path: bytes, lock: int, leave: Callable[[bool], None]) -> None:
         super().__init__(path, lock, named=True)
         self._leave: Callable[[bool], None] | None = leave
-        found = (read_beginning(self.file(_ID), 32) or b"").decode(errors="replace")
-        self.name = found if re.fullmatch("[0-9a-f]{32}", found) else ""
+        found = (read_beginning(self.file(_ID), 64) or b"").decode(errors="replace")
+        ids = found if re.fullmatch("(?:[0-9a-f]{32}){1,2}", found) else ""  # mrcore 0.11.0 had one for both
+        self.name = ids[:32]
+        self.owner = ids[-32:]
 
     def clear(self) -> None:
         super().clear()
         with PartWriter(self.file(_ID)) as file:
-            file.write(self.name.encode())
+            file.write((self.name + self.owner).encode())
 
     def _end(self, *, keeps: bool) -> None:
         leave = self._leave

@@ -168,7 +168,7 @@ class StageSteps:
         waiting: dict[int, TaskResult] = {}  # results that came before that of an earlier task
         taken = 0
         with self._unpacker(step) as unpacker:
-            for half, result in self.executor.run(step, self.execution.control):
+            for half, result in self._execute(step, "" if delivery is None else delivery.upload):
                 halves[half].append(result)
                 if half == 0 and unpacker is not None:
                     unpacker.release(result.task)
@@ -187,6 +187,13 @@ class StageSteps:
         self.executor.remove(self._interim)
         self._interim = [result.output for result in halves[step.merge is not None]] if step.is_interim else []
         return halves
+
+    def _execute(self, step: Step, upload: str) -> Iterator[tuple[int, TaskResult]]:
+        if (journal := self.execution.journal) is None:
+            return self.executor.run(step, self.execution.control)
+        from mrcore.runtime.stages.uploaded_tasks import JournaledStep
+
+        return JournaledStep(self, step, upload, journal).run()
 
     def _can_join_here(self, stage: int, target: Target | None) -> bool:
         """Whether the driver of a cluster joins pieces itself, because their parts would come here anyway.
@@ -326,19 +333,21 @@ class StageSteps:
 def _uploading(step: Step, folder: str) -> Step:
     """Returns a step whose tasks upload the parts of the job's result that they write."""
 
-    def uploading(specs: Sequence[TaskSpec]) -> list[TaskSpec]:
-        return [
-            replace(spec, upload=folder) if isinstance(spec.target, PartWrite) and spec.target.is_result else spec
-            for spec in specs
-        ]
+    def uploading(spec: TaskSpec) -> TaskSpec:
+        return replace(spec, upload=folder) if isinstance(spec.target, PartWrite) and spec.target.is_result else spec
 
+    return with_last_specs(step, uploading)
+
+
+def with_last_specs(step: Step, change: Callable[[TaskSpec], TaskSpec]) -> Step:
+    """Returns a step with other specs in its last half."""
     if (merge := step.merge) is None:
-        return step._replace(tasks=uploading(step.tasks))
+        return step._replace(tasks=[*map(change, step.tasks)])
     specs = merge.specs
     guess = merge.guess
     return step._replace(
         merge=merge._replace(
-            specs=lambda maps: uploading(specs(maps)),
-            guess=lambda maps: (guessed := guess(maps)) and uploading(guessed),
+            specs=lambda maps: [*map(change, specs(maps))],
+            guess=lambda maps: (guessed := guess(maps)) and [*map(change, guessed)],
         )
     )

@@ -169,6 +169,11 @@ class Lease:
                     access.put(self._url(self._number), self._content(), guard=self.check)
 
     @property
+    def number(self) -> int:
+        """That of the lease that this process has taken."""
+        return self._number
+
+    @property
     def is_first(self) -> bool:
         """Whether this job has the lease, and the prefix had none before."""
         return self._number == 1
@@ -264,11 +269,6 @@ class PermanentLease(Lease):
         self._failure: MrcoreError | None = None  # of the last renewal
         self._renewed = threading.Event()  # is set after each attempt
         self.is_lost = False
-
-    @property
-    def number(self) -> int:
-        """That of the lease that this process has taken."""
-        return self._number
 
     @property
     def token(self) -> str:

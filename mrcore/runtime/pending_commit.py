@@ -1,0 +1,89 @@
+"""What a job that writes only to stores is about to commit. A run that finds it in the journal needs no task."""
+
+from __future__ import annotations
+
+import json
+import os
+from typing import Any
+
+import msgspec
+
+from mrcore.engine.spec import TaskResult
+from mrcore.runtime.results import JobResult, JobResults, readers_of
+from mrcore.runtime.sinks.store_journal import Batch
+from mrcore.runtime.skipped import Skipped
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.runtime.stages.stage_steps import StageSteps
+
+_Part = tuple[int, str, int, int, str, str, tuple[str | None, ...]]  # task, URL, bytes, records, check, folder, types
+
+
+class PendingCommit(msgspec.Struct, frozen=True, array_like=True):
+    """It is stored by the json module, as manifests are, because names and rows may have lone surrogates."""
+
+    parts: dict[str, list[_Part]]  # by the upload folder of each sink
+    jobs: list[dict[str, Any]]  # for each result, as the next two
+    counters: list[dict[str, int]]
+    types: list[list[tuple[str | None, ...]]]
+    skipped: tuple[int, tuple[dict[str, Any], ...]]
+
+
+def record_commit(
+    steps: StageSteps, jobs: list[dict[str, Any]], counters: list[dict[str, int]], skipped: Skipped
+) -> None:
+    """Writes to the journal all that the commit and the job's results need."""
+    if (journal := steps.execution.journal) is None:
+        return
+    parts = {
+        sink.upload: [
+            (part.task, part.output.decode(), part.bytes_out, part.records_out, part.check, part.folder, part.types)
+            for part in sink.parts
+        ]
+        for sink in steps.execution.stores
+    }
+    pending = PendingCommit(parts, jobs, counters, [delivery.types for delivery in steps.deliveries.values()], skipped)
+    journal.append(Batch(commit=json.dumps(msgspec.structs.astuple(pending)).encode()))
+    journal.flush()
+
+
+def find_commit(steps: StageSteps) -> PendingCommit | None:
+    """Returns the commit that an earlier run has begun; None if the job has to run its steps."""
+    sinks = steps.execution.stores
+    try:
+        pending = msgspec.convert(json.loads(sinks[0].journal.earlier.commit), PendingCommit)
+    except (ValueError, msgspec.ValidationError):
+        return None
+    # Otherwise one of the outputs is another, or has lost its work.
+    return pending if [*pending.parts] == [sink.upload for sink in sinks] else None
+
+
+def finish_commit(steps: StageSteps, pending: PendingCommit) -> JobResults:
+    """Commits the recorded parts, and returns the job's results."""
+    scope = steps.execution
+    scope.begin_record(0)
+    for sink in scope.stores:
+        sink.parts = [
+            TaskResult(task, url.encode(), 0, size, 0, records, check, types=types, folder=folder, uploaded=size)
+            for task, url, size, records, check, folder, types in pending.parts[sink.upload]
+        ]
+    skipped = Skipped(*pending.skipped)
+    repeats = 1 if steps.report_sink is None else 2
+    outputs = scope.commit(pending.jobs * repeats, pending.counters * repeats, skipped)
+    totals = {name: sum(counted[name] for counted in pending.counters) for name in ("records_out", "bytes_out")}
+    scope.done(pending.counters[0] | totals)
+    steps.clock.lap("commit")
+    return JobResults(
+        JobResult(
+            tuple(map(os.fsdecode, paths)),
+            counted,
+            steps.clock.seconds(),
+            {"memory_peak": 0, "tmp_peak": 0},
+            steps.sizing,
+            readers_of(steps.graph.stages[end], types or [()] * len(paths))[: len(paths)],
+            scope.id,
+            skipped=skipped.rows,
+        )
+        for end, paths, counted, types in zip(steps.graph.ends, outputs, pending.counters, pending.types, strict=False)
+    )

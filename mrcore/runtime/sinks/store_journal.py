@@ -1,0 +1,222 @@
+"""The journal of a job in its output's store, with which a run on another machine resumes it.
+
+It has the receipts of uploaded parts, and the small files of the work directory that decide what the tasks are. Each
+run writes a series of batches, ``journal-RUN-N.tmp`` (``docs/reference/formats/store-journal.md``). Its first batch
+repeats all that still counts, and only the series with the highest RUN is read. So a late write of a driver that has
+lost the lease changes nothing. A batch is written after the one before it, so a receipt is never there without the
+decisions that led to it.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import threading
+
+import msgspec
+
+from mrcore.engine.spec import TaskResult
+from mrcore.errors import CorruptionError, MrcoreError, StoreUnavailableError, shown
+from mrcore.storage.filesystem.files import PRIVATE, reading, write_atomically, writing
+from mrcore.storage.filesystem.sealed import HEAD_SIZE, seal
+from mrcore.storage.stores import access
+from mrcore.storage.stores.request_threads import Request, in_parallel, is_cancelled
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Container, Iterable
+
+    from mrcore.base.urls import StoredObject
+    from mrcore.storage.stores.lease import Lease
+
+VERSION = 1
+NAME = r"journal-([0-9]{1,18})-([0-9]{1,9})\.tmp"
+BYTES_MAX = 1 << 30  # of a batch: enough for millions of tasks
+PAUSE_STEP_S = 0.002  # the pause grows by this after each batch, so that a long job leaves few objects to read
+PAUSE_MAX_S = 5.0
+_PROGRESS = r"steps-[0-9]+|ranges-[0-9]+|cluster-[0-9]+(?:-m)?"  # if one is lost, tasks only run again
+_FILES = re.compile(rf"identity|cluster|tables|data-(?:table|references)(?:-of-[0-9]+)?|{_PROGRESS}")
+_CLUSTER_OUTPUT = rb"j[0-9a-f]{24}-p[0-9][0-9a-z.-]{0,99}"
+
+
+class DoneTask(msgspec.Struct, frozen=True, array_like=True):
+    """A finished task; see :mod:`mrcore.runtime.stages.uploaded_tasks`."""
+
+    step: int
+    plan: str  # a digest of how the step is divided into tasks
+    half: int
+    result: TaskResult  # its output has no directory
+    receipt: bytes
+
+
+class Batch(msgspec.Struct):
+    """Changes to the journal, or the sum of them."""
+
+    version: int = VERSION
+    owner: str = ""  # identifies the local work directory of the run
+    files: dict[str, bytes | None] = {}  # None: removed
+    tasks: list[DoneTask] = []
+    commit: bytes = b""  # see mrcore.runtime.pending_commit
+
+    def add(self, later: Batch) -> None:
+        """Applies later changes."""
+        self.owner = later.owner or self.owner
+        self.files |= later.files
+        self.tasks += later.tasks
+        self.commit = later.commit or self.commit
+
+
+def read_journal(folder: str, objects: Iterable[StoredObject], overwrite: str) -> tuple[int, Batch]:
+    """Returns the last run that has a journal among the objects of a folder, and its content; 0 if none has.
+
+    Raises:
+        CorruptionError: a batch is missing or damaged.
+    """
+    runs: dict[int, dict[int, StoredObject]] = {0: {}}
+    for stored in objects:
+        if match := re.fullmatch(NAME, stored.url.removeprefix(folder)):
+            runs.setdefault(int(match[1]), {})[int(match[2])] = stored
+    run = max(runs)
+
+    def read(number: int) -> Batch:
+        problem = "it is missing"
+        if (stored := runs[run].get(number)) is not None:
+            problem = "it is damaged, or from a later release"
+            if stored.size <= BYTES_MAX and (batch := _decode(access.read_small(stored, BYTES_MAX))) is not None:
+                return batch
+        url = shown(f"{folder}journal-{run}-{number}.tmp")
+        raise CorruptionError(f"corrupt journal: {url}: {problem}: start over with {overwrite}")
+
+    content = Batch()
+    for batch in in_parallel(read, range(len(runs[run]))):
+        content.add(batch)
+    return run, content
+
+
+def _decode(sealed: bytes) -> Batch | None:
+    if seal(encoded := sealed[HEAD_SIZE:]) != sealed:
+        return None
+    try:
+        batch = msgspec.msgpack.decode(encoded, type=Batch)
+    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+        return None
+    return batch if batch.version == VERSION and all(map(_FILES.fullmatch, batch.files)) else None
+
+
+def restore_files(content: Batch, work: bytes) -> None:
+    """Writes the files of a journal into an empty work directory. The identity is last, and shows that all are."""
+    # A cluster repeats a task whose output it has delivered, unless the driver still has the file.
+    files = {
+        task.result.output: task.receipt
+        for task in content.tasks
+        if task.receipt and re.fullmatch(_CLUSTER_OUTPUT, task.result.output)
+    }
+    files |= {name.encode(): text for name, text in content.files.items() if text is not None}
+    for name in sorted(files, key=lambda name: name == b"identity"):
+        with writing(path := os.path.join(work, name)):
+            write_atomically(path, files[name], mode=PRIVATE, sync=name.decode() in content.files)
+
+
+class StoreJournal:
+    """Writes the batches of one run in the background. Only the thread that runs the job's steps calls it.
+
+    Args:
+        prefix: the URL of a batch, up to its number.
+        earlier: what earlier runs have left, with the owner of this one.
+        work: the local work directory.
+    """
+
+    def __init__(self, prefix: str, earlier: Batch, work: bytes, lease: Lease) -> None:
+        self.earlier = earlier
+        self._prefix = prefix
+        self._work = work
+        self._lease = lease
+        self._file_states: dict[str, tuple[int, int, int]] = {}  # as of the last save
+        self._has_begun = False
+        self._count = 0  # of written batches
+        self._writer: Request[None] | None = None
+        self._is_awaited = threading.Event()
+        self._lock = threading.Lock()  # guards what follows
+        self._pending: Batch | None = None
+        self._is_writing = False
+        self._error: MrcoreError | None = None
+
+    def keep_steps(self, numbers: Container[int]) -> None:
+        """Forgets the tasks of other steps, and a pending commit. Call it before the first write."""
+        self.earlier.tasks = [task for task in self.earlier.tasks if task.step in numbers]
+        self.earlier.commit = b""
+
+    def save_files(self) -> None:
+        """Records the files that have changed. Waits for those on which the names or the meaning of tasks depend."""
+        changed: dict[str, bytes | None] = {}
+        states = {}
+        with reading(self._work):
+            for name in filter(_FILES.fullmatch, os.listdir(os.fsdecode(self._work))):
+                with open(os.path.join(self._work, name.encode()), "rb") as file:
+                    status = os.fstat(file.fileno())
+                    states[name] = status.st_ino, status.st_mtime_ns, status.st_size
+                    if states[name] != self._file_states.get(name):
+                        changed[name] = file.read()
+        changed |= dict.fromkeys(self._file_states.keys() - states.keys())
+        self._file_states = states
+        is_first = not self._has_begun
+        if changed or is_first:
+            self.append(Batch(files=changed))
+        if is_first or not all(re.fullmatch(_PROGRESS, name) for name in changed):
+            self.flush()
+
+    def append(self, changes: Batch) -> None:
+        """Adds to the next batch, without waiting for the store. Raises the error of an earlier batch."""
+        with self._lock:
+            if self._error is not None:
+                raise self._error
+            self._pending = self._pending or Batch()
+            if not self._has_begun:
+                self._has_begun = True
+                self._pending.add(msgspec.structs.replace(self.earlier, files={}))
+            self._pending.add(changes)
+            if not self._is_writing:
+                self._writer = Request(self._write_pending)
+                self._is_writing = True
+
+    def flush(self) -> None:
+        """Waits until all is in the store."""
+        self._is_awaited.set()
+        if self._writer is not None:
+            self._writer.result()
+        self._is_awaited.clear()
+
+    def close(self, timeout_s: float) -> None:
+        """Waits at most so long for the last batches, and then gives them up."""
+        self._is_awaited.set()
+        if self._writer is not None:
+            self._writer.wait(timeout_s)
+            self._writer.cancel()
+
+    def _write_pending(self) -> None:
+        while not is_cancelled():
+            with self._lock:
+                batch = self._pending
+                self._pending = None
+                if batch is None:
+                    self._is_writing = False
+                    return
+            try:
+                self._put(seal(msgspec.msgpack.encode(batch)))
+            except MrcoreError as error:
+                self._error = error
+                raise
+            self._count += 1
+            self._is_awaited.wait(min(PAUSE_MAX_S, PAUSE_STEP_S * self._count))
+
+    def _put(self, sealed: bytes) -> None:
+        while True:
+            try:
+                self._lease.check()
+                if not is_cancelled():
+                    access.put(f"{self._prefix}{self._count}.tmp", sealed, guard=self._lease.check)
+                return
+            except StoreUnavailableError:  # tasks that do not need the store go on through its outage
+                if self._is_awaited.is_set():
+                    raise
+                self._is_awaited.wait(1.0)

@@ -1,0 +1,122 @@
+"""Records the tasks that upload parts in the store's journal, and skips those that an earlier run has recorded.
+
+This works above the executor, and so with all of them. A recorded task stays in its step, because journals and
+coordinators know tasks by their positions. It is marked ``is_uploaded``, ends at once, and gets its recorded result.
+"""
+
+from __future__ import annotations
+
+import os
+
+import msgspec
+from msgspec.structs import replace
+from xxhash import xxh3_128_hexdigest
+
+from mrcore.engine.spec import NO_DOCUMENT, NO_KEYS
+from mrcore.engine.store_tasks import read_receipt
+from mrcore.errors import BadRecordError, CorruptionError, shown
+from mrcore.executors.job_events import Consumed
+from mrcore.runtime.sinks.store_journal import Batch, DoneTask
+from mrcore.runtime.stages.stage_steps import with_last_specs
+from mrcore.storage.outputs.partfile import PartWriter, read_part
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from mrcore.engine.spec import TaskResult, TaskSpec
+    from mrcore.executors.base import Step
+    from mrcore.runtime.sinks.store_journal import StoreJournal
+    from mrcore.runtime.stages.stage_steps import StageSteps
+
+
+class JournaledStep:
+    """A step of a job with a journal in a store. Its tasks upload to the folder ``upload``, unless that is empty."""
+
+    def __init__(self, steps: StageSteps, step: Step, upload: str, journal: StoreJournal) -> None:
+        assert step.number is not None
+        self._steps = steps
+        self._step = step
+        self._number = step.number
+        self._upload = upload
+        self._journal = journal
+        self._last_half = int(step.merge is not None)
+        self._plan = self._digest() if upload else ""
+        self._kept = {(done.half, done.result.task): done for done in journal.earlier.tasks if done.plan == self._plan}
+
+    def _digest(self) -> str:
+        """Covers what the job's identity does not: another executor may divide a stage into other steps and tasks."""
+        step = self._step
+        splits = [
+            (spec.task, span.document, span.start, span.stop, span.piece, span.row_range)
+            for spec in step.tasks
+            for span in spec.spans
+            if span.document != NO_DOCUMENT
+        ]
+        writes_pieces = step.is_interim and self._steps.options.cluster is not None
+        shape = self._number, step.name, len(step.tasks), step.merge and step.merge.tasks, writes_pieces
+        return xxh3_128_hexdigest(msgspec.msgpack.encode((self._upload, shape, splits)))
+
+    def run(self) -> Iterator[tuple[int, TaskResult]]:
+        """Does what :meth:`mrcore.executors.base.Executor.run` does."""
+        step = self._step
+        steps = self._steps
+        steps.execution.save_to_stores()
+        is_complete = len(self._kept) == len(step.tasks) + (step.merge.tasks if step.merge else 0)
+        if self._kept and is_complete and not steps.executor.is_done(self._number):
+            yield from ((half, self._recorded(half, task)) for half, task in sorted(self._kept))
+            return
+        halves: tuple[list[TaskResult], list[TaskResult]] = ([], [])
+        marked = with_last_specs(step, self._marked) if self._kept else step
+        for half, reported in steps.executor.run(marked, steps.execution.control):
+            result = reported
+            if half and not halves[half]:  # the key ranges were chosen between the halves
+                self._journal.save_files()
+            if result.uploaded is not None and not result.check:
+                result = self._recorded(half, result.task)
+            elif result.uploaded is not None and os.path.lexists(result.output):
+                self._record(half, result, read_part(result.output, result.bytes_out, result.check))
+            halves[half].append(result)
+            yield half, result
+        self._finish(halves)
+
+    def _marked(self, spec: TaskSpec) -> TaskSpec:
+        done = self._kept.get((self._last_half, spec.task))
+        is_uploaded = spec.upload and done is not None and done.receipt and done.result.keys == spec.keys
+        return replace(spec, is_uploaded=True) if is_uploaded else spec
+
+    def _finish(self, halves: tuple[list[TaskResult], list[TaskResult]]) -> None:
+        parts = halves[self._last_half]
+        limit = self._steps.options.retries.skip_bad
+        if self._kept and (skipped := sum(part.skipped for part in parts)) > limit:  # the executor saw only some
+            raise BadRecordError(f"{skipped:,} skipped records exceed the limit of {limit:,}: raise --skip-bad")
+        if parts and all(part.uploaded is not None or part.keys == NO_KEYS for part in parts):
+            # No part needs the other tasks any more, so a later run only needs their counters.
+            for half, results in enumerate(halves):
+                for result in results:
+                    if result.uploaded is None:
+                        self._record(half, replace(result, samples=None, sizes=()), b"")
+        self._journal.save_files()
+
+    def _record(self, half: int, result: TaskResult, receipt: bytes) -> None:
+        done = DoneTask(
+            self._number, self._plan, half, replace(result, output=os.path.basename(result.output)), receipt
+        )
+        if self._kept.get((half, result.task)) != done:
+            self._journal.append(Batch(tasks=[done]))
+
+    def _recorded(self, half: int, task: int) -> TaskResult:
+        """Returns the result of an earlier run, with its receipt in the work directory."""
+        path = self._steps.fresh_file(f"data-receipt-{self._number}-{half}-{task}")
+        done = self._kept.get((half, task))
+        if done is not None and done.receipt:
+            with PartWriter(path, sync=False) as file:
+                file.write(done.receipt)
+            if not all(part.name.startswith(self._upload.encode()) for part in read_receipt(path)):
+                done = None
+        if done is None:
+            problem = f"it has lost the uploaded part of {self._step.name} task {task}"
+            raise CorruptionError(f"corrupt journal: {shown(self._upload)}: {problem}: run the job again")
+        if half == 0 and self._step.reads_input and self._step.tasks[0].code is None:  # else the executor counts it
+            self._steps.execution.control.say(Consumed(done.result.bytes_in))
+        return replace(done.result, output=path)
