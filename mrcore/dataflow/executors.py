@@ -158,7 +158,8 @@ class Dask(NamedTuple):
     """Runs a job on the workers of a Dask cluster. The client and the workers need the ``dask`` extra.
 
     Args:
-        address: of Dask's scheduler, such as ``"tcp://host:8786"``.
+        address: of Dask's scheduler, such as ``"tcp://host:8786"``, or an open ``distributed.Client``. The job
+            makes its own connection, with the TLS settings of that client or of the program's current one.
 
     The other arguments are those of :class:`Cluster`.
 
@@ -170,7 +171,7 @@ class Dask(NamedTuple):
         ... )
     """
 
-    address: str
+    address: str | Any
     memory: int | str | None = None
     tmp: str | bytes | None = None
     tmp_limit: int | str | None = None
@@ -272,6 +273,11 @@ def _attachments_of(local: Local) -> Attachments | None:
 
 
 def _place_of(cluster: Executor | None) -> ClusterPlace | EnginePlace | None:
+    if isinstance(cluster, Dask) and isinstance(cluster.address, getattr(sys.modules.get("distributed"), "Client", ())):
+        client: Any = cluster.address
+        if client.scheduler is None:
+            raise UsageError("the Dask client is not connected: pass an open client, or the scheduler's address")
+        return EnginePlace("dask", client.scheduler.address, client)
     if isinstance(cluster, Dask | Ray):
         engine = type(cluster).__name__
         if not isinstance(cluster.address, str) or not cluster.address:

@@ -89,10 +89,12 @@ class EnginePlace(NamedTuple):
     Attributes:
         engine: ``dask`` or ``ray``.
         address: of its scheduler.
+        client: the program's Dask client, which has the TLS keys. Unlike these, it cannot be pickled.
     """
 
     engine: str
     address: str
+    client: object = None
 
 
 class Options(NamedTuple):

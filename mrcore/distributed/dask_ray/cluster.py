@@ -13,8 +13,9 @@ import os
 import queue
 import threading
 
+from mrcore.base.notes import note
 from mrcore.distributed.coordinator.server import ClusterServer, ServerOptions
-from mrcore.distributed.dask_ray.nodes import Nodes
+from mrcore.distributed.dask_ray.nodes import NOTE_S, Nodes
 from mrcore.distributed.dask_ray.pool import Secret
 from mrcore.distributed.dask_ray.relay import Driver
 from mrcore.distributed.driver.driver_job import Cluster
@@ -32,8 +33,6 @@ if TYPE_CHECKING:
 
     from mrcore.distributed.dask_ray.pool import ForeignPool
 
-BEGIN_S = 60.0
-"""How long the engine and its nodes may take until the first one is ready."""
 _CLOSE_S = 15.0
 
 
@@ -56,6 +55,7 @@ class ForeignCluster:
         self._ready: queue.SimpleQueue[MrcoreError | None] = queue.SimpleQueue()
         self._error: MrcoreError | None = None
         self.notes: list[str] = []
+        self._told = 0  # how many of them
         self._driver: Driver
         self._is_over = False
         self._cancel: Callable[[], object] = lambda: None
@@ -79,17 +79,28 @@ class ForeignCluster:
             thread.start()
             stack.callback(thread.join, _CLOSE_S)
             stack.callback(self._stop)
-            try:
-                error = self._ready.get(timeout=BEGIN_S)
-            except queue.Empty:
-                raise MrcoreError(f"no answer: {self._pool.title}: check that it is running") from None
-            if error is not None:
+            if (error := self._wait_until_ready()) is not None:
                 raise error
             self._stack = stack.pop_all()
         return self
 
     def __exit__(self, *error: object) -> None:
         self._stack.close()
+
+    def _wait_until_ready(self) -> MrcoreError | None:
+        """Returns the error of the start, if any. No executor shows notes yet, so this prints those of a long wait."""
+        while True:
+            try:
+                return self._ready.get(timeout=NOTE_S + 1)
+            except queue.Empty:
+                for text in self.take_notes():
+                    note(text)
+
+    def take_notes(self) -> list[str]:
+        """Returns the notes that the user has not been told yet."""
+        untold = self.notes[self._told :]
+        self._told += len(untold)
+        return untold
 
     def _note(self, text: str) -> None:
         if text not in self.notes:

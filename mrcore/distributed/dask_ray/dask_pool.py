@@ -7,14 +7,17 @@ All goes through Dask's scheduler, so this machine need only reach that one. The
 from __future__ import annotations
 
 import contextlib
+import importlib
 import itertools
 import os
+import pkgutil
 import time
 import uuid
 from typing import Any
 
+from mrcore.distributed.builds import own_build
 from mrcore.distributed.dask_ray.node_end import NodeEnd
-from mrcore.distributed.dask_ray.pool import Node
+from mrcore.distributed.dask_ray.pool import Node, await_connection, worker_wait_s
 from mrcore.distributed.dask_ray.slots import hold_slot
 from mrcore.errors import MrcoreError, UsageError
 
@@ -25,7 +28,10 @@ if TYPE_CHECKING:
     from distributed import Worker
 
 CONNECT_S = 10
+_SPARE_S = 70  # so that the job's own limit, with its message, comes before that of Dask
 _STAY_LOOK_S = 0.2
+# Raises ImportError where mrcore is missing. A function of ours would fail to unpickle, with a bare Exception.
+_IMPORT_CHECK = pkgutil.resolve_name, "mrcore:__name__"
 
 
 def _add_end(worker: Worker, job: str) -> Any:
@@ -71,27 +77,51 @@ class DaskPool:
 
     Args:
         address: of Dask's scheduler.
+        client: of the program, for its TLS settings. It belongs to another event loop, and is never called.
 
     Raises:
         ImportError: Dask is not installed.
     """
 
-    def __init__(self, address: str) -> None:
+    def __init__(self, address: str, client: Any = None) -> None:
         import distributed
 
         self._dask: Any = distributed
         self.title = f"Dask at {address}"
         self._address = address
+        self._security = self._current_security() if client is None else client.security
         self._job = f"mrcore-{uuid.uuid4().hex}"
         self._client: Any = None
         self._stays: dict[str, Any] = {}  # by node, the future of _stay
         self._waiting: list[Any] = []  # futures that stand for tasks without a slot
         self._numbers = itertools.count()
 
+    def _current_security(self) -> Any:
+        """Returns the TLS settings of the program's current client; None: those of Dask's configuration apply."""
+        try:
+            client = self._dask.Client.current()
+        except ValueError:
+            return None
+        address = "" if client.scheduler is None else client.scheduler.address
+        # One scheduler has several names, and without any keys the connection would fail anyway.
+        lacks_keys = self._address.startswith("tls://") and not self._dask.Security().tls_ca_file
+        has_loader = importlib.import_module("dask").config.get("distributed.client.security-loader", None)
+        return client.security if address == self._address or (lacks_keys and not has_loader) else None
+
     async def open(self) -> None:
         """Connects to the scheduler."""
         try:
-            self._client = await self._dask.Client(self._address, asynchronous=True, timeout=CONNECT_S, name="mrcore")
+            self._client = self._dask.Client(
+                self._address,
+                asynchronous=True,
+                timeout=worker_wait_s() + _SPARE_S,  # also of later connections, which must outlast a pause
+                name="mrcore",
+                security=self._security,
+                set_as_default=False,  # the program's own computations keep their client
+            )
+            await await_connection(self._client, self._address, CONNECT_S)
+        except TypeError as error:  # Dask has no TLS context
+            raise UsageError(f"no TLS keys for {self.title}: pass its Client to mr.Dask, or configure Dask") from error
         except ValueError as error:
             raise UsageError(f"invalid Dask address: {self._address}: {error}: write tcp://HOST:8786") from error
         except OSError as error:
@@ -107,6 +137,9 @@ class DaskPool:
 
     async def call(self, node: str, method: str, *arguments: object) -> bytes:
         """Runs beside the tasks of a worker."""
+        if method == "build":
+            await self._client.run(*_IMPORT_CHECK, workers=[node])
+            return str((await self._client.run(own_build, workers=[node]))[node]).encode()
         answers = await self._client.run(_call, self._job, method, *arguments, workers=[node])
         if method == "start":
             key = f"mrcore_outputs-{uuid.uuid4().hex}"
@@ -122,13 +155,15 @@ class DaskPool:
             hold_slot, folder, key=name, workers=[node], allow_other_workers=False, pure=False, retries=0
         )
         try:
-            await self._dask.wait([future])
+            await future.exception()  # distributed.wait() needs a default client
+            if future.status == "error":
+                await self._client.run_on_scheduler(*_IMPORT_CHECK)  # which unpickles tasks too
             if future.status != "finished":
                 raise ConnectionError(f"{self.title} stopped a task")
+        except ImportError as error:
+            raise UsageError(f"{self.title} cannot import mrcore on its scheduler: {error}: install it there") from None
         finally:
-            if not future.done():
-                await self._client.cancel([future])
-            future.release()
+            future.release()  # which cancels the task, and does not wait for a silent scheduler
 
     async def want(self, tasks: int) -> None:
         """Keeps so many tasks in the scheduler that no worker may run.

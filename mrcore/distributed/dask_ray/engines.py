@@ -21,7 +21,7 @@ def pool_of(place: EnginePlace) -> ForeignPool:
         if place.engine == "dask":
             from mrcore.distributed.dask_ray.dask_pool import DaskPool
 
-            return DaskPool(place.address)
+            return DaskPool(place.address, place.client)
         from mrcore.distributed.dask_ray.ray_pool import RayPool
 
         return RayPool(place.address)

@@ -32,13 +32,10 @@ class ForeignExecutor(ClusterExecutor):
         task: TaskResources,
     ) -> None:
         super().__init__(engine.cluster, place, retries, record, memory_bytes=task.memory or 0, cpu=task.cpu)
-        # how many of its notes
         self._engine = engine
-        self._told = 0
 
     def _check(self, watcher: Watcher) -> None:
         self._engine.check()
-        for text in self._engine.notes[self._told :]:
-            self._told += 1
-            watcher.say(Noted("log", text))
+        for text in self._engine.take_notes():
+            watcher.say(Noted("log", f"mrcore: note: {text}"))
         super()._check(watcher)

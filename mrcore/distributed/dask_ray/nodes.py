@@ -4,33 +4,35 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import os
 import time
 from typing import TypeVar
 
+from mrcore.distributed.dask_ray.pool import EngineUnavailableError, NoWorkersError, worker_wait_s
 from mrcore.distributed.dask_ray.relay import Relay
-from mrcore.errors import MrcoreError, UsageError
+from mrcore.errors import UsageError
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import AsyncIterator, Callable
 
     from mrcore.distributed.dask_ray.relay import Driver
 
 T = TypeVar("T")
 
-GONE_S = 15.0
-"""When the engine has not answered for so long, it is gone."""
+NOTE_S = 12.0
+"""When the engine has not answered for so long, the user is told."""
+ANSWER_S_MIN = 15.0
+"""How long an answer may take, however short the wait for workers is."""
+BEGIN_S_MIN = 60.0
+"""The same for connecting, and for the start of the first worker."""
 ALL_S = 10.0
 """How long the first node waits for the others at the start of a job."""
 REST_S = 5.0
 """How long a node rests whose worker could not start, or has ended."""
-NO_NODE_S = 600
-"""How long a job waits while the engine has no node, unless ``$MRCORE_WORKER_WAIT`` says otherwise."""
 _WANTED_MAX = 2000  # tasks that an autoscaler is shown; each costs the engine memory and messages
 _LOOK_S = 1.0
 _REGISTERED_S = 0.01
-_CLOSE_S = 5.0
+_CLOSE_S = 7.0
 
 
 class Nodes:
@@ -46,7 +48,7 @@ class Nodes:
         self._relays: dict[str, asyncio.Task[None]] = {}
         self._slots: dict[str, int] = {}
         self._rested: dict[str, float] = {}  # by node, when it is tried again
-        self._no_node_s = _worker_wait_s()
+        self._no_node_s = worker_wait_s()
         self._last_error: BaseException | None = None  # of a node whose worker has ended
         self._can_grow = True
 
@@ -59,11 +61,12 @@ class Nodes:
             UsageError: the nodes differ from this program.
             MrcoreError: nobody answers, or no node can run a worker.
         """
-        await self._pool.open()
+        async with self._waiting_for_engine(BEGIN_S_MIN):
+            await self._pool.open()
         await self._start_missing()
         if not self._relays:
             return
-        until = time.monotonic() + ALL_S
+        began = time.monotonic()
         while True:
             errors = [task.exception() for task in self._relays.values() if task.done()]
             for error in errors:
@@ -71,9 +74,14 @@ class Nodes:
                     raise error
             ready = await self._ask_server(lambda: self._driver.server.slots_for(""))
             wanted = sum(self._slots[name] for name, task in self._relays.items() if not task.done())
-            if ready and (ready >= wanted or time.monotonic() > until):
+            waited_s = time.monotonic() - began
+            if ready and (ready >= wanted or waited_s > ALL_S):
                 return
-            await asyncio.sleep(_REGISTERED_S)
+            if waited_s > BEGIN_S_MIN:
+                self._check_hope(waited_s)
+            if waited_s > ALL_S:  # the engine may have paused
+                await self._start_missing()
+            await asyncio.sleep(_LOOK_S if waited_s > ALL_S else _REGISTERED_S)
 
     async def look_after(self) -> None:
         """Takes in nodes that are new, or have rested, until the engine is gone.
@@ -81,19 +89,11 @@ class Nodes:
         Raises:
             MrcoreError: the engine does not answer any more, or has no node that works.
         """
-        answered = time.monotonic()
-        had_node = answered
+        had_node = time.monotonic()
         while True:
             await asyncio.sleep(_LOOK_S)
             self._forget_ended()
-            try:
-                async with asyncio.timeout(GONE_S):
-                    await self._start_missing()
-                answered = time.monotonic()
-            except Exception as error:
-                if time.monotonic() - answered > GONE_S:
-                    raise MrcoreError(f"{self._pool.title} has stopped responding: run the job again") from error
-                continue
+            await self._start_missing()
             await self._show_demand()
             if await self._ask_server(lambda: self._driver.server.slots_for("")):
                 had_node = time.monotonic()
@@ -102,14 +102,30 @@ class Nodes:
 
     async def _show_demand(self) -> None:
         pending = await self._ask_server(self._driver.server.coordinator.scheduler.count_pending)
-        try:
-            async with asyncio.timeout(GONE_S):
+        async with self._waiting_for_engine(ANSWER_S_MIN):
+            try:
                 await self._pool.want(min(pending, _WANTED_MAX) if self._can_grow else 0)
-        except (OSError, TimeoutError):  # the next look finds out whether the engine is gone
-            return
-        except Exception as error:  # such as a release that lacks an option
-            self._can_grow = False
-            self._driver.note(f"{self._pool.title} will not grow for this job: {error}")
+            except OSError:  # the next look finds out whether the engine is gone
+                return
+            except Exception as error:  # such as a release that lacks an option
+                self._can_grow = False
+                self._driver.note(f"{self._pool.title} will not grow for this job: {error}")
+
+    @contextlib.asynccontextmanager
+    async def _waiting_for_engine(self, least_s: float) -> AsyncIterator[None]:
+        """Gives a block as long as the job would wait for workers, with a note if it is slow. Relays go on."""
+        title = self._pool.title
+        limit_s = max(self._no_node_s, least_s)
+        text = f"{title} has not answered since {time.strftime('%H:%M:%S')}: waiting for up to {limit_s:.0f} s"
+        timer = asyncio.get_running_loop().call_later(NOTE_S, self._driver.note, text)
+        try:
+            async with asyncio.timeout(limit_s):
+                yield
+        except TimeoutError:
+            how = "check that it is running, or set MRCORE_WORKER_WAIT to more seconds"
+            raise EngineUnavailableError(f"{title} has stopped responding for {limit_s:.0f} s: {how}") from None
+        finally:
+            timer.cancel()
 
     def _check_hope(self, waited_s: float) -> None:
         """Raises an error unless a node may still come that runs tasks."""
@@ -120,7 +136,7 @@ class Nodes:
         if waited_s >= self._no_node_s:
             cause = "" if self._last_error is None else f" (the last one: {self._last_error})"
             how = "start some, or set MRCORE_WORKER_WAIT to more seconds"
-            raise UsageError(f"{self._pool.title} has no workers after {self._no_node_s} s{cause}: {how}")
+            raise NoWorkersError(f"{self._pool.title} has no workers after {self._no_node_s} s{cause}: {how}")
 
     async def close(self) -> None:
         """Ends all workers, and leaves the engine."""
@@ -132,7 +148,14 @@ class Nodes:
                 await self._pool.close()
 
     async def _start_missing(self) -> None:
-        for name, node in (await self._pool.nodes()).items():
+        nodes = None
+        async with self._waiting_for_engine(ANSWER_S_MIN):
+            while nodes is None:
+                try:
+                    nodes = await self._pool.nodes()
+                except Exception:  # each engine has its own errors for a lost connection, which may come back
+                    await asyncio.sleep(_LOOK_S)
+        for name, node in nodes.items():
             if name not in self._relays:
                 self._slots[name] = node.slots
                 self._relays[name] = asyncio.create_task(Relay(self._driver, name, node).run())
@@ -163,10 +186,3 @@ class Nodes:
 
         self._driver.server.loop.soon(ask)
         return await found
-
-
-def _worker_wait_s() -> int:
-    text = os.environ.get("MRCORE_WORKER_WAIT") or str(NO_NODE_S)
-    if not (text.isascii() and text.isdigit() and len(text) < 10):
-        raise UsageError(f"invalid MRCORE_WORKER_WAIT: {text!r}: write a number of seconds, such as 3600")
-    return int(text)

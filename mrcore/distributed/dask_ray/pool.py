@@ -6,14 +6,30 @@ one event loop, in the driver's process. They decide nothing about tasks.
 
 from __future__ import annotations
 
+import asyncio
+import os
+import urllib.parse
 from typing import NamedTuple, Protocol
+
+from mrcore.errors import StoreUnavailableError, UsageError
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Awaitable, Mapping
 
 SILENCE_S = 60.0
 """When a driver has asked nothing of a node for so long, it is gone, and what it started there ends."""
+WORKER_WAIT_S = 600
+"""How long a job waits while the engine is silent or has no node, unless ``$MRCORE_WORKER_WAIT`` says otherwise."""
+_PROBE_S = 5.0
+
+
+class EngineUnavailableError(StoreUnavailableError):
+    """The wait for the engine is over. As after the outage of a store, the job's work is kept for a later run."""
+
+
+class NoWorkersError(EngineUnavailableError, UsageError):
+    """The engine answers, but the wait for a node is over."""
 
 
 class Secret(str):
@@ -46,10 +62,10 @@ class ForeignPool(Protocol):
     """The engine and its address, for messages."""
 
     async def open(self) -> None:
-        """Connects to the engine.
+        """Connects to the engine. The caller limits the time.
 
         Raises:
-            MrcoreError: nobody answers there.
+            MrcoreError: nothing listens there.
         """
         ...
 
@@ -60,6 +76,8 @@ class ForeignPool(Protocol):
     async def call(self, node: str, method: str, *arguments: object) -> bytes:
         """Calls a method of the node's :class:`mrcore.distributed.dask_ray.node_end.NodeEnd`, and makes that first if
         need be. It takes no slot.
+
+        The method ``build`` must answer with any version of mrcore on the node, and raise ``ImportError`` with none.
         """
         ...
 
@@ -84,3 +102,29 @@ class ForeignPool(Protocol):
     async def close(self) -> None:
         """Leaves the engine, and nothing of ours there."""
         ...
+
+
+def worker_wait_s() -> int:
+    """Returns :data:`WORKER_WAIT_S`, or what the user has set in its place."""
+    text = os.environ.get("MRCORE_WORKER_WAIT") or str(WORKER_WAIT_S)
+    if not (text.isascii() and text.isdigit() and len(text) < 10):
+        raise UsageError(f"invalid MRCORE_WORKER_WAIT: {text!r}: write a number of seconds, such as 3600")
+    return int(text)
+
+
+async def await_connection(connecting: Awaitable[object], address: str, grace_s: float) -> None:
+    """Waits for a connection to an engine. A busy engine still accepts on its port, unlike a wrong address.
+
+    Raises:
+        OSError: there is no connection after ``grace_s``, and nothing listens at the address.
+    """
+    task = asyncio.ensure_future(connecting)
+    try:
+        await asyncio.wait([task], timeout=grace_s)
+        if not task.done() and (url := urllib.parse.urlsplit("//" + address.rpartition("://")[2])).port:
+            async with asyncio.timeout(_PROBE_S):
+                _, writer = await asyncio.open_connection(url.hostname, url.port)
+            writer.close()
+        await task
+    finally:
+        task.cancel()

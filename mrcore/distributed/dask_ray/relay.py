@@ -103,12 +103,18 @@ class Relay:
             self._tunnel.close()
 
     async def _check_build(self) -> None:
-        there = (await self._pool.call(self._name, "build")).decode()
         here = own_build()
+        try:
+            there = (await self._pool.call(self._name, "build")).decode()
+        except ImportError as error:
+            where = f"{self._pool.title} cannot import mrcore on {self._node.host} (node {self._name})"
+            text = f"{where}: {error}: install it in that node's environment, as here ({here})"
+            self._driver.note(text)  # the job goes on if other nodes have it
+            raise MrcoreError(text) from error
         if there != here:
             raise UsageError(
-                f"different versions: {self._pool.title} has {there} on {self._node.host}, and this program {here}: "
-                "install the same ones"
+                f"different versions: {self._pool.title} has {there} on {self._node.host} (node {self._name}), "
+                f"and this program {here}: install the same ones"
             )
 
     async def _start(self) -> Greeting:

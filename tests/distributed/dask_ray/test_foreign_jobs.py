@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 import mrcore as mr
-from mrcore.distributed.dask_ray import nodes, relay
+from mrcore.distributed.dask_ray import engines, nodes, relay
 from mrcore.distributed.dask_ray.cluster import ForeignCluster
 from mrcore.distributed.dask_ray.executor import ForeignExecutor
 from mrcore.distributed.dask_ray.node_end import NodeEnd
@@ -195,7 +195,8 @@ def test_a_driver_that_cannot_reach_the_nodes_goes_through_the_engine(pool, tmp_
 
 @pytest.mark.slow
 def test_an_engine_that_is_gone_ends_the_job(pool, tmp_path, monkeypatch):
-    monkeypatch.setattr(nodes, "GONE_S", 0.2)
+    monkeypatch.setattr(nodes, "ANSWER_S_MIN", 0.2)
+    monkeypatch.setenv("MRCORE_WORKER_WAIT", "0")
     work = Work(tmp_path / "job")
 
     def leave():
@@ -205,6 +206,29 @@ def test_an_engine_that_is_gone_ends_the_job(pool, tmp_path, monkeypatch):
         step = Step("map", [work.endless_spec(0)])
         with pytest.raises(MrcoreError, match="the engine of this test has stopped responding"):
             list(running.run(step, OnBegin(1, leave)))
+
+
+@pytest.mark.slow
+def test_an_engine_that_is_silent_at_the_start_is_waited_for(pool, tmp_path, monkeypatch):
+    monkeypatch.setattr(nodes, "NOTE_S", 0.1)
+    pool.is_gone = True
+    note = ForeignCluster._note
+
+    def note_and_return(cluster, text):
+        note(cluster, text)
+        pool.is_gone = False
+
+    monkeypatch.setattr(ForeignCluster, "_note", note_and_return)
+    assert count_words(pool, tmp_path)
+
+
+def test_the_work_is_kept_when_the_wait_is_over(tmp_path, monkeypatch):
+    monkeypatch.setenv("MRCORE_WORKER_WAIT", "0")
+    monkeypatch.setattr(engines, "pool_of", lambda place: ThreadPools(tmp_path, nodes=0))
+    (tmp_path / "in").write_text("a b")
+    with pytest.raises(UsageError, match=r"has no workers .*; then continue the job with resume=True"):
+        mr.read_text(tmp_path / "in").words().count().write_tsv(f"{tmp_path}/out/", executor=mr.Ray())
+    assert (tmp_path / "out" / "_work").is_dir()
 
 
 def test_different_versions_are_refused(pool, tmp_path, monkeypatch):
