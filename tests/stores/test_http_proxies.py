@@ -24,7 +24,7 @@ class ForwardProxy(http.server.BaseHTTPRequestHandler):
     """Passes bytes to servers on loopback, for clients with the right login."""
 
     def do_CONNECT(self):
-        self.relay(int(self.path.rpartition(":")[2]), b"", b"HTTP/1.1 200 OK\r\n\r\n")
+        self.relay(int(self.path.rpartition(":")[2]), b"", b"HTTP/1.1 102 Wait\r\n\r\nHTTP/1.1 200 OK\r\n\r\n")
 
     def do_GET(self):
         url = urllib.parse.urlsplit(self.path)

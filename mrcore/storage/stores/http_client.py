@@ -125,6 +125,7 @@ class HttpClient:
                 target, proxy_headers = self._router.request_target(origin, url)
                 length = {"content-length": str(len(body))} if body else {}
                 connection.response_class = FinalResponse
+                is_sent = False
                 # A server may refuse an upload and close before it has read the body. Its answer has the reason.
                 with contextlib.suppress(BrokenPipeError, ConnectionResetError, ssl.SSLEOFError):
                     connection.request(method, target, None, {**headers, **proxy_headers, **length})
@@ -137,7 +138,7 @@ class HttpClient:
                 response = Response(self, origin, connection, deadline)
                 response.secrets += proxy_headers.values()
                 # Having refused a body, MinIO may close the connection a moment later, without saying so.
-                response.keeps_connection = not body or response.status < 300
+                response.keeps_connection = not body or (is_sent and response.status < 300)
                 return response
             except BaseException:
                 connection.close()

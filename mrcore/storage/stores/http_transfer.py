@@ -21,6 +21,9 @@ class FinalResponse(http.client.HTTPResponse):
     def begin(self) -> None:
         """Reads up to the body."""
         for _ in range(INTERIM_MAX):
+            if self.fp.peek(1).startswith((b"\r", b"\n")):  # some servers end a response with a spare line
+                self.fp.read(1)
+                continue
             super().begin()
             if self.status >= 200:
                 return
