@@ -29,6 +29,10 @@ from subjects import GROUP
 from mrcore.bench import machine
 from mrcore.bench.measure import environment, measure, prepare
 
+sys.path.append(str(HERE.parents[1]))
+
+from benchmarks.corpora.documents import write_documents
+
 CSV_ROW_BYTES = 20.16  # the mean of rows.c
 
 
@@ -38,6 +42,7 @@ class Workload:
     seed: int  # that of its corpora
     command: Callable[[str, Path, str], list[str | Path]]  # of the program, the input and the number of workers
     output: str = "output"
+    reads_documents: bool = False  # which are made of the generated text
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,6 +55,10 @@ class Profile:
     one_task_phases_s: float
     phases: list[tuple[str, int]]  # names, and numbers of tasks
     digest: str
+
+    @property
+    def serial_share(self) -> float:
+        return (self.driver_cpu_s + self.one_task_phases_s) / self.cpu_s
 
 
 Profiles = dict[tuple[int, int], Profile]  # by MiB of input and number of workers
@@ -71,12 +80,22 @@ def sort_rows(mrcore: str, source: Path, workers: str) -> list[str | Path]:
     return [python_of(mrcore), HERE / "ask_mrcore.py", "rows", "sort", "output.csv", workers, f"rows={source}"]
 
 
+def remove_duplicates(mrcore: str, source: Path, workers: str) -> list[str | Path]:
+    return [mrcore, "dedup", source, "-j", workers, "-o", "output/"]
+
+
+def remove_near_duplicates(mrcore: str, source: Path, workers: str) -> list[str | Path]:
+    return [*remove_duplicates(mrcore, source, workers), "--near"]
+
+
 WORKLOADS = {
     "zipf": Workload("zipf", 1, count_words),
     "distinct": Workload("distinct", 3, count_words),
     "sort": Workload("lines", 9, sort_lines),
     "groups": Workload("rows", 6, group_rows, "output.csv"),
     "sort_by": Workload("rows", 6, sort_rows, "output.csv"),
+    "dedup": Workload("zipf", 1, remove_duplicates, reads_documents=True),
+    "near": Workload("zipf", 1, remove_near_duplicates, reads_documents=True),
 }
 
 
@@ -142,7 +161,7 @@ def play(name: str, options: argparse.Namespace) -> Profiles:
                     f"{workers}",
                     ", ".join(f"{phase} {tasks}" for phase, tasks in run.phases),
                     *(f"{value:.2f}" for value in (run.seconds, run.cpu_s, run.driver_cpu_s, run.one_task_phases_s)),
-                    f"{(run.driver_cpu_s + run.one_task_phases_s) / run.cpu_s:.1%}",
+                    f"{run.serial_share:.1%}",
                     f"{run.cpu_s / found[mib, options.workers[0]].cpu_s:.2f}",
                     f"{run.seconds / found[options.mib[0], workers].seconds:.2f}",
                 )
@@ -159,6 +178,7 @@ def figures_of(name: str, profiles: Profiles) -> Iterator[Comparison]:
     fewest = min(workers for _, workers in profiles)
     for (mib, workers), run in profiles.items():
         figures = {"seconds": run.seconds, "cpu_s": run.cpu_s, "cpu_factor": run.cpu_s / profiles[mib, fewest].cpu_s}
+        figures |= {"driver_percent": 100 * run.driver_cpu_s / run.cpu_s, "serial_percent": 100 * run.serial_share}
         yield {"case": f"{name}/{mib}/{workers}", "peer": None, "ours": [figures], "theirs": []}
 
 
@@ -170,6 +190,10 @@ def generate(workload: Workload, mib: int, work: Path) -> Path:
     source = work / ("input.csv" if is_csv else "input.txt")
     with source.open("wb") as out:
         subprocess.run([program, *size, str(workload.seed)], stdout=out, check=True)
+    if workload.reads_documents:
+        write_documents(source, work / "input.jsonl")
+        source.unlink()
+        return work / "input.jsonl"
     return source
 
 

@@ -128,6 +128,20 @@ STREAMING = Measurement(
     programs={"Hadoop": ["find", HADOOP, "-name", "hadoop-streaming-*.jar", "-printf", "%f"]},
 )
 SCALING = Measurement("scaling", "peers/scaling.py", ["zipf", "sort", "groups", "--touch", "4"])
+_SERIAL_JOBS = {
+    "zipf": "word count",
+    "sort": "sort",
+    "groups": "100,000 groups of CSV",
+    "dedup": "exact dedup",
+    "near": "near dedup",
+}
+_SERIAL_SHARE = "{serial_percent} % of {cpu_s} is serial; the driver takes {driver_percent} %"
+SERIAL = Measurement(
+    "serial-share",
+    "peers/scaling.py",
+    [*_SERIAL_JOBS, "--mib", "3815", "--workers", "64", "--touch", "10"],
+    is_addition=True,
+)
 METHODS = Measurement("methods", "tables/bench_tables.py")
 
 _LONG = [DOCUMENTS / "long", "--python", CORPUS_PEERS]
@@ -256,6 +270,7 @@ TABLES: dict[str, list[Row]] = {
             ("`stats --tokens`, long", LONG, "tokens"),
         ]
     ],
+    "serial": [Figure(title, SERIAL, f"{job}/3815/64", _SERIAL_SHARE) for job, title in _SERIAL_JOBS.items()],
     "costs": [
         Figure("`python -c pass`, for comparison", STARTUP, "startup/python"),
         Figure("`mrcore --help`", STARTUP, "startup/help"),

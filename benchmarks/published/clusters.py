@@ -11,6 +11,9 @@ _CSV = CORPORA / "db-benchmark-10m/groups.csv"
 
 STORES = Measurement("stores", "stores/bench_stores.py", ["--text", _TEXT, "--csv", _CSV], WITH_SERVERS, MINIO_VERSION)
 CLUSTER = Measurement("cluster", "cluster/bench_jobs.py", ["--text", _TEXT, "--tokens", CORPORA / "distinct-512m.txt"])
+DRIVER_BYTES = Measurement(
+    "driver-bytes", "stores/driver_bytes.py", ["--text", CORPORA / "zipf-256m.txt"], WITH_SERVERS, is_addition=True
+)
 REPLICAS = Measurement("replicas", "cluster/bench_replicas.py")
 FAULTS = Measurement("faults", "faults/bench_faults.py", ["--text", _TEXT])
 DRIVER = Measurement("driver", "cluster/bench_driver.py")
@@ -25,6 +28,10 @@ TABLES: dict[str, list[Row]] = {
         Compared("word count, 1 GiB", STORES, "words"),
         Compared("line count, 1 GiB, 30 ms added to each request", STORES, "latency"),
         Compared("converting 500 MB of CSV, into the store", STORES, "writing"),
+    ],
+    "driver-bytes": [
+        Figure(title, DRIVER_BYTES, case, "{driver_percent} % of {output_bytes}")
+        for case, title in {"sort": "sort", "dedup": "dedup", "groups": "group-by", "tokenize": "tokenize"}.items()
     ],
     "cluster": [
         Compared("word count, 1 GiB, on a cluster", CLUSTER, "words"),

@@ -1,6 +1,9 @@
 """The benchmarks that start servers, small. They check their own answers, and no time is looked at."""
 
+import json
+
 import pytest
+from crawl_reference import write_tokenizer
 from rehearsal import rehearse
 
 pytestmark = [pytest.mark.stores, pytest.mark.slow]
@@ -27,3 +30,11 @@ def test_jobs_on_objects_have_the_answers_of_their_peers(tmp_path):
     text = tmp_path / "words.txt"
     text.write_text("a few words\n")
     rehearse("stores", tmp_path, "--text", text, "--csv", table, "--rounds", 1)
+
+
+def test_the_driver_moves_less_than_a_hundredth_of_a_result(tmp_path):
+    text = tmp_path / "words.txt"
+    text.write_text(" ".join(map(str, range(3_000_000))))
+    rehearse("driver-bytes", tmp_path, "--text", text, "--tokenizer", write_tokenizer(tmp_path / "tokenizer"))
+    for entry in json.loads((tmp_path / "report.json").read_text()):
+        assert 0 < entry["ours"][0]["driver_percent"] < 1, entry

@@ -1,0 +1,30 @@
+"""Cuts generated text into documents with known duplicates, for corpus jobs of any size."""
+
+from __future__ import annotations
+
+import itertools
+import os
+import random
+from pathlib import Path
+
+DOCUMENT_BYTES = 2000
+CHANGED_BYTES = 20
+
+
+def write_documents(text: Path, target: Path) -> None:
+    """Writes JSON lines. Of ten documents, one is a copy of an earlier passage, and one a copy with another end.
+
+    Args:
+        text: has nothing that JSON escapes, except line ends.
+    """
+    chance = random.Random(1)
+    with text.open("rb") as source, target.open("wb") as out:
+        for number in itertools.count():
+            document = source.read(DOCUMENT_BYTES)
+            if not document:
+                return
+            if number % 10 >= 8:
+                original = 10 * chance.randrange(number // 10 + 1) + chance.randrange(8)
+                copy = os.pread(source.fileno(), DOCUMENT_BYTES, original * DOCUMENT_BYTES)
+                document = copy if number % 10 == 8 else copy[:-CHANGED_BYTES] + document[:CHANGED_BYTES]
+            out.write(b'{"id":%d,"text":"%s"}\n' % (number, document.replace(b"\n", b" ")))
