@@ -65,7 +65,7 @@ class Host(Reader):
 @pytest.mark.slow
 def test_the_commands_of_the_page(tmp_path):
     host = Host(tmp_path)
-    elsewhere = "ssh|/etc/mrcore|sbatch"
+    elsewhere = "ssh|/etc/mrcore|sbatch|spark-submit"
     ours = [block.text for block in blocks(PAGE) if block.language and not re.search(elsewhere, block.text)]
     try:
         *_, top, lengths, datasets = [host.follow(text) for text in ours]
