@@ -13,6 +13,7 @@ from xxhash import xxh3_64
 
 from mrcore.engine.environment import slice_name
 from mrcore.errors import CorruptionError, shown
+from mrcore.kernels.system.process import allocate, start_writeback
 from mrcore.storage.filesystem.files import publish, sync_file, writing
 from mrcore.storage.filesystem.ownership import open_own_file
 from mrcore.storage.intermediate.runfile import RunReader
@@ -21,7 +22,11 @@ from mrcore.wire.fetch_messages import WHOLE
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from collections.abc import Iterator
+
     from mrcore.transfer.fetch_events import Input
+
+LARGE_PIECE_BYTES = 256 << 10  # a smaller piece is not worth the system calls that prepare its sync
 
 
 class ArrivingFile:
@@ -54,7 +59,7 @@ class ArrivingFile:
         """Opens the file for what comes next."""
         with writing(self._part):
             fd = open_own_file(self._part, os.O_WRONLY | os.O_CREAT | (0 if self.written else os.O_TRUNC), mode=0o666)
-        return Piece(self.path, fd, self.written)
+        return Piece(self.path, fd, self.written, sync=self._sync)
 
     def add(self, count: int, data: memoryview) -> None:
         """Takes note of bytes that were written behind the others. ``data`` may be empty if the file is not summed."""
@@ -103,12 +108,16 @@ class Piece:
     """A part of a file, as one connection brings it; a context manager that closes the file.
 
     Its errors are those of :func:`mrcore.storage.filesystem.files.writing`, which no error of the network is.
+
+    Attributes:
+        offset: in the file, of the next byte.
     """
 
-    def __init__(self, path: bytes, fd: int, offset: int) -> None:
+    def __init__(self, path: bytes, fd: int, offset: int, *, sync: bool) -> None:
         self._path = path
         self._fd = fd
-        self._offset = offset
+        self._sync = sync
+        self.offset = offset
 
     def __enter__(self) -> Piece:
         return self
@@ -116,20 +125,32 @@ class Piece:
     def __exit__(self, *error: object) -> None:
         os.close(self._fd)
 
+    @contextlib.contextmanager
+    def receiving(self, size: int) -> Iterator[None]:
+        """Surrounds the writing of ``size`` bytes. If they will be synced, the disk takes them while the next come."""
+        start = self.offset
+        prepares_sync = self._sync and size >= LARGE_PIECE_BYTES
+        if prepares_sync:
+            with writing(self._path):
+                allocate(self._fd, start, size)  # ext4 then needs a third less processor time for the writes
+        yield
+        if prepares_sync:
+            start_writeback(self._fd, start, size)
+
     def write(self, data: memoryview) -> None:
         """Writes bytes behind the last ones."""
         with writing(self._path):
             while data:
-                written = os.pwrite(self._fd, data, self._offset)
+                written = os.pwrite(self._fd, data, self.offset)
                 data = data[written:]
-                self._offset = self._offset + written
+                self.offset = self.offset + written
 
     def drain(self, pipe: int, count: int) -> None:
         """Writes bytes that are in a pipe, without a copy if the file system can do that."""
         while count:
             try:
-                written = os.splice(pipe, self._fd, count, offset_dst=self._offset)
-                self._offset += written
+                written = os.splice(pipe, self._fd, count, offset_dst=self.offset)
+                self.offset += written
             except OSError:  # a file system that is full says so again
                 data = os.read(pipe, count)
                 written = len(data)

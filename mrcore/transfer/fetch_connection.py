@@ -16,8 +16,9 @@ import threading
 import time
 
 from mrcore.errors import ProtocolError
-from mrcore.net.port_tls import SEGMENT_BYTES, binding_of
+from mrcore.net.port_tls import SEGMENT_BYTES
 from mrcore.storage.outputs.output_digests import DIGEST_BYTES
+from mrcore.transfer.buffered_tls import BufferedTls
 from mrcore.wire.cluster_fields import PLAIN
 from mrcore.wire.fetch_messages import (
     ANSWER_BYTES,
@@ -72,6 +73,7 @@ class FetchConnection:
         self._tls = None if address.startswith(PLAIN) else tls
         self._in_small_packets = in_small_packets
         self._peer = socket.socket()
+        self._stream: socket.socket | BufferedTls = self._peer  # carries the bytes of the protocol
         self._proofs = proofs
         self.proof = b""
         self._changing = threading.Lock()  # so that nobody shuts a descriptor down that is somebody else's by now
@@ -95,7 +97,7 @@ class FetchConnection:
         """Ends what the connection's thread waits for, and all that it would wait for later."""
         self._is_over = True
         with self._changing, contextlib.suppress(OSError):
-            socket.socket.shutdown(self._peer, socket.SHUT_RDWR)  # an SSLSocket's own method would drop its state
+            self._peer.shutdown(socket.SHUT_RDWR)
 
     def _go_on(self) -> None:
         if self._is_over:  # it may have been interrupted when there was nothing to end yet
@@ -127,7 +129,12 @@ class FetchConnection:
             raise OSError(code, os.strerror(code))
         self._peer.setblocking(True)
         self._peer.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        self._greet(self._agree(host) if self._tls else UNBOUND)
+        if self._tls is None:
+            self._stream = self._peer
+            self._greet(UNBOUND)
+        else:
+            self._stream = BufferedTls(self._peer, self._tls, host.strip("[]"))
+            self._greet(self._stream.handshake())
 
     def _replace(self, peer: socket.socket) -> None:
         with self._changing:
@@ -135,17 +142,9 @@ class FetchConnection:
             self._peer = peer
         self._go_on()
 
-    def _agree(self, host: str) -> bytes:
-        """Begins TLS, and returns the binding."""
-        assert self._tls is not None
-        peer = self._tls.wrap_socket(self._peer, server_hostname=host.strip("[]"), do_handshake_on_connect=False)
-        self._replace(peer)
-        peer.do_handshake()
-        return binding_of(peer)
-
     def _greet(self, binding: bytes) -> None:
         self._end = ReaderEnd(self._job, self._key, os.urandom(NONCE_BYTES), binding)
-        self._peer.sendall(self._end.greeting)
+        self._stream.sendall(self._end.greeting)
         self._buffer = memoryview(bytearray(BUFFER_BYTES))
         self._end.greet(self._receive_all(GREETING_BYTES))
 
@@ -162,7 +161,7 @@ class FetchConnection:
         self._asked += 1
         first = ask.inputs[0]
         request = self._end.ask(first.partition, names, ask.offset, ask.bytes_max, proofs=self._proofs, keys=first.keys)
-        self._peer.sendall(request)
+        self._stream.sendall(request)
 
     def answer(self) -> tuple[Input, Answer]:
         """Returns what the holder says about the file that is due; its bytes follow.
@@ -183,7 +182,7 @@ class FetchConnection:
     def _receive_all(self, size: int) -> bytes:
         at = 0
         while at < size:
-            at += _some(self._peer.recv_into(self._buffer[at:size]))
+            at += _some(self._stream.recv_into(self._buffer[at:size]))
         return bytes(self._buffer[:size])
 
     def move(self, size: int, piece: Piece, *, unseen: bool) -> tuple[int, memoryview]:
@@ -199,9 +198,9 @@ class FetchConnection:
         if unseen and size >= SPLICE_BYTES and self._tls is None:
             return self._splice(min(size, MOVE_BYTES), piece, end), self._buffer[:0]
         at = 0
-        size = min(size, len(self._buffer))
-        while at < size and (not at or time.monotonic() < end):  # TLS gives 16 KiB at a time
-            count = self._peer.recv_into(self._buffer[at:size])
+        size = min(size, BUFFER_BYTES - piece.offset % BUFFER_BYTES)  # aligned writes get large pages in the cache
+        while at < size and (not at or time.monotonic() < end):
+            count = self._stream.recv_into(self._buffer[at:size])
             if not count and at:
                 break  # the next call says so again
             at += _some(count)
@@ -225,7 +224,7 @@ class FetchConnection:
     def skip(self, size: int) -> None:
         """Throws the next ``size`` bytes away."""
         while size:
-            size -= _some(self._peer.recv_into(self._buffer[:size]))
+            size -= _some(self._stream.recv_into(self._buffer[:size]))
 
 
 def _some(count: int) -> int:

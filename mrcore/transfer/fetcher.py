@@ -321,7 +321,7 @@ class Fetcher:
             self._hear(FileRefused(link.number, _REFUSALS[answer.kind]))
         else:
             file, piece = self._begin(link, wanted, answer.value)
-            with piece:
+            with piece, piece.receiving(answer.behind):
                 self._take_bytes(link, file, piece, answer.behind)
             if file.written == answer.value:
                 self._finish(link, wanted, file)

@@ -29,6 +29,7 @@ class Outgoing:
         self._view = memoryview(buffer)
         self._used = 0
         self._is_plain = not isinstance(peer, ssl.SSLSocket)
+        self._is_corked = False
 
     def put(self, data: bytes | memoryview) -> None:
         """Sends bytes that are in no file."""
@@ -64,8 +65,22 @@ class Outgoing:
         """Sends what is collected. With ``more``, other bytes follow at once, and the packet may wait for them."""
         used = self._used
         self._used = 0
+        if more:
+            self._set_cork(True)
         if used:
-            self._peer.sendall(self._view[:used], socket.MSG_MORE if more and self._is_plain else 0)
+            self._peer.sendall(self._view[:used])
+        if not more:
+            self._set_cork(False)
+
+    def _set_cork(self, is_corked: bool) -> None:
+        """Makes the kernel hold back partial packets, or send them (``TCP_CORK`` in tcp(7)).
+
+        TLS writes each record of 16 KiB by itself and takes no ``MSG_MORE``. Without a cork, each record would pass
+        through the network stack alone, and wake the reader.
+        """
+        if is_corked != self._is_corked:
+            self._peer.setsockopt(socket.IPPROTO_TCP, socket.TCP_CORK, is_corked)
+            self._is_corked = is_corked
 
 
 def _more(count: int) -> int:
