@@ -374,6 +374,12 @@ class MergeLines(Computation, frozen=True, tag="merge"):
     """Merges the keyed lines of several reduce tasks into text."""
 
 
+class DivideElements(Computation, frozen=True, tag="divide"):
+    """Copies elements, in their order, into a run file whose partitions get so many each."""
+
+    counts: tuple[int, ...]
+
+
 class CopyText(Computation, frozen=True, tag="copy"):
     """Copies the bytes of the spans, one after the other, to the target.
 
@@ -592,6 +598,7 @@ TaskKind = (
     | RunOperators
     | CopyText
     | MergeLines
+    | DivideElements
     | WriteRows
     | BuildTable
     | GroupPartitions

@@ -16,6 +16,7 @@ from mrcore.engine.spec import (
     BuildTable,
     CopyText,
     CustomTask,
+    DivideElements,
     FindRows,
     MergeLines,
     RunSource,
@@ -42,6 +43,7 @@ COMMON_RUNNERS: dict[type, str] = {
     WriteRows: "mrcore.engine.rows.join_tasks.run_write_rows",
     BuildTable: "mrcore.engine.rows.join_tasks.run_build_table",
     MergeLines: "mrcore.engine.shuffle.line_merge.run_line_merge",
+    DivideElements: "mrcore.engine.python.divide_task.run_divide",
 }
 """The functions for the tasks that a stage of any kind may have. Each is imported when its first task runs."""
 _FOLDER_OF_TAG: dict[object, str] = {tag: folder for folder, kind in stages.KINDS.items() for tag in kind.tags}

@@ -6,13 +6,11 @@ they depend on the workers.
 
 from __future__ import annotations
 
-import itertools
+import os
 
-from mrcore.engine.python.python_output import PythonOutput
-from mrcore.engine.spec import PartWrite
-from mrcore.kernels.python.chain import Chain
+from mrcore.engine.spec import DivideElements, Elements, ElementSource, PartWrite, TaskSpec
+from mrcore.executors.base import Step
 from mrcore.runtime.stages.left_parts import LeftPart
-from mrcore.runtime.stages.merged_parts import PartMerger
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -23,20 +21,20 @@ if TYPE_CHECKING:
 
 
 def leave_even_parts(steps: StageSteps, index: int, results: Sequence[TaskResult], count: int) -> None:
-    """Leaves ``count`` files as the output of a stage, in place of those that its tasks have written in order."""
+    """Leaves a file of ``count`` partitions as the output of a stage, in place of those that its tasks have written."""
     paths = [result.output for result in results]
-    steps.executor.fetch(paths)
     total = sum(result.records_out for result in results)
-    elements = PartMerger(steps, index).elements(results, by_key=False)
-    parts = []
-    for number in range(count):
-        size = total * (number + 1) // count - total * number // count
-        name = f"lines-{index}-{number}"  # a resumed job accepts only the names of work_files.py
-        with steps.open_part(name, PartWrite("elements")) as part:
-            output = PythonOutput(part, 0)
-            Chain((), output.sink).push_all(itertools.islice(elements, size), "flat_map")
-            output.finish()
-        parts.append(LeftPart(part.path, part.size, output.sink.payload_bytes))
-    assert not list(elements)
-    steps.left.put(index, parts)
+    counts = tuple([total * (number + 1) // count - total * number // count for number in range(count)])
+    source = ElementSource(
+        tuple([Elements(os.path.basename(result.output), 0) for result in results if result.records_out])
+    )
+    spec = TaskSpec(
+        0, source, (DivideElements(counts),), PartWrite("elements"), steps.grant.memory, steps.grant.survives
+    )
+    part = LeftPart(steps.execution.work.file(f"lines-{index}-0"), 0, sum(result.payload for result in results), count)
+    # Up to 0.11.0 this was no step, so its input may be gone in a resumed job whose readers are done.
+    if index in steps.read or steps.numbers.is_next_done(index):
+        (divided,), _ = steps.run(index, Step("copy", [spec], stays=True))
+        part = part._replace(path=divided.output, size=divided.bytes_out)
+    steps.left.put(index, [part])
     steps.left.drop(index, paths)
