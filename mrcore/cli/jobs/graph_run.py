@@ -6,6 +6,7 @@ import argparse
 import os
 from functools import partial
 
+from mrcore.base.urls import is_url
 from mrcore.cli.arguments.encoding_options import decoding_in
 from mrcore.cli.arguments.input_options import input_paths
 from mrcore.cli.arguments.options import check_streams, options_of, settle_output
@@ -233,6 +234,11 @@ def report(graph: StageGraph, options: Options, arguments: argparse.Namespace, r
 
             write_out(show_stages(graph) + "\n")
         write_out(show_sizing(graph, size_graph(graph, options), is_elsewhere=options.cluster is not None))
+        output = arguments.output or ""
+        if is_url(output) and not output.startswith("file:") and not names_server(output) and graph.stages[-1].ordered:
+            write_out(
+                "hint       a single object passes through the driver and its --tmp: if it is large, use -o PREFIX/"
+            )
         return
     if arguments.json:
         _print_json(graph, arguments, result)

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from mrcore.base.config import show_size
+from mrcore.base.config import PARTITIONS_LIMIT, reducers, show_size
 from mrcore.kernels.values.cell_types import logical_type
 from mrcore.plan.physical.fusion import scanned
 from mrcore.plan.physical.outputs import Runs
+from mrcore.plan.physical.partitions import parts_of
 from mrcore.plan.physical.scans import Documents, Objects, Shuffled, Text
 
 TYPE_CHECKING = False
@@ -26,6 +27,7 @@ def show_sizing(graph: StageGraph, sizing: Sizing, *, is_elsewhere: bool = False
     lines = _show_inputs(graph, sizing, [dry_run.map_output for dry_run in dry_runs])
     for dry_run in dry_runs:
         lines += dry_run.lines
+    lines += _show_idle_slots(graph, sizing, is_elsewhere=is_elsewhere)
     here = f"{sizing.workers or 'none: in this process'}"
     there = f"those of the cluster; the tasks above assume {sizing.slots}"
     lines.append(f"workers    {there if is_elsewhere else here}")
@@ -63,6 +65,22 @@ def show_exchange(stage: Stage, partitions: int, runs: str, tasks: str, work: st
 def show_tasks(count: int) -> str:
     """Returns a number of tasks with its noun."""
     return f"{count:,} task{'s' if count != 1 else ''}"
+
+
+def _show_idle_slots(graph: StageGraph, sizing: Sizing, *, is_elsewhere: bool) -> list[str]:
+    """Returns a hint if a shuffle has fewer Parquet or Arrow parts than there are slots. Tasks cannot share those."""
+    for index, stage in enumerate(graph.stages):
+        tables = [lines for lines in graph.files_of(index) if lines.table is not None]
+        if not tables or stage.exchange is None or stage.exchange.partitions is not None:
+            continue
+        text_bytes = sum(splits.text_bytes for splits in sizing.splits.values())
+        parts = sizing.partitions.get(index) or parts_of(tables) or reducers(text_bytes)
+        what = f"hint       one task writes each {tables[0].format.title()} part, so only {parts:,}"
+        if is_elsewhere:
+            return [f"{what} can run at a time: set -R (reducers=) to the cluster's slots, if it has more"]
+        if sizing.workers and parts < (wanted := min(sizing.slots, PARTITIONS_LIMIT)):
+            return [f"{what} of {sizing.slots:,} slots can write: -R {wanted} (reducers={wanted}) fills them"]
+    return []
 
 
 def _show_inputs(graph: StageGraph, sizing: Sizing, map_outputs: list[str]) -> list[str]:
