@@ -23,6 +23,8 @@ _PASSWORD = rf"(?:(?<=://)[^/@\s]*:[^/\s]*@|{_HTTP_USER})"
 _SIGNATURE = r"(?:[^\s'\"]*&)?[\w-]*(?:sig|signature|token|secret|password|key)="  # behind the question mark
 _QUERY = rf"(?i)(\bhttps?://[^?\s]*|://[^?\s]*(?=\?{_SIGNATURE}))\?[^\s'\"]+(?<!:)"
 _ALIASES = {"s3a": "s3", "gcs": "gs", "azure": "az", "abfs": "az", "abfss": "az", "wasb": "az", "wasbs": "az"}
+ACCESS_POINT = r"arn:[\w-]+:s3[\w-]*:[\w-]*:[0-9]+:(?:outpost[/:][\w-]+[/:])?accesspoint[/:][\w.-]+"
+"""The ARN that stands in the place of a bucket of S3. Its slashes belong to the root of the URL."""
 OBJECT = b"\0\0"
 """Begins the reference of an object, and no other path."""
 stop_checks: dict[int, Callable[[], None]] = {}
@@ -62,7 +64,8 @@ def is_http(url: str) -> bool:
 
 def split_url(url: str) -> tuple[str, str]:
     """Returns the root and the key of a URL."""
-    slash = url.find("/", url.index("://") + 3)
+    arn = re.match(f"s3a?://{ACCESS_POINT}", url) if "://arn:" in url else None
+    slash = url.find("/", arn.end() if arn else url.index("://") + 3)
     return (url, "") if slash < 0 else (url[:slash], url[slash + 1 :])
 
 

@@ -65,7 +65,8 @@ def _calls_of(text: str) -> list[tuple[str, str, ast.Call]]:
 
 def few_packages_start_and_connect(tree: Tree) -> Iterator[Breach]:
     for path, text in python_files(tree):
-        if not path.startswith((*MAY_CONNECT, "mrcore/service/", "mrcore/client/", "mrcore/storage/stores/http_")):
+        of_stores = "mrcore/storage/stores/http_", "mrcore/storage/stores/machine_cache.py"
+        if not path.startswith((*MAY_CONNECT, "mrcore/service/", "mrcore/client/", *of_stores)):
             for found in imports(path, text):
                 if found.module.split(".")[0] in CONNECTING and not found.typing_only:
                     yield Breach(path, f"imports {found.module}: sockets and processes are opened in {MAY_CONNECT}")

@@ -125,7 +125,7 @@ def unpack(blob: bytes, folder: bytes) -> dict[str, str]:
         given = {os.fsdecode(name): os.fsdecode(value) for name, value in env.items()}
         stores = {STORES_VARIABLE: given.pop(STORES_VARIABLE)} if STORES_VARIABLE in given else {}
         variables = variables_of(given) | stores
-        names = {_checked_name(os.fsdecode(name)): size for name, size in sizes[:FILES_MAX]}
+        names = {_checked_name(os.fsdecode(name)): size for name, size in sizes[: 2 * FILES_MAX]}  # stores add some
         copies = {name: _write(folder, name, _pieces(file, size, name)) for name, size in names.items()}
     return Attachments(variables, copies).variables()
 

@@ -159,6 +159,7 @@ def _ask(
             except PermissionError:
                 if time.monotonic() - made <= STALE_S:
                     raise
+            store._forget_credentials()
             return with_retries(_store(url, renew=True)[0], key)
         except (MrcoreError, MemoryError):
             raise
@@ -402,6 +403,11 @@ def variable_for_workers(urls: Iterable[str]) -> dict[str, str]:
         if scheme in registered:
             schemes[scheme] = registered[scheme]
     return {STORES_VARIABLE: json.dumps({"prefixes": prefixes, "schemes": schemes}, sort_keys=True)}
+
+
+def files_for_workers(urls: Iterable[str]) -> dict[str, str]:
+    """Returns the data files that the variable refers to, by name."""
+    return {name: path for url in urls for name, path in store_of(url)._files_for_workers.items()}
 
 
 def _settings_for_workers(settings: StoreSettings, store: Store, key: str) -> StoreSettings:

@@ -1,28 +1,40 @@
-"""Finds the credentials, region and endpoint for S3: in the settings, in the environment, or by botocore's chain.
+"""Finds the credentials for S3: in the settings, in the environment, or by botocore's chain.
 
-botocore takes 0.2 s to load, so it is asked only for what the other two leave open.
+botocore takes 0.2 s to load, so it is asked only for what the other two leave open. The workers of a machine share its
+answer, and renew it after half of its lifetime. Each renewal has a new session, because after a failure botocore's own
+credentials do not ask again for minutes, whatever the retry policy says.
 """
 
 from __future__ import annotations
 
+import bisect
+import contextlib
+import copy
 import datetime
-import functools
+import math
 import os
 import re
-import threading
-import time
 from typing import Any
 
 from mrcore.base.tuples import NamedTuple
 from mrcore.errors import UsageError, shown
+from mrcore.storage.stores.machine_cache import cached, invalidate, now_s, topic_of
+from mrcore.storage.stores.retries import TransientError
+from mrcore.storage.stores.service_errors import error_for
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.storage.stores.base import StoreSettings
+    from mrcore.storage.stores.retries import RetryPolicy
 
-ASK_S = 1.0  # how long renewable credentials are used before botocore is asked again, which renews them in time
+ASK_S = 1.0  # the shortest time between two requests for credentials
+_MARGIN_S = 2.0  # for a request to reach the store before its keys expire
+_LIFETIME_MAX_S = 24 * 3600
 _KEYS = ("access_key_id", "secret_access_key", "session_token")
-_ENDPOINTS = ("AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT")
+_FILES = {"AWS_CONFIG_FILE": "~/.aws/config", "AWS_SHARED_CREDENTIALS_FILE": "~/.aws/credentials"}
+_SET_FOR_WORKERS = r"MRCORE_|PYTHON|PYTEST_|RAY_|DASK_|.*_NUM_THREADS|.*MALLOC_"
+_BUSY_CODES = ("IDPCommunicationError", "ResponseParserError")  # the second for the page of a gateway before STS
+_CHECK = "check them with aws sts get-caller-identity, or log in again"
 _NONE = (
     "no credentials found: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE; for a public bucket add "
     "--store PREFIX,anonymous (anonymous=True); to send the driver's to workers, forward (forward=True)"
@@ -40,23 +52,59 @@ class Keys(NamedTuple):
         return "Keys(...)"
 
 
-def take_access_options(options: dict[str, Any]) -> tuple[Keys, str | None, str | None]:
-    """Removes the keys, the endpoint and the region from the options of a store, and returns them."""
-    keys = Keys(_take(options, _KEYS[0]), _take(options, _KEYS[1]), _take(options, _KEYS[2], "token"))
-    return keys, _take(options, "endpoint", "endpoint_url"), _take(options, "region", "default_region")
+def take_option(options: dict[str, Any], *names: str) -> str | None:
+    """Removes an option under all of its names, and returns its value."""
+    values = [options.pop(name, None) for name in names]
+    return next((str(value).strip() for value in values if value), None)
 
 
-def _take(options: dict[str, Any], *names: str) -> str | None:
-    """Removes an option under all of its names, which obstore also takes with ``aws_``, and returns its value."""
-    found = [options.pop(one) for one in [*options] if one.lower().removeprefix("aws_") in names]
-    return next((str(value).strip() for value in found if value), None)
+def profiles_text() -> str:
+    """Returns the content of the files in which botocore finds profiles."""
+    text = ""
+    for variable, default in _FILES.items():
+        path = os.path.expanduser(os.path.expandvars(os.environ.get(variable, default)))
+        with contextlib.suppress(OSError), open(path, encoding="latin-1") as file:
+            text += f"{file.read()}\n"
+    return text
+
+
+def aws_topic(*question: object) -> str:
+    """Returns the name under which processes with the same settings share an answer of botocore."""
+    text = profiles_text()
+    pattern = f"(?!{_SET_FOR_WORKERS})" if "credential_process" in text else "AWS_|BOTO|HOME$"  # a program may read any
+    return topic_of(question, text, sorted(item for item in os.environ.items() if re.match(pattern, item[0])))
+
+
+def open_session(profile: str | None) -> Any:
+    """Returns a session of botocore, or raises UsageError if the profile is absent or invalid."""
+    from botocore.exceptions import BotoCoreError, ProfileNotFound
+    from botocore.session import Session
+
+    session = Session(profile=profile)
+    try:
+        session.get_scoped_config()
+    except BotoCoreError as error:
+        known = ", ".join(session.available_profiles) if isinstance(error, ProfileNotFound) else ""
+        remedy = f"choose one of {known}" if known else "correct it with aws configure"
+        raise UsageError(f"AWS configuration: {shown(str(error))}: {remedy}") from None
+    return session
+
+
+class _Answer(NamedTuple):
+    """What the chain has given last. It has a failure if the keys have expired, and the service is busy or down."""
+
+    keys: Keys = Keys(None, None, None)
+    source: str = "a credential service"
+    expires_at: float = 0.0
+    failure: str = ""
+    is_unreachable: bool = False
 
 
 class AwsAccess:
-    """How to reach a bucket.
+    """The credentials for a bucket.
 
     Args:
-        options: of the store; the keys, the endpoint and the region are taken out.
+        options: of the store; the keys are taken out.
 
     Attributes:
         source: where the credentials come from.
@@ -66,10 +114,11 @@ class AwsAccess:
         PermissionError: there are no credentials.
     """
 
-    def __init__(self, settings: StoreSettings, options: dict[str, Any]) -> None:
+    def __init__(self, settings: StoreSettings, options: dict[str, Any], retries: RetryPolicy) -> None:
         self._profile = settings.profile
         get = os.environ.get
-        keys, endpoint, region = take_access_options(options)
+        token = take_option(options, _KEYS[2], "token")
+        keys = Keys(take_option(options, _KEYS[0]), take_option(options, _KEYS[1]), token)
         self.source = "the options"
         if not any(keys) and not settings.profile:
             keys = Keys(*[get(f"AWS_{name.upper()}", "").strip() or None for name in _KEYS])
@@ -78,84 +127,129 @@ class AwsAccess:
             raise UsageError(f"a key or the session token in {self.source} has a control character: copy it again")
         if bool(keys[0]) != bool(keys[1]) and not settings.anonymous:
             raise UsageError(f"{self.source} must have both an access key id and a secret access key: add the other")
-        self.endpoint = settings.endpoint or endpoint or next(filter(None, map(get, _ENDPOINTS)), None)
-        self.region = settings.region or region or get("AWS_REGION") or get("AWS_DEFAULT_REGION")
-        config = os.path.expanduser(get("AWS_CONFIG_FILE") or "~/.aws/config")
-        if not (self.endpoint and self.region) and os.path.exists(config):
-            self._read_profile()
-        if self.region and not re.fullmatch(r"[\w.-]+", self.region, re.ASCII):
-            raise UsageError(f"invalid region: {shown(self.region)!r}: write a name such as us-east-1")
         self._keys = keys
-        self._asked_at = 0.0
-        self._lock = threading.Lock()
-        self._renewable: Any = None
+        self._retries = retries
+        self._topic = ""
+        self._expires_at = 0.0
+        self._renew_at = math.inf
         if not keys[0] and not settings.anonymous:
-            self._use_chain()
-
-    @functools.cached_property
-    def _session(self) -> Any:
-        from botocore.exceptions import BotoCoreError, ProfileNotFound
-        from botocore.session import Session
-
-        session = Session(profile=self._profile)
-        try:
-            session.get_scoped_config()
-        except BotoCoreError as error:
-            known = ", ".join(session.available_profiles) if isinstance(error, ProfileNotFound) else ""
-            remedy = f"choose one of {known}" if known else "correct it with aws configure"
-            raise UsageError(f"AWS configuration: {shown(str(error))}: {remedy}") from None
-        return session
-
-    def _read_profile(self) -> None:
-        profile = self._session.get_scoped_config()
-        service = self._session.full_config.get("services", {}).get(profile.get("services"), {}).get("s3", {})
-        self.endpoint = self.endpoint or service.get("endpoint_url") or profile.get("endpoint_url")
-        self.region = self.region or profile.get("region")
-
-    def _use_chain(self) -> None:
-        from botocore.credentials import RefreshableCredentials
-
-        session = self._session
-        if "mfa_serial" in (profile := session.get_scoped_config()) and "role_arn" in profile:
-            what = f"profile {session.profile or 'default'} asks for an MFA code, which workers cannot do"
-            raise PermissionError(f"{what}: set its keys with aws configure export-credentials --format env")
-        try:
-            found = session.get_credentials()
-            frozen = None if found is None else found.get_frozen_credentials()
-        except Exception as error:  # whose text may have what a credential process has printed
-            what = f"cannot get the credentials of profile {session.profile or 'default'}: {type(error).__name__}"
-            if type(error).__name__ == "MissingDependencyException":  # aws login signs with the AWS Common Runtime
-                how = "pip install 'botocore[crt]'"
-                raise PermissionError(f"{what}: this kind of credential needs a library: {how}") from None
-            raise PermissionError(f"{what}: check them with aws sts get-caller-identity, or log in again") from None
-        if frozen is None:
-            raise PermissionError(_NONE)
-        self._keys = Keys(frozen.access_key, frozen.secret_key, frozen.token)
-        self._asked_at = time.monotonic()
-        self._renewable = found if isinstance(found, RefreshableCredentials) else None
-        self.source = f"{found.method} (profile {session.profile or 'default'})"
+            self._renew_at = 0.0
+            with contextlib.suppress(TransientError):  # the first request waits; here, all other stores would, too
+                self._renew()
 
     def keys(self) -> Keys:
-        """Returns the current keys."""
-        with self._lock:
-            if self._renewable is not None and time.monotonic() - self._asked_at > ASK_S:
-                try:
-                    frozen = self._renewable.get_frozen_credentials()
-                    self._keys = Keys(frozen.access_key, frozen.secret_key, frozen.token)
-                except Exception:  # the store says so if the old ones have expired
-                    pass
-                self._asked_at = time.monotonic()
-            return self._keys
+        """Returns the current keys. If they have expired, it waits for their service as for the store."""
+        if now_s() >= self._renew_at:
+            self._renew_at = self._expires_at  # so long, other threads go on with the old keys
+            copy.copy(self._retries).run(self._renew)  # this answer does not show that the store exists
+        return self._keys
+
+    def invalidate(self) -> None:
+        """Keeps the next store from getting the same answer of the chain, whose keys were refused."""
+        invalidate(self._topic)
+
+    def _renew(self) -> None:
+        self._topic = aws_topic("credentials", self._profile)
+        entry = cached(self._topic, self._next_answer)
+        answer = _Answer(*entry.value)
+        self.source = answer.source
+        if answer.failure:
+            raise TransientError(answer.failure, _CHECK, is_unreachable=answer.is_unreachable)
+        self._keys = Keys(*answer.keys)
+        self._expires_at = answer.expires_at
+        self._renew_at = entry.stale_at
+
+    def _next_answer(self, stale: Any) -> tuple[_Answer, float]:
+        answer = _Answer(*stale) if stale else _Answer(self._keys, expires_at=self._expires_at)
+        try:
+            answer = _ask_chain(self._profile, has_worked=bool(answer.keys[0]))
+        except TransientError as error:
+            if now_s() >= answer.expires_at:
+                answer = answer._replace(failure=error.what, is_unreachable=error.is_unreachable)
+        except (PermissionError, UsageError):
+            if now_s() >= answer.expires_at:
+                raise
+        return answer, max(ASK_S, (answer.expires_at - now_s()) / 2)
 
     def credentials_for_obstore(self) -> dict[str, Any]:
         """Returns the current keys, as obstore's credential providers do."""
         key, secret, token = self.keys()
-        until = self._renewable and datetime.datetime.now(datetime.UTC) + datetime.timedelta(seconds=ASK_S)
+        soon = datetime.datetime.now(datetime.UTC) + datetime.timedelta(seconds=ASK_S)
+        until = None if self._renew_at == math.inf else soon
         return {"access_key_id": key, "secret_access_key": secret, "token": token, "expires_at": until}
 
-    def settings_for_workers(self, shared: StoreSettings, region: str | None) -> StoreSettings:
-        """Adds the endpoint and the region that this process has found, and with ``forward`` its current keys."""
-        shared = shared._replace(endpoint=self.endpoint, region=region)
+    def settings_for_workers(self, shared: StoreSettings) -> StoreSettings:
+        """With ``forward``, adds the current keys."""
         if not shared.forward or shared.anonymous:
             return shared
         return shared._replace(options={**shared.options, **self.keys()._asdict()})
+
+
+def _ask_chain(profile_name: str | None, *, has_worked: bool) -> _Answer:
+    from botocore.credentials import RefreshableCredentials
+
+    session = open_session(profile_name)
+    owner = f"profile {session.profile or 'default'}"
+    if "mfa_serial" in (profile := session.get_scoped_config()) and "role_arn" in profile:
+        what = f"{owner} asks for an MFA code, which workers cannot do"
+        raise PermissionError(f"{what}: set its keys with aws configure export-credentials --format env")
+    try:
+        credentials = session.get_credentials()
+        frozen = None if credentials is None else credentials.get_frozen_credentials()
+    except Exception as error:  # whose text may have what a credential process has printed
+        raise _chain_error(error, f"cannot get the credentials of {owner}", has_worked=has_worked) from None
+    if frozen is None:
+        if has_worked or _is_metadata_service_busy(session):
+            raise TransientError("the instance metadata service gives no credentials", _CHECK)
+        raise PermissionError(_NONE)
+    lifetime_s = math.inf
+    if isinstance(credentials, RefreshableCredentials):  # whose expiry is not public
+        lifetime_s = bisect.bisect(range(1, _LIFETIME_MAX_S), False, key=credentials.refresh_needed)
+    keys = Keys(frozen.access_key, frozen.secret_key, frozen.token)
+    return _Answer(keys, f"{credentials.method} ({owner})", now_s() + lifetime_s - _MARGIN_S)
+
+
+def _chain_error(error: Exception, what: str, *, has_worked: bool) -> OSError:
+    """Returns a TransientError if a service is busy or down, and else a PermissionError."""
+    from botocore import exceptions
+
+    status = 0
+    code = type(error).__name__
+    is_silent = isinstance(error, exceptions.ConnectionError | exceptions.HTTPClientError)
+    if isinstance(error, exceptions.MissingDependencyException):  # aws login signs with the AWS Common Runtime
+        return PermissionError(f"{what}: {code}: this kind of credential needs a library: pip install 'botocore[crt]'")
+    if isinstance(error, exceptions.ClientError):
+        status = error.response.get("ResponseMetadata", {}).get("HTTPStatusCode", 0)
+        code = shown(str(error.response.get("Error", {}).get("Code", ""))[:60])
+    elif isinstance(error, exceptions.CredentialRetrievalError | exceptions.MetadataRetrievalError):
+        # Only the text tells. If botocore rewords it, a refusal is repeated for a few seconds.
+        in_text = re.search(r"non 200 response \(?([0-9]{3})", str(error))
+        status = int(in_text[1]) if in_text else 0
+        is_silent = not status and (has_worked or "custom-process" not in str(error))
+    what += f": {status} {code}" if status else f": {code}"
+    if is_silent or code in _BUSY_CODES or isinstance(error_for(status, code), TransientError):
+        return TransientError(what, _CHECK, is_unreachable=is_silent and not has_worked)
+    return PermissionError(f"{what}: {_CHECK}")
+
+
+def _is_metadata_service_busy(session: Any) -> bool:
+    """Asks EC2's service for the instance's role. botocore takes a throttled service for an absent one."""
+    import http.client
+
+    if os.environ.get("AWS_EC2_METADATA_DISABLED", "").lower() == "true":
+        return False
+    is_ipv6 = str(session.get_config_variable("ec2_metadata_service_endpoint_mode")).lower() == "ipv6"
+    default = "http://[fd00:ec2::254]" if is_ipv6 else "http://169.254.169.254"
+    host = (session.get_config_variable("ec2_metadata_service_endpoint") or default).split("/")[2]
+    with (
+        contextlib.suppress(OSError, ValueError, http.client.HTTPException),
+        contextlib.closing(http.client.HTTPConnection(host, timeout=0.5)) as connection,
+    ):
+        connection.request("PUT", "/latest/api/token", headers={"x-aws-ec2-metadata-token-ttl-seconds": "60"})
+        if (response := connection.getresponse()).status == 200:
+            headers = {"x-aws-ec2-metadata-token": response.read(4096)}
+            connection.request("GET", "/latest/meta-data/iam/security-credentials/", headers=headers)
+            response = connection.getresponse()
+        with response:
+            return response.status in (200, 429, 500, 503)  # with 200, it has just recovered
+    return False

@@ -129,6 +129,7 @@ class Store:
     can_list = True
     credentials = ""
     _retries: RetryPolicy | None = None  # with which mrcore repeats the operations of its own stores
+    _files_for_workers: Mapping[str, str] = MappingProxyType({})  # paths by name, which are sent as data files
     _range_copier: RangeCopier | None = None  # for objects that are too large for copy()
 
     def list(self, prefix: str, deep: bool) -> Iterable[ObjectInfo]:
@@ -186,6 +187,9 @@ class Store:
     def list_matches(self, prefix: str, stem: str) -> Iterable[ObjectInfo]:
         """Optional: lists a folder as :meth:`list` does, deep or not, but may omit names that lack a beginning."""
         return self.list(prefix, False)
+
+    def _forget_credentials(self) -> None:
+        """Is called when access was refused, before the store is made again."""
 
     def settings_for_workers(self, settings: StoreSettings) -> StoreSettings:
         """Optional: returns the settings with which other machines reach this store. Only ``forward`` adds secrets."""

@@ -108,8 +108,8 @@ class Router:
         return SSLTransport(tunnel, self._tls(), host)
 
     def _proxy_for(self, origin: Origin) -> urllib.parse.SplitResult | None:
-        scheme, host, _ = origin
-        if scheme not in self._proxies or any(_covers(name, host) for name in self._excluded):
+        scheme, host, port = origin
+        if scheme not in self._proxies or any(_covers(name, host, port) for name in self._excluded):
             return None
         address = self._proxies[scheme]
         with contextlib.suppress(ValueError):
@@ -142,11 +142,14 @@ class Router:
 
 
 def _variable(name: str) -> str:
-    return os.environ.get(name.upper()) or os.environ.get(name, "")
+    """The name in lower case counts first, even with an empty value, as in botocore and urllib."""
+    return os.environ.get(name, os.environ.get(name.upper(), ""))
 
 
-def _covers(excluded: str, host: str) -> bool:
-    """Whether an entry of ``no_proxy`` applies to a host: ``*``, a domain, an address or a network."""
+def _covers(excluded: str, host: str, port: int) -> bool:
+    """Whether an entry of ``no_proxy`` covers a server: ``*``, a network, or a domain or address and its port."""
+    if excluded.count(":") == 1 or excluded.startswith("["):  # else colons are those of IPv6
+        excluded = excluded.removesuffix(f":{port}").removeprefix("[").removesuffix("]")
     if "/" in excluded:
         import ipaddress
 

@@ -3,21 +3,22 @@
 from __future__ import annotations
 
 import os
+import re
 import urllib.parse
 from typing import Any
 
 from obstore.store import AzureStore, GCSStore, S3Store
 
 from mrcore.errors import UsageError, shown
-from mrcore.storage.stores.aws_credentials import take_access_options
 from mrcore.storage.stores.obstore_store import ObstoreStore
-from mrcore.storage.stores.s3_options import CHECKSUMS, COPY_BYTES_MAX, OBJECT_HEADERS, with_variables
-from mrcore.storage.stores.settings import bucket_of
+from mrcore.storage.stores.s3_options import CHECKSUMS, COPY_BYTES_MAX, OBJECT_HEADERS
+from mrcore.storage.stores.settings import bucket_of, check_endpoint
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.storage.stores.aws_credentials import AwsAccess
     from mrcore.storage.stores.base import StoreSettings
+    from mrcore.storage.stores.s3_address import Address
 
 
 class ObstoreS3(ObstoreStore):
@@ -26,27 +27,46 @@ class ObstoreS3(ObstoreStore):
     kind = S3Store
     copy_bytes_max = COPY_BYTES_MAX
 
-    def __init__(self, root: str, settings: StoreSettings, access: AwsAccess) -> None:
+    def __init__(
+        self,
+        root: str,
+        settings: StoreSettings,
+        address: Address,
+        access: AwsAccess,
+        options: dict[str, Any],
+        client_options: dict[str, Any],
+    ) -> None:
         super().__init__(root, settings)
-        take_access_options(self.options)
-        self.options = with_variables(self.options)
+        if "://arn:" in root:  # obstore would name the sources of copies wrongly
+            what = f"options that only obstore has do not work with an ARN: {shown(root)}"
+            raise UsageError(f"{what}: use the alias of the access point, or check the options for mistakes")
+        self.options = {name: str(value) if type(value) is int else value for name, value in options.items()}
+        self._client_options = client_options
         self.options.pop(CHECKSUMS, None)  # obstore has checksum_algorithm instead
         if names := self.options.keys() & {*OBJECT_HEADERS}:
             what = f"{min(names)} does not work with directory buckets and with options that only obstore has"
             raise UsageError(f"{what}: {shown(root)}: remove it, or check the other options for mistakes")
         self._access = access
         self.sends_conditions = not settings.only_writer
-        self.region = access.region
+        self.region = address.region
+        self._resolved = address
+        self._files_for_workers = address.files_for_workers()
+        access.keys()  # waits for a busy service here, since obstore would hide its error
         self.provider = None if settings.anonymous else access.credentials_for_obstore
         self.credentials = access.source
-        named = {"endpoint": access.endpoint, "aws_endpoint_url_s3": access.endpoint, "region": access.region}
-        self.config = self.options | {name: value for name, value in named.items() if value}
-        self.connect(settings, access.endpoint)
+        # With virtual hosts, obstore takes the endpoint for the bucket's URL, whichever style that has.
+        self.config = self.options | {"virtual_hosted_style_request": True, "region": address.region}
+        self.config |= {"endpoint": address.url, "aws_endpoint_url_s3": address.url}
+        self.connect(settings, address.endpoint)
+
+    def _forget_credentials(self) -> None:
+        self._access.invalidate()
 
     def settings_for_workers(self, settings: StoreSettings) -> StoreSettings:
         """See :meth:`mrcore.storage.stores.aws_credentials.AwsAccess.settings_for_workers`."""
         complete = settings._replace(options={**self.options, **settings.options})
-        return self._access.settings_for_workers(super().settings_for_workers(complete), self.region)
+        shared = self._access.settings_for_workers(super().settings_for_workers(complete))
+        return self._resolved.settings_for_workers(shared)
 
 
 class Gcs(ObstoreStore):
@@ -59,6 +79,10 @@ class Gcs(ObstoreStore):
     def __init__(self, root: str, settings: StoreSettings) -> None:
         super().__init__(root, settings)
         self.config = self.options | ({"base_url": settings.endpoint} if settings.endpoint else {})
+        given = [value for name, value in self.config.items() if name.lower().endswith("base_url")]
+        for endpoint in given or [os.environ.get("GOOGLE_BASE_URL", "")]:
+            if re.search(r"(?i)\.storage\.googleapis\.com|//storage\.googleapis\.com(:443)?/[^/]", str(endpoint)):
+                raise UsageError(f"the endpoint of {shown(root)} names a bucket: remove the bucket from the endpoint")
         self.credentials = "Google's application default credentials, unless options name others"
         self.connect(settings, settings.endpoint)
 
@@ -118,6 +142,7 @@ class Azure(ObstoreStore):
             how = "set AZURE_STORAGE_ENCRYPTION_KEY on every machine, or send it with forward (forward=True)"
             raise UsageError(f"the driver has an encryption_key for {shown(root)}, and this worker has none: {how}")
         self._account = root.partition("@")[2].partition(".")[0] or self.config.get("account_name")
+        self._check_container()
         if "@" in root:
             self.config.pop("account_name", None)
         elif "account_name" not in self.config:
@@ -132,6 +157,25 @@ class Azure(ObstoreStore):
             self.credentials = "the Azure CLI" if is_signed_in else "a managed identity"
             self.config |= {"use_azure_cli": True} if is_signed_in else {}
         self.connect(settings, settings.endpoint or found.get("endpoint"))
+
+    def _check_container(self) -> None:
+        """Raises UsageError if a setting leads to another container or account than the URL names."""
+        container = bucket_of(self.root).partition("@")[0]
+        if self.config.pop("container_name", container) != container:
+            raise UsageError(f"container_name names another container than {shown(self.root)}: remove the option")
+        if not (endpoint := self.config.get("endpoint")):
+            return
+        check_endpoint(endpoint)
+        _, _, host, *path = endpoint.lower().rstrip("/").split("/")
+        if in_host := re.match(r"(\w+)(-\w+)?\.(privatelink\.)?(blob|dfs)\.core\.", host):
+            path.insert(0, in_host[1])  # where an emulator has the account
+        elif not path or path[0] not in (self._account, self.config.get("account_name")):
+            return  # a gateway, whose paths are its own
+        if len(path) > 1 or ("@" in self.root and path[0] != str(self._account).lower().partition("-")[0]):
+            what = f"the endpoint {endpoint} names a container, or another account than {shown(self.root)}"
+            raise UsageError(
+                f"{what}: set the endpoint of the account {shown(str(self._account))}, without a container"
+            )
 
     def settings_for_workers(self, settings: StoreSettings) -> StoreSettings:
         """Adds the account and the endpoint that this process has found, and with ``forward`` its secrets."""

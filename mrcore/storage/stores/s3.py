@@ -3,8 +3,8 @@
 No library allows the retry policy of :mod:`mrcore.storage.stores.retries`. obstore 0.12 hides the headers of an error,
 so ``Retry-After`` and the bucket's region are lost. It cannot repeat one part or one page from outside, takes a key
 that contains ``InternalError`` for a failed copy, and refuses answers because of headers and keys that a job does not
-need. botocore takes longer to import than a small job runs, in every worker. It remains the source of credentials,
-because obstore knows no profiles.
+need. botocore takes longer to import than a small job runs, in every worker. It remains the source of addresses and
+credentials, because obstore knows no profiles.
 """
 
 from __future__ import annotations
@@ -13,22 +13,25 @@ import contextlib
 import datetime
 import functools
 import io
+import math
 import re
 import urllib.parse
 from typing import Any
 from xml.etree import ElementTree
 
-from mrcore.storage.stores.aws_credentials import AwsAccess
+from mrcore.storage.stores.aws_credentials import AwsAccess, aws_topic
 from mrcore.storage.stores.base import MODIFIED, UNVERSIONED, ObjectInfo, Store, part_bytes_for
 from mrcore.storage.stores.client_options import ASSEMBLY_TIMEOUT_S, take_client_options
 from mrcore.storage.stores.http_client import HttpClient
 from mrcore.storage.stores.http_objects import range_header, read_range, size_in, version_from, version_in
+from mrcore.storage.stores.machine_cache import cached
 from mrcore.storage.stores.retries import RetryPolicy
+from mrcore.storage.stores.s3_address import Address, resolve_address
 from mrcore.storage.stores.s3_options import COPY_BYTES_MAX, SUPPORTED, S3Options, content_md5, with_variables
 from mrcore.storage.stores.s3_requests import Bucket
 from mrcore.storage.stores.s3_uploads import MultipartUpload
 from mrcore.storage.stores.service_errors import NoRangesError, RefusalError, error_details, error_for
-from mrcore.storage.stores.settings import bucket_of, check_endpoint
+from mrcore.storage.stores.settings import bucket_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -46,16 +49,20 @@ DELETES_MAX = 1000  # keys in one request
 def open_bucket(root: str, settings: StoreSettings) -> Store:
     """Returns the store of a bucket. obstore serves it if it needs something that only obstore has."""
     options = dict(settings.options)
-    access = AwsAccess(settings, options)
     retries = RetryPolicy(options)
     client_options = take_client_options(options)
     options = with_variables(options)
+    address = resolve_address(bucket_of(root), settings, options)
+    access = AwsAccess(settings, options, retries)
+    if authorities := address.authorities():
+        client_options["root_certificate"] = f"{client_options.get('root_certificate', '')}\n{authorities}"
+    store = S3(root, settings, address, access, options, client_options, retries)
     is_directory_bucket = root.endswith("--x-s3")
     if is_directory_bucket or "http2_only" in client_options or options.keys() - {*SUPPORTED}:
         from mrcore.storage.stores.obstore_clouds import ObstoreS3
 
-        return ObstoreS3(root, settings, access)
-    return S3(root, settings, access, options, client_options, retries)
+        return ObstoreS3(root, settings, address, access, options, client_options)
+    return store
 
 
 class S3(Store):
@@ -68,21 +75,25 @@ class S3(Store):
         self,
         root: str,
         settings: StoreSettings,
+        address: Address,
         access: AwsAccess,
         options: dict[str, Any],
         client_options: dict[str, Any],
         retries: RetryPolicy,
     ) -> None:
-        self.endpoint = access.endpoint
-        if self.endpoint is not None:
-            check_endpoint(self.endpoint)
+        self.endpoint = address.endpoint
+        self._files_for_workers = address.files_for_workers()
         self._access = access
         self._given_options = options
         self._options = S3Options(options, is_anonymous=settings.anonymous)
         self._retries = retries
         self.credentials = "none: access is anonymous" if self._options.is_anonymous else access.source
-        client = HttpClient(client_options, self.endpoint or f"the service of {root}")
-        self._bucket = Bucket(bucket_of(root), access, self._options, client)
+        client = HttpClient(
+            client_options, self.endpoint if address.url.count("/") > 2 and self.endpoint else address.url
+        )
+        self._bucket = Bucket(bucket_of(root), address, access, self._options, client)
+        if address.needs_check:
+            cached(aws_topic(root, address), lambda _: (retries.run(self._bucket.check_address), math.inf))
         self._assembly_timeout_s = client.read_timeout_s if "read_timeout" in settings.options else ASSEMBLY_TIMEOUT_S
         self._deletes_in_bulk = self._options.deletes_in_bulk
         self.sends_conditions = not settings.only_writer
@@ -91,7 +102,10 @@ class S3(Store):
     @property
     def region(self) -> str:
         """That of the bucket, as far as it is known."""
-        return self._bucket.region
+        return self._bucket.address.region
+
+    def _forget_credentials(self) -> None:
+        self._access.invalidate()
 
     # ---- reading --------------------------------------------------------------------------------
 
@@ -192,7 +206,7 @@ class S3(Store):
 
     def copy(self, key: str, to: str) -> None:
         """See :meth:`mrcore.Store.copy`."""
-        source = {"x-amz-copy-source": urllib.parse.quote(f"{self._bucket.name}/{key}")}
+        source = {"x-amz-copy-source": self._bucket.copy_source(key)}
         headers = self._options.new_object | self._options.copy_source | source
         self._bucket.ask("PUT", to, headers=headers, body=b"", timeout_s=self._assembly_timeout_s)
 
@@ -234,7 +248,8 @@ class S3(Store):
     def settings_for_workers(self, settings: StoreSettings) -> StoreSettings:
         """See :meth:`mrcore.storage.stores.aws_credentials.AwsAccess.settings_for_workers`."""
         complete = settings._replace(options={**self._given_options, **settings.options})
-        return self._access.settings_for_workers(super().settings_for_workers(complete), self.region)
+        shared = self._access.settings_for_workers(super().settings_for_workers(complete))
+        return self._bucket.address.settings_for_workers(shared)
 
 
 def _entries_of(page: ElementTree.Element) -> Iterator[ObjectInfo]:

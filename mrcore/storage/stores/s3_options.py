@@ -81,7 +81,6 @@ class S3Options:
         self._acl = _object_header(options, "acl", "bucket-owner-full-control")
         self._storage_class = _object_header(options, "storage_class", "STANDARD_IA")
         self.archives = re.fullmatch(ARCHIVE_CLASS, str(options.get("storage_class"))) is not None
-        self.is_virtual_hosted = is_set("virtual_hosted_style_request")
         self.deletes_in_bulk = not is_set("disable_bulk_delete")
         requester_pays = str(options.get("request_payer")).lower() == "requester" or is_set("request_payer")
         self.every_request = {"x-amz-request-payer": "requester"} if requester_pays else {}

@@ -9,6 +9,7 @@ import urllib.parse
 from xml.etree import ElementTree
 
 from mrcore.errors import shown
+from mrcore.storage.stores.s3_address import Address, ambiguous_bucket
 from mrcore.storage.stores.s3_signing import UNSIGNED_PAYLOAD, encode_query, signed_headers
 from mrcore.storage.stores.service_errors import CONTROL_CHARACTER, error_field, no_answer
 
@@ -16,11 +17,10 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from mrcore.storage.stores.aws_credentials import AwsAccess
+    from mrcore.storage.stores.aws_credentials import AwsAccess, Keys
     from mrcore.storage.stores.http_client import HttpClient, Response
     from mrcore.storage.stores.s3_options import S3Options
 
-DEFAULT_REGION = "us-east-1"
 _DOCUMENT_BYTES_MAX = 64 << 20  # a page of 1,000 keys has at most 4 MiB
 _HASHED_BYTES_MAX = 1 << 20  # of a body that gets both MD5 and SHA-256
 # The root of the answer, by the method and a parameter of the request. Some servers name it after the operation.
@@ -39,12 +39,12 @@ class Bucket:
     """The way to one bucket. Nothing here is repeated, except in another region or with a signed body.
 
     Attributes:
-        region: the one that was given, until the server names another.
+        address: the one that was given, until the server names another region.
     """
 
-    def __init__(self, name: str, access: AwsAccess, options: S3Options, client: HttpClient) -> None:
+    def __init__(self, name: str, address: Address, access: AwsAccess, options: S3Options, client: HttpClient) -> None:
         self.name = name
-        self.region = access.region or DEFAULT_REGION
+        self.address = address
         self._access = access
         self._options = options
         self._client = client
@@ -74,20 +74,20 @@ class Bucket:
         skips_hash = self._may_skip_payload_hash and "content-md5" in headers and len(body or b"") > _HASHED_BYTES_MAX
         tried_regions = []
         while True:
-            region = self.region
-            tried_regions.append(region)
-            url = self._url(region, key, query)
-            signed = self._signed(method, url, headers, body, region, skips_hash=skips_hash)
+            address = self.address
+            tried_regions.append(address.region)
+            url = _url(address, key, query)
+            keys = None if self._options.is_anonymous else self._access.keys()
+            signed = self._signed(method, url, headers, body, address, keys, skips_hash=skips_hash)
             response = self._client.send(method, url, signed, body, timeout_s)
-            if not self._options.is_anonymous:
-                response.secrets += filter(None, self._access.keys())
+            response.secrets += filter(None, keys or ())
             if 200 <= response.status < 300:
                 return response
             with response:
                 text = response.error_text()
             named_region = _region_in(response, text)
             if named_region and named_region not in tried_regions and len(tried_regions) <= 2:
-                self.region = named_region
+                self.address = address.in_region(named_region)
             elif skips_hash and response.status in (400, 403, 501):  # a server or a policy may insist on the hash
                 skips_hash = False
                 self._may_skip_payload_hash = False
@@ -134,25 +134,60 @@ class Bucket:
             raise OSError(f"{what}: check the endpoint, and virtual_hosted_style_request")
         return document
 
-    def _url(self, region: str, key: str, query: Mapping[str, str]) -> str:
-        is_virtual = self._options.is_virtual_hosted
-        if self._access.endpoint is not None:  # with virtual hosts, it has the name of the bucket already
-            base = self._access.endpoint.rstrip("/") + ("" if is_virtual else f"/{self.name}")
-        else:
-            host = f"s3.{region}.amazonaws.com{'.cn' if region.startswith('cn-') else ''}"
-            base = f"https://{self.name}.{host}" if is_virtual else f"https://{host}/{self.name}"
-        url = f"{base}/{urllib.parse.quote(key)}" if key or is_virtual else base
-        return f"{url}?{encode_query(query)}" if query else url
+    def copy_source(self, key: str) -> str:
+        """Returns the header ``x-amz-copy-source`` for an object."""
+        return urllib.parse.quote(f"{self.name}/object/{key}" if self.name.startswith("arn:") else f"{self.name}/{key}")
+
+    def check_address(self) -> None:
+        """Raises UsageError if the server shows that it takes the address for something else than this bucket."""
+        url = self.address.url
+        has_path = url.count("/") > 2
+        root, name = self._probe("")
+        if root == "NoSuchKey" and has_path:
+            raise ambiguous_bucket(self.name, f"the server takes {url} for an object, so the endpoint names a bucket")
+        if root == "ListBucketResult" and name:
+            if name.lower() != self.name.lower() and not self.name.endswith("-s3alias"):
+                raise ambiguous_bucket(self.name, f"the server takes {url} for the bucket {shown(name[:100])}")
+        # A server without virtual hosts would take the first folder of each key for the bucket.
+        elif root == "ListAllMyBucketsResult" or self._probe(self.name)[0] == "ListBucketResult":
+            raise ambiguous_bucket(self.name, f"the server finds no bucket in the address {url}")
+
+    def _probe(self, key: str) -> tuple[str, str]:
+        """Asks for a listing, and returns the root and the name in the answer; both are empty if it tells nothing."""
+        try:
+            with self.send("GET", key, {"list-type": "2", "max-keys": "1"}) as response:
+                document = ElementTree.fromstring(response.read(1 << 20).lstrip())
+        except ConnectionError:
+            raise
+        except (OSError, ElementTree.ParseError, LookupError, ValueError) as error:  # a job may lack the right to list
+            return "NoSuchKey" if str(error).startswith("404 NoSuchKey") else "", ""
+        return document.tag.rpartition("}")[2], document.findtext("{*}Name", "").strip()
 
     def _signed(
-        self, method: str, url: str, headers: Mapping[str, str], body: bytes | None, region: str, *, skips_hash: bool
+        self,
+        method: str,
+        url: str,
+        headers: Mapping[str, str],
+        body: bytes | None,
+        address: Address,
+        keys: Keys | None,
+        *,
+        skips_hash: bool,
     ) -> Mapping[str, str]:
         headers = {**self._client.headers, **self._options.every_request, **headers}
-        if self._options.is_anonymous:
+        if keys is None:
             return headers
         is_hashed = (self._options.signs_payload and not skips_hash) or not body
         payload_hash = hashlib.sha256(body or b"").hexdigest() if is_hashed else UNSIGNED_PAYLOAD
-        return signed_headers(method, url, headers, payload_hash, self._access.keys(), region, time.time())
+        return signed_headers(
+            method, url, headers, payload_hash, keys, address.region, time.time(), address.signing_name
+        )
+
+
+def _url(address: Address, key: str, query: Mapping[str, str]) -> str:
+    has_path = address.url.count("/") > 2
+    url = address.url if has_path and not key else f"{address.url}/{urllib.parse.quote(key)}"
+    return f"{url}?{encode_query(query)}" if query else url
 
 
 def _region_in(response: Response, error_text: str) -> str:

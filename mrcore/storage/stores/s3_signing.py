@@ -24,7 +24,14 @@ def encode_query(query: Mapping[str, str]) -> str:
 
 
 def signed_headers(
-    method: str, url: str, headers: Mapping[str, str], payload_hash: str, keys: Keys, region: str, now_s: float
+    method: str,
+    url: str,
+    headers: Mapping[str, str],
+    payload_hash: str,
+    keys: Keys,
+    region: str,
+    now_s: float,
+    service: str = "s3",
 ) -> dict[str, str]:
     """Returns the headers of a request with its signature.
 
@@ -43,7 +50,7 @@ def signed_headers(
     names = sorted(covered)
     header_lines = [f"{name}:{covered[name]}" for name in names]
     canonical_request = "\n".join([method, parts.path, parts.query, *header_lines, "", ";".join(names), payload_hash])
-    scope = f"{timestamp[:8]}/{region}/s3/aws4_request"
+    scope = f"{timestamp[:8]}/{region}/{service}/aws4_request"
     text = f"AWS4-HMAC-SHA256\n{timestamp}\n{scope}\n{hashlib.sha256(canonical_request.encode()).hexdigest()}"
     digest = f"AWS4{keys.secret_access_key}".encode()
     for step in (*scope.split("/"), text):

@@ -14,7 +14,7 @@ import re
 import threading
 from typing import Any
 
-from mrcore.base.urls import checked_url, is_http, is_url, split_url, without_secrets
+from mrcore.base.urls import ACCESS_POINT, checked_url, is_http, is_url, split_url, without_secrets
 from mrcore.errors import UsageError, did_you_mean, shown
 from mrcore.storage.inputs.attachments import STORES_VARIABLE
 from mrcore.storage.stores.base import StoreSettings, is_secret_option
@@ -102,7 +102,7 @@ def bucket_of(root: str) -> str:
         UsageError: no bucket can have it.
     """
     name = root.partition("://")[2]
-    if not re.fullmatch(r"[\w.@-]+", name, re.ASCII):
+    if not re.fullmatch(rf"(?!\.\.?$)[\w.@-]+|{ACCESS_POINT}", name, re.ASCII):
         raise UsageError(f"invalid name of a bucket: {shown(root)}: write its exact name, without wildcards")
     return name
 
