@@ -123,6 +123,9 @@ class Runner:
         paths: dict[str, bytes] = {}  # of the inputs
         try:
             spec = decode_spec(start.spec)
+            if spec.folder is not None and _find_mark(spec.folder) is None:
+                # The driver will fetch the output, compare its checksum, and sync its own copy.
+                spec = msgspec.structs.replace(spec, folder=None, sync=False)
             skip_syncs_for(spec.sync_after_s)
             if self._quota is not None:
                 path, limit, remedy, is_machines = self._quota
@@ -267,17 +270,23 @@ def is_local_fault(error: MrcoreError) -> bool:
     return class_of(error) is FailureClass.BAD_INPUT and (error._is_local or isinstance(error.__cause__, ImportError))
 
 
+def _find_mark(place: tuple[bytes, bytes, bytes]) -> os.stat_result | None:
+    """Returns the status of the mark in the driver's folder, or None if this machine does not see that folder."""
+    from mrcore.storage.outputs.marked_folder import MarkedFolder, find_mark  # for workers of clusters alone
+
+    with uninterrupted((INTERRUPT,)):  # otherwise the mark might stay open
+        return find_mark(MarkedFolder(*place))
+
+
 def _move(output: bytes, place: tuple[bytes, bytes, bytes]) -> tuple[int, int] | None:
     """Moves a finished output into the driver's folder if this machine sees that; returns from when to when."""
-    from mrcore.storage.outputs.marked_folder import MarkedFolder, find_mark, move_into  # for workers of clusters alone
+    from mrcore.storage.outputs.marked_folder import MarkedFolder, move_into  # for workers of clusters alone
 
-    folder = MarkedFolder(*place)
     began_ns = time.monotonic_ns()
-    with uninterrupted((INTERRUPT,)):  # otherwise the mark might stay open
-        mark = find_mark(folder)
+    mark = _find_mark(place)
     if mark is None:
         return None
-    move_into(output, folder, mark)
+    move_into(output, MarkedFolder(*place), mark)
     return began_ns, time.monotonic_ns()
 
 

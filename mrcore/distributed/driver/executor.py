@@ -204,7 +204,9 @@ class ClusterExecutor:
             yield from self._results(last, 1, watcher)
             self.remove(outputs)
             return
-        first = self._begin(name, step._replace(merge=None, stays=True), watcher)
+        # Reduce tasks check every block of a run file, and one that a power failure has damaged is computed again.
+        unsynced = [replace(spec, sync=False) for spec in step.tasks]
+        first = self._begin(name, step._replace(tasks=unsynced, merge=None, stays=True), watcher)
         begin = functools.partial(self._begin_merge, watcher=watcher, stays=step.stays)
         then = SecondHalf(merge, number, self._runs, first.name if first else "", begin, self._give_up)
         found: list[TaskResult] = []
