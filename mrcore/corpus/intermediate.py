@@ -24,7 +24,6 @@ if TYPE_CHECKING:
     from mrcore.corpus.job import CorpusJob
     from mrcore.corpus.report import Report
     from mrcore.engine.spec import TaskResult
-    from mrcore.kernels.corpus.documents import Places
     from mrcore.runtime.stages.stage_steps import StageSteps
 
 
@@ -56,8 +55,8 @@ class IntermediateOutput:
         self._pieces: dict[int, list[Span]] = {}  # by the number of their file
         self._unjoined: set[int] = set()  # the files whose pieces are rows of a table, and not its bytes
 
-    def take(self, result: TaskResult, places: Places | None = None, *, are_pieces: bool) -> None:
-        """Takes what a task has written. No removal is listed, so the places of documents are not needed."""
+    def take(self, result: TaskResult, piece_of: int | None = None) -> None:
+        """Takes what a task has written. ``piece_of`` is the file of which that is only a piece, if any."""
         summary = summary_of(result)
         self._report.add(summary)
         start = 0
@@ -65,7 +64,7 @@ class IntermediateOutput:
             piece = Span(os.path.basename(result.output), start, start + size, result.bytes_out, NO_DOCUMENT, raw=True)
             self._pieces.setdefault(number, []).append(piece)
             start += size
-            if are_pieces and isinstance(self._job.form, Columnar):
+            if piece_of is not None and isinstance(self._job.form, Columnar):
                 self._unjoined.add(number)
 
     def finish(self, join_tables: Callable[[dict[int, list[bytes]]], Sequence[TaskResult]]) -> list[LeftPart]:

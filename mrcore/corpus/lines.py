@@ -18,7 +18,7 @@ from mrcore.storage.inputs.remote_files import read_at, read_into
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Sequence
+    from collections.abc import Callable, Iterable, Iterator, Sequence
 
     from mrcore.engine.spec import Span
     from mrcore.formats.row_form import RowForm
@@ -150,11 +150,9 @@ class LineWriter:
         for data in (text,) if self._compressor is None else self._compressor.feed(text):
             self._write(data)
 
-    def append(self, path: bytes) -> None:
-        """Copies a piece that a task has written."""
-        from mrcore.storage.outputs.partfile import pieces_of_part
-
-        for data in pieces_of_part(path):
+    def append(self, blocks: Iterable[bytes | memoryview]) -> None:
+        """Copies a piece that a task has written, and compressed."""
+        for data in blocks:
             self._is_empty = False
             self._write(data)
 

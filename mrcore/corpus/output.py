@@ -1,8 +1,9 @@
-"""Gives the sink of a corpus job its files under their names: joins pieces, and the lists of all tasks."""
+"""Gives the sink of a corpus job its files under their names, and notes what tasks still have to join."""
 
 from __future__ import annotations
 
 import contextlib
+import functools
 import itertools
 import os
 from typing import Any
@@ -13,14 +14,13 @@ from mrcore.base import config
 from mrcore.base.notes import note
 from mrcore.corpus import names
 from mrcore.corpus.dataset_config import dataset_config
-from mrcore.corpus.lines import LineWriter
 from mrcore.corpus.steps import Tokenize, Write
-from mrcore.corpus.task import NAMED, REMOVED, SUMMARY, Summary
+from mrcore.corpus.task import NAMED, REMOVED, SUMMARY, Summary, summary_of
 from mrcore.engine.parts import open_part
 from mrcore.engine.spec import PartWrite, TaskResult
 from mrcore.errors import OutputExistsError, UsageError, shown
 from mrcore.formats.codecs.compressed import kind_of
-from mrcore.formats.codecs.compression import Compressor
+from mrcore.formats.codecs.compression import Compressor, compressed
 from mrcore.formats.discovery.folders import columns_in
 from mrcore.formats.row_form import Columnar
 from mrcore.runtime.sinks.directory import DirectorySink
@@ -28,20 +28,19 @@ from mrcore.runtime.stages.delivery import listed_parts
 from mrcore.runtime.stages.left_parts import remove_file
 from mrcore.storage.inputs.remote_files import local_copy
 from mrcore.storage.outputs.manifest import DATASET_CONFIG, REPORTS
+from mrcore.storage.outputs.part_list import FolderPart
 from mrcore.storage.outputs.partfile import pieces_of_part
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Sequence
+    from collections.abc import Callable, Iterable, Sequence
 
     from mrcore.corpus.corpus_files import CorpusFiles
     from mrcore.corpus.job import CorpusJob
     from mrcore.corpus.report import Report
-    from mrcore.corpus.tables import Layout
-    from mrcore.engine.parts import Part
-    from mrcore.kernels.corpus.documents import Places
+    from mrcore.corpus.tables import Layout, TableWriter
+    from mrcore.runtime.stages.single_file import SingleFile
     from mrcore.runtime.stages.stage_steps import StageSteps
-    from mrcore.storage.outputs.part_list import FolderPart
 
 _REMOVED, _REPORT, _CONTAMINATED, _UNCHECKED, _PAGE, _ = REPORTS
 FILES_MAX = 400_000  # that a manifest can list
@@ -59,6 +58,9 @@ class Output:
         compressions: of each output.
         names: of the outputs. Partitions and shards have their own, which tasks tell.
         job: the driver replaces it when it learns the types of a model's columns.
+        report_sink: takes the reports.
+        pieces: by output, the results of the tasks that have written a piece of it.
+        removals: the tasks' lists, each as the number of its task, its path or URL, and its size.
     """
 
     def __init__(
@@ -82,17 +84,20 @@ class Output:
         end = job.end if isinstance(job.end, Write) else Write(single=True)
         self._report = report
         self.is_single = end.single
-        self._report_sink: Any = steps.report_sink or self._sink
+        self.report_sink: Any = steps.report_sink or self._sink
         self._has_reports = end.writes_reports and job.has_reports
         self.parts = end.reducers or config.reducers(splits.text_bytes)
         self.compressions = [job.compression_of(source) for source in inputs]
         self.names = self._choose_names(end, corpus.names)
         self._are_named_by_tasks = isinstance(end, Tokenize) or bool(end.partition_by)
-        self._files = stack.enter_context(contextlib.ExitStack())
-        self._joined = stack.enter_context(contextlib.ExitStack())
-        self._lists: dict[str, Part] = {}
-        self._records: dict[str, int] = {}  # of each file that has been begun
-        self._writer: Any = None
+        self._is_table = isinstance(job.form, Columnar) and not isinstance(end, Tokenize)
+        self.pieces: dict[int, list[TaskResult]] = {}
+        self.removals: list[tuple[int, bytes, int]] = []
+        self._stack = stack
+        self._examples: dict[str, list[bytes]] = {}  # the files of each report of decontamination
+        self._records: dict[str, int] = {}  # by file
+        self._single_bytes = 0  # of the pieces of a single file
+        self._index = index
         self._numbers = itertools.count()
 
     def _choose_names(self, end: Write, relative: Sequence[str]) -> list[str]:
@@ -111,9 +116,9 @@ class Output:
         if folders and self._sink is not None and (end.single or self.job.shuffle) and not isinstance(end, Tokenize):
             how = "to keep it, put it into the records with mrcore convert first"
             note(f"the output lacks the Hive partition column {next(iter(folders))!r}: {how}")
-        if end.writes_reports and isinstance(self._report_sink, DirectorySink):
+        if end.writes_reports and isinstance(self.report_sink, DirectorySink):
             reports = [_REMOVED, _REPORT, _CONTAMINATED, _UNCHECKED]
-            self._report_sink.check_free([*reports, _PAGE] if end.html else reports)
+            self.report_sink.check_free([*reports, _PAGE] if end.html else reports)
         if end.single:
             if end.by and not end.writes_reports:
                 how = "write to a directory, or add --report DIR (report=)"
@@ -138,121 +143,142 @@ class Output:
             self._sink.check_free(file_names)
         return file_names
 
-    def take(self, result: TaskResult, places: Places | None = None, *, are_pieces: bool) -> None:
-        """Takes the files of a task."""
+    def take(self, result: TaskResult, piece_of: int | None = None) -> None:
+        """Takes the files of a task. ``piece_of`` is the output of which it has written only a piece, if any."""
+        self._report.add(summary_of(result))
+        if piece_of is not None and not self.is_single:
+            self.pieces.setdefault(piece_of, []).append(result)
+            return
         for path, part in listed_parts(result):
             if part.folder == SUMMARY:
                 with local_copy(path, must_exist=True) as copy:
                     self._report.add(msgspec.msgpack.decode(b"".join(pieces_of_part(copy)), type=Summary))
+                if self.is_single:
+                    remove_file(path, self._steps.execution.disk)
             elif part.folder == REMOVED:
-                if part.size and places is not None:
-                    self._add_removed(path, places)
-            elif part.folder.startswith(NAMED):
-                self._take_named(part.folder.removeprefix(NAMED), path, part, result.uploaded)
-            elif are_pieces:
-                self._begin(number := 0 if self.is_single else int(part.folder))
-                self._writer.append(path)
-                self._records[self.names[number]] += part.records
+                self.removals.append((result.task, path, part.size))
+            elif self.is_single:
+                self._take_single(path, part)
             else:
-                self._records[name := self.names[int(part.folder)]] = part.records
-                self._publish(name, path, part.size, part.check, result.uploaded)
-            if self.is_single:
-                remove_file(path, self._steps.execution.disk)
+                self._publish(self._name_of(part), path, part, result.uploaded)
 
-    def _take_named(self, name: str, path: bytes, part: FolderPart, uploaded: int | None) -> None:
-        """Takes a file of a partition or of a shard. Beside a single file of ids, their map is a report."""
-        if not self.is_single:
-            if len(self._records) >= FILES_MAX:
-                raise UsageError(f"an output of more than {FILES_MAX:,} files: partition by a column with fewer values")
-            if isinstance(self._sink, DirectorySink):
-                self._sink.check_free([name])
-            self._records[name] = part.records
-            self._publish(name, path, part.size, part.check, uploaded)
-        elif part.records:
-            self._records[""] = part.records
-            for piece in pieces_of_part(path):
-                self._send(piece)
-        elif self._has_reports:
-            self._records[name] = 0
-            with self._file(name) as file:
-                for piece in pieces_of_part(path):
-                    file.write(piece)
+    def _name_of(self, part: FolderPart) -> str:
+        """Returns the name of an output file. Tasks choose those of partitions and shards, which are checked here."""
+        if not part.folder.startswith(NAMED):
+            return self.names[int(part.folder)]
+        name = part.folder.removeprefix(NAMED)
+        if len(self._records) >= FILES_MAX:
+            raise UsageError(f"an output of more than {FILES_MAX:,} files: partition by a column with fewer values")
+        if isinstance(self._sink, DirectorySink):
+            self._sink.check_free([name])
+        return name
 
-    def _add_removed(self, path: bytes, places: Places) -> None:
-        rest = b""
-        with local_copy(path, must_exist=True) as copy:
-            for piece in pieces_of_part(copy):
-                lines, count, rest = places.complete(rest + piece)
-                self._list(_REMOVED, lines, count)
+    def _take_single(self, path: bytes, part: FolderPart) -> None:
+        """Takes a piece of the only output. Beside a single file of token ids, their map is a report."""
+        self._records[""] = self._records.get("", 0) + part.records
+        if part.folder.startswith(NAMED) and not part.records:
+            if self._has_reports:
+                self._write_file(part.folder.removeprefix(NAMED), pieces_of_part(path))
+        elif self._is_table:
+            with open(path, "rb") as piece:
+                self._single_table.append(piece)
+        else:
+            self._single_bytes += part.size
+            self._single_file.take(TaskResult(0, path, 0, part.size, 0, part.records, part.check))
+            return
+        remove_file(path, self._steps.execution.disk)
+
+    @functools.cached_property
+    def _single_file(self) -> SingleFile:
+        from mrcore.runtime.stages.single_file import PlainFile
+
+        return PlainFile(self._steps, self._index, self._sink)
+
+    @functools.cached_property
+    def _single_table(self) -> TableWriter:
+        """Encodes rows as they arrive, as for the single table of any job, since the sink may be a pipe."""
+        return self._table_writer(0, lambda data: self._single_file.write([bytes(data)]))
+
+    def _table_writer(self, number: int, write: Callable[[memoryview], None]) -> TableWriter:
+        from mrcore.corpus.tables import TableWriter
+
+        writer = TableWriter(write, self._layout_of(number), self.job)
+        self._stack.callback(writer.abandon)
+        return writer
+
+    def take_removed(self, result: TaskResult) -> None:
+        """Takes the result of the task that has joined :attr:`removals`."""
+        path = result.output
+        part = FolderPart(b"", "", result.records_out, result.bytes_out, result.check)
+        if result.uploaded is not None:
+            ((path, part),) = listed_parts(result)
+        self._publish(_REMOVED, path, part, result.uploaded)
+
+    def write_removed(self, lines: Iterable[bytes]) -> None:
+        """Writes the list of removed documents in this process instead."""
+        self._write_report(_REMOVED, lines)
 
     def list_examples(self, contaminated: TaskResult, unchecked: TaskResult) -> None:
         """Takes the lists of a decontamination."""
-        for name, result in (_CONTAMINATED, contaminated), (_UNCHECKED, unchecked):
-            for piece in itertools.chain([b""], pieces_of_part(result.output)):
-                self._list(name, piece)
+        self._examples.setdefault(_CONTAMINATED, []).append(contaminated.output)
+        self._examples.setdefault(_UNCHECKED, []).append(unchecked.output)
 
-    def _list(self, name: str, lines: bytes, count: int | None = None) -> None:
+    def _write_report(self, name: str, blocks: Iterable[bytes]) -> None:
         if self._has_reports:
-            if name not in self._lists:
-                self._lists[name] = self._files.enter_context(self._file(name))
-                self._records[name] = 0
-            self._lists[name].write(lines)
-            self._records[name] += lines.count(b"\n") if count is None else count
+            self._write_file(name, blocks, counts_lines=True)
 
-    def _begin(self, number: int) -> None:
-        """Makes this process the writer of an output, unless that has been begun."""
-        if (name := self.names[number]) in self._records:
-            return
-        self._end()
-        self._records[name] = 0
-        write = self._send if self.is_single else self._joined.enter_context(self._file(name)).write
-        if isinstance(self.job.form, Columnar) and not self._are_named_by_tasks:
-            from mrcore.corpus.tables import TableWriter
-
-            self._writer = TableWriter(write, self._layout_of(number), self.job)
-        else:
-            self._writer = LineWriter(write, self.compressions[number])
-        self._joined.callback(self._writer.abandon)
-
-    def _send(self, data: bytes | memoryview) -> None:
-        self._delivery.bytes += self._sink.write([bytes(data)], 0)
-
-    def _end(self) -> None:
-        if self._writer is not None:
-            self._writer.close()
-        self._writer = None
-        self._joined.close()
-
-    @contextlib.contextmanager
-    def _file(self, name: str) -> Iterator[Part]:
+    def _write_file(self, name: str, blocks: Iterable[bytes], *, counts_lines: bool = False) -> None:
         path = self._steps.fresh_file(f"merged-{next(self._numbers)}")
+        lines = 0
         with open_part(path, PartWrite(is_result=True), sync=True, disk=None) as file:
-            yield file
-        self._publish(name, path, file.size, file.check)
+            for block in blocks:
+                file.write(block)
+                lines += block.count(b"\n") if counts_lines else 0
+        self._publish(name, path, FolderPart(b"", "", lines, file.size, file.check))
 
-    def _publish(self, name: str, path: bytes, size: int, check: str, uploaded: int | None = None) -> None:
+    def _publish(self, name: str, path: bytes, part: FolderPart, uploaded: int | None = None) -> None:
         is_report = self.is_single or name in REPORTS
-        sink = self._report_sink if is_report and name != DATASET_CONFIG else self._sink
-        sink.take(TaskResult(0, path, 0, size, 0, self._records[name], check, folder=name, uploaded=uploaded))
-        self._delivery.bytes += 0 if is_report else size
+        sink = self.report_sink if is_report and name != DATASET_CONFIG else self._sink
+        sink.take(TaskResult(0, path, 0, part.size, 0, part.records, part.check, folder=name, uploaded=uploaded))
+        self._records[name] = part.records
+        self._delivery.bytes += 0 if is_report else part.size
 
     def finish(self) -> int:
         """Writes the outputs of empty inputs and the report; returns the number of outputs."""
-        if self._are_named_by_tasks and not self.is_single:
+        if self.is_single:
+            self._finish_single()
+        elif self._are_named_by_tasks:
             self.names = [name for name in self._records if name not in REPORTS]
-        for number in range(len(self.names)):
-            self._begin(number)
-        self._end()
+        for number, name in enumerate(self.names):
+            if name not in self._records:
+                self._write_empty(number)
         self._delivery.records = sum(self._records[name] for name in self.names)
-        if not self.job.mark:
-            self._list(_REMOVED, b"")
-        self._list(_REPORT, self._report.encode())
+        if not self.job.mark and not self.removals:
+            self.write_removed([])
+        for name, paths in self._examples.items():
+            self._write_report(name, itertools.chain.from_iterable(map(pieces_of_part, paths)))
+        self._write_report(_REPORT, [self._report.encode()])
         if self.job.html:
-            self._list(_PAGE, self._report.page())
-        self._files.close()
+            self._write_report(_PAGE, [self._report.page()])
         if not self.is_single and not isinstance(self.job.end, Tokenize):
             self._write_dataset_config()
         return len(self.names)
+
+    def _finish_single(self) -> None:
+        self._records.setdefault("", 0)
+        if self._is_table:
+            self._single_table.close()
+        self._delivery.bytes += self._single_file.finish()
+        if compression := self.compressions[0]:
+            trailer = Compressor(compression).trailer(is_empty=not self._single_bytes)
+            self._delivery.bytes += self._sink.write([trailer], 0)
+
+    def _write_empty(self, number: int) -> None:
+        """Writes the output of an empty input, which no task has read."""
+        blocks = list(compressed([], self.compressions[number]))
+        if self._is_table:
+            self._table_writer(number, lambda data: blocks.append(bytes(data))).close()
+        self._write_file(self.names[number], blocks)
 
     def _write_dataset_config(self) -> None:
         if isinstance(self._sink, DirectorySink):
@@ -260,6 +286,4 @@ class Output:
                 self._sink.check_free([DATASET_CONFIG])
             except OutputExistsError:  # the user has written one, which stays
                 return
-        self._records[DATASET_CONFIG] = 0
-        with self._file(DATASET_CONFIG) as file:
-            file.write(dataset_config({name: self._records[name] for name in self.names}))
+        self._write_file(DATASET_CONFIG, [dataset_config({name: self._records[name] for name in self.names})])

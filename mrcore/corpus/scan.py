@@ -17,6 +17,7 @@ from mrcore.corpus.filters import added_in, filter_of
 from mrcore.corpus.job import EXTRACTION_BYTES, TASK_LEAST
 from mrcore.corpus.lines import FAULTS, NO_TEXT, LineReader, LineWriter, other_field
 from mrcore.corpus.masking import count_masked
+from mrcore.corpus.pieces import Kind
 from mrcore.corpus.report import check_groups
 from mrcore.corpus.steps import (
     SELECTED_FIELDS_MAX,
@@ -33,7 +34,7 @@ from mrcore.corpus.steps import (
     Where,
     field_selections,
 )
-from mrcore.corpus.task import FIRST, LOG, OWN, REMOVED, SUMMARY
+from mrcore.corpus.task import FIRST, LOG, OWN, SUMMARY
 from mrcore.corpus.values import canonical, of_folder, rank_of, utf8_of, value_of
 from mrcore.engine.scan.unpacking import held_by_unpacking, plain, sequential
 from mrcore.engine.skipped_rows import TEXT_BYTES, SkippedRow
@@ -494,8 +495,8 @@ class Scan:
             from mrcore.corpus import attribution
 
             self._attributor = attribution.Attributor(self)
-        is_listed = not key and self._step.writes_reports
-        with contextlib.nullcontext() if task.is_stored else task.part(REMOVED) as removed:
+        is_listed = not key and not task.is_stored and self._step.writes_reports
+        with task.removals() as write_removals:
             for number, batches in enumerate(self.spans()):
                 with contextlib.ExitStack() as stack:
                     counts = list[int]()
@@ -508,14 +509,23 @@ class Scan:
                             count_masked(batch, task.summary.counts)
                         if self._attributor is not None:
                             self._attributor.end_batch()
-                        if removed is not None and is_listed:
-                            removed.write(lines)
-                        if task.arguments.outputs:
+                        if lines and is_listed:
+                            write_removals(lines)
+                        if referred := self._write_ranges():
+                            counts.append(referred)
+                        elif task.arguments.outputs:
                             counts.append(writer.add(batch, self.reader, key, _marks_of(batch) if key else None))
         task.summary.add_totals(totals)
         if self._attributor is not None:
             task.summary.attribution = msgspec.msgpack.encode(self._attributor.attribution)
         task.list_summary()
+
+    def _write_ranges(self) -> int:
+        """Writes the kept lines as ranges of the input if the join can read them there; returns how many."""
+        task = self.task
+        if task.piece is None or not task.arguments.inputs or self.reader.lacks_newline:
+            return 0
+        return task.piece.write_ranges(self.batch)
 
 
 def _marks_of(batch: Documents) -> list[bytes | None]:
@@ -531,12 +541,14 @@ def _marks_of(batch: Documents) -> list[bytes | None]:
 def _writing(task: Task, number: int, output: int, layout: Any, counts: list[int]) -> Iterator[Any]:
     """Yields the writer of one of a task's files, which is or belongs to an output of the job."""
     compression, is_piece = task.arguments.outputs[number]
-    with task.records_file(output, lambda: sum(counts)) as file:
-        writer: Any = LineWriter(file.write, compression, is_piece=is_piece)
+    with task.records_file(output, lambda: sum(counts)) as write:
+        writer: Any = LineWriter(write, compression, is_piece=is_piece)
         if layout is not None:
             from mrcore.corpus.tables import TableWriter
 
-            writer = TableWriter(file.write, layout, task.job, is_piece=is_piece)
+            if task.piece is not None:
+                task.piece.write_frame(Kind.LAYOUT, msgspec.msgpack.encode(layout))
+            writer = TableWriter(write, layout, task.job, is_piece=is_piece)
         try:
             yield writer
             writer.close()
@@ -551,7 +563,8 @@ def join_table(task: Task) -> None:
     writer = TableWriter(task.output.write, msgspec.msgpack.decode(task.arguments.layout, type=Layout), task.job)
     try:
         for name in task.reads["pieces"][0]:
-            writer.append(task.env.file(name))
+            with open(task.env.file(name), "rb") as piece:
+                writer.append(piece)
             task.env.progress(0)
         writer.close()
     finally:

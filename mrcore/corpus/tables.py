@@ -6,7 +6,7 @@ import contextlib
 import functools
 import itertools
 import json
-from typing import Any
+from typing import Any, BinaryIO
 
 import msgspec
 
@@ -428,11 +428,10 @@ class TableWriter:
         except arrow.ArrowInvalid as error:  # an Arrow file has only one dictionary for a column
             raise InputError(f"cannot write these rows in their format: {error}: convert them to Parquet") from error
 
-    def append(self, path: bytes) -> None:
+    def append(self, piece: BinaryIO) -> None:
         """Copies a piece that a task has written."""
-        with open(path, "rb") as file:
-            for rows in arrow.ipc.open_stream(file):
-                self._write(rows)
+        for rows in arrow.ipc.open_stream(piece):
+            self._write(rows)
 
     def close(self) -> None:
         """Writes the rest."""

@@ -14,6 +14,7 @@ import msgspec
 
 from mrcore import resources
 from mrcore.corpus.job import CorpusJob
+from mrcore.corpus.pieces import Kind, PieceWriter
 from mrcore.engine.parts import open_part
 from mrcore.engine.shuffle.merging import Limits, Merging
 from mrcore.engine.shuffle.reduce_input import DESCRIPTORS_KEPT
@@ -52,6 +53,7 @@ FIRST = 2
 REMOVED = "removed"
 SUMMARY = "summary"
 NAMED = "/"  # begins the kind of a listed file whose name in the output follows
+SUMMARY_BYTES_MAX = 4 << 10  # in a result, which journals and coordinators keep
 _MODEL = "corpus model"  # the kind of what a worker keeps from task to task
 # of the memory
 _BUFFER_SHARE = 3
@@ -70,7 +72,7 @@ class Arguments(msgspec.Struct, frozen=True, omit_defaults=True):
         outputs: for each file that it writes, its compression and whether that is only a piece.
         layout: of the tables of a shuffle.
         run_bytes: more memory for sorting would not pay.
-        inputs: of a shuffle that sends only references to long lines.
+        inputs: the files to which a shuffle or a piece refers, instead of copying their lines.
         tasks, partitions: of a pass that sends documents to an order of its own choice.
         source: of a mix, which the task reads.
         epochs: for each source of a mix, its whole epochs and the hash at which the rest ends.
@@ -123,7 +125,7 @@ def read_of(name: str, results: Results, partition: int) -> Read:
 
 
 def summary_of(result: TaskResult) -> Summary:
-    """Returns the summary of a task whose output is no list of files."""
+    """Returns the summary of a task if its result holds that; else an empty one."""
     return msgspec.msgpack.decode(result.summary, type=Summary) if result.summary else Summary()
 
 
@@ -148,6 +150,7 @@ class Task:
         memory: for buffers, merges and the writer.
         found: further fields of its result.
         is_stored: it writes intermediate files, as pieces of its one output.
+        piece: writes its output, if that is a piece of one of the job's files.
     """
 
     def __init__(self, spec: TaskSpec, env: TaskEnv, stack: contextlib.ExitStack) -> None:
@@ -171,6 +174,9 @@ class Task:
         self._numbers = itertools.count()
         if spec.code is None and self.reads.keys().isdisjoint(("model", "tokenizer")):
             self.model(None, lambda: None)  # the memory of the last one is this task's now
+        self.piece: PieceWriter | None = None
+        if self.function == "write" and not self.is_stored and not getattr(spec.target, "is_list", False):
+            self.piece = PieceWriter(self.output.write)
 
     def model(self, identity: object, load: Callable[[], T]) -> T:
         """Returns a model or a tokenizer, which a worker loads once, and keeps until a pass needs none or another."""
@@ -255,7 +261,9 @@ class Task:
         """Writes the output, if that is one plain file or a list of files."""
         spec = self.spec
         assert isinstance(spec.target, PartWrite)
-        return self.stack.enter_context(open_part(self.env.output, spec.target, sync=spec.sync, disk=self.env.disk))
+        # The limit on intermediate files does not cover the job's output, in pieces or whole.
+        disk = None if self.function in ("write", "removed") and not self.is_stored else self.env.disk
+        return self.stack.enter_context(open_part(self.env.output, spec.target, sync=spec.sync, disk=disk))
 
     @contextlib.contextmanager
     def part(self, kind: str, count: Callable[[], int] = int) -> Iterator[Part]:
@@ -266,31 +274,51 @@ class Task:
             count: returns the number of its records.
         """
         files = cast("ListPart", self.output)
-        disk = self.env.disk if getattr(self.job.end, "single", False) else None
+        disk = self.env.disk if getattr(self.job.end, "single", False) and kind != REMOVED else None
         with files.open_file(PartWrite(), disk) as file:
             yield file
         files.list_file(file, kind, count())
 
     @contextlib.contextmanager
-    def records_file(self, number: int, count: Callable[[], int]) -> Iterator[Part]:
-        """Opens one of the stage's files, or a piece of it. ``count`` returns the number of its records."""
-        if not self.is_stored:
+    def records_file(self, number: int, count: Callable[[], int]) -> Iterator[Callable[[bytes | memoryview], None]]:
+        """Yields what writes one of the stage's files, or a piece of it. ``count`` returns the number of records."""
+        if self.piece is not None:
+            yield functools.partial(self.piece.write_blocks, Kind.RECORDS)
+            self.piece.records = count()
+        elif self.is_stored:
+            start = self.output.size
+            yield self.output.write
+            self.summary.pieces.append((number, self.output.size - start))
+        else:
             with self.part(str(number), count) as file:
-                yield file
+                yield file.write
+
+    @contextlib.contextmanager
+    def removals(self) -> Iterator[Callable[[bytes | memoryview], None]]:
+        """Yields what writes the list of removals. Its first call creates the file."""
+        if self.piece is not None:
+            yield functools.partial(self.piece.write_blocks, Kind.REMOVALS)
             return
-        start = self.output.size
-        yield self.output
-        self.summary.pieces.append((number, self.output.size - start))
+        with contextlib.ExitStack() as stack:
+            file = functools.cache(lambda: stack.enter_context(self.part(REMOVED)))
+            yield lambda lines: file().write(lines)
 
     def list_summary(self) -> None:
-        """Moves the summary into a listed file, if the output is a list: with groups, a result could not hold it."""
-        if not self.is_stored:
+        """Moves a large summary into the output: with many groups, a result could not hold it."""
+        encoded = msgspec.msgpack.encode(self.summary)
+        if self.is_stored or len(encoded) <= SUMMARY_BYTES_MAX:
+            return
+        if self.piece is not None:
+            self.piece.write_frame(Kind.SUMMARY, encoded)
+        else:
             with self.part(SUMMARY) as file:
-                file.write(msgspec.msgpack.encode(self.summary))
-            self.summary = Summary()
+                file.write(encoded)
+        self.summary = Summary()
 
     def finish(self) -> TaskResult:
         """Completes the output."""
+        if self.piece is not None:
+            self.piece.close()
         if isinstance(self.spec.target, ShuffleWrite):
             (writer := self.writer).finish()
             self.found |= {"records_out": writer.records, "spills": writer.spills}

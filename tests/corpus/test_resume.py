@@ -23,6 +23,7 @@ from mrcore.stages.corpus import driver as corpus_driver
 
 runpy.run_path({killed_crawl.__file__!r})["kill_in"](sys.argv[1])
 corpus_driver.TABLE_MAX = int(sys.argv[2])
+corpus_driver.REMOVALS_HERE_BYTES = 0
 sys.exit(main(sys.argv[3:]))
 """
 
@@ -30,7 +31,21 @@ sys.exit(main(sys.argv[3:]))
 @pytest.mark.parametrize(
     ("table", "phases"),
     [
-        (1 << 20, ["minhash", "link", "union-find", "gather", "check", "write", "_report.json", "_SUCCESS"]),
+        (
+            1 << 20,
+            [
+                "minhash",
+                "link",
+                "union-find",
+                "gather",
+                "check",
+                "write",
+                "join",
+                "removed",
+                "_report.json",
+                "_SUCCESS",
+            ],
+        ),
         (1000, ["small-star", "large-star", "label", "check"]),
     ],
 )
@@ -50,6 +65,7 @@ def test_near_dedup_is_killed_in_each_step(shell, table, phases):
         )
         assert done.returncode == (0 if phase == "none" else -9) and shell.gone(60), (phase, done.stderr)
         assert number < 3 or {"minhash", "link"}.isdisjoint(done.stdout.split()), phase
+        assert number < 8 or {"write", "join"}.isdisjoint(done.stdout.split()), phase
     assert contents("out") == contents("whole")
     assert shell.run(*words, "out", "--resume", "--seed", "1").failed(4, "--seed is 1, was 0")
 

@@ -90,8 +90,8 @@ def check_that_workers_move_the_data(server, proxy, job):
     """The driver has other keys than the workers: it has moved no part, and only sampled the large input."""
     driver = [request for request in proxy.requests if not by_worker(request)]
     assert any(request.copy_source for request in driver)
-    if job == "dedup":  # it joins and uploads the two reports and the list of the parts
-        assert sum(map(is_upload, driver)) == 3
+    if job == "dedup":  # it uploads the report and the list of the parts
+        assert sum(map(is_upload, driver)) == 2
     else:
         assert all(one.copy_source for one in driver if re.search(r"/part-|/[0-9a-f]{32}\.tmp", one.path))
     assert sum(map(is_upload, proxy.requests)) >= 3

@@ -5,8 +5,8 @@ compressed in blocks at fixed offsets of the whole, and rows of Parquet and Arro
 
 There is a class for each encoding. Each passes its bytes on to the next, and the last one gives them to the sink::
 
-    parts ─▶ _EscapedFile ─▶ _CompressedFile ─▶ _PlainFile ─▶ sink          the first two only if they are wanted
-    parts ─▶ _TableFile ──────────────────────▶ _PlainFile ─▶ sink
+    parts ─▶ _EscapedFile ─▶ _CompressedFile ─▶ PlainFile ─▶ sink          the first two only if they are wanted
+    parts ─▶ _TableFile ──────────────────────▶ PlainFile ─▶ sink
 
 Tasks write their ranges of a plain file themselves (:mod:`mrcore.engine.parts.range_writer`). That includes standard
 output if it is at the end of a regular file, and neither in append mode nor shared with standard error. A failed job
@@ -66,7 +66,7 @@ class SingleFile(Protocol):
 def single_file(steps: StageSteps, stage: int, sink: FileSink | DescriptorSink) -> SingleFile:
     """Returns what makes the file of an end."""
     lines = steps.graph.stages[stage].lines
-    file: SingleFile = _PlainFile(steps, stage, sink)
+    file: SingleFile = PlainFile(steps, stage, sink)
     if lines is not None and lines.table is not None:
         return _TableFile(steps, stage, file, lines.table)
     options = TextOptions(compression=sink.compression) if lines is None or lines.text is None else lines.text
@@ -75,7 +75,7 @@ def single_file(steps: StageSteps, stage: int, sink: FileSink | DescriptorSink) 
     return _EscapedFile(steps, file, options) if options.formulas else file
 
 
-class _PlainFile:
+class PlainFile:
     """Keeps the pieces until all offsets are known, and then has tasks copy them into the file in parallel.
 
     This process appends the pieces instead if they are small, if tasks cannot write the file, or if keeping more of
@@ -92,6 +92,7 @@ class _PlainFile:
         self._can_hold = steps.can_copy_into(sink)
 
     def take(self, part: TaskResult) -> None:
+        """See :meth:`SingleFile.take`."""
         self._held.append(part)
         self._held_bytes += part.bytes_out
         self._size += part.bytes_out
@@ -103,10 +104,12 @@ class _PlainFile:
         self._append_beyond(most)
 
     def write(self, blocks: Iterable[bytes]) -> None:
+        """See :meth:`SingleFile.write`."""
         self._append_beyond(0)
         self._size += self._sink.write(blocks, 0)
 
     def finish(self) -> int:
+        """See :meth:`SingleFile.finish`."""
         steps = self._steps
         size = max(COPIED_BYTES, -(-self._held_bytes // steps.sizing.slots))
         ranges = list(ranges_of(spans_of_pieces(self._held), size))

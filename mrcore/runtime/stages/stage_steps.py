@@ -135,6 +135,7 @@ class StageSteps:
         *,
         is_resumed: bool = True,
         may_guess: bool = False,
+        checks_skipped: bool = True,
         phase: str = "map",
         pieces_of: Target | None = None,
     ) -> tuple[list[TaskResult], list[TaskResult]]:
@@ -147,6 +148,7 @@ class StageSteps:
             take: called with each result of the last half, in task order and as early as possible.
             is_resumed: False: a resumed run repeats the whole step, which is among the last ones of its stage.
             may_guess: the caller verifies where the rows of CSV begin. Otherwise steps before this one find that.
+            checks_skipped: False: the step has only some tasks of a pass, so the caller checks the skipped rows.
             phase: the name under which the time of the first half is reported.
             pieces_of: an interim step writes pieces, which :meth:`join` makes into parts for this target.
         """
@@ -174,7 +176,8 @@ class StageSteps:
                     unpacker.release(result.task)
                 if half == 0 and len(halves[0]) == len(step.tasks) and not copies:
                     self.clock.lap(phase)
-                    self.check_skipped(halves[0])
+                    if checks_skipped:
+                        self.check_skipped(halves[0])
                     self._check_inputs(step)
                 if take is None or half != (step.merge is not None):
                     continue

@@ -27,6 +27,7 @@ from __future__ import annotations
 
 import collections
 import contextlib
+import functools
 import json
 import os
 from typing import Any
@@ -59,7 +60,16 @@ from mrcore.corpus.steps import (
     Write,
 )
 from mrcore.corpus.task import FIRST, LOG, OWN, Arguments, read_of, summary_of
-from mrcore.engine.spec import WHOLE, CorpusTask, ElementSource, PartWrite, RowSource, ShuffleWrite, TaskSpec
+from mrcore.engine.spec import (
+    WHOLE,
+    CorpusTask,
+    ElementSource,
+    PartWrite,
+    RowSource,
+    ShuffleWrite,
+    TaskSpec,
+    TextSource,
+)
 from mrcore.errors import BudgetError, DiskFullError, InputError, UsageError, plain_text, shown
 from mrcore.executors.base import Step
 from mrcore.formats.row_form import Columnar, TextLines
@@ -94,6 +104,7 @@ PARTITION_LEAST = 256 * config.KIB  # the least input for each partition, if the
 RUN_LEAST = 8 * config.MIB  # the lower bound for the size of a sorted run
 RUNS_AIM = 16  # a small job sorts small runs, because fresh memory costs more than a merge
 FILES_MAX = 256  # the most input files that a task of a shuffle keeps open
+REMOVALS_HERE_BYTES = 2 * config.MIB  # the driver copies local lists of this size faster than it runs a step
 _NO_SOURCE = ElementSource(())
 
 
@@ -210,6 +221,9 @@ class Passes(StageTasks):
         self._step = len(job.steps) - 1
         if needs_pass:
             self._write()
+        if isinstance(self._output, Output):
+            self._join_pieces(self._output)
+            self._join_removals(self._output)
 
     def _check_before_start(self) -> None:
         """Fails early if there is no input, an option is unsupported, or the disk space will not suffice."""
@@ -325,15 +339,21 @@ class Passes(StageTasks):
         return TaskSpec(task, source, (operator,), target, self.steps.grant.memory, is_synced)
 
     def _run(
-        self, specs: Sequence[TaskSpec], take: Callable[[TaskResult], None] | None = None, **step_options: Any
+        self,
+        specs: Sequence[TaskSpec],
+        take: Callable[[TaskResult], None] | None = None,
+        *,
+        is_partial: bool = False,
+        **step_options: Any,
     ) -> Results:
         if not specs:
             return []
         operator = specs[0].operator
-        stays = not getattr(specs[0].target, "is_list", False)  # the driver reads lists of files; the rest is for tasks
+        # The driver reads lists of files; the rest is for tasks.
+        stays = not any(getattr(spec.target, "is_list", False) for spec in specs)
         assert isinstance(operator, CorpusTask)
         step = Step(operator.function, specs, stays=stays, **step_options)
-        results, _ = self.steps.run(self.index, step, take, phase=operator.function)
+        results, _ = self.steps.run(self.index, step, take, phase=operator.function, checks_skipped=not is_partial)
         if not step.is_interim:
             self._unread += [result.output for result in results]
         return results
@@ -365,7 +385,7 @@ class Passes(StageTasks):
             self._spec(name, task, _NO_SOURCE, task_reads, target, arguments_of(task))
             for task, task_reads in enumerate(reads)
         ]
-        results = self._run(specs, lambda result: output.take(result, are_pieces=False))
+        results = self._run(specs, output.take)
         self.steps.counters.add_reduces(results, native=True)
 
     def each_partition(self, results: Results, first: int = 0) -> list[list[Read]]:
@@ -397,31 +417,36 @@ class Passes(StageTasks):
             more: fields of :class:`Arguments`.
         """
         steps = self.steps
-        specs = []
         files = self._sources[source]
         is_first = bool(source) or self._logged < 0
         more |= {"first_task": self._first_task(source), "logged": -1 if source else self._logged}
         shared_arguments = self.arguments(**more)
-        for task, spans in enumerate(files.splits.tasks):
-            rows = RowSource(spans, files.form_of(task), (), skips=steps.options.retries.skip_bad)
+
+        def spec_of(number: int, task: int) -> TaskSpec:
+            rows = RowSource(files.splits.tasks[task], files.form_of(task), (), skips=steps.options.retries.skip_bad)
             own_arguments = {} if source else self._own_arguments(name, task)
             if target is None:
-                own_arguments["outputs"] = tuple(map(self._form_of, self._outputs_of(task)))
-            arguments = self.arguments(**more, **own_arguments) if own_arguments else shared_arguments
-            task_target = target or self._files_target(
-                are_results=not any(is_piece for _, is_piece in own_arguments["outputs"])
-            )
+                own_arguments |= self._write_arguments(task) | {"first_task": task - number}
+            arguments = self.arguments(**more | own_arguments) if own_arguments else shared_arguments
+            task_target = target or self._records_target(is_piece=self._piece_of(task) is not None)
             earlier = [] if source else self._replay_inputs(task)
-            specs.append(self._spec(name, task, rows, [*reads, *earlier], task_target, arguments, code))
+            return self._spec(name, number, rows, [*reads, *earlier], task_target, arguments, code)
 
-        def take_result(result: TaskResult) -> None:
+        def take_result(tasks: Sequence[int], result: TaskResult) -> None:
+            result = msgspec.structs.replace(result, task=tasks[result.task])
+            results.append(result)
             if is_first:
                 self._spans += self._spans_of(source, result)
             if take is not None:
                 take(result)
 
+        results: list[TaskResult] = []
         reads_input = is_first and files.splits.places is None
-        results = self._run(specs, take_result, reads_input=reads_input)
+        groups = self._writing_groups() if target is None else [range(len(files.splits.tasks))]
+        for tasks in groups:
+            specs = [spec_of(number, task) for number, task in enumerate(tasks)]
+            self._run(specs, functools.partial(take_result, tasks), is_partial=len(groups) > 1, reads_input=reads_input)
+        results.sort(key=lambda result: result.task)
         if source or not is_first:
             steps.counters.add_reduces(results, native=False)
         else:
@@ -511,7 +536,7 @@ class Passes(StageTasks):
         return sum(len(files.splits.tasks) for files in self._sources[:source])
 
     def _spans_of(self, source: int, result: TaskResult) -> list[tuple[int, int, bytes]]:
-        """Returns the entries of :class:`Places` for a task of a first pass. Call it in the order of the tasks."""
+        """Returns the entries of :class:`Places` for a task of a first pass. The tasks of a file come in order."""
         position = (self._first_task(source) + result.task) << POSITION_BITS
         spans = []
         for span, count in zip(self._outputs_of(result.task, source), result.sizes, strict=True):
@@ -663,6 +688,39 @@ class Passes(StageTasks):
         """Returns the target of a task that writes records: a list of files, or one intermediate file with all."""
         return PartWrite() if self.delivery is None else PartWrite("files", are_results)
 
+    def _records_target(self, *, is_piece: bool) -> PartWrite:
+        """Returns the target of a task that writes whole outputs, or a piece of one."""
+        if is_piece and not self._output.is_single:
+            return PartWrite()
+        return self._files_target(are_results=not is_piece)
+
+    def _piece_of(self, task: int) -> int | None:
+        """Returns the input of which a task writes only a piece; None if it writes whole files."""
+        span = self.corpus.splits.tasks[task][0]
+        return span.document if self._form_of(span)[1] else None
+
+    def _writing_groups(self) -> Sequence[Sequence[int]]:
+        """Divides the tasks that write among steps. On a cluster, either all outputs of a step stay there, or none."""
+        tasks = range(self._tasks)
+        if self.steps.options.cluster is None or self.delivery is None:
+            return [tasks]
+        pieces = [task for task in tasks if self._piece_of(task) is not None]
+        whole_files = [task for task in tasks if self._piece_of(task) is None]
+        return [group for group in (pieces, whole_files) if group]
+
+    def _write_arguments(self, task: int) -> dict[str, Any]:
+        """Returns the fields of :class:`Arguments` for a task that writes its records, and for the join of its file."""
+        spans = self._outputs_of(task)
+        outputs = tuple(map(self._form_of, spans))
+        span = spans[0]
+        form = self.corpus.form_of(task)
+        # Unchanged lines of a plain local file are copied once, by the join. Its pieces only say where they are.
+        is_local = self.steps.options.cluster is None and not (span.copy or span.left or is_remote(span.path))
+        is_plain = not (isinstance(form, Columnar) or form.encoding or span.packing or self.job.mark)
+        if is_local and is_plain and outputs == (("", True),):
+            return {"outputs": outputs, "inputs": ((span.path, span.state),)}
+        return {"outputs": outputs}
+
     def _form_of(self, span: Span) -> tuple[str, bool]:
         """Returns the compression of what a task writes for a span, and whether that is only a piece of a file."""
         is_whole = not span.piece and span.stop - span.start >= span.size
@@ -694,7 +752,7 @@ class Passes(StageTasks):
         for number, pieces in tables.items():
             arguments = self.arguments(layout=msgspec.msgpack.encode(self._layout_of(number)))
             reads: list[Read] = [("pieces", tuple(pieces), WHOLE)]
-            specs.append(self._spec("join", len(specs), _NO_SOURCE, reads, PartWrite(), arguments))
+            specs.append(self._spec("join table", len(specs), _NO_SOURCE, reads, PartWrite(), arguments))
         return self._run(specs)
 
     def _measure(self, step: Stats) -> None:
@@ -728,8 +786,8 @@ class Passes(StageTasks):
         self.reduce(
             "write",
             _partitions_of("runs", runs, range(FIRST, FIRST + parts * pieces)),
-            self._files_target(are_results=not is_piece),
-            take=lambda result: output.take(result, are_pieces=is_piece),
+            self._records_target(is_piece=is_piece),
+            take=lambda result: output.take(result, result.task // pieces if is_piece else None),
             numbers=(pieces,),
             outputs=((output.compressions[0], is_piece),),
             layout=layout,
@@ -772,19 +830,53 @@ class Passes(StageTasks):
         """Runs the last pass. It writes the output, or only the reports if other tasks have written the documents."""
         output = self._output
         by = [self.job.end.by]
-        is_first = self._logged < 0
-        known_places = Places(sorted(self._spans))
         is_written = bool(self.job.shuffle or self.job.partition_by or isinstance(self.job.end, Tokenize))
         reads = self._tokenizer if self.job.html else []
         if not self.job.html:  # the log has the removals
             self._counts = ()
 
         def take(result: TaskResult) -> None:
-            places = Places(self._spans[-len(result.sizes) :]) if is_first else known_places
-            spans = self.corpus.splits.tasks[result.task]
-            output.take(result, places, are_pieces=not is_written and self._form_of(spans[0])[1])
+            output.take(result, self._piece_of(result.task))
 
         if is_written:
-            self.scan("report", self._files_target(are_results=False), by, reads, take=take)
+            is_staged = self.delivery is not None and bool(self.delivery.upload)  # so that any task can join the lists
+            self.scan("report", self._files_target(are_results=is_staged), by, reads, take=output.take)
         else:
             self.scan("write", None, by, reads, take=take, layout=self._common_layout() if output.is_single else b"")
+
+    def _join_pieces(self, output: Output) -> None:
+        """Runs a task for each output that was written in pieces."""
+        if not output.pieces:
+            return
+        from mrcore.runtime.stages.joined_parts import spans_of_pieces
+
+        target = self._files_target(are_results=True)
+        first_tasks = [pieces[0].task for pieces in output.pieces.values()]  # which order the lists of removals
+        specs = []
+        for task, (number, pieces) in enumerate(output.pieces.items()):
+            fields = {"outputs": (("", True),)} if self.job.shuffle else self._write_arguments(first_tasks[task])
+            source = TextSource(spans_of_pieces(pieces))
+            specs.append(self._spec("join", task, source, [], target, self.arguments(numbers=(number,), **fields)))
+        self._run(specs, lambda result: output.take(msgspec.structs.replace(result, task=first_tasks[result.task])))
+
+    def _join_removals(self, output: Output) -> None:
+        """Makes ``_removed.jsonl`` of the tasks' lists."""
+        lists = [(path, size) for _, path, size in sorted(output.removals)]
+        if not lists:
+            return
+        steps = self.steps
+        if not steps.deliveries[self.index].upload:
+            # The lists are in this machine's folder, which the workers of a cluster may not see.
+            if steps.options.cluster is not None or sum(size for _, size in lists) <= REMOVALS_HERE_BYTES:
+                from mrcore.corpus.joining import local_blocks, removed_lines
+
+                blocks = local_blocks([path for path, _ in lists])
+                output.write_removed(lines for lines, _ in removed_lines(blocks, Places(sorted(self._spans))))
+                return
+            lists = [(os.path.basename(path), size) for path, size in lists]
+        reads = [self.share("removals", msgspec.msgpack.encode(lists)), self.share_places()]
+        # A separate place for reports has work of its own, which a resumed run may no longer find.
+        is_beside = steps.report_sink is None
+        spec = self._spec("removed", 0, _NO_SOURCE, reads, PartWrite(is_result=is_beside), self.arguments())
+        spec = msgspec.structs.replace(spec, sync=True, upload=output.report_sink.upload)
+        steps.run(self.index, Step("removed", [spec]), output.take_removed, is_resumed=is_beside, phase="removed")

@@ -9,6 +9,7 @@ import itertools
 from mrcore.corpus.scan import Scan, write_shuffled
 from mrcore.corpus.steps import Decontaminate, Dedup
 from mrcore.corpus.task import Task
+from mrcore.engine.spec import RowSource
 from mrcore.kernels.corpus import contamination, dedup
 from mrcore.storage.intermediate.work_files import remove_output
 
@@ -18,7 +19,9 @@ if TYPE_CHECKING:
     from mrcore.engine.spec import TaskResult, TaskSpec
 
 _FUNCTIONS = {
-    "join": "mrcore.corpus.scan.join_table",
+    "join": "mrcore.corpus.joining.join_pieces",
+    "join table": "mrcore.corpus.scan.join_table",
+    "removed": "mrcore.corpus.joining.join_removals",
     "fill": "mrcore.corpus.mixing.fill_rest",
     "partitions": "mrcore.corpus.partitioning.write_partitions",
     **dict.fromkeys(("order", "cut", "shards"), "mrcore.corpus.tokens.shards.run_shard_task"),
@@ -31,7 +34,7 @@ def run(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     try:
         with contextlib.ExitStack() as stack:
             task = Task(spec, env, stack)
-            if spec.spans:
+            if isinstance(spec.source, RowSource):
                 Scan(task).run()
             elif task.function in _FUNCTIONS:
                 module, _, name = _FUNCTIONS[task.function].rpartition(".")
