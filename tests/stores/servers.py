@@ -356,7 +356,7 @@ def azurite() -> Iterator[Azure]:
 
 
 @contextlib.contextmanager
-def hdfs() -> Iterator[Hdfs]:
+def hdfs(data_nodes: int = 2) -> Iterator[Hdfs]:
     """Apache's MiniDFSCluster, with blocks of 8 MiB. Its superuser is called ``hdfs``."""
     with contextlib.ExitStack() as stack:
         launcher = Launcher(stack)
@@ -375,6 +375,7 @@ def hdfs() -> Iterator[Hdfs]:
                 launcher.data,
                 str(launcher.port),
                 str(web_port),
+                str(data_nodes),
             ],
             HADOOP_USER_NAME="hdfs",
         )

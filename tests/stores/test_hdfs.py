@@ -88,9 +88,9 @@ from mrcore.storage.stores.hdfs import Hdfs
 
 call, lock, renames, (name, left) = Hdfs._call, threading.Lock(), itertools.count(), sys.argv.pop(1).split(",")
 
-def call_or_die(self, work, *arguments):
+def call_or_die(self, work, *arguments, **options):
     if getattr(work, "__name__", "") != "rename" or name not in arguments[1]:
-        return call(self, work, *arguments)
+        return call(self, work, *arguments, **options)
     with lock:
         if next(renames) == int(left):
             os.kill(os.getpid(), signal.SIGKILL)
@@ -168,6 +168,24 @@ def test_refusals_are_one_line(shell, server):
     done = shell.run("wordcount", f"{server.url}/in/a.txt", "--single", "-o", f"{server.url}/empty")
     assert done.failed(4, "it is a folder")
     assert names_in(server, "") == ["empty", "in"]
+
+
+OPEN_FILE = """
+import sys, hdfs_native, mrcore as mr
+
+writer = hdfs_native.Client(sys.argv[1]).create(sys.argv[2].removeprefix(sys.argv[1]))
+writer.write(b"a\\n")
+writer.hsync()
+try:
+    mr.read_text(sys.argv[2]).collect(mr.Inline())
+except mr.InputError as error:
+    print(error)
+"""
+
+
+@on_hdfs
+def test_a_file_that_is_open_for_writing(shell, server):
+    assert "a.txt: it is open for writing" in python(shell, OPEN_FILE, server.endpoint, f"{server.url}/a.txt")
 
 
 def test_an_absent_and_a_silent_name_node(shell):

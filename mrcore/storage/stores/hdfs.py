@@ -1,6 +1,12 @@
 """The Hadoop Distributed File System, through hdfs-native, which needs no Java.
 
 HDFS shows a file while it is written. So a file is written under a hidden name beside its place, and then renamed.
+
+The NameNode offers a dead DataNode for new blocks for ten minutes. The library replaces one that dies within a block,
+but can neither exclude one nor abandon a block. So a write that meets one begins anew, with fewer and larger blocks,
+each of which is one more draw of nodes. If all draws fail, as with three replicas on three nodes, it writes fewer
+replicas, and has the NameNode add the others. Appending to the complete blocks was rejected: the lease recovery before
+it waits for the dead node, once for every block that has drawn it.
 """
 
 from __future__ import annotations
@@ -8,10 +14,12 @@ from __future__ import annotations
 import contextlib
 import ctypes
 import functools
+import io
 import itertools
 import os
 import posixpath
 import re
+import time
 import weakref
 from typing import Any, TypeVar
 from xml.etree import ElementTree
@@ -20,13 +28,14 @@ import hdfs_native
 
 from mrcore.errors import InputError, UsageError, shown
 from mrcore.storage.stores.base import ObjectInfo, Store
-from mrcore.storage.stores.request_threads import start_thread
-from mrcore.storage.stores.retries import RetryPolicy, TransientError
+from mrcore.storage.stores.hdfs_locations import data_nodes_of
+from mrcore.storage.stores.request_threads import is_cancelled, start_thread
+from mrcore.storage.stores.retries import RetryPolicy, TransientError, announce_retry
 from mrcore.storage.stores.settings import read_timeout
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator, Sequence
+    from collections.abc import Callable, Iterator, Sequence
     from typing import BinaryIO
 
     from mrcore.storage.stores.base import StoreSettings
@@ -43,6 +52,12 @@ _PACKETS = 32
 _ENTRIES = 1000
 _MADE_FOR_OUTPUT = r"(?s)(?:.*/)?(?:_work|_work/[0-9a-f]{32}|[^/=]+=[^/]*)"
 _TRANSIENT = ("SafeModeException", "StandbyException", "RetriableException")
+_PIPELINE_ERRORS = ("no answer", "HDFS client", "IOException", "NotReplicatedYetException")  # as _explained begins
+_TRIES_MAX = 48
+_TRIES_WITH_ALL_REPLICAS = 12
+_TRIES_WITH_SOME_REPLICAS = 36  # up to here one replica is left out, and later all but one
+_SILENT_TRY_COUNTS = 3  # a try that has timed out counts as so many, because it is slow
+_PIPELINE_S = 1.0  # for DataNodes to accept a block; it grows with each timeout, since they may just be slow
 _ABSENT = FileNotFoundError, NotADirectoryError
 
 _requests_in = 0  # the process that has started the library's threads
@@ -56,6 +71,15 @@ def _keep_clients() -> None:
 
 
 os.register_at_fork(after_in_child=_keep_clients)
+
+
+class _PipelineError(Exception):
+    """The DataNodes of a block have not taken it, although the NameNode answers."""
+
+    def __init__(self, failure: TransientError, status: Any, *, is_silence: bool) -> None:
+        self.failure = failure
+        self.status = status  # of the unfinished file
+        self.is_silence = is_silence
 
 
 class Hdfs(Store):
@@ -81,6 +105,9 @@ class Hdfs(Store):
         config = _site_settings(arguments.get("config_dir")) | given
         self._default = {DEFAULT_FS: config.get(DEFAULT_FS, "")} if root == "hdfs://" else {}
         self.endpoint = _address(self._default.get(DEFAULT_FS, root), config)
+        host = self.endpoint.removeprefix("hdfs://")
+        self._name_nodes = [config[name] for name in config if name.startswith(f"dfs.namenode.rpc-address.{host}.")]
+        self._name_nodes = self._name_nodes or [host]
         if ATTEMPTS not in config and re.search(r":\d+$", self.endpoint):  # there is no other NameNode to wait for
             given[ATTEMPTS] = "2"
         user = "HADOOP_USER_NAME" if "HADOOP_USER_NAME" in os.environ else "the login name"
@@ -89,7 +116,7 @@ class Hdfs(Store):
         self._client = self._call(lambda: hdfs_native.Client(self.endpoint, given, **arguments))
         _clients.add(self._client)
 
-    def _call(self, work: Callable[..., T], *arguments: object) -> T:
+    def _call(self, work: Callable[..., T], *arguments: object, timeout_s: float = 0.0) -> T:
         """Calls the library in a thread that can be abandoned, because it waits forever for a silent NameNode."""
         results = list[T]()
         errors = list[BaseException]()
@@ -100,12 +127,15 @@ class Hdfs(Store):
             except BaseException as error:  # a panic of Rust is no Exception
                 errors.append(error)
 
-        start_thread(run).join(self._seconds)
+        timeout_s = min(timeout_s or self._seconds, self._seconds)
+        start_thread(run).join(timeout_s)
         if errors:
             raise self._explained(errors[0])
         if not results:
             how = "check the NameNode and the DataNodes, or raise the option read_timeout"
-            raise TransientError(f"no answer from {self.endpoint} for {self._seconds:g} s", how, is_unreachable=True)
+            raise TransientError(
+                f"no answer from {self.endpoint} for {round(timeout_s, 3):g} s", how, is_unreachable=True
+            )
         return results[0]
 
     def _each(self, items: Iterator[T], count: int) -> Iterator[T]:
@@ -135,6 +165,8 @@ class Hdfs(Store):
         if not kind and isinstance(error, OSError):
             how = "check the host, the port and the network"
             return TransientError(f"no answer from {self.endpoint}: {said}", how, is_unreachable=True)
+        if "All DataNodes failed" in said:
+            return TransientError("no replica of a block can be read", "check the DataNodes")
         if kind in _TRANSIENT:
             return TransientError(f"{kind}: {said}", "wait until the NameNode is active, and has left safe mode")
         return OSError(f"{kind or 'HDFS client'}: {said}: check the cluster and its configuration")
@@ -167,40 +199,111 @@ class Hdfs(Store):
             reader = self._call(self._client.read, f"/{key}")
         except _ABSENT:
             raise InputError("it was deleted") from None
-        if (self.head(key) or ObjectInfo(key)).version != version or len(reader) < stop:
-            raise InputError("it was replaced")
-        return b"".join(self._each(self._call(reader.read_range_stream, start, stop - start), _PACKETS))
+        current = self.head(key) or ObjectInfo(key)
+        if current.version != version or len(reader) < stop:
+            # The time of a file changes when it is closed, and a reader lacks the block that is being written.
+            is_open = current.version.partition(",")[0] == version.partition(",")[0]
+            raise InputError("it is open for writing" if is_open else "it was replaced")
+        packets = list[bytes]()
+        try:
+            packets.extend(self._each(self._call(reader.read_range_stream, start, stop - start), _PACKETS))
+        except TransientError as error:
+            raise self._data_node_error(error, f"/{key}", start + sum(map(len, packets))) from None
+        return b"".join(packets)
+
+    def _data_node_error(self, error: OSError, path: str, offset: int) -> TransientError:
+        """Returns an error that names the DataNodes of a block, in place of one that blames the NameNode."""
+        nodes = " or ".join(data_nodes_of(self._name_nodes, path, offset))
+        cause = str(error).rpartition(": ")[0].replace(f" from {self.endpoint}", "")
+        what = f"{f'DataNode {nodes}' if nodes else 'a DataNode'} of {self.endpoint} has failed: {cause}"
+        return TransientError(what, "check it with hdfs dfsadmin -report, or raise the option retry_timeout")
 
     def put(self, key: str, file: BinaryIO) -> None:
         """See :meth:`mrcore.Store.put`."""
-        self._write(key, iter(functools.partial(file.read, _PIECE_BYTES), b""), overwrite=True)
+        self._write(key, file, overwrite=True)
 
     def put_new(self, key: str, data: bytes) -> bool:
         """See :meth:`mrcore.Store.put_new`."""
         with contextlib.suppress(FileExistsError):
             if self.head(key) is None:  # writing takes half a second
-                self._write(key, [data], overwrite=False)
+                self._write(key, io.BytesIO(data), overwrite=False)
                 return True
         return False
 
     def copy(self, key: str, to: str) -> None:
         """See :meth:`mrcore.Store.copy`. The bytes pass this process."""
-        reader = self._call(self._client.read, f"/{key}")
-        self._write(to, self._each(self._call(iter, reader), _PACKETS) if len(reader) else (), overwrite=True)
+        self._write(to, self._call(self._client.read, f"/{key}"), overwrite=True)
 
-    def _write(self, key: str, pieces: Iterable[bytes], *, overwrite: bool) -> None:
+    def _write(self, key: str, file: BinaryIO, *, overwrite: bool) -> None:
+        """Writes the rest of a file, and tries again until its blocks avoid dead DataNodes; see the module."""
+        start = file.tell()
+        file.seek(0, os.SEEK_END)
+        size = file.tell() - start
+        options = hdfs_native.WriteOptions()
+        replicas = 0  # that the cluster gives a file; known after a failure
+        pipeline_s = _PIPELINE_S
+        began = time.monotonic()
+        tries = 0  # that larger blocks would not have saved
+        while True:
+            file.seek(start)
+            try:
+                # A large file is given up early only after a failure. A small one may be a lease, which expires.
+                limit_s = pipeline_s if replicas or size <= _PIECE_BYTES else self._seconds
+                return self._write_once(key, file, options, replicas, limit_s, overwrite=overwrite)
+            except _PipelineError as error:
+                failure = error.failure
+                status = error.status
+                is_silence = error.is_silence
+            replicas = replicas or status.replication or 1
+            options.block_size = status.blocksize
+            if status.blocksize <= status.length < size:  # a failure of the first block would meet a larger one too
+                options.block_size *= min(4, -(-size // status.blocksize))
+            else:
+                tries += _SILENT_TRY_COUNTS if is_silence else 1
+            if is_silence:
+                pipeline_s *= 1.32  # a minute at the last try
+            if tries >= _TRIES_MAX or is_cancelled():
+                raise failure
+            announce_retry(failure, time.monotonic() - began)
+            if tries >= _TRIES_WITH_ALL_REPLICAS and replicas > 1:
+                options.replication = replicas - 1 if tries < _TRIES_WITH_SOME_REPLICAS else 1
+
+    def _write_once(
+        self, key: str, file: BinaryIO, options: Any, replicas: int, pipeline_s: float, *, overwrite: bool
+    ) -> None:
         folder, name = posixpath.split(f"/{key}")
         hidden = posixpath.join(folder, f".{name[:50]}.{os.urandom(8).hex()}.mrcore")  # a name has at most 255 bytes
-        writer = self._call(self._client.create, hidden)
+        read = functools.partial(self._call, file.read) if isinstance(file, hdfs_native.FileReader) else file.read
+        writer = self._call(self._client.create, hidden, options)
         try:
-            for piece in pieces:
-                self._call(writer.write, piece)
-            self._call(writer.close)
+            offset = 0
+            while piece := read(_PIECE_BYTES):
+                begins_block = -offset % options.block_size < len(piece) if options.block_size else not offset
+                self._send(
+                    hidden, functools.partial(writer.write, piece), pipeline_s if begins_block else self._seconds
+                )
+                offset += len(piece)
+            self._send(hidden, writer.close, self._seconds)
+            if options.replication:
+                self._call(self._client.set_replication, hidden, replicas)
             self._call(self._client.rename, hidden, f"/{key}", overwrite)
         except BaseException:
             with contextlib.suppress(OSError):
                 self._call(self._client.delete, hidden)
             raise
+
+    def _send(self, path: str, work: Callable[[], object], timeout_s: float) -> None:
+        """Calls a method of a file's writer, and tells the failures of DataNodes from others."""
+        began = time.monotonic()
+        try:
+            self._call(work, timeout_s=timeout_s)
+        except OSError as error:
+            if not str(error).startswith(_PIPELINE_ERRORS):
+                raise
+            is_silence = time.monotonic() - began >= min(timeout_s, _PIPELINE_S)
+            status = self._call(self._client.get_file_info, path)  # which fails too if the NameNode is at fault
+            failure = self._data_node_error(error, path, status.length)
+            raise _PipelineError(failure, status, is_silence=is_silence) from None
 
     def move(self, key: str, to: str) -> None:
         """Renames the file, unless an earlier try has, whose answer was lost."""

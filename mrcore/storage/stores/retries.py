@@ -70,6 +70,12 @@ def before_each_retry(observer: Callable[[TransientError, float], None]) -> Iter
         _observer.reset(token)
 
 
+def announce_retry(failure: TransientError, failing_s: float) -> None:
+    """Calls the observer of :func:`before_each_retry`, if there is one."""
+    if (observer := _observer.get()) is not None:
+        observer(failure, failing_s)
+
+
 class RetryPolicy:
     """How the requests to one store are repeated.
 
@@ -115,8 +121,7 @@ class RetryPolicy:
             if pause_s is None or not pause(pause_s):
                 raise _given_up(failure, retries)
             retries += 1
-            if (observer := _observer.get()) is not None:
-                observer(failure, time.monotonic() - failing_since)
+            announce_retry(failure, time.monotonic() - failing_since)
 
     def _pause_s(self, failure: TransientError, retries: int, elapsed_s: float) -> float | None:
         """Returns the pause before the next try; None if there is to be none."""
