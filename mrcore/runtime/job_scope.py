@@ -392,12 +392,16 @@ class JobScope:
         from mrcore.distributed.dask_ray.cluster import ForeignCluster
         from mrcore.distributed.dask_ray.engines import pool_of
         from mrcore.distributed.dask_ray.executor import ForeignExecutor
+        from mrcore.distributed.dask_ray.resumable_executor import ResumableExecutor, handover_of
 
-        begun = self._stack.enter_context(ForeignCluster(pool_of(engine), self.tmp))
-        options = self._options
-        return self._stack.enter_context(
-            ForeignExecutor(begun, self._place(0, streams=False), options.retries, self._history, options.task)
-        )
+        is_of_store = is_url(self._output)
+        handover = None if self._identity is None else handover_of(self.work.path, is_of_store=is_of_store)
+        begun = self._stack.enter_context(ForeignCluster(pool_of(engine), self.tmp, handover, self._is_kept))
+        common = begun, self._place(0, streams=False), self._options.retries, self._history, self._options.task
+        if self._identity is None:
+            return self._stack.enter_context(ForeignExecutor(*common))
+        executor = ResumableExecutor(*common, self._identity.stages, folder_lasts=not is_of_store)
+        return self._stack.enter_context(executor)
 
     def _place(self, workers: int, *, streams: bool) -> JobFiles:
         """Returns where the files are of a run that begins now. They last if the job can be resumed."""

@@ -2,7 +2,7 @@
 
 One thread has the connection to the engine, and a relay for each node. The coordinator is the same as that of
 ``mrcore coordinator``, with a state directory that goes when the job ends. It listens only to this machine, and
-connects to the workers itself. The tokens are new for each job.
+connects to the workers itself. The tokens are new for each run of a job.
 """
 
 from __future__ import annotations
@@ -24,6 +24,7 @@ from mrcore.errors import MrcoreError
 from mrcore.net.addresses import Address, parse_addresses
 from mrcore.net.port_tls import dialler_context
 from mrcore.net.tokens import TokenSource, make_file
+from mrcore.scheduler.records import LifeBegan
 from mrcore.storage.filesystem.secret_files import read_secret
 from mrcore.storage.intermediate.workdir import temporary
 
@@ -31,6 +32,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from mrcore.distributed.dask_ray.attempt_log import Handover
     from mrcore.distributed.dask_ray.pool import ForeignPool
 
 _CLOSE_S = 15.0
@@ -42,13 +44,24 @@ class ForeignCluster:
     Args:
         pool: the engine's workers; it belongs to this object from now on.
         tmp: a folder for the state directory.
+        handover: None if the job cannot be resumed.
+        is_kept: whether it can be resumed after an error of some type.
 
     Attributes:
         cluster: how a driver reaches the coordinator.
         notes: what the user should be told, once each.
     """
 
-    def __init__(self, pool: ForeignPool, tmp: bytes) -> None:
+    def __init__(
+        self,
+        pool: ForeignPool,
+        tmp: bytes,
+        handover: Handover | None = None,
+        is_kept: Callable[[type[BaseException]], bool] = lambda kind: False,
+    ) -> None:
+        pool.outlives_driver = handover is not None
+        self._handover = handover
+        self._is_kept = is_kept
         self._pool = pool
         self._tmp = tmp
         self._stack = contextlib.ExitStack()
@@ -70,11 +83,16 @@ class ForeignCluster:
             listening = (Address("127.0.0.1", 0),)
             server = ClusterServer(ServerOptions(state, listening, source, lambda text: None))
             stack.callback(server.close)
+            if self._handover is not None and self._handover.run:  # attempts get other numbers than in earlier runs
+                life = LifeBegan(self._handover.run + 1)
+                server.loop.call(lambda: server.coordinator.scheduler.ledger.apply(life))
             detours = dict[str, str]()
             addresses = parse_addresses(server.addresses[0], 0)
             self.cluster = Cluster(link_to_leader(addresses, source), dialler_context(), detours=detours)
             text = Secret(read_secret(tokens).decode())
-            self._driver = Driver(self._pool, server, source, text, detours, self._note)
+            self._driver = Driver(
+                self._pool, server, source, text, detours, self._note, self._handover, threading.Event()
+            )
             thread = threading.Thread(target=self._run, name="mrcore-engine", daemon=True)
             thread.start()
             stack.callback(thread.join, _CLOSE_S)
@@ -84,7 +102,9 @@ class ForeignCluster:
             self._stack = stack.pop_all()
         return self
 
-    def __exit__(self, *error: object) -> None:
+    def __exit__(self, kind: type[BaseException] | None, *error: object) -> None:
+        if kind is None or not self._is_kept(kind):
+            self._driver.is_final.set()
         self._stack.close()
 
     def _wait_until_ready(self) -> MrcoreError | None:

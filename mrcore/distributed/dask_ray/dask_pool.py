@@ -54,6 +54,8 @@ async def _call(job: str, method: str, *arguments: object, dask_worker: Worker) 
             await dask_worker.plugin_remove(name=job)
         return b""
     if job not in dask_worker.plugins:
+        if method != "start":
+            raise ConnectionError("mrcore's worker has exited")
         await _add_end(dask_worker, job)
     result: bytes = await getattr(dask_worker.plugins[job].end, method)(*arguments)
     return result
@@ -88,6 +90,7 @@ class DaskPool:
 
         self._dask: Any = distributed
         self.title = f"Dask at {address}"
+        self.outlives_driver = True  # a worker's plugin does so in any case
         self._address = address
         self._security = self._current_security() if client is None else client.security
         self._job = f"mrcore-{uuid.uuid4().hex}"

@@ -2,26 +2,31 @@
 
 :class:`mrcore.distributed.dask_ray.node_end.NodeEnd` starts it, in a process of the engine, and has the other end of a
 socket. The plan comes through that, and names of tasks that the engine is to run go back. When it ends, so does this
-process, with all its children and files.
+process, with all its children and files. It also ends when its driver has been gone for too long, and when the worker
+of a later run has taken its outputs.
 """
 
 from __future__ import annotations
 
 import collections
 import contextlib
+import functools
 import os
 import select
 import socket
 import sys
 import threading
+import time
 
 import msgspec
 
+from mrcore.distributed.dask_ray.attempt_log import AttemptLog, Handover, SupersededError
 from mrcore.distributed.dask_ray.slot_gate import SlotGate
 from mrcore.distributed.worker.claim import claim
 from mrcore.distributed.worker.start import RunningWorker, chosen_data_port, open_data_port
 from mrcore.distributed.worker.worker import Worker, WorkerOptions
 from mrcore.errors import MrcoreError
+from mrcore.executors.coordinator.holdings import key_of
 from mrcore.executors.local.pool import worker_pool
 from mrcore.net.addresses import DATA_PORT, Address, resolve
 from mrcore.net.certificates import own_certificate
@@ -31,6 +36,7 @@ from mrcore.net.tcp import TcpConnection
 from mrcore.net.tokens import TokenSource
 from mrcore.storage.filesystem.secret_files import write_secret
 from mrcore.storage.intermediate.workdir import temporary
+from mrcore.wire.cluster_fields import HeldFile
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -41,7 +47,7 @@ if TYPE_CHECKING:
     from mrcore.net.greeting import Known, PeerConnection
 
 
-_LOOK_S = 1.0
+_LOOK_S = 0.25
 
 
 class AgentPlan(msgspec.Struct, frozen=True):
@@ -53,6 +59,8 @@ class AgentPlan(msgspec.Struct, frozen=True):
         slots: how many attempts run at a time.
         memory_bytes: what these may hold together.
         tokens: as in a coordinator's file; the driver has the same.
+        silence_s, keep_s: how long it lives without its driver; the latter once its log has a finished attempt.
+        handover: None if the job cannot be resumed.
     """
 
     tmp: str
@@ -60,6 +68,9 @@ class AgentPlan(msgspec.Struct, frozen=True):
     slots: int
     memory_bytes: int
     tokens: str
+    silence_s: float
+    keep_s: float
+    handover: Handover | None
 
 
 class Greeting(msgspec.Struct, frozen=True):
@@ -71,6 +82,8 @@ class Greeting(msgspec.Struct, frozen=True):
         data_port: where it gives outputs.
         port: where it waits for the driver.
         error: why it has ended already; empty: it has not.
+        log: the path of its log of finished attempts, if it has one.
+        is_superseded: it has ended, because a later run of the job has this node.
     """
 
     name: str = ""
@@ -78,6 +91,8 @@ class Greeting(msgspec.Struct, frozen=True):
     data_port: int = 0
     port: int = 0
     error: str = ""
+    log: str = ""
+    is_superseded: bool = False
 
 
 class _DriversPort(Listener):
@@ -142,7 +157,9 @@ class _EngineEnd:
             self.has_ended.set()
 
 
-def _start(plan: AgentPlan, folder: bytes, engine: _EngineEnd, note: Callable[[str], None]) -> RunningWorker:
+def _start(
+    plan: AgentPlan, folder: bytes, engine: _EngineEnd, note: Callable[[str], None], log: AttemptLog | None
+) -> tuple[RunningWorker, SlotGate]:
     """Starts the worker, and greets. ``note`` hears what would be in a worker's log."""
     claimed = claim(folder, note)
     endpoint = resolve(Address(plan.host, 0))[0]
@@ -152,23 +169,34 @@ def _start(plan: AgentPlan, folder: bytes, engine: _EngineEnd, note: Callable[[s
     first = chosen_data_port()  # each job and each worker of the engine has an agent, so ports may be in use
     server, data_port = open_data_port(folder, endpoint.family, host, first or DATA_PORT, or_next=True)
     ports = list[_DriversPort]()
+    gates = list[SlotGate]()
 
     def make_link(loop: EventLoop, facts: Facts, owner: LinkOwner) -> SlotGate:
         def dial(connected: Callable[[Known], None], fail: Callable[[MrcoreError], None]) -> _DriversPort:
             ports.append(_DriversPort(loop, Address(host, first or 0), folder, connected))
             return ports[0]
 
-        return SlotGate(loop, facts, owner, dial, folder, engine.say)
+        gates.append(SlotGate(loop, facts, owner, dial, folder, engine.say, log))
+        return gates[0]
 
     address = str(Address(plan.host, data_port))
     options = WorkerOptions(folder, plan.slots, plan.memory_bytes, None, (address,), note)
-    worker = RunningWorker(Worker(options, claimed, server, dialler_context(), make_link))
-    engine.say(msgspec.json.encode(Greeting(claimed.name, os.fsdecode(folder), data_port, ports[0].port)))
-    return worker
+    worker = Worker(options, claimed, server, dialler_context(), make_link)
+    greeting = Greeting(claimed.name, os.fsdecode(folder), data_port, ports[0].port)
+    if log is not None:
+        for record in log.take_over(claimed.name):
+            if record.holder:
+                file = HeldFile(str(record.id), record.output_bytes, record.output_check.to_bytes(8, "big"))
+                worker.soon(functools.partial(worker.hold, file))
+        for step in log.inherited_steps:
+            server.serve(step, key_of(log.handover.secret, step), os.fsencode(log.folder))
+        greeting = msgspec.structs.replace(greeting, log=str(log.path))
+    engine.say(msgspec.json.encode(greeting))
+    return RunningWorker(worker), gates[0]
 
 
 def main(descriptor: int) -> None:
-    """Runs until the connection to the engine's process ends."""
+    """Runs until the worker is no longer needed."""
     link = socket.socket(fileno=descriptor)
     link.set_inheritable(False)
     line = b""
@@ -182,15 +210,21 @@ def main(descriptor: int) -> None:
     notes = collections.deque[str](maxlen=1)
     try:
         with temporary(os.fsencode(plan.tmp)) as work:
-            worker = _start(plan, work.file("worker"), engine, notes.append)
-            while not engine.has_ended.wait(_LOOK_S):
+            log = None if plan.handover is None else AttemptLog(work.path, plan.handover)
+            worker, gate = _start(plan, work.file("worker"), engine, notes.append, log)
+            driver_seen = time.monotonic()
+            while not engine.has_ended.wait(_LOOK_S) and (log is None or log.path.exists()):
                 if not worker.is_alive:
                     sys.exit(f"mrcore: {notes[0]}")  # the engine keeps what its processes say
+                if gate.is_up:
+                    driver_seen = time.monotonic()
+                elif time.monotonic() - driver_seen > (plan.silence_s if log is None or log.is_empty else plan.keep_s):
+                    break
             worker.close()
             loop.close()  # the processes of attempts end before their files go
     except MrcoreError as error:
-        engine.say(msgspec.json.encode(Greeting(error=str(error))))
-        engine.has_ended.wait()
+        engine.say(msgspec.json.encode(Greeting(error=str(error), is_superseded=isinstance(error, SupersededError))))
+        engine.has_ended.wait(plan.silence_s)
 
 
 if __name__ == "__main__":

@@ -18,12 +18,14 @@ import socket
 import subprocess
 import sys
 import time
+from pathlib import Path
 
 import msgspec
 
 from mrcore.distributed.builds import own_build
+from mrcore.distributed.dask_ray.attempt_log import Handover
 from mrcore.distributed.dask_ray.node_agent import AgentPlan, Greeting
-from mrcore.distributed.dask_ray.pool import SILENCE_S, Secret
+from mrcore.distributed.dask_ray.pool import KEEP_S, SILENCE_S, Secret
 from mrcore.resources import available_memory
 
 TYPE_CHECKING = False
@@ -38,6 +40,7 @@ ENDED = b"."
 _MORE_S = 0.005  # without a byte, after which a piece is passed on as it is
 _RECEIVE_BYTES = 1 << 20
 _STOP_S = 8.0
+_LOOK_S = 0.5
 _TASK_BYTES_MIN = 16 << 20
 
 
@@ -46,17 +49,18 @@ class NodeEnd:
 
     Args:
         tmp: a folder of this machine for the worker's own one.
-        forget: called when the worker has ended because the driver is gone.
+        forget: called when the worker has ended by itself, as it does when the driver is gone.
     """
 
     def __init__(self, tmp: bytes, forget: Callable[[], object] = lambda: None) -> None:
         self._tmp = tmp
         self._forget = forget
-        self._called = time.monotonic()
         self._process: subprocess.Popen[bytes] | None = None
         self._link: socket.socket
         self._host = ""
         self._folder = b""
+        self._log = Path(os.devnull)
+        self._asking: dict[int, asyncio.Task[bytes | None]] = {}  # the last call of wanted(), by its number
         self._minding: asyncio.Task[None] | None = None
         self._streams: dict[int, socket.socket] = {}
 
@@ -64,7 +68,7 @@ class NodeEnd:
         """Returns what this node runs tasks with."""
         return own_build().encode()
 
-    async def start(self, host: str, slots: int, memory_bytes: int, tokens: Secret) -> bytes:
+    async def start(self, host: str, slots: int, memory_bytes: int, tokens: Secret, handover: Secret) -> bytes:
         """Starts the worker, and returns its :class:`mrcore.distributed.dask_ray.node_agent.Greeting`.
 
         The worker takes half of the memory, because the engine's own tasks need some, too.
@@ -72,6 +76,7 @@ class NodeEnd:
         Args:
             host, slots, memory_bytes: see :class:`mrcore.distributed.dask_ray.pool.Node`.
             tokens: with which the driver will connect.
+            handover: a :class:`mrcore.distributed.dask_ray.attempt_log.Handover` or None, as JSON.
         """
         self._host = host
         free = available_memory()
@@ -86,24 +91,34 @@ class NodeEnd:
                 start_new_session=True,  # a Ctrl-C in the engine's terminal is not for it
             )
         self._link.setblocking(False)
-        self._minding = asyncio.create_task(self._mind())
-        plan = AgentPlan(os.fsdecode(self._tmp), host, slots, memory_bytes, str(tokens))
+        self._minding = asyncio.create_task(self._mind(self._process))
+        resumable = msgspec.json.decode(handover.encode(), type=Handover | None)
+        plan = AgentPlan(os.fsdecode(self._tmp), host, slots, memory_bytes, str(tokens), SILENCE_S, KEEP_S, resumable)
         loop = asyncio.get_running_loop()
         await loop.sock_sendall(self._link, msgspec.json.encode(plan) + b"\n")
         greeting = b""
         while not greeting.endswith(b"\n") and (data := await _received(self._link, WAIT_S)) != b"":
             greeting += data or b""
         if greeting:
-            self._folder = os.fsencode(msgspec.json.decode(greeting, type=Greeting).folder)
+            places = msgspec.json.decode(greeting, type=Greeting)
+            self._folder = os.fsencode(places.folder)
+            self._log = Path(places.log or os.devnull)
         return greeting
 
-    async def wanted(self) -> bytes:
+    async def finished(self, bytes_max: int = -1) -> bytes:
+        """Returns the worker's log of finished attempts, or its beginning."""
+        with contextlib.suppress(FileNotFoundError), self._log.open("rb") as file:
+            return await asyncio.to_thread(file.read, bytes_max)
+        return b""
+
+    async def wanted(self, number: int = 0) -> bytes:
         """Returns names of tasks that the worker wants, each with an end of line; none after :data:`WAIT_S`.
 
-        When the worker has ended, returns :data:`ENDED`.
+        When the worker has ended, returns :data:`ENDED`. A driver that has missed the answer repeats the ``number``.
         """
-        self._called = time.monotonic()
-        data = await _received(self._link, WAIT_S)
+        if number not in self._asking:
+            self._asking = {number: asyncio.create_task(_received(self._link, WAIT_S))}
+        data = await asyncio.shield(self._asking[number])
         return ENDED if data == b"" else data or b""
 
     async def stop(self) -> bytes:
@@ -126,13 +141,15 @@ class NodeEnd:
             process.wait()
         if self._folder:  # it is there if the process was killed
             shutil.rmtree(os.path.dirname(self._folder), ignore_errors=True)
+        await asyncio.gather(*self._asking.values(), return_exceptions=True)  # it still watches the socket
+        self._asking = {}
         self._link.close()
         return b""
 
-    async def _mind(self) -> None:
-        """Ends the worker when the driver is gone."""
-        while time.monotonic() - self._called < SILENCE_S:
-            await asyncio.sleep(SILENCE_S / 10)
+    async def _mind(self, process: subprocess.Popen[bytes]) -> None:
+        """Cleans up after a worker that ends by itself, when there may be no driver to call :meth:`stop`."""
+        while process.poll() is None:
+            await asyncio.sleep(_LOOK_S)
         self._minding = None
         await self.stop()
         self._forget()

@@ -7,6 +7,7 @@ import contextlib
 import time
 from typing import TypeVar
 
+from mrcore.distributed.dask_ray.attempt_log import SupersededError
 from mrcore.distributed.dask_ray.pool import EngineUnavailableError, NoWorkersError, worker_wait_s
 from mrcore.distributed.dask_ray.relay import Relay
 from mrcore.errors import UsageError
@@ -27,6 +28,8 @@ BEGIN_S_MIN = 60.0
 """The same for connecting, and for the start of the first worker."""
 ALL_S = 10.0
 """How long the first node waits for the others at the start of a job."""
+RESUMED_ALL_S = 50.0
+"""The same in a resumed job, which repeats the finished tasks of a node that is later."""
 REST_S = 5.0
 """How long a node rests whose worker could not start, or has ended."""
 _WANTED_MAX = 2000  # tasks that an autoscaler is shown; each costs the engine memory and messages
@@ -51,6 +54,7 @@ class Nodes:
         self._no_node_s = worker_wait_s()
         self._last_error: BaseException | None = None  # of a node whose worker has ended
         self._can_grow = True
+        self._is_first_look = True
 
     async def begin(self) -> None:
         """Connects to the engine, and returns when its nodes are ready, or at least some of them.
@@ -64,8 +68,10 @@ class Nodes:
         async with self._waiting_for_engine(BEGIN_S_MIN):
             await self._pool.open()
         await self._start_missing()
+        self._is_first_look = False
         if not self._relays:
             return
+        all_s = RESUMED_ALL_S if self._driver.handover and self._driver.handover.run else ALL_S
         began = time.monotonic()
         while True:
             errors = [task.exception() for task in self._relays.values() if task.done()]
@@ -75,7 +81,7 @@ class Nodes:
             ready = await self._ask_server(lambda: self._driver.server.slots_for(""))
             wanted = sum(self._slots[name] for name, task in self._relays.items() if not task.done())
             waited_s = time.monotonic() - began
-            if ready and (ready >= wanted or waited_s > ALL_S):
+            if ready and (ready >= wanted or waited_s > all_s):
                 return
             if waited_s > BEGIN_S_MIN:
                 self._check_hope(waited_s)
@@ -139,7 +145,7 @@ class Nodes:
             raise NoWorkersError(f"{self._pool.title} has no workers after {self._no_node_s} s{cause}: {how}")
 
     async def close(self) -> None:
-        """Ends all workers, and leaves the engine."""
+        """Ends the workers that keep nothing for a later run, and leaves the engine."""
         for task in self._relays.values():
             task.cancel()
         await asyncio.gather(*self._relays.values(), return_exceptions=True)
@@ -158,12 +164,15 @@ class Nodes:
         for name, node in nodes.items():
             if name not in self._relays:
                 self._slots[name] = node.slots
-                self._relays[name] = asyncio.create_task(Relay(self._driver, name, node).run())
+                relay = Relay(self._driver, name, node, replaces=self._is_first_look)
+                self._relays[name] = asyncio.create_task(relay.run())
 
     def _forget_ended(self) -> None:
         """Lets nodes be tried again whose workers have ended; but not those with another version."""
         now = time.monotonic()
         for name, task in list(self._relays.items()):
+            if task.done() and isinstance(error := task.exception(), SupersededError):
+                raise error
             if not task.done() or isinstance(task.exception(), UsageError):
                 continue
             if now > self._rested.setdefault(name, now + REST_S):

@@ -18,7 +18,9 @@ if TYPE_CHECKING:
     from collections.abc import Awaitable, Mapping
 
 SILENCE_S = 60.0
-"""When a driver has asked nothing of a node for so long, it is gone, and what it started there ends."""
+"""When a worker has had no connection to its driver for so long, it ends."""
+KEEP_S = 600.0
+"""The same for a worker that has finished tasks of a resumable job."""
 WORKER_WAIT_S = 600
 """How long a job waits while the engine is silent or has no node, unless ``$MRCORE_WORKER_WAIT`` says otherwise."""
 _PROBE_S = 5.0
@@ -60,6 +62,8 @@ class ForeignPool(Protocol):
 
     title: str
     """The engine and its address, for messages."""
+    outlives_driver: bool
+    """Set before :meth:`open`: the ends on the nodes stay until they are stopped, or their workers end."""
 
     async def open(self) -> None:
         """Connects to the engine. The caller limits the time.
@@ -100,7 +104,7 @@ class ForeignPool(Protocol):
         ...
 
     async def close(self) -> None:
-        """Leaves the engine, and nothing of ours there."""
+        """Leaves the engine, and nothing of ours there but what outlives the driver."""
         ...
 
 

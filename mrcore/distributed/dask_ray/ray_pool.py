@@ -15,7 +15,7 @@ import time
 from typing import Any, TypeVar
 
 from mrcore.distributed.dask_ray.node_end import NodeEnd
-from mrcore.distributed.dask_ray.pool import Node, await_connection
+from mrcore.distributed.dask_ray.pool import KEEP_S, Node, await_connection
 from mrcore.distributed.dask_ray.slots import hold_slot
 from mrcore.errors import MrcoreError
 from mrcore.storage.intermediate.workdir import default_tmp
@@ -33,12 +33,19 @@ _UNLISTED = {"enable_task_events": False}  # for what is no work of the job, and
 
 
 class _Actor:
-    """Keeps our end of a job on a node of Ray. It ends with the driver at the latest."""
+    """Keeps our end of a job on a node of Ray. It ends with its worker at the latest."""
 
     def __init__(self, named_tmp: str) -> None:
-        self._end = NodeEnd(_scratch_folder(named_tmp))
+        import ray
+
+        leave = functools.partial(ray.kill, ray.get_runtime_context().current_actor)
+        self._end = NodeEnd(_scratch_folder(named_tmp), leave)
+        self._unused = threading.Timer(KEEP_S, leave)  # a driver may die before its first call
+        self._unused.daemon = True
+        self._unused.start()
 
     async def call(self, method: str, *arguments: object) -> bytes:
+        self._unused.cancel()
         result: bytes = await getattr(self._end, method)(*arguments)
         return result
 
@@ -83,6 +90,7 @@ class RayPool:
 
         self._ray: Any = ray
         self._address = address
+        self.outlives_driver = False
         self._is_ours = False
         self._holder: Any = ray.remote(_try_to_hold)  # made once: each remote function is registered with the GCS
         self.title = "Ray" if address == "auto" else f"Ray at {address}"
@@ -138,9 +146,10 @@ class RayPool:
                     async with asyncio.timeout(_RETURN_S):
                         await _beside(lambda: self._ray.kill(actor))
             return b""
-        if node not in self._actors:
+        if method == "start":
             made = self._ray.remote(_Actor)
             how = {"num_cpus": 0, "max_concurrency": _CALLS_MAX, "scheduling_strategy": _at(node)}
+            how["lifetime"] = "detached" if self.outlives_driver else None
             named_tmp = os.environ.get("MRCORE_RAY_TMP", "")
             self._actors[node] = await _beside(lambda: made.options(**how, **_UNLISTED).remote(named_tmp))
         result: bytes = await self._actors[node].call.remote(method, *arguments)
@@ -162,7 +171,7 @@ class RayPool:
 
     async def hold(self, node: str, name: str, folder: bytes) -> None:
         """Submits a task for one processor of a node."""
-        phase = "mrcore-" + name.partition(".")[0].rpartition("-")[2]  # the dashboard groups tasks by name
+        phase = "mrcore-" + name.partition(".")[0].rpartition("-")[2].partition("x")[0]  # the dashboard groups by it
         task = self._holder.options(num_cpus=1, max_retries=0, name=phase, scheduling_strategy=_at(node))
         submitting = asyncio.ensure_future(_beside(lambda: task.remote(folder)))
         try:
@@ -197,7 +206,7 @@ class RayPool:
     async def close(self) -> None:
         """Ends all actors and tasks that are left, and the connection if it is ours."""
         await self.want(0)
-        for actor in self._actors.values():
+        for actor in () if self.outlives_driver else self._actors.values():
             await _beside(functools.partial(self._ray.kill, actor))
         self._actors.clear()
         if self._abandoned:

@@ -12,10 +12,13 @@ import os
 from typing import NamedTuple
 
 import msgspec
+from xxhash import xxh3_64_hexdigest
 
 from mrcore.distributed.builds import own_build
+from mrcore.distributed.dask_ray.attempt_log import Handover, SupersededError, decode_log
 from mrcore.distributed.dask_ray.node_agent import Greeting
 from mrcore.distributed.dask_ray.node_end import ENDED
+from mrcore.distributed.dask_ray.pool import Secret
 from mrcore.distributed.dask_ray.tunnel import Tunnel
 from mrcore.distributed.dask_ray.worker_dialler import WorkerDialler
 from mrcore.errors import MrcoreError, UsageError
@@ -23,10 +26,11 @@ from mrcore.net.addresses import Address
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    import threading
     from collections.abc import Callable
 
     from mrcore.distributed.coordinator.server import ClusterServer
-    from mrcore.distributed.dask_ray.pool import ForeignPool, Node, Secret
+    from mrcore.distributed.dask_ray.pool import ForeignPool, Node
     from mrcore.net.tokens import TokenSource
 
 REACH_S = 2.0
@@ -45,6 +49,8 @@ class Driver(NamedTuple):
         tokens, token_text: of the job's cluster, and its file.
         detours: by the address of a worker's data port, a port of this machine that leads there.
         note: tells the user something, once.
+        handover: None if the job cannot be resumed.
+        is_final: set when the job has ended so that no run resumes it.
     """
 
     pool: ForeignPool
@@ -53,6 +59,8 @@ class Driver(NamedTuple):
     token_text: Secret
     detours: dict[str, str]
     note: Callable[[str], None]
+    handover: Handover | None
+    is_final: threading.Event
 
 
 class Relay:
@@ -61,9 +69,12 @@ class Relay:
     Args:
         driver: of the job.
         name, node: where the worker is.
+        replaces: see :class:`mrcore.distributed.dask_ray.attempt_log.Handover`.
     """
 
-    def __init__(self, driver: Driver, name: str, node: Node) -> None:
+    def __init__(self, driver: Driver, name: str, node: Node, *, replaces: bool) -> None:
+        self._replaces = replaces
+        self._answers = 0  # to calls of ``wanted``
         self._driver = driver
         self._pool = driver.pool
         self._name = name
@@ -82,25 +93,68 @@ class Relay:
         """
         await self._check_build()
         dialler = None
+        has_failed = True
         try:
             greeting = await self._start()
             self._folder = os.fsencode(greeting.folder)
+            await self._offer_finished(greeting.name)
             way = await self._way_to(greeting)
             dialler = WorkerDialler(self._driver.server, self._driver.tokens, greeting.name, way)
             async with asyncio.TaskGroup() as group:
-                while (wanted := await self._pool.call(self._name, "wanted")) != ENDED:
+                while (wanted := await self._wanted(dialler)) != ENDED:
                     for name in wanted.decode().split():
                         group.create_task(self._hold(f"mrcore-{name}"))
                 raise ConnectionError(f"mrcore's worker on {self._node.host} has exited")
+        except asyncio.CancelledError:
+            has_failed = False
+            raise
         except ExceptionGroup as errors:
             raise errors.exceptions[0] from None
         finally:
             with contextlib.suppress(Exception):  # the node may be gone
                 async with asyncio.timeout(STOP_S):
-                    await self._pool.call(self._name, "stop")
+                    if has_failed or not await self._is_kept():
+                        await self._pool.call(self._name, "stop")
             if dialler is not None:
                 dialler.close()
             self._tunnel.close()
+
+    async def _wanted(self, dialler: WorkerDialler) -> bytes:
+        """Asks which tasks the worker wants. A worker that is still connected outlasts failures of the engine."""
+        while True:
+            try:
+                answer = await self._pool.call(self._name, "wanted", self._answers)
+            except Exception:  # each engine has its own errors
+                await asyncio.sleep(_PAUSES_S[1])
+                if not dialler.is_connected:
+                    raise
+            else:
+                self._answers += 1
+                return answer
+
+    async def _is_kept(self) -> bool:
+        """Whether the worker stays for a later run. That of a resumed job may be taking outputs over just now."""
+        handover = self._driver.handover
+        if handover is None or self._driver.is_final.is_set():
+            return False
+        return handover.run > 0 or bool(self._folder and await self._pool.call(self._name, "finished", 1))
+
+    async def _offer_finished(self, worker: str) -> None:
+        """Tells the coordinator of the attempts that the worker has taken over."""
+        if self._driver.handover is None or not self._driver.handover.run:
+            return
+        records = decode_log(await self._pool.call(self._name, "finished"))
+        server = self._driver.server
+
+        def offer() -> None:
+            for record in records:
+                finished = server.finished.setdefault(record.job, [])
+                if record.holder:  # of two attempts of a task, the one that lost has no file
+                    finished.insert(0, record)
+                else:  # a reader that misses the file has it made again
+                    finished.append(msgspec.structs.replace(record, holder=worker if record.output_check else ""))
+
+        server.loop.soon(offer)
 
     async def _check_build(self) -> None:
         here = own_build()
@@ -118,8 +172,15 @@ class Relay:
             )
 
     async def _start(self) -> Greeting:
-        answer = await self._pool.call(self._name, "start", *self._node, self._driver.token_text)
+        if (handover := self._driver.handover) is not None:
+            node = xxh3_64_hexdigest(self._name.encode())
+            secret = self._driver.server.backend.secret
+            handover = msgspec.structs.replace(handover, node=node, secret=secret, replaces=self._replaces)
+        handover_text = Secret(msgspec.json.encode(handover).decode())
+        answer = await self._pool.call(self._name, "start", *self._node, self._driver.token_text, handover_text)
         greeting = msgspec.json.decode(answer, type=Greeting) if answer else Greeting(error="it exited immediately")
+        if greeting.is_superseded:
+            raise SupersededError(greeting.error)
         if greeting.error:
             raise MrcoreError(f"no worker on {self._node.host}: {greeting.error}")
         return greeting

@@ -26,6 +26,7 @@ if TYPE_CHECKING:
     import socket
     from collections.abc import Callable
 
+    from mrcore.distributed.dask_ray.attempt_log import AttemptLog
     from mrcore.distributed.worker.coordinator_link import Facts, LinkOwner
     from mrcore.net.event_loop import EventLoop
     from mrcore.net.reconnecting import Dial
@@ -57,11 +58,20 @@ class SlotGate(CoordinatorLink):
         loop, facts, owner, dial: see the base class. The engine has as many slots here as ``facts`` says.
         folder: where tasks of the engine connect.
         ask: takes the name for a task that the engine is to run here.
+        log: takes the finished attempts of a resumable job.
     """
 
     def __init__(
-        self, loop: EventLoop, facts: Facts, owner: LinkOwner, dial: Dial, folder: bytes, ask: Callable[[str], None]
+        self,
+        loop: EventLoop,
+        facts: Facts,
+        owner: LinkOwner,
+        dial: Dial,
+        folder: bytes,
+        ask: Callable[[str], None],
+        log: AttemptLog | None = None,
     ) -> None:
+        self._log = log
         self._ask = ask
         self._asked = 0  # tasks that have not come yet
         self._names: Counter[AttemptId] = Counter()  # of attempts that wait, and how many tasks have had them
@@ -74,6 +84,8 @@ class SlotGate(CoordinatorLink):
 
     def say(self, message: wire.FromWorker) -> None:
         """Sends a message. With the end of an attempt, its slot is free."""
+        if self._log is not None and isinstance(message, wire.AttemptFinished):
+            self._log.append(message, self._facts.name)
         super().say(message)
         if isinstance(message, wire.AttemptFinished | wire.AttemptFailed) and message.attempt in self._busy:
             self._offer(self._busy.pop(message.attempt))
@@ -91,6 +103,8 @@ class SlotGate(CoordinatorLink):
 
     def _deliver(self, message: wire.FromCoordinator) -> None:
         """Passes a message on, unless it is about an attempt without a slot."""
+        if isinstance(message, wire.ForgetJob) and self._log is not None and message.job in self._log.inherited_steps:
+            return  # the coordinator also says this of a step that its driver has yet to submit
         attempt = getattr(message, "attempt", None)
         if isinstance(message, wire.StartAttempt) and attempt not in self._busy:
             self._held.setdefault(message.attempt, []).append(message)

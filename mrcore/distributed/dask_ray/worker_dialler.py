@@ -35,6 +35,11 @@ class WorkerDialler:
         )
         server.loop.soon(lambda: server.loop.add(self))
 
+    @property
+    def is_connected(self) -> bool:
+        """Whether the worker was there at the last look."""
+        return self._connection is not None
+
     def close(self) -> None:
         """Dials no more. A connection ends with the worker."""
         self._server.loop.soon(self._close)

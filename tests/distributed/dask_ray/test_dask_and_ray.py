@@ -145,6 +145,11 @@ class Engine:
         """Waits until a function of the job runs."""
         _await(lambda: (self.folder / "ran").exists())
 
+    def await_nothing_left(self):
+        """Waits until our workers are gone with their files."""
+        _await(lambda: not self.workers())
+        assert not list((self.tmp / "engine").rglob("mrcore-*"))
+
     def close(self):
         self.process.stdin.close()
         try:
@@ -240,12 +245,12 @@ def test_a_worker_of_the_engine_that_is_killed(engine, held):
     assert engine.parts("held") == engine.answer(*PIPELINE)
 
 
-def test_an_interrupted_job_leaves_nothing_in_the_engine(engine, held):
+def test_an_interrupted_job_leaves_nothing_in_the_engine_once_it_is_resumed(engine, held):
     held.send_signal(signal.SIGINT)
     said, _ = held.communicate(timeout=10)
     assert held.returncode == 130, said
-    assert engine.workers() == []
-    assert not list(engine.tmp.rglob("mrcore-*"))
+    assert engine.workers() != []
     (engine.folder / "hold").unlink()
     engine.finish(engine.start("held", *PIPELINE, "--resume"))
+    engine.await_nothing_left()
     assert engine.parts("held") == engine.answer(*PIPELINE)
