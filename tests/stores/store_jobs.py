@@ -108,7 +108,8 @@ def is_delete(request):
 
 
 def is_copy(request):
-    return request.copy_source is not None
+    """Whether a request copies a part, and not the probe that precedes the work."""
+    return request.copy_source is not None and "/.probe." not in request.path
 
 
 def puts(name):

@@ -175,7 +175,7 @@ def test_an_old_part_of_the_same_size_does_not_stand_for_a_lost_one(job):
 @pytest.mark.usefixtures("inline")
 def test_readers_refuse_a_half_replaced_output_also_after_another_job_has_failed(job):
     job.begin(has_old=True)
-    job.signalled(signal.SIGKILL, "--overwrite", moment="after", when=is_delete, skip=1)  # the first tries the right
+    job.signalled(signal.SIGKILL, "--overwrite", moment="after", when=is_delete, skip=3)  # after the probes
     assert "_SUCCESS" not in job.output()
     rule = job.proxy.answer(403, "AccessDenied", when=is_upload, times=None)
     assert job.run("--overwrite").failed(4, "403")

@@ -34,6 +34,7 @@ def test_a_good_store_is_described_and_left_as_it_was(shell, store, key):
             "ok list": f"1 object under {store.url}/in/",
             "ok ranged read": f"byte 1 of {store.url}/in/a.txt",
             "ok create-only": "the store refuses to create an object twice, so it can take output",
+            "ok copy": "the store can give parts their names",
         },
     )
     assert store.keys() == ["in/a.txt"]

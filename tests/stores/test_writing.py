@@ -222,12 +222,12 @@ for workers in 0, 2:
 
 
 @on_minio
-def test_several_sinks_whose_large_parts_pass_through_the_driver(proxied, server, proxy):
+def test_several_sinks_whose_large_parts_are_copied_in_ranges(proxied, server, proxy):
     python(proxied, IN_PYTHON, server.url)
     for name in "rows-0", "rows-2", "counts-0", "counts-2":
         assert stored(server, name) == local(proxied.folder / name) != {}
     assert server.get("2.jsonl") == (proxied.folder / "2.jsonl").read_bytes()
-    assert not any(map(is_copy, proxy.requests))
+    assert {"uploadId" in request.query for request in proxy.requests if is_copy(request)} == {True}
 
 
 LARGE_UPLOAD = """\

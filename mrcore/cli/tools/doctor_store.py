@@ -6,16 +6,15 @@ import contextlib
 import os
 import re
 
-from mrcore.base.urls import is_http, split_url
+from mrcore.base.urls import StoredObject, is_http, split_url
 from mrcore.errors import InputError, MrcoreError, UsageError
-from mrcore.storage.stores import access
+from mrcore.storage.stores import access, copying
 from mrcore.storage.stores.settings import accepted_url, configure_store, configured, settings_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from mrcore.base.urls import StoredObject
     from mrcore.cli.tools.doctor import Check
 
 LISTED_MAX = 100
@@ -42,6 +41,7 @@ class StoreChecks:
         self._place = f"{root}/{literal}"  # the object or the folder, without a pattern
         self._folder = self._place.removesuffix("/") + "/"
         self._found: list[StoredObject] = []
+        self._can_clean_up = False  # an object was created and deleted
 
     def checks(self) -> dict[str, Check]:
         """Returns the checks by their names."""
@@ -52,6 +52,7 @@ class StoreChecks:
             "list": self._list,
             "ranged read": self._read,
             "create-only": self._create,
+            "copy": self._copy,
         }
 
     def _describe(self) -> str:
@@ -130,6 +131,7 @@ class StoreChecks:
         finally:
             try:
                 access.delete([] if is_denied else [probe])
+                self._can_clean_up = not is_denied
             except MrcoreError:
                 warnings.append(f"cannot delete {probe}: remove it, and ask for the right to delete, which jobs need")
         if not self._settings.only_writer:
@@ -138,6 +140,19 @@ class StoreChecks:
         if self._settings.only_writer:
             return "the store ignores the condition, which only_writer accepts", warnings
         return "the store ignores the condition", warnings
+
+    def _copy(self) -> str | tuple[str, list[str]]:
+        if not self._can_clean_up or getattr(access.store_of(self.url), "archives", False):
+            return "not tried: it needs an object that can be written, read and deleted"
+        probe = StoredObject(f"{self._folder}{PROBE}{os.urandom(8).hex()}", 1, "")
+        with self._explained():
+            access.put(probe.url, b"?")
+            try:
+                copying.check_copy(probe, self._folder)
+                warning = copying.large_part_warning(probe, self._folder)
+            finally:
+                access.delete([probe.url])
+        return "the store can give parts their names", [warning] if warning else []
 
     @contextlib.contextmanager
     def _explained(self) -> Iterator[None]:

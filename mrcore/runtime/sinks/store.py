@@ -6,7 +6,7 @@
     _work/ID/job.tmp          exists as long as the staged parts of this work do
     _work/ID/journal-R-N.tmp  see mrcore.runtime.sinks.store_journal
     _work/ID/RANDOM.tmp       a part that an attempt has uploaded
-    _work/ID/manifest.tmp     the coming manifest, written when the old parts are gone and before any new one appears
+    _work/ID/manifest.tmp     the coming manifest, written when _SUCCESS is gone and before any new part appears
 
 An object is ours only if it has one of these names, or a manifest lists it; the sink deletes no other. The scheduler's
 journal and the intermediate files are in a local directory that is named after the URL, and has the ID. A run that
@@ -31,7 +31,7 @@ from mrcore.errors import MrcoreError, OutputExistsError, StoreUnavailableError,
 from mrcore.formats.discovery.inputs import OUTPUT_SIGNS
 from mrcore.runtime.sinks.directory import BESIDE, check_flags, files_beside
 from mrcore.runtime.sinks.part_names import with_names
-from mrcore.runtime.sinks.store_commit import COMING, MANIFEST, SUCCESS, StoreCommit
+from mrcore.runtime.sinks.store_commit import COMING, MANIFEST, MARKER, MARKER_TEXT, SUCCESS, StoreCommit, check_copy
 from mrcore.runtime.sinks.store_journal import NAME as BATCH
 from mrcore.runtime.sinks.store_journal import Batch, StoreJournal, read_journal, restore_files
 from mrcore.storage.filesystem.files import writing
@@ -59,7 +59,6 @@ if TYPE_CHECKING:
     from mrcore.storage.outputs.manifest import Part
 
 WORK = "_work/"
-MARKER = "job.tmp"
 CLEAN_S = 5.0  # how long a job that has failed waits for its objects to be removed
 FREE_S = 1.0  # and one that keeps them, for its lease to be marked free
 _BESIDE = tuple([name.decode() for name in BESIDE])
@@ -224,6 +223,8 @@ class StoreSink:
         if self._known(present) or SUCCESS in present:  # the commit has to delete these, which needs a right of its own
             access.delete([f"{self._url}{WORK}{name}/{os.urandom(16).hex()}.tmp"])
         guard_url(self.path, claims=True)
+        for marker in [key for key in _ours(present) if key.endswith(MARKER) and not self.may_resume]:
+            check_copy(self._url + marker.removesuffix(MARKER))  # the parts beside it may be the only whole result
         self._open_journal(work, present)
         if self.resumed:
             self._remove_staged([key for key in present if not key.startswith(WORK)], keeps_coming=True)
@@ -232,7 +233,8 @@ class StoreSink:
             note(f"{shown(self.path)}: the journal of the interrupted job is not in {shown(work.path)}: it runs again")
         work.clear()
         self._remove_staged(present, keeps_coming=True)
-        access.put(self.upload + MARKER, b"staged parts of an unfinished mrcore job\n")
+        access.put(self.upload + MARKER, MARKER_TEXT)
+        check_copy(self.upload)
 
     def _open_journal(self, work: _Work, present: Mapping[str, StoredObject]) -> None:
         """Chooses the ID of the work. Replaces the local directory's content, unless the last run has used it."""
@@ -349,7 +351,7 @@ class StoreSink:
     def commit(
         self, job: Mapping[str, object], identity: bytes | None = None, skipped: Skipped | None = None
     ) -> tuple[bytes, ...]:
-        """Deletes the old output, copies the parts to their names, and writes ``_SUCCESS`` last. It can be repeated."""
+        """Replaces the old output; see :mod:`mrcore.runtime.sinks.store_commit`. It can be repeated."""
         named = with_names(self.parts, self.ending)
         beside = files_beside(named, self.ending, job, identity, skipped)
         commit = StoreCommit(self._url, self.upload, self._lease, self._list, self.spelling)

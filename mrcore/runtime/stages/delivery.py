@@ -59,6 +59,10 @@ class Delivery:
             self._head = _single_head(self._lines) if sink.ordered else b""
         if sink is not None and sink.ordered and not isinstance(self._stage.emit, Records):
             self._prepare_file(steps, index, sink)
+        if self.upload:
+            from mrcore.runtime.sinks.store_commit import warn_of_large_parts
+
+            warn_of_large_parts(self.upload, sum(splits.text_bytes for splits in steps.sizing.splits.values()))
 
     def _prepare_file(self, steps: StageSteps, index: int, sink: Sink) -> None:
         from mrcore.runtime.sinks.single import DescriptorSink, FileSink

@@ -70,6 +70,7 @@ _lock = threading.Lock()
 _stores: dict[str, tuple[Store, float]] = {}  # by prefix, each with the time at which it was made
 _made_in: tuple[int, dict[str, str]] = 0, {}  # the process and its environment
 _outage_told_at: dict[str, float] = {}  # by root
+_retried_at: dict[str, float] = {}  # by root
 
 
 def refresh() -> None:
@@ -174,11 +175,17 @@ def _before_retry(
 ) -> None:
     """Only listings and HEADs tell of an outage: the driver makes these, and each worker would repeat the note."""
     root = split_url(url)[0]
+    _retried_at[root] = time.monotonic()
     if tells and failing_s >= OUTAGE_TELL_S and time.monotonic() - _outage_told_at.get(root, -60.0) >= 60:
         _outage_told_at[root] = time.monotonic()
         note(f"{shown(root)}: {failure.what}, for {failing_s:.0f} s: trying again")
     if guard is not None and failing_s >= GUARD_S:
         guard()
+
+
+def has_retried_since(url: str, moment_s: float) -> bool:
+    """Whether a request to the store of a URL was repeated after a moment on the monotonic clock."""
+    return _retried_at.get(split_url(url)[0], -1.0) >= moment_s
 
 
 def _error(url: str, error: Exception, *, writes: bool) -> MrcoreError:
@@ -372,6 +379,11 @@ def put_new(url: str, data: bytes) -> bool:
 def move(url: str, to: str, *, guard: Callable[[], None] | None = None) -> None:
     """Gives an object another URL in its store; the old one may stay. For ``guard``, see :func:`put`."""
     _ask(to, lambda store, key: store.move(split_url(url)[1], key), writes=True, guard=guard)
+
+
+def write_with(url: str, work: Callable[[Store, str], T], *, guard: Callable[[], None] | None = None) -> T:
+    """Calls a function with the store and the key of a URL, with the retries and the errors of :func:`put`."""
+    return _ask(url, work, writes=True, guard=guard)
 
 
 def delete(urls: Sequence[str], *, guard: Callable[[], None] | None = None) -> None:

@@ -27,6 +27,7 @@ from mrcore.storage.stores.http_objects import range_header, read_range, size_in
 from mrcore.storage.stores.machine_cache import cached
 from mrcore.storage.stores.retries import RetryPolicy
 from mrcore.storage.stores.s3_address import Address, resolve_address
+from mrcore.storage.stores.s3_copies import RangeCopier
 from mrcore.storage.stores.s3_options import COPY_BYTES_MAX, SUPPORTED, S3Options, content_md5, with_variables
 from mrcore.storage.stores.s3_requests import Bucket
 from mrcore.storage.stores.s3_uploads import MultipartUpload
@@ -61,7 +62,9 @@ def open_bucket(root: str, settings: StoreSettings) -> Store:
     if is_directory_bucket or "http2_only" in client_options or options.keys() - {*SUPPORTED}:
         from mrcore.storage.stores.obstore_clouds import ObstoreS3
 
-        return ObstoreS3(root, settings, address, access, options, client_options)
+        through_obstore = ObstoreS3(root, settings, address, access, options, client_options)
+        through_obstore._range_copier = store._range_copier  # obstore has no UploadPartCopy
+        return through_obstore
     return store
 
 
@@ -98,6 +101,7 @@ class S3(Store):
         self._deletes_in_bulk = self._options.deletes_in_bulk
         self.sends_conditions = not settings.only_writer
         self.archives = self._options.archives
+        self._range_copier = RangeCopier(self._bucket, self._begin_upload, self._copy_source, self.head)
 
     @property
     def region(self) -> str:
@@ -206,9 +210,11 @@ class S3(Store):
 
     def copy(self, key: str, to: str) -> None:
         """See :meth:`mrcore.Store.copy`."""
-        source = {"x-amz-copy-source": self._bucket.copy_source(key)}
-        headers = self._options.new_object | self._options.copy_source | source
+        headers = self._options.new_object | self._copy_source(key)
         self._bucket.ask("PUT", to, headers=headers, body=b"", timeout_s=self._assembly_timeout_s)
+
+    def _copy_source(self, key: str) -> dict[str, str]:
+        return self._options.copy_source | {"x-amz-copy-source": self._bucket.copy_source(key)}
 
     def delete(self, keys: Sequence[str]) -> None:
         """See :meth:`mrcore.Store.delete`."""

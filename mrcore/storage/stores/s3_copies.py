@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 import contextlib
-import functools
 
-from mrcore.storage.stores.base import PART_BYTES, PARTS_MAX
+from mrcore.storage.stores.base import PART_BYTES, PARTS_MAX, ObjectInfo
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -23,7 +22,6 @@ class RangeCopier:
     Args:
         begin_upload: returns an upload to a key, with the headers that all new objects get.
         source_headers: returns the headers that name a key as the source of a copy.
-        version_of: returns the ETag of a key; empty if there is no object.
     """
 
     def __init__(
@@ -31,12 +29,12 @@ class RangeCopier:
         bucket: Bucket,
         begin_upload: Callable[[str], MultipartUpload],
         source_headers: Callable[[str], Mapping[str, str]],
-        version_of: Callable[[str], str],
+        head: Callable[[str], ObjectInfo | None],
     ) -> None:
         self._bucket = bucket
         self._begin_upload = begin_upload
         self._source_headers = source_headers
-        self._version_of = version_of
+        self._head = head
 
     def copy(self, key: str, to: str, size: int, limit: int, threads: int, guard: Callable[[], None]) -> None:
         """Creates or replaces the object ``to``, whole or not at all.
@@ -56,7 +54,7 @@ class RangeCopier:
         with self._begin_upload(to) as upload:
             upload.copy_parts(ranges, threads)
             guard()
-            upload.complete(functools.partial(self._version_of, to))
+            upload.complete(lambda: (self._head(to) or ObjectInfo(to)).version)
 
     def abort_uploads(self, key: str, guard: Callable[[], None]) -> None:
         """Aborts the unfinished uploads to a key, if the store and the rights allow it. MinIO lists none by folder."""

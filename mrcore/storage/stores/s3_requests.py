@@ -11,7 +11,7 @@ from xml.etree import ElementTree
 from mrcore.errors import shown
 from mrcore.storage.stores.s3_address import Address, ambiguous_bucket
 from mrcore.storage.stores.s3_signing import UNSIGNED_PAYLOAD, encode_query, signed_headers
-from mrcore.storage.stores.service_errors import CONTROL_CHARACTER, error_field, no_answer
+from mrcore.storage.stores.service_errors import CONTROL_CHARACTER, RefusalError, error_field, no_answer
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -113,6 +113,8 @@ class Bucket:
         """
         with self.send(method, key, query, headers, body, timeout_s) as response:
             text = response.read(_DOCUMENT_BYTES_MAX).lstrip()
+        if method == "PUT" and response.header("content-length") == "0":
+            raise RefusalError(501, "the server takes a copy for an empty upload")
         if re.search(rb"(?i)<!DOCTYPE|<html", text[:200]):
             raise OSError(f"{shown(self._client.address)} answers with a web page: give the endpoint of its S3 API")
         if b"\0" not in text[:4]:  # else it is UTF-16
