@@ -166,11 +166,11 @@ class TaskPacker:
         stores = self._stores
         if self._urls:
             from mrcore.storage.inputs.attachments import Attachments
-            from mrcore.storage.stores.access import variable_for_workers
+            from mrcore.storage.stores.access import files_for_workers, variable_for_workers
 
             self._stores = variable_for_workers(self._urls)
             (env, files) = attachments or ({}, {})
-            attachments = Attachments({**env, **self._stores}, files)
+            attachments = Attachments({**env, **self._stores}, {**files, **files_for_workers(self._urls)})
         if attachments is None:
             return None
         if self._packed not in self._sent or stores != self._stores:

@@ -213,7 +213,7 @@ def _at_endpoint(query: _Query, endpoint: str, profile: dict[str, str]) -> Addre
     # botocore would add nothing to this, and refuses names that compatible servers have, such as the host minio_1.
     address = Address(f"{base}/{bucket}", query.region, endpoint=endpoint)
     wants_virtual = profile.get("addressing_style") == "virtual" if query.is_virtual is None else query.is_virtual
-    if wants_virtual or "fips" in query.region:
+    if wants_virtual or re.search("fips|global", query.region):  # such regions stand for others
         address = _by_botocore(query)
     may_have_bucket = parts.path or begins_host or re.search(r"\.s3[.-]", host)
     return address._replace(needs_check=bool(may_have_bucket) or address.url != f"{base}/{bucket}")

@@ -153,6 +153,8 @@ class Bucket:
         # A server without virtual hosts would take the first folder of each key for the bucket.
         elif root == "ListAllMyBucketsResult" or self._probe(self.name)[0] == "ListBucketResult":
             raise ambiguous_bucket(self.name, f"the server finds no bucket in the address {url}")
+        elif not root and self.name in ("s3", "minio", "storage") and url in (self.address.endpoint or ""):
+            raise ambiguous_bucket(self.name, f"{url} may be the whole service, and allows no listing that would tell")
 
     def _probe(self, key: str) -> tuple[str, str]:
         """Asks for a listing, and returns the root and the name in the answer; both are empty if it tells nothing."""
