@@ -104,6 +104,7 @@ class JobScope:
         self.tmp = b""
         self.has_whole_parts = options.tmp_limit is not None
         self._stack = contextlib.ExitStack()
+        self._engine_stack = contextlib.ExitStack()  # the workers on Dask or Ray, and their executor
         self._record: JobRecord | None = None
         self._history: HistoryWriter | None = None
         self._kept: KeptSteps | None = None  # steps of an earlier run that this one resumes
@@ -396,12 +397,16 @@ class JobScope:
 
         is_of_store = is_url(self._output)
         handover = None if self._identity is None else handover_of(self.work.path, is_of_store=is_of_store)
-        begun = self._stack.enter_context(ForeignCluster(pool_of(engine), self.tmp, handover, self._is_kept))
+        stack = self._stack.enter_context(self._engine_stack)
+        begun = stack.enter_context(ForeignCluster(pool_of(engine), self.tmp, handover, self._is_kept))
         common = begun, self._place(0, streams=False), self._options.retries, self._history, self._options.task
         if self._identity is None:
-            return self._stack.enter_context(ForeignExecutor(*common))
-        executor = ResumableExecutor(*common, self._identity.stages, folder_lasts=not is_of_store)
-        return self._stack.enter_context(executor)
+            return stack.enter_context(ForeignExecutor(*common))
+        return stack.enter_context(ResumableExecutor(*common, self._identity.stages, folder_lasts=not is_of_store))
+
+    def leave_engine(self) -> None:
+        """Ends the workers on Dask or Ray with their outputs, once neither this run nor a later one needs a task."""
+        self._engine_stack.close()
 
     def _place(self, workers: int, *, streams: bool) -> JobFiles:
         """Returns where the files are of a run that begins now. They last if the job can be resumed."""

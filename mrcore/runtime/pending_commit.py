@@ -46,6 +46,7 @@ def record_commit(
     pending = PendingCommit(parts, jobs, counters, [delivery.types for delivery in steps.deliveries.values()], skipped)
     journal.append(Batch(commit=json.dumps(msgspec.structs.astuple(pending)).encode()))
     journal.flush()
+    steps.execution.leave_engine()
 
 
 def find_commit(steps: StageSteps) -> PendingCommit | None:

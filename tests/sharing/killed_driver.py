@@ -2,7 +2,7 @@
 
     python killed_driver.py SIGNAL COUNT ARGUMENT...
 
-The signal comes when COUNT tasks are committed; with ``all``, before the output is. S3 copies at most 10 KB at once.
+The signal comes when COUNT tasks are committed; with ``all``, before the output is.
 """
 
 import os
@@ -12,6 +12,8 @@ import sys
 import tempfile
 from typing import NamedTuple
 
+COPY_BYTES_MAX = 10_000  # in place of the limit of S3
+
 
 class Run(NamedTuple):
     """Names of tasks."""
@@ -20,14 +22,21 @@ class Run(NamedTuple):
     committed: set
 
 
+def start_driver(arguments, tmp, kill_after, how, *, cwd, env):
+    command = [sys.executable, "-P", __file__, str(int(how)), str(kill_after), *arguments]
+    pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
+    return subprocess.Popen(command, cwd=cwd, env=env | {"TMPDIR": os.fspath(tmp)}, text=True, **pipes)
+
+
 def run_driver(*arguments, cwd, env, kill_after="never", how=signal.SIGKILL):
     """Runs this program with a new, empty temporary directory, which goes with it."""
-    with tempfile.TemporaryDirectory() as tmp:
-        command = [sys.executable, "-P", __file__, str(int(how)), str(kill_after), *arguments]
-        env = env | {"TMPDIR": tmp}
-        done = subprocess.run(command, cwd=cwd, env=env, capture_output=True, text=True, timeout=400, check=False)
-    assert done.returncode in ((0,) if kill_after == "never" else (-how, 128 + how)), done.stderr
-    events = [line.partition(" ") for line in done.stdout.splitlines()]
+    with tempfile.TemporaryDirectory() as tmp, start_driver(arguments, tmp, kill_after, how, cwd=cwd, env=env) as job:
+        try:
+            stdout, stderr = job.communicate(timeout=400)
+        finally:
+            job.kill()
+    assert job.returncode in ((0,) if kill_after == "never" else (-how, 128 + how)), stderr
+    events = [line.partition(" ") for line in stdout.splitlines()]
     return Run(*[{task for kind, _, task in events if kind == wanted} for wanted in Run._fields])
 
 
@@ -41,12 +50,13 @@ def main(how, count):
 
     say = JobControl.say
     committed = []
+    stdout = os.dup(1)  # some commands redirect it
 
     def watched(control, event):
         if isinstance(event, AttemptBegan):
-            print("began", event.attempt.task_name, flush=True)
+            os.write(stdout, f"began {event.attempt.task_name}\n".encode())
         if isinstance(event, AttemptEnded) and event.outcome == "committed":
-            print("committed", event.attempt.task_name, flush=True)
+            os.write(stdout, f"committed {event.attempt.task_name}\n".encode())
             committed.append(event.attempt)
             if str(len(committed)) == count:
                 os.kill(os.getpid(), how)
@@ -55,7 +65,7 @@ def main(how, count):
     JobControl.say = watched
     if count == "all":
         JobScope.commit = lambda *arguments: os.kill(os.getpid(), how)
-    S3.copy_bytes_max = 10_000
+    S3.copy_bytes_max = COPY_BYTES_MAX
     # so that the next run takes over at once
     lease.RENEW_S = 600
     lease.EXPIRY_S = 0.02
