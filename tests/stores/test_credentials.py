@@ -246,7 +246,7 @@ def test_a_refusal_names_the_url_as_it_was_given_and_the_command_that_explains_i
     shell.env |= KEYS
     mock.refusal = lambda request: (403, "AccessDenied")
     done = count(shell, url="s3://bucket/a b/c")
-    assert done.failed(3, "s3://bucket/a b/c: 403", "mrcore doctor 's3://bucket/a b/c/'")
+    assert done.failed(3, "s3://bucket/a b/c: 403", "mrcore doctor 's3://bucket/a b/c'")
 
 
 def test_an_azure_key_that_is_cut_off(shell, mock):

@@ -51,7 +51,7 @@ def assert_nowhere(secrets, places):
     assert [(name, form) for name, content in places.items() for form in forms if form in content] == []
 
 
-def session_keys(store):
+def session_keys(store, **limits):
     """Returns temporary keys from MinIO's token service."""
     import botocore.config
     import botocore.session
@@ -64,7 +64,7 @@ def session_keys(store):
         aws_secret_access_key=SECRET,
         config=botocore.config.Config(proxies={}),
     )
-    keys = service.assume_role(RoleArn="arn:xxx:xxx:xxx:xxxx", RoleSessionName="test")["Credentials"]
+    keys = service.assume_role(RoleArn="arn:xxx:xxx:xxx:xxxx", RoleSessionName="test", **limits)["Credentials"]
     names = {"ACCESS_KEY_ID": "AccessKeyId", "SECRET_ACCESS_KEY": "SecretAccessKey", "SESSION_TOKEN": "SessionToken"}
     return {f"AWS_{name}": keys[key] for name, key in names.items()}
 

@@ -33,6 +33,7 @@ class StoreChecks:
     def __init__(self, given: str) -> None:
         self.url = accepted_url(given, "store")
         self._prefix, self._settings = settings_of(self.url)
+        self._store_argument = access.store_argument(self.url)  # before the checks add an option
         self._scheme = self.url.partition("://")[0]
         known = configured()["prefixes"]
         self._configured = next((one for one in (self._prefix, f"{self._scheme}://") if one in known), "")
@@ -126,6 +127,8 @@ class StoreChecks:
                     if not (is_denied := access.is_denied(error)):
                         raise
                     return "access is read-only", [f"jobs cannot write to {self._folder}: for that, ask for the right"]
+                if not access.sends_conditions(probe):
+                    return "the store takes objects, and with only_writer no condition is sent", warnings
                 if not access.put_new(probe, b"second"):
                     return "the store refuses to create an object twice, so it can take output", warnings
         finally:
@@ -135,7 +138,7 @@ class StoreChecks:
             except MrcoreError:
                 warnings.append(f"cannot delete {probe}: remove it, and ask for the right to delete, which jobs need")
         if not self._settings.only_writer:
-            how = f"if no other job writes to the same place, add --store {self._prefix},only_writer"
+            how = f"if no other job writes to the same place, add {self._store_argument},only_writer"
             warnings.append(f"jobs refuse to write parts there, because two could mix them: {how}")
         if self._settings.only_writer:
             return "the store ignores the condition, which only_writer accepts", warnings
@@ -161,12 +164,12 @@ class StoreChecks:
             yield
         except MrcoreError as error:
             store = access.store_of(self.url)
-            text = re.sub(_SEE_DOCTOR, "", str(error))
+            text = re.sub(_SEE_DOCTOR, "", str(error)).replace(access.store_argument(self.url), self._store_argument)
             if access.is_denied(error):
                 names = _KEYS.get(type(store).__name__) if "environment" in store.credentials else None
                 how = f"correct {names}" if names else "correct the credentials"
                 how = "remove anonymous and set credentials" if self._settings.anonymous else how
                 text += f": {how}, or ask for the right to do this"
             elif not self._found and error.__context__ is not None and hasattr(store, "endpoint"):
-                text += f"; requests go to {self._endpoint()}: name another with --store {self._prefix},endpoint=URL"
+                text += f"; requests go to {self._endpoint()}: name another with {self._store_argument},endpoint=URL"
             raise type(error)(text) from None

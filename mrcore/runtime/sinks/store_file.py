@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 
+from mrcore.base.notes import note
 from mrcore.base.urls import split_url
 from mrcore.engine.interruption import interruptible
-from mrcore.errors import OutputExistsError, UsageError, shown
+from mrcore.errors import MrcoreError, OutputExistsError, UsageError, shown
 from mrcore.runtime.sinks.single import FileSink
 from mrcore.storage.filesystem.files import writing
 from mrcore.storage.intermediate.workdir import default_tmp, temporary
@@ -38,6 +40,8 @@ class ObjectSink(FileSink):
         self._url = url
         self._tmp = b""
         self._folder: WorkDir | None = None
+        self._may_list = False
+        self._is_checked = False  # the store has said that the key is absent, or that does not matter
 
     def files(self) -> dict[FileId, bytes]:
         """Returns no files."""
@@ -58,8 +62,11 @@ class ObjectSink(FileSink):
                 if access.list_folder(f"{self._url}/", deep=True, most=1, writes=True):
                     how = f"choose another name, or write parts to {shown(self._url)}/"
                     raise OutputExistsError(f"output is a prefix of other objects: {shown(self._url)}: {how}")
-            self._check_absent()
+                self._may_list = True
+            self._is_checked = self._check_absent()
             access.check_put(self._url)
+            if not self._is_checked and not access.sends_conditions(self._url):
+                raise self._unknown()
         self._folder = temporary(self._tmp or default_tmp())
         self._temporary = self._folder.file("result")
         try:
@@ -69,9 +76,18 @@ class ObjectSink(FileSink):
             self.abandon()
             raise
 
-    def _check_absent(self) -> None:
-        if not self._overwrite and access.head(self._url, writes=True) is not None:
-            raise self._exists()
+    def _check_absent(self) -> bool:
+        """Returns False if only a conditional write can tell: without ListBucket, AWS answers 403 for an absent key."""
+        is_ambiguous = not self._may_list and hasattr(access.store_of(self._url), "put_new_file")
+        with access.suppress_denial() if is_ambiguous else contextlib.nullcontext():
+            if not self._overwrite and access.head(self._url, writes=True) is not None:
+                raise self._exists()
+            return True
+        return False
+
+    def _unknown(self) -> OutputExistsError:
+        what = f"cannot tell whether the output exists: {shown(self._url)}: only_writer sends no conditional write"
+        return OutputExistsError(f"{what}: grant s3:ListBucket and s3:GetObject, or add {self.spelling.overwrite}")
 
     def _exists(self) -> OutputExistsError:
         how = f"choose another name, or replace it with {self.spelling.overwrite}"
@@ -83,13 +99,27 @@ class ObjectSink(FileSink):
         """Uploads the file. Without ``overwrite``, a small one is created only if no other job was faster."""
         guard_url(self.path, claims=True)  # until now, the store had nothing that could belong to somebody
         with open(self._temporary, "rb") as file:
-            if self._overwrite or os.fstat(file.fileno()).st_size > NEW_BYTES:
-                self._check_absent()
+            if not self._overwrite and os.fstat(file.fileno()).st_size <= NEW_BYTES:
+                is_written = access.put_new(self._url, file.read())
+            elif self._check_absent():
                 access.put(self._url, file)
-            elif not access.put_new(self._url, file.read()):
-                raise self._exists()
+                is_written = True
+            else:
+                is_written = access.put_new_file(self._url, file)
+        if not is_written:
+            raise self._exists()
+        if not self._is_checked:
+            self._note_if_unreadable()
         self.abandon()
         return (self.path,)
+
+    def _note_if_unreadable(self) -> None:
+        """With the right to read, the 403 meant an absent key. Without it, all has depended on the condition."""
+        try:
+            access.head(self._url)
+        except MrcoreError:
+            what = "cannot be read: if the store ignores conditional writes, it may have replaced an object"
+            note(f"{shown(self._url)} was written, but {what}: grant s3:GetObject")
 
     def abandon(self) -> None:
         """Removes the local file."""

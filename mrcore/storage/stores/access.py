@@ -368,12 +368,19 @@ def put_new(url: str, data: bytes) -> bool:
     elif _ask(url, lambda store, key: store.put_new(key, data), writes=True):
         return True
     try:
-        found = head(url, writes=True)
-        return found is not None and found.size == len(data) and read_small(found, len(data)) == data
+        with suppress_denial():
+            found = head(url, writes=True)
+            return found is not None and found.size == len(data) and read_small(found, len(data)) == data
+        return False
     except StoreUnavailableError:
         raise
     except InputError:  # its owner has replaced it meanwhile
         return False
+
+
+def put_new_file(url: str, file: BinaryIO) -> bool:
+    """Creates an object of any size unless it exists, and returns whether it did. Only S3 has this method."""
+    return _ask(url, lambda store, key: store.put_new_file(key, file), writes=True)  # type: ignore[attr-defined]
 
 
 def move(url: str, to: str, *, guard: Callable[[], None] | None = None) -> None:

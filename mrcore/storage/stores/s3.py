@@ -13,6 +13,7 @@ import contextlib
 import datetime
 import functools
 import io
+import itertools
 import math
 import re
 import urllib.parse
@@ -145,7 +146,8 @@ class S3(Store):
         except PermissionError:
             # Without the right to list the whole bucket, AWS says this of an absent key. That for a prefix can tell.
             with contextlib.suppress(PermissionError, RefusalError, FileNotFoundError):
-                if all(entry.key != key for entry in self._list(key, False)):
+                first_entries = itertools.islice(self._list(key, False), 1000)  # a key sorts before longer ones
+                if all(entry.key != key for entry in first_entries):
                     return None
             raise
 
@@ -177,14 +179,17 @@ class S3(Store):
 
     def put(self, key: str, file: BinaryIO) -> None:
         """See :meth:`mrcore.Store.put`."""
+        self._put(key, file, {})
+
+    def _put(self, key: str, file: BinaryIO, condition: dict[str, str], *, is_whole: bool = False) -> None:
         part_bytes = part_bytes_for(file.seek(0, io.SEEK_END))
         file.seek(0)
-        if part_bytes is None:
-            self._bucket.send("PUT", key, headers=self._options.new_object, body=file.read()).close()
+        if part_bytes is None or is_whole:
+            self._bucket.send("PUT", key, headers=self._options.new_object | condition, body=file.read()).close()
             return
         with self._begin_upload(key) as upload:
             upload.send_parts(iter(functools.partial(file.read, part_bytes), b""))
-            upload.complete(lambda: (self.head(key) or ObjectInfo(key)).version)
+            upload.complete(lambda: (self.head(key) or ObjectInfo(key)).version, condition)
 
     def check_put(self, key: str) -> None:
         """Begins an upload in parts and aborts it, which needs the same rights and leaves no object."""
@@ -195,10 +200,13 @@ class S3(Store):
         return MultipartUpload(self._bucket, key, self._options, self._retries, self._assembly_timeout_s)
 
     def put_new(self, key: str, data: bytes) -> bool:
-        """See :meth:`mrcore.Store.put_new`. Of two simultaneous requests, S3 may ask one to try again."""
-        headers = self._options.new_object | {"if-none-match": "*"}
-        try:
-            self._retries.run(lambda: self._bucket.send("PUT", key, headers=headers, body=data)).close()
+        """See :meth:`mrcore.Store.put_new`."""
+        return self.put_new_file(key, io.BytesIO(data), is_whole=True)
+
+    def put_new_file(self, key: str, file: BinaryIO, *, is_whole: bool = False) -> bool:
+        """Does the same for any file; with ``is_whole`` in one request, whose condition more stores honour."""
+        try:  # of two simultaneous requests, S3 may ask one to try again
+            self._retries.run(lambda: self._put(key, file, {"if-none-match": "*"}, is_whole=is_whole))
         except FileExistsError:
             return False
         except RefusalError as error:

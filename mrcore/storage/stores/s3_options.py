@@ -36,7 +36,7 @@ SUPPORTED = (
 )
 """mrcore's own client knows these. With any other option, obstore is the client."""
 _ONLY_OBSTORE = ("checksum_algorithm", "s3_express")  # whose variables count, too
-_WORK_KEY = r"(^|/)_work/(lease-[0-9]+$|[0-9a-f]{32}/)"  # see mrcore.runtime.sinks.store
+_WORK_KEY = r"(^|/)((_work|leases)/lease-[0-9]+$|_work/[0-9a-f]{32}/)"  # of outputs and of the states of streams
 _SSE = "x-amz-server-side-encryption"
 
 
@@ -97,10 +97,10 @@ class S3Options:
     def attributes_of(self, key: str) -> dict[str, str]:
         """Returns the headers with the ACL and the storage class of a new object.
 
-        Work objects keep the default class, since colder ones bill a month or more for each. Manifests, markers and
-        probes are never archived, since later jobs read them.
+        Work objects keep the default class, since colder ones bill a month or more for each. Manifests and markers
+        are never archived, since later jobs read them. The probe of a commit is, to see that the store has the class.
         """
-        is_hidden = key.rpartition("/")[2].startswith(("_", "."))
+        is_hidden = re.match(r"_|\.(?!probe\.)", key.rpartition("/")[2])
         if re.search(_WORK_KEY, key) or (is_hidden and self.archives):
             return self._acl
         return self._acl | self._storage_class

@@ -117,13 +117,15 @@ class MultipartUpload:
             raise OutageError("the upload was aborted: run the job again")
         return {"partNumber": str(number), "uploadId": self._id}
 
-    def complete(self, current_version: Callable[[], str]) -> None:
+    def complete(self, current_version: Callable[[], str], condition: Mapping[str, str] | None = None) -> None:
         """Makes the object of the parts.
 
         Args:
             current_version: returns the ETag that the key has now; empty if there is no object.
+            condition: further headers.
 
         Raises:
+            FileExistsError: the condition has failed.
             TransientError: the upload is gone, and may not have been completed. The caller begins another one.
         """
         document = ElementTree.Element("CompleteMultipartUpload")
@@ -136,12 +138,17 @@ class MultipartUpload:
             "POST",
             self._key,
             {"uploadId": self._id},
-            self._options.customer_key,
+            {**self._options.customer_key, **(condition or {})},
             ElementTree.tostring(document),
             self._timeout_s,
         )
         try:
             self._retries.run(request)
+        except FileExistsError:  # perhaps by an earlier try, whose answer was lost
+            with contextlib.suppress(PermissionError):
+                if self._retries.run(current_version) == self._expected_version():
+                    return
+            raise
         except FileNotFoundError:  # which is also what a server says if the answer to an earlier try was lost
             if self._retries.run(current_version) != self._expected_version():
                 raise TransientError("404 NoSuchUpload", "check that nothing aborts uploads in the bucket") from None

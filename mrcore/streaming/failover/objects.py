@@ -127,6 +127,9 @@ class StateObjects:
             return access.put_new(self.url + MARKER, msgspec.json.encode(Marker(FORMAT, VERSION, os.urandom(8).hex())))
 
         access.check_writable(self.url)
+        if getattr(access.store_of(self.url), "archives", False):
+            what = f"a stream cannot read its state from an archive: {shown(self.url)}"
+            raise UsageError(f"{what}: remove storage_class from the settings of this prefix")
         others = access.list_folder(self.url, deep=False, most=1, writes=True)
         is_new = not self.has_state()  # after the listing, which may show what another stream has just made
         if is_new and others:

@@ -13,7 +13,7 @@ import mrcore as mr
 from mrcore.connectors import outages
 from mrcore.connectors.outages import Outages
 from mrcore.errors import CorruptionError
-from mrcore.storage.stores import lease
+from mrcore.storage.stores import access, lease
 from mrcore.streaming.failover import holder as holders
 from mrcore.streaming.failover.entries import Contents, Entry, Letters, StoredFile, encode_entry, entry_name
 from mrcore.streaming.failover.holder import Holder, WaitEndedError
@@ -243,3 +243,22 @@ def test_another_prefix_is_refused_and_stays_as_it_is(holding, bucket, key, data
     with pytest.raises(mr.MrcoreError, match=message):
         holding()
     assert bucket.keys() == [key]
+
+
+def test_an_only_writer_sends_no_condition_and_has_no_standby(holding, bucket, proxy):
+    mr.configure_store(bucket.url, only_writer=True)
+    access.refresh()
+    first = holding()
+    checkpoint(first, with_run(first, "a", b"run"))
+    with pytest.raises(mr.UsageError, match="remove only_writer"):
+        holding(takes_over=False).wait_for_lease(is_standby=True)
+    end(first)
+    assert holding()._lease.number == 2
+    assert not any(request.if_none_match or request.if_match for request in proxy.requests)
+
+
+def test_a_state_is_not_archived(holding, bucket):
+    mr.configure_store(bucket.url, options={"storage_class": "DEEP_ARCHIVE"})
+    access.refresh()
+    with pytest.raises(mr.UsageError, match="remove storage_class"):
+        holding()
