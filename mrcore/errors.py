@@ -35,6 +35,7 @@ class MrcoreError(Exception):
 
     exit_code = 1
     _is_local = False  # another machine may not meet it
+    _is_fenced = False  # another driver has taken over the output
     _may_widen: bool | None = None  # its job may run again with the types of all rows; None: no job has run
     _job_id = ""  # of that job, in the history
 

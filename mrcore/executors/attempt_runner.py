@@ -266,7 +266,9 @@ def class_of(error: MrcoreError) -> FailureClass:
 
 
 def is_local_fault(error: MrcoreError) -> bool:
-    """Whether an error that would end the job may be that of this machine alone: of a mount, a library or a store."""
+    """Whether an error that would end the job may be that of this machine alone: of a disk, a library or a store."""
+    if isinstance(error, DiskFullError):
+        return True
     return class_of(error) is FailureClass.BAD_INPUT and (error._is_local or isinstance(error.__cause__, ImportError))
 
 

@@ -13,6 +13,7 @@ of tasks, and an executor runs these.
 from __future__ import annotations
 
 import contextlib
+import errno
 import os
 
 from mrcore.base.importing import PausedGC
@@ -41,6 +42,7 @@ from mrcore.runtime.sinks.group import SinkGroup
 from mrcore.runtime.skipped import read_skipped, skipped_of
 from mrcore.runtime.stages.runner import StageRunner
 from mrcore.runtime.stages.stage_steps import StageSteps
+from mrcore.storage.filesystem.files import write_error
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -302,6 +304,10 @@ def _run_checked(steps: StageSteps) -> list[int]:
             steps.execution.check_inputs(after=error)
         if isinstance(error, BadRecordError):
             raise _located(error, steps.graph, steps.sizing) or error from error
+        raise
+    except OSError as error:
+        if error.errno in (errno.ENOSPC, errno.EDQUOT):  # of a library that writes, such as pyarrow
+            raise write_error(steps.execution.work.path, error) from error
         raise
     steps.execution.check_inputs()
     return part_counts

@@ -1,7 +1,8 @@
 """Sets up what surrounds the steps of every job, and cleans it up: work directory, disk budget, history and executor.
 
 A job that writes to a directory and has worker processes leaves its work directory behind when it is interrupted, also
-by the outage of a store, so that a later run can resume it. Success, other failures and cancellation remove it.
+by the outage of a store or a full disk, so that a later run can resume it. Success, other failures and cancellation
+remove it.
 """
 
 from __future__ import annotations
@@ -18,7 +19,15 @@ from mrcore.base.importing import PausedGC
 from mrcore.base.notes import note
 from mrcore.base.urls import is_url, without_secrets
 from mrcore.engine.interruption import uninterrupted
-from mrcore.errors import InputError, JobCancelledError, MrcoreError, StoreUnavailableError, UsageError, shown
+from mrcore.errors import (
+    DiskFullError,
+    InputError,
+    JobCancelledError,
+    MrcoreError,
+    StoreUnavailableError,
+    UsageError,
+    shown,
+)
 from mrcore.plan.options import ClusterPlace, EnginePlace
 from mrcore.resources import make_stack
 from mrcore.runtime.consumed_input import consume_standard_input
@@ -78,6 +87,7 @@ class JobScope:
         tmp: the directory for files that cannot stand in the work directory.
         has_whole_parts: each part is written by one task, because pieces would count against a limit on intermediate
             files and parts do not. A resumed job keeps the choice of its first run.
+        written_bytes, uploaded_bytes: what finished tasks have written to disks, and to stores.
     """
 
     def __init__(
@@ -102,6 +112,8 @@ class JobScope:
         self._graph = graph
         self._identity: Identity | None = None
         self.tmp = b""
+        self.written_bytes = 0
+        self.uploaded_bytes = 0
         self.has_whole_parts = options.tmp_limit is not None
         self._stack = contextlib.ExitStack()
         self._engine_stack = contextlib.ExitStack()  # the workers on Dask or Ray, and their executor
@@ -379,7 +391,13 @@ class JobScope:
             detaches=cluster.detaches,
             opener=self.control,
         )
-        begun = self._stack.enter_context(executor)
+        try:
+            begun = self._stack.enter_context(executor)
+        except MrcoreError:  # a coordinator that cannot be reached must not cost the work of an earlier run
+            self._has_run = not self.is_resumed
+            raise
+        if self.journal is not None:  # a driver that wakes after a takeover would compete for the job's connection
+            self.journal.lease.on_lost = self.control.stop
         self._proofs = executor.proofs
         if self._replaced:
             from mrcore.distributed.driver.opening import end_job
@@ -419,7 +437,9 @@ class JobScope:
         self._durable = is_durable
         adopt = functools.partial(self._sinks.adopt, 1 if self._identity is None else len(self._identity.stages))
         attachments = self._attachments
-        return JobFiles(self.work.path, self.tmp, self.disk, is_durable, adopt, self._kept, attachments, self._urls)
+        return JobFiles(
+            self.work.path, self.tmp, self.disk, is_durable, adopt, self._kept, attachments, self._urls, self._is_kept
+        )
 
     def record_slots(self, slots: int) -> None:
         """Records for later runs that the job was planned again, for so many slots. Call it before the first step."""
@@ -561,6 +581,12 @@ class JobScope:
             return
         if not self._is_kept(kind):
             self._sinks.undo()
+        elif isinstance(error, DiskFullError) and not self._sinks.is_half_committed:
+            from mrcore.runtime.kept_work import describe_kept
+
+            self._sinks.undo()  # an output that was put aside must not stay in a folder that the user may remove
+            self._sinks.keep(begun=self._has_run)
+            error.args = (f"{error}; {describe_kept(self, self._sinks, self._options.cluster)}",)
         else:
             self._sinks.keep(begun=self._has_run)
             if error is not None and not isinstance(error, Exception):
@@ -572,12 +598,15 @@ class JobScope:
     def _is_kept(self, kind: type[BaseException]) -> bool:
         """Whether to leave the work for a run that resumes it: not if this run has begun and then failed.
 
-        The outage of a store says nothing against the job, so it counts as an interruption.
+        The outage of a store says nothing against the job, so it counts as an interruption. So does a full disk, if
+        there is something to keep.
         """
         if self._sinks.is_half_committed:
             return True
         if self.control.record is not None and self.control.record.cancel_wanted():  # it may end the job by a signal
             return False
+        if issubclass(kind, DiskFullError):
+            return self._durable and (self.is_resumed or self.written_bytes > 0)
         is_interruption = issubclass(kind, StoreUnavailableError) or not issubclass(kind, Exception)
         return self._durable and (is_interruption or not self._has_run)
 

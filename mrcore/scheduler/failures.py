@@ -7,7 +7,7 @@ USER_CODE            yes                 a record that fails twice is skipped, o
 LOST_WORKER          yes                 a record that fails twice is skipped, if it may be
 OUT_OF_MEMORY        yes                 the same
 TIMEOUT, DEFECT      yes
-DISK_FULL            yes                 the task moves to a worker with another disk, or the job ends
+DISK_FULL            yes                 the task moves to a worker with another disk, or the job stops
 BAD_INPUT            ends the job        another attempt would read the same, unless the fault is local
 CORRUPT_INPUT        no                  the output that it names is made again
 CANCELLED            no                  the attempt stopped though nobody had asked it to
@@ -82,6 +82,15 @@ def _charge(core: Core, attempt: Attempt, failure: FailureClass, text: str, reco
             return
     if failures >= options.attempts_max:
         doom(core, job, f"{failures} attempts failed, and no more may: {text}", attempt.id)
+
+
+def may_move(core: Core, attempt: Attempt) -> bool:
+    """Whether a task that has found a full disk may have another attempt, on another disk."""
+    stage = attempt.stage
+    task = attempt.id.task
+    full = stage.failed_on.get(task, {}) | {attempt.worker.name: _NEVER_NS}
+    has_attempts = stage.ledger.failures[task] + 1 < stage.job.ledger.options.attempts_max
+    return has_attempts and _has_other_disk(core, attempt.worker, full)
 
 
 def _has_other_disk(core: Core, worker: Worker, failed_on: dict[str, int]) -> bool:

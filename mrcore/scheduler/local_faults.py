@@ -11,6 +11,8 @@ from __future__ import annotations
 
 import msgspec
 
+from mrcore.base.ids import FailureClass
+from mrcore.scheduler import failures
 from mrcore.scheduler import worker as workers_of
 from mrcore.scheduler.actions import InterruptJob
 from mrcore.scheduler.lifecycle import change_options
@@ -41,6 +43,17 @@ def fail(core: Core, attempt: Attempt, text: str) -> None:
         is_hopeless |= len(slow_workers) >= SLOW_FAULTS_MAX
     if not exclude(core, stage, attempt.worker) or is_hopeless:
         _interrupt(core, stage, text, attempt.id)
+
+
+def fail_on_full_disk(core: Core, attempt: Attempt, text: str) -> None:
+    """Moves the task to another disk, or else interrupts the job. A move is charged, so that the moves end."""
+    if failures.may_move(core, attempt):
+        failures.fail(core, attempt, FailureClass.DISK_FULL, text, b"")
+        return
+    core.put_back(attempt)
+    for stage in attempt.stage.job.stages:  # the user makes room before the job goes on
+        stage.failed_on.clear()
+    _interrupt(core, attempt.stage, text, attempt.id)
 
 
 def exclude(core: Core, stage: Stage, worker: Worker) -> bool:

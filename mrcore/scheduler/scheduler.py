@@ -23,7 +23,7 @@ from __future__ import annotations
 import heapq
 from typing import Any
 
-from mrcore.base.ids import AttemptId, CancelReason
+from mrcore.base.ids import AttemptId, CancelReason, FailureClass
 from mrcore.base.tuples import NamedTuple
 from mrcore.scheduler import attempt as attempts_of
 from mrcore.scheduler import (
@@ -356,7 +356,9 @@ def _fail(core: Core, event: of.AttemptFailed) -> None:
     was_running = attempt.state == attempts_of.RUN
     attempt.state = core.attempt.step(attempt.state, attempts_of.FAILED)
     core.release(attempt)
-    if was_running and event.is_local_fault:
+    if was_running and event.is_local_fault and event.failure is FailureClass.DISK_FULL:
+        local_faults.fail_on_full_disk(core, attempt, event.text)
+    elif was_running and event.is_local_fault:
         local_faults.fail(core, attempt, event.text)
     elif was_running:
         failures.fail(core, attempt, event.failure, event.text, event.record)

@@ -25,7 +25,7 @@ from mrcore.distributed.driver.opening import LEAVE_S, await_workers, wait_until
 from mrcore.distributed.driver.second_half import SecondHalf
 from mrcore.distributed.driver.submissions import Payload, Submission
 from mrcore.distributed.driver.task_packer import TaskPacker
-from mrcore.errors import JobCancelledError, JobDetached, MrcoreError, StoreUnavailableError
+from mrcore.errors import DiskFullError, JobCancelledError, JobDetached, MrcoreError, StoreUnavailableError
 from mrcore.executors.base import NOBODY, Step, WatcherRelay
 from mrcore.executors.job_events import Noted, StageBegan, Watcher
 from mrcore.executors.local.executor import job_options
@@ -136,7 +136,11 @@ class ClusterExecutor:
 
     def __exit__(self, *error: object) -> None:
         kind = error[0]
-        if self._place.durable and isinstance(error[1], StoreUnavailableError):  # an outage may last for hours
+        is_outage = self._place.durable and isinstance(error[1], StoreUnavailableError)
+        is_disk_full = isinstance(error[1], DiskFullError) and self._place.is_kept(DiskFullError)
+        if isinstance(error[1], MrcoreError) and error[1]._is_fenced:  # the job may be another driver's now
+            self._loop.call(self._job.close)
+        elif is_outage or is_disk_full:  # either may last for hours
             self._leave(Keeping.DETACHED, rests=True)
         elif kind is None or isinstance(error[1], Exception) or not self._place.durable:  # no later run goes on with it
             self._leave(Keeping.ENDED, rests=False)

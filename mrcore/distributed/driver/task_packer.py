@@ -105,6 +105,7 @@ class TaskPacker:
             run_count: how many these are.
             stays: the outputs stay on the machines that make them; otherwise the driver wants them.
         """
+        specs = [spec.idle if spec.is_uploaded else spec for spec in specs]
         read = dict[tuple[str, int], None]()
         files = list[SentFile]()
         for name in names_in(specs):

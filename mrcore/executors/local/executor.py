@@ -86,6 +86,7 @@ class JobFiles(NamedTuple):
         kept: numbers of the steps of an earlier run that this one resumes; None: all.
         attachments: the variables and data files of the job.
         urls: one for each store that the job uses.
+        is_kept: whether the work is left for a later run, after an error of this class.
     """
 
     folder: bytes
@@ -96,6 +97,7 @@ class JobFiles(NamedTuple):
     kept: Container[int] | None = None
     attachments: Attachments | None = None
     urls: tuple[str, ...] = ()
+    is_kept: Callable[[type[BaseException]], bool] = lambda kind: False
 
 
 def job_options(retries: RetryPolicy) -> JobOptions:

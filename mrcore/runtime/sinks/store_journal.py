@@ -130,7 +130,7 @@ class StoreJournal:
         self.earlier = earlier
         self._prefix = prefix
         self._work = work
-        self._lease = lease
+        self.lease = lease
         self._file_states: dict[str, tuple[int, int, int]] = {}  # as of the last save
         self._has_begun = False
         self._count = 0  # of written batches
@@ -212,9 +212,9 @@ class StoreJournal:
     def _put(self, sealed: bytes) -> None:
         while True:
             try:
-                self._lease.check()
+                self.lease.check()
                 if not is_cancelled():
-                    access.put(f"{self._prefix}{self._count}.tmp", sealed, guard=self._lease.check)
+                    access.put(f"{self._prefix}{self._count}.tmp", sealed, guard=self.lease.check)
                 return
             except StoreUnavailableError:  # tasks that do not need the store go on through its outage
                 if self._is_awaited.is_set():

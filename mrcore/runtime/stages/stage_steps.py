@@ -170,8 +170,10 @@ class StageSteps:
         waiting: dict[int, TaskResult] = {}  # results that came before that of an earlier task
         taken = 0
         with self._unpacker(step) as unpacker:
-            for half, result in self._execute(step, "" if delivery is None else delivery.upload):
+            for half, result in self._execute(step, delivery.upload if delivery is not None and is_resumed else ""):
                 halves[half].append(result)
+                self.execution.written_bytes += result.bytes_out
+                self.execution.uploaded_bytes += result.uploaded or 0
                 if half == 0 and unpacker is not None:
                     unpacker.release(result.task)
                 if half == 0 and len(halves[0]) == len(step.tasks) and not copies:

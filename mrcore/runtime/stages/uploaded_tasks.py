@@ -74,7 +74,7 @@ class JournaledStep:
                 self._journal.save_files()
             if result.uploaded is not None and not result.check:
                 result = self._recorded(half, result.task)
-            elif result.uploaded is not None and os.path.lexists(result.output):
+            elif self._upload and result.uploaded is not None and os.path.lexists(result.output):
                 self._record(half, result, read_part(result.output, result.bytes_out, result.check))
             halves[half].append(result)
             yield half, result
@@ -90,7 +90,7 @@ class JournaledStep:
         limit = self._steps.options.retries.skip_bad
         if self._kept and (skipped := sum(part.skipped for part in parts)) > limit:  # the executor saw only some
             raise BadRecordError(f"{skipped:,} skipped records exceed the limit of {limit:,}: raise --skip-bad")
-        if parts and all(part.uploaded is not None or part.keys == NO_KEYS for part in parts):
+        if self._upload and parts and all(part.uploaded is not None or part.keys == NO_KEYS for part in parts):
             # No part needs the other tasks any more, so a later run only needs their counters.
             for half, results in enumerate(halves):
                 for result in results:

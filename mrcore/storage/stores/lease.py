@@ -82,6 +82,7 @@ class Lease:
         self._folder = folder
         self._owner = owner
         self._taken = taken
+        self.on_lost: Callable[[MrcoreError], None] = lambda error: None  # called by the thread that renews
         self._token = os.urandom(16).hex()
         self._number = 0
         self._renewals = 0
@@ -160,12 +161,19 @@ class Lease:
     def lost(self) -> OutputExistsError:
         """Returns the error for a lease that is no longer held."""
         what = f"another job has taken over the output, or it was deleted: {shown(self._folder.rsplit('/', 2)[0])}"
-        return OutputExistsError(f"{what}: wait for that job's result, or run this one again")
+        error = OutputExistsError(f"{what}: wait for that job's result, or run this one again")
+        error._is_fenced = True
+        return error
 
     def _renew(self) -> None:
         while not self._stop.wait(RENEW_S):
             with contextlib.suppress(MrcoreError), self._lock:  # the commit finds out what is wrong
-                if self.is_held() and not self._stop.is_set():
+                is_held = self.is_held()
+                if self._stop.is_set():
+                    return
+                if not is_held:
+                    self.on_lost(self.lost())
+                else:
                     access.put(self._url(self._number), self._content(), guard=self.check)
 
     @property
