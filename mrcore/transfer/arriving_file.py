@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from mrcore.transfer.fetch_events import Input
 
 LARGE_PIECE_BYTES = 256 << 10  # a smaller piece is not worth the system calls that prepare its sync
+CACHED_BYTES = 16 << 20  # the end of a file that is not evicted, because the disk is probably still writing it
 
 
 class ArrivingFile:
@@ -39,10 +40,11 @@ class ArrivingFile:
         proof: of a slice, if workers have agreed on the output (:mod:`mrcore.storage.outputs.output_digests`).
     """
 
-    def __init__(self, folder: bytes, wanted: Input, *, sync: bool = False) -> None:
+    def __init__(self, folder: bytes, wanted: Input, *, sync: bool = False, evict: bool = False) -> None:
         name = (wanted.target or wanted.name).encode()
         self._wanted = wanted
         self._sync = sync
+        self._evict = evict and not wanted.digest  # verify() reads such a file again
         self.path = os.path.join(folder, name if wanted.partition == WHOLE else slice_name(name, *wanted.portion))
         self._part = self.path + b".part"
         self._check = xxh3_64() if wanted.check else None
@@ -59,7 +61,7 @@ class ArrivingFile:
         """Opens the file for what comes next."""
         with writing(self._part):
             fd = open_own_file(self._part, os.O_WRONLY | os.O_CREAT | (0 if self.written else os.O_TRUNC), mode=0o666)
-        return Piece(self.path, fd, self.written, sync=self._sync)
+        return Piece(self.path, fd, self.written, sync=self._sync, evict=self._evict)
 
     def add(self, count: int, data: memoryview) -> None:
         """Takes note of bytes that were written behind the others. ``data`` may be empty if the file is not summed."""
@@ -113,10 +115,11 @@ class Piece:
         offset: in the file, of the next byte.
     """
 
-    def __init__(self, path: bytes, fd: int, offset: int, *, sync: bool) -> None:
+    def __init__(self, path: bytes, fd: int, offset: int, *, sync: bool, evict: bool) -> None:
         self._path = path
         self._fd = fd
         self._sync = sync
+        self._evict = evict
         self.offset = offset
 
     def __enter__(self) -> Piece:
@@ -136,6 +139,9 @@ class Piece:
         yield
         if prepares_sync:
             start_writeback(self._fd, start, size)
+        if prepares_sync and self._evict and start > CACHED_BYTES:
+            with contextlib.suppress(OSError):  # it is only advice
+                os.posix_fadvise(self._fd, 0, start - CACHED_BYTES, os.POSIX_FADV_DONTNEED)
 
     def write(self, data: memoryview) -> None:
         """Writes bytes behind the last ones."""

@@ -37,6 +37,9 @@ if TYPE_CHECKING:
     from mrcore.transfer.fetch_events import Ask, Input
 
 BUFFER_BYTES = 256 << 10
+LARGE_ANSWER_BYTES = 4 << 20
+"""Such an answer gets a buffer of ``MOVE_BYTES``, because the fetcher's bookkeeping for each move is costly. Answers
+are this large only while few connections are busy (:mod:`mrcore.transfer.fetch_sizes`)."""
 SPLICE_BYTES = 64 << 10  # fewer are received like any others
 PIPE_BYTES = 1 << 20
 MOVE_BYTES = PIPE_BYTES
@@ -197,8 +200,10 @@ class FetchConnection:
         end = time.monotonic() + SOON_S
         if unseen and size >= SPLICE_BYTES and self._tls is None:
             return self._splice(min(size, MOVE_BYTES), piece, end), self._buffer[:0]
+        if size >= LARGE_ANSWER_BYTES and len(self._buffer) < MOVE_BYTES:
+            self._buffer = memoryview(bytearray(MOVE_BYTES))
         at = 0
-        size = min(size, BUFFER_BYTES - piece.offset % BUFFER_BYTES)  # aligned writes get large pages in the cache
+        size = min(size, len(self._buffer) - piece.offset % BUFFER_BYTES)  # aligned writes get large pages in the cache
         while at < size and (not at or time.monotonic() < end):
             count = self._stream.recv_into(self._buffer[at:size])
             if not count and at:

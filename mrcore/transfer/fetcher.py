@@ -95,6 +95,8 @@ class Fetcher:
         tls: for connections to data ports that use TLS.
         disk: the budget from which the bytes of a file are taken before they are written.
         sync: files have to be on the disk when they are there.
+        evict: the job does not read the files again. With ``sync``, large ones then leave the page cache as they reach
+            the disk, so the transfer reuses a few pages and displaces nothing.
         shares: how many fetchers may be at work on this machine. They share what one may have in flight, and the number
             of holders that one may ask at a time.
         hedge: ask a second holder of a file when the first one is late.
@@ -115,6 +117,7 @@ class Fetcher:
         tls: ssl.SSLContext | None = None,
         disk: DiskBudget | None = None,
         sync: bool = False,
+        evict: bool = False,
         shares: int = 1,
         hedge: bool = True,
         proofs: bool = False,
@@ -129,6 +132,7 @@ class Fetcher:
         self._tls = tls
         self._disk = disk
         self._sync = sync
+        self._evict = evict
         self.hedges = Hedges(is_on=hedge, counts=counts)
         self._core = Fetching(IN_FLIGHT_MAX // shares, max(1, HOLDERS_MAX // shares), self.hedges)
         self._due_ns = 0  # until when the clock's thread waits
@@ -331,7 +335,9 @@ class Fetcher:
         with self._lock:
             self._decide(FileBegan(link.number, size))
             self._check_open(link)
-            file = self._files.setdefault(wanted.key, ArrivingFile(self._folder, wanted, sync=self._sync))
+            if wanted.key not in self._files:
+                self._files[wanted.key] = ArrivingFile(self._folder, wanted, sync=self._sync, evict=self._evict)
+            file = self._files[wanted.key]
             if self._disk is not None and size - file.taken > self._spare:
                 self._spare += self._disk.take(size - file.taken - self._spare, file.path)
             self._spare = self._spare - size + file.taken

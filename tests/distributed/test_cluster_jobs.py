@@ -237,7 +237,7 @@ def test_parts_come_to_the_output_by_whichever_way_there_is(cluster, tmp_path, m
     see_folder_seldom(monkeypatch, often)
     fetched = []
     fetch = ArrivingOutputs.fetch
-    monkeypatch.setattr(ArrivingOutputs, "fetch", lambda self, message: fetched.append(fetch(self, message)))
+    monkeypatch.setattr(ArrivingOutputs, "fetch", lambda *args, **options: fetched.append(fetch(*args, **options)))
     (tmp_path / "rows.csv").write_text("land,town\n" + "".join(f"{n % 3},{n}\n" for n in range(2000)))
     rows = mr.read_csv(tmp_path / "rows.csv")
     there = mr.Cluster(cluster.server.addresses[0], token_file=tmp_path / "token")

@@ -15,7 +15,6 @@ from pathlib import Path
 from mrcore.errors import MrcoreError
 from mrcore.net.certificates import Certificate
 from mrcore.net.port_tls import dialler_context
-from mrcore.storage.intermediate.budget import DiskBudget
 from mrcore.storage.intermediate.runfile import BLOCK_SIZE, RunWriter
 from mrcore.transfer.fetch_events import Input, Place, ReportLost
 from mrcore.transfer.fetch_ledger import FileState
@@ -67,10 +66,10 @@ class DataPort:
                 run.end(partition, 1)
         return self.source / name
 
-    def fetcher(self, job: str = JOB, key: bytes = KEY, disk: DiskBudget | None = None) -> Fetcher:
+    def fetcher(self, job: str = JOB, key: bytes = KEY, **options: object) -> Fetcher:
         """A fetcher into the target folder."""
         tls = dialler_context() if self._certificate else None
-        return Fetcher(os.fsencode(self.target), job, key, self.news.put, tls=tls, disk=disk)
+        return Fetcher(os.fsencode(self.target), job, key, self.news.put, tls=tls, **options)
 
     def wanted(self, name: str, partition: int, *ports: int, **known: object) -> Input:
         """The input that a worker wants, here or from other ports."""

@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import random
 import socket
 import threading
 
@@ -15,7 +16,7 @@ from mrcore.base.ids import LossReason
 from mrcore.errors import BudgetError
 from mrcore.net.certificates import own_certificate
 from mrcore.storage.intermediate.budget import DiskBudget
-from mrcore.transfer import fetch_asking
+from mrcore.transfer import arriving_file, fetch_asking
 from mrcore.transfer.fetch_events import ReportLost
 from mrcore.transfer.fetch_hedges import NEVER, Hedges
 from mrcore.transfer.fetcher import Fetched
@@ -78,6 +79,29 @@ def test_a_fetch_goes_on_at_the_byte_where_a_connection_broke(port, soon):
         assert [type(one) for one in port.told(2)] == [Fetched, Fetched]
     assert (port.target / path.name).read_bytes() == path.read_bytes()
     assert len(carried) > 2 and sum(carried) < 1.25 * size + size // 4 + 200_000  # with what was on its way at each cut
+
+
+@pytest.mark.parametrize("evict", [False, True])
+def test_a_large_synced_file_comes_whole_through_a_break(port, soon, monkeypatch, evict):
+    monkeypatch.setattr(arriving_file, "CACHED_BYTES", 1 << 20)
+    advice = []
+    advise = os.posix_fadvise
+    monkeypatch.setattr(os, "posix_fadvise", lambda *arguments: advice.append(advise(*arguments)))
+    path = port.source / "p0.0.0.1"
+    path.write_bytes(random.Random(1).randbytes(7_000_001))
+    with relay(port.port, 1_500_001) as (between, _), port.fetcher(sync=True, evict=evict) as fetcher:
+        fetcher.add([port.wanted(path.name, WHOLE, between, **known(path))])
+        assert isinstance(port.told()[0], Fetched)
+    assert (port.target / path.name).read_bytes() == path.read_bytes()
+    assert bool(advice) == evict
+
+
+@pytest.mark.parametrize("carried_bytes", [1, 300])
+def test_a_connection_that_ends_at_its_start_is_made_again(port, soon, carried_bytes):
+    path = port.write_run("p0.0.0.1")
+    with relay(port.port, carried_bytes) as (between, _), port.fetcher() as fetcher:
+        fetcher.add([port.wanted(path.name, WHOLE, between, **known(path))])
+        assert isinstance(port.told()[0], Fetched)
 
 
 def test_a_holder_that_stalls_or_is_not_there_does_not_keep_the_others(plain, soon):

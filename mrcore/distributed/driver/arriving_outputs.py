@@ -99,8 +99,8 @@ class ArrivingOutputs:
         publish(os.path.join(self._folder, name), self._path(output))
         return True
 
-    def fetch(self, message: OutputAt) -> None:
-        """Fetches an output from its holder."""
+    def fetch(self, message: OutputAt, *, is_result: bool = False) -> None:
+        """Fetches an output from its holder. ``is_result`` says that its step writes final part files."""
         file = message.file
         step = message.output.job
         if not file.addresses:  # an earlier run has fetched it, and somebody has removed it
@@ -113,7 +113,7 @@ class ArrivingOutputs:
 
             key = b"" if message.key is None else message.key.key
             self._fetchers[step] = Fetcher(
-                self._folder, step, key, tell, tls=self._tls, sync=self._sync, hedge=self._hedge
+                self._folder, step, key, tell, tls=self._tls, sync=self._sync, evict=is_result, hedge=self._hedge
             )
         self._fetchers[step].add([input_of(file, WHOLE)])
 

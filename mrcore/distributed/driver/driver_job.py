@@ -285,11 +285,15 @@ class DriverJob:
                 self._hear(FROM_WORKER.decode(message.message), message.worker, message.stamp)
             case wire.OutputAt():
                 if message.output in self._wanted:
-                    self._arriving.fetch(self._cluster.led(message))
+                    self._arriving.fetch(self._cluster.led(message), is_result=self._writes_result(message.output.job))
             case wire.JobLeft():
                 self.left.set()
             case wire.StepEnded() | wire.Refused() | wire.JobWaits():
                 self._take_end(message)
+
+    def _writes_result(self, step: str) -> bool:
+        specs = self._tasks[step].step.tasks if step in self._tasks else ()
+        return bool(specs) and getattr(specs[0].target, "is_result", False)
 
     def _take_end(self, message: wire.StepEnded | wire.Refused | wire.JobWaits) -> None:
         step = self._steps.get(message.step)

@@ -155,7 +155,7 @@ class Worker:
             is_machines=True,
             remedy=f"give the worker on {socket.gethostname()} more with --disk",
         )
-        blobs = BlobStore(os.path.join(options.folder, b"blobs"), BLOB_BYTES_MAX, self._disk)
+        blobs = BlobStore(os.path.join(options.folder, b"blobs"), BLOB_BYTES_MAX, self._disk, is_cache=True)
         self.blobs = blobs
         self.puller = BlobPuller(blobs, lambda ask: self._link.say(ask))
         self._removal = Removal(self._disk, self)

@@ -2,8 +2,8 @@
 
 What tasks on other machines need of a driver (programs, documents, specs) is sent as blobs. A coordinator keeps those
 of all drivers, and each worker those that its tasks have needed, so the same bytes are sent to a machine once. A blob
-appears when it is complete and durable. If there is no room for a new one, the store removes those that were not used
-for the longest time, but none that a job has pinned.
+appears when it is complete and, except in a worker's cache, durable. If there is no room for a new one, the store
+removes those that were not used for the longest time, but none that a job has pinned.
 
 An *unwritten* blob is kept in memory alone, because it may hold a password. No step lists it, so no coordinator depends
 on having it after a restart. A driver sends it unasked, as one piece, before each step and after each reconnection::
@@ -41,6 +41,7 @@ UNWRITTEN = b"\0mrcore unwritten\0"
 unasked before each step and after each reconnection, so a detached job can fail if its coordinator restarts."""
 UNWRITTEN_MAX = 256
 """How many such blobs a store keeps: those that came last."""
+UNSYNCED_BYTES_MAX = 1 << 20  # of a blob in a cache; sending it again costs about as much as a sync
 _SALT_BYTES = 16  # which keep the name of a blob from giving a password away
 _PART = ".part-"  # between the name of a blob that is being written, and a number
 
@@ -97,9 +98,12 @@ class BlobStore:
         folder: the directory; it exists.
         limit: bytes that all blobs may have together.
         budget: counts them beside other files; None: nobody does.
+        is_cache: lost blobs can be fetched again. Small ones are then not synced, which takes seconds on a busy disk
+            and would delay each step's first task. The next process discards them, since they may be torn.
     """
 
-    def __init__(self, folder: bytes, limit: int, budget: DiskBudget | None = None) -> None:
+    def __init__(self, folder: bytes, limit: int, budget: DiskBudget | None = None, *, is_cache: bool = False) -> None:
+        self._is_cache = is_cache
         self._folder = folder
         self._limit = limit
         self._budget = budget
@@ -115,7 +119,10 @@ class BlobStore:
                 os.unlink(entry.path)
             elif is_blob_name(entry.name):
                 status = entry.stat()
-                found.append((status.st_mtime_ns, entry.name, status.st_size))
+                if self.is_synced(status.st_size):
+                    found.append((status.st_mtime_ns, entry.name, status.st_size))
+                else:
+                    os.unlink(entry.path)
         self._sizes = {name: size for _, name, size in sorted(found)}
         self.give(-self.held)
 
@@ -123,6 +130,10 @@ class BlobStore:
     def held(self) -> int:
         """Bytes of all blobs."""
         return sum(self._sizes.values())
+
+    def is_synced(self, size: int) -> bool:
+        """Whether a blob of this size is made durable."""
+        return not self._is_cache or size > UNSYNCED_BYTES_MAX
 
     def give(self, size: int) -> None:
         """Gives bytes back to the budget, if there is one."""
@@ -235,8 +246,9 @@ class BlobStore:
         """Takes a blob that :class:`BlobWriter` has written; for that class alone."""
         with self._lock:
             publish(path, self._path(name))
-            with writing(self._folder):
-                sync_directory(self._folder)
+            if self.is_synced(size):
+                with writing(self._folder):
+                    sync_directory(self._folder)
             self._sizes[name] = size
 
     def _make_room(self, size: int) -> None:
@@ -314,7 +326,8 @@ class BlobWriter:
             raise self._wrong()
         with writing(self._path):
             self._file.flush()
-            os.fsync(self._file.fileno())
+            if self._store.is_synced(self.size):
+                os.fsync(self._file.fileno())
         self._store.add(self.name, self.size, self._path)
 
     def leave(self) -> None:

@@ -6,6 +6,7 @@ import signal
 import time
 
 import pytest
+from msgspec.structs import replace
 from task_programs import write_program
 from task_specs import map_spec, python_map_spec
 
@@ -19,6 +20,7 @@ from mrcore.executors.local.pool import ProcessEnvironment, worker_pool
 from mrcore.executors.local.worker_slot import JobRecorder, WorkerSettings
 from mrcore.executors.worker_process import environment
 from mrcore.net.unix_socket import listen
+from mrcore.storage.outputs.marked_folder import mark_folder
 from mrcore.storage.outputs.partfile import file_check
 from mrcore.wire import cluster_messages as wire
 
@@ -88,6 +90,15 @@ def test_an_attempt_leaves_its_file_and_says_so(here):
         assert isinstance(end, wire.AttemptFinished) and end.output == str(attempt)
         assert file_check(os.path.join(here.folder, end.output.encode())) == (end.output_bytes, end.output_check.hex())
     assert here.call(here.attempts.running) == []
+
+
+def test_a_result_is_synced_only_if_it_moves_into_the_folder_of_the_driver(here, tmp_path):
+    (tmp_path / "driver").mkdir()
+    shared = mark_folder(os.fsencode(tmp_path / "driver"))
+    hidden = shared._replace(mark=b"on another machine")
+    for folder, spans in ((shared, ["run", "sync", "publish"]), (hidden, ["run"])):
+        here.start(replace(words(here.folder), sync=True, folder=tuple(folder)))
+        assert [span[0] for span in here.end().spans] == spans
 
 
 def test_a_process_that_dies_is_a_failure_at_its_record(here):

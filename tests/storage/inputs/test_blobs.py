@@ -5,7 +5,7 @@ import os
 import pytest
 
 from mrcore.errors import BudgetError, CorruptionError, DiskFullError
-from mrcore.storage.inputs.blobs import BlobStore, is_blob_name, name_of_bytes, name_of_file
+from mrcore.storage.inputs.blobs import UNSYNCED_BYTES_MAX, BlobStore, is_blob_name, name_of_bytes, name_of_file
 from mrcore.storage.intermediate.budget import DiskBudget
 
 ONE, TWO, THREE = (letter * 40 for letter in (b"a", b"b", b"c"))
@@ -38,6 +38,19 @@ def test_other_bytes_than_the_name_says_are_refused(folder, data):
     with pytest.raises(CorruptionError, match="does not match blob"), store.begin(name, len(ONE)) as writer:
         writer.write(data)
     assert name not in store and os.listdir(folder) == []
+
+
+def test_a_cache_keeps_for_the_next_process_only_what_it_has_synced(folder, monkeypatch):
+    syncs = []
+    monkeypatch.setattr(os, "fsync", syncs.append)
+    large = bytes(UNSYNCED_BYTES_MAX + 1)
+    store = BlobStore(folder, 1 << 30, is_cache=True)
+    store.put(name_of_bytes(ONE), ONE)
+    assert store.read(name_of_bytes(ONE)) == ONE and not syncs
+    store.put(name_of_bytes(large), large)
+    assert syncs
+    assert BlobStore(folder, 1 << 30, is_cache=True).held == len(large)
+    assert os.listdir(folder) == [name_of_bytes(large).encode()]
 
 
 def test_the_one_that_was_not_used_for_the_longest_time_leaves(folder):
