@@ -249,7 +249,7 @@ def test_an_only_writer_sends_no_condition_and_has_no_standby(holding, bucket, p
     mr.configure_store(bucket.url, only_writer=True)
     access.refresh()
     first = holding()
-    checkpoint(first, with_run(first, "a", b"run"))
+    checkpoint(first, with_run(first, "1-a", b"run"))
     with pytest.raises(mr.UsageError, match="remove only_writer"):
         holding(takes_over=False).wait_for_lease(is_standby=True)
     end(first)
