@@ -85,7 +85,11 @@ class Request(Generic[T]):
                 self.wait(CLEANUP_S)
             raise
         if self._error is not None:
-            raise self._error
+            context = self._error.__context__  # tells a denial from a refusal; a caller in a handler would replace it
+            try:
+                raise self._error
+            finally:
+                self._error.__context__ = context
         return self._result
 
     def cancel(self) -> None:
