@@ -283,6 +283,9 @@ class JobScope:
         self.work.keep_steps(self._kept)
         if self.journal is not None and not len(stages) == len(known.stages) == len(self._identity.stages):
             self.journal.keep_steps(self._kept)
+        if self.journal is not None and self.stores[0].is_restored:
+            kept = {(task.plan, task.result.task) for task in self.journal.earlier.tasks if task.receipt}
+            note(f"{shown(self._output)}: resuming from the store; tasks whose uploads are kept: {len(kept):,}")
         return self.work.size()
 
     def executor(

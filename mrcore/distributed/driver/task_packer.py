@@ -117,7 +117,8 @@ class TaskPacker:
             files.append(SentFile(name, blob.name, blob.size))
         places = next((spec.code.places for spec in specs if spec.code is not None), ())
         modules = modules_of(places, self._name_and_size)
-        folder = self._marked_folder() if self.shares_folder and not stays else None
+        uploads = any(spec.upload for spec in specs)  # a receipt in the folder of a dead driver would be lost
+        folder = self._marked_folder() if self.shares_folder and not stays and not uploads else None
         attached = self._attached()
         encoded_specs, shared_values = encode_specs(specs)
         context = StepContext(

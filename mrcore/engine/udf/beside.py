@@ -55,7 +55,7 @@ def _is_elsewhere(name: str, path: Sequence[str], folder: str) -> bool:
 
 def set_up(folder: str, names: tuple[str, ...]) -> None:
     """Makes :data:`PACKAGE` from the modules of these names in a folder; without names, there is no such package."""
-    for name in [name for name in sys.modules if name.partition(".")[0] == PACKAGE]:
+    for name in [name for name in [*sys.modules] if name.partition(".")[0] == PACKAGE]:  # other threads may import
         del sys.modules[name]
     if names:
         package = types.ModuleType(PACKAGE)

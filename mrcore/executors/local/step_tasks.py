@@ -164,7 +164,8 @@ class StepTasks:
 
     def count_done(self, attempt: AttemptId, result: TaskResult) -> None:
         """Counts all input of a committed attempt, in the measure in which it has reported its progress."""
-        spec = self.step.tasks[attempt.task] if attempt.stage == 0 else None
+        # A step that was taken over from an earlier run has no specs here.
+        spec = self.step.tasks[attempt.task] if attempt.stage == 0 and self.step.tasks else None
         planned = [span.planned_bytes for span in spec.spans] if spec is not None and spec.code is not None else []
         is_planned = bool(planned) and None not in planned
         self.count(attempt, sum(filter(None, planned)) if is_planned else result.bytes_in)
@@ -259,7 +260,7 @@ class StepTasks:
     def _shown(self, attempt: AttemptId) -> str:
         """Returns the description of an attempt's task for an error."""
         task = attempt.task
-        spec = self.step.tasks[task] if attempt.stage == 0 else None
+        spec = self.step.tasks[task] if attempt.stage == 0 and self.step.tasks else None
         spans = () if spec is None else spec.spans
         kind = "reduce" if spec is None else self.step.name
         if (record := self.deaths.get(attempt)) is not None:

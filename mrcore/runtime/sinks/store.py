@@ -73,6 +73,7 @@ class StoreSink:
     Attributes:
         upload: the URL of the folder into which tasks upload their parts; known after :meth:`open`.
         journal: in that folder.
+        is_restored: the local work directory was filled from it.
         parts: the staged parts that :meth:`commit` publishes.
     """
 
@@ -96,6 +97,7 @@ class StoreSink:
         self.has_begun_commit = False
         self._is_committed = False
         self._has_leftovers = False
+        self.is_restored = False
         self.journal: StoreJournal
         self._lease: Lease
         self._work: _Work
@@ -241,13 +243,10 @@ class StoreSink:
         name, run, earlier = self._find_work(present if self.may_resume else {}, work.name)
         local = work.name, work.owner, read_own_file(work.file("identity"))
         work.name = name or os.urandom(16).hex()  # never an old ID, under which a fenced driver may delete
-        if run and local != (name, earlier.owner, earlier.files.get("identity")):
+        self.is_restored = run > 0 and local != (name, earlier.owner, earlier.files.get("identity"))
+        if self.is_restored:
             work.clear()
             restore_files(earlier, work.path)
-            if tasks := len({(task.plan, task.result.task) for task in earlier.tasks if task.receipt}):
-                note(
-                    f"{shown(self.path)}: resuming from the journal in the store; tasks with uploaded parts: {tasks:,}"
-                )
         earlier.owner = work.owner
         upload = f"{self._url}{WORK}{work.name}/"
         # The lease's number is also above that of a stalled driver which has yet to write its first batch.

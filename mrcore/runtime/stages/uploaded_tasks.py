@@ -62,8 +62,8 @@ class JournaledStep:
         step = self._step
         steps = self._steps
         steps.execution.save_to_stores()
-        is_complete = len(self._kept) == len(step.tasks) + (step.merge.tasks if step.merge else 0)
-        if self._kept and is_complete and not steps.executor.is_done(self._number):
+        counts = len(step.tasks), step.merge.tasks if step.merge else 0
+        if self._kept and len(self._kept) == sum(counts) and not steps.executor.is_done(self._number):
             yield from ((half, self._recorded(half, task)) for half, task in sorted(self._kept))
             return
         halves: tuple[list[TaskResult], list[TaskResult]] = ([], [])
@@ -77,6 +77,8 @@ class JournaledStep:
             elif self._upload and result.uploaded is not None and os.path.lexists(result.output):
                 self._record(half, result, read_part(result.output, result.bytes_out, result.check))
             halves[half].append(result)
+            if result.uploaded is not None and len(halves[half]) == counts[half] and steps.options.cluster is not None:
+                self._journal.flush()  # the cluster drops the inputs next, and then cannot make a lost receipt again
             yield half, result
         self._finish(halves)
 
