@@ -10,6 +10,7 @@ import contextlib
 import functools
 import http.client
 import os
+import re
 import socket
 import ssl
 import threading
@@ -135,10 +136,21 @@ class Router:
             context.load_verify_locations(bundle)
         try:
             for certificate in self._authorities:
-                context.load_verify_locations(cadata=certificate)
+                if further := _without_known(certificate, defaults.cafile):
+                    context.load_verify_locations(cadata=further)
         except (ssl.SSLError, TypeError, ValueError):
             raise UsageError("invalid certificate in the options of a store: give its text, in PEM format") from None
         return context
+
+
+def _without_known(certificates: str, known_path: str | None) -> str:
+    """Removes the certificates that a file has. A bundle often repeats the system's, which are slow to parse."""
+    pattern = r"-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----"
+    known = set()
+    with contextlib.suppress(OSError), open(known_path or "", encoding="latin-1") as file:
+        known = set(re.findall(pattern, file.read()))
+    blocks = re.findall(pattern, certificates) or [certificates]
+    return "\n".join(block for block in blocks if block not in known)
 
 
 def _variable(name: str) -> str:

@@ -116,6 +116,7 @@ def resolve_address(bucket: str, settings: StoreSettings, options: dict[str, Any
 
     if not endpoint and setting("ignore_configured_endpoint_urls").lower() != "true":
         endpoint = next(filter(None, [*map(os.environ.get, _ENDPOINTS), profile.get("endpoint_url")]), None)
+    has_region = bool(region or profile.get("region"))
     region = region or profile.get("region") or DEFAULT_REGION
     if not re.fullmatch(r"[\w.-]+", region, re.ASCII):
         raise UsageError(f"invalid region: {shown(region)!r}: write a name such as us-east-1")
@@ -126,7 +127,7 @@ def resolve_address(bucket: str, settings: StoreSettings, options: dict[str, Any
         options.setdefault("request_checksum_calculation", profile["request_checksum_calculation"].lower())
     if "payload_signing_enabled" in profile:
         options.setdefault("unsigned_payload", profile["payload_signing_enabled"].lower() != "true")
-    query = _Query(bucket, settings.profile, region, endpoint, is_virtual)
+    query = _Query(bucket, settings.profile, region, has_region, endpoint, is_virtual)
     address = _at_endpoint(query, endpoint, profile) if endpoint else _at_aws(query, profile)
     if address.url.startswith("https:") and (path := setting("ca_bundle") or os.environ.get("REQUESTS_CA_BUNDLE")):
         with_bundle = address._replace(ca_bundle=os.path.abspath(os.path.expanduser(path)))
@@ -148,6 +149,7 @@ class _Query(NamedTuple):
     bucket: str
     profile: str | None
     region: str
+    has_region: bool
     endpoint: str | None
     is_virtual: bool | None
 
@@ -247,7 +249,8 @@ def _build_request(query: _Query) -> Address:
     session.set_credentials("unused", "unused")
     try:
         config = Config(s3=for_s3, signature_version="s3v4", defaults_mode=mode)
-        client = session.create_client("s3", query.region, endpoint_url=query.endpoint, verify=True, config=config)
+        given_region = query.region if query.has_region else None
+        client = session.create_client("s3", given_region, endpoint_url=query.endpoint, verify=True, config=config)
         client.meta.events.register("before-send", _stop)
         client.head_object(Bucket=query.bucket, Key="key")
     except _NotSentError as stopped:
