@@ -148,7 +148,7 @@ class Engine:
     def await_nothing_left(self):
         """Waits until our workers are gone with their files."""
         _await(lambda: not self.workers())
-        assert not list((self.tmp / "engine").rglob("mrcore-*"))
+        assert not list(self.tmp.glob("*/**/mrcore-*"))  # a killed driver leaves its own folder at the top
 
     def close(self):
         self.process.stdin.close()
