@@ -14,7 +14,7 @@ from tests.stores.store_jobs import rows, succeed
 from tests.stores.test_secrets import session_keys
 
 SMALL = b"a\nb\n"
-LARGE = (b"x" * 1023 + b"\n") * (11 << 10)  # is uploaded in parts
+LARGE = SMALL + (b"x" * 1023 + b"\n") * (11 << 10)  # is uploaded in parts
 SIZES = pytest.mark.parametrize("text", [SMALL, LARGE], ids=["small", "large"])
 SINGLE_FILE_RIGHTS = ["s3:PutObject", "s3:GetObject", "s3:AbortMultipartUpload"]
 CONVERT = "convert", "-j", "0", "in.csv", "-o"

@@ -112,7 +112,8 @@ class Lease:
         if not settings_of(self._folder)[1].only_writer and access.put_new(self._url(number), self._content()):
             self._withdraw()
             what = f"the store ignores conditional writes, so two jobs could mix their parts: {shown(self._folder)}"
-            how = f"if no other job writes there, add {access.store_argument(self._folder)},only_writer (only_writer=True)"
+            argument = access.store_argument(self._folder)
+            how = f"if no other job writes there, add {argument},only_writer (only_writer=True)"
             raise OutputExistsError(f"{what}: {how}")
         if any(one != before.get(at) for at, one in self._leases().items() if at != number):
             self._withdraw()
