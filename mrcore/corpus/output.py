@@ -44,6 +44,7 @@ if TYPE_CHECKING:
 
 _REMOVED, _REPORT, _CONTAMINATED, _UNCHECKED, _PAGE, _ = REPORTS
 FILES_MAX = 400_000  # that a manifest can list
+COPYING_SLOTS_MIN = 4  # with fewer, appending to a single file during the pass costs less than a step that copies
 
 
 class Output:
@@ -192,7 +193,7 @@ class Output:
     def _single_file(self) -> SingleFile:
         from mrcore.runtime.stages.single_file import PlainFile
 
-        return PlainFile(self._steps, self._index, self._sink)
+        return PlainFile(self._steps, self._index, self._sink, holds=self._steps.sizing.slots >= COPYING_SLOTS_MIN)
 
     @functools.cached_property
     def _single_table(self) -> TableWriter:

@@ -90,6 +90,16 @@ def test_pieces_do_not_count_against_the_limit_on_intermediate_files(shell):
     assert shell.run("dedup", "a.jsonl", "-o", "out", "--mark", "m", "--split", "3M", "--tmp-limit", "8M").status == 0
 
 
+@pytest.mark.slow
+def test_tasks_copy_the_pieces_of_a_single_file(steps, monkeypatch):
+    monkeypatch.setattr("mrcore.runtime.stages.single_file.COPIED_BYTES", 1000)
+    kept, removed = write_inputs()
+    mr.read_jsonl("in").dedup().write_like("all.jsonl.gz", report="why", split=SPLIT, executor=mr.Local(workers=4))
+    assert steps[-1][0] == "copy"
+    assert gzip.decompress(Path("all.jsonl.gz").read_bytes()) == b"".join(map(lines_of, kept.values()))
+    assert [line["id"] for line in listed("why")] == removed
+
+
 def test_a_truncated_or_extended_piece_is_refused():
     data = bytearray()
     piece = PieceWriter(data.extend)

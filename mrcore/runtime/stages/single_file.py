@@ -79,17 +79,17 @@ class PlainFile:
     """Keeps the pieces until all offsets are known, and then has tasks copy them into the file in parallel.
 
     This process appends the pieces instead if they are small, if tasks cannot write the file, or if keeping more of
-    them would fill the disk or push them out of the page cache.
+    them would fill the disk or push them out of the page cache. Without ``holds``, it always does.
     """
 
-    def __init__(self, steps: StageSteps, stage: int, sink: FileSink | DescriptorSink) -> None:
+    def __init__(self, steps: StageSteps, stage: int, sink: FileSink | DescriptorSink, *, holds: bool = True) -> None:
         self._steps = steps
         self._stage = stage
         self._sink = sink
         self._size = 0
         self._held: deque[TaskResult] = deque()
         self._held_bytes = 0
-        self._can_hold = steps.can_copy_into(sink)
+        self._can_hold = holds and steps.can_copy_into(sink)
 
     def take(self, part: TaskResult) -> None:
         """See :meth:`SingleFile.take`."""
