@@ -423,6 +423,8 @@ class JobScope:
         common = begun, self._place(0, streams=False), self._options.retries, self._history, self._options.task
         if self._identity is None:
             return stack.enter_context(ForeignExecutor(*common))
+        if self.journal is not None:
+            self.journal.lease.on_lost = self.control.stop
         return stack.enter_context(ResumableExecutor(*common, self._identity.stages, folder_lasts=not is_of_store))
 
     def leave_engine(self) -> None:

@@ -1,7 +1,7 @@
 """Runs jobs on Dask or Ray, which provide the slots for mrcore's own workers.
 
 mrcore's coordinator runs in the driver. A worker of ours runs beside each worker of the engine, and takes memory that
-the engine does not count. These workers start anew for each job. Rejected alternatives:
+the engine does not count. These workers start anew for each run of a job. Rejected alternatives:
 
 - If the engine scheduled tasks, there would be three sets of retry rules to test.
 - Attempts inside the engine's tasks could not be stopped, and a crash would kill the engine's worker.

@@ -54,6 +54,8 @@ class Handover(msgspec.Struct, frozen=True):
 class SupersededError(MrcoreError):
     """A later run of the job has a worker on this node."""
 
+    _is_fenced = True
+
 
 class AttemptLog:
     """The log in the temporary directory ``work``."""

@@ -102,8 +102,9 @@ class ForeignCluster:
             self._stack = stack.pop_all()
         return self
 
-    def __exit__(self, kind: type[BaseException] | None, *error: object) -> None:
-        if kind is None or not self._is_kept(kind):
+    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, tb: object) -> None:
+        is_fenced = isinstance(error, MrcoreError) and error._is_fenced  # its successor may not be on the nodes yet
+        if kind is None or not (is_fenced or self._is_kept(kind)):
             self._driver.is_final.set()
         self._stack.close()
 

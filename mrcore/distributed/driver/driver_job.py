@@ -400,7 +400,10 @@ class DriverJob:
         output = self._committed(tasks.name, task)
         found = self._ledgers[tasks.name].jobs[tasks.name].stages[0]
         for then in self._lost.pop((tasks.name, task), ()):
-            self.want(tasks.name, task, then)
+            if tasks.has_file(output):
+                self.want(tasks.name, task, then)
+            else:  # a resumed job has the receipt of this task, and so has made it idle
+                then()
         if step.stays or not tasks.has_file(output):
             tasks.tell(0, task)
         elif tasks.is_told(0, task):  # the executor has had the file, and may have removed it

@@ -6,6 +6,7 @@ import signal
 import pytest
 from compared_jobs import PIPELINE
 from corpus_reference import lines_of, near_copies
+from crawl_reference import write_tokenizer
 from killed_driver import run_driver
 
 from tests.distributed.dask_ray.test_dask_and_ray import DASK, _await, _running
@@ -17,6 +18,7 @@ JOBS = {
     "words": ("wordcount", "in", "--split", "60KB"),
     "sort": ("sort", "-sk2,2n", "--split", "60KB", "--reducers", "3", "in"),
     "dedup": ("dedup", "--near", "docs.jsonl", "--split", "20KB"),
+    "tokens": ("tokenize", "docs.jsonl", "--tokenizer", "tokenizer.json", "--seed", "1", "--split", "20KB"),
     "folders": ("convert", "in.csv", "--to", "parquet", "--partition-by", "v"),
 }
 COUNTED = """\
@@ -40,6 +42,7 @@ def job(inputs):
 def engine(tmp_path_factory):
     with _running("dask", tmp_path_factory.mktemp("dask"), DASK) as engine:
         (engine.folder / "docs.jsonl").write_bytes(lines_of({"text": text} for text in near_copies(90)))
+        write_tokenizer(str(engine.folder / "tokenizer.json"))
         (engine.folder / "numbers").mkdir()
         for number in range(8):
             (engine.folder / "numbers" / f"{number}.txt").write_text(f"{number}\n")
