@@ -18,7 +18,7 @@ JOBS = {
     "words": ("wordcount", "in", "--split", "60KB"),
     "sort": ("sort", "-sk2,2n", "--split", "60KB", "--reducers", "3", "in"),
     "dedup": ("dedup", "--near", "docs.jsonl", "--split", "20KB"),
-    "tokens": ("tokenize", "docs.jsonl", "--tokenizer", "tokenizer.json", "--seed", "1", "--split", "20KB"),
+    "tokens": ("tokenize", "docs.jsonl", "--tokenizer", "tokenizer", "--seed", "1", "--split", "20KB"),
     "folders": ("convert", "in.csv", "--to", "parquet", "--partition-by", "v"),
 }
 COUNTED = """\
@@ -42,7 +42,7 @@ def job(inputs):
 def engine(tmp_path_factory):
     with _running("dask", tmp_path_factory.mktemp("dask"), DASK) as engine:
         (engine.folder / "docs.jsonl").write_bytes(lines_of({"text": text} for text in near_copies(90)))
-        write_tokenizer(str(engine.folder / "tokenizer.json"))
+        write_tokenizer(str(engine.folder / "tokenizer"))
         (engine.folder / "numbers").mkdir()
         for number in range(8):
             (engine.folder / "numbers" / f"{number}.txt").write_text(f"{number}\n")
