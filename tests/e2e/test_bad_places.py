@@ -49,7 +49,8 @@ class TestFullDisk:
         out = f"{small_disk}/out" if "--single" in args else f"{small_disk}/a/b"
         done = shell.run("wordcount", large, "-j", workers, "-o", out, *args, *ONCE)
         assert done.failed(5, "no space left", "--tmp or -o")
-        assert os.listdir(small_disk) == []
+        has_finished_tasks = workers == "1" and "--split" in args
+        assert (b"--resume" in done.err) == has_finished_tasks == bool(os.listdir(small_disk))
         assert os.listdir(shell.tmp) == []
 
     @pytest.mark.sampled(2)

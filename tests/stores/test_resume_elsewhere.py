@@ -168,3 +168,19 @@ def test_on_a_cluster(machines, tmp_path, is_same_cluster):
     assert kept <= {request.copy_source[-36:] for request in requests if is_copy(request)}
     assert sum(map(is_upload, requests)) <= 2
     assert machines.shell.gone(PATIENCE_S)
+
+
+def test_the_map_tasks_of_a_finished_shuffle_on_a_cluster_still_count(machines, tmp_path):
+    """The driver has ended the map tasks there, and is killed before its commit is recorded."""
+    dying = "import os, mrcore.runtime.pending_commit as p\np.record_commit = lambda *_: os.kill(os.getpid(), 9)\n"
+    machines.job = "summed"
+    (tmp_path / "cluster").mkdir()
+    with contextlib.ExitStack() as stack:
+        cluster = Cluster(machines.shell, tmp_path / "cluster", stack)
+        cluster.add_worker(machines.bucket.env)
+        machines.where = cluster.words
+        machines.shell.write("jobs.py", (JOBS + dying).encode())
+        assert machines.run("a").status == -signal.SIGKILL
+        machines.shell.write("jobs.py", JOBS.encode())
+        assert not any(map(is_upload, machines.finish("b")))
+    assert machines.shell.gone(PATIENCE_S)

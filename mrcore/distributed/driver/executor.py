@@ -185,10 +185,14 @@ class ClusterExecutor:
             yield from found
             return
         found = []
+        count = len(step.tasks) + (step.merge.tasks if step.merge else 0)
         for half, result in self._run_halves(number, step, watcher):
             found.append((half, result))
+            if len(found) == count:  # before the cluster forgets the first half, and its counters
+                self._runs.keep(number, found, stays=step.stays)
             yield half, result
-        self._runs.keep(number, found, stays=step.stays)
+        if not found or len(found) != count:
+            self._runs.keep(number, found, stays=step.stays)
 
     def _run_halves(self, number: int, step: Step, watcher: Watcher) -> Iterator[tuple[int, TaskResult]]:
         merge = step.merge
@@ -200,6 +204,8 @@ class ClusterExecutor:
             before = None
             if self._runs.is_complete(name):  # nobody needs its outputs any more, but its counters are the job's
                 before = self._take_over(name, step.name, len(step.tasks), watcher, stays=True)
+            else:
+                yield from [(half, result) for half, result in self._runs.results(number) or () if half == 0]
             outputs = []
             for half, result in self._results(before, 0, watcher):
                 outputs.append(result.output)

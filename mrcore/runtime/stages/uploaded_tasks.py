@@ -77,8 +77,11 @@ class JournaledStep:
             elif self._upload and result.uploaded is not None and os.path.lexists(result.output):
                 self._record(half, result, read_part(result.output, result.bytes_out, result.check))
             halves[half].append(result)
-            if result.uploaded is not None and len(halves[half]) == counts[half] and steps.options.cluster is not None:
-                self._journal.flush()  # the cluster drops the inputs next, and then cannot make a lost receipt again
+            is_last = half == self._last_half and len(halves[half]) == counts[half]
+            if is_last and steps.options.cluster is not None and (half or not step.stays):
+                # The cluster drops the inputs next, with their counters, and then cannot make a lost receipt again.
+                self._journal.save_files()
+                self._journal.flush()
             yield half, result
         self._finish(halves)
 
