@@ -399,6 +399,9 @@ class DriverJob:
         tasks = step.tasks
         output = self._committed(tasks.name, task)
         found = self._ledgers[tasks.name].jobs[tasks.name].stages[0]
+        is_awaited = (tasks.name, task) in self._lost and not (may_be_here or self._cluster.verify_tasks)
+        if is_awaited and self._arriving.find(output, found.sizes[task]):  # its worker has moved it, so cannot serve it
+            self.arrived(output)
         for then in self._lost.pop((tasks.name, task), ()):
             if tasks.has_file(output):
                 self.want(tasks.name, task, then)
