@@ -62,7 +62,8 @@ def _answer_in(error: OutputExistsError) -> str:
 
 def abort_copies(url: str, guard: Callable[[], None]) -> None:
     """Frees the ranges that a killed process has copied towards a URL, if that is possible."""
-    access.write_with(url, lambda store, key: store._range_copier and store._range_copier.abort_uploads(key, guard))
+    if (copier := access.store_of(url)._range_copier) is not None:
+        access.write_with(url, lambda store, key: copier.abort_uploads(key, guard))
 
 
 def check_copy(source: StoredObject, folder: str) -> None:
