@@ -14,6 +14,7 @@ import typing
 from collections import Counter
 from pathlib import Path
 
+import msgspec
 import pytest
 
 import mrcore
@@ -23,6 +24,7 @@ from mrcore.corpus import report
 from mrcore.distributed.pbft import receipts
 from mrcore.formats.discovery import epoch_folders, inputs
 from mrcore.kernels.python.groups import read_groups
+from mrcore.runtime.sinks import store_journal
 from mrcore.service import database
 from mrcore.storage.filesystem import sealed
 from mrcore.storage.intermediate import column_file, runfile, table_file
@@ -34,6 +36,7 @@ from mrcore.streaming.failover import entries
 from mrcore.streaming.operators.functions import MappedResults, PassedLines
 from mrcore.streaming.runner import state_folder
 from mrcore.views import documents
+from tests.compatibility import store_job_case
 from tests.compatibility.archives import FIXTURES, files_in, releases_with, unpack
 
 WRITTEN = {
@@ -51,6 +54,7 @@ WRITTEN = {
     "mrcjnl": {journal_file.VERSION},
     "mrcrun": {version for version in runfile.READABLE if version >= runfile.VERSION},
     "mrckey": {key_file.VERSION_SUMS, key_file.VERSION},
+    "store journal": {store_journal.VERSION},
     "mrcsld": {sealed.VERSION},
     "MRCOLS": {column_file.VERSION},
     "MRJOIN": {table_file.VERSION},
@@ -71,6 +75,7 @@ MODULES = (
     runfile,
     sealed,
     state_folder,
+    store_journal,
     table_file,
     entries,
 )
@@ -82,6 +87,8 @@ def format_of(name, content):
     """Returns the format and the version that a file states, without the help of mrcore; None: it states none."""
     if content.startswith(b"SQLite format 3\0") and Path(name).name != "sink.db":  # which a test has written
         return Path(name).name, int.from_bytes(content[SQLITE_USER_VERSION], "big")
+    if re.search(r"/journal-\d+-\d+\.tmp$", name):
+        return "store journal", msgspec.msgpack.decode(content[24:])["version"]
     if text_head := re.match(rb"(mrcore-[a-z]+) (\d+)\s", content):
         return text_head[1].decode(), int(text_head[2])
     if re.match(rb"mrc(?!ore)[a-z]{3}|MR[A-Z]{4}", content):
@@ -135,3 +142,9 @@ def test_each_operator_has_run_in_the_newest_fixture_of_streams():
     used = {kind for name, content in files if name.endswith("/operators.json") for kind in json.loads(content)}
     assert "NativeWindows" in operators
     assert operators - used <= {"StatefulOperator"}  # their base class, which the fixture has under its earlier name
+
+
+@pytest.mark.parametrize("release", releases_with("job_in_store"))
+def test_a_job_is_resumed_from_its_journal_in_a_store(release, tmp_path):
+    done = store_job_case.run(unpack(release, "job_in_store", tmp_path), "resumed")
+    assert done.stdout == "[('be', 1), ('to', 2)]\n" and "resuming from the store" in done.stderr, done

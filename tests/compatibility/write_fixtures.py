@@ -193,6 +193,13 @@ def merged_stream(folder):
         stream.stop()
 
 
+def job_in_store(folder):
+    """A job that was killed before its commit, without its local directory."""
+    from tests.compatibility import store_job_case
+
+    assert store_job_case.run(folder, "killed").returncode == -signal.SIGKILL
+
+
 def stream_in_store(folder):
     """A stopped stream with an open window. Its lease loses the name of this machine."""
     from tests.compatibility import store_stream_case
@@ -396,7 +403,7 @@ def main():
     if HAS_CASES_OF_0_11:
         kinds += [stream_in_store, typed_keys, stream_on_servers, partial_epochs, kafka_datasets]
     if HAS_CASES_OF_0_11 and mr.__version__ != "0.11.0":
-        kinds.append(counted_ones)
+        kinds += [counted_ones, job_in_store]
     os.umask(0o022)
     if "surface" in sys.argv[1:] or not sys.argv[1:]:
         found = surface.describe()

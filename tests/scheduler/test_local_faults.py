@@ -94,3 +94,20 @@ def test_a_reader_that_reaches_no_holder_loses_its_attempt(told):
     assert sorted(holders) == ["a", "b"]
     assert [(cancel.worker, cancel.attempt.stage) for cancel in cancels] == [("cut-off", 1)]
     assert not outcome(told)
+
+
+def test_full_disks_interrupt_the_job_and_are_tried_again_when_it_goes_on(told):
+    for name in ("a", "b"):
+        told.worker(name, keeps_outputs=True)
+    told.submit(StageSpec(1))
+    workers = set()
+    for _ in range(2):
+        assert told.said(do.InterruptJob) == []
+        told.wait(3)
+        attempt, start = told.running.popitem()
+        workers.add(start.worker)
+        full = of.FailureClass.DISK_FULL
+        told.tell(of.AttemptFailed(start.worker, start.generation, attempt, full, "no space", is_local_fault=True))
+    assert workers == {"a", "b"} and len(told.said(do.InterruptJob)) == 1 and not outcome(told)
+    told.submit(StageSpec(1))
+    assert len(told.running) == 1
