@@ -10,6 +10,7 @@ import contextlib
 import functools
 import logging
 import os
+import queue
 import threading
 import time
 from typing import Any, TypeVar
@@ -92,6 +93,8 @@ class RayPool:
         self._address = address
         self.outlives_driver = False
         self._is_ours = False
+        # Ray shows a driver as failed unless the thread that has called init() also calls shutdown().
+        self._session_calls: queue.SimpleQueue[Callable[[], None] | None] = queue.SimpleQueue()
         self._holder: Any = ray.remote(_try_to_hold)  # made once: each remote function is registered with the GCS
         self.title = "Ray" if address == "auto" else f"Ray at {address}"
         self._actors: dict[str, Any] = {}
@@ -114,10 +117,11 @@ class RayPool:
 
     async def _connect(self) -> None:
         options = {"log_to_driver": False, "logging_level": logging.ERROR, "namespace": "mrcore"}
+        _start_thread(lambda: [call() for call in iter(self._session_calls.get, None)])
         began = time.monotonic()
         while not self._ray.is_initialized():
             try:
-                await _beside(lambda: self._ray.init(self._address, **options))
+                await _beside(lambda: self._ray.init(self._address, **options), self._session_calls.put)
             except ConnectionError:
                 if time.monotonic() - began < _CONNECT_S:  # later, it is Ray's own limit for a silent GCS
                     raise
@@ -212,7 +216,9 @@ class RayPool:
         if self._abandoned:
             await _beside(functools.partial(self._cancel_unfinished, await asyncio.gather(*self._abandoned)))
         if self._is_ours:
-            await _beside(self._ray.shutdown)
+            await _beside(self._ray.nodes)  # while the GCS is silent, this can be abandoned, unlike shutdown()
+            await _beside(self._ray.shutdown, self._session_calls.put)
+        self._session_calls.put(None)
 
     def _cancel_unfinished(self, tasks: list[Any]) -> None:
         _, unfinished = self._ray.wait(tasks, num_returns=len(tasks), timeout=_RETURN_S, fetch_local=False)
@@ -220,7 +226,11 @@ class RayPool:
             self._ray.cancel(task, force=True)
 
 
-async def _beside(call: Callable[[], T]) -> T:
+def _start_thread(run: Callable[[], object]) -> None:
+    threading.Thread(target=run, name="mrcore-ray", daemon=True).start()
+
+
+async def _beside(call: Callable[[], T], start: Callable[[Callable[[], None]], None] = _start_thread) -> T:
     """Calls something that may block for long, on a thread that nobody waits for when the program ends."""
     loop = asyncio.get_running_loop()
     done: asyncio.Future[T] = loop.create_future()
@@ -238,7 +248,7 @@ async def _beside(call: Callable[[], T]) -> T:
             else:
                 loop.call_soon_threadsafe(settle, done.set_result, result)
 
-    threading.Thread(target=run, name="mrcore-ray", daemon=True).start()
+    start(run)
     return await done
 
 
