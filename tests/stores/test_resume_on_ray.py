@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 from killed_driver import COPY_BYTES_MAX, run_driver, start_driver
 
-from tests.distributed.dask_ray.test_dask_and_ray import Engine, _await, _command
+from tests.distributed.dask_ray.test_dask_and_ray import DASK, Engine, _await, _command
 from tests.stores.executor_jobs import results
 from tests.stores.store_jobs import local, stored, succeed, without_leases
 
@@ -34,6 +34,7 @@ finally:
 JOBS = {
     "sort": ("sort", "{}docs/0.jsonl", "{}docs/1.jsonl", "--split", "300KB", "--reducers", "6"),
     "dedup": ("dedup", "{}docs", "--split", "300KB"),
+    "near": ("dedup", "--near", "{}docs", "--split", "300KB"),
 }
 
 
@@ -54,7 +55,7 @@ class Jobs:
             shell.write(name, lines)
 
     def arguments(self, job, output, option="--resume"):
-        where = "--executor", "ray", "--coordinator", self.engine.address, "--speculation", "off"
+        where = "--executor", self.engine.name, "--coordinator", self.engine.address, "--speculation", "off"
         prefix = f"{self.server.url}/"
         return *[word.format(prefix) for word in JOBS[job]], *where, "-o", f"{prefix}{output}/", option
 
@@ -71,15 +72,16 @@ class Jobs:
 
 
 @pytest.fixture
-def jobs(bucket, shell, tmp_path, monkeypatch):
+def jobs(request, bucket, shell, tmp_path, monkeypatch):
     monkeypatch.setenv("RAY_raylet_start_wait_time_s", "200")  # on a busy machine
     monkeypatch.setenv("RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER", "0")  # which keeps Ray on loopback, on Linux too
     shell.env["RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER"] = "0"
+    name, program = getattr(request, "param", ("ray", TWO_NODES))
     (tmp_path / "engine").mkdir()
     tmp = Path(tempfile.mkdtemp(prefix="mr", dir="/tmp"))  # the path of a socket may have about a hundred bytes
     with contextlib.ExitStack() as stack:
         stack.callback(shutil.rmtree, tmp)
-        engine = stack.enter_context(contextlib.closing(Engine("ray", tmp_path / "engine", tmp, TWO_NODES)))
+        engine = stack.enter_context(contextlib.closing(Engine(name, tmp_path / "engine", tmp, program)))
         yield Jobs(engine, bucket, shell)
 
 
@@ -98,7 +100,9 @@ def test_no_finished_task_runs_again(jobs, job):
     _await(lambda: not any(map(_command, actors)))
 
 
+@pytest.mark.parametrize("jobs", [("dask", DASK)], ids=["dask"], indirect=True)
 def test_a_driver_that_wakes_up_is_fenced(jobs, tmp_path):
+    """Ray leaves a frozen driver the processors that it has leased, which here are all."""
     (tmp_path / "first").mkdir()
     with start_driver(jobs.arguments("sort", "out"), tmp_path / "first", 3, signal.SIGSTOP, **jobs.place) as first:
         try:
