@@ -5,7 +5,7 @@ The numbers of the fields are those of ``opentelemetry/proto/trace/v1/trace.prot
 
 from __future__ import annotations
 
-from mrcore.base.protobuf import bytes_field, fixed_field, number_field, text_field
+from mrcore.telemetry.protobuf import bytes_field, fixed_field, number_field, text_field
 from mrcore.version import __version__
 
 TYPE_CHECKING = False

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import functools
 
-from mrcore.base.protobuf import bytes_field, number_field, text_field
+from mrcore.telemetry.protobuf import bytes_field, number_field, text_field
 from mrcore.telemetry.tracks import Instant, Running, Slice, Track
 
 TYPE_CHECKING = False

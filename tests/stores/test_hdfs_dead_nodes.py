@@ -51,7 +51,7 @@ check("degraded", content)
 
 stop_node()
 store = access.store_of(url)
-named = rf"DataNode 127.0.0.1:({'|'.join(map(str, dead_ports()))}) .*of hdfs://"
+named = "a DataNode of hdfs://.* has failed"
 with pytest.raises(ConnectionError, match=named):
     store.put(f"{folder[1:]}/impossible", io.BytesIO(b"a"))
 lease = store.head(f"{folder[1:]}/lease")

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
+import io
 import json
 import time
 import zlib
 
-from mrcore.base.protobuf import decode_fields
 from mrcore.base.tuples import NamedTuple
 
 TYPE_CHECKING = False
@@ -51,8 +51,32 @@ def _partial_success(body: bytes, content_type: str) -> tuple[int, str]:
         found = response.get("partialSuccess") or response.get("partial_success") or {}
         rejected = found.get("rejectedSpans") or found.get("rejected_spans") or 0
         return int(rejected), str(found.get("errorMessage") or found.get("error_message") or "")
-    fields = decode_fields(decode_fields(body)[1].get(1, [b""])[-1])
-    return fields[0].get(1, 0), fields[1].get(2, [b""])[-1].decode(errors="replace")
+    fields = _fields(_fields(body)[1].get(1, b""))
+    return fields[0].get(1, 0), fields[1].get(2, b"").decode(errors="replace")
+
+
+def _fields(message: bytes) -> tuple[dict[int, int], dict[int, bytes]]:
+    """Returns the varint fields and the other fields of a protobuf message, by their numbers."""
+    reader = io.BytesIO(message)
+    numbers = {}
+    others = {}
+    while reader.tell() < len(message):
+        field, kind = divmod(_varint(reader), 8)
+        if kind == 0:
+            numbers[field] = _varint(reader)
+        else:
+            others[field] = reader.read(_varint(reader) if kind == 2 else 8 if kind == 1 else 4)
+    return numbers, others
+
+
+def _varint(reader: io.BytesIO) -> int:
+    value = 0
+    for shift in range(0, 70, 7):
+        (byte,) = reader.read(1)
+        value |= (byte & 127) << shift
+        if byte < 128:
+            return value
+    raise ValueError("a varint of more than ten bytes")
 
 
 def _delay_s(retry_after: str) -> float | None:

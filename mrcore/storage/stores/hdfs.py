@@ -28,7 +28,6 @@ import hdfs_native
 
 from mrcore.errors import InputError, UsageError, shown
 from mrcore.storage.stores.base import ObjectInfo, Store
-from mrcore.storage.stores.hdfs_locations import data_nodes_of
 from mrcore.storage.stores.request_threads import is_cancelled, start_thread
 from mrcore.storage.stores.retries import RetryPolicy, TransientError, announce_retry
 from mrcore.storage.stores.settings import read_timeout
@@ -105,9 +104,6 @@ class Hdfs(Store):
         config = _site_settings(arguments.get("config_dir")) | given
         self._default = {DEFAULT_FS: config.get(DEFAULT_FS, "")} if root == "hdfs://" else {}
         self.endpoint = _address(self._default.get(DEFAULT_FS, root), config)
-        host = self.endpoint.removeprefix("hdfs://")
-        self._name_nodes = [config[name] for name in config if name.startswith(f"dfs.namenode.rpc-address.{host}.")]
-        self._name_nodes = self._name_nodes or [host]
         if ATTEMPTS not in config and re.search(r":\d+$", self.endpoint):  # there is no other NameNode to wait for
             given[ATTEMPTS] = "2"
         user = "HADOOP_USER_NAME" if "HADOOP_USER_NAME" in os.environ else "the login name"
@@ -204,19 +200,16 @@ class Hdfs(Store):
             # The time of a file changes when it is closed, and a reader lacks the block that is being written.
             is_open = current.version.partition(",")[0] == version.partition(",")[0]
             raise InputError("it is open for writing" if is_open else "it was replaced")
-        packets = list[bytes]()
         try:
-            packets.extend(self._each(self._call(reader.read_range_stream, start, stop - start), _PACKETS))
+            return b"".join(self._each(self._call(reader.read_range_stream, start, stop - start), _PACKETS))
         except TransientError as error:
-            raise self._data_node_error(error, f"/{key}", start + sum(map(len, packets))) from None
-        return b"".join(packets)
+            raise self._data_node_error(error) from None
 
-    def _data_node_error(self, error: OSError, path: str, offset: int) -> TransientError:
-        """Returns an error that names the DataNodes of a block, in place of one that blames the NameNode."""
-        nodes = " or ".join(data_nodes_of(self._name_nodes, path, offset))
+    def _data_node_error(self, error: OSError) -> TransientError:
+        """Returns an error that blames a DataNode instead of the NameNode. The library does not say which one."""
         cause = str(error).rpartition(": ")[0].replace(f" from {self.endpoint}", "")
-        what = f"{f'DataNode {nodes}' if nodes else 'a DataNode'} of {self.endpoint} has failed: {cause}"
-        return TransientError(what, "check it with hdfs dfsadmin -report, or raise the option retry_timeout")
+        what = f"a DataNode of {self.endpoint} has failed: {cause}"
+        return TransientError(what, "find it by its last contact in hdfs dfsadmin -report, or raise the option retry_timeout")
 
     def put(self, key: str, file: BinaryIO) -> None:
         """See :meth:`mrcore.Store.put`."""
@@ -302,7 +295,7 @@ class Hdfs(Store):
                 raise
             is_silence = time.monotonic() - began >= min(timeout_s, _PIPELINE_S)
             status = self._call(self._client.get_file_info, path)  # which fails too if the NameNode is at fault
-            failure = self._data_node_error(error, path, status.length)
+            failure = self._data_node_error(error)
             raise _PipelineError(failure, status, is_silence=is_silence) from None
 
     def move(self, key: str, to: str) -> None:
