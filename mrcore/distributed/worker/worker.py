@@ -344,7 +344,7 @@ class Worker:
             message = msgspec.structs.replace(message, user_traceback=as_on_driver(message.user_traceback))
         if isinstance(message, wire.AttemptFailed) and message.text.startswith(NO_SPACE):
             where = f"{socket.gethostname()}: {shown(self._options.folder)}"
-            how = "free some, or start its worker with another --dir"
+            how = "free some, or start its worker with another --dir (Dask: --local-directory, Ray: MRCORE_RAY_TMP)"
             message = msgspec.structs.replace(message, text=f"{NO_SPACE} on {where}: {how}")
         self._link.say(message)
 

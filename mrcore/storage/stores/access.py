@@ -356,12 +356,15 @@ def sends_conditions(url: str) -> bool:
     return _ask(url, lambda store, key: getattr(store, "sends_conditions", True), writes=True, is_request=False)
 
 
-def put_new(url: str, data: bytes) -> bool:
+def put_new(url: str, data: bytes, *, is_fence: bool = False) -> bool:
     """Creates an object unless it exists with other bytes; returns whether it has these now.
 
     A client that repeats the request after a lost answer is told that its own object exists, so that is read back.
+
+    Args:
+        is_fence: the write must be atomic even with ``only_writer``, as those to the state of a stream.
     """
-    if settings_of(url)[1].only_writer and not sends_conditions(url):
+    if not is_fence and settings_of(url)[1].only_writer and not sends_conditions(url):
         if head(url, writes=True) is None:
             put(url, data)
             return True

@@ -304,7 +304,7 @@ class PermanentLease(Lease):
         if number and not content.get("is_free") and self._silent_s < PERMANENT_EXPIRY_S:
             return Turn.SILENT if before in (None, self._seen) else Turn.ALIVE
         self._number = number + 1  # an interrupted request may still create it
-        if access.put_new(self._url(number + 1), self._content()):
+        if access.put_new(self._url(number + 1), self._content(), is_fence=True):
             self._renewed_s = now_s
             return self._begin(number + 1)
         return Turn.SILENT  # the next attempt finds out whose it is

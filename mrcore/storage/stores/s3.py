@@ -213,6 +213,8 @@ class S3(Store):
             if error.status != 501 and not re.search("(?i)NotImplemented|If-None-Match", error.answer):
                 raise
             how = "if no other job writes there, add --store PREFIX,only_writer (only_writer=True)"
+            if not self.sends_conditions:
+                how = "the state of a stream needs them even with only_writer: use another store, or a local state"
             raise OSError(f"{error.answer}: the store may have no conditional writes: {how}") from None
         return True
 

@@ -13,7 +13,7 @@ import msgspec
 
 from mrcore.base.notes import note
 from mrcore.connectors.outages import FIRST_CONTACT_S
-from mrcore.errors import MrcoreError, OutputExistsError, Unavailable, UsageError, shown
+from mrcore.errors import MrcoreError, OutputExistsError, Unavailable, shown
 from mrcore.storage.epochs.dead_letters import REFUSAL_LOG
 from mrcore.storage.filesystem.files import writing
 from mrcore.storage.filesystem.removal import remove_tree
@@ -112,13 +112,9 @@ class Holder:
 
         Raises:
             OutputExistsError: its holder is alive, and this is no standby.
-            UsageError: this is a standby, and the store has the setting ``only_writer``.
             WaitEndedError: the stream is to stop.
         """
         self._objects.ask(self._objects.prepare, math.inf if is_standby else FIRST_CONTACT_S)
-        if is_standby and not access.sends_conditions(self.url):
-            what = f"a standby needs conditional writes, which only_writer turns off: {shown(self.url)}"
-            raise UsageError(f"{what}: remove only_writer for this prefix, or run the stream without standby")
         began_s = time.monotonic()
         is_told = False
         while (turn := self._objects.ask(self._lease.try_to_claim)) is not Turn.TAKEN:

@@ -124,7 +124,8 @@ class StateObjects:
         """
 
         def create() -> bool:
-            return access.put_new(self.url + MARKER, msgspec.json.encode(Marker(FORMAT, VERSION, os.urandom(8).hex())))
+            marker = msgspec.json.encode(Marker(FORMAT, VERSION, os.urandom(8).hex()))
+            return access.put_new(self.url + MARKER, marker, is_fence=True)
 
         access.check_writable(self.url)
         if getattr(access.store_of(self.url), "archives", False):
@@ -173,7 +174,7 @@ class StateObjects:
         if len(data) > ENTRY_BYTES_MAX:
             what = f"{len(data):,} bytes, the limit is {ENTRY_BYTES_MAX:,}"
             raise OutputExistsError(f"journal entry too large: {shown(self.url + name)}: {what}: lower snapshot=")
-        return self.ask(lambda: access.put_new(self.url + name, data))
+        return self.ask(lambda: access.put_new(self.url + name, data, is_fence=True))
 
     def delete(self, names: Sequence[str]) -> None:
         """Deletes the objects that exist."""

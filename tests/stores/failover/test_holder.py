@@ -245,16 +245,14 @@ def test_another_prefix_is_refused_and_stays_as_it_is(holding, bucket, key, data
     assert bucket.keys() == [key]
 
 
-def test_an_only_writer_sends_no_condition_and_has_no_standby(holding, bucket, proxy):
+def test_a_state_is_fenced_even_with_only_writer(holding, bucket, proxy):
     mr.configure_store(bucket.url, only_writer=True)
     access.refresh()
     first = holding()
     checkpoint(first, with_run(first, "1-a", b"run"))
-    with pytest.raises(mr.UsageError, match="remove only_writer"):
-        holding(takes_over=False).wait_for_lease(is_standby=True)
     end(first)
-    assert holding()._lease.number == 2
-    assert not any(request.if_none_match or request.if_match for request in proxy.requests)
+    holding(takes_over=False).wait_for_lease(is_standby=True)
+    assert any(request.if_none_match and request.path.endswith("lease-2") for request in proxy.requests)
 
 
 def test_a_state_is_not_archived(holding, bucket):
