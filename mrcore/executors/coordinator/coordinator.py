@@ -341,7 +341,7 @@ class Coordinator:
             self.close(session, now_ns)
         elif event is not None:
             made = self._handle(event, now_ns)
-            if isinstance(message, wire.Heartbeat) and not _is_refused(made):
+            if isinstance(message, wire.Heartbeat) and self._settings.answers_heartbeats and not _is_refused(made):
                 self._actions.append(AnswerHeartbeat(session.worker, message.generation, message.sequence))
 
     def _register(self, session: Session, message: wire.Register, event: events.Event, now_ns: int) -> None:

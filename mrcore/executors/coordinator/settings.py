@@ -24,10 +24,12 @@ class Settings:
         unauthenticated_max: most connections at a time whose peers have not yet proved who they are.
         secret: the same for all lives, and never shown: the keys of jobs are made from it. Empty: workers share a disk,
             and need none.
+        answers_heartbeats: False if no worker counts its own lease, as none on the driver's machine does.
     """
 
     __slots__ = (
-        "clock", "compact_bytes", "identity", "nonce", "scheduler", "secret", "token", "unauthenticated_max",
+        "answers_heartbeats", "clock", "compact_bytes", "identity", "nonce", "scheduler", "secret", "token",
+        "unauthenticated_max",
     )  # fmt: skip
 
     def __init__(
@@ -41,6 +43,7 @@ class Settings:
         compact_bytes: int = 16 << 20,
         unauthenticated_max: int = 256,
         secret: bytes = b"",
+        answers_heartbeats: bool = True,
     ) -> None:
         self.token = token
         self.nonce = nonce
@@ -50,3 +53,4 @@ class Settings:
         self.compact_bytes = compact_bytes
         self.unauthenticated_max = unauthenticated_max
         self.secret = secret
+        self.answers_heartbeats = answers_heartbeats

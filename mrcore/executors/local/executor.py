@@ -34,6 +34,7 @@ from mrcore.executors.worker_process import check_not_worker, environment
 from mrcore.net.event_loop import STOPPED
 from mrcore.net.process_clock import process_clock
 from mrcore.net.unix_socket import listen
+from mrcore.resources import cores
 from mrcore.scheduler.config import SchedulerConfig
 from mrcore.scheduler.spec import JobOptions, StageSpec
 from mrcore.storage.filesystem.files import publish, writing
@@ -68,6 +69,8 @@ SCHEDULER = SchedulerConfig(
 REPAIRS_MAX = 3
 """How often a step is tried again because an output of an earlier step could not be read and was made again."""
 
+_WORKERS_PER_CORE = 4  # with more, heartbeats get rarer
+_HEARTBEAT_NS_MAX = 1800 * _MS  # less than the silence after which the supply checks on a process
 _STOP_S = 5.0
 _POLL_S = 0.25
 """Interval at which a waiting thread checks that the event loop is alive and that the job is not cancelled."""
@@ -309,7 +312,17 @@ class LocalExecutor:
         workers = WorkerSettings(
             place.folder, self._socket_folder, self._token, self._memory_bytes, cpu, self._watcher, self._record
         )
-        settings = Settings(self._token, lambda: os.urandom(32), process_clock(), SCHEDULER, unauthenticated_max=1024)
+        # Workers that share a core have little progress to report, and their heartbeats would take that core's time.
+        heartbeat_ns = SCHEDULER.heartbeat_ns * max(1, self.workers // (_WORKERS_PER_CORE * cores()))
+        scheduler = replace(SCHEDULER, heartbeat_ns=min(heartbeat_ns, _HEARTBEAT_NS_MAX))
+        settings = Settings(
+            self._token,
+            lambda: os.urandom(32),
+            process_clock(),
+            scheduler,
+            unauthenticated_max=1024,
+            answers_heartbeats=False,
+        )
         disk: Disk = MemoryDisk()
         if place.durable:
             folder = os.path.join(place.folder, JOURNAL.encode())
