@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import itertools
 import os
 import random
@@ -11,14 +12,17 @@ DOCUMENT_BYTES = 2000
 CHANGED_BYTES = 20
 
 
-def write_documents(text: Path, target: Path) -> None:
+def write_documents(text: Path, folder: Path, files: int = 1) -> None:
     """Writes JSON lines. Of ten documents, one is a copy of an earlier passage, and one a copy with another end.
 
     Args:
         text: has nothing that JSON escapes, except line ends.
+        folder: is created, and gets so many ``files``.
     """
     chance = random.Random(1)
-    with text.open("rb") as source, target.open("wb") as out:
+    folder.mkdir()
+    with text.open("rb") as source, contextlib.ExitStack() as stack:
+        outputs = [stack.enter_context((folder / f"{index:03}.jsonl").open("wb")) for index in range(files)]
         for number in itertools.count():
             document = source.read(DOCUMENT_BYTES)
             if not document:
@@ -27,4 +31,4 @@ def write_documents(text: Path, target: Path) -> None:
                 original = 10 * chance.randrange(number // 10 + 1) + chance.randrange(8)
                 copy = os.pread(source.fileno(), DOCUMENT_BYTES, original * DOCUMENT_BYTES)
                 document = copy if number % 10 == 8 else copy[:-CHANGED_BYTES] + document[:CHANGED_BYTES]
-            out.write(b'{"id":%d,"text":"%s"}\n' % (number, document.replace(b"\n", b" ")))
+            outputs[number // 10 % files].write(b'{"id":%d,"text":"%s"}\n' % (number, document.replace(b"\n", b" ")))

@@ -27,7 +27,7 @@ from run import default_mrcore
 from subjects import GROUP
 
 from mrcore.bench import machine
-from mrcore.bench.measure import environment, measure, prepare
+from mrcore.bench.measure import environment, files_in, measure, prepare
 
 sys.path.append(str(HERE.parents[1]))
 
@@ -42,7 +42,7 @@ class Workload:
     seed: int  # that of its corpora
     command: Callable[[str, Path, str], list[str | Path]]  # of the program, the input and the number of workers
     output: str = "output"
-    reads_documents: bool = False  # which are made of the generated text
+    document_files: int = 0  # into which the generated text is cut; 0: the job reads the text itself
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,8 +94,9 @@ WORKLOADS = {
     "sort": Workload("lines", 9, sort_lines),
     "groups": Workload("rows", 6, group_rows, "output.csv"),
     "sort_by": Workload("rows", 6, sort_rows, "output.csv"),
-    "dedup": Workload("zipf", 1, remove_duplicates, reads_documents=True),
-    "near": Workload("zipf", 1, remove_near_duplicates, reads_documents=True),
+    "dedup": Workload("zipf", 1, remove_duplicates, document_files=64),
+    "dedup_file": Workload("zipf", 1, remove_duplicates, document_files=1),
+    "near": Workload("zipf", 1, remove_near_duplicates, document_files=64),
 }
 
 
@@ -190,15 +191,15 @@ def generate(workload: Workload, mib: int, work: Path) -> Path:
     source = work / ("input.csv" if is_csv else "input.txt")
     with source.open("wb") as out:
         subprocess.run([program, *size, str(workload.seed)], stdout=out, check=True)
-    if workload.reads_documents:
-        write_documents(source, work / "input.jsonl")
+    if workload.document_files:
+        write_documents(source, work / "input", workload.document_files)
         source.unlink()
-        return work / "input.jsonl"
+        return work / "input"
     return source
 
 
 def profile(workload: Workload, options: argparse.Namespace, source: Path, workers: int) -> Profile:
-    prepare([source], options.touch << 30)
+    prepare(files_in(source), options.touch << 30)
     with tempfile.TemporaryDirectory(dir=source.parent) as name:
         folder = Path(name)
         command = workload.command(options.mrcore, source, str(workers))

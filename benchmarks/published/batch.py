@@ -132,14 +132,15 @@ _SERIAL_JOBS = {
     "zipf": "word count",
     "sort": "sort",
     "groups": "100,000 groups of CSV",
-    "dedup": "exact dedup",
-    "near": "near dedup",
+    "dedup": "exact dedup, 64 files",
+    "near": "near dedup, 64 files",
+    "dedup_file": "exact dedup, one file",
 }
 _SERIAL_SHARE = "{serial_percent} % of {cpu_s} is serial; the driver takes {driver_percent} %"
 SERIAL = Measurement(
     "serial-share",
     "peers/scaling.py",
-    [*_SERIAL_JOBS, "--mib", "3815", "--workers", "64", "--touch", "10"],
+    [*_SERIAL_JOBS, "--mib", "3815", "--workers", "64", "--runs", "1", "--touch", "6"],
     is_addition=True,
 )
 METHODS = Measurement("methods", "tables/bench_tables.py")

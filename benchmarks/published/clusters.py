@@ -10,7 +10,12 @@ _TEXT = CORPORA / "zipf-1g.txt"
 _CSV = CORPORA / "db-benchmark-10m/groups.csv"
 
 STORES = Measurement("stores", "stores/bench_stores.py", ["--text", _TEXT, "--csv", _CSV], WITH_SERVERS, MINIO_VERSION)
-CLUSTER = Measurement("cluster", "cluster/bench_jobs.py", ["--text", _TEXT, "--tokens", CORPORA / "distinct-512m.txt"])
+CLUSTER = Measurement(
+    "cluster",
+    "cluster/bench_jobs.py",
+    ["--text", _TEXT, "--tokens", CORPORA / "distinct-512m.txt", "--rounds", "5"],
+    is_addition=True,
+)
 DRIVER_BYTES = Measurement(
     "driver-bytes", "stores/driver_bytes.py", ["--text", CORPORA / "zipf-256m.txt"], WITH_SERVERS, is_addition=True
 )

@@ -66,8 +66,8 @@ def main() -> None:
     parser.add_argument("--tokenizer", default="openai-community/gpt2", help="a name or a folder (%(default)s)")
     options = parser.parse_args()
     with benchmark(options) as (scratch, report), minio() as server, Proxy(server.endpoint) as proxy:
-        write_documents(options.text, scratch / "documents.jsonl")
-        server.put(INPUT, (scratch / "documents.jsonl").read_bytes())
+        write_documents(options.text, scratch / "documents")
+        server.put(INPUT, (scratch / "documents/000.jsonl").read_bytes())
         os.environ.update(server.env, AWS_ENDPOINT_URL=proxy.endpoint)
         with local_cluster(scratch) as cluster:
             for case in options.cases:

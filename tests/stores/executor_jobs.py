@@ -11,7 +11,7 @@ import pyarrow.parquet as pq
 from corpus_reference import lines_of, near_copies
 
 from tests.conftest import make_text
-from tests.stores.servers import KEY_ID, SECRET
+from tests.stores.driver_keys import by_worker
 from tests.stores.store_jobs import Running, is_upload, local, stored, succeed
 
 JOBS = {
@@ -21,7 +21,6 @@ JOBS = {
     "dedup": ("dedup", "--near", "{}docs", "--split", "file"),
 }
 """Arguments of the command; the URL of the inputs goes into the braces."""
-KEYS = "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN"
 
 
 def _parquet(**columns):
@@ -42,27 +41,6 @@ def put_inputs(server, folder):
         server.put(name, content)
         (folder / name).parent.mkdir(exist_ok=True)
         (folder / name).write_bytes(content)
-
-
-def temporary_keys(server):
-    """Returns the variables with other keys for MinIO than its own, so that the proxy can tell who asks."""
-    import botocore.config
-    import botocore.session
-
-    client = botocore.session.Session().create_client(
-        "sts",
-        "us-east-1",
-        endpoint_url=server.endpoint,
-        aws_access_key_id=KEY_ID,
-        aws_secret_access_key=SECRET,
-        config=botocore.config.Config(proxies={}),
-    )
-    found = client.assume_role(RoleArn="arn:aws:iam::000000000000:role/any", RoleSessionName="driver")["Credentials"]
-    return dict(zip(KEYS, (found["AccessKeyId"], found["SecretAccessKey"], found["SessionToken"]), strict=True))
-
-
-def by_worker(request):
-    return f"Credential={KEY_ID}/" in request.headers["authorization"]
 
 
 def results(output):

@@ -6,7 +6,8 @@ import pytest
 from corpus_reference import lines_of
 from crawl_reference import write_tokenizer
 
-from tests.stores.executor_jobs import KEYS, by_worker, results, temporary_keys
+from tests.stores.driver_keys import KEYS, by_worker, temporary_keys
+from tests.stores.executor_jobs import results
 from tests.stores.store_jobs import local, stored, succeed
 from tests.stores.test_executors import Cluster
 

@@ -16,15 +16,8 @@ from crawl_reference import multilingual, write_crawl, write_model, write_tokeni
 from killed_crawl import STAGES, run_killed
 
 from tests.distributed.dask_ray.test_dask_and_ray import ENGINES, Engine
-from tests.stores.executor_jobs import (
-    JOBS,
-    KEYS,
-    check_that_workers_move_the_data,
-    put_inputs,
-    results,
-    run_with_a_kill,
-    temporary_keys,
-)
+from tests.stores.driver_keys import KEYS, temporary_keys
+from tests.stores.executor_jobs import JOBS, check_that_workers_move_the_data, put_inputs, results, run_with_a_kill
 from tests.stores.store_jobs import local, stored, without_leases
 
 pytestmark = pytest.mark.engines

@@ -5,7 +5,7 @@ import random
 
 import pytest
 
-from tests.stores.executor_jobs import by_worker
+from tests.stores.driver_keys import by_worker
 from tests.stores.store_jobs import python
 from tests.stores.test_executors import cluster, driver  # noqa: F401 - fixtures
 

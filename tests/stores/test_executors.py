@@ -11,16 +11,8 @@ import pytest
 
 from mrcore import resources
 from tests.net.ports import reserved_port
-from tests.stores.executor_jobs import (
-    JOBS,
-    KEYS,
-    by_worker,
-    check_that_workers_move_the_data,
-    put_inputs,
-    results,
-    run_with_a_kill,
-    temporary_keys,
-)
+from tests.stores.driver_keys import KEYS, by_worker, temporary_keys
+from tests.stores.executor_jobs import JOBS, check_that_workers_move_the_data, put_inputs, results, run_with_a_kill
 from tests.stores.store_jobs import Running, is_upload, local, stored, succeed
 
 pytestmark = pytest.mark.parametrize("server", ["minio"], indirect=True)
