@@ -48,7 +48,7 @@ class BufferedTls:
         filled = 0
         while filled < size:
             try:
-                count: int = self._tls.read(size - filled, buffer[filled:])  # type: ignore[assignment, arg-type]
+                count: int = self._tls.read(size - filled, buffer[filled:])  # type: ignore[assignment]
             except ssl.SSLWantReadError:
                 if filled or not self._fill():
                     break

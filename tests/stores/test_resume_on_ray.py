@@ -4,6 +4,7 @@ import contextlib
 import json
 import os
 import random
+import re
 import shutil
 import signal
 import tempfile
@@ -13,6 +14,7 @@ import pytest
 from killed_driver import COPY_BYTES_MAX, run_driver, start_driver
 
 from tests.distributed.dask_ray.test_dask_and_ray import DASK, Engine, _await, _command
+from tests.stores.driver_keys import by_worker, temporary_keys
 from tests.stores.executor_jobs import results
 from tests.stores.store_jobs import local, stored, succeed, without_leases
 
@@ -86,9 +88,10 @@ def jobs(request, bucket, shell, tmp_path, monkeypatch):
 
 
 @pytest.mark.parametrize("job", JOBS)
-def test_no_finished_task_runs_again(jobs, job):
+def test_no_finished_task_runs_again(jobs, job, minio, proxy):
     """The driver is killed after half of the tasks, and the next one after half of the others."""
     tasks = jobs.run(job, "whole").committed
+    jobs.place["env"] |= temporary_keys(minio)
     first = jobs.run(job, "out", kill_after=len(tasks) // 2)
     actors = [actor for _, actor in jobs.engine.workers()]
     assert len(actors) == 2
@@ -97,6 +100,11 @@ def test_no_finished_task_runs_again(jobs, job):
     assert second.began <= tasks - first.committed
     assert last.began <= tasks - first.committed - second.committed
     jobs.check(job, "out")
+    of_driver = [request for request in proxy.requests if not by_worker(request)]
+    assert any(request.copy_source and "partNumber" in request.query for request in of_driver)
+    of_parts = [request for request in of_driver if re.search(r"/out/(part-|.*/[0-9a-f]{32}\.tmp)", request.path)]
+    moved_bytes = sum(request.bytes_up + request.bytes_down for request in of_parts)
+    assert moved_bytes <= sum(map(len, stored(jobs.server, "out").values())) / 100
     _await(lambda: not any(map(_command, actors)))
 
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import os
 
 from mrcore.base.notes import note
@@ -79,11 +78,15 @@ class ObjectSink(FileSink):
     def _check_absent(self) -> bool:
         """Returns False if only a conditional write can tell: without ListBucket, AWS answers 403 for an absent key."""
         is_ambiguous = not self._may_list and hasattr(access.store_of(self._url), "put_new_file")
-        with access.suppress_denial() if is_ambiguous else contextlib.nullcontext():
-            if not self._overwrite and access.head(self._url, writes=True) is not None:
-                raise self._exists()
-            return True
-        return False
+        try:
+            exists = not self._overwrite and access.head(self._url, writes=True) is not None
+        except MrcoreError as error:
+            if is_ambiguous and access.is_denied(error):
+                return False
+            raise
+        if exists:
+            raise self._exists()
+        return True
 
     def _unknown(self) -> OutputExistsError:
         what = f"cannot tell whether the output exists: {shown(self._url)}: only_writer sends no conditional write"

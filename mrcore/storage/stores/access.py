@@ -383,7 +383,7 @@ def put_new(url: str, data: bytes, *, is_fence: bool = False) -> bool:
 
 def put_new_file(url: str, file: BinaryIO) -> bool:
     """Creates an object of any size unless it exists, and returns whether it did. Only S3 has this method."""
-    return _ask(url, lambda store, key: store.put_new_file(key, file), writes=True)  # type: ignore[attr-defined]
+    return bool(_ask(url, lambda store, key: store.put_new_file(key, file), writes=True))  # type: ignore[attr-defined]
 
 
 def move(url: str, to: str, *, guard: Callable[[], None] | None = None) -> None:
