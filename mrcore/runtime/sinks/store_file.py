@@ -7,7 +7,7 @@ import os
 from mrcore.base.notes import note
 from mrcore.base.urls import split_url
 from mrcore.engine.interruption import interruptible
-from mrcore.errors import MrcoreError, OutputExistsError, UsageError, shown
+from mrcore.errors import MrcoreError, OutputExistsError, StoreUnavailableError, UsageError, shown
 from mrcore.runtime.sinks.single import FileSink
 from mrcore.storage.filesystem.files import writing
 from mrcore.storage.intermediate.workdir import default_tmp, temporary
@@ -81,7 +81,7 @@ class ObjectSink(FileSink):
         try:
             exists = not self._overwrite and access.head(self._url, writes=True) is not None
         except MrcoreError as error:
-            if is_ambiguous and access.is_denied(error):
+            if is_ambiguous and access.is_denied(error) and not isinstance(error, StoreUnavailableError):
                 return False
             raise
         if exists:
