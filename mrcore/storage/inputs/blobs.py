@@ -86,7 +86,8 @@ def write_blob(folder: bytes, data: bytes) -> tuple[str, bytes]:
     """Writes a blob into a folder that is no store, from where it will be sent; returns its name and its path."""
     name = name_of_bytes(data)
     path = os.path.join(folder, b"sent-" + name.encode())
-    with writing(path), open(path, "wb", opener=own_opener) as file:
+    # Steps may share a blob, and another thread may be sending it. So the file is overwritten, but never truncated.
+    with writing(path), open(path, "wb", opener=lambda path, flags: own_opener(path, flags & ~os.O_TRUNC)) as file:
         file.write(data)
     return name, path
 

@@ -5,6 +5,7 @@ import os
 import pytest
 
 from mrcore.errors import BudgetError, CorruptionError, DiskFullError
+from mrcore.storage.inputs import blobs
 from mrcore.storage.inputs.blobs import UNSYNCED_BYTES_MAX, BlobStore, is_blob_name, name_of_bytes, name_of_file
 from mrcore.storage.intermediate.budget import DiskBudget
 
@@ -126,3 +127,17 @@ def test_blobs_that_come_at_the_same_time_have_room_together(tmp_path):
     first.leave()
     store.put(name_of_bytes(b"y" * 40), b"y" * 40)
     assert store.held == 100
+
+
+def test_a_blob_stays_readable_while_another_step_writes_it_again(tmp_path, monkeypatch):
+    _, path = blobs.write_blob(bytes(tmp_path), b"context")
+    seen = []
+
+    def open_and_read(path, flags):
+        fd = os.open(path, flags)
+        seen.append(blobs.read_piece(path, 0, 100))
+        return fd
+
+    monkeypatch.setattr(blobs, "own_opener", open_and_read)
+    blobs.write_blob(bytes(tmp_path), b"context")
+    assert seen == [b"context"] == [blobs.read_piece(path, 0, 100)]
