@@ -152,3 +152,17 @@ def error_of(name: str, text: str, traceback: str, user_traceback: str = "") -> 
     else:
         error.add_note(traceback)
     return error
+
+
+def with_last_specs(step: Step, change: Callable[[TaskSpec], TaskSpec]) -> Step:
+    """Returns a step with other specs in its last half."""
+    if (merge := step.merge) is None:
+        return step._replace(tasks=[*map(change, step.tasks)])
+    specs = merge.specs
+    guess = merge.guess
+    return step._replace(
+        merge=merge._replace(
+            specs=lambda maps: [*map(change, specs(maps))],
+            guess=lambda maps: (guessed := guess(maps)) and [*map(change, guessed)],
+        )
+    )

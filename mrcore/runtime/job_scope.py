@@ -285,7 +285,10 @@ class JobScope:
             self.journal.keep_steps(self._kept)
         if self.journal is not None and self.stores[0].is_restored:
             kept = {(task.plan, task.result.task) for task in self.journal.earlier.tasks if task.receipt}
-            note(f"{shown(self._output)}: resuming from the store; tasks whose uploads are kept: {len(kept):,}")
+            source = (
+                "the store" if self._options.cluster is None else "the store and the outputs that workers still hold"
+            )
+            note(f"{shown(self._output)}: resuming from {source}; tasks whose uploads are kept: {len(kept):,}")
         return self.work.size()
 
     def executor(
@@ -591,7 +594,10 @@ class JobScope:
 
             self._sinks.undo()  # an output that was put aside must not stay in a folder that the user may remove
             self._sinks.keep(begun=self._has_run)
-            error.args = (f"{error}; {describe_kept(self, self._sinks, self._options.cluster)}",)
+            kept = describe_kept(
+                self._sinks, self._options.cluster, self.work.path, self.tmp, self.written_bytes, self.uploaded_bytes
+            )
+            error.args = (f"{error}; {kept}",)
         else:
             self._sinks.keep(begun=self._has_run)
             if error is not None and not isinstance(error, Exception):

@@ -26,29 +26,53 @@ pytestmark = pytest.mark.stores  # for the client libraries
 VIRTUAL = "virtual_hosted_style_request"
 ARN = "arn:aws:s3:eu-west-1:123456789012:accesspoint/sales"
 BUCKETS = [
-    *["shop"] * 6, "shop.example", "Old_Shop", "my-shop-s3alias", "us-east-1", ARN, ARN.replace("/", ":"),
+    *["shop"] * 6,
+    "shop.example",
+    "Old_Shop",
+    "my-shop-s3alias",
+    "us-east-1",
+    ARN,
+    ARN.replace("/", ":"),
     "arn:aws:s3-outposts:eu-west-1:123456789012:outpost/op-01/accesspoint/sales",
     "arn:aws:s3-object-lambda:eu-west-1:123456789012:accesspoint/sales",
-]  # fmt: skip
+]
 REGIONS = [
-    "us-east-1", "eu-west-1", "ap-southeast-2", "cn-north-1", "us-gov-west-1", "us-iso-east-1", "eusc-de-east-1",
-    "auto", "aws-global", "fips-us-east-2",
-]  # fmt: skip
+    "us-east-1",
+    "eu-west-1",
+    "ap-southeast-2",
+    "cn-north-1",
+    "us-gov-west-1",
+    "us-iso-east-1",
+    "eusc-de-east-1",
+    "auto",
+    "aws-global",
+    "fips-us-east-2",
+]
 ENDPOINTS = ["http://127.0.0.1:9000", "https://store.test", "http://store.test:81/", "https://gateway.test/s3"]
 SWITCH = ["true", "false", "True"]
 VARIABLES = {
-    "AWS_ENDPOINT_URL": ENDPOINTS, "AWS_ENDPOINT_URL_S3": ENDPOINTS, "AWS_USE_FIPS_ENDPOINT": SWITCH,
-    "AWS_USE_DUALSTACK_ENDPOINT": SWITCH, "AWS_IGNORE_CONFIGURED_ENDPOINT_URLS": SWITCH,
-    "AWS_S3_USE_ARN_REGION": SWITCH, "AWS_S3_US_EAST_1_REGIONAL_ENDPOINT": ["regional"],
-}  # fmt: skip
+    "AWS_ENDPOINT_URL": ENDPOINTS,
+    "AWS_ENDPOINT_URL_S3": ENDPOINTS,
+    "AWS_USE_FIPS_ENDPOINT": SWITCH,
+    "AWS_USE_DUALSTACK_ENDPOINT": SWITCH,
+    "AWS_IGNORE_CONFIGURED_ENDPOINT_URLS": SWITCH,
+    "AWS_S3_USE_ARN_REGION": SWITCH,
+    "AWS_S3_US_EAST_1_REGIONAL_ENDPOINT": ["regional"],
+}
 PROFILE = {
-    "region": REGIONS, "endpoint_url": ENDPOINTS, "services": ["own"], "use_fips_endpoint": SWITCH,
-    "use_dualstack_endpoint": SWITCH, "ignore_configured_endpoint_urls": SWITCH, "defaults_mode": ["standard"],
-}  # fmt: skip
-FOR_S3 = {
-    "addressing_style": ["virtual", "path", "auto"], "use_accelerate_endpoint": SWITCH,
+    "region": REGIONS,
+    "endpoint_url": ENDPOINTS,
+    "services": ["own"],
+    "use_fips_endpoint": SWITCH,
     "use_dualstack_endpoint": SWITCH,
-}  # fmt: skip
+    "ignore_configured_endpoint_urls": SWITCH,
+    "defaults_mode": ["standard"],
+}
+FOR_S3 = {
+    "addressing_style": ["virtual", "path", "auto"],
+    "use_accelerate_endpoint": SWITCH,
+    "use_dualstack_endpoint": SWITCH,
+}
 
 
 class NotSentError(Exception):

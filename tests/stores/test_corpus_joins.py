@@ -26,7 +26,7 @@ def test_the_driver_moves_at_most_a_hundredth(server, shell, proxy, tmp_path, mo
         "dedup": ["dedup"],
         "report elsewhere": ["dedup", "--report", "{}why/"],
         "shuffle": ["shuffle"],
-        "tokenize": ["tokenize", "--tokenizer", str(write_tokenizer())],
+        "tokenize": ["tokenize", "--tokenizer", str(write_tokenizer()) if job == "tokenize" else ""],
     }[job] + ["{}in/", "-o", "{}out/"]
     succeed(shell, *[word.format("") for word in words], "--split", "file")
     shell.env |= server.env | {"AWS_ENDPOINT_URL": proxy.endpoint} | temporary_keys(server)

@@ -44,7 +44,8 @@ class Service(BaseHTTPRequestHandler):
         self.end_headers()
         self.wfile.write(body.encode())
 
-    do_PUT = do_POST = do_GET  # noqa: N815
+    do_PUT = do_GET  # noqa: N815
+    do_POST = do_GET  # noqa: N815
 
     def log_message(self, *_):
         pass

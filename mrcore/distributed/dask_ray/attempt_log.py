@@ -104,7 +104,7 @@ class AttemptLog:
         self.folder.mkdir(0o700, exist_ok=True)
         # The other files are unfinished, or copies of the earlier driver's files, whose names the next one uses again.
         outputs = {name for name in os.listdir(taken) if name.partition(".part-")[0] in records}
-        for name in outputs:
+        for name in sorted(outputs):
             (taken / name).rename(self.folder / name)
         remove_tree(os.fsencode(taken), ignore_errors=True)
         return [

@@ -11,6 +11,7 @@ from mrcore.base.tuples import NamedTuple
 from mrcore.engine.parts import open_part
 from mrcore.engine.spec import CopyText, PartWrite
 from mrcore.errors import BadRecordError
+from mrcore.executors.base import with_last_specs
 from mrcore.runtime.counters import Counters
 from mrcore.runtime.stages.delivery import Delivery
 from mrcore.runtime.stages.left_parts import LeftParts, remove_file
@@ -342,17 +343,3 @@ def _uploading(step: Step, folder: str) -> Step:
         return replace(spec, upload=folder) if isinstance(spec.target, PartWrite) and spec.target.is_result else spec
 
     return with_last_specs(step, uploading)
-
-
-def with_last_specs(step: Step, change: Callable[[TaskSpec], TaskSpec]) -> Step:
-    """Returns a step with other specs in its last half."""
-    if (merge := step.merge) is None:
-        return step._replace(tasks=[*map(change, step.tasks)])
-    specs = merge.specs
-    guess = merge.guess
-    return step._replace(
-        merge=merge._replace(
-            specs=lambda maps: [*map(change, specs(maps))],
-            guess=lambda maps: (guessed := guess(maps)) and [*map(change, guessed)],
-        )
-    )

@@ -15,9 +15,9 @@ from xxhash import xxh3_128_hexdigest
 from mrcore.engine.spec import NO_DOCUMENT, NO_KEYS
 from mrcore.engine.store_tasks import read_receipt
 from mrcore.errors import BadRecordError, CorruptionError, shown
+from mrcore.executors.base import with_last_specs
 from mrcore.executors.job_events import Consumed
 from mrcore.runtime.sinks.store_journal import Batch, DoneTask
-from mrcore.runtime.stages.stage_steps import with_last_specs
 from mrcore.storage.outputs.partfile import PartWriter, read_part
 
 TYPE_CHECKING = False

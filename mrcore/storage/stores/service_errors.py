@@ -100,7 +100,7 @@ def error_details(body: str, secrets: Iterable[str], request_id: str = "") -> st
     """
     from urllib.parse import quote, unquote
 
-    words = {word for secret in secrets for word in (secret, *re.split(r"[\s,;&=]", secret))}
+    words = [word for secret in secrets for word in (secret, *re.split(r"[\s,;&=]", secret))]
     forms = {form for word in words for form in (word, unquote(word), quote(word), quote(word, safe=""))}
     message = f"{error_field(body, 'Message')} {error_field(body, 'Details')}".strip()  # Google has both
     request_id = error_field(body, "RequestId") or request_id
