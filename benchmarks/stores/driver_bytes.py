@@ -25,7 +25,7 @@ from tests.stores.driver_keys import by_worker, temporary_keys
 from tests.stores.proxy import Proxy
 from tests.stores.servers import S3, minio
 
-INPUT = "in/documents.jsonl"
+INPUT = "in/part-0.jsonl"  # a dedup names its part after its input
 JOBS = {
     "sort": ["sort"],
     "dedup": ["dedup"],
