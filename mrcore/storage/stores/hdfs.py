@@ -209,7 +209,9 @@ class Hdfs(Store):
         """Returns an error that blames a DataNode instead of the NameNode. The library does not say which one."""
         cause = str(error).rpartition(": ")[0].replace(f" from {self.endpoint}", "")
         what = f"a DataNode of {self.endpoint} has failed: {cause}"
-        return TransientError(what, "find it by its last contact in hdfs dfsadmin -report, or raise the option retry_timeout")
+        return TransientError(
+            what, "find it by its last contact in hdfs dfsadmin -report, or raise the option retry_timeout"
+        )
 
     def put(self, key: str, file: BinaryIO) -> None:
         """See :meth:`mrcore.Store.put`."""
