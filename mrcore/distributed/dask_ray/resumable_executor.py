@@ -56,7 +56,7 @@ def handover_of(folder: bytes, *, is_of_store: bool) -> Handover:
 
 
 class ResumableExecutor(ForeignExecutor):
-    """See the module.
+    """Names steps by their content, and keeps the outputs that a later run would read again.
 
     Args:
         stage_digests: from the job's identity.

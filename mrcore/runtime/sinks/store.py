@@ -453,8 +453,8 @@ class _Work(WorkDir):
     def __init__(self, path: bytes, lock: int, leave: Callable[[bool], None]) -> None:
         super().__init__(path, lock, named=True)
         self._leave: Callable[[bool], None] | None = leave
-        found = (read_beginning(self.file(_ID), 64) or b"").decode(errors="replace")
-        ids = found if re.fullmatch("(?:[0-9a-f]{32}){1,2}", found) else ""  # mrcore 0.11.0 had one for both
+        content = (read_beginning(self.file(_ID), 64) or b"").decode(errors="replace")
+        ids = content if re.fullmatch("(?:[0-9a-f]{32}){1,2}", content) else ""  # mrcore 0.11.0 had one for both
         self.name = ids[:32]
         self.owner = ids[-32:]
 

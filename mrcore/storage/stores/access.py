@@ -372,8 +372,8 @@ def put_new(url: str, data: bytes, *, is_fence: bool = False) -> bool:
         return True
     try:
         with suppress_denial():
-            found = head(url, writes=True)
-            return found is not None and found.size == len(data) and read_small(found, len(data)) == data
+            existing = head(url, writes=True)
+            return existing is not None and existing.size == len(data) and read_small(existing, len(data)) == data
         return False
     except StoreUnavailableError:
         raise
