@@ -17,6 +17,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Sequence
 
+    from mrcore.engine.parts import MemoryParts
     from mrcore.engine.spec import TaskResult, TaskSpec
     from mrcore.executors.job_events import JobEvent
 
@@ -71,6 +72,7 @@ class Step(NamedTuple):
             :meth:`Executor.fetch` before it opens a file of it.
         is_interim: only the next step of the same stage reads the output.
         number: identifies the step in all runs of the job; None: the number of steps that were run before it.
+        memory_parts: tasks that run in the caller's process may leave their tables here, instead of in files.
     """
 
     name: str
@@ -82,6 +84,7 @@ class Step(NamedTuple):
     stays: bool = False
     is_interim: bool = False
     number: int | None = None
+    memory_parts: MemoryParts | None = None
 
 
 class Executor(Protocol):

@@ -8,6 +8,7 @@ from collections import Counter
 
 from mrcore.base.ids import AttemptId
 from mrcore.engine.environment import TaskEnv, traceparent_of
+from mrcore.engine.parts import MEMORY_OUTPUT
 from mrcore.engine.task import run_task
 from mrcore.errors import BadRecordError, JobCancelledError, MrcoreError, UserCodeError
 from mrcore.executors.base import NOBODY
@@ -83,7 +84,7 @@ class Inline:
         first: list[TaskResult] = []
         watcher.say(StageBegan(step.name, name, 0, len(step.tasks)))
         for spec in step.tasks:
-            first.append(self._run(spec, AttemptId(name, 0, spec.task, 0), (), env, watcher))
+            first.append(self._run(step, spec, AttemptId(name, 0, spec.task, 0), (), env, watcher))
             yield 0, first[-1]
         if step.merge is None:
             return
@@ -91,11 +92,11 @@ class Inline:
         watcher.say(StageBegan(step.merge.name, name, 1, step.merge.tasks))
         env.progress = lambda count: watcher.check()
         for spec in step.merge.specs(first):
-            yield 1, self._run(spec, AttemptId(name, 1, spec.task, 0), runs, env, watcher)
+            yield 1, self._run(step, spec, AttemptId(name, 1, spec.task, 0), runs, env, watcher)
         self.remove(result.output for result in first)  # merged, so nobody reads these files any more
 
     def _run(
-        self, spec: TaskSpec, attempt: AttemptId, runs: tuple[bytes, ...], env: TaskEnv, watcher: Watcher
+        self, step: Step, spec: TaskSpec, attempt: AttemptId, runs: tuple[bytes, ...], env: TaskEnv, watcher: Watcher
     ) -> TaskResult:
         env.output = os.path.join(self._folder, attempt.task_name.encode())
         env.runs = runs
@@ -108,6 +109,7 @@ class Inline:
             env.definitions = self._definitions
         watcher.check()
         watcher.say(AttemptBegan(attempt, ""))
+        token = MEMORY_OUTPUT.set((env.output, step.memory_parts))
         try:
             result = self._try(spec, env)
         except JobCancelledError:
@@ -115,6 +117,8 @@ class Inline:
         except MrcoreError as error:
             watcher.say(AttemptEnded(attempt, "", "failed", str(error), error_type=type(error).__name__))
             raise
+        finally:
+            MEMORY_OUTPUT.reset(token)
         watcher.say(AttemptEnded(attempt, "", "committed", numbers=numbers_of(result)))
         return result
 

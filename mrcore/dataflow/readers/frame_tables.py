@@ -166,6 +166,7 @@ def stored(call: str, data: Any) -> Node:
         for batches in _gathered(_batches_of(call, reader, schema)):
             writer.write_batch(batch := arrow.concat_batches(batches) if batches[1:] else batches[0])
             rows += batch.num_rows
+    paths.is_frame = True
     paths.origin = f"{call}({rows:,} row{'s' if rows != 1 else ''})"
     return columnar_table(
         paths, Arrow(), lambda inputs, form, stated: find_table_columns(inputs, file_format(form).open, stated)

@@ -8,13 +8,14 @@ Formats that pyarrow writes are all of the kind ``table``, and are listed in :mo
 from __future__ import annotations
 
 import contextlib
+import contextvars
 import importlib
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
     from types import TracebackType
-    from typing import Protocol, Self
+    from typing import Any, Protocol, Self
 
     from mrcore.engine.scan.csv_pieces import CsvPieces
     from mrcore.engine.spec import KeySample, PartWrite
@@ -22,6 +23,7 @@ if TYPE_CHECKING:
     from mrcore.storage.intermediate.budget import DiskBudget
 
     Progress = Callable[[int], None]
+    MemoryParts = dict[bytes, list[Any]]  # record batches of pyarrow, by the path that their file would have
 
     class WrittenFile(Protocol):
         """The file beneath a part."""
@@ -43,6 +45,9 @@ WRITERS = {
 }
 """The writer of each :attr:`PartWrite.kind <mrcore.engine.spec.PartWrite.kind>`. It is imported on first use."""
 
+MEMORY_OUTPUT: contextvars.ContextVar[tuple[bytes, MemoryParts | None]] = contextvars.ContextVar("memory_output")
+"""The output path of the running task, and where a table for that path is kept instead; None: it becomes a file."""
+
 
 def open_part(path: bytes, target: PartWrite, *, sync: bool, disk: DiskBudget | None) -> Part:
     """Returns the writer of a part, for a ``with`` statement.
@@ -51,6 +56,11 @@ def open_part(path: bytes, target: PartWrite, *, sync: bool, disk: DiskBudget | 
         sync: the file is on the disk when the statement ends.
         disk: the budget of intermediate files. A part of the job's result does not count against it.
     """
+    output, memory_parts = MEMORY_OUTPUT.get((b"", None))
+    if memory_parts is not None and path == output and target.kind == "table":
+        from mrcore.engine.parts.memory_part import MemoryPart
+
+        return MemoryPart(path, target, memory_parts)
     module, _, name = WRITERS[target.kind].rpartition(".")
     writer: type[Part] = getattr(importlib.import_module(module), name)
     return writer(path, target, sync=sync, disk=None if target.is_result else disk)

@@ -27,7 +27,7 @@ from typing import Any
 from mrcore.base.tuples import NamedTuple
 from mrcore.engine.scan.bad_values import bad_value
 from mrcore.engine.scan.parquet_columns import AS_BATCHES, leaves_of, why_unreadable
-from mrcore.engine.scan.parquet_splits import Piece, Pruner, leaves_under, owned_groups, pieces_of
+from mrcore.engine.scan.parquet_splits import Piece, Pruner, leaves_under, owned_groups, pieces_in, pieces_of
 from mrcore.errors import BadRecordError, shown
 from mrcore.formats.arrow.arrow_library import import_pyarrow
 from mrcore.formats.arrow.arrow_types import DECIMAL_DIGITS
@@ -196,11 +196,14 @@ class ParquetReader:
             else:
                 file = self._open_table(fd, span.path)
                 _check_names(file, span)
-                owned = owned_groups(file.row_groups, span)
-                wanted = self._pruner.wanted(file, owned)
-                self.pruned += len(owned) - len(wanted)
-                for group in wanted:
-                    yield from self._read_table(file, Piece(group, 0, -1), span.path)
+                if span.row_range is not None:
+                    pieces = pieces_in(file.row_groups, *span.row_range)
+                else:
+                    owned = owned_groups(file.row_groups, span)
+                    pieces = [Piece(group, 0, -1) for group in self._pruner.wanted(file, owned)]
+                    self.pruned += len(owned) - len(pieces)
+                for piece in pieces:
+                    yield from self._read_table(file, piece, span.path)
         self._progress(span.stop - span.start)
 
     def segments(self, fd: int, path: bytes, row: int) -> Iterator[Segment]:

@@ -87,6 +87,14 @@ def owned_groups(groups: Sequence[RowGroup], span: Span) -> list[RowGroup]:
     return [group for group in groups if span.start <= group.start < span.stop]
 
 
+def pieces_in(groups: Sequence[RowGroup], first: int, stop: int) -> list[Piece]:
+    """Returns the pieces with the rows ``[first, stop)`` of a file."""
+    pieces = [
+        Piece(group, max(0, first - group.first_row), min(group.rows, stop - group.first_row)) for group in groups
+    ]
+    return [piece for piece in pieces if piece.start < piece.stop]
+
+
 def pieces_of(
     footer: Footer, span: Span, columns: Sequence[Column], pruner: Pruner, *, may_divide: bool
 ) -> tuple[list[Piece], int]:
@@ -96,12 +104,7 @@ def pieces_of(
         may_divide: the reader can begin inside a row group.
     """
     if span.row_range is not None:
-        first, stop = span.row_range
-        pieces = [
-            Piece(group, max(0, first - group.first_row), min(group.rows, stop - group.first_row))
-            for group in footer.row_groups
-        ]
-        return [piece for piece in pieces if piece.start < piece.stop], 0
+        return pieces_in(footer.row_groups, *span.row_range), 0
     if not span.balanced_bytes or span.stop - span.start == span.size:
         owned = owned_groups(footer.row_groups, span)
         wanted = pruner.wanted(footer, owned)

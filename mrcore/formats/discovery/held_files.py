@@ -30,6 +30,7 @@ class HeldPaths(AllFiles):
     """The path of such a file, which is removed with this object."""
 
     hive_partitioning = False
+    is_frame = False  # this process has written it as uncompressed Arrow, in small record batches
     folder: OwnedFolder
 
     def __reduce__(self) -> tuple[Any, ...]:

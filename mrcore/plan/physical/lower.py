@@ -431,7 +431,7 @@ class _Lowering:
         of_inputs = required_of_inputs(node, self._required[node.digest])
         sources: list[Source] = []
         for rows, columns, required in zip(inputs, node.columns, of_inputs, strict=True):
-            source = _plain_scan(rows, columns, takes_parquet=not sources)
+            source = _plain_scan(rows, columns, takes_input=not sources)
             sources.append(source or self._materialize(rows, columns, ordered=required is Required.LOGICAL).sources[0])
         given = {column.name: column for column in node.columns[0]}
         columns = (*[given[name] for name in node.step.kept], *node.step.results(*node.columns))
@@ -751,15 +751,16 @@ def _only_scans_rows(stage: Stage) -> bool:
     return isinstance(read, MaterializedRows) and stage == Stage((Source(read),))
 
 
-def _plain_scan(stage: Stage, columns: Columns, *, takes_parquet: bool) -> Source | None:
-    """Returns the scan of some columns, if an open stage only selects these of column files or of Parquet."""
+def _plain_scan(stage: Stage, columns: Columns, *, takes_input: bool) -> Source | None:
+    """Returns the scan of some columns, if an open stage only selects these of column files, Parquet or a frame."""
     source = stage.sources[0]
     read = source.read
-    is_parquet = isinstance(read, Rows) and isinstance(read.form, Parquet) and read.sample is None
     if stage != Stage((Source(read, source.operators),)) or not isinstance(read, Rows | MaterializedRows):
         return None
-    if isinstance(read, Rows) and not (is_parquet and takes_parquet):
-        return None
+    if isinstance(read, Rows):
+        is_countable = isinstance(read.form, Parquet) or getattr(read.paths, "is_frame", False)
+        if not (takes_input and is_countable and read.sample is None):
+            return None
     for step in source.operators:
         if not isinstance(step, Select) or any(value != Col(name) for name, value in step.columns):
             return None

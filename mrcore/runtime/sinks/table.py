@@ -28,6 +28,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping, Sequence
 
+    from mrcore.engine.parts import MemoryParts
     from mrcore.engine.spec import TaskResult
     from mrcore.formats.row_form import Column
     from mrcore.plan.nodes import Node
@@ -81,10 +82,13 @@ def _as_inferred(column: Column, typed: Column) -> Column:
 
 
 class TableSink(Unresumed):
-    """Takes parts that are files of Arrow, in their order.
+    """Takes parts that are Arrow files or record batches in memory, in their order.
 
     Args:
         columns: of the rows.
+
+    Attributes:
+        memory_parts: what tasks of this process have made and :meth:`take` has yet to get; None: it needs files.
     """
 
     ordered = True
@@ -96,6 +100,7 @@ class TableSink(Unresumed):
         self._arrow = import_pyarrow()
         self._schema = output_schema(columns)
         self._parts: list[Any] = []
+        self.memory_parts: MemoryParts | None = {}
 
     @property
     def table(self) -> Any:
@@ -111,7 +116,10 @@ class TableSink(Unresumed):
         return temporary(tmp)
 
     def take(self, part: TaskResult) -> None:
-        """Reads a part into memory."""
+        """Reads a part into memory, unless it is there already."""
+        if self.memory_parts and part.output in self.memory_parts:
+            self._parts.append(self._arrow.Table.from_batches(self.memory_parts.pop(part.output), self._schema))
+            return
         with self._arrow.OSFile(part.output.decode("utf-8", "surrogateescape")) as file:
             self._parts.append(self._arrow.ipc.open_file(file).read_all())
 
@@ -128,6 +136,8 @@ class TableSink(Unresumed):
     def abandon(self) -> None:
         """Forgets the rows."""
         self._parts.clear()
+        if self.memory_parts:
+            self.memory_parts.clear()
 
 
 class BatchSink(TableSink):
@@ -137,6 +147,7 @@ class BatchSink(TableSink):
 
     def open(self, tmp: bytes) -> WorkDir:
         """Makes a work directory, and one for the parts."""
+        self.memory_parts = None  # the rows may exceed the memory
         self._folder = OwnedFolder(tmp)
         return super().open(tmp)
 

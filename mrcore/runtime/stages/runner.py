@@ -34,6 +34,7 @@ class StageRunner:
 
     Attributes:
         plan_files: what the tasks read that run operators or functions of the user's; None if the job has none.
+        deferred_steps: by stage, the last step of the window before it, whose work its own tasks have to do.
 
     Raises:
         SerializationError: something of the user's cannot be pickled; the error names it.
@@ -42,6 +43,7 @@ class StageRunner:
     def __init__(self, steps: StageSteps) -> None:
         self.steps = steps
         self.plan_files: PlanFiles | None = None
+        self.deferred_steps: dict[int, Step] = {}
         self._tasks: dict[int, StageTasks] = {}
         if steps.graph.calls_user or any(stage.kind.may_run_python for stage in steps.graph.stages):
             from mrcore.runtime.stages import plan_files

@@ -164,6 +164,8 @@ class StageSteps:
         self.execution.control.steps[number] = self.graph, stage
         is_read = not self._is_consumed(stage) if step.is_interim else stage in self.read
         step = step._replace(reads=tuple(reads), is_read=is_read, stays=stays, number=number)
+        if not stays:
+            step = self._with_memory_parts(stage, step)
         if delivery is not None and delivery.upload:
             step = _uploading(step, delivery.upload)
         copies = bool(step.tasks) and isinstance(step.tasks[0].operator, CopyText)
@@ -194,6 +196,11 @@ class StageSteps:
         self._interim = [result.output for result in halves[step.merge is not None]] if step.is_interim else []
         return halves
 
+    def _with_memory_parts(self, stage: int, step: Step) -> Step:
+        """Returns a step whose tasks need no files for a result that becomes a table of this process."""
+        sink = self.deliveries[stage].sink if stage in self.deliveries else None
+        return step._replace(memory_parts=getattr(sink, "memory_parts", None))
+
     def _execute(self, step: Step, upload: str) -> Iterator[tuple[int, TaskResult]]:
         if (journal := self.execution.journal) is None:
             return self.executor.run(step, self.execution.control)
@@ -220,6 +227,7 @@ class StageSteps:
         from mrcore.executors.inline import Inline
 
         self.keep_interim()
+        step = self._with_memory_parts(self.stage, step)
         number = self.numbers.spare()
         for spec in step.tasks:
             self.fresh_file(Inline.output_name(number, spec.task))

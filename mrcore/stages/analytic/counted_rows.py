@@ -10,6 +10,7 @@ from mrcore.errors import InputError, StoreUnavailableError
 from mrcore.executors.base import Step
 from mrcore.formats.row_form import ColumnFiles, Parquet
 from mrcore.kernels.values.cell_types import is_cell
+from mrcore.plan.physical.partitions import has_visible_parts
 from mrcore.plan.physical.scans import MaterializedRows, Rows
 from mrcore.runtime.stages.left_parts import left_part, span_of
 from mrcore.runtime.stages.left_splits import even_ranges
@@ -30,7 +31,7 @@ FILES_MAX = 1000  # the most Parquet files to count by their footers, which the 
 
 
 class CountedRows(NamedTuple):
-    """The rows of a list of column files or of Parquet files.
+    """The rows of a list of column files, Parquet files or Arrow files.
 
     Attributes:
         files: the span of each whole file, and its number of rows.
@@ -49,13 +50,13 @@ class CountedRows(NamedTuple):
 
     def bytes_of(self, names: Collection[str]) -> int:
         """Returns an estimated upper bound for the bytes of the named columns. Text is only known as a total."""
-        has_text = any(_is_text(column) for column in self.columns if column.name in names)
+        has_text = any(is_text(column) for column in self.columns if column.name in names)
         text_bytes = self.raw_bytes - VALUE_BYTES * self.rows * len(self.columns) if has_text else 0
         return VALUE_BYTES * self.rows * len(names) + max(0, text_bytes)
 
     def ranges(self, count: int) -> list[tuple[Span, ...]]:
         """Returns the spans of ``count`` ranges with equally many rows. Each span has the rows before its file."""
-        return even_ranges(self.files, count, narrows_bytes=isinstance(self.form, Parquet))
+        return even_ranges(self.files, count, narrows_bytes=not isinstance(self.form, ColumnFiles))
 
 
 NO_ROWS = CountedRows((), ColumnFiles(), (), 0)
@@ -68,7 +69,12 @@ def count_rows(steps: StageSteps, index: int, number: int) -> CountedRows:
         return _in_column_files(steps.left.read_by(index, read.stage), read.columns)
     assert isinstance(read, Rows)
     splits = steps.sizing.splits[index, number]
-    rows = None if steps.grant.skips else _in_parquet(splits, read)
+    if steps.grant.skips:
+        rows = None
+    elif isinstance(read.form, Parquet):
+        rows = _in_parquet(splits, read)
+    else:  # only a copy tells the exact size of the rows, from which the number of part files follows
+        rows = None if has_visible_parts(steps.graph, index) else _in_frame(splits, read)
     if rows is not None:
         steps.counters.add_own({"bytes_in": splits.size, "records_in": rows.rows})
         return rows
@@ -103,7 +109,7 @@ def _in_parquet(splits: Splits, read: Rows) -> CountedRows | None:
         try:
             with open_input(span.path, span.state) as fd, reading(span.path):
                 footer = open_footer(fd, span.path, read.form)
-                texts = leaves_under(footer, [column for column in read.columns if _is_text(column)])
+                texts = leaves_under(footer, [column for column in read.columns if is_text(column)])
                 raw_bytes += sum(footer.size_of(group, texts) for group in footer.row_groups)
         except StoreUnavailableError:
             raise
@@ -113,6 +119,22 @@ def _in_parquet(splits: Splits, read: Rows) -> CountedRows | None:
         raw_bytes += VALUE_BYTES * rows * len(read.columns)
         files.append((replace(span, stop=span.size, balanced_bytes=0), rows))
     return CountedRows(files, read.form, read.columns, raw_bytes)
+
+
+def _in_frame(splits: Splits, read: Rows) -> CountedRows | None:
+    """Returns the rows of the Arrow file that holds a data frame; None if its footer does not count any."""
+    from mrcore.formats.arrow.arrow_ipc import ArrowFile
+    from mrcore.storage.filesystem.files import reading
+    from mrcore.storage.inputs.mapped import open_input
+
+    span = splits.tasks[0][0]
+    with open_input(span.path, span.state) as fd, reading(span.path):
+        rows = sum(group.rows for group in ArrowFile(fd, span.path).row_groups)
+    if not rows:
+        return None
+    text_bytes = span.size if any(map(is_text, read.columns)) else 0
+    raw_bytes = VALUE_BYTES * rows * len(read.columns) + text_bytes
+    return CountedRows([(replace(span, stop=span.size), rows)], read.form, read.columns, raw_bytes)
 
 
 def _copy_to_column_files(
@@ -130,5 +152,6 @@ def _copy_to_column_files(
     return list(map(left_part, results))
 
 
-def _is_text(column: Column) -> bool:
+def is_text(column: Column) -> bool:
+    """Whether the values of a column have varying sizes."""
     return column.type in ("string", "binary") or is_cell(column.type)

@@ -10,6 +10,7 @@ otherwise                                           ``distribute``, ``evaluate``
 
 Each choice follows from the plan, the results of earlier steps and :func:`table_limit`, so a resumed job has the same
 steps. The output is a column file for each range. Where a result could show their number, it depends on the rows alone.
+Row steps that follow may take the rows without these files; see :mod:`mrcore.stages.analytic.pipelining`.
 """
 
 from __future__ import annotations
@@ -27,9 +28,11 @@ from mrcore.engine.spec import AnalyticTask, PartWrite, RowSource, ShuffleWrite,
 from mrcore.executors.base import Step
 from mrcore.formats.row_form import ColumnFiles
 from mrcore.kernels.analytic.partition_order import TASKS_MAX
+from mrcore.runtime.stages.pipelines import stored_rows
 from mrcore.runtime.stages.runner import StageTasks
 from mrcore.runtime.stages.table_steps import table_limit
 from mrcore.stages.analytic.counted_rows import NO_ROWS, count_rows
+from mrcore.stages.analytic.pipelining import is_pipelined
 from mrcore.stages.analytic.plan import Analytic, fixed_ranges
 
 TYPE_CHECKING = False
@@ -83,7 +86,11 @@ class AnalyticTasks(StageTasks):
         # A job with a window has the counters of a native shuffle, whether or not it needs one.
         self.steps.counters.add_maps((), native=True, reads_input=False)
         self.steps.counters.add_reduces((), native=True)
-        return self._run([(attach, spans, right_spans) for spans in ranges], self.target)
+        tasks = [(attach, spans, right_spans) for spans in ranges]
+        if is_pipelined(self.steps, self.index, count, self._left.raw_bytes):
+            self._defer(self._step_of(tasks, self.target))
+            return []
+        return self._run(tasks, self.target)
 
     # ---- choices
 
@@ -129,6 +136,11 @@ class AnalyticTasks(StageTasks):
 
     # ---- steps
 
+    def _defer(self, step: Step) -> None:
+        """Leaves the last phase to the tasks of the next stage, and keeps its input until these are done."""
+        self.runner.deferred_steps[self.index + 1] = step
+        self.steps.left.defer(self.index, stored_rows((), self._left.columns))
+
     def _evaluate(self, ranges: Sequence[tuple[Span, ...]], partitions: int) -> tuple[bytes, ...]:
         """Returns the names of the run files with the results, which have a partition for each range."""
         evaluate = AnalyticTask("evaluate", self._encoded_step)
@@ -165,6 +177,13 @@ class AnalyticTasks(StageTasks):
         self, tasks: Sequence[tuple[AnalyticTask, tuple[Span, ...], tuple[Span, ...]]], target: Target
     ) -> list[TaskResult]:
         """Runs a step. Each task is given with the spans of its left and its right rows."""
+        results, _ = self.steps.run(self.index, self._step_of(tasks, target))
+        self.steps.counters.add_maps(results, native=False, reads_input=False)
+        return results
+
+    def _step_of(
+        self, tasks: Sequence[tuple[AnalyticTask, tuple[Span, ...], tuple[Span, ...]]], target: Target
+    ) -> Step:
         steps = self.steps
         specs = []
         for number, (work, spans, right_spans) in enumerate(tasks):
@@ -172,9 +191,7 @@ class AnalyticTasks(StageTasks):
             source = RowSource(spans, self._left.form, self._left.columns, sides=sides)
             specs.append(TaskSpec(number, source, (work,), target, steps.grant.memory, steps.grant.survives))
         reads_input = isinstance(target, PartWrite) and not isinstance(self._left.form, ColumnFiles)
-        results, _ = steps.run(self.index, Step("map", specs, reads_input=reads_input, stays=True))
-        steps.counters.add_maps(results, native=False, reads_input=False)
-        return results
+        return Step("map", specs, reads_input=reads_input, stays=True)
 
 
 def _file_names(runs: Sequence[TaskResult]) -> tuple[bytes, ...]:

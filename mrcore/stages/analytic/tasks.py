@@ -1,6 +1,7 @@
 """The tasks of a stage of window functions or of a single join; :mod:`mrcore.stages.analytic.driver` plans them.
 
-The input is in column files or in Parquet, and is divided into *ranges* of consecutive rows. There are three phases:
+The input is in column files, in Parquet or in a data frame, and is divided into *ranges* of consecutive rows.
+There are three phases:
 
 ``distribute``
     Reads the operands of a range with the position of each row, and shuffles them by a hash of their key.
@@ -22,6 +23,7 @@ import os
 import tempfile
 
 import msgspec
+from msgspec.structs import replace
 
 from mrcore.engine.analytic.steps import AnalyticStep, Over, SingleJoin
 from mrcore.engine.parts import open_part
@@ -29,7 +31,8 @@ from mrcore.engine.scan.row_reader import held_by_reader, reader_of
 from mrcore.engine.scan.unpacking import plain
 from mrcore.engine.spec import AnalyticTask, PartWrite, RowSource, ShuffleWrite, TaskResult
 from mrcore.errors import CorruptionError
-from mrcore.formats.row_form import ROW_NUMBER, Parquet
+from mrcore.formats.registry import ARROW_MEMORY
+from mrcore.formats.row_form import ROW_NUMBER, Columnar
 from mrcore.kernels.analytic.arrays import Array, ArrayReader, RowNumbers, Workspace
 from mrcore.kernels.analytic.partition_order import PartitionKeys
 from mrcore.kernels.formats.chunks import BatchEncoder
@@ -41,7 +44,7 @@ from mrcore.storage.intermediate.runfile import RunWriter
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Sequence
+    from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 
     from mrcore.engine.environment import TaskEnv
     from mrcore.engine.spec import Span, TaskSpec
@@ -60,6 +63,17 @@ def run(spec: TaskSpec, env: TaskEnv) -> TaskResult:
         return {"distribute": task.distribute, "evaluate": task.evaluate, "attach": task.attach}[task.work.phase]()
 
 
+def run_pipelined(
+    spec: TaskSpec, env: TaskEnv, consume: Callable[[tuple[Column, ...], Iterable[Columns]], TaskResult]
+) -> TaskResult:
+    """Runs the phase ``attach``, which is the spec's last operator, but gives its columns and rows to ``consume``."""
+    env.drop()
+    with contextlib.ExitStack() as cleanup:
+        task = _Task(replace(spec, operators=spec.operators[-1:]), env, cleanup)
+        batches = cleanup.enter_context(contextlib.closing(task.whole_rows()))
+        return replace(consume(task.output_columns, batches), memory=task.memory_peak)
+
+
 class _Task:
     def __init__(self, spec: TaskSpec, env: TaskEnv, cleanup: contextlib.ExitStack) -> None:
         assert isinstance(spec.operator, AnalyticTask) and isinstance(spec.source, RowSource)
@@ -71,10 +85,20 @@ class _Task:
         self._right_columns = self._source.sides[0].columns if self._source.sides else ()
         self._results = self._step.results(self._source.columns, self._right_columns)
         memory = spec.memory - BUFFER_BYTES
-        if isinstance(self._source.form, Parquet):
+        if isinstance(self._source.form, Columnar):
             memory -= held_by_reader(self._source.form, self._source.spans, spec.memory)
+        if isinstance(spec.target, PartWrite) and spec.target.table is not None:
+            memory -= ARROW_MEMORY
         # Not a method, whose cycle would keep the arrays until the next garbage collection.
         self._workspace = Workspace(max(0, memory), lambda size: _map_file(size, env, cleanup))
+
+    @property
+    def output_columns(self) -> tuple[Column, ...]:
+        return (*self._columns(self._step.kept), *self._results)
+
+    @property
+    def memory_peak(self) -> int:
+        return self._workspace.peak
 
     # ---- the phases
 
@@ -121,7 +145,7 @@ class _Task:
         spec = self._spec
         assert isinstance(spec.target, PartWrite)
         with open_part(self._env.output, spec.target, sync=spec.sync, disk=self._env.disk) as part:
-            for batch in self._whole_rows():
+            for batch in self.whole_rows():
                 part.add(batch)
         return TaskResult(
             spec.task,
@@ -156,20 +180,25 @@ class _Task:
             yield (reader.read(first, min(BATCH, stop - first)) for first in range(start, stop, BATCH))
             start = stop
 
-    def _whole_rows(self) -> Iterator[Columns]:
+    def whole_rows(self) -> Generator[Columns, None, None]:
         """Yields the kept columns and the results of the task's range."""
         step = self._step
         spans = self._source.spans
+        unread = step.kept
         if self.work.runs:
             results = self._shuffled_results()
         elif isinstance(step, Over):
-            results = compute_window(step, self._scan(spans, self._operands()), self._workspace)
+            # If the functions load all kept columns anyway, a second scan is not needed.
+            are_loaded = {name for function in step.functions for name in function.inputs}.issuperset(step.kept)
+            unread = () if are_loaded else step.kept
+            operands = self._scan(spans, self._operands(), is_last=are_loaded)
+            results = compute_window(step, operands, self._workspace, step.kept if are_loaded else ())
         else:
             rows = self._scan(spans, self._columns((*step.kept, *step.operands)), is_last=True)
             join = build_join(step, self._right_rows(), rows.columns, step.kept, self._workspace)
             yield from map(join.run, rows.batches)
             return
-        kept = self._scan(spans, self._columns(step.kept), is_last=True)
+        kept = self._scan(spans, self._columns(unread), is_last=True)
         reader = ArrayReader(results, _types(kept.columns), range(len(kept.columns)))
         if not kept.columns:
             yield from (reader.read(first, min(BATCH, kept.rows - first)) for first in range(0, kept.rows, BATCH))

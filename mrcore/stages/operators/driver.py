@@ -185,6 +185,8 @@ class OperatorTasks(StageTasks):
         )
 
     def run_without_shuffle(self) -> list[TaskResult]:
+        if self.index in self.runner.deferred_steps:
+            return self._run_with_window(self.runner.deferred_steps.pop(self.index))
         steps = self.steps
         limit = self.stage.limit
         specs = self._specs_writing(self.target)
@@ -205,6 +207,14 @@ class OperatorTasks(StageTasks):
             parts += steps.run(self.index, step)[0]
             if limit is not None and sum(part.records_out for part in parts) >= limit:
                 break
+        self.count_maps(parts)
+        return parts
+
+    def _run_with_window(self, step: Step) -> list[TaskResult]:
+        """Runs the tasks of a window's last phase, which pass their rows on to the operators."""
+        operators = RunOperators(self._codes[0])
+        specs = [replace(spec, operators=(operators, spec.operator), target=self.target) for spec in step.tasks]
+        parts, _ = self.steps.run(self.index, Step("map", specs, reads_input=step.reads_input))
         self.count_maps(parts)
         return parts
 

@@ -13,6 +13,8 @@ import os
 import sys
 from typing import cast
 
+from msgspec.structs import replace
+
 from mrcore.base.findings import PYTHON_ROWS, report
 from mrcore.engine.context import Context
 from mrcore.engine.least_memory import top_filter_bytes
@@ -32,6 +34,7 @@ from mrcore.engine.spec import (
     RowSource,
     RunSource,
     ShuffleWrite,
+    Span,
     TaskResult,
     TextSource,
 )
@@ -39,7 +42,7 @@ from mrcore.engine.task_plan import read_plan
 from mrcore.engine.value_pickles import dumps, loads
 from mrcore.errors import BadRecordError, shown
 from mrcore.formats.discovery.message_ranges import unit_of
-from mrcore.formats.row_form import Columnar, Csv, Parquet
+from mrcore.formats.row_form import Columnar, ColumnFiles, Csv, Parquet
 from mrcore.kernels.python.chain import Chain
 from mrcore.kernels.python.codec import KeyCodec, ValueCodec
 from mrcore.kernels.python.output import elements_of
@@ -48,7 +51,7 @@ from mrcore.storage.intermediate.runfile import RunReader, RunWriter
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Iterable, Sequence
 
     from mrcore.engine.environment import TaskEnv
     from mrcore.engine.operators.program import Program, RowPairing, RowShuffle, RowWriting
@@ -57,11 +60,13 @@ if TYPE_CHECKING:
     from mrcore.engine.python.row_output import RowTaker
     from mrcore.engine.python.text_records import TextFeed
     from mrcore.engine.scan.parquet_rows import ParquetReader
-    from mrcore.engine.spec import Span, TaskSpec
+    from mrcore.engine.spec import TaskSpec
     from mrcore.engine.text.keys import KeyFeed
+    from mrcore.formats.row_form import Column
     from mrcore.kernels.groupby.top_rows import TopPacker
     from mrcore.kernels.join.lookup import LookupTable
     from mrcore.kernels.python.chain import Sink
+    from mrcore.kernels.values.columns import Columns
 
     Feed = TextFeed | ElementFeed | RowBatches | RowFeed
 
@@ -178,7 +183,46 @@ def run_operator_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
         task.ctx.open(None, lambda: 0)
 
 
-def _run_part(task: MapTask, target: PartWrite) -> TaskResult:
+def run_on_batches(spec: TaskSpec, env: TaskEnv, columns: tuple[Column, ...], batches: Iterable[Columns]) -> TaskResult:
+    """Runs a task whose operators are all native on rows that the caller makes, as if a column file had them."""
+    task = MapTask(spec, env)
+    assert task.plan.writing is not None and isinstance(spec.target, PartWrite)
+    wanted = task.plan.writing.columns
+    task.spec = replace(spec, source=RowSource((Span(b"", 0, 0, 0, NO_DOCUMENT),), ColumnFiles(), wanted))
+    if [column.name for column in wanted] != [column.name for column in columns]:
+        from mrcore.engine.operators.row_spec import selection_of
+        from mrcore.engine.operators.row_steps import RowProgram
+
+        batches = map(RowProgram(columns, (selection_of(wanted),)).run, batches)
+    try:
+        with task.ctx.as_current(), contextlib.closing(task.page):
+            return _run_part(task, spec.target, batches)
+    finally:
+        task.ctx.open(None, lambda: 0)
+
+
+def _run_batches(task: MapTask, batches: Iterable[Columns], sink: Sink) -> tuple[int, int]:
+    """Does what :func:`_run_source` does, with given batches in place of the task's source."""
+    assert task.rows is not None and isinstance(task.spec.source, RowSource)
+    names = tuple([column.name for column in task.spec.source.columns])
+    feed = ElementFeed(_fallback(task, sink), cell=task.page.cell)
+    task.open(task.spec.spans[0], lambda: feed.offset)
+    task.page.open(task.env.output)
+    errors = UserErrors(task.where, task.spec.memory, task.page.read)
+    position = 0
+    for batch in batches:
+        rows = batch.rows
+        with errors:
+            is_taken = task.rows.take(batch)
+        if not is_taken:
+            with task.guard():
+                feed.feed(batch.dicts(names), list(range(position, position + rows)))
+        position += rows
+    _report_python_rows(task, feed)
+    return 0, position
+
+
+def _run_part(task: MapTask, target: PartWrite, batches: Iterable[Columns] | None = None) -> TaskResult:
     """Runs a task of a stage without a shuffle, which writes a part file."""
     spec = task.spec
     env = task.env
@@ -194,7 +238,7 @@ def _run_part(task: MapTask, target: PartWrite) -> TaskResult:
         bytes_in = 0
         records_in = 0
         with contextlib.suppress(Enough):
-            bytes_in, records_in = _run_source(task, sink)
+            bytes_in, records_in = _run_source(task, sink) if batches is None else _run_batches(task, batches, sink)
         output.finish()
     return TaskResult(
         spec.task,

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from mrcore.engine.spec import RunSource
+from mrcore.engine.spec import AnalyticTask, RunSource
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -12,6 +12,11 @@ if TYPE_CHECKING:
 
 def run(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     """Runs a task of either phase; see :func:`mrcore.engine.task.run_task`."""
+    if isinstance(spec.operators[-1], AnalyticTask):
+        from mrcore.stages.analytic.tasks import run_pipelined
+        from mrcore.stages.operators.map_task import run_on_batches
+
+        return run_pipelined(spec, env, lambda columns, batches: run_on_batches(spec, env, columns, batches))
     if not isinstance(spec.source, RunSource):
         from mrcore.stages.operators.map_task import run_operator_map
 

@@ -1,0 +1,63 @@
+"""Decides whether the row steps after a window run in the window's own tasks, which saves the column file between them.
+
+The window's stage then defers its last phase, and each map task of the next stage computes the rows that it would have
+read. This is a choice at run time, because it depends on the workers and the memory. No result shows it.
+"""
+
+from __future__ import annotations
+
+from mrcore.base import config
+from mrcore.engine.expr.expressions import Call, columns_in
+from mrcore.engine.operators.program import RowWriting
+from mrcore.engine.operators.row_spec import Select, Where, columns_after
+from mrcore.formats.row_form import ROW_NUMBER
+from mrcore.plan.physical.fusion import native_map
+from mrcore.plan.physical.outputs import Lines
+from mrcore.plan.physical.partitions import has_visible_parts
+from mrcore.plan.physical.scans import MaterializedRows
+from mrcore.stages.analytic.counted_rows import is_text
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.runtime.stages.stage_steps import StageSteps
+
+
+def is_pipelined(steps: StageSteps, index: int, ranges: int, raw_bytes: int) -> bool:
+    """Whether the next stage takes the rows of a window directly, given its ranges and the size of its input."""
+    graph = steps.graph
+    # A resumed job must have the steps of its first run, and a row is skipped by its position in a file.
+    if steps.execution.is_resumable or steps.grant.skips or steps.options.task.memory is not None:
+        return False
+    if graph.readers[index] != [index + 1] or graph.stages[index].kept or has_visible_parts(graph, index):
+        return False
+    reader = graph.stages[index + 1]
+    source = reader.sources[0]
+    if reader.reducer is not None or len(reader.sources) > 1 or type(reader.emit) is not Lines or reader.partition_by:
+        return False
+    if type(source.read) is not MaterializedRows or ROW_NUMBER in source.read.columns or reader.calls_user:
+        return False
+    writing = native_map(reader, source)
+    if not isinstance(writing, RowWriting) or not all(isinstance(step, Where | Select) for step in writing.steps):
+        return False
+    slots = steps.sizing.slots
+    if ranges >= min(slots, config.split_count(raw_bytes, slots)):
+        return True
+    # The steps would get fewer tasks, which pays only if they take less time than the column file does.
+    writes_text = reader.table is None and reader.left_columns is None
+    return not writes_text and not _computes_text(writing)
+
+
+def _computes_text(writing: RowWriting) -> bool:
+    """Whether an expression reads or makes strings or nested values, which is much slower than arithmetic."""
+    columns = writing.columns
+    for step in writing.steps:
+        results = columns_after(columns, (step,))
+        texts = {column.name for column in (*columns, *results) if is_text(column)}
+        if isinstance(step, Select):
+            used = [(name, *columns_in(value)) for name, value in step.columns if isinstance(value, Call)]
+        else:
+            used = [tuple(step.columns_read or ())]
+        if not all(map(texts.isdisjoint, used)):
+            return True
+        columns = results
+    return False
