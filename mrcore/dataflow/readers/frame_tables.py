@@ -15,6 +15,7 @@ from mrcore.errors import UsageError
 from mrcore.formats.arrow.arrow_library import import_pyarrow, size_of
 from mrcore.formats.arrow.arrow_types import without_views
 from mrcore.formats.discovery.held_files import held_file
+from mrcore.formats.discovery.paths import FRAME_NAME
 from mrcore.formats.row_form import Arrow, file_format
 from mrcore.formats.schemas.table_columns import find_table_columns
 from mrcore.plan.nodes import Items
@@ -162,7 +163,7 @@ def stored(call: str, data: Any) -> Node:
     # A file can have only one dictionary for a column, and each slice of a view would have all of its strings.
     schema = arrow.schema([(field.name, without_views(field.type)) for field in reader.schema])
     rows = 0
-    with held_file(b"frame.arrow", "table") as (paths, file), arrow.ipc.new_file(file, schema) as writer:
+    with held_file(FRAME_NAME, "table") as (paths, file), arrow.ipc.new_file(file, schema) as writer:
         for batches in _gathered(_batches_of(call, reader, schema)):
             writer.write_batch(batch := arrow.concat_batches(batches) if batches[1:] else batches[0])
             rows += batch.num_rows

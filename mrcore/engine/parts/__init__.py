@@ -177,7 +177,8 @@ class RowPart(Part):
 
     def add(self, columns: Columns) -> None:
         """Appends a batch of rows."""
-        self._flush_text()
+        if self._parser is not None:
+            self._flush_text()
         self._append(columns)
 
     def _finish(self) -> None:

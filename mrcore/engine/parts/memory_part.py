@@ -47,6 +47,7 @@ class _BatchCollector(ArrowWriter):
     """Converts rows as for an Arrow file, but keeps the record batches."""
 
     check = ""  # there is no file to verify
+    batch_bytes = 1 << 20  # so that a batch is still in the processor's cache when it is copied
 
     def __init__(self, columns: tuple[Column, ...]) -> None:
         super().__init__(lambda data: None, columns)

@@ -21,12 +21,14 @@ class PythonOutput:
     Args:
         columns: of the lines, as for :class:`mrcore.kernels.python.output.Output`.
         types: of each column; by default its first value decides.
+        may_fork: user code runs, so each batch needs a system call that checks the process id.
 
     Attributes:
         sink: takes the elements, and raises :class:`Enough` at the limit of the part's target.
     """
 
-    def __init__(self, part: Part, columns: int, types: tuple[str | None, ...] = ()) -> None:
+    def __init__(self, part: Part, columns: int, types: tuple[str | None, ...] = (), *, may_fork: bool = True) -> None:
+        self._may_fork = may_fork
         self.part = part
         self._limit = part.target.limit
         self._pid = os.getpid()
@@ -61,12 +63,13 @@ class PythonOutput:
         Raises:
             Enough: the limit is reached.
         """
-        self._flush()
+        if self._may_fork or self.sink.records:
+            self._flush()
         if self._limit is not None and self.records + columns.rows > self._limit:
             columns.keep(list(range(self._limit - self.records)))
         self._rows += columns.rows
         self.part.add(columns)
-        if self.records == self._limit:
+        if self._limit is not None and self.records == self._limit:
             raise Enough
 
     def end_folder(self, folder: str) -> None:

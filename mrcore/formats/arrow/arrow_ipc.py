@@ -24,6 +24,7 @@ from mrcore.formats.arrow import pandas_index
 from mrcore.formats.arrow.arrow_leaves import leaf_types
 from mrcore.formats.arrow.flatbuffers import child, scalar, target_of
 from mrcore.formats.arrow.table_writer import TableWriter
+from mrcore.formats.discovery.paths import FRAME_NAME, HELD
 from mrcore.formats.parquet.pyarrow_reader import BATCH_ROWS, RowGroup, TableFile
 from mrcore.formats.parquet.spark_calendar import Calendar
 from mrcore.formats.parquet.time_corrections import is_time
@@ -40,6 +41,7 @@ if TYPE_CHECKING:
 MAGIC = b"ARROW1"
 STREAM = b"\xff\xff\xff\xff"  # with which a stream begins
 MAP_BYTES = ARROW_MEMORY // 3  # a larger file is mapped, because a record batch may be as large as the file
+REOPEN_BYTES = 8 << 20
 _DEFAULT_FORM = Arrow()
 _BLOCK = struct.Struct("<qi4xq")
 
@@ -58,6 +60,9 @@ class ArrowFile(TableFile):
         self._size = size_of(fd)
         self._is_stream = read_at(fd, len(MAGIC), 0) != MAGIC
         self._is_old = read_at(fd, 4, 0 if self._is_stream else 8) != b"\xff" * 4  # of 2019 or before
+        # The copy of a data frame is not compressed, and nothing truncates it, so it is always read in place.
+        self._is_frame = path.endswith(HELD + FRAME_NAME)
+        self._opened_for: tuple[Sequence[str], int] | None = None  # the columns and the stretch of self._file
         self._file = self._try(lambda: self._open(None))
         self.schema = self._file.schema
         for leaf, kind in leaf_types(self.schema) if form.clip_dates else ():
@@ -81,9 +86,10 @@ class ArrowFile(TableFile):
         arrow = self._arrow
         source = self._source(self._fd)
         if isinstance(source, str):
-            source = arrow.memory_map(source) if self._size > MAP_BYTES else arrow.OSFile(source)
+            source = arrow.memory_map(source) if self._size > MAP_BYTES or self._is_frame else arrow.OSFile(source)
         # Before version 25, pyarrow cannot choose columns of old files.
-        fields = None if columns is None or self._is_old else [self.schema.get_field_index(name) for name in columns]
+        reads_all = self._is_old or self._is_frame
+        fields = None if columns is None or reads_all else [self.schema.get_field_index(name) for name in columns]
         options = arrow.ipc.IpcReadOptions(
             ensure_alignment=arrow.lib.Alignment.DataTypeSpecific, use_threads=False, included_fields=fields
         )
@@ -100,7 +106,12 @@ class ArrowFile(TableFile):
         yield from self._as_read(self._stored_batches(group, columns), group.first_row, paths)
 
     def _stored_batches(self, group: RowGroup, columns: Sequence[str]) -> Iterator[Batch]:
-        file = self._try(lambda: self._open(columns))
+        # Opening takes longer than reading a batch. It is repeated only so that the mapped pages do not add up.
+        wanted = (columns, group.start // REOPEN_BYTES)
+        if self._is_stream or wanted != self._opened_for:
+            self._file = self._try(lambda: self._open(columns))
+            self._opened_for = wanted
+        file = self._file
         if self._is_stream:
             for batch in self._tried(file):
                 yield from self._sliced(batch.select(columns))
@@ -161,6 +172,7 @@ class ArrowWriter(TableWriter):
     """Writes a file of Arrow without compression, so that others can map it."""
 
     group_rows = BATCH_ROWS
+    batch_bytes = 12 << 20  # so that most groups are one record batch, and need not be concatenated
 
     def _open(self, file: Any) -> Any:
         return self._arrow.ipc.new_file(file, self._schema)

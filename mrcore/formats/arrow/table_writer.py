@@ -134,6 +134,7 @@ class TableWriter:
     """
 
     group_rows = GROUP_ROWS
+    batch_bytes = BATCH_BYTES
 
     def __init__(self, write: Callable[[memoryview], None], columns: tuple[Column, ...]) -> None:
         self._arrow = import_pyarrow()
@@ -144,7 +145,9 @@ class TableWriter:
         are_plain = all(column.type in PLAIN_TYPES for column in columns)
         self._needs_conversion = not are_plain or self._given != self._schema
         has_objects = not are_plain or any(column.arrow.startswith(STORED) for column in columns)
-        self._builder = ArrowBuilder(len(columns), self.group_rows, CONVERTED_BYTES if has_objects else BATCH_BYTES)
+        self._builder = ArrowBuilder(
+            len(columns), self.group_rows, CONVERTED_BYTES if has_objects else self.batch_bytes
+        )
         self._runs: list[tuple[int, tuple[str, ...]]] = []  # of its rows with equal types: the first, and these types
         self._file = self._open(self._arrow.PythonFile(self._target, mode="w"))
         self._batches: list[Batch] = []

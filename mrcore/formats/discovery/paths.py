@@ -24,6 +24,7 @@ if TYPE_CHECKING:
 Reader = Literal["text", "table", "copy"]
 """What is done with the files. A copy skips what text skips, and takes any content."""
 
+FRAME_NAME = b"frame.arrow"  # of the temporary copy of a data frame
 HELD = b"/mrcore-held-"
 """In the path of a file of :mod:`mrcore.formats.discovery.held_files`, what follows this is the same in each run."""
 PIPE_COPY = b"mrcore-pipe"

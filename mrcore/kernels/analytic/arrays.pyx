@@ -10,6 +10,8 @@ from mrcore.kernels.values.value cimport number_of_type
 
 cdef enum:
     BLOCK_MIN = 4096
+    HUGE_PAGE = 2 << 20
+    AMPLE_SHARE = 8  # memory is ample while at most an eighth is held
 
 cdef size_t BATCH_TEXT_MAX = 0xFFFFFFFF  # so that the size of each string fits its field
 
@@ -49,6 +51,9 @@ cdef class Workspace:
                 self.spare.remove(block)
                 self.held -= block.size
                 block.owner = None
+        # A block of whole huge pages has no ends of small pages, which would cost a fault each.
+        if size >= <size_t>HUGE_PAGE and self.held + size <= self.memory // AMPLE_SHARE:
+            size = (size + HUGE_PAGE - 1) // HUGE_PAGE * HUGE_PAGE
         block = Block()
         block.size = size
         block.is_file = self.held + size > self.memory and size > BLOCK_MIN

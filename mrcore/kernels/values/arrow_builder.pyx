@@ -7,7 +7,7 @@ from cpython.bytearray cimport PyByteArray_AS_STRING, PyByteArray_FromStringAndS
 from cpython.ref cimport PyObject
 from libc.string cimport memcpy, memset
 
-from mrcore.kernels.base._c cimport int32_t, int64_t, mr_column, uint8_t, uint32_t, uint64_t
+from mrcore.kernels.base._c cimport int32_t, int64_t, mr_bytes_copy, mr_column, mr_string, uint8_t, uint32_t, uint64_t
 from mrcore.kernels.values cimport _c
 from mrcore.kernels.values.columns cimport Columns
 
@@ -107,10 +107,10 @@ cdef class _ArrayBuilder:
             memset(self.values.extend(sizeof(uint32_t)), 0, sizeof(uint32_t))
         cdef uint32_t *ends = <uint32_t *>self.values.extend(count * sizeof(uint32_t))
         cdef uint8_t *text = self.text.extend(size) - start
+        cdef const mr_string *strings = column.strings + first
         for row in range(count):
-            size = column.strings[first + row].size
-            if size:  # an empty string may have no address
-                memcpy(text + start, column.strings[first + row].at, size)
+            size = strings[row].size
+            mr_bytes_copy(text + start, strings[row].at, size)
             start += size
             ends[row] = <uint32_t>start
         return 0

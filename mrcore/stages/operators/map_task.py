@@ -227,7 +227,7 @@ def _run_part(task: MapTask, target: PartWrite, batches: Iterable[Columns] | Non
     spec = task.spec
     env = task.env
     with open_part(env.output, target, sync=spec.sync, disk=env.disk) as part:
-        output = PythonOutput(part, task.plan.columns)
+        output = PythonOutput(part, task.plan.columns, may_fork=task.plan.calls_user)
         sink = output.sink
         if (writing := task.plan.writing) is not None and (rows := task.native_rows()):
             from mrcore.engine.python.row_output import RowTaker, writer_to
