@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import os
 
 from mrcore.engine.python.user_code import Enough, leave_if_forked
@@ -42,7 +43,8 @@ class PythonOutput:
 
             literal = literals.literal
         self.sink = Output(
-            self._write,
+            # Not a method, whose cycle would keep the part's rows until the next garbage collection.
+            functools.partial(_write, part, self._pid),
             ValueCodec(dumps, loads),
             columns=columns,
             keyed=part.target.kind == "run",
@@ -87,6 +89,7 @@ class PythonOutput:
         leave_if_forked(self._pid)
         self.sink.finish()
 
-    def _write(self, data: memoryview) -> None:
-        leave_if_forked(self._pid)  # a process that a function has forked shares the file
-        self.part.write(data)
+
+def _write(part: Part, pid: int, data: memoryview) -> None:
+    leave_if_forked(pid)  # a process that a function has forked shares the file
+    part.write(data)
