@@ -6,6 +6,7 @@ import datetime as calendar
 from typing import Any
 
 from mrcore.dataflow.arguments import explains_calls
+from mrcore.dataflow.expr.duration import Duration
 from mrcore.dataflow.expr.expressions import Expr, col, lit, when
 from mrcore.dataflow.expr.operands import call
 from mrcore.dataflow.namespaces.times import epoch_unit
@@ -78,6 +79,8 @@ def duration(
 ) -> calendar.timedelta:
     """Returns a ``datetime.timedelta``, to add to times or to compare with their difference.
 
+    It also has the methods of an expression, such as ``alias()`` and ``dt.total_hours()``.
+
     Example:
         >>> rows = mr.from_dict({"ordered": ["2026-02-27T10:00:00"]})
         >>> rows.with_columns(due=mr.col("ordered").timestamp() + mr.duration(days=2, hours=6)).show()
@@ -86,11 +89,11 @@ def duration(
         2026-02-27T10:00:00  2026-03-01 16:00:00
     """
     try:
-        return calendar.timedelta(days, seconds, microseconds, milliseconds, minutes, hours, weeks)
+        return Duration(days, seconds, microseconds, milliseconds, minutes, hours, weeks)
     except (TypeError, ValueError, OverflowError):
         raise UsageError(
             "duration() takes numbers, which must be the same for all rows: add an int column to a date, or write "
-            "mr.from_epoch(mr.col('ts').dt.epoch('s') + mr.col('seconds'))"
+            "mr.duration(days=1) * mr.col('n')"
         ) from None
 
 

@@ -14,9 +14,10 @@ them. Numbers are big-endian, and days count from 0001-01-01::
     magnitude  power of ten of the first digit + 2^63:u64, ASCII digits without the zeros at their end, 00
 """
 from cpython.datetime cimport (
-    PyDate_CheckExact, PyDateTime_CheckExact, PyDelta_CheckExact, PyTime_CheckExact, date_day, date_month, date_year,
-    datetime_hour, datetime_microsecond, datetime_minute, datetime_second, import_datetime, time_hour, time_microsecond,
-    time_minute, time_new, time_second, timedelta_days, timedelta_microseconds, timedelta_new, timedelta_seconds,
+    PyDate_CheckExact, PyDateTime_CheckExact, PyDelta_Check, PyDelta_CheckExact, PyTime_CheckExact, date_day,
+    date_month, date_year, datetime_hour, datetime_microsecond, datetime_minute, datetime_second, import_datetime,
+    time_hour, time_microsecond, time_minute, time_new, time_second, timedelta_days, timedelta_microseconds,
+    timedelta_new, timedelta_seconds,
 )
 from libc.string cimport memchr
 
@@ -101,7 +102,7 @@ cdef char put_temporal(object key, Scratch out) except -1:
         return c"d"
     if PyDateTime_CheckExact(key):
         return put_datetime(key, out)
-    if PyDelta_CheckExact(key):
+    if PyDelta_CheckExact(key) or (PyDelta_Check(key) and hasattr(key, "_is_plain_timedelta")):
         seconds = timedelta_seconds(key)
         put_number(timedelta_days(key) + DELTA_DAYS, DATE_BYTES, out)
         put_number(seconds * SECOND_US + timedelta_microseconds(key), TIME_BYTES, out)

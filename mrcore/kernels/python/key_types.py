@@ -93,6 +93,8 @@ def _kinds(key: Any, depth: int) -> str:
 
 def _letter(key: Any) -> str | None:
     letter = _LETTERS.get(type(key))
+    if letter is None and hasattr(type(key), "_is_plain_timedelta"):  # the result of mr.duration()
+        return _LETTERS[datetime.timedelta]
     if letter in ("t", "h") and key.utcoffset() is not None:
         return "z" if letter == "t" else None  # without a date, a time with a zone is no instant
     return letter

@@ -385,7 +385,9 @@ cdef int way_of(object value, int depth) except -1:
         return AS_LITERAL if (-INT_PLAIN <= value < INT_PLAIN if kind is int else isfinite(value)) else AS_PICKLE
     if kind is datetime or kind is time:
         return AS_CALL if value.tzinfo is None or type(value.tzinfo) is timezone else AS_PICKLE
-    return AS_CALL if kind is date or kind is timedelta or kind is Decimal else AS_PICKLE
+    if isinstance(value, timedelta):
+        return AS_CALL if kind is timedelta or hasattr(kind, "_is_plain_timedelta") else AS_PICKLE
+    return AS_CALL if kind is date or kind is Decimal else AS_PICKLE
 
 
 cdef int put_record(Scratch out, const uint8_t *key, size_t key_size, const uint8_t *value, size_t size) except -1:

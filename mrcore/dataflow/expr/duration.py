@@ -1,0 +1,53 @@
+"""The result of :func:`mrcore.duration`, which is an expression in Polars and a ``timedelta`` in released programs."""
+
+from __future__ import annotations
+
+import datetime
+from typing import Any
+
+from mrcore.dataflow.expr.expressions import Expr, lit
+
+
+def _keeping_class(operator: Any) -> Any:
+    """Returns an operator of ``timedelta`` whose result has the methods too, as in ``(2 * duration).alias("x")``."""
+
+    def method(self: Duration, *operands: Any) -> Any:
+        result = operator(self, *operands)
+        is_timedelta = type(result) is datetime.timedelta
+        return Duration(result.days, result.seconds, result.microseconds) if is_timedelta else result
+
+    return method
+
+
+class Duration(datetime.timedelta):
+    """A ``timedelta`` with the methods of its literal expression. It is printed and stored as a plain one."""
+
+    __slots__ = ()
+    _is_plain_timedelta = True  # for keys and outputs, which cannot tell what other subclasses would lose
+
+    __add__ = _keeping_class(datetime.timedelta.__add__)
+    __sub__ = _keeping_class(datetime.timedelta.__sub__)
+    __mul__ = _keeping_class(datetime.timedelta.__mul__)
+    __rmul__ = _keeping_class(datetime.timedelta.__rmul__)
+    __truediv__ = _keeping_class(datetime.timedelta.__truediv__)
+    __neg__ = _keeping_class(datetime.timedelta.__neg__)
+
+    def __getattr__(self, name: str) -> Any:
+        if name.startswith("_"):
+            raise AttributeError(f"a duration has no attribute {name!r}")
+        return getattr(lit(self).alias("duration"), name)
+
+    def cast(self, kind: Any, *, strict: bool = False, narrow: bool = False) -> Expr:
+        """As in Polars, a type of durations changes nothing, and a type of numbers gives the microseconds."""
+        literal = lit(self).alias("duration")
+        name = getattr(kind, "__name__", str(kind)).lower()
+        if name.startswith(("duration", "timedelta")):
+            return literal
+        is_number = "int" in name or "float" in name
+        return (literal.dt.total_microseconds() if is_number else literal).cast(kind, strict=strict, narrow=narrow)
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return datetime.timedelta, (self.days, self.seconds, self.microseconds)
+
+    def __repr__(self) -> str:
+        return repr(datetime.timedelta(self.days, self.seconds, self.microseconds))
