@@ -501,6 +501,16 @@ INLINE int find_shift(mr_zone *zone, int64_t time, int64_t *shift)
     return 1;
 }
 
+/* Returns the moment at which clocks change, less than a day after a time. The table has the days of both. */
+static int64_t change_after(const mr_zone *zone, int64_t time)
+{
+    int32_t day = day_of((uint64_t)time);
+    const mr_zone_day *known = &zone->days[(uint32_t)(day - MR_ZONE_FIRST) % MR_ZONE_DAYS];
+    if (known->before == known->after)
+        known = &zone->days[(uint32_t)(++day - MR_ZONE_FIRST) % MR_ZONE_DAYS];
+    return day * MR_DAY_US + known->change * (int64_t)SECOND_US;
+}
+
 #define NEAR (MR_DAY_US * 2 / 3) /* clocks are within 16 hours of UTC */
 
 mr_status mr_times_convert(mr_zone *zone, mr_column *out, const mr_column *a, size_t rows)
@@ -531,6 +541,12 @@ mr_status mr_times_convert(mr_zone *zone, mr_column *out, const mr_column *a, si
                 return MR_CORRUPT;
             if (choice == MR_ZONE_NULL)
                 mr_nulls_add(out, i, rows);
+            if (choice == MR_ZONE_BY_ORIGIN && (int64_t)zone->origins[i] >= time - after)
+                choice = MR_ZONE_LATEST;
+            if (choice == MR_ZONE_KEEP_OFFSET && (int64_t)(zone->origin_clocks[i] - zone->origins[i]) <= before)
+                choice = MR_ZONE_LATEST;
+            if (choice == MR_ZONE_GAP_END)
+                before = time - change_after(zone, time - after);
             before = choice == MR_ZONE_LATEST ? after : before;
         }
         out->numbers[i] = (uint64_t)(time - before);

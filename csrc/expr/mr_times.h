@@ -59,14 +59,24 @@ typedef struct {
 #define MR_ZONE_FIRST -1000000 /* before the year 1 */
 
 /* What becomes of a time that clocks show twice, or never. */
-typedef enum { MR_ZONE_RAISE, MR_ZONE_NULL, MR_ZONE_EARLIEST, MR_ZONE_LATEST } mr_zone_choice;
+typedef enum {
+    MR_ZONE_RAISE,
+    MR_ZONE_NULL,
+    MR_ZONE_EARLIEST,    /* subtracts the offset that holds before the change */
+    MR_ZONE_LATEST,      /* subtracts the one after it */
+    MR_ZONE_BY_ORIGIN,   /* shown twice: the later moment, unless that is after the origin */
+    MR_ZONE_KEEP_OFFSET, /* skipped: moves by the length of the gap, to the side that has the offset of the origin */
+    MR_ZONE_GAP_END      /* skipped: the moment of the change */
+} mr_zone_choice;
 
 typedef struct {
     mr_zone_day *days;
     int to_utc; /* from what clocks show; else the other way */
     mr_zone_choice twice, never;
-    size_t row;     /* where to go on; 0 for a new batch */
-    int32_t wanted; /* the day that the table lacks */
+    const uint64_t *origins;       /* the moments from which the times were computed, if a choice needs them */
+    const uint64_t *origin_clocks; /* what clocks show at those moments */
+    size_t row;                    /* where to go on; 0 for a new batch */
+    int32_t wanted;                /* the day that the table lacks */
 } mr_zone;
 
 /* Converts timestamps. MR_NEED_ROOM: add the wanted day, and call again. MR_CORRUPT: `row` is shown twice, or never. */

@@ -11,6 +11,7 @@ a second conversion would make it wrong.
 
 from __future__ import annotations
 
+from mrcore.base.notes import note
 from mrcore.engine.expr.expressions import TIMES, Call, Lit, show
 from mrcore.errors import UsageError
 from mrcore.plan.logical_types import ALIKE_OPERATIONS, SCALING_OPERATIONS, annotated, apply, evaluate, literal_in
@@ -40,6 +41,8 @@ def fit_durations(operation: str, arguments: Sequence[Value]) -> Value | None:
     operands = arguments[len(conditions) :]
     if operation != "multiply":
         operands = in_common_unit(operands)
+    if operation not in SCALING_OPERATIONS and any(operand.logical.unit == TIMEDELTA for operand in operands):
+        operands = in_common_unit([_as_duration(operand) for operand in operands])  # no plain number goes with it
     if any(operand.logical.unit == TIMEDELTA for operand in operands):
         return _of_timedeltas(operation, conditions, operands)
     return apply(operation, *conditions, *operands)
@@ -67,9 +70,12 @@ def _as_multiple(value: Value, units: Sequence[str]) -> Value:
     """
     logical = value.logical
     meets_other_unit = any(unit != logical.unit for unit in units)
-    if logical.is_rescaled and meets_other_unit and logical.scale % SECONDS_A_DAY:
-        return value._replace(logical=logical._replace(is_rescaled=False))
-    return value
+    return _as_duration(value) if meets_other_unit and logical.scale % SECONDS_A_DAY else value
+
+
+def _as_duration(value: Value) -> Value:
+    """Returns a scaled duration whose factors count as no conversion. A power stays a number."""
+    return value._replace(logical=value.logical._replace(is_rescaled=False)) if value.logical.scale else value
 
 
 def _unit_of(value: Value) -> str:
@@ -126,15 +132,23 @@ def _microseconds(duration: Value) -> Value | int:
 def _moved_time(operation: str, left: Value, right: Value) -> Value | None:
     """Returns the sum or difference of a time and a duration; None if the operands are others."""
     time, duration = (right, left) if operation == "add" and left.logical.unit else (left, right)
-    if duration.logical.unit == DAYS and time.type == "timestamp":
-        duration = _as_multiple(duration, [SECONDS])
+    # Only a date and an int add up as plain numbers, as in day + (seconds / 86400).cast(int). Otherwise the program
+    # cannot have converted the unit.
+    if time.type in TIMES and (time.type, duration.type) != ("date", "int"):
+        duration = _as_duration(duration)
     if time.logical.unit or not _unit_of(duration):
         return None
+    if duration.logical.is_mixed and duration.logical.scale != 1:
+        note(
+            f"{show(duration.expression)} combines scaled days and seconds as plain numbers, and beside a time it "
+            f"counts {duration.logical.unit}: add each duration to the time on its own"
+        )
     # A duration is a fixed length, so the clocks of the zone do not matter.
     moment = apply("to_timestamp", time) if time.logical.zone and not time.logical.is_zone_ignored else time
     literal = _literal_microseconds(duration)
     if literal is not None:
-        moved = apply("dt.offset_by", moment, show_period(Period(0, literal if operation == "add" else -literal)))
+        period = Period(0, literal if operation == "add" else -literal)
+        moved = apply("dt.offset_by", moment, show_period(period.with_whole_days()))
     elif time.type == "date" and (duration.logical.unit, duration.type) == (DAYS, "int"):
         return None  # the engine adds ints to dates
     elif time.type in TIMES or (time.type == "string" and duration.logical.unit == TIMEDELTA):

@@ -120,7 +120,7 @@ def part_of(
 
 def annotated(expression: Expression, logical: LogicalType) -> Expression:
     """Returns an expression that states the logical type of values which the rules here cannot follow."""
-    attributes: Iterable[Any] = logical
+    attributes: Iterable[Any] = logical[:-1]  # without is_mixed, which the stored steps of streams lack
     return expression if logical == PLAIN else Call(ANNOTATE, (expression, *map(Lit, attributes)))
 
 
@@ -149,7 +149,10 @@ def common_logical_type(logical_types: Iterable[LogicalType]) -> LogicalType:
     known = [logical for logical in logical_types if logical != PLAIN]
     if len({logical.zone for logical in known} - {""}) > 1:  # none is right for all values: use UTC, with a note
         return next(logical for logical in known if logical.zone)._replace(is_zone_ignored=True)
-    return min(known, key=lambda logical: logical.is_rescaled, default=PLAIN)
+    common = min(known, key=lambda logical: logical.is_rescaled, default=PLAIN)
+    has_third_unit = any(logical.is_rescaled and logical.scale % 86_400 for logical in known)
+    is_mixed = has_third_unit and {DAYS, SECONDS} <= {logical.unit for logical in known}
+    return common._replace(is_mixed=True) if is_mixed else common
 
 
 def power_of(duration: LogicalType) -> LogicalType:

@@ -47,6 +47,7 @@ class LogicalType(NamedTuple):
         zone: of a timestamp. Its values are in UTC all the same.
         is_zone_ignored: the zone is the one that a file has stored. Expressions use UTC, and print a note.
         scale: the product of the constants that days were multiplied by, or seconds divided by; 0 for powers.
+        is_mixed: days and seconds have met in a third unit, as in ``days * 24 + seconds / 3600``. Only notes use it.
     """
 
     unit: str = ""
@@ -54,6 +55,7 @@ class LogicalType(NamedTuple):
     zone: str = ""
     is_zone_ignored: bool = False
     scale: float = 1.0
+    is_mixed: bool = False
 
 
 PLAIN = LogicalType()

@@ -65,7 +65,8 @@ _ISO_DATE = r"\d{4}-\d\d-\d\d"
 _YEAR_OF_NO_DATE = r"[12]\d{3}(?!-\d\d-(?!00)\d\d$)"  # 2026-02-30 is a wrong date, but 1994-00-00 a partial one
 _OF_TIME = ("to_date", "to_timestamp", *TIME_PARTS)
 _TO_TIME = (
-    "dt.to_datetime", "dt.truncate", "dt.round", "dt.offset_by", "dt.month_start", "dt.month_end", "dt.from_epoch"
+    "dt.to_datetime", "dt.truncate", "dt.round", "dt.offset_by", "dt.month_start", "dt.month_end", "dt.from_epoch",
+    "dt.in_zone",
 )  # fmt: skip
 
 

@@ -63,8 +63,10 @@ def fit_zone(rows: Node, operation: str, arguments: Sequence[Value]) -> Value | 
         raise UsageError(f"to_string({option!r}) cannot write the offset of {zone}: use a format without a zone")
     if operation in _READS_CLOCK:
         return apply(operation, _local_times(times), *options)
-    if operation in _MOVES_CLOCK and _depends_on_zone(operation, option):
-        return apply("dt.in_zone", _moved_on_clock(operation, times, options), zone)
+    # The plan names the zone of "24h" too, for the streams of earlier releases; see with_begun_periods().
+    is_whole_days = operation == "dt.offset_by" and not parse_period(option, "by").length % DAY
+    if operation in _MOVES_CLOCK and (is_whole_days or _depends_on_zone(operation, option)):
+        return apply("dt.in_zone", apply("dt.move_in_zone", times, zone, operation, option), zone)
     return apply(operation, _moments(times), *options) if operation == "dt.epoch" else None
 
 
@@ -88,9 +90,9 @@ def fit_windows(rows: Node, windows: Tumbling | Sliding | Sessions) -> Tumbling 
     if not logical.zone or isinstance(windows, Sessions) or (isinstance(windows, Tumbling) and windows.zone):
         return windows
     slide = period_of(windows.every if isinstance(windows, Sliding) else windows.size)
-    if slide.microseconds and UNITS["h"] % slide.microseconds == 0:  # an hour or less is no length of the calendar
+    if slide.length and UNITS["h"] % slide.length == 0:  # an hour or less is no length of the calendar
         return windows
-    takes_zone = isinstance(windows, Tumbling) and not slide.microseconds % DAY and not _fixed_offset(logical.zone)
+    takes_zone = isinstance(windows, Tumbling) and not slide.length % DAY and not _fixed_offset(logical.zone)
     if takes_zone and not logical.is_zone_ignored:
         return Tumbling(show_period(slide), show_period(period_of(windows.offset)), logical.zone)
     if takes_zone:
@@ -105,10 +107,10 @@ def _depends_on_zone(operation: str, option: str) -> bool:
     """Whether the result of an operation is another for local times than for UTC."""
     if operation == "dt.offset_by":  # days and months follow the calendar, and hours do not
         period = parse_period(option, "by")
-        return bool(period.months) or not period.microseconds % DAY
+        return bool(period.months or period.days)
     if operation in ("dt.truncate", "dt.round"):
         period = parse_period(option, "every")
-        return bool(period.months or _OFFSET_STEP % period.microseconds)
+        return bool(period.months or _OFFSET_STEP % period.length)
     if operation == "dt.to_string":  # a text with its offset names the same moment
         return not has_zone(option)
     return operation in (*_READS_CLOCK, *_MOVES_CLOCK) and operation not in _SAME_IN_ALL_ZONES
@@ -124,15 +126,6 @@ def _moments(times: Value) -> Value:
 
 def _local_times(times: Value) -> Value:
     return apply("dt.to_local", _moments(times), times.logical.zone)
-
-
-def _moved_on_clock(operation: str, times: Value, options: Sequence[Value]) -> Value:
-    """Returns the moments at which clocks show the truncated or moved local times."""
-    local = apply(operation, _local_times(times), *options)
-    earliest = apply("dt.to_utc", local, times.logical.zone, "earliest", "raise")
-    latest = apply("dt.to_utc", local, times.logical.zone, "latest", "raise")
-    # If clocks show it twice, a time in the repeated hour must not be truncated to the hour before.
-    return apply("choose", apply("less", times, latest), earliest, latest)
 
 
 def _note_ignored_zone(rows: Node, operation: str, arguments: Sequence[Value]) -> None:

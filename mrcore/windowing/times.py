@@ -37,12 +37,13 @@ DAY = UNITS["d"]
 WEEK = 7 * DAY
 MONDAY = 4 * DAY
 _MONTHS = {"mo": 1, "q": 3, "y": 12}
-_NANOSECONDS = {"ns": 1, "w": 1000 * WEEK, **{unit: 1000 * size for unit, size in UNITS.items()}}
+_DAYS = {"d": 1, "w": 7}
+_NANOSECONDS = {"ns": 1, **{unit: 1000 * size for unit, size in UNITS.items() if unit not in _DAYS}}
 _DURATION = re.compile(r"([0-9]{1,40})(ns|us|ms|mo|[smhdwqy])")
 
 
 class Period(NamedTuple):
-    """A duration of months and microseconds, which have the same sign.
+    """Months, days and microseconds, which have the same sign. In a time zone, only the last have a fixed length.
 
     Attributes:
         are_weeks: it was written as weeks alone, so periods of its length begin on Mondays.
@@ -51,6 +52,17 @@ class Period(NamedTuple):
     months: int
     microseconds: int
     are_weeks: bool = False
+    days: int = 0  # last, because pickles of mrcore 0.11.0 have the other fields by position
+
+    @property
+    def length(self) -> int:
+        """The microseconds without the months, where each day has 24 hours: in UTC, or as read from a clock."""
+        return self.days * DAY + self.microseconds
+
+    def with_whole_days(self) -> Period:
+        """Returns the period with a day for each 24 hours, which is its one spelling where both mean the same."""
+        days = abs(self.length) // DAY * (-1 if self.length < 0 else 1)
+        return self._replace(days=days, microseconds=self.length - days * DAY)
 
 
 class Timedelta(Protocol):
@@ -81,7 +93,7 @@ def parse_duration(duration: str | Timedelta, name: str, *, least: int = 0) -> i
         raise UsageError(f'{name}={duration!r} is not a duration: write it with its unit, such as "250ms" or "1h30m"')
     if period.months:
         raise UsageError(f'{name}={duration!r}: months have no fixed length: write days, such as "30d"')
-    found = period.microseconds
+    found = period.length
     if not least <= found <= DURATION_MAX:
         limit = "more than 0" if least == 1 else "0 or more"
         raise UsageError(f"{name}={duration!r}: it must be {limit}, and less than 36,000 years")
@@ -98,7 +110,7 @@ def parse_period(period: str | Timedelta, name: str) -> Period:
     if found is None:
         units = "y, q, mo, w, d, h, m, s, ms or us"
         raise UsageError(f'{name}={period!r} is not a duration: write it with its unit ({units}), such as "1h30m"')
-    if abs(found.months) * 30 * DAY + abs(found.microseconds) > DURATION_MAX:
+    if abs(found.months) * 30 * DAY + abs(found.length) > DURATION_MAX:
         raise UsageError(f"{name}={period!r}: it must be less than 36,000 years")
     return found
 
@@ -111,9 +123,10 @@ def _period(duration: Any) -> Period | None:
         if not parts or "".join([count + unit for count, unit in parts]) != text[text[0] in "+-" :]:
             return None
         months = sum([int(count) * _MONTHS.get(unit, 0) for count, unit in parts])
+        days = sum([int(count) * _DAYS.get(unit, 0) for count, unit in parts])
         nanoseconds = sum([int(count) * _NANOSECONDS.get(unit, 0) for count, unit in parts])
         are_weeks = all(unit == "w" for _, unit in parts)
-        return None if nanoseconds % 1000 else Period(sign * months, sign * nanoseconds // 1000, are_weeks)
+        return None if nanoseconds % 1000 else Period(sign * months, sign * nanoseconds // 1000, are_weeks, sign * days)
     if all(hasattr(duration, name) for name in ("days", "seconds", "microseconds")):
         return Period(0, int((duration.days * 86_400 + duration.seconds) * 1_000_000 + duration.microseconds))
     return None
@@ -122,12 +135,14 @@ def _period(duration: Any) -> Period | None:
 def show_period(period: Period) -> str:
     """Returns a period as :func:`parse_period` takes it."""
     if period.are_weeks:
-        return f"{period.microseconds // WEEK}w"
+        return f"{period.length // WEEK}w"
     years, months = divmod(abs(period.months), 12)
-    text = (f"{years}y" if years else "") + (f"{months}mo" if months else "")
-    if period.microseconds or not text:
-        text += show_duration(abs(period.microseconds))
-    return ("-" if min(period.months, period.microseconds) < 0 else "") + text
+    hours, rest = divmod(abs(period.microseconds), UNITS["h"])
+    counts = {"y": years, "mo": months, "d": abs(period.days), "h": hours}
+    text = "".join([f"{count}{unit}" for unit, count in counts.items() if count])
+    if rest or not text:
+        text += show_duration(rest)
+    return ("-" if min(period.months, period.length) < 0 else "") + text
 
 
 def show_duration(duration: int) -> str:

@@ -59,7 +59,7 @@ class Tumbling:
     def __init__(self, size: str | Timedelta, offset: str | Timedelta = "0s", zone: str | None = None) -> None:
         _set(self, size=_length(size, "size"), zone=zone)
         _set(self, offset=_offset(offset, self.size))
-        if zone is not None and period_of(self.size).microseconds % DAY:
+        if zone is not None and period_of(self.size).length % DAY:
             raise UsageError(f"Tumbling({_show(self.size)}, zone={zone!r}): a zone requires whole days")
 
     def __repr__(self) -> str:
@@ -104,7 +104,7 @@ class Sliding:
         step = period_of(self.every)
         if bool(whole.months) != bool(step.months):
             raise UsageError(f"{self}: months have no fixed length: write both in months, or both in days, as in '30d'")
-        if step[:2] > whole[:2]:
+        if step.months > whole.months or step.length > whole.length:
             raise UsageError(f"{self}: events between windows would be dropped: set every= to at most the size")
 
     def __repr__(self) -> str:
@@ -145,7 +145,7 @@ class Sessions:
 
 def period_of(duration: int | Period) -> Period:
     """Returns a size or an offset of windows as a period."""
-    return Period(0, duration) if isinstance(duration, int) else duration
+    return Period(0, duration).with_whole_days() if isinstance(duration, int) else duration
 
 
 def _show(duration: int | Period) -> str:
@@ -157,7 +157,7 @@ def _length(given: str | Timedelta, name: str) -> int | Period:
     if not period.months:
         size = parse_duration(given, name, least=1)
         return period if period.are_weeks else size
-    if period.months < 0 or period.microseconds:
+    if period.months < 0 or period.length:
         raise UsageError(f"{name}={given!r}: it must be more than 0, and have no other units beside months or years")
     return period
 
@@ -166,7 +166,7 @@ def _offset(given: str | Timedelta, every: int | Period) -> int | Period:
     period = parse_period(given, "offset")
     if period.months and not period_of(every).months:
         raise UsageError(f"offset={given!r}: only windows of months move by months: write days, such as '30d'")
-    return period if period.months else period.microseconds
+    return period.with_whole_days() if period.months else period.length
 
 
 def _set(windows: Tumbling | Sliding | Sessions, **values: int | Period | str | None) -> None:

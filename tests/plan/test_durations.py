@@ -174,6 +174,38 @@ def test_a_factor_that_converts_to_no_common_unit_only_scales(path):
     assert results(mr).collect(HERE) == results(pl).to_dicts()
 
 
+@pytest.mark.parametrize("factor", [24, 100, 120, 3600, 86_400])
+def test_beside_a_time_any_factor_only_scales(path, factor):
+    def query(lib, rows):
+        time, part, day = map(lib.col, ("left", "part", "ordered"))
+        seconds = lib.col("seconds") * 9  # whose parts are whole microseconds
+        return rows.with_columns(part=seconds / factor).select(
+            direct=time + seconds / factor,
+            stored=part + time,
+            earlier=time - part.max(),
+            of_date=day + part,
+            of_days=time + lib.col("days") * factor,
+            with_literal=time + (part + timedelta(hours=1)),
+            is_shorter=part < lib.col("rest"),
+        )
+
+    same_as_polars(path, query)
+
+
+def test_a_date_takes_an_int_of_converted_seconds_for_days(path):
+    rows = trips(mr, path).select(day=col("ordered") + (col("seconds") / 86_400).cast(int))
+    assert rows.collect(HERE)[1] == {"day": date(2026, 1, 2)}
+
+
+def test_a_time_plus_a_sum_of_converted_units_gets_a_note(path, capsys):
+    rows = trips(mr, path).with_columns(hours=col("days") * 24 + col("seconds") / 3600).head(1)
+    moved = rows.select(a=col("left") + col("hours") / 24, b=col("left") + col("days") * 24 + col("seconds") / 3600)
+    assert moved.collect(HERE) == [{"a": START + timedelta(hours=51), "b": START + timedelta(48, 3)}]
+    assert not capsys.readouterr().err
+    rows.select(col("left") + col("hours"))
+    assert "add each duration to the time" in capsys.readouterr().err
+
+
 def test_numbers_in_text_do_not_hide_a_unit(tmp_path):
     (tmp_path / "a.csv").write_text("a,b,n\n2026-01-01,2026-01-03,2\n2026-01-01,2026-01-03,NA\n")
     rows = mr.read_csv(tmp_path / "a.csv")

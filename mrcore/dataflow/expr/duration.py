@@ -39,12 +39,11 @@ class Duration(datetime.timedelta):
 
     def cast(self, kind: Any, *, strict: bool = False, narrow: bool = False) -> Expr:
         """As in Polars, a type of durations changes nothing, and a type of numbers gives the microseconds."""
-        literal = lit(self).alias("duration")
         name = getattr(kind, "__name__", str(kind)).lower()
         if name.startswith(("duration", "timedelta")):
-            return literal
-        is_number = "int" in name or "float" in name
-        return (literal.dt.total_microseconds() if is_number else literal).cast(kind, strict=strict, narrow=narrow)
+            return lit(self).alias("duration")
+        value: Expr = self.dt.total_microseconds() if "int" in name or "float" in name else self.alias("duration")
+        return value.cast(kind, strict=strict, narrow=narrow)
 
     def __reduce__(self) -> tuple[Any, ...]:
         return datetime.timedelta, (self.days, self.seconds, self.microseconds)

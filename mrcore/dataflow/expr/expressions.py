@@ -1681,7 +1681,7 @@ def _frame_length(window_size: Any) -> str | int:
             raise UsageError(f"window_size={window_size!r}: it must be more than 0, and fit an int64")
         return size
     period = parse_period(window_size, "window_size")
-    if max(period.months, period.microseconds) <= 0:
+    if max(period.months, period.length) <= 0:
         raise UsageError(f"window_size={window_size!r}: it must be more than 0")
     return window_size if isinstance(window_size, str) else f"{period.microseconds}us"
 

@@ -6,7 +6,6 @@ aggregates, whose node joins each row with its group, so that they have the very
 
 from __future__ import annotations
 
-import re
 from typing import Any
 
 from msgspec.structs import replace
@@ -220,29 +219,17 @@ class _Windows:
             raise UsageError(f"{window.name} cannot measure its window in values of type {field.column.type}: {remedy}")
         if isinstance(period, int):
             return replace(function, size=period)
-        length = parse_period(period, "window_size")
-        zone = "" if field.logical.is_zone_ignored else field.logical.zone
-        if not length.months and not (zone and re.search("[dw]", period)):
-            return replace(function, size=length.microseconds)
-        starts = _earlier_by(column(times), f"-{show_period(length)}", zone)
+        size = parse_period(period, "window_size")
+        has_zone = field.logical.zone and not field.logical.is_zone_ignored
+        if not size.months and not (has_zone and size.days):
+            return replace(function, size=size.length)
+        starts = column(times).dt.offset_by(f"-{show_period(size)}")
         return replace(function, frame_starts=operands.of(starts))
 
     def _add(self, keys: Keys, function: WindowFunction) -> Expr:
         function = replace(function, name=self._operands.new_name(function.name))
         self._functions.setdefault(keys, []).append(function)
         return column(function.name)
-
-
-def _earlier_by(times: Expr, offset: str, zone: str) -> Expr:
-    """Moves times on the clocks of a zone. A result that the clocks skip gets the offset of the day before."""
-    if not zone:
-        return times.dt.offset_by(offset)
-
-    def in_zone(local: Expr) -> Expr:
-        return local.dt.replace_time_zone(zone, ambiguous="latest", non_existent="null").dt.convert_time_zone("UTC")
-
-    moved = times.dt.replace_time_zone(None).dt.offset_by(offset)
-    return in_zone(moved).fill_null(in_zone(moved.dt.offset_by("-1d")).dt.offset_by("1d"))
 
 
 def _names_of(rows: nodes.Node) -> tuple[str, ...]:

@@ -223,7 +223,7 @@ def _step_of(windows: Tumbling | Sliding, when: tuple[int, int]) -> WindowsStep:
     (grace, early) = when
     if size.months:
         month = offset.months % every.months
-        return MonthWindows(size.months, every.months, offset.microseconds, grace, zone or "UTC", early, month)
-    start = offset.microseconds + (MONDAY if every.are_weeks else 0)
-    start = start % every.microseconds if start < 0 or every.are_weeks else start
-    return WindowsStep(size.microseconds, every.microseconds, start, grace, zone, early)
+        return MonthWindows(size.months, every.months, offset.length, grace, zone or "UTC", early, month)
+    start = offset.length + (MONDAY if every.are_weeks else 0)
+    start = start % every.length if start < 0 or every.are_weeks else start
+    return WindowsStep(size.length, every.length, start, grace, zone, early)

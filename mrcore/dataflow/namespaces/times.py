@@ -282,8 +282,8 @@ class TimeMethods(Namespace):
     def offset_by(self, by: str | datetime.timedelta) -> Expr:
         """Adds a duration, such as ``"90m"`` or ``"-1mo"``. A day that the new month lacks becomes its last day.
 
-        In a time zone, whole days or months keep the time of day, whereas a ``timedelta`` has a fixed length. A result
-        that the clocks skip fails the job.
+        In a time zone, months, weeks and days keep the time of day. Hours and shorter units, which are added last, have
+        a fixed length, and so has a ``timedelta``: ``"1d"`` and ``"24h"`` differ when the clocks change.
 
         Example:
             >>> rows = mr.from_dict({"day": ["2026-01-15", "2026-01-31"]})
@@ -606,12 +606,12 @@ def _fixed(value: Any, name: str) -> Any:
 
 def _length(every: str | datetime.timedelta) -> str:
     period = parse_period(_fixed(every, "every"), "every")
-    if min(period[:2]) < 0 or not any(period[:2]):
+    if max(period.months, period.length) <= 0:
         raise UsageError(f"every={every!r}: it must be more than 0")
-    if all(period[:2]) or (isinstance(every, str) and "w" in every and not period.are_weeks):
-        remedy = f"write {period.months}mo" if period.months else f"write {period.microseconds // DAY}d"
+    if (period.months and period.length) or (isinstance(every, str) and "w" in every and not period.are_weeks):
+        remedy = f"write {period.months}mo" if period.months else f"write {period.length // DAY}d"
         raise UsageError(f"every={every!r}: months and weeks do not mix with other units: {remedy}")
-    return show_period(period)
+    return show_period(period.with_whole_days())
 
 
 def _one_of(value: str, name: str, choices: Sequence[str]) -> str:

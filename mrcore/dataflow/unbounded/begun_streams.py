@@ -26,6 +26,7 @@ from mrcore.streaming.planner.begun_expressions import (
     extracting_in_python,
     with_begun_comparisons,
     with_begun_expressions,
+    with_begun_periods,
 )
 from mrcore.streaming.planner.begun_folding import with_begun_folding
 from mrcore.streaming.planner.stream_code import plan_stream
@@ -64,6 +65,8 @@ def as_begun(sinks: Sequence[Sink], state: bytes, begun: Identity, *, is_upgrade
         sinks = [
             sink._replace(end=replace(sink.end, input=rebuild(sink.end.input, _without_zero_grace))) for sink in sinks
         ]
+    if begun.keeps_old_defaults and not is_upgrade:
+        sinks = [sink._replace(end=replace(sink.end, input=with_begun_periods(sink.end.input))) for sink in sinks]
     sinks = _with_begun_columns(sinks, state, begun, is_upgrade=is_upgrade)
     sinks = _with_begun_comparisons(sinks, state, begun)
     return _with_begun_expressions(sinks, state, begun, is_upgrade=is_upgrade)

@@ -60,14 +60,29 @@ def _part(name: str, given: str) -> _Recipe:
 
 
 def _truncate(rounds: bool, given: str, every: str) -> _Recipe:
-    months, size, are_weeks = parse_period(every, "every")
-    half = (months * 28 * DAY + size) // 2  # Polars takes the shortest month, too
-    return _Recipe("floor_to", given, (months, size, MONDAY if are_weeks else 0, half if rounds else 0))
+    period = parse_period(every, "every")
+    half = (period.months * 28 * DAY + period.length) // 2  # Polars takes the shortest month, too
+    origin = MONDAY if period.are_weeks else 0
+    return _Recipe("floor_to", given, (period.months, period.length, origin, half if rounds else 0))
 
 
 def _offset_by(given: str, by: str) -> _Recipe:
     period = parse_period(by, "by")
-    return _Recipe("move", given, (period.months, 0, period.microseconds))
+    return _Recipe("move", given, (period.months, 0, period.length))
+
+
+def _move_in_zone(given: str, zone: str, operation: str, period_text: str) -> _Recipe:
+    """Returns the recipe of another operation, on the clocks of a zone. The period is empty if it takes none."""
+    method = operation.removeprefix("dt.")
+    recipe_of = _RECIPES[method][2]
+    recipe = recipe_of(given, period_text) if period_text else recipe_of(given)
+    if method == "offset_by":
+        period = parse_period(period_text, "by")
+        if not period.months and not period.days:
+            return recipe
+        recipe = recipe._replace(numbers=(period.months, 0, period.days * DAY, period.microseconds))
+    problem = f"UTC has its {method}() at a time that clocks in {zone} skip: apply dt.date() first"
+    return recipe._replace(text=zone.encode(), problem=problem)
 
 
 def _scaled(gives: str, old: str, new: str) -> _Recipe:
@@ -239,6 +254,7 @@ _RECIPES: dict[str, tuple[str, int, Callable[..., _Recipe]]] = {
     "of_digits": ("text", 1, _of_digits),
     "to_local": ("timestamp", 1, lambda _, zone: _Recipe("convert", "timestamp", (0,), zone.encode())),
     "to_utc": ("timestamp", 3, _to_utc),
+    "move_in_zone": ("timestamp", 3, _move_in_zone),
 }
 OPERATIONS = {name: _operation(name, *about) for name, about in _RECIPES.items()}
 OPERATIONS |= {

@@ -22,8 +22,12 @@ cdef extern from "expr/mr_times.h" nogil:
     ctypedef enum mr_time_part:
         pass
     ctypedef enum mr_zone_choice:
-        pass
+        MR_ZONE_RAISE
+        MR_ZONE_BY_ORIGIN
+        MR_ZONE_KEEP_OFFSET
+        MR_ZONE_GAP_END
     enum:
+        MR_BATCH
         MR_ZONE_DAYS
         MR_ZONE_FIRST
     ctypedef struct mr_zone_day:
@@ -36,6 +40,8 @@ cdef extern from "expr/mr_times.h" nogil:
         int to_utc
         mr_zone_choice twice
         mr_zone_choice never
+        const uint64_t *origins
+        const uint64_t *origin_clocks
         size_t row
         int wanted
     mr_status mr_times_part(mr_cpu_level, mr_column *, const mr_column *, size_t, mr_time_part)
@@ -68,7 +74,8 @@ cdef class TimeFunction(Function):
         given, made: the types of the argument and of the result.
         numbers: the function's further arguments. Of ``parse``, whether it fails instead of giving null; of
             ``convert``, ``to_utc`` and the indices of two :data:`CHOICES`.
-        text: the format, the pattern, or the name of the zone.
+        text: the format, the pattern, or the name of the zone. With a zone, ``floor_to`` and ``move`` work on its
+            clocks, and a fourth number of ``move`` is the microseconds that pass afterwards.
         explain: returns the message for a value that fails, given also whether a range is the cause. A time that
             Python cannot hold is None.
     """
@@ -93,12 +100,13 @@ cdef class TimeFunction(Function):
         self.pattern = mr_string(<const uint8_t *><const char *>text, len(text))
         for index, number in zip(range(4), numbers):
             self.numbers[index] = number
-        if self.kind == CONVERT:
+        if self.kind == CONVERT or (text and self.kind in (FLOOR_TO, MOVE)):
             import zoneinfo
 
             self.clocks = zoneinfo.ZoneInfo(text.decode())
             self.days = Pages(MR_ZONE_DAYS * sizeof(mr_zone_day))
             self.zone.days = <mr_zone_day *>self.days.address
+        if self.kind == CONVERT:
             self.zone.to_utc = self.numbers[0]
             self.zone.twice = <mr_zone_choice>self.numbers[1]
             self.zone.never = <mr_zone_choice>self.numbers[2]
@@ -178,8 +186,10 @@ cdef class TimeFunction(Function):
     ) noexcept nogil:
         """Computes a batch. ``MR_CORRUPT`` sets the row, and ``MR_FAULT`` the error."""
         cdef const int64_t *n = self.numbers
-        cdef mr_status status
-        cdef mr_zone zone = self.zone  # threads may share the table, but not the place in their batches
+        if self.kind == CONVERT:
+            return self.convert(self.zone, out, a, rows, row)
+        if self.zone.days:
+            return self.move_in_zone(out, a, rows, row)
         if self.kind == PART:
             return mr_times_part(self.level, out, a, rows, <mr_time_part>n[0])
         if self.kind == FLOOR_TO:
@@ -192,9 +202,41 @@ cdef class TimeFunction(Function):
             return mr_times_total(self.level, out, a, rows, n[0])
         if self.kind == FORMAT:
             return mr_times_format(out, a, rows, self.pattern, text)
-        if self.kind == PARSE:
-            row[0] = mr_times_parse(out, a, rows, <const char *>self.pattern.at)
-            return _c.MR_CORRUPT if row[0] < rows and n[0] else _c.MR_OK
+        row[0] = mr_times_parse(out, a, rows, <const char *>self.pattern.at)
+        return _c.MR_CORRUPT if row[0] < rows and n[0] else _c.MR_OK
+
+    cdef mr_status move_in_zone(self, mr_column *out, const mr_column *a, size_t rows, size_t *row) noexcept nogil:
+        """Converts moments to local times, truncates or moves these, and converts them back."""
+        cdef const int64_t *n = self.numbers
+        cdef uint64_t numbers[4][MR_BATCH]
+        cdef uint8_t null[4][MR_BATCH]
+        cdef mr_column origins = scratch_column(a, numbers[0], null[0])
+        cdef mr_column local = scratch_column(a, numbers[1], null[1])
+        cdef mr_column moved = scratch_column(a, numbers[2], null[2])
+        cdef mr_column moments = scratch_column(a, numbers[3], null[3])
+        cdef bint truncates = self.kind == FLOOR_TO
+        cdef mr_zone back = self.zone
+        back.to_utc = True
+        back.origins = origins.numbers
+        back.origin_clocks = local.numbers
+        back.twice = MR_ZONE_BY_ORIGIN
+        # With a day of the month, either side of a gap may have another date.
+        back.never = MR_ZONE_GAP_END if truncates else MR_ZONE_RAISE if n[1] else MR_ZONE_KEEP_OFFSET
+        # Rounding adds half a period to the moment: on the clock, that could jump over the repeated hour.
+        cdef mr_status status = mr_times_move(self.level, &origins, a, rows, 0, 0, n[3] if truncates else 0)
+        status = status or self.convert(self.zone, &local, &origins, rows, row)
+        if truncates:
+            status = status or mr_times_floor_to(self.level, &moved, &local, rows, <int>n[0], n[1], n[2], 0)
+            return status or self.convert(back, out, &moved, rows, row)
+        status = status or mr_times_move(self.level, &moved, &local, rows, <int>n[0], <uint32_t>n[1], n[2])
+        status = status or self.convert(back, &moments, &moved, rows, row)
+        return status or mr_times_move(self.level, out, &moments, rows, 0, 0, n[3])
+
+    cdef mr_status convert(
+        self, mr_zone zone, mr_column *out, const mr_column *a, size_t rows, size_t *row
+    ) noexcept nogil:
+        """The zone is a copy: threads may share its table, but not the place in their batches."""
+        cdef mr_status status
         while True:
             status = mr_times_convert(&zone, out, a, rows)
             if status != _c.MR_NEED_ROOM:
@@ -231,6 +273,13 @@ cdef class TimeFunction(Function):
     cdef object shift_at(self, int64_t second):
         at = object_of(_c.MR_TYPE_TIMESTAMP, second * 1000000).replace(tzinfo=self.clocks)
         return int(self.clocks.fromutc(at).utcoffset().total_seconds())
+
+
+cdef inline mr_column scratch_column(const mr_column *like, uint64_t *numbers, uint8_t *null) noexcept nogil:
+    cdef mr_column column = like[0]
+    column.numbers = numbers
+    column.null = null
+    return column
 
 
 cdef object value_at(const mr_column *column, size_t row):

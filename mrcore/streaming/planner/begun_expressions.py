@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import functools
 import re
-from typing import Any
+from typing import Any, TypeGuard
 
 from msgspec.structs import replace
 
@@ -18,6 +18,7 @@ from mrcore.engine.functions.function_columns import Function, FunctionColumns
 from mrcore.formats.row_form import Column
 from mrcore.plan.nodes import Apply, RowBatches, Select, Where, Write, rebuild
 from mrcore.plan.properties import columns_of
+from mrcore.windowing.times import parse_period, show_period
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -60,6 +61,43 @@ def with_begun_comparisons(end: End, begun_steps: str) -> End:
         return _with_expressions(node, lambda expression, _: as_compared_before(expression, begun_steps))
 
     return replace(end, input=rebuild(end.input, change))
+
+
+def with_begun_periods(rows: Node) -> Node:
+    """Returns a plan that moves times as mrcore 0.11.0 did, which took 24 hours for a day and rounded on the clock."""
+
+    def as_begun(expression: Expression, _: bool) -> Expression:
+        return compact(fold(expression, lambda leaf: leaf, _begun_move))
+
+    return rebuild(rows, lambda node: _with_expressions(node, as_begun))
+
+
+def _begun_move(call: Call, arguments: list[Any]) -> Expression:
+    times, *options = arguments
+    if call.operation == "dt.offset_by":
+        period = parse_period(options[0].value, "by").with_whole_days()
+        return Call(call.operation, (times, Lit(show_period(period))))
+    if call.operation == "dt.in_zone" and _is_call(times, "dt.offset_by"):
+        inner = call.arguments[0]
+        if _is_call(inner, "dt.move_in_zone") and inner.arguments[1] == options[0]:  # it became a fixed offset below
+            return times
+    if call.operation != "dt.move_in_zone":
+        return Call(call.operation, tuple(arguments))
+    zone, operation, period_text = options
+    if operation.value == "dt.offset_by":
+        period = parse_period(period_text.value, "by").with_whole_days()
+        period_text = Lit(show_period(period))
+        if period.microseconds and not period.months:
+            return Call("dt.offset_by", (times, period_text))
+    local = Call("dt.to_local", (times.arguments[0] if _is_call(times, "dt.in_zone") else times, zone))
+    moved = Call(operation.value, (local, period_text) if period_text.value else (local,))
+    earliest = Call("dt.to_utc", (moved, zone, Lit("earliest"), Lit("raise")))
+    latest = Call("dt.to_utc", (moved, zone, Lit("latest"), Lit("raise")))
+    return Call("choose", (Call("less", (times, latest)), earliest, latest))
+
+
+def _is_call(expression: Expression, operation: str) -> TypeGuard[Call]:
+    return isinstance(expression, Call) and expression.operation == operation
 
 
 def _begun_step(node: Node, begun_steps: str) -> Node:

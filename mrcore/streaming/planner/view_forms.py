@@ -36,6 +36,7 @@ from mrcore.plan.nodes import (
 from mrcore.plan.physical.lower import aggregation_of, job_graph
 from mrcore.plan.physical.outputs import Lines
 from mrcore.plan.properties import columns_of, is_native
+from mrcore.streaming.planner.begun_expressions import with_begun_periods
 from mrcore.streaming.program import Aggregate, Count
 from mrcore.views.form import Form
 from mrcore.windowing.times import TIME_MAX
@@ -123,7 +124,7 @@ def steps_of(plan: Node) -> str:
             return Scan((), node.encoding) if isinstance(node, Scan) else Table((), node.form, ())
         return node
 
-    plan = without_changes(plan)
+    plan = with_begun_periods(without_changes(plan))  # a stream may have that form, which its batch jobs have not
     nodes = walk(plan)
     functions = [getattr(node, name, None) for node in nodes for name in ("code", "aggregate", "combine", "reduce")]
     return fingerprint_of((show_chain(rebuild(plan, unnamed), is_whole=True), *filter(None, functions)))

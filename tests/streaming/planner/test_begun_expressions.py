@@ -8,7 +8,8 @@ import pytest
 import mrcore as mr
 from mrcore import col
 from mrcore.plan.explain import show_chain
-from mrcore.streaming.planner.begun_expressions import with_begun_expressions
+from mrcore.streaming.planner.begun_expressions import with_begun_expressions, with_begun_periods
+from mrcore.streaming.planner.view_forms import steps_of
 
 HERE = mr.Inline()
 DAYS = col("b") - col("a")
@@ -75,3 +76,19 @@ def test_nested_values_of_a_batch_function_stay_text(began, expected, capsys):
     start().drain()
     assert mr.read_jsonl("out").collect(HERE)[-1] == {"user": expected}
     assert ("keeps the expressions" in capsys.readouterr().err) == bool(began)
+
+
+def test_periods_have_the_steps_of_0_11_0():
+    Path("a.csv").write_text("t\n2026-03-28 11:00:00\n")
+    local = col("t").dt.convert_time_zone("Asia/Tokyo")
+    rows = mr.read_csv("a.csv", types={"t": "timestamp"})
+    rows = rows.select(a=col("t").dt.offset_by("48h"), b=local.dt.offset_by("1d12h"), c=local.dt.offset_by("24h"))
+    times = "dt.in_zone(t, 'Asia/Tokyo')"
+    latest = "dt.to_utc(dt.offset_by(dt.to_local(t, 'Asia/Tokyo'), '1d'), 'Asia/Tokyo', 'latest', 'raise')"
+    earliest = latest.replace("latest", "earliest")
+    begun = with_begun_periods(rows.plan)
+    assert show_chain(begun, is_whole=True) == (
+        f"read_csv('a.csv').select(a=dt.offset_by(t, '2d'), b=dt.offset_by({times}, '1d12h'), "
+        f"c=dt.in_zone(choose(({times} < {latest}), {earliest}, {latest}), 'Asia/Tokyo'))"
+    )
+    assert steps_of(begun) == steps_of(rows.plan)  # or the batch part of its view could not be rebuilt
