@@ -189,7 +189,7 @@ def is_of_others(block: Block) -> bool:
 
 def has_libraries(program: str) -> bool:
     """Are the libraries there with which a program looks at results? They are no dependencies of the tests."""
-    names = "pandas", "polars", "duckdb"
+    names = "pandas", "polars", "duckdb", "deltalake"
     needed = [name for name in names if re.search(rf"to_{name}\(|import {name}", program)]
     if "openai-community/gpt2" in program:
         needed.append("tokenizers")

@@ -65,6 +65,7 @@ _EXPORTS = {
     "Iceberg": "as in Polars: pl.scan_iceberg(CURRENT_METADATA_JSON).sink_parquet('rows.parquet')",
     "Hudi": "as in Spark: spark.read.format('hudi').load(TABLE).write.parquet('rows')",
 }
+_RECIPES = {"Delta Lake": "use the recipe 'Read a Delta Lake table' in docs/guides/cookbook.md, or "}
 TABLE_LOGS = (*_LOGS, _ICEBERG)
 
 
@@ -272,7 +273,7 @@ def tell_versioned(kind: str, folder: bytes, paths: Paths, *, are_named: bool) -
     if not are_named:
         raise _versioned(kind, folder)
     what = f"the files are in the {kind} table {shown(folder)}, and may hold deleted rows or lack partition columns"
-    paths.tell(f"{what}: for its current rows, export them with a program that reads its log, {_EXPORTS[kind]}")
+    paths.tell(f"{what}: {_remedy(kind)}")
 
 
 def format_by_log(folder: bytes, names_in: Callable[[bytes], Iterable[bytes]] = os.listdir) -> str:
@@ -291,6 +292,10 @@ def _names(folder: bytes, names_in: Callable[[bytes], Iterable[bytes]]) -> Itera
 
 
 def _versioned(kind: str, folder: bytes) -> InputError:
-    """Naming the current files is no remedy: rows may be deleted inside them, and only the log has the partitions."""
+    """Naming the current files is not enough: rows may be deleted inside them, and only the log has the partitions."""
     what = f"a {kind} table, whose files also hold deleted and replaced rows: {shown(folder)}"
-    return InputError(f"{what}: export its current rows with a program that reads its log, {_EXPORTS[kind]}")
+    return InputError(f"{what}: {_remedy(kind)}")
+
+
+def _remedy(kind: str) -> str:
+    return f"{_RECIPES.get(kind, '')}export its current rows with a program that reads its log, {_EXPORTS[kind]}"
