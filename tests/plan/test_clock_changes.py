@@ -13,7 +13,7 @@ import mrcore as mr
 from mrcore import col
 from mrcore.engine.expr.expressions import function_of, is_native
 
-pl = pytest.importorskip("polars", minversion="2")  # earlier versions fail on skipped times
+pl = pytest.importorskip("polars", minversion="2")  # whose rules for skipped times these are
 
 HERE = mr.Inline()
 BERLIN = "Europe/Berlin"
@@ -45,6 +45,12 @@ def moments_in(zone):
 def table(lib, zone, moments):
     rows = lib.from_dict({"ts": moments, "n": list(range(len(moments)))})
     return rows.with_columns(lib.col("ts").dt.convert_time_zone(zone))
+
+
+def stored(folder, moments):
+    """Returns times in Berlin for a job that fails, whose traceback would keep the temporary file of a table."""
+    pl.DataFrame({"ts": moments}).write_parquet(folder / "a.parquet")
+    return mr.read_parquet(folder / "a.parquet").select(col("ts").dt.convert_time_zone(BERLIN))
 
 
 def computed(zone, moments, expressions):
@@ -117,17 +123,17 @@ def test_month_start_and_end(zone, method):
     assert values == in_polars(zone, moments, getattr(pl.col("ts").dt, method)())
 
 
-def test_month_start_and_end_where_polars_fails():
+def test_month_start_and_end_where_polars_fails(tmp_path):
     repeated = computed(HAVANA, [datetime(2020, 11, 5, 5, 30)], {"start": col("ts").dt.month_start()})
     assert repeated["start"] == [datetime(2020, 11, 1, 5, 30)]
-    rows = table(mr, BERLIN, [None, datetime(2024, 3, 5), datetime(2024, 3, 5, 1, 30)])
+    rows = stored(tmp_path, [None, datetime(2024, 3, 5), datetime(2024, 3, 5, 1, 30)])
     with pytest.raises(mr.MrcoreError, match=r"2024-03-05 01:30:00 UTC has its month_end.* apply dt.date\(\) first"):
         rows.select(col("ts").dt.month_end()).collect(HERE)
     assert rows.select(col("ts").dt.date().dt.month_end()).collect(HERE)[2]["ts"].day == 31
 
 
-def test_a_result_out_of_range_names_its_row():
-    rows = table(mr, BERLIN, [None, datetime(2024, 1, 1), datetime(9999, 12, 5)])
+def test_a_result_out_of_range_names_its_row(tmp_path):
+    rows = stored(tmp_path, [None, datetime(2024, 1, 1), datetime(9999, 12, 5)])
     with pytest.raises(mr.MrcoreError, match="9999-12-05 00:00:00 is out of range"):
         rows.select(col("ts").dt.offset_by("1mo")).collect(HERE)
 
