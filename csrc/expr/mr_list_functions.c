@@ -355,6 +355,8 @@ static mr_item slice(walk *w, int64_t offset, int64_t length)
     if (begin_list(w))
         for (mr_item item; length > 0 && next_item(w, &item) && put_item(w, item);)
             length--;
+    while (w->call->first && length > 0 && !w->status && put_item(w, NO_ITEM)) /* padded_slice */
+        length--;
     return end_list(w, start);
 }
 

@@ -118,7 +118,7 @@ EXPR = Page(
         "Dates and times": ".timestamp .date .year .month .day .hour .minute .second",
         "Aggregates": (
             ".len .count .null_count .n_unique .approx_n_unique .sum .mean .median .quantile .min .max .std .var "
-            ".first .last .any .all .implode .filter .drop_nulls"
+            ".first .last .any .all .implode .top_k .filter .drop_nulls"
         ),
         "Window functions": ".over .rank .shift .diff .pct_change .cum_sum .cum_min .cum_max .cum_count",
         "Moving windows": (

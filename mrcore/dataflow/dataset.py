@@ -2150,7 +2150,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             raise UsageError("agg() needs at least one aggregate, as in agg(n=mr.count())")
         if not self._plan.is_bounded:
             raise UsageError("agg() of a stream needs groups: call window() or group_by(all=mr.lit(1)) first")
-        if not aggregates and are_plain(results):
+        if not aggregates and are_plain(rows.plan, results):
             return group(rows, results)
         from mrcore.dataflow.expr.selection import named_columns
         from mrcore.dataflow.methods.aggregation import aggregate
@@ -2688,6 +2688,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
         The statistics of numbers and bools are floats, and those of other columns strings. Percentiles are exact, so
         the job sorts each column of numbers; ``percentiles=None`` reads the input once and sorts nothing.
+        Timedeltas are described as seconds.
 
         Example:
             >>> mr.from_dict({"x": [1, 2, 3, 4, 10, None]}).describe().with_columns(mr.col("x").round(2)).show()
@@ -3001,7 +3002,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         """Sums each column, or all elements.
 
         If the dataset has :attr:`columns`, this is a transformation without arguments. It returns a dataset of one row,
-        with null for the columns that are not numeric. Otherwise it runs the job and returns the value.
+        with null for columns other than numbers, bools and durations. Otherwise it runs the job and returns the value.
 
         Example:
             >>> mr.read_csv("sales.csv").select("amount").sum().collect()

@@ -87,7 +87,7 @@ _EXPRESSION = {
     "eq_missing ne_missing eq_null_safe": "write (a == b).fill_null(a.is_null() & b.is_null())",
     "asc desc sort_by reverse": "sort the rows: write dataset.sort('column', descending=True)",
     "value_counts unique_counts mode": f"on the dataset, {_COUNTS}",
-    "top_k bottom_k arg_max arg_min max_by min_by": (
+    "bottom_k arg_max arg_min max_by min_by": (
         "write dataset.top_k(3, by='column'), or group_by('key').top(3, 'column') for each group"
     ),
     "tail limit slice sample gather": "take rows from the dataset, as with dataset.head(5)",

@@ -37,6 +37,7 @@ from mrcore.dataflow.expr.placeholders import (
     is_pattern,
     misplaced,
     placeholders_in,
+    top_k_list,
     with_all_leaves,
     with_leaves,
 )
@@ -917,6 +918,18 @@ class Expr(NumberMethods, Operand):
         """
         return self._aggregate("implode")
 
+    def top_k(self, k: int = 5) -> Expr:
+        """The ``k`` largest values, largest first: a list in ``agg()``, or rows as the only column of ``select()``.
+
+        NaN is the largest number, and nulls come last. ``mr.top_k("v", k)`` leaves nulls out.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> sales.group_by("country").agg(mr.col("amount").top_k(2)).collect()
+            [{'country': 'DE', 'amount': [40.0, 12.5]}, {'country': 'FR', 'amount': [7.25]}]
+        """
+        return self._reshaped("top_k", k=_row_count(k, 0, "top_k"), by="*")
+
     def any(self) -> Expr:
         """Whether any value is true.
 
@@ -976,7 +989,8 @@ class Expr(NumberMethods, Operand):
 
     def over(
         self,
-        *partition_by: str | Expr | Iterable[str | Expr],
+        *columns: str | Expr | Iterable[str | Expr],
+        partition_by: str | Expr | Iterable[str | Expr] | None = None,
         order_by: str | Expr | Iterable[str | Expr] | None = None,
         descending: bool | Sequence[bool] = False,
         nulls_last: bool | Sequence[bool] = False,
@@ -986,7 +1000,7 @@ class Expr(NumberMethods, Operand):
         The rows keep their order. An ``over()`` inside another one, or inside ``agg()``, divides the outer groups.
 
         Args:
-            partition_by: names or expressions. Null is a key like any other.
+            columns, partition_by: the keys, as names or expressions. Null is a key like any other.
             order_by: the order in which functions such as :meth:`shift` and :meth:`first` take the rows of a group.
                 Ties keep their order.
             descending, nulls_last: as for :meth:`Dataset.sort`.
@@ -1003,7 +1017,8 @@ class Expr(NumberMethods, Operand):
             DE       2026  12.5    60.5   8.0
             DE       2026  8.0     60.5
         """
-        keys = _window_keys("over", [key for key in partition_by if key is not None], is_optional=order_by is not None)
+        given = [key for key in (*columns, partition_by) if key is not None]
+        keys = _window_keys("over", given, is_optional=order_by is not None)
         order: tuple[OrderKey, ...] = ()
         if order_by is not None:
             sort_keys = _window_keys("order_by", [order_by])
@@ -1473,9 +1488,33 @@ class Expr(NumberMethods, Operand):
 
     def _aggregate(self, method: str, option: Any = None) -> Expr:
         values = self._calls
+        if (largest := top_k_list(values)) is not None and method in ("sum", "mean", "min", "max", "len"):
+            of_list: Expr = getattr(Expr(largest, self._name).list, method)()
+            return of_list
         if method in _COUNT_REPEATS and is_one_value(values):
             values = self.filter(Expr(ROW_IN_GROUP) == 1)._calls
         return Expr(aggregated(method, values, option), self._name)
+
+    @staticmethod
+    def _of_aggregate(aggregate: object) -> Expr:
+        """Serves :mod:`mrcore.engine.aggregates.delegation`, which can reach this module only through the class."""
+        return expression_of(aggregate)
+
+    @staticmethod
+    def _equality(aggregate: object, other: object, *, is_equal: bool) -> Any:
+        """Implements ``==`` and ``!=`` of an object such as ``mr.sum("v")``."""
+        if other is None:
+            return NotImplemented
+        try:
+            result = expression_of(aggregate) == other if is_equal else expression_of(aggregate) != other
+        except UsageError:
+            if isinstance(other, int | Decimal):  # out of range; any other object is no value of a column
+                raise
+            return NotImplemented
+        if isinstance(other, str) or is_aggregate(other):
+            result = _ObjectEquality(result._calls, result._name)
+            result.truth = (aggregate is other) == is_equal
+        return result
 
     # ---- namespaces ------------------------------------------------------------------------------
 
@@ -1529,6 +1568,16 @@ class Expr(NumberMethods, Operand):
         from mrcore.dataflow.namespaces.strings import StringMethods
 
         return StringMethods(self)
+
+
+class _ObjectEquality(Expr):
+    """An expression that also compares by identity, so that ``aggregate in ["count", another]`` keeps working."""
+
+    __slots__ = ("truth",)
+    truth: bool
+
+    def __bool__(self) -> bool:  # type: ignore[override]
+        return self.truth
 
 
 class NameMethods:
@@ -1915,7 +1964,7 @@ def expression_of(value: Any) -> Expr:
     if not is_aggregate(value):
         return lit(value) if isinstance(value, datetime.timedelta) else Expr(_literal(value))
     given = [one for one in (getattr(value, name, None) for name in ("column", "other")) if one is not None]
-    columns = [Expr(Col(one)) if isinstance(one, str) else expression_of(one) for one in given]
+    columns = [col(source) if isinstance(source, str | list | tuple) else expression_of(source) for source in given]
     made = Aggregated(repr(value), "of", tuple([one.unresolved for one in columns]), value)
     return Expr(made, columns[0]._name if columns else "count")
 

@@ -136,6 +136,13 @@ def aggregated(method: str, values: Expression, option: Any = None) -> Aggregate
     return Aggregated(f"{show(arguments[0])}.{method}()", method, arguments, option)
 
 
+def top_k_list(expression: Any) -> Aggregated | None:
+    """Returns the aggregate that lists the values of ``top_k()``; None for any other expression."""
+    if not isinstance(expression, Reshaped) or expression.method != "top_k":
+        return None
+    return aggregated("top_k", expression.arguments[0], dict(expression.option)["k"])
+
+
 def is_one_value(expression: Expression) -> bool:
     """Whether an expression has aggregates or windows of them, and nothing that has a value for each row."""
     placeholders = placeholders_in(expression)
@@ -150,6 +157,8 @@ def misplaced(found: Placeholder) -> UsageError:
     remedy = "use it in agg(), select(), with_columns() or filter()"
     if isinstance(found, Filtered | Reshaped):
         remedy = f"make it the only column of select(), or call {found.method}() on the dataset"
+    if top_k_list(found) is not None:
+        remedy = "end an expression of agg() with it, and then use explode() or the methods of .list"
     return UsageError(f"{found.name} is not a value of one row: {remedy}")
 
 

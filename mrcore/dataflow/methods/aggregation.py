@@ -16,10 +16,12 @@ from mrcore.dataflow.expr.placeholders import (
     aggregated,
     misplaced,
     placeholders_in,
+    top_k_list,
     with_all_leaves,
     with_leaves,
 )
 from mrcore.dataflow.expr.selection import expressions_of, is_bool
+from mrcore.dataflow.methods.column_checks import has_truth_values
 from mrcore.dataflow.methods.row_methods import (
     apart_from_nulls,
     as_read,
@@ -27,7 +29,7 @@ from mrcore.dataflow.methods.row_methods import (
     new_name,
     restored,
 )
-from mrcore.engine.aggregates.registry import AGGREGATES
+from mrcore.engine.aggregates.registry import AGGREGATES, identify
 from mrcore.engine.expr.expression_types import type_of
 from mrcore.engine.expr.expressions import Col, Lit, columns_in
 from mrcore.engine.operators.row_spec import TypesOf
@@ -38,7 +40,7 @@ from mrcore.plan.schemas import unused_name
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
+    from collections.abc import Callable, Collection, Mapping, Sequence
 
     from mrcore.dataflow.dataset import Dataset
     from mrcore.engine.expr.expressions import Expression
@@ -68,7 +70,7 @@ def aggregate(
         group: groups rows, given objects such as ``mr.sum("v")`` by name.
         is_whole: the keys alone make the groups, without windows.
     """
-    results = {name: _listed(one) if keys and is_whole else one for name, one in results.items()}
+    results = with_lists(results, implodes=bool(keys) and is_whole)
     for name, result in results.items():
         if callable(result) or not (placeholders_in(result) or columns_in(result)):
             given = result if callable(result) else result.object if isinstance(result, Lit) else Expr(result)
@@ -87,6 +89,11 @@ def aggregate(
         return groups
     shown = [one.name for one in columns_of(groups.plan) or () if one.name not in parts.aggregates] or keys
     return groups.select(*[Expr(Col(name)) for name in shown], **{name: Expr(one) for name, one in made.items()})
+
+
+def with_lists(results: Mapping[str, Any], *, implodes: bool) -> dict[str, Any]:
+    """Returns the results of ``agg()`` with an aggregate in place of each one that stands for a list."""
+    return {name: top_k_list(result) or (_listed(result) if implodes else result) for name, result in results.items()}
 
 
 def _listed(result: Any) -> Any:
@@ -120,22 +127,31 @@ def _with_inner(
 
 
 def before_keys(
-    rows: Rows, results: Mapping[str, Any], replaced: Mapping[str, bool]
-) -> tuple[dict[str, Expr], dict[str, Any]]:
-    """Lets aggregates read the columns that computed keys have replaced.
+    rows: Rows, keys: Mapping[str, Any], results: Mapping[str, Any], released: Collection[str] | None = None
+) -> tuple[Rows | None, dict[str, Any]]:
+    """Lets aggregates read the columns that computed keys replace. A name that is no column means the key.
 
     Args:
-        replaced: their names, and whether the key was a keyword. An object such as ``mr.max("v")`` reads such a key.
+        released: plans as mrcore 0.11.0 did, where objects such as ``mr.max("v")`` read these keys.
 
     Returns:
-        Copies of the columns that are read, and results that read these instead.
+        The rows with the keys and with copies of such columns, or None if none is read; and results of these rows.
     """
+    schema = schema_of(rows.plan)
+    key_inputs = {name for key in keys.values() if not callable(key) for name in columns_in(key.unresolved)}
     copies = dict[str, Expr]()
+    optional = dict[str, str]()  # the copies of columns that rows without a schema may lack
 
     def inside(leaf: Col | Lit, *, is_object: bool) -> Expression:
-        if type(leaf) is not Col or leaf.name not in replaced or (is_object and replaced[leaf.name]):
+        if type(leaf) is not Col or leaf.name not in keys or (schema is not None and leaf.name not in schema):
             return leaf
-        copies[name := new_name(rows, f"{leaf.name} of the row")] = Expr(leaf)
+        if is_object and leaf.name in (released or ()):
+            return leaf
+        name = new_name(rows, f"{leaf.name} of the row")
+        if schema is None and leaf.name not in key_inputs and released is None:
+            optional[name] = leaf.name
+            return when(column(f"has {name}")).then(column(name)).otherwise(Expr(leaf)).made
+        copies[name] = Expr(leaf)
         return Col(name)
 
     def change(leaf: Col | Lit) -> Expression:
@@ -144,7 +160,15 @@ def before_keys(
         read = functools.partial(inside, is_object=leaf.method == "of")
         return leaf.with_parts(lambda part: with_all_leaves(part, read))
 
-    return copies, {name: one if callable(one) else with_leaves(one, change) for name, one in results.items()}
+    results = {name: result if callable(result) else with_leaves(result, change) for name, result in results.items()}
+    if optional:
+        rows = rows.map(functools.partial(_with_optional_copies, optional))
+    return rows.with_columns(**keys, **copies) if copies or optional else None, results
+
+
+def _with_optional_copies(sources: Mapping[str, str], row: dict[str, Any]) -> dict[str, Any]:
+    copies = {name: row.get(source) for name, source in sources.items()}
+    return {**row, **copies, **{f"has {name}": source in row for name, source in sources.items()}}
 
 
 def select_aggregated(rows: Rows, columns: Mapping[str, Any], *, keeps: bool) -> Rows:
@@ -251,6 +275,10 @@ class _Parts:
                     flags = when(condition).then(flags)
                     filled = when(condition).then(filled)
                 return call("list.with_nulls", self._of("collect", filled), self._of("collect", flags))
+            case "top_k":
+                count = self._of("count", is_null.cast(int) if found.arguments[1:] else None)
+                largest = self._of("top", values, str(max(found.option, 1)))
+                return call("list.padded_slice", largest, 0, count.clip(upper_bound=found.option), "")
             case "null_count":
                 return self._of("sum", is_null.cast(int)).fill_null(0)
             case "n_unique" | "approx_n_unique":
@@ -273,8 +301,13 @@ class _Parts:
         import copy
 
         made = copy.copy(found.option)
+        function = identify(made)
+        takes_numbers = function is not None and AGGREGATES[function[0]].takes == "numbers"
         for attribute, argument in zip(("column", "other"), found.arguments, strict=False):
-            setattr(made, attribute, self._column_of(Expr(argument)))
+            values = Expr(argument)
+            if takes_numbers and self._has_truth_values(values):
+                values = (values & True).cast(int)
+            setattr(made, attribute, self._column_of(values))
         return Expr(Col(self._add(made)))
 
     def _of(self, function: str, values: Expr | None, argument: str = "") -> Expr:
@@ -299,6 +332,10 @@ class _Parts:
             self._names[key] = name
             self.inputs[name] = values
         return self._names[key]
+
+    def _has_truth_values(self, values: Expr) -> bool:
+        made = values.made
+        return has_truth_values(self._plan, made.name) if isinstance(made, Col) else self._type_of(values) == "bool"
 
     def _is_valid(self, values: Expr) -> bool:
         try:

@@ -37,6 +37,17 @@ def is_timedelta(plan: Node, name: str) -> bool:
     return (schema_of(plan) or NO_COLUMNS).logical_type(name).unit == TIMEDELTA
 
 
+def has_truth_values(plan: Node, name: str) -> bool:
+    """Whether a column has bools, or the texts ``true`` and ``false``. Sums and means count them as 1 and 0."""
+    column = (schema_of(plan) or NO_COLUMNS).get(name)
+    if column is None or column.type not in ("bool", "string") or column.numbers:
+        return False
+    from mrcore.dataflow.expr.selection import is_bool
+    from mrcore.engine.expr.expressions import Col
+
+    return is_bool(plan, Col(name))
+
+
 def check_scored(plan: Node, expression: Expression) -> None:
     """Checks the columns of an expression on rows that have no schema only because of ``score()``."""
     from mrcore.engine.expr.expressions import columns_in

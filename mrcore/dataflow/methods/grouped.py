@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 from typing import Any, Generic, NoReturn, Self, TypeVar
 
 from mrcore.dataflow.arguments import explains_methods, missing_name, whole_number
@@ -9,13 +10,14 @@ from mrcore.dataflow.methods.column_checks import (
     UNSEEN,
     check_column,
     check_keys_of,
+    has_truth_values,
     is_timedelta,
     key_types,
     order_of,
     refuse_arrow_value,
 )
 from mrcore.engine.aggregates import Count, Min
-from mrcore.engine.aggregates.registry import identify
+from mrcore.engine.aggregates.registry import AGGREGATES, identify
 from mrcore.engine.expr.expressions import Col
 from mrcore.engine.operators.row_spec import RowAggregate
 from mrcore.errors import UsageError
@@ -104,7 +106,8 @@ class Grouped(Generic[DatasetT]):
         """Returns one row per group: the key columns, then one column for each aggregate.
 
         Objects such as ``mr.sum("v")`` follow SQL instead of Polars: all of them ignore nulls, and the sum of no values
-        is null. A sum or mean of floats is the float nearest to the exact result.
+        is null. A sum or mean of floats is the float nearest to the exact result. In both spellings, an aggregate
+        reads the column of the rows, even if a computed key has the same name.
 
         Args:
             aggregates: expressions with aggregates, or lists of them.
@@ -122,7 +125,7 @@ class Grouped(Generic[DatasetT]):
             DE       3    60.5    32.0
             FR       1    7.25    0.0
         """
-        is_plain = not aggregates and are_plain(results) and all(self._replaced.values())
+        is_plain = not aggregates and are_plain(self._plan, results) and not self._replaced
         if not is_plain:
             from mrcore.dataflow.expr.selection import named_columns
 
@@ -133,16 +136,26 @@ class Grouped(Generic[DatasetT]):
         return self._grouped(self._plan, results) if is_plain else self._of_expressions(results)
 
     def _of_expressions(self, results: dict[str, Any]) -> Dataset[dict[str, Any]]:
-        from mrcore.dataflow.methods.aggregation import aggregate, before_keys
+        from mrcore.dataflow.methods.aggregation import aggregate, before_keys, with_lists
 
         def group(rows: Dataset[Any], objects: dict[str, Any]) -> Dataset[Any]:
             return self._grouped(rows.plan, objects)
 
-        rows = self._make(self._unkeyed[0])
+        def planned(keyed: Dataset[Any] | None, expressions: dict[str, Any]) -> Dataset[Any]:
+            rows = self._make(self._plan) if keyed is None else keyed
+            return aggregate(rows, self._by, expressions, group, is_whole=is_whole)
+
+        is_whole = type(self) in (Grouped, OrderedGroups)
+        unkeyed = self._make(self._unkeyed[0])
         keys = self._unkeyed[1]
-        copies, results = before_keys(rows, results, self._replaced)
-        rows = rows.with_columns(**keys, **copies) if copies else self._make(self._plan)
-        return aggregate(rows, self._by, results, group, is_whole=type(self) in (Grouped, OrderedGroups))
+        keyed, expressions = before_keys(unkeyed, keys, with_lists(results, implodes=is_whole))
+        groups = planned(keyed, expressions)
+        if keyed is not None and not self._plan.is_bounded:
+            # Only the end of a stream names its state, which may need the old plan; see unbounded/begun_streams.py.
+            keywords = [name for name, is_keyword in self._replaced.items() if is_keyword]
+            with contextlib.suppress(UsageError):  # then no release has run it
+                vars(groups.plan)["reading_keys"] = planned(*before_keys(unkeyed, keys, results, keywords)).plan
+        return groups
 
     def _grouped(self, plan: Node, results: dict[str, Any]) -> Dataset[dict[str, Any]]:
         """Returns the groups of a plan's rows, with a column for each of some objects such as ``mr.sum("v")``."""
@@ -345,11 +358,11 @@ class Grouped(Generic[DatasetT]):
 
     def _of_each(self, method: str) -> Dataset[dict[str, Any]]:
         from mrcore.dataflow.expr.expressions import all_columns
-        from mrcore.dataflow.methods.summary import is_number
+        from mrcore.dataflow.methods.summary import is_summable
 
-        others = [one for one in columns_of(self._plan) or () if one.name not in self._by and one.type != "bool"]
-        texts = [one.name for one in others if not is_number(one) and not is_timedelta(self._plan, one.name)]
-        if method in ("sum", "mean", "median") and texts:
+        others = [one for one in columns_of(self._plan) or () if one.name not in self._by]
+        needing_numbers = others if method in ("sum", "mean", "median") else []
+        if texts := [column.name for column in needing_numbers if not is_summable(self._plan, column)]:
             remedy = f"write agg(mr.col(mr.Int64, mr.Float64).{method}())"
             if why := why_text_in(self._plan, texts[0]):
                 remedy = f"{why}; or {remedy}"
@@ -427,10 +440,16 @@ class OrderedGroups(Grouped[Any]):
         raise UsageError("top() and head() sort the groups by key: remove maintain_order=True")
 
 
-def are_plain(results: dict[str, Any]) -> bool:
-    """Whether all results are objects such as ``mr.sum("v")``, of columns that exist already."""
-    columns = [getattr(one, name, None) for one in results.values() if identify(one) for name in ("column", "other")]
-    return len(columns) == 2 * len(results) and all(isinstance(one, str | None) for one in columns)
+def are_plain(plan: Node, results: dict[str, Any]) -> bool:
+    """Whether all results are objects such as ``mr.sum("v")``, of columns that need no expression."""
+    for result in results.values():
+        if (function := identify(result)) is None:
+            return False
+        takes_numbers = AGGREGATES[function[0]].takes == "numbers"
+        for name in (result.column, getattr(result, "other", None)):
+            if name is not None and (not isinstance(name, str) or (takes_numbers and has_truth_values(plan, name))):
+                return False
+    return True
 
 
 def aggregates_of(plan: Node, results: dict[str, Any]) -> tuple[Node, tuple[RowAggregate, ...]]:

@@ -5,9 +5,10 @@ from __future__ import annotations
 from typing import Any
 
 from mrcore.dataflow.diagnostics.guesses import argument_of_statistic
+from mrcore.dataflow.methods.column_checks import is_timedelta
 from mrcore.dataflow.methods.element_methods import STATISTICS
 from mrcore.dataflow.methods.row_methods import column, null_of
-from mrcore.dataflow.methods.summary import is_number
+from mrcore.dataflow.methods.summary import is_summable
 from mrcore.errors import UsageError
 from mrcore.plan.properties import columns_of, has_groups
 from mrcore.plan.untyped_scores import scored_columns
@@ -40,8 +41,11 @@ def statistic_of(dataset: Rows, method: str, arguments: Mapping[str, Any]) -> An
 def _of_each(method: str, rows: Rows) -> Rows:
     """Returns an aggregate of each column; null for those that it does not apply to."""
     rows = rows._rows()
-    others = [one for one in columns_of(rows.plan) or () if not is_number(one) and one.type != "bool"]
-    nulls = {one.name: null_of(one) for one in others if method not in ("min", "max") or one.type == "json"}
+    nulls = {}
+    for field in columns_of(rows.plan) or ():
+        applies = (method in ("min", "max") and field.type != "json") or is_summable(rows.plan, field)
+        if not applies or (method == "var" and is_timedelta(rows.plan, field.name)):  # no type has squared durations
+            nulls[field.name] = null_of(field)
     aggregates = [getattr(column(name), "len" if name in nulls else method)() for name in rows.columns]
     summary = rows.select(aggregates)
     return summary.with_columns(**nulls) if nulls else summary

@@ -6,10 +6,11 @@ import datetime
 from typing import Any
 
 from mrcore.dataflow.expr.selection import column_names, flattened
+from mrcore.dataflow.methods.column_checks import has_truth_values, is_timedelta
 from mrcore.dataflow.methods.row_methods import NUMBERS, column, new_name
 from mrcore.engine.expr.expressions import TIMES
 from mrcore.errors import UsageError
-from mrcore.plan.nodes import Items
+from mrcore.plan.nodes import Items, Node
 from mrcore.plan.properties import columns_of, schema_of
 from mrcore.plan.schemas import NO_COLUMNS
 from mrcore.plan.sparse_columns import with_later_numbers
@@ -31,6 +32,8 @@ def described(rows: Dataset[Any], percentiles: Any, executor: Executor | None) -
     percentiles = list(flattened([percentiles]))
     if not all(isinstance(one, int | float) for one in percentiles):
         raise UsageError(f"describe() needs percentiles from 0 to 1, got {percentiles!r}: select() the columns first")
+    if durations := [column(name) for name in rows.columns if is_timedelta(rows.plan, name)]:
+        rows = rows.with_columns([duration.dt.total_seconds(fractional=True) for duration in durations])
     columns = described_columns(rows)
     parts = {f"{100 * one:g}%": one for one in sorted(percentiles)}
     wanted = {(one.name, name): made for one in columns for name, made in _statistics(one, parts).items()}
@@ -59,6 +62,11 @@ def described_columns(rows: Dataset[Any]) -> list[Column]:
 def is_number(of: Column) -> bool:
     """Whether a column has numbers, also as text."""
     return bool(of.numbers) or of.type.startswith(NUMBERS)
+
+
+def is_summable(plan: Node, of: Column) -> bool:
+    """Whether a column has a sum, a mean and a median."""
+    return is_number(of) or is_timedelta(plan, of.name) or has_truth_values(plan, of.name)
 
 
 def _statistics(of: Column, parts: dict[str, float]) -> dict[str, Expr]:

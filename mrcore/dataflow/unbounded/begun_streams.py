@@ -15,6 +15,7 @@ from mrcore.engine.keyed.steps import AsofJoin
 from mrcore.errors import UsageError, shown
 from mrcore.formats.row_form import TextLines
 from mrcore.plan.nodes import Ends, Keyed, Scan, Table, Write, rebuild, walk
+from mrcore.plan.properties import columns_of
 from mrcore.plan.rewrite.line_tables import read_line_tables
 from mrcore.streaming.planner.begun_columns import (
     changed_column,
@@ -49,6 +50,7 @@ _PARSES_SINCE = 3  # the version of the state
 _LOGICAL_TYPES_SINCE = 5
 _COMPARES_TIMES_SINCE = 7
 _TYPED_FIELDS_SINCE = 8
+_AGGREGATES_ROWS_SINCE = 8
 
 
 def as_begun(sinks: Sequence[Sink], state: bytes, begun: Identity, *, is_upgrade: bool = False) -> Sequence[Sink]:
@@ -56,6 +58,8 @@ def as_begun(sinks: Sequence[Sink], state: bytes, begun: Identity, *, is_upgrade
 
     An upgrade may read further columns, and those whose type the user states get that type.
     """
+    if (begun.began or begun.version) < _AGGREGATES_ROWS_SINCE:  # first, because rebuilt nodes lose their old plans
+        sinks = [_aggregating_keys(sink, state) for sink in sinks]
     sinks = [sink._replace(end=with_begun_folding(sink.end, begun)) for sink in sinks]
     if len(sinks) == len(begun.program.ends):
         sinks = [_with_begun_form(sink, files) for sink, files in zip(sinks, begun.program.ends, strict=True)]
@@ -70,6 +74,22 @@ def as_begun(sinks: Sequence[Sink], state: bytes, begun: Identity, *, is_upgrade
     sinks = _with_begun_columns(sinks, state, begun, is_upgrade=is_upgrade)
     sinks = _with_begun_comparisons(sinks, state, begun)
     return _with_begun_expressions(sinks, state, begun, is_upgrade=is_upgrade)
+
+
+def _aggregating_keys(sink: Sink, state: bytes) -> Sink:
+    """Returns an end in which ``mr.max("v")`` reads a computed key ``v``, as it did up to mrcore 0.11.0."""
+    end = sink.end
+    old_plans = {node: vars(node).get("reading_keys", node) for node in walk(end.input)}
+    rows = rebuild(end.input, lambda node: old_plans.get(node, node))
+    if rows == end.input:
+        return sink
+    note(
+        f"{shown(state)}: aggregates such as mr.max('v') read a computed key of that name, as in the release that "
+        "began the stream: to read the column of the rows, use a new state and a new output"
+    )
+    if isinstance(end, Write) and end.columns == columns_of(end.input):
+        end = replace(end, columns=columns_of(rows) or ())
+    return sink._replace(end=replace(end, input=rows))
 
 
 def _without_zero_grace(node: Node) -> Node:

@@ -15,11 +15,12 @@ from __future__ import annotations
 import functools
 from typing import Any, Protocol
 
+from mrcore.engine.aggregates.delegation import ColumnAggregate
 from mrcore.errors import UsageError
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
+    from collections.abc import Iterable
 
     from mrcore.kernels.python.codec import ValueCodec
     from mrcore.kernels.python.fold import Folder
@@ -64,17 +65,6 @@ class Aggregation(Protocol):
         ...
 
 
-def _as_expression(method: str) -> Callable[..., Any]:
-    """Returns a method that calls that of :class:`mrcore.Expr`, so that ``mr.sum("v") / 2`` is an expression."""
-
-    def call(self: object, *arguments: Any) -> Any:
-        import mrcore
-
-        return getattr(mrcore.coalesce(self), method)(*arguments)  # of one argument, that as an expression
-
-    return call
-
-
 class Folded:
     """An aggregate whose state is a single value, which is stored as it is.
 
@@ -87,10 +77,6 @@ class Folded:
     # merging promises neither, unless a class or the user says so
     commutative = False
     idempotent = False
-
-    alias, cast, fill_null, over, round = map(_as_expression, ("alias", "cast", "fill_null", "over", "round"))
-    __add__, __sub__, __mul__, __truediv__ = map(_as_expression, ("__add__", "__sub__", "__mul__", "__truediv__"))
-    __rmul__, __rtruediv__, __lt__, __gt__ = map(_as_expression, ("__rmul__", "__rtruediv__", "__lt__", "__gt__"))
 
     def __init_subclass__(cls, **options: Any) -> None:
         super().__init_subclass__(**options)
@@ -167,7 +153,7 @@ def _decode(data: bytes) -> list[Any]:
     return decode_values(data, loads)
 
 
-class _Native(Folded):
+class _Native(Folded, ColumnAggregate):
     """An aggregate in native code. Its states are bytes in their stored form.
 
     With ``column`` it aggregates a column of rows (:meth:`mrcore.Dataset.group_by`), else the values of pairs.

@@ -7,6 +7,7 @@ import sys
 from typing import Any, NoReturn, overload
 
 from mrcore.engine.aggregates import Several
+from mrcore.engine.aggregates.delegation import ColumnAggregate
 from mrcore.errors import UsageError
 
 TYPE_CHECKING = False
@@ -14,7 +15,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
 
-class TopK(Several):
+class TopK(Several, ColumnAggregate):
     """The ``k`` largest values as a list, largest first; equal values keep their order. NaN is refused.
 
     So is NaN inside a tuple or a list. In a column of rows, NaN is the largest value.
@@ -41,7 +42,7 @@ class TopK(Several):
     def __init__(  # type: ignore[misc]  # a number may be in the place of the column
         self, column: Any = None, k: Any = None, key: Callable[[Any], Any] | None = None
     ) -> None:
-        if column is not None and not isinstance(column, str):
+        if column is not None and not isinstance(column, str) and not hasattr(column, "alias"):
             key = k if key is None else key
             k = column
             column = None
@@ -97,7 +98,7 @@ def refuse_nan(aggregate: str) -> NoReturn:
     raise unordered_error(aggregate, "NaN")
 
 
-class Collect(Several):
+class Collect(Several, ColumnAggregate):
     """All values as a list, in input order. The whole list of a key is in memory, and the budget does not count it.
 
     Args:

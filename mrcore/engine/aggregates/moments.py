@@ -13,6 +13,7 @@ from operator import mul
 from typing import Any
 
 from mrcore.engine.aggregates import Folded
+from mrcore.engine.aggregates.delegation import ColumnAggregate
 from mrcore.errors import UsageError
 from mrcore.kernels.python.chain import YieldError
 
@@ -43,14 +44,14 @@ def nearest_root(top: int, bottom: int) -> float:
     return nearest(2 * root + (root * root * bottom != scaled), 1 << shift + 1)
 
 
-class Moments(Folded):
+class Moments(Folded, ColumnAggregate):
     """What the aggregates of this module have in common.
 
     The state of n values is n, a unit, their sums, the sums of their products, and whether all are finite. Sums are
     counted in ``unit``ths, and products in parts of its square.
     """
 
-    name = ""
+    _title = ""
     columns = 1  # numbers in a value
     column: str | None = None
 
@@ -95,11 +96,11 @@ class Moments(Folded):
         except (OverflowError, ValueError):
             return (0, -1)
         except AttributeError:
-            raise YieldError(f"{self.name} needs numbers, got {type(value).__name__}") from None
+            raise YieldError(f"{self._title} needs numbers, got {type(value).__name__}") from None
         return ratio
 
     def __repr__(self) -> str:
-        return f"mr.{self.name}({'' if self.column is None else repr(self.column)})"
+        return f"mr.{self._title}({'' if self.column is None else repr(self.column)})"
 
 
 def spread(count: int, sums: Sequence[int], product: int) -> int:
@@ -117,7 +118,7 @@ class Var(Moments):
         [{'variance': 4.0}]
     """
 
-    name = "Var"
+    _title = "Var"
 
     def __init__(self, column: str | None = None) -> None:
         self.column = column
@@ -140,7 +141,7 @@ class Std(Var):
         [{'deviation': 2.0}]
     """
 
-    name = "Std"
+    _title = "Std"
     _rounded = staticmethod(nearest_root)
 
 
@@ -148,17 +149,20 @@ class Corr(Moments):
     """Pearson's correlation of two columns, or of values that are pairs of numbers.
 
     The result is the float nearest to the exact one, from -1 to 1. It is None if either side is constant, and NaN if
-    there is an infinity or NaN.
+    there is an infinity or NaN. The only ``method`` is ``pearson``.
 
     Example:
         >>> mr.from_dict({"x": [1, 2, 3], "y": [10, 30, 20]}).agg(r=mr.corr("x", "y")).collect()
         [{'r': 0.5}]
     """
 
-    name = "Corr"
+    _title = "Corr"
     columns = 2
 
-    def __init__(self, column: str | None = None, other: str | None = None) -> None:
+    def __init__(self, column: str | None = None, other: str | None = None, *, method: str = "pearson") -> None:
+        if method != "pearson":
+            remedy = "for Spearman's, drop nulls and write mr.corr(mr.col('x').rank(), mr.col('y').rank())"
+            raise UsageError(f"corr(method={method!r}): only 'pearson' is supported: {remedy}")
         if (column is None) != (other is None):
             raise UsageError(f"Corr needs two columns: write mr.corr({column or other!r}, 'another')")
         self.column = column

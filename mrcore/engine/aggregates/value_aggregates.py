@@ -13,6 +13,7 @@ from typing import Any
 from xxhash import xxh3_64_intdigest
 
 from mrcore.engine.aggregates import Several
+from mrcore.engine.aggregates.delegation import ColumnAggregate
 from mrcore.engine.aggregates.list_aggregates import refuse_nan
 from mrcore.engine.aggregates.moments import nearest
 from mrcore.errors import UsageError
@@ -50,7 +51,7 @@ def plain(value: Any) -> Any:
     return value + 0.0 if type(value) is float else value
 
 
-class Quantile(Several):
+class Quantile(Several, ColumnAggregate):
     """A quantile: the first value, in sorted order, at or below which a given fraction of the values lie.
 
     With ``interpolate``, the result is linearly interpolated between the two nearest values and rounded once. The
@@ -75,6 +76,7 @@ class Quantile(Several):
     """
 
     column: str | None = None
+    quantile: float  # type: ignore[assignment]  # stored pickles have this name, which hides Expr.quantile
     nearest = False
 
     def __init__(
@@ -198,7 +200,7 @@ def _value_at(part: Fraction, buckets: list[tuple[float, int]]) -> float | None:
     return buckets[bisect.bisect_left(ends, part * ends[-1])][0] if buckets else None
 
 
-class Distinct(Several):
+class Distinct(Several, ColumnAggregate):
     """The number of distinct values. NaN equals itself.
 
     Args:

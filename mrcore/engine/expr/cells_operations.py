@@ -49,7 +49,7 @@ LIMBS = 5
 
 _KEY_SIGN = 1 << 8 * WIDE_BYTES - 1
 _DURATION = Layout("duration", 8, unit="us")
-_MAKE_LISTS = tuple([f"list.{name}" for name in ("slice", "cast", "reverse", "sort", "unique")])
+_MAKE_LISTS = tuple([f"list.{name}" for name in ("slice", "padded_slice", "cast", "reverse", "sort", "unique")])
 _WIDE_KERNELS = {
     "equal": "equal", "less": "less", "wide_add": "add", "wide_subtract": "subtract", "wide_multiply": "multiply",
 }  # fmt: skip

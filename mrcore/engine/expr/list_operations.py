@@ -27,7 +27,9 @@ if TYPE_CHECKING:
 
     from mrcore.engine.expr.expressions import Expression
 
-KEEP_ELEMENTS = tuple([f"list.{name}" for name in ("slice", "reverse", "sort", "unique", "decoded", "with_nulls")])
+KEEP_ELEMENTS = tuple(
+    [f"list.{name}" for name in ("slice", "padded_slice", "reverse", "sort", "unique", "decoded", "with_nulls")]
+)
 """The operations that make a list of elements of their argument."""
 
 GIVE_FIELD = ("list.field", "list.struct_field")
@@ -185,6 +187,12 @@ def _slice(values: Any, offset: int, length: int, kind: str) -> list[Any]:
     return elements(values[max(0, offset) : None if length < 0 else max(0, offset + length)], kind)
 
 
+def _padded_slice(values: Any, offset: int, length: int, kind: str) -> list[Any]:
+    """Returns a slice that nulls fill up to its length. Neither number is negative."""
+    taken = _slice(values, offset, length, kind)
+    return taken + [None] * (length - len(taken))
+
+
 def _with_nulls(values: list[Any], flags: list[int]) -> list[Any]:
     """Returns a list with a null at each place whose flag is set: ``mr.collect`` alone leaves nulls out.
 
@@ -236,6 +244,7 @@ OPERATIONS = {
     "min": _operation("json", "any", functools.partial(_extreme, min)),
     "max": _operation("json", "any", functools.partial(_extreme, max)),
     "slice": _operation("json int int", "json", _slice),
+    "padded_slice": _operation("json int int", "json", _padded_slice),
     "cast": _operation("json", "json", _cast),
     "reverse": _operation("json", "json", lambda values, kind: elements(values, kind)[::-1]),
     "sort": _operation("json", "json", _sort, 2),

@@ -109,6 +109,9 @@ def bind(str name not None, types, options, layout=None, uint32_t field=0):
     name = {"split_any": "split_get", "struct_field": "field"}.get(name, name)
     if name == "get":
         flags = [False, *flags]
+    elif name == "padded_slice":
+        name = "slice"
+        flags = [True]
     elif name == "contains" and kind == "json":  # elements of other types than the item's are not equal to it
         kind = types[1]
         flags = [*flags, True]

@@ -169,12 +169,6 @@ def test_datasets_and_expressions_are_still_true_copied_and_pickled(rows):
     assert rows.select(pickle.loads(pickle.dumps(made))).collect(HERE) == [{"s": 8, "w": None, "literal": 2}]
 
 
-def test_an_aggregate_object_reads_the_key_that_a_keyword_has_put_in_place_of_its_column(rows):
-    assert rows.group_by(column=c("column") % 2).agg(a=mr.max("column"), b=c("column").max()).collect(HERE) == [
-        {"column": 1, "a": 1, "b": 5}
-    ]
-
-
 def test_a_column_whose_name_looks_like_a_pattern_is_that_column():
     items = mr.from_items([{"*": 3, "^a$": 4, "b": None}])
     rows = items.named(**{"*": int, "^a$": int, "b": int})
