@@ -201,6 +201,13 @@ mr_status mr_parquet_page_begin(mr_parquet_page *page, const mr_parquet_header *
     page->next_row = page->window_rows = 0;
     page->at = values;
     page->end = values + size;
+    if (page->max_repetition) {
+        unsigned width = 32 - (unsigned)__builtin_clz(page->max_repetition);
+        if (header->type == MR_PARQUET_DATA_PAGE_V2)
+            page->repetitions = mr_hybrid_of(levels, header->repetition_size, width, page->unpack);
+        else if (!take_runs(page, width, &page->repetitions))
+            return fail(page, "invalid repetition levels");
+    }
     if (page->leaf.max_definition) {
         unsigned width = 32 - (unsigned)__builtin_clz(page->leaf.max_definition);
         size_t skipped = header->repetition_size;
@@ -259,6 +266,8 @@ static mr_status read_levels(mr_parquet_page *page, size_t rows)
         page->null[row] = levels[row] != defined;
         nulls += levels[row] != defined;
     }
+    if (page->definitions)
+        memcpy(page->definitions, levels, rows * sizeof *levels);
     page->nulls = nulls;
     return MR_OK;
 }

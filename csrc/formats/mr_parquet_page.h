@@ -1,4 +1,4 @@
-/* Decodes the pages of a Parquet column that is not repeated (Apache Parquet format 2.11, README.md and Encodings.md).
+/* Decodes the pages of a leaf of a Parquet column (Apache Parquet format 2.11, README.md and Encodings.md).
  *
  *   chunk   := [dictionary page] data page*
  *   page    := header body                           the header is a Thrift struct
@@ -58,12 +58,14 @@ typedef struct {
     const struct mr_vector *vector;
     mr_parquet_dictionary dictionary; /* before it begins a page of codes */
     int is_cut;                       /* becomes true when nanoseconds are dropped */
+    uint32_t max_repetition;          /* if not 0, a row here is an entry of mr_parquet_nested.h */
+    uint32_t *definitions;            /* if not NULL, takes the levels of a window that has nulls */
 
     /* The page. */
     const char *fault;
     uint32_t encoding;
     size_t rows, next_row;
-    mr_hybrid levels, runs;
+    mr_hybrid repetitions, levels, runs;
     mr_delta deltas, prefixes; /* `deltas` has integers, or the lengths of strings or suffixes */
     const uint8_t *at, *end;   /* the bytes of the next value */
     uint8_t *room;             /* DELTA_BYTE_ARRAY: the last value in `longest` bytes, then those of the windows */

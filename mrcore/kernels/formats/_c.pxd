@@ -204,6 +204,8 @@ cdef extern from "formats/mr_parquet_page.h" nogil:
         const void *vector
         mr_parquet_dictionary dictionary
         int is_cut
+        uint32_t max_repetition
+        uint32_t *definitions
         const char *fault
         size_t room_size
         uint32_t *codes

@@ -48,3 +48,6 @@ cdef class ColumnCursor:
     cdef bint has_codes_of(self, uint64_t serial) noexcept
     cdef int peek(self, mr_column *into, const uint16_t *selection, size_t count) except -1
     cdef int append(self, mr_column *into, size_t at, const uint16_t *selection, size_t count) except -1
+
+
+cdef PageBuffer new_buffer(ColumnCursor cursor, size_t size)

@@ -148,7 +148,6 @@ cdef object damaged(ColumnCursor cursor, str reason):
     return InputError(f"not Parquet, or damaged: {cursor.path}: column {cursor.name}: {reason}: rewrite the file")
 
 
-@cython.final
 cdef class ColumnCursor:
     """Reads chunks of one column that is not repeated.
 

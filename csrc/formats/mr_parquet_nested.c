@@ -1,0 +1,185 @@
+#include "formats/mr_parquet_nested.h"
+
+#define PREFIX_MAX 5 /* bytes of a member's size */
+#define SHORT_TEXT 16
+#define INLINE static inline __attribute__((always_inline)) /* so that only nested members cost a call */
+
+size_t mr_nested_size(const mr_column *values, size_t count)
+{
+    if (!mr_type_is_text(values->type))
+        return count * sizeof(uint64_t);
+    size_t size = count * PREFIX_MAX;
+    for (size_t i = 0; i < count; i++)
+        size += values->strings[i].size;
+    return size;
+}
+
+mr_status mr_nested_add(mr_nested_leaf *leaf, const mr_layout *layout, mr_parquet_page *page, const mr_column *values,
+                        int checks_times)
+{
+    const uint32_t count = (uint32_t)page->window_rows, defined = page->leaf.max_definition, width = layout->width;
+    uint32_t repetitions[MR_BATCH + MR_HYBRID_SLACK] = {0}, largest = 0, rows = leaf->rows;
+    if (page->max_repetition && mr_hybrid_read(&page->repetitions, count, repetitions, &largest) != MR_OK)
+        return MR_CORRUPT;
+    if (largest > page->max_repetition || (!rows && repetitions[0]))
+        return MR_CORRUPT;
+    for (size_t i = 0; !page->nulls && i < count; i++)
+        leaf->definitions[i] = defined;
+    int64_t time;
+    for (size_t i = 0; checks_times && i < count; i++)
+        if (!mr_cell_time(layout, (mr_string){(const uint8_t *)&values->numbers[i], width}, &time))
+            return MR_OVERFLOW;
+
+    /* Short strings are copied with the bytes behind them, which takes no branch on their size. They ascend in their
+     * page or dictionary, so that is safe well before the last one. */
+    const mr_column column = *values;
+    const mr_dictionary *dictionary = &page->dictionary.entries;
+    const size_t stored = page->encoding == MR_PARQUET_RLE_DICTIONARY ? dictionary->count : count - page->nulls;
+    const uintptr_t last_string = !width && stored ? (uintptr_t)page->values.strings[stored - 1].at : 0;
+    mr_nested_entry *const entries = leaf->entries;
+    uint8_t *const base = leaf->values, *out = base + leaf->size;
+    for (uint32_t i = 0, entry = leaf->count; i < count; i++, entry++) {
+        const uint32_t has_value = leaf->definitions[i] == defined;
+        entries[entry] = (mr_nested_entry){(uint32_t)(out - base), repetitions[i], leaf->definitions[i]};
+        leaf->row_starts[rows] = entry;
+        rows += !repetitions[i];
+        if (width) {
+            memcpy(out, &column.numbers[i], sizeof(uint64_t));
+            out += width * has_value;
+            continue;
+        }
+        const mr_string text = column.strings[i];
+        size_t prefix = text.size + has_value;
+        for (; prefix >= 0x80; prefix >>= 7)
+            *out++ = (uint8_t)(prefix | 0x80);
+        *out++ = (uint8_t)prefix;
+        if (text.size - 1 < SHORT_TEXT && (uintptr_t)text.at + SHORT_TEXT <= last_string)
+            memcpy(out, text.at, SHORT_TEXT);
+        else
+            mr_bytes_copy(out, text.at, text.size);
+        out += text.size;
+    }
+    leaf->rows = rows;
+    leaf->count += count;
+    leaf->size = (uint32_t)(out - base);
+    leaf->row_starts[rows] = leaf->count;
+    entries[leaf->count].offset = leaf->size;
+    return MR_OK;
+}
+
+void mr_nested_compact(mr_nested_leaf *leaf)
+{
+    const uint32_t first = leaf->row_starts[leaf->first_row], offset = leaf->entries[first].offset;
+    leaf->count -= first;
+    leaf->size -= offset;
+    leaf->rows -= leaf->first_row;
+    leaf->first_row = 0;
+    memmove(leaf->values, leaf->values + offset, leaf->size);
+    for (uint32_t i = 0; i < leaf->count; i++) {
+        leaf->entries[i] = leaf->entries[first + i];
+        leaf->entries[i].offset -= offset;
+    }
+}
+
+/* Appends the values of a leaf's next entries. Returns 0 if there is too little room. */
+INLINE int put_values(mr_nested_leaf *leaf, uint32_t count, mr_room_left *room)
+{
+    const mr_nested_entry *entry = leaf->entries + leaf->next;
+    const size_t size = entry[count].offset - entry->offset;
+    if (!mr_room_has(room, size + MR_NESTED_SLACK))
+        return 0;
+    if (size <= MR_NESTED_SLACK)
+        memcpy(room->at, leaf->values + entry->offset, MR_NESTED_SLACK);
+    else
+        memcpy(room->at, leaf->values + entry->offset, size);
+    room->at += size;
+    leaf->next += count;
+    return 1;
+}
+
+/* Passes over a null or an empty list, which has one entry in each leaf below it. */
+static mr_status skip_entry(const mr_layout *layout, const mr_nested_node *node)
+{
+    for (uint32_t i = 0; i < layout->nodes; i++)
+        node[i].leaf->next += mr_layout_is_leaf(layout + i);
+    return MR_OK;
+}
+
+static mr_status put_nested_member(const mr_layout *layout, const mr_nested_node *node, mr_room_left *room);
+
+INLINE mr_status put_member(const mr_layout *layout, const mr_nested_node *node, mr_room_left *room)
+{
+    mr_nested_leaf *leaf = node->leaf;
+    if (leaf->next >= leaf->stop)
+        return MR_CORRUPT;
+    const int is_null = leaf->entries[leaf->next].definition < node->definition;
+    if (!mr_layout_is_leaf(layout)) {
+        if (is_null)
+            return mr_room_put_byte(room, 0) ? skip_entry(layout, node) : MR_NEED_ROOM;
+        return put_nested_member(layout, node, room);
+    }
+    if (layout->width && !mr_room_put_byte(room, is_null ? 0 : (uint8_t)(layout->width + 1)))
+        return MR_NEED_ROOM;
+    return put_values(leaf, 1, room) ? MR_OK : MR_NEED_ROOM;
+}
+
+INLINE mr_status put_cell(const mr_layout *layout, const mr_nested_node *node, mr_room_left *room)
+{
+    mr_status status = MR_OK;
+    if (layout->kind != MR_LAYOUT_LIST) {
+        for (uint32_t field = 1; !status && field < layout->nodes; field += layout[field].nodes)
+            status = put_member(layout + field, node + field, room);
+        return status;
+    }
+    const mr_nested_entry *entry = node->leaf->entries + node->leaf->next;
+    const uint32_t left = node->leaf->stop - node->leaf->next, width = layout[1].width;
+    const int has_leaves = mr_layout_is_leaf(layout + 1);
+    uint32_t count = entry->definition > node->definition;
+    if (has_leaves && !node->repetition) /* the rest of the row */
+        count *= left;
+    else
+        for (uint32_t i = 1; i < left && entry[i].repetition > node->repetition; i++)
+            count += entry[i].repetition == node->repetition + 1;
+    const int is_packed = width && entry[count].offset - entry->offset == (size_t)count * width;
+    if (!mr_room_put(room, &(uint32_t){count | (is_packed ? MR_CELL_PACKED : 0)}, MR_CELL_HEADER))
+        return MR_NEED_ROOM;
+    if (!count)
+        return skip_entry(layout, node);
+    if (is_packed || (has_leaves && !width))
+        return put_values(node->leaf, count, room) ? MR_OK : MR_NEED_ROOM;
+    while (!status && count--)
+        status = put_member(layout + 1, node + 1, room);
+    return status;
+}
+
+static mr_status put_nested_member(const mr_layout *layout, const mr_nested_node *node, mr_room_left *room)
+{
+    uint8_t *start = room->at;
+    const mr_status status = mr_room_put_byte(room, 0) ? put_cell(layout, node, room) : MR_NEED_ROOM;
+    return status ? status : mr_member_end(room, start) ? MR_OK : MR_NEED_ROOM;
+}
+
+mr_status mr_nested_fetch(const mr_layout *layout, const mr_nested_node *node, const uint16_t *selection, size_t count,
+                          mr_column *into, size_t at, size_t *done, mr_room_left *room)
+{
+    for (size_t index = *done; index < count; *done = ++index) {
+        for (uint32_t i = 1; i < layout->nodes; i++) {
+            mr_nested_leaf *leaf = node[i].leaf;
+            const uint32_t *start = leaf->row_starts + leaf->first_row + (selection ? selection[index] : index);
+            leaf->next = start[0];
+            leaf->stop = start[1];
+        }
+        const uint8_t *cell = room->at;
+        const int is_null = node->leaf->entries[node->leaf->next].definition < node->definition;
+        const mr_status status = is_null ? skip_entry(layout, node) : put_cell(layout, node, room);
+        if (status)
+            return status;
+        for (uint32_t i = 1; i < layout->nodes; i++)
+            if (node[i].leaf->next != node[i].leaf->stop)
+                return MR_CORRUPT;
+        into->strings[at + index] = (mr_string){cell, (size_t)(room->at - cell)};
+        into->null[at + index] = (uint8_t)is_null;
+        into->nulls += (uint32_t)is_null;
+    }
+    return MR_OK;
+}

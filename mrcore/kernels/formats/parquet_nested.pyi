@@ -1,0 +1,9 @@
+from mrcore.kernels.formats.parquet_pages import ColumnCursor
+from mrcore.kernels.values.cells import CellCodec
+
+class AssemblyError(ValueError): ...
+
+class NestedCursor(ColumnCursor):
+    def __init__(
+        self, codec: CellCodec, levels: list[tuple[int, int]], cursors: list[tuple[ColumnCursor, str]], checks_times: bool
+    ) -> None: ...
