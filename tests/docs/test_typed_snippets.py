@@ -45,6 +45,8 @@ assert_type(pairs.reduce_by_key(lambda a, b: a * b), mr.Dataset[tuple[str, float
 assert_type(pairs.reduce_by_key(max), mr.Dataset[tuple[str, float]])
 assert_type(pairs.group_by_key(), mr.Dataset[tuple[str, Iterable[float]]])
 assert_type(dict(pairs.write_tsv("out").read()), dict[str, float])
+assert_type(mr.sum("v").abs().name.suffix("_total"), mr.Expr)
+assert_type(1 - mr.corr("a", "b") ** 2, mr.Expr)
 
 lines.reduce_by_key(mr.Sum())  # type: ignore[misc]
 text.group_by_key()  # type: ignore[misc]
