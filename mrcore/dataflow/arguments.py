@@ -150,7 +150,7 @@ def whole_number(value: object, least: int, what: str) -> int:
 def flag_for_each(flags: Any, count: int, name: str) -> list[bool]:
     """Returns a flag for each key of a sort, given one for all or a list."""
     each = [flags] * count if isinstance(flags, bool) else flags
-    if not isinstance(each, list | tuple) or len(each) != count:
+    if not isinstance(each, list | tuple) or len(each) != count or any(isinstance(flag, str) for flag in each):
         raise UsageError(f"{name}={flags!r}: write True or False, or a list with one of them for each of {count} keys")
     return [bool(flag) for flag in each]
 

@@ -364,6 +364,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             >>> mr.read_csv("sales.csv").get_column("year").to_list()
             [2025, 2025, 2026, 2026]
         """
+        if not isinstance(name, str):
+            raise UsageError(f"get_column() needs the name of one column, got {name!r}: for others, write select()")
         return cast("Series", self[name])
 
     def to_series(self, index: int = 0) -> Series:
@@ -1410,7 +1412,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         from mrcore.dataflow.methods import column_checks
         from mrcore.engine.functions.row_functions import ColumnOf
 
-        rows = self._rows()
+        rows = self._rows()._with_fields([name])
         known = fields_of(rows.plan)
         column_checks.check_column(name, None if known is None else column_checks.types_of(known), is_key=True)
         return rows._transform(nodes.Apply, "flat_map", ColumnOf(name))
@@ -1733,7 +1735,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         return unpivoted(self._rows(), on, index, (variable_name, value_name))
 
     def unnest(self, *columns: str | Iterable[str]) -> Dataset[dict[str, Any]]:
-        """Replaces columns of objects with their fields.
+        """Replaces columns of objects with their fields; without arguments, all such columns.
 
         Example:
             >>> mr.read_jsonl("events.jsonl").unnest("user").head(2).show()
@@ -1835,7 +1837,9 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             return self.sort(*columns, descending=descending)
         rows = self._rows()
         names = cast("tuple[str, ...]", columns)
-        return rows._transform(fit_order, order_of("sort_by", rows.plan, names, descending), nodes.Order)
+        keyed = rows._with_fields(names)
+        ordered = keyed._transform(fit_order, order_of("sort_by", keyed.plan, names, descending), nodes.Order)
+        return ordered._without_fields(rows, names)
 
     @waits_for_others
     def join(
@@ -1847,6 +1851,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         left_on: str | Sequence[str] = (),
         right_on: str | Sequence[str] = (),
         suffix: str = "_right",
+        nulls_equal: bool = False,
         coalesce: bool | None = None,
         maintain_order: str | bool | None = None,
         before: str | Timedelta | None = None,
@@ -1884,6 +1889,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
                 ``semi`` or ``anti``, which return the rows of this dataset that have a match, or that have none.
                 ``full`` is ``outer`` with the key columns of both sides, and ``cross`` pairs each row with each.
             suffix: appended to the columns of ``other`` whose names are taken.
+            nulls_equal: a null in a key matches a null, as with ``IS NOT DISTINCT FROM``. Not for interval joins.
             coalesce: True makes ``full`` the same as ``outer``.
             maintain_order: by default, or with ``none``, the rows are sorted by key. ``left``, ``left_right`` or True
                 keep the order of this dataset, and for each of its rows that of ``other``; ``right`` or ``right_left``
@@ -1928,6 +1934,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         """
         from mrcore.dataflow.expr.selection import plain_names
         from mrcore.dataflow.methods.column_checks import check_keys_of
+        from mrcore.dataflow.methods.null_safe_join import null_safe_join
         from mrcore.plan import joins
         from mrcore.plan.coercion import fit_join_keys
 
@@ -1937,7 +1944,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             raise UsageError(f"join() takes no number of partitions, got {on}: write join(other)")
         if how not in (hows := (*joins.HOWS, "full", "cross")):
             raise UsageError(f"unknown join type {how!r}: use one of {', '.join(hows)}")
-        if on is None and not left_on and not right_on:
+        keys = [plain_names("join", [own]) for own in (left_on, right_on)]
+        if on is None and not any(keys):
             from mrcore.dataflow.methods.element_methods import joined_elements
 
             for_rows = {
@@ -1956,7 +1964,10 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             raise UsageError("join(coalesce=False) needs how='full': otherwise copy the key with with_columns() first")
         kept_side = joins.side_that_keeps_order(maintain_order, how)
         both = self._rows(needs_types=True), _dataset_of("join", other)._rows(needs_types=True)
-        keys = [plain_names("join", [on]) or plain_names("join", [own]) for own in (left_on, right_on)]
+        if common := plain_names("join", [on]):
+            if any(own not in ((), common) for own in keys):
+                raise UsageError("join() got both on= and other keys: pass either on=, or left_on= and right_on=")
+            keys = [common, common]
         if bool(keys[0]) == (how == "cross") or len(keys[0]) != len(keys[1]):
             raise UsageError(
                 "join() needs a key: pass on='column', or left_on and right_on of equal length; how='cross' takes none"
@@ -1964,6 +1975,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         has_interval = before is not None or after is not None
         if has_interval and (how == "cross" or kept_side or refresh is not None):
             raise UsageError("join() with before= or after= needs a key, and takes no maintain_order= or refresh=")
+        if has_interval and nulls_equal:
+            raise UsageError("join() with before= or after= takes no nulls_equal=: call fill_null() on the keys first")
         if not has_interval and not all(rows.plan.is_bounded for rows in both):
             from mrcore.dataflow.methods.keyed_methods import check_stream_join
 
@@ -1973,11 +1986,11 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
             return cross_join(*both, suffix, kept_side)
         keeps_keys = how == "full" and not coalesce
-        if keeps_keys and not has_interval:
+        if keeps_keys and not has_interval and not nulls_equal:
             from mrcore.dataflow.methods.row_methods import join_apart
 
             return join_apart(*both, keys, suffix, kept_side)
-        sides = fit_join_keys([rows.plan for rows in both], keys)
+        sides = fit_join_keys([rows._with_fields(names).plan for rows, names in zip(both, keys, strict=True)], keys)
         how = "outer" if how == "full" else how
         joined = nodes.Join(sides[0], sides[1], keys[0], keys[1], how, suffix, maintain_order=kept_side)
         if refresh is not None:
@@ -1996,11 +2009,12 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
             remedy = difference(self._plan) or difference(other.plan) or "call it before map(), or after select()"
             raise UsageError(f"join() needs rows whose columns are known: {remedy}")
+        plan = null_safe_join(joined, keeps_keys=keeps_keys) if nulls_equal else joined
         if has_interval:
             from mrcore.dataflow.methods.keyed_methods import interval_join
 
-            return Dataset(interval_join(joined, before, after, name, keeps_keys=keeps_keys))
-        return Dataset(joined)
+            plan = interval_join(joined, before, after, name, keeps_keys=keeps_keys)
+        return Dataset[Any](plan)._without_fields(both[0], () if how in ("right", "outer") else keys[0])
 
     @waits_for_others
     def join_asof(
@@ -3672,7 +3686,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         if name != "lines" and (column is not None or by or schema_of(self._plan) is not None):
             from mrcore.dataflow.methods.documents import words_of_rows
 
-            return Dataset(words_of_rows(name, self._plan, column, by, keys))
+            return Dataset(words_of_rows(name, self._with_fields([column]).plan, column, by, keys))
         self._refuse_rows(name, f"write field('column').{name}()")
         if element_type(self._plan) == "pairs":
             raise UsageError(f"{name}() needs text, got pairs: select the key or the value with map() first")
@@ -3701,6 +3715,18 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         from mrcore.plan.text_rows import as_rows
 
         return Dataset(as_rows(self._plan, needs_types=needs_types))
+
+    def _with_fields(self, names: Iterable[object]) -> Dataset[Any]:
+        from mrcore.plan.lists import with_field_columns
+
+        return Dataset(with_field_columns(self._plan, names))
+
+    def _without_fields(self, before: Dataset[Any], names: Iterable[object]) -> Dataset[Any]:
+        """Drops the columns that ``before._with_fields(names)`` has added."""
+        from mrcore.plan.lists import field_paths
+
+        added = list(field_paths(before.plan, names))
+        return self.drop(added) if added else self
 
     def _select(self, unnamed: Sequence[Any], named: Mapping[str, Any], *, keeps: bool) -> Dataset[Any]:
         from mrcore.dataflow.expr.placeholders import placeholders_in

@@ -11,6 +11,7 @@ from mrcore.errors import UsageError, did_you_mean
 from mrcore.formats.row_form import Column, JsonLines
 from mrcore.plan.nodes import Explode, GroupBy, InSessions, InWindows, Select, Table, Where, cached_in_nodes, rebuild
 from mrcore.plan.properties import schema_of
+from mrcore.plan.schemas import NO_COLUMNS
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -20,6 +21,7 @@ if TYPE_CHECKING:
     from mrcore.plan.logical_types import Value
     from mrcore.plan.nested_types import Shape
     from mrcore.plan.nodes import Node
+    from mrcore.plan.schemas import Lineage
 
 
 def explode(rows: Node, names: Sequence[str], empty_as_null: bool = False, keep_nulls: bool = True) -> Node:
@@ -32,6 +34,7 @@ def explode(rows: Node, names: Sequence[str], empty_as_null: bool = False, keep_
 
     if not names or not all(isinstance(name, str) for name in names) or len(set(names)) < len(names):
         raise UsageError("explode() needs the names of one or more different columns, as in explode('tags')")
+    rows = with_field_columns(rows, names)
     if (schema := schema_of(rows)) is None:
         unknown = tuple([Column(name, "json") for name in names])
         return Explode(rows, row_spec.Explode(unknown, empty_as_null, keep_nulls))
@@ -84,12 +87,15 @@ def fit_lists(rows: Node, expression: Expression) -> Expression:
     schema = schema_of(rows)
     used = [name for name in columns_in(expression) if schema and name in schema]
     fields = _read_fields(rows, used)
-    if schema is None or not (fields or has_lists(expression)):
+    paths = field_paths(rows, columns_in(expression))
+    if schema is None or not (fields or paths or has_lists(expression)):
         return expression
     from mrcore.plan.logical_types import apply, literal_in, value_of
     from mrcore.plan.nested_types import shape_of, shape_of_elements, type_of_shape
 
     def of_leaf(leaf: Col | Lit) -> Value:
+        if isinstance(leaf, Col) and leaf.name in paths:
+            return fold(paths[leaf.name], of_leaf, of_call)
         value = value_of(schema, leaf)
         return value._replace(expression=fields.get(leaf.name, leaf)) if isinstance(leaf, Col) else value
 
@@ -121,10 +127,61 @@ def _dotted_name(rows: Node, objects: Expression, key: str) -> str:
     path = (*(schema[objects.name].path if "." in objects.name else ()), key)
     path = path if len(path) > 1 else (objects.name, key)
     field = next((column for column in schema.inner if column.path == path), None)
-    if field is None or path[0] in _exploded(rows):
+    if field is None or path[0] in _exploded(rows) or is_ambiguous(rows, field):
         return ""
     # Behind other steps, only Python finds a field of JSON by its name. It alone converts one of a stated type, though.
     return field.name if not field.guessed or _is_scan(rows) else ""
+
+
+def is_ambiguous(rows: Node, field: Column) -> bool:
+    """Whether the dotted name of a field also spells another path, as ``a.b.c`` does if ``a`` has a key ``b.c``."""
+    return any(other.name == field.name and other.path != field.path for other in (schema_of(rows) or NO_COLUMNS).inner)
+
+
+def field_paths(rows: Node, names: Iterable[object]) -> dict[str, Expression]:
+    """Returns calls of ``struct.field()`` for those dotted names whose fields cannot be read by name.
+
+    A projection such as ``drop()`` keeps objects, but the schema behind it does not list their fields.
+    """
+    schema = schema_of(rows) or NO_COLUMNS
+    calls: dict[str, Expression] = {}
+    for name in [name for name in names if isinstance(name, str) and "." in name]:
+        path = tuple(name.split("."))
+        if name not in schema:
+            is_needed = path[0] in schema and _has_field(schema.field(path[0]).lineage, path[1:])
+        else:  # Behind the scan, Python finds a field of JSON by splitting its name, which fails if a key has a dot.
+            field = schema[name]
+            is_needed = field.path != path and field in schema.inner and field.guessed
+            is_needed = is_needed and rows.is_bounded and not _is_scan(rows)
+            path = field.path
+        if is_needed:
+            calls[name] = Col(path[0])
+            for key in path[1:]:
+                calls[name] = Call("list.struct_field", (calls[name], Lit(key), Lit(False), Lit("")))
+    return calls
+
+
+def with_field_columns(rows: Node, names: Iterable[object]) -> Node:
+    """Returns rows with a column for each of the :func:`field_paths`, for a step that takes names only."""
+    columns = tuple([(name, fit_lists(rows, call)) for name, call in field_paths(rows, names).items()])
+    return Select(rows, columns, keeps=True) if columns else rows
+
+
+def _has_field(objects: Lineage, keys: tuple[str, ...]) -> bool:
+    """Whether objects have a field, and in the type that was stated for it: only the reader converts it."""
+    from mrcore.plan.nested_types import is_json_value, shape_of, type_of_shape
+
+    shape = shape_of(objects)
+    for key in keys:
+        if not isinstance(shape, dict) or key not in shape:
+            return False
+        shape = shape[key]
+    for origin in filter(is_json_value, objects.origins):
+        path = (*origin.column.path, *filter(None, origin.path), *keys)
+        stated = [field for field in getattr(origin.source, "inner", ()) if field.path == path and not field.guessed]
+        if stated and stated[0].type != type_of_shape(shape):
+            return False
+    return True
 
 
 def _is_scan(rows: Node) -> bool:

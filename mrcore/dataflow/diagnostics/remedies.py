@@ -234,7 +234,7 @@ ARGUMENTS = {
     "sample.random_state": "write seed=",
     "sample.shuffle sample.with_replacement": "a sample has each row at most once, in input order: leave it out",
     "join.suffixes join.rsuffix": "write suffix='_right'",
-    "join.nulls_equal join.join_nulls": "a null key matches nothing: call fill_null() on the keys first",
+    "join.join_nulls": "write nulls_equal=True",
     "join.validate": "mrcore does not check keys: compare size() with unique('key').size()",
     "collect.engine collect.streaming": "each job streams: leave it out",
     "show.truncate show.vertical": "write show(count)",

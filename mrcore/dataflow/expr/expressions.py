@@ -11,6 +11,7 @@ from typing import Any, NoReturn
 
 import msgspec
 
+import mrcore
 from mrcore.dataflow.arguments import (
     explains_calls,
     explains_methods,
@@ -20,11 +21,12 @@ from mrcore.dataflow.arguments import (
     warn,
     whole_number,
 )
-from mrcore.dataflow.expr.numbers import NumberMethods, cast_operation
+from mrcore.dataflow.expr.numbers import NumberMethods, cast_operation, type_name
 from mrcore.dataflow.expr.operands import Operand, call
 from mrcore.dataflow.expr.placeholders import (
     EACH,
     ROW_IN_GROUP,
+    Across,
     Aggregated,
     Columns,
     Filtered,
@@ -37,10 +39,12 @@ from mrcore.dataflow.expr.placeholders import (
     is_pattern,
     misplaced,
     placeholders_in,
+    selectors_in,
     top_k_list,
     with_all_leaves,
     with_leaves,
 )
+from mrcore.engine.expr.expression_types import typed
 from mrcore.engine.expr.expressions import (
     INT_MAX,
     IS_IN,
@@ -50,6 +54,7 @@ from mrcore.engine.expr.expressions import (
     Expression,
     Lit,
     compact,
+    function_of,
     literal_of,
     set_of,
     show,
@@ -58,7 +63,7 @@ from mrcore.errors import UsageError
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping, Sequence
+    from collections.abc import Callable, Iterable, Mapping, Sequence
     from os import PathLike
 
     from mrcore.dataflow.dataset import Dataset
@@ -101,7 +106,7 @@ class Expr(NumberMethods, Operand):
 
     def __init__(self, made: Expression, name: str | None = None) -> None:
         self._calls = made
-        self._texts: tuple[str, ...] = ()  # that then() and the like got, which Polars would take for columns
+        self._texts: frozenset[str] = frozenset()  # that then() and the like got, which Polars takes for columns
         while name is None and isinstance(made, Call):
             made = made.arguments[0]
         self._name = name if name is not None else made.name if isinstance(made, Col) else "literal"
@@ -269,7 +274,12 @@ class Expr(NumberMethods, Operand):
         def change(leaf: Col | Lit) -> Expression:
             return Columns(leaf.name, leaf.wanted, leaf.unwanted + names) if isinstance(leaf, Columns) else leaf
 
-        return Expr(with_leaves(self._calls, change), self._name)
+        values = self._calls
+        if type(values) is Col:
+            values = Columns(values.name, (values.name,))
+        # In all() / sum_horizontal(all()), it applies to the outer set alone.
+        has_outer_set = any(isinstance(leaf, Columns) for leaf in placeholders_in(values))
+        return self._like((with_leaves if has_outer_set else with_all_leaves)(values, change), self._name)
 
     def abs(self) -> Expr:
         """The absolute value.
@@ -358,6 +368,8 @@ class Expr(NumberMethods, Operand):
             values = values._rows.select(values).unique()[values._name].to_list()
         if isinstance(values, Expr) or hasattr(values, "plan") or not hasattr(values, "__iter__"):
             raise UsageError(f"is_in() needs a list of values: for those of a column, {remedy}")
+        if isinstance(values, str):
+            warn(f"is_in({values!r}) tests for each character of that text: pass a list, as in is_in([{values!r}])")
         taken = list(itertools.islice(values, VALUES_MAX + 1))
         if len(taken) > VALUES_MAX:
             raise UsageError(f"is_in() has more than {VALUES_MAX:,} values: {remedy}")
@@ -380,10 +392,10 @@ class Expr(NumberMethods, Operand):
             DE       2026  12.5
             DE       2026  8.0
         """
-        return call("and", self >= least, self <= most)
+        return self.is_between(least, most)
 
     def is_between(self, lower_bound: Any, upper_bound: Any, closed: str = "both") -> Expr:
-        """Whether the value is in an interval.
+        """Whether the value is in an interval. A ``str`` is text; write :func:`col` for a column.
 
         Args:
             closed: which bounds belong to the interval: ``both``, ``left``, ``right`` or ``none``.
@@ -400,7 +412,8 @@ class Expr(NumberMethods, Operand):
         if closed not in ("both", "left", "right", "none"):
             raise UsageError(f"is_between(closed={closed!r}): use 'both', 'left', 'right' or 'none'")
         above = self >= lower_bound if closed in ("both", "left") else self > lower_bound
-        return call("and", above, self <= upper_bound if closed in ("both", "right") else self < upper_bound)
+        below = self <= upper_bound if closed in ("both", "right") else self < upper_bound
+        return call("and", above, below)._with_texts(lower_bound, upper_bound)
 
     def contains(self, text: Any) -> Expr:
         """Whether the string contains a substring. For a regular expression, use :meth:`StringMethods.contains`.
@@ -664,9 +677,11 @@ class Expr(NumberMethods, Operand):
             DE      Germany     Germany
             DE-BY   Germany-BY  DE-BY
         """
-        if new is not ... and isinstance(old, list | int | float):
+        if new is not ... and isinstance(old, list | int | float | None):
             olds = old if isinstance(old, list) else [old]
             news = new if isinstance(new, list) else [new] * len(olds)
+            if any(isinstance(value, Expr) for value in olds):
+                raise UsageError("replace() needs constants as old values: compare with a column in mr.when()")
             if len(olds) != len(news):
                 raise UsageError(f"replace({old!r}, {new!r}) needs one new value, or one for each old value")
             old = dict(zip(olds, news, strict=True))
@@ -970,7 +985,8 @@ class Expr(NumberMethods, Operand):
         """
         values, *earlier = self._calls.arguments if isinstance(self._calls, Filtered) else (self.unresolved,)
         condition = functools.reduce(operator.and_, map(Expr, earlier), expression_of(condition))
-        return self._like(Filtered(f"{show(values)}.filter()", "filter", (values, condition.unresolved)), self._name)
+        filtered = Filtered(f"{show(values)}.filter()", "filter", (values, condition.unresolved))
+        return self._like(filtered, self._name)._with_texts(condition)
 
     def drop_nulls(self) -> Expr:
         """Leaves nulls out of the aggregate that follows.
@@ -1033,7 +1049,8 @@ class Expr(NumberMethods, Operand):
             # A window that has keys of its own divides each group further, and sorts what is in the outer order.
             return msgspec.structs.replace(leaf, keys=(*keys, *leaf.keys), order=(*leaf.order, *order))
 
-        return self._like(with_all_leaves(self._calls, change), self._name)
+        operands = [key for key in _items([*given, order_by]) if isinstance(key, Expr)]
+        return self._like(with_all_leaves(self._calls, change), self._name)._with_texts(*operands)
 
     def is_duplicated(self) -> Expr:
         """Whether another row has the same value in this column.
@@ -1471,9 +1488,16 @@ class Expr(NumberMethods, Operand):
 
     def _like(self, made: Expression, name: str, parts: Sequence[Expr] = ()) -> Expr:
         """Returns an expression that is derived from this one, and from others."""
-        found = Expr(made, name)
-        found._texts = next((one._texts for one in (self, *parts) if one._texts), ())
-        return found
+        return Expr(made, name)._with_texts(self, *parts)
+
+    def _with_texts(self, *operands: object) -> Expr:
+        """Makes a new expression remember the texts among and in its operands, to warn if one names a column."""
+        for operand in operands:
+            if type(operand) is str:
+                self._texts |= {operand}
+            elif isinstance(operand, Expr) and operand._texts:
+                self._texts = self._texts | operand._texts if self._texts else operand._texts
+        return self
 
     def _call(self, operation: str, arguments: tuple[Any, ...]) -> Expr:
         has_timedelta = _has_timedelta(arguments)
@@ -1493,7 +1517,7 @@ class Expr(NumberMethods, Operand):
             return of_list
         if method in _COUNT_REPEATS and is_one_value(values):
             values = self.filter(Expr(ROW_IN_GROUP) == 1)._calls
-        return Expr(aggregated(method, values, option), self._name)
+        return Expr(aggregated(method, values, option), self._name)._with_texts(self)
 
     @staticmethod
     def _of_aggregate(aggregate: object) -> Expr:
@@ -1580,6 +1604,7 @@ class _ObjectEquality(Expr):
         return self.truth
 
 
+@explains_methods
 class NameMethods:
     """``col("a").name``: methods that derive the name of a column.
 
@@ -1738,10 +1763,10 @@ def _frame_length(window_size: Any) -> str | int:
 def _window_keys(method: str, given: Sequence[Any], *, is_optional: bool = False) -> tuple[Expression, ...]:
     """Returns the expressions among arguments, which may be names and lists."""
     keys: list[Expression] = []
-    for key in [item for each in given for item in (each if isinstance(each, list | tuple | set) else [each])]:
-        if not isinstance(key, str | Expr):
+    for key in _items(given):
+        if not (isinstance(key, str | Expr) or is_aggregate(key)) or _is_type(key):
             raise UsageError(f"{method}() needs column names or expressions, got {key!r}")
-        expression = Col(key) if isinstance(key, str) else key.unresolved
+        expression = Col(key) if isinstance(key, str) else expression_of(key).unresolved
         if not isinstance(expression, Columns):
             keys.append(expression)
         elif expression.unwanted or any(is_pattern(name) or name.startswith(EACH) for name in expression.wanted):
@@ -1751,6 +1776,11 @@ def _window_keys(method: str, given: Sequence[Any], *, is_optional: bool = False
     if not keys and not is_optional:
         raise UsageError(f"{method}() needs at least one column name or expression")
     return tuple(keys)
+
+
+def _items(arguments: Iterable[Any]) -> list[Any]:
+    """Returns arguments, and in place of a list, a tuple or a set its items."""
+    return [item for given in arguments for item in (given if isinstance(given, list | tuple | set) else [given])]
 
 
 def _has_timedelta(values: Iterable[Any]) -> bool:
@@ -1765,7 +1795,7 @@ def _is_type(given: Any) -> bool:
 
 def _names(method: str, given: Iterable[Any]) -> tuple[str, ...]:
     """Returns the names among arguments, which may be lists and plain columns."""
-    found = [each for one in given for each in (one if isinstance(one, list | tuple | set) else [one])]
+    found = _items(given)
     found = [one._calls.name if isinstance(one, Expr) and type(one._calls) is Col else one for one in found]
     if method in ("col", "exclude"):
         if nameless := [one for one in found if _is_type(one) and str(one).lower().startswith(("decimal", "json"))]:
@@ -1776,11 +1806,17 @@ def _names(method: str, given: Iterable[Any]) -> tuple[str, ...]:
     return tuple(found)
 
 
-@explains_calls(dtype="write lit(value).cast(type)")
-def lit(value: bool | int | float | str | bytes | datetime.date | datetime.timedelta | Decimal | None) -> Expr:
+@explains_calls()
+def lit(
+    value: bool | int | float | str | bytes | datetime.date | datetime.timedelta | Decimal | None, dtype: Any = None
+) -> Expr:
     """Returns a literal: the same value for each row. Next to an expression, plain values need no ``lit``.
 
     A ``datetime`` with a time zone is converted to UTC.
+
+    Args:
+        dtype: a type that :meth:`Expr.cast` takes, or ``mr.Decimal(precision, scale)``. A value that does not fit is
+            an error. With None as the value, it makes a column of nulls of that type.
 
     Example:
         >>> sales = mr.read_csv("sales.csv")
@@ -1790,9 +1826,31 @@ def lit(value: bool | int | float | str | bytes | datetime.date | datetime.timed
         DE       2025  40.0    EUR
         FR       2025  7.25    EUR
     """
+    if dtype is not None:
+        return _typed_literal(value, dtype)
     if isinstance(value, datetime.timedelta):
         return Expr(Call("dt.from_microseconds", (_literal(value // datetime.timedelta(microseconds=1)),)))
     return Expr(_literal(value))
+
+
+def _typed_literal(value: Any, dtype: Any) -> Expr:
+    name = type_name(dtype).lower()
+    if name.startswith(("duration", "timedelta")) and isinstance(value, datetime.timedelta | None):
+        return Expr(Call("dt.from_microseconds", (Lit(None, "int"),))) if value is None else lit(value)
+    try:
+        if not name.startswith("decimal"):
+            cast_operation(dtype)  # which refuses lists
+            converted = lit(value).cast(dtype, strict=True, narrow=name.startswith("float"))
+            function_of(typed(converted.made, {}), getattr)(None)  # so that a value which does not fit fails here
+            return converted
+        number = Decimal(0 if value is None else str(value))
+        if "(" in name and dtype is not mrcore.Decimal:  # without a scale, the value keeps its own
+            scale = dtype.scale if hasattr(dtype, "scale") else int(name.removeprefix("decimal").strip("()"))
+            number = number.quantize(Decimal(1).scaleb(-scale))
+        return Expr(Lit(None, _literal(number).kind)) if value is None else lit(number)
+    except (UsageError, ArithmeticError, ValueError):
+        remedy = "use a type of numbers, text, bools, dates or timestamps, and a value that fits it in 64 bits"
+        raise UsageError(f"lit({value!r}, dtype={type_name(dtype)}): {remedy}") from None
 
 
 def _literal(value: Any) -> Lit:
@@ -1824,7 +1882,9 @@ def _entry_of(value: Any) -> Any:
 
 
 def coalesce(*values: Any) -> Expr:
-    """Returns the first non-null argument.
+    """Returns the first non-null argument. A set such as ``col("a", "b")`` counts as each of its columns in turn.
+
+    A ``str`` is text, except in a list that is the only argument, where it names a column.
 
     Example:
         >>> rows = mr.from_dict({"nickname": ["Annie", None], "name": ["Ann", "Bob"]})
@@ -1838,14 +1898,21 @@ def coalesce(*values: Any) -> Expr:
         raise UsageError("coalesce() needs at least one column or value")
     if len(values) == 1 and isinstance(values[0], list | tuple):
         return coalesce(*[col(one) if isinstance(one, str) else one for one in values[0]])
-    made = expression_of(values[-1])
-    for value in reversed(values[:-1]):
-        if isinstance(value, str):
-            warn(f"coalesce({value!r}, ...) is always that text: write mr.col({value!r}) for the column")
-        made = expression_of(value).fill_null(made)
-    if type(values[-1]) is str:
-        made._texts += (values[-1],)
-    return made
+    for text in [value for value in values[:-1] if isinstance(value, str)]:
+        warn(f"coalesce({text!r}, ...) is always that text: write mr.col({text!r}) for the column")
+    operands = list(map(expression_of, values))
+    if any(selectors_in(operand.unresolved) for operand in operands):
+        return across("coalesce", operands, coalesce)._with_texts(values[-1])
+    result = operands[-1]
+    for operand in reversed(operands[:-1]):
+        result = operand.fill_null(result)
+    return result._with_texts(values[-1])
+
+
+def across(function: str, operands: Sequence[Expr], combine: Callable[..., Expr]) -> Expr:
+    """Returns a function of several operands, which is called once the columns of their sets are known."""
+    arguments = tuple([operand.unresolved for operand in operands])
+    return Expr(Across(f"{function}()", function, arguments, combine), operands[0].output_name)._with_texts(*operands)
 
 
 @explains_methods
@@ -1924,7 +1991,7 @@ class Then(Expr):
             cases, condition, then = cases
             made = call("choose", condition, then, made).alias(expression_of(then)._name)
             values.append(then)
-        made._texts += tuple([one for one in values if type(one) is str])
+        made._texts |= {value for value in values if type(value) is str}
         return made
 
 
@@ -1966,7 +2033,7 @@ def expression_of(value: Any) -> Expr:
     given = [one for one in (getattr(value, name, None) for name in ("column", "other")) if one is not None]
     columns = [col(source) if isinstance(source, str | list | tuple) else expression_of(source) for source in given]
     made = Aggregated(repr(value), "of", tuple([one.unresolved for one in columns]), value)
-    return Expr(made, columns[0]._name if columns else "count")
+    return Expr(made, columns[0]._name if columns else "count")._with_texts(*columns)
 
 
 def is_aggregate(value: Any) -> bool:

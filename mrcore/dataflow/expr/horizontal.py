@@ -7,10 +7,11 @@ import operator
 from typing import Any
 
 from mrcore.dataflow.arguments import explains_calls
-from mrcore.dataflow.expr.expressions import Expr, col, expression_of
+from mrcore.dataflow.expr.expressions import Expr, across, col, expression_of
 from mrcore.dataflow.expr.operands import call
-from mrcore.dataflow.expr.placeholders import Across
-from mrcore.dataflow.expr.selection import flattened, selectors_in
+from mrcore.dataflow.expr.placeholders import selectors_in
+from mrcore.dataflow.expr.selection import OF_CONDITIONS, flattened
+from mrcore.engine.expr.expressions import Col
 from mrcore.errors import UsageError
 
 TYPE_CHECKING = False
@@ -26,11 +27,12 @@ def _horizontal(function: FunctionT) -> FunctionT:
         found = [col(one) if isinstance(one, str) else expression_of(one) for one in flattened(given)]
         if not found:
             raise UsageError(f"{function.__name__}() needs at least one column or expression")
-        if not any(selectors_in(one.unresolved) for one in found):
-            return checked(*found, **options)  # type: ignore[no-any-return]
-        arguments = tuple([one.unresolved for one in found])
-        later = functools.partial(checked, **options)
-        return Expr(Across(f"{function.__name__}()", function.__name__, arguments, later), found[0].output_name)
+        combine = functools.partial(checked, **options)
+        # No operator checks the type of a single condition, so that waits for the schema.
+        is_lone_condition = function.__name__ in OF_CONDITIONS and len(found) == 1 and type(found[0].unresolved) is Col
+        if (is_lone_condition and found[0]._rows is None) or any(selectors_in(value.unresolved) for value in found):
+            return across(function.__name__, found, combine)
+        return combine(*found)  # type: ignore[no-any-return]
 
     checked = explains_calls()(function)
     return call_with_columns  # type: ignore[return-value]

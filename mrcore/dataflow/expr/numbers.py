@@ -297,7 +297,7 @@ class NumberMethods(Operand):
 
 def with_width(numbers: Expr, kind: Any, *, strict: bool, narrow: bool = False) -> Expr:
     """Applies the range or precision of a type, if it is a narrow one, to numbers of 64 bits; see ``cast``."""
-    name = _name_of(kind).lower()
+    name = type_name(kind).lower()
     is_float32 = name == "float32" or (name == "float" and hasattr(kind, "bit_width"))  # as pyarrow calls it
     if narrow and is_float32:
         return call("math.float32", numbers)
@@ -314,7 +314,7 @@ def with_width(numbers: Expr, kind: Any, *, strict: bool, narrow: bool = False) 
     return call("math.greatest", call("math.in_range", numbers, least, most), numbers)
 
 
-def _name_of(kind: Any) -> str:
+def type_name(kind: Any) -> str:
     """Returns the name of a type of Python, mrcore, Polars, NumPy or Arrow."""
     return str(getattr(kind, "width", "") or getattr(kind, "__name__", "") or kind)
 
@@ -326,7 +326,7 @@ def _family_of(kind: Any) -> str:
 
 def cast_operation(kind: Any) -> str:
     """Returns the operation that converts to a type. Those of Polars, NumPy and Arrow are known by their names."""
-    name = _name_of(kind)
+    name = type_name(kind)
     if hasattr(kind, "time_unit") and getattr(kind, "time_zone", "") in (None, "UTC"):
         name = "datetime"
     if name.lower() not in _CASTS:

@@ -175,6 +175,15 @@ def placeholders_in(expression: Any) -> list[Placeholder]:
     return found
 
 
+def selectors_in(expression: Expression) -> list[Columns]:
+    """Returns the placeholders of several columns in an expression, also those inside others."""
+    found = []
+    for one in placeholders_in(expression):
+        inside = one.parts if isinstance(one, Applied) else ()
+        found += [one] if isinstance(one, Columns) else [each for part in inside for each in selectors_in(part)]
+    return found
+
+
 def with_all_leaves(expression: Expression, change: Callable[[Col | Lit], Expression]) -> Expression:
     """Returns an expression with other leaves, also inside its placeholders, from the innermost outwards."""
 

@@ -15,11 +15,13 @@ from mrcore.dataflow.expr.placeholders import (
     Columns,
     is_pattern,
     placeholders_in,
+    selectors_in,
     with_all_leaves,
+    with_leaves,
 )
 from mrcore.engine.column_names import HIDDEN
 from mrcore.engine.expr.expression_types import type_of
-from mrcore.engine.expr.expressions import Call, Col, Lit
+from mrcore.engine.expr.expressions import Call, Col, Lit, fold, show
 from mrcore.engine.operators.row_spec import TypesOf
 from mrcore.errors import UsageError, did_you_mean
 from mrcore.plan.coercion import fit_expression
@@ -33,6 +35,8 @@ if TYPE_CHECKING:
 
     from mrcore.engine.expr.expressions import Expression
     from mrcore.plan.nodes import Node
+
+OF_CONDITIONS = ("all_horizontal", "any_horizontal")
 
 
 def flattened(arguments: Iterable[Any]) -> Iterator[Any]:
@@ -157,7 +161,7 @@ def check_origin(rows: Node, given: Expr) -> None:
     if given._rows is not None and _origin_of(given._rows.plan) != _origin_of(rows):
         name = Expr(given.unresolved).output_name
         raise UsageError(f"{name!r} is a column of another dataset: join it, or write mr.col({name!r})")
-    for text in [one for one in given._texts if one in (schema_of(rows) or NO_COLUMNS)][:1]:
+    for text in [one for one in sorted(given._texts) if one in (schema_of(rows) or NO_COLUMNS)][:1]:
         warn(f"{text!r} is that text, not the column: write mr.col({text!r}), or mr.lit({text!r}) for the text")
 
 
@@ -180,11 +184,15 @@ def _expanded(method: str, rows: Node, given: Expr, keys: Collection[str]) -> li
 
     def combined(leaf: Col | Lit) -> Expression:
         if not isinstance(leaf, Across):
-            return leaf
+            return leaf.with_parts(lambda part: with_leaves(part, combined)) if isinstance(leaf, Applied) else leaf
         parts = [pair for one in leaf.arguments for pair in _expanded(method, rows, Expr(one, EACH), keys)]
         if not parts:
             raise UsageError(f"{leaf.name} needs at least one column")
-        first.append(parts[0][0])
+        values = parts[0][1]
+        is_column = type(values) is Col and values.name in (schema or ())
+        if leaf.method in OF_CONDITIONS and is_column and not is_bool(rows, values):
+            raise UsageError(f"{leaf.name} needs conditions: compare the column, as in mr.col({show(values)!r}) != 0")
+        first.insert(0 if leaf == naming_leaf else len(first), parts[0][0])
         return leaf.option(*[Expr(one) for _, one in parts]).unresolved  # type: ignore[no-any-return]
 
     schema = schema_of(rows)
@@ -198,7 +206,11 @@ def _expanded(method: str, rows: Node, given: Expr, keys: Collection[str]) -> li
         first.append(leaf.name)
         return Col(leaf.name)
 
-    selectors = selectors_in(expression := with_all_leaves(with_all_leaves(expression, literal), combined))
+    expression = with_all_leaves(expression, literal)
+    # A result is named after its leftmost operand, and that of when() after the first then().
+    naming_leaf = fold(expression, lambda leaf: leaf, lambda call, leaves: leaves[call.operation == "choose"])
+    expression = with_leaves(expression, combined)
+    selectors = selectors_in(expression)
     if len(set(selectors)) > 1:
         raise UsageError(f"{given!r} has different sets of columns: write one expression for each column")
     if not selectors:
@@ -206,15 +218,6 @@ def _expanded(method: str, rows: Node, given: Expr, keys: Collection[str]) -> li
     return [
         (name.replace(EACH, one), _for_column(expression, one)) for one in _matching(method, rows, selectors[0], keys)
     ]
-
-
-def selectors_in(expression: Expression) -> list[Columns]:
-    """Returns the placeholders of several columns in an expression, also those inside others."""
-    found = []
-    for one in placeholders_in(expression):
-        inside = one.parts if isinstance(one, Applied) else ()
-        found += [one] if isinstance(one, Columns) else [each for part in inside for each in selectors_in(part)]
-    return found
 
 
 def _for_column(expression: Expression, name: str) -> Expression:
@@ -236,4 +239,5 @@ def _matching(method: str, rows: Node, selector: Columns, keys: Collection[str])
 
     unwanted = {name for pattern in selector.unwanted for name in names_of(pattern)}
     found = [name for pattern in selector.wanted for name in names_of(pattern) if name not in unwanted]
+    found = list(dict.fromkeys(found))  # a column that matches twice counts once
     return [name for name in names_of("*") if name in found] if selector.wanted[0].startswith(EACH) else found

@@ -41,7 +41,7 @@ class Series(Expr):
             raise UsageError(f"{name}: columns of two datasets cannot be combined: join the datasets first")
         found = Series(made, name)
         found._rows = self._rows
-        return found
+        return found._with_texts(self, *parts)
 
     def _of_rows(self, rows: Dataset[Any]) -> Series:
         """Returns the same column of another version of its dataset."""
@@ -51,7 +51,7 @@ class Series(Expr):
 
     def _aggregate(self, method: str, option: Any = None) -> Any:
         rows = self._rows
-        values = Expr(self._calls, self._name)
+        values = Expr(self._calls, self._name)._with_texts(self)
         if isinstance(self._calls, Reshaped):
             rows = rows.select(values)
             values = column(self._name)

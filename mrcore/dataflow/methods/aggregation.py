@@ -10,6 +10,7 @@ import msgspec
 from mrcore.dataflow.expr.expressions import Expr, when
 from mrcore.dataflow.expr.operands import call
 from mrcore.dataflow.expr.placeholders import (
+    EACH,
     Aggregated,
     Filtered,
     Reshaped,
@@ -31,7 +32,7 @@ from mrcore.dataflow.methods.row_methods import (
 )
 from mrcore.engine.aggregates.registry import AGGREGATES, identify
 from mrcore.engine.expr.expression_types import type_of
-from mrcore.engine.expr.expressions import Col, Lit, columns_in
+from mrcore.engine.expr.expressions import Call, Col, Lit, columns_in
 from mrcore.engine.operators.row_spec import TypesOf
 from mrcore.errors import UsageError
 from mrcore.plan.coercion import fit_expression
@@ -195,11 +196,18 @@ def select_aggregated(rows: Rows, columns: Mapping[str, Any], *, keeps: bool) ->
 
 def where_aggregated(rows: Rows, condition: Expr) -> Rows:
     """Implements ``filter()`` for a condition with aggregates, or of several columns."""
-    parts = expressions_of("filter", rows.plan, [condition])
+    parts = expressions_of("filter", rows.plan, [condition]) or _conjuncts(rows, condition._calls)
     if not any(map(aggregates_in, parts)):
         return rows.filter([Expr(Expr(one).made) for one in parts])  # which refuses other placeholders
     rows, expressions, before = _with_windows(rows, {str(at): one for at, one in enumerate(parts)})
     return restored(rows.filter([*expressions.values()]), before)
+
+
+def _conjuncts(rows: Rows, condition: Expression) -> list[Expression]:
+    """Expands each operand of ``&`` alone, so that a set without columns does not remove the other conditions."""
+    if isinstance(condition, Call) and condition.operation == "and":
+        return [part for operand in condition.arguments for part in _conjuncts(rows, operand)]
+    return expressions_of("filter", rows.plan, [Expr(condition, EACH)])
 
 
 def _is_of_all_rows(expression: Any) -> bool:

@@ -121,7 +121,7 @@ def order_of(
         UsageError: a column does not exist, or ``descending`` has the wrong length.
     """
     descends = [descending] * len(columns) if isinstance(descending, bool) else list(descending)
-    if not columns or len(descends) != len(columns):
+    if not columns or len(descends) != len(columns) or any(isinstance(flag, str) for flag in descends):
         raise UsageError(f"{name}() needs at least one column, and one descending flag for all or for each")
     types = key_types(plan)
     if types is not None:

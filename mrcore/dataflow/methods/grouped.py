@@ -24,6 +24,7 @@ from mrcore.errors import UsageError
 from mrcore.formats.row_form import NUMBERS, WIDE_DECIMALS
 from mrcore.kernels.values.value import DECIMALS
 from mrcore.plan.clocks import has_event_time
+from mrcore.plan.lists import field_paths, with_field_columns
 from mrcore.plan.nodes import GroupBy
 from mrcore.plan.properties import columns_of, schema_of
 from mrcore.plan.text_numbers import PARSED, fit_aggregates, fit_order, tell_of_keys, why_text_in, with_original_texts
@@ -70,13 +71,15 @@ class Grouped(Generic[DatasetT]):
     def _keyed(self, columns: Sequence[Any], computed: dict[str, Any]) -> Self:
         """Takes the arguments of ``group_by()``."""
         self._by = tuple(columns)
-        if computed or not all(isinstance(one, str) for one in columns) or len(set(columns)) < len(columns):
+        are_names = all(isinstance(one, str) for one in columns) and len(set(columns)) == len(columns)
+        if computed or not are_names or field_paths(self._plan, columns):
             from mrcore.dataflow.expr.expressions import Expr
             from mrcore.dataflow.expr.selection import named_columns
 
             found = named_columns("group_by", self._plan, columns, computed)
             known = schema_of(self._plan)
-            new = {name: one for name, one in found.items() if name in computed or one != Col(name)}
+            paths = field_paths(self._plan, found)
+            new = {name: key for name, key in found.items() if name in computed or name in paths or key != Col(name)}
             made = {name: one if callable(one) else Expr(one) for name, one in new.items()}
             self._by = tuple(found)
             self._unkeyed = (self._plan, made)
@@ -454,7 +457,9 @@ def are_plain(plan: Node, results: dict[str, Any]) -> bool:
 
 def aggregates_of(plan: Node, results: dict[str, Any]) -> tuple[Node, tuple[RowAggregate, ...]]:
     """Returns the input node and the checked aggregates. Errors are those of :meth:`Grouped.agg`."""
-    plan, aggregates = fit_aggregates(plan, [_checked(name, aggregate) for name, aggregate in results.items()])
+    checked = [_checked(name, aggregate) for name, aggregate in results.items()]
+    plan = with_field_columns(plan, [column for aggregate in checked for column in aggregate.columns])
+    plan, aggregates = fit_aggregates(plan, checked)
     types = key_types(plan)
     for made, given in zip(aggregates, results.values(), strict=True):
         for column in [name for name in made.columns if not name.startswith(PARSED)]:

@@ -8,8 +8,9 @@ from mrcore.dataflow.expr.expressions import Expr, all_of, lit
 from mrcore.dataflow.expr.selection import column_names, existing_names
 from mrcore.dataflow.methods.row_methods import NUMBERS, as_key, column, new_name, with_only
 from mrcore.errors import UsageError
-from mrcore.plan.lists import field_names
-from mrcore.plan.properties import fields_of
+from mrcore.plan.lists import field_names, is_ambiguous
+from mrcore.plan.properties import schema_of
+from mrcore.plan.schemas import NO_COLUMNS
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -25,8 +26,8 @@ def pivoted(rows: Rows, on: Any, index: Any, values: Any, function: str | None) 
     """Implements :meth:`mrcore.Dataset.pivot`."""
     by, keys, cells = [existing_names("pivot", rows.plan, [] if one is None else [one]) for one in (on, index, values)]
     others = [name for name in rows.columns if name not in (*by, *keys, *cells)]
-    keys = keys or others
-    cells = cells or others
+    keys = others if index is None else keys
+    cells = others if values is None else cells
     if len(by) != 1 or keys is cells or not keys or not cells or function not in (None, *FUNCTIONS):
         functions = f"aggregate_function may be one of {', '.join(FUNCTIONS)}"
         raise UsageError(f"pivot() needs one column to spread, and index= or values=; {functions}")
@@ -70,22 +71,37 @@ def unpivoted(rows: Rows, on: Any, index: Any, names: tuple[str, str]) -> Rows:
 
 def unnested(rows: Rows, columns: Any) -> Rows:
     """Implements :meth:`mrcore.Dataset.unnest`."""
+    names = column_names("unnest", rows.plan)
     objects = existing_names("unnest", rows.plan, columns)
-    made = dict[str, str]()
-    computed: dict[str, Expr] = {}  # fields without a dotted name, as behind a projection
-    for name in column_names("unnest", rows.plan):
-        inner = [one.name for one in fields_of(rows.plan) or () if one.name.startswith(f"{name}.")]
-        fields = [one for one in inner if not one.startswith(tuple([f"{above}." for above in inner]))]
-        if name in objects and not fields:
-            of_values = {f"{name}.{key}": column(name).struct.field(key) for key in field_names(rows.plan, name)}
-            computed |= of_values
-            fields = list(of_values)
-        if name in objects and not fields:
-            raise UsageError(f"unnest(): column {name!r} has no known fields: it must hold objects, as they were read")
-        for old in fields if name in objects else [name]:
-            if made.setdefault(new := old.removeprefix(f"{name}."), old) != old:
-                raise UsageError(f"unnest() would make column {new!r} twice: write select({old!r}, ...) instead")
-    copies = {old: new_name(rows, f"field {at}") for at, old in enumerate(made.values()) if old not in rows.columns}
-    values = [(computed[old] if old in computed else column(old)).alias(name) for old, name in copies.items()]
-    rows = rows.with_columns(values) if copies else rows
-    return with_only("unnest", rows, {new: copies.get(old, old) for new, old in made.items()})
+    if not columns:
+        objects = [name for name in names if field_names(rows.plan, name)]
+    sources: dict[str, str] = {}  # by output column
+    fields: dict[str, Expr] = {}  # by temporary column
+    for name in names:
+        for key, value in (_fields_of(rows, name) if name in objects else {name: column(name)}).items():
+            if key in sources:
+                outer = name if name in objects else next(outer for outer in objects if key in _fields_of(rows, outer))
+                remedy = f"write select(mr.col({outer!r}).struct.field({key!r}).alias('other'), ...) instead"
+                raise UsageError(f"unnest() would make column {key!r} twice: {remedy}")
+            sources[key] = new_name(rows, f"field {len(sources)}") if name in objects else name
+            if name in objects:
+                fields[sources[key]] = value
+    return with_only("unnest", rows.with_columns(**fields) if fields else rows, sources)
+
+
+def _fields_of(rows: Rows, name: str) -> dict[str, Expr]:
+    """Returns the fields of a column's objects by key. They are found by path, since any name may have dots."""
+    schema = schema_of(rows.plan) or NO_COLUMNS
+    listed = [field for field in schema.inner if field.path[:-1] == (name,)]
+    dotted = {field.path[-1]: column(field.name) for field in listed if not is_ambiguous(rows.plan, field)}
+    keys = [field.path[-1] for field in listed]
+    # The schema lists no field behind a projection, nor one whose dotted name is taken, or was so in the input.
+    origin = schema.field(name).lineage.first
+    flat = [other.name for other in (*schema.columns, *getattr(origin.source, "columns", ())) if "." in other.name]
+    all_keys = field_names(rows.plan, name) if flat or not listed or origin.column.arrow else []
+    unlisted = [key for key in all_keys if key not in keys]
+    if not keys or any(f"{name}.{key}" in schema or f"{origin.column.name}.{key}" in flat for key in unlisted):
+        keys = [*all_keys, *keys]
+    if not keys:
+        raise UsageError(f"unnest(): column {name!r} has no known fields: it must hold objects, as they were read")
+    return {key: dotted[key] if key in dotted else column(name).struct.field(key) for key in keys}

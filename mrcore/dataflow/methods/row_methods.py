@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from mrcore.base.notes import rewritten_notes
 from mrcore.dataflow.arguments import flag_for_each
 from mrcore.dataflow.expr.expressions import Expr
 from mrcore.dataflow.expr.selection import column_names, existing_names, expressions_of
@@ -83,7 +84,7 @@ def renamed(rows: Rows, mapping: Mapping[str, str] | Callable[[str], str], *, st
     """Implements :meth:`mrcore.Dataset.rename`."""
     names = column_names("rename", rows.plan)
     if not callable(mapping):
-        if not hasattr(mapping, "get"):
+        if not hasattr(type(mapping), "keys") or (strict and not all(isinstance(old, str) for old in mapping)):
             raise UsageError(f"rename() needs a dict, as in rename({{'old': 'new'}}), or a function, got {mapping!r}")
         existing_names("rename", rows.plan, [column(name) for name in mapping], strict=strict)
     made: dict[str, str] = {}
@@ -200,12 +201,17 @@ def _with_keys_in(left: Rows, right: Rows, keys: Sequence[str]) -> Rows:
 def join_apart(left: Rows, right: Rows, keys: Sequence[Sequence[str]], suffix: str, maintain_order: str) -> Rows:
     """Returns an outer join that keeps the keys of both sides."""
     names = column_names("join", right.plan)
+    # A join of the keys alone reports any fault or note in the user's names, which the copies below do not have.
+    left_keys = left.select(map(column, dict.fromkeys(keys[0])))
+    left_keys.join(right.select(map(column, dict.fromkeys(keys[1]))), how="outer", left_on=keys[0], right_on=keys[1])
     on = [new_name(left, f"join key {at + 1}", *names) for at in range(len(keys[0]))]
     left, right = [
         rows.with_columns(**dict(zip(on, map(column, own), strict=True)))
         for rows, own in zip((left, right), keys, strict=True)
     ]
-    return left.join(right, on, "outer", suffix=suffix, maintain_order=maintain_order or None).drop(map(column, on))
+    with rewritten_notes(lambda text: ""):
+        joined = left.join(right, on, "outer", suffix=suffix, maintain_order=maintain_order or None)
+    return joined.drop(map(column, on))
 
 
 def cross_join(left: Rows, right: Rows, suffix: str, maintain_order: str) -> Rows:

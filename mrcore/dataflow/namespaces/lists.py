@@ -6,7 +6,7 @@ from typing import Any, NoReturn, get_args
 
 from mrcore.dataflow.expr.operands import Operand, call
 from mrcore.dataflow.namespaces import Namespace
-from mrcore.engine.expr.expressions import INT_MAX, Col
+from mrcore.engine.expr.expressions import INT_MAX, Call, Col, Lit
 from mrcore.errors import UsageError
 
 TYPE_CHECKING = False
@@ -230,7 +230,8 @@ class ListMethods(Namespace):
             [5]        [5]
         """
         count = _whole("tail", n)
-        return self._of_elements("slice", -count, count)
+        offset = Call("multiply", (count, Lit(-1))) if isinstance(count, Col) else -count
+        return self._of_elements("slice", offset, count)
 
     def slice(self, offset: int | str | Expr, length: int | str | Expr | None = None) -> Expr:
         """A list of ``length`` elements from an index on; by default of all that follow.

@@ -44,7 +44,10 @@ def _windows_of_files(groups: nodes.GroupBy) -> Node:
     while before_steps(below) not in (None, below) or isinstance(below, nodes.Clocked):
         steps.append(below)
         below = below.inputs[0]
-    has_times = TIMES[0] in (schema_of(below) or ())
+    schema = schema_of(below)
+    if schema is not None and not all(field.optional for field in schema.inner):
+        return groups  # only Python finds the fields of JSON objects by name, and column files have none
+    has_times = TIMES[0] in (schema or ())
     is_shuffled = isinstance(below, nodes.Join) and not below.held
     if (has_times and isinstance(below, nodes.Union)) or (is_shuffled and (has_times or not _shows_order(groups))):
         return groups.reading((nodes.on_top_of(_materialized(_without_other_keys(below)), steps),))
