@@ -45,6 +45,7 @@ WRITERS = {
 }
 """The writer of each :attr:`PartWrite.kind <mrcore.engine.spec.PartWrite.kind>`. It is imported on first use."""
 
+MEMORY_WRITER = "mrcore.engine.parts.memory_part.MemoryPart"
 MEMORY_OUTPUT: contextvars.ContextVar[tuple[bytes, MemoryParts | None]] = contextvars.ContextVar("memory_output")
 """The output path of the running task, and where a table for that path is kept instead; None: it becomes a file."""
 
@@ -57,11 +58,8 @@ def open_part(path: bytes, target: PartWrite, *, sync: bool, disk: DiskBudget | 
         disk: the budget of intermediate files. A part of the job's result does not count against it.
     """
     output, memory_parts = MEMORY_OUTPUT.get((b"", None))
-    if memory_parts is not None and path == output and target.kind == "table":
-        from mrcore.engine.parts.memory_part import MemoryPart
-
-        return MemoryPart(path, target, memory_parts)
-    module, _, name = WRITERS[target.kind].rpartition(".")
+    in_memory = memory_parts is not None and path == output and target.kind == "table"
+    module, _, name = (MEMORY_WRITER if in_memory else WRITERS[target.kind]).rpartition(".")
     writer: type[Part] = getattr(importlib.import_module(module), name)
     return writer(path, target, sync=sync, disk=None if target.is_result else disk)
 

@@ -8,25 +8,21 @@ from __future__ import annotations
 
 from typing import Any
 
-from mrcore.engine.parts import RowPart
+from mrcore.engine.parts import MEMORY_OUTPUT, RowPart
 from mrcore.formats.arrow.arrow_ipc import ArrowWriter
+from mrcore.formats.arrow.arrow_types import STORED
 from mrcore.formats.arrow.table_writer import cell_type
+from mrcore.formats.row_form import PLAIN_TYPES
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.engine.parts import MemoryParts
-    from mrcore.engine.spec import PartWrite
     from mrcore.formats.arrow.arrow_arrays import Batch
     from mrcore.formats.row_form import Column
     from mrcore.kernels.values.columns import Columns
 
 
 class MemoryPart(RowPart):
-    """Record batches with the columns of ``target.table``, which are added to ``parts`` at the end."""
-
-    def __init__(self, path: bytes, target: PartWrite, parts: MemoryParts) -> None:
-        super().__init__(path, target, sync=False, disk=None)
-        self._parts = parts
+    """Record batches with the columns of ``target.table``, which are added to ``MEMORY_OUTPUT`` at the end."""
 
     def _open(self) -> None:
         assert self.target.table is not None
@@ -40,19 +36,22 @@ class MemoryPart(RowPart):
     def _finish(self) -> None:
         super()._finish()
         self._writer.close()
-        self._parts[self.path] = self._writer.batches
+        _, parts = MEMORY_OUTPUT.get()
+        assert parts is not None
+        parts[self.path] = self._writer.batches
 
 
 class _BatchCollector(ArrowWriter):
     """Converts rows as for an Arrow file, but keeps the record batches."""
 
     check = ""  # there is no file to verify
-    batch_bytes = 1 << 20  # so that a batch is still in the processor's cache when it is copied
 
     def __init__(self, columns: tuple[Column, ...]) -> None:
         super().__init__(lambda data: None, columns)
         self.batches: list[Batch] = []
         self.size = 0
+        if all(column.type in PLAIN_TYPES and not column.arrow.startswith(STORED) for column in columns):
+            self._builder.allocate = self._arrow.allocate_buffer  # then the batches need no copy
 
     def _open(self, file: Any) -> Any:
         return file
@@ -60,6 +59,7 @@ class _BatchCollector(ArrowWriter):
     def _append(self, batch: Batch) -> None:
         # The copy has the exact size, and pyarrow owns it. The original may be a slice of a mapped input file, or have
         # Python's buffers, which the builder reuses and which other libraries cannot release without the GIL.
-        message = batch.serialize()
-        self.batches.append(self._arrow.ipc.read_record_batch(message, self._schema))
-        self.size += message.size
+        if self._builder.allocate is None:
+            batch = self._arrow.ipc.read_record_batch(batch.serialize(), self._schema)
+        self.batches.append(batch)
+        self.size += batch.get_total_buffer_size()

@@ -228,9 +228,9 @@ def built_batch(builder: ArrowBuilder, schema: Any) -> Batch:
     rows = builder.rows
     arrays = []
     for field, (valid, values, text) in zip(schema, builder.take(), strict=True):
-        buffers = [None if data is None else arrow.py_buffer(data) for data in (valid, values)]
+        buffers = [_buffer_of(arrow, valid), _buffer_of(arrow, values)]
         if text is not None:
-            buffers.append(arrow.py_buffer(text))
+            buffers.append(_buffer_of(arrow, text))
         if text is not None and field.type not in (arrow.string(), arrow.binary()):  # of a wide type
             from mrcore.formats.arrow.stored_arrays import array_of, value_of_text
 
@@ -239,6 +239,14 @@ def built_batch(builder: ArrowBuilder, schema: Any) -> Batch:
         else:
             arrays.append(arrow.Array.from_buffers(field.type, rows, buffers))
     return arrow.RecordBatch.from_arrays(arrays, schema=schema)
+
+
+def _buffer_of(arrow: Any, data: Any) -> Any:
+    if isinstance(data, bytearray):  # a bitmap; other libraries can release a copy without the GIL
+        copy = arrow.allocate_buffer(len(data))
+        memoryview(copy).cast("B")[:] = data
+        return copy
+    return arrow.py_buffer(data) if isinstance(data, memoryview) else data
 
 
 def table_of(rows: Sequence[dict[str, Any]], columns: Sequence[Column] | None) -> Any:

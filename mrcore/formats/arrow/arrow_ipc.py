@@ -172,7 +172,7 @@ class ArrowWriter(TableWriter):
     """Writes a file of Arrow without compression, so that others can map it."""
 
     group_rows = BATCH_ROWS
-    batch_bytes = 12 << 20  # so that most groups are one record batch, and need not be concatenated
+    batch_bytes = 8 << 20  # so that most groups are one record batch, and need not be concatenated
 
     def _open(self, file: Any) -> Any:
         return self._arrow.ipc.new_file(file, self._schema)

@@ -43,8 +43,9 @@ cdef struct arrow_view:
 
 cdef size_t count_nulls(const arrow_array *array, size_t at, size_t rows, uint8_t *null) noexcept nogil:
     cdef size_t row, found = 0
+    cdef const uint8_t *valid = array.valid  # a copy, which the bytes that are written cannot alias
     for row in range(rows):
-        null[row] = not array.valid[(at + row) >> 3] >> ((at + row) & 7) & 1
+        null[row] = not valid[(at + row) >> 3] >> ((at + row) & 7) & 1
         found += null[row]
     return found
 
@@ -147,7 +148,8 @@ cdef void take_numbers(const arrow_array *array, size_t at, size_t rows, mr_colu
     else:
         into.numbers = array.numbers
         for row in range(rows):
-            into.numbers[row] = numbers[row]
+            into.numbers[row] = numbers[row] & (<uint64_t>into.null[row] - 1)
+        return
     for row in range(rows):
         if into.nulls and into.null[row]:
             into.numbers[row] = 0

@@ -66,6 +66,34 @@ cdef class _Buffer:
         return packed
 
 
+cdef class _PoolBuffer(_Buffer):
+    """Bytes in a resizable buffer of pyarrow, which :meth:`take` gives away."""
+
+    cdef object allocate, buffer
+    cdef size_t address, capacity
+
+    def __init__(self, allocate):
+        self.allocate = allocate
+
+    cdef uint8_t *extend(self, size_t more) except NULL:
+        self.size += more
+        if self.buffer is None or self.size > self.capacity:
+            self.capacity = max(self.size, self.capacity if self.buffer is None else 2 * self.capacity, <size_t>1)
+            self.buffer = self.buffer or self.allocate(self.capacity, resizable=True)
+            self.buffer.resize(self.capacity)
+            self.address = self.buffer.address
+        return <uint8_t *>self.address + self.size - more
+
+    cdef object take(self):
+        buffer = self.buffer
+        if self.size < self.capacity:
+            buffer.resize(self.size, shrink_to_fit=self.size < self.capacity - self.capacity // 8)
+            self.capacity = self.size + self.size // 32  # the next record batch is probably similar
+        self.buffer = None
+        self.size = 0
+        return buffer
+
+
 cdef class _ArrayBuilder:
     """The buffers of one column."""
 
@@ -170,6 +198,7 @@ cdef class ArrowBuilder:
     Attributes:
         rows: that it holds.
         is_full: the record batch is complete, and must be taken before more rows are added.
+        allocate: ``pyarrow.allocate_buffer`` for record batches that are kept; set it before the first row.
     """
 
     cdef list arrays
@@ -181,6 +210,7 @@ cdef class ArrowBuilder:
     cdef size_t row_bytes  # without text
     cdef readonly size_t rows
     cdef readonly bint is_full
+    cdef public object allocate
 
     def __init__(self, uint32_t count, size_t rows_max, size_t bytes_max):
         if not rows_max:
@@ -235,6 +265,10 @@ cdef class ArrowBuilder:
         if self.kinds is None:
             self.kinds = [columns.column[index].type for index in range(len(self.arrays))]
             self.row_bytes = sum([value_size(kind) for kind in self.kinds])
+            for array, kind in zip(self.arrays, self.kinds):
+                if self.allocate is not None and kind != _c.MR_TYPE_BOOL:
+                    (<_ArrayBuilder>array).values = _PoolBuffer(self.allocate)
+                    (<_ArrayBuilder>array).text = _PoolBuffer(self.allocate)
         for index in range(len(self.arrays)):
             if layout_of(columns.column[index].type) != layout_of(self.kinds[index]):
                 raise ValueError(f"column {index} has changed its type to {columns.types[index]}")

@@ -8,7 +8,7 @@ from mrcore.base.tuples import NamedTuple
 from mrcore.engine.spec import PartWrite, RowSource, TaskSpec, WriteRows
 from mrcore.errors import InputError, StoreUnavailableError
 from mrcore.executors.base import Step
-from mrcore.formats.row_form import ColumnFiles, Parquet
+from mrcore.formats.row_form import Arrow, ColumnFiles, Parquet
 from mrcore.kernels.values.cell_types import is_cell
 from mrcore.plan.physical.partitions import has_visible_parts
 from mrcore.plan.physical.scans import MaterializedRows, Rows
@@ -147,7 +147,10 @@ def _copy_to_column_files(
     ]
     results, _ = steps.run(index, Step("map", specs, reads_input=True, stays=True))
     steps.check_skipped(results)
-    steps.counters.add_row_maps(results)
+    if any(isinstance(source.form, Arrow) for source in sources):  # like the stage that copies other Arrow files
+        steps.counters.add_maps(results, native=False, reads_input=True)
+    else:
+        steps.counters.add_row_maps(results)
     steps.left.hold(index, [result.output for result in results])
     return list(map(left_part, results))
 

@@ -10,6 +10,7 @@ from mrcore.base import config
 from mrcore.engine.expr.expressions import Call, columns_in
 from mrcore.engine.operators.program import RowWriting
 from mrcore.engine.operators.row_spec import Select, Where, columns_after
+from mrcore.formats.registry import ARROW_MEMORY
 from mrcore.formats.row_form import ROW_NUMBER
 from mrcore.plan.physical.fusion import native_map
 from mrcore.plan.physical.outputs import Lines
@@ -38,6 +39,8 @@ def is_pipelined(steps: StageSteps, index: int, ranges: int, raw_bytes: int) -> 
         return False
     writing = native_map(reader, source)
     if not isinstance(writing, RowWriting) or not all(isinstance(step, Where | Select) for step in writing.steps):
+        return False
+    if reader.table is not None and steps.grant.memory < 4 * ARROW_MEMORY:  # the writer would make the window spill
         return False
     slots = steps.sizing.slots
     if ranges >= min(slots, config.split_count(raw_bytes, slots)):
