@@ -181,7 +181,8 @@ def _selected_fields(given: Schema, named: Sequence[tuple[str, Expression]]) -> 
         value = evaluate(given, expression)
         if column.name == TIMES[0]:  # the time of a window's row, which keeps the zone for the next windows
             fields.append(computed_field(column, given.logical_type(BOUNDS[1])))
-        elif isinstance(expression, Call) and column.arrow:  # native code makes lists, and the column says of what
+        elif isinstance(expression, Call) and column.arrow and expression.operation != "list.padded_slice":
+            # Native code makes lists, and the column says of what. Those of top_k() keep the stored type.
             fields.append(Field(column, value.logical, Lineage(Origin(column))))
         elif column.type == "json" and isinstance(expression, Lit) and expression.value is None:
             fields.append(Field(column, value.logical, _NO_VALUES))

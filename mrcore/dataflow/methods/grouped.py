@@ -152,7 +152,10 @@ class Grouped(Generic[DatasetT]):
         unkeyed = self._make(self._unkeyed[0])
         keys = self._unkeyed[1]
         keyed, expressions = before_keys(unkeyed, keys, with_lists(results, implodes=is_whole))
-        groups = planned(keyed, expressions)
+        try:
+            groups = planned(keyed, expressions)
+        except UsageError as error:  # which must name the user's column, not the copy that before_keys() has made
+            raise error if keyed is None else UsageError(str(error).replace(" of the row", "")) from None
         if keyed is not None and not self._plan.is_bounded:
             # Only the end of a stream names its state, which may need the old plan; see unbounded/begun_streams.py.
             keywords = [name for name, is_keyword in self._replaced.items() if is_keyword]

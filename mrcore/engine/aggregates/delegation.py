@@ -37,7 +37,7 @@ if TYPE_CHECKING:
     class ColumnAggregate(mrcore.Expr):
         """An aggregate that is an expression if it has a column."""
 
-        __hash__: Callable[[], int]  # type: ignore[assignment]
+        __hash__: Callable[[], int]
 
 else:
 

@@ -117,6 +117,11 @@ def test_only_a_stream_of_an_earlier_release_aggregates_its_key(tmp_path, is_old
     assert mr.read_jsonl(tmp_path / "out").collect(HERE)[-1] == {"v": 1, "total": total}
 
 
+def test_an_error_names_the_replaced_column():
+    with pytest.raises(mr.UsageError, match="--type v=float"):
+        mr.from_dict({"v": ["a"]}).group_by(v=v.upper()).agg(total=mr.sum("v"))
+
+
 def test_implied_lists_read_the_rows():
     groups = mr.from_dict({"v": [11, 12]}).group_by(v=v // 10).agg(every=v, odd=v.filter(v % 2 == 1))
     assert groups.collect(HERE) == [{"v": 1, "every": [11, 12], "odd": [11]}]
@@ -204,6 +209,15 @@ def test_top_k_lists_the_largest_values_and_then_nulls(kind, k):
     lists = rows.group_by("k").agg(v.top_k(k))
     assert [row["v"] for row in lists.collect(HERE)] == expected
     assert lists.explode("v").to_arrow(executor=HERE)["v"].to_pylist() == [value for top in expected for value in top]
+
+
+def test_top_k_keeps_stored_types():
+    pa = pytest.importorskip("pyarrow")
+    types = [pa.int8(), pa.float32(), pa.timestamp("ms", "Europe/Berlin"), pa.decimal128(5, 1)]
+    table = pa.table({"k": [1, 1], **{str(kind): pa.array([7, None], kind) for kind in types}})
+    lists = mr.from_arrow(table).group_by("k").agg(mr.all().top_k(2))
+    assert lists.to_arrow(executor=HERE).to_pylist() == [table.to_pydict() | {"k": 1}]
+    assert lists.to_arrow(executor=HERE).schema.types[1:] == list(map(pa.list_, types))
 
 
 def test_top_k_beside_other_methods():
