@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from mrcore.engine.expr.expressions import Call, Col, Expression, Lit
 from mrcore.plan import nodes
+from mrcore.plan.clocks import has_event_time
 from mrcore.plan.json_keys import without_others
 from mrcore.plan.properties import columns_of, schema_of
 from mrcore.plan.schemas import NO_COLUMNS, TIMEDELTA, unused_name
@@ -54,5 +55,6 @@ def null_safe_join(join: nodes.Join, *, keeps_keys: bool) -> nodes.Node:
 
 def _projected(rows: nodes.Node, names: list[str]) -> nodes.Select:
     """Keeps some columns. Keys of JSON outside the schema are left out with a note, as by ``drop()``."""
-    known = without_others(rows, columns_of(rows) or ()) if rows.is_bounded else rows
+    is_timed = not rows.is_bounded or has_event_time(rows)  # the step that prints the note would lose the times
+    known = rows if is_timed else without_others(rows, columns_of(rows) or ())
     return nodes.SelectRemaining(known, tuple([(name, Col(name)) for name in names]))

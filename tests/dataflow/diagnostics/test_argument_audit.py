@@ -223,7 +223,7 @@ after aggregate_function ambiguous arguments before closed compression data defa
 grace how interpolation items keep key keywords kind maintain_order memory method name non_existent nulls_last other
 refresh reverse separator split strategy stream suffix time_unit time_zone tolerance window_size
 """
-# Calls that differ on purpose: see "What differs from Polars" in docs/guides/coming-from.md.
+# Calls that keep their released results, although those of Polars differ.
 DIFFERENCES = [
     r"(select|horizontal|coalesce|concat_str)\((pl.lit\('a'\)|None|b'a'|\*\(\))",  # a literal is repeated for each row
     r"(coalesce\(.*|then\(|otherwise\(|is_between\(.*|z=)'[*^]",  # a text that is only a pattern gets no warning

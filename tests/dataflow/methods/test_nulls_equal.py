@@ -81,3 +81,19 @@ def test_an_error_names_the_keys(how, nulls_equal):
     ints = mr.from_dict({"k": [1]})
     with pytest.raises(mr.UsageError, match="'k' is int, and 'm' is string"):
         ints.join(mr.from_dict({"m": ["x"]}), how=how, left_on="k", right_on="m", nulls_equal=nulls_equal)
+
+
+def test_rows_keep_their_event_times_in_batches_and_streams(tmp_path):
+    event = {"ts": 1, "k": None}
+    (tmp_path / "events.jsonl").write_text(json.dumps(event))
+    table = mr.from_dict({"k": [None, 0], "w": [4, 5]})
+
+    def counts(events):
+        joined = events.with_time("ts", unit="s").join(table, "k", nulls_equal=True)
+        return joined.window(mr.Tumbling("1h")).group_by("w").len()
+
+    assert counts(mr.read_jsonl(tmp_path / "events.jsonl"))["w"].to_list() == [4]
+    driver = mr.testing.StreamDriver(counts(mr.testing.stream_source(columns={"ts": int, "k": int})))
+    driver.push(event)
+    driver.finish()
+    assert [row["w"] for row in driver.rows()] == [4]
