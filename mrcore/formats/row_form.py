@@ -93,6 +93,13 @@ def logical_column(column: Column) -> Column:
 ROW_NUMBER = Column("\0row number", "int")
 """The last column of a scan of column files may be this one. No file has it: the reader counts the rows."""
 
+POSITION_PATH = ("\0position",)
+"""The path of a column that ascends with the order of input files and of their rows. Its values depend on the splits.
+
+No file has it, so it is ``in_path``, and is added together with the columns of folders.
+"""
+POSITION_BITS = 40  # of such a value are for the place in the file, and the others for the number of the file
+
 
 CARRIED_KEYS = Column("\0other keys", "string")
 """In column files, the keys of JSON that no other column has. Only Python reads a batch in which it has a value."""

@@ -18,7 +18,7 @@ from mrcore.formats.discovery.folders import columns_in, value_of
 from mrcore.formats.discovery.inputs import OUTPUT_MANIFEST
 from mrcore.formats.discovery.paths import options_of
 from mrcore.formats.discovery.patterns import find_matches
-from mrcore.formats.row_form import NUMBERS, PLAIN_TYPES, Column, Csv
+from mrcore.formats.row_form import NUMBERS, PLAIN_TYPES, POSITION_PATH, Column, Csv
 from mrcore.storage.inputs.mapped import open_input
 from mrcore.storage.inputs.remote_files import host_and_place, is_beside_output, read_at, size_of
 
@@ -222,7 +222,7 @@ def _lossless(column: Column, texts: Iterable[str | None], options: Paths) -> Co
 
 def wanted_inputs(inputs: list[Input], columns: Iterable[Column], where: Sequence[Expression]) -> list[Input]:
     """Returns the inputs that may have a row for which all conditions are true."""
-    by_folder = [column for column in columns if column.in_path]
+    by_folder = [column for column in columns if column.in_path and column.path != POSITION_PATH]
     if not by_folder or not where:
         return inputs
     wanted = wanted_folders({source.path.rpartition(b"/")[0] for source in inputs}, by_folder, where)

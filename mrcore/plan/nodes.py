@@ -283,7 +283,7 @@ class FirstOfOrder(Order, frozen=True, eq=False, kw_only=True):
 
 
 class PositionOrder(Order, frozen=True, eq=False):
-    """A sort by columns of :class:`RowPosition`, which restores an earlier order. No two rows tie in it."""
+    """A sort whose key ends in the positions of its rows, as of :class:`RowPosition`. No two rows tie in it."""
 
 
 class Best(Step, frozen=True, eq=False):

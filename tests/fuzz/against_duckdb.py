@@ -17,7 +17,7 @@ from random_tables import FORMS, Field, make_table, write_table
 
 import mrcore as mr
 from mrcore.plan.properties import columns_of
-from mrcore.plan.rewrite import broadcast_joins, build_sides, loop_inputs
+from mrcore.plan.rewrite import broadcast_joins, build_sides, join_order, loop_inputs
 from mrcore.runtime.stages import table_steps
 from mrcore.stages.aggregate.group_distributor import GroupDistributor
 
@@ -112,6 +112,7 @@ class Comparison:
             mock.patch.object(table_steps, "TABLE_BYTES", rng.choice([0, 1000, *[table_steps.TABLE_BYTES] * 3])),
             mock.patch.object(build_sides, "MOST", 1.0 if self.is_rewritten else build_sides.MOST),
             mock.patch.object(loop_inputs, "INPUT_BYTES_MIN", 0),
+            mock.patch.object(join_order, "INPUT_BYTES_MIN", 0),
             mock.patch.object(GroupDistributor, "begin", _begin if self.seed % 3 else _begin_bypassing),
         ):
             if self.end == "collect" or any(field.kind == "list" for field in fields):

@@ -11,7 +11,7 @@ from mrcore.engine.operators.row_spec import Select
 from mrcore.engine.operators.row_steps import RowProgram
 from mrcore.errors import InputError, shown
 from mrcore.formats.discovery.folders import columns_in, value_of
-from mrcore.formats.row_form import Column, JsonLines
+from mrcore.formats.row_form import POSITION_BITS, POSITION_PATH, Column, JsonLines
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -33,11 +33,16 @@ class FolderColumns:
 
     Attributes:
         values: of these columns, for the last file.
+        position: the column of the rows' positions, if it is wanted. Batches must have it as their last one.
     """
 
     def __init__(self, source: RowSource) -> None:
         self._columns = source.columns
         self._read = tuple([column for column in source.columns if not column.in_path])
+        self.position = next((column for column in source.columns if column.path == POSITION_PATH), None)
+        if self.position is not None:
+            self._read += (self.position,)
+        self._of_folders = [column for column in source.columns if column.in_path and column != self.position]
         self._has_rest = source.whole and isinstance(source.form, JsonLines)  # lines with other keys are a last column
         self._programs: dict[tuple[str, ...], RowProgram] = {}
         self.values: dict[str, Any] = {}
@@ -45,7 +50,7 @@ class FolderColumns:
     def program_of(self, path: bytes) -> RowProgram:
         """Returns what adds the values that the folders of a file stand for."""
         found = columns_in(path.split(b"/")[:-1])
-        self.values = {one.name: _value_of(one, found, path) for one in self._columns if one.in_path}
+        self.values = {one.name: _value_of(one, found, path) for one in self._of_folders}
         key = tuple(map(repr, self.values.values()))
         if key not in self._programs:
             if len(self._programs) == PROGRAMS_MAX:
@@ -59,7 +64,7 @@ class FolderColumns:
         return self._programs[key]
 
     def _expression(self, column: Column) -> Expression:
-        if not column.in_path:
+        if column.name not in self.values:
             return Col(column.name)
         made = literal_of(self.values[column.name])
         if made is None or made.value is None:  # a null has the type of what it is beside
@@ -78,6 +83,7 @@ class FolderReader:
     def __init__(self, source: RowSource, reader: RowReader | ParquetReader) -> None:
         self._reader = reader
         self._folders = FolderColumns(source)
+        self._first_position = 0  # of the last batch
 
     @property
     def skipped(self) -> int:
@@ -122,6 +128,9 @@ class FolderReader:
         rows, places = self._reader.rows_at()
         for row in rows:
             row.update(self._folders.values)
+        if self._folders.position is not None:
+            for position, row in enumerate(rows, self._first_position):
+                row[self._folders.position.name] = position
         return rows, places
 
     def places(self) -> Sequence[int]:
@@ -131,14 +140,31 @@ class FolderReader:
     def batches(self, span: Span) -> Iterator[Columns]:
         """See :meth:`mrcore.engine.scan.text_rows.RowReader.batches`."""
         program = self._folders.program_of(span.path)
-        for columns in self._reader.batches(span):
+        for columns in self._with_positions(self._reader.batches(span), span.document):
             yield program.run(columns)
 
     def sample(self, path: bytes, row_groups: int) -> Iterator[Columns]:
         """See :meth:`mrcore.engine.scan.parquet_rows.ParquetReader.sample`."""
         program = self._folders.program_of(path)
-        for columns in self._reader.sample(path, row_groups):
+        for columns in self._with_positions(self._reader.sample(path, row_groups), 0):
             yield program.run(columns)
+
+    def _with_positions(self, batches: Iterator[Columns], file_number: int) -> Iterator[Columns]:
+        """Counts rows from the place of the first one, which is a row number or an offset, so spans never overlap."""
+        if self._folders.position is None:
+            yield from batches
+            return
+        from mrcore.kernels.analytic.arrays import RowNumbers
+
+        numbers = None
+        for columns in batches:
+            # Whole rows that pyarrow has read are not in the columns.
+            if row_count := columns.rows or len(self._reader.places()):
+                if numbers is None:
+                    self._first_position = (file_number << POSITION_BITS) + self._reader.begin
+                    numbers = RowNumbers(columns.types, self._first_position)
+                yield numbers.add(columns)
+                self._first_position += row_count
 
 
 def _value_of(column: Column, found: dict[str, str | None], path: bytes) -> Any:

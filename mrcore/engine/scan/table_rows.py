@@ -89,6 +89,8 @@ class TableReader:
 
     def places(self) -> Sequence[int]:
         """Returns the number of each row of the last batch in its file."""
+        if self._is_whole:
+            return self._numbers
         return self._numbers[self._reader.at - self.columns.rows : self._reader.at]
 
     @property

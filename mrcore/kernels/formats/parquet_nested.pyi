@@ -5,5 +5,9 @@ class AssemblyError(ValueError): ...
 
 class NestedCursor(ColumnCursor):
     def __init__(
-        self, codec: CellCodec, levels: list[tuple[int, int]], cursors: list[tuple[ColumnCursor, str]], checks_times: bool
+        self,
+        codec: CellCodec,
+        levels: list[tuple[int, int]],
+        cursors: list[tuple[ColumnCursor, str]],
+        checks_times: bool,
     ) -> None: ...

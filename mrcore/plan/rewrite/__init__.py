@@ -95,6 +95,10 @@ def prepare(plan: Node, memory: int | None = None, *, skips_bad: bool = False) -
 
                 plan = push_late_key_checks(plan)
             plan = ProjectionPushdown(plan).run()
+            if has_joins and nodes.Order in kinds:
+                from mrcore.plan.rewrite.sort_ties import break_sort_ties
+
+                plan = break_sort_ties(plan)
     plan = state_columns(plan)  # the columns are final, and the rules below read them
 
     # ---- Sorts come before joins, because a join whose order no result shows has more strategies.

@@ -12,8 +12,7 @@ The greedy search is only the fallback, because it gives a small dimension to th
 the one that it thins most. It works on pieces of a large graph, so that planning stays linear. The cost counts the
 smaller side of a join as written and built, and the larger one as probing, because that is what the run will do.
 
-Joins below a sort are not reordered. To restore the order of ties, rows with equal keys would need their positions in
-the files.
+Joins below a sort are reordered only if it has no ties (:mod:`mrcore.plan.rewrite.sort_ties`).
 """
 
 from __future__ import annotations
