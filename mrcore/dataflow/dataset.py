@@ -24,6 +24,7 @@ from mrcore.dataflow.arguments import (
     Path,
     explains_calls,
     explains_methods,
+    flag_for_each,
     function_of,
     missing_name,
     operator_name,
@@ -1665,7 +1666,9 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             DE       2025  40.0
             DE       2026  12.5
         """
-        descending = not reverse if isinstance(reverse, bool) else [not one for one in reverse]
+        flags = [] if isinstance(reverse, bool) else list(reverse)
+        flags = flag_for_each(flags, len(flags), "reverse")
+        descending = not reverse if isinstance(reverse, bool) else [not flag for flag in flags]
         if callable(by):
             return self._first_by_key("top_k", k, by, descending=descending)
         return self._rows().sort(by=by, descending=descending, nulls_last=True).limit(k)

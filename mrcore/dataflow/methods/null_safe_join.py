@@ -18,7 +18,7 @@ from mrcore.plan.schemas import NO_COLUMNS, TIMEDELTA, unused_name
 # The operations that turn objects into keys and back, and the type of those keys.
 _TIMEDELTAS = ("dt.to_microseconds", "dt.from_microseconds", "int")
 _JSON_VALUES = ("json_key", "json_of_key", "string")
-_ZEROS = {"string": Lit(""), "binary": Lit("", "binary"), "bool": Lit(False)}
+_ZEROS = {"string": Lit(""), "binary": Lit("", "binary"), "bool": Lit(False), "uuid": Lit("0" * 32)}
 
 
 def null_safe_join(join: nodes.Join, *, keeps_keys: bool) -> nodes.Node:

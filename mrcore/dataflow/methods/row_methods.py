@@ -28,6 +28,7 @@ if TYPE_CHECKING:
 NUMBERS = ("int", "uint", "float", "decimal")  # begin the names of types
 KEEPS = ("any", "first", "last", "none")
 _ZEROS: dict[str, Any] = {"string": "", "binary": b"", "bool": False, "date": "1970-01-01", "timestamp": "1970-01-01"}
+_ZEROS["uuid"] = "0" * 32
 
 
 def column(name: str) -> Expr:

@@ -339,6 +339,7 @@ def test_calls_that_work_as_in_polars(kind, call):
         "df.sort('a', 'b', descending=['asc', 'desc'])",
         "df.sort_by('a', descending=['asc'])",
         "df.join(df, 'a', left_on='a', right_on='b')",
+        "df.top_k(1, by='a', reverse=['no'])",
         "df.get_column(c('a') > 1)",
         "pl.any_horizontal('a')",
         "pl.lit(300, pl.Int8)",

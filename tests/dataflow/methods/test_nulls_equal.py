@@ -2,6 +2,7 @@
 
 import datetime
 import json
+import uuid
 from decimal import Decimal
 
 import pytest
@@ -54,6 +55,13 @@ def test_rows_are_those_of_polars(kind, how):
         expected = polars.from_arrow(left).join(polars.from_arrow(right), on, nulls_equal=True, **options)
         actual = mr.from_arrow(left).join(mr.from_arrow(right), on, nulls_equal=True, **options)
         assert in_any_order(actual.collect()) == in_any_order(expected.to_dicts())
+
+
+def test_keys_that_are_uuids():
+    keys = [None, uuid.UUID(int=0), uuid.UUID(int=7)]
+    rows = mr.from_arrow(pyarrow.table({"k": pyarrow.array([key and key.bytes for key in keys], pyarrow.uuid())}))
+    assert rows.join(rows, "k", "outer", nulls_equal=True)["k"].to_list() == keys
+    assert rows.unique("k", keep="none").size() == 3
 
 
 def test_order_does_not_depend_on_workers():
