@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Callable
 
 from mrcore.base.findings import now_reading
-from mrcore.engine.operators.row_spec import Lookup
+from mrcore.engine.operators.row_spec import Lookup, columns_after
 from mrcore.engine.parts import open_part
 from mrcore.engine.rows.broadcast_tables import table_of, too_large
 from mrcore.engine.rows.failing_rows import SoundRows
@@ -24,11 +25,13 @@ if TYPE_CHECKING:
     from mrcore.engine.spec import TaskSpec
 
 
-def run_write_rows(spec: TaskSpec, env: TaskEnv) -> TaskResult:
-    """Runs a map task that writes its rows after their steps; see :func:`mrcore.engine.task.run_task`."""
+def run_write_rows(
+    spec: TaskSpec, env: TaskEnv, hold: Callable[..., None] | None = None, flush: Callable[..., None] | None = None
+) -> TaskResult:
+    """Runs a map task that writes its rows after their steps. Or ``hold`` gets these, and then ``flush`` the part."""
     source = spec.source
     target = spec.target
-    assert isinstance(source, RowSource) and isinstance(target, PartWrite) and target.columns is not None
+    assert isinstance(source, RowSource) and isinstance(target, PartWrite)
     if any(not isinstance(side.form, TableFile) for side in source.sides):  # this process builds tables
         env.free_kept()
     memory = spec.memory - held_by_reader(source.form, source.spans, spec.memory)
@@ -38,7 +41,8 @@ def run_write_rows(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     pipeline.begin_task(spec.task)
     pipeline.hold_ids(memory_of_ids(source.steps, memory), os.path.dirname(env.output))
     if isinstance(source.form, Parquet):
-        pipeline.push_down(reader, None if source.skips else [column.name for column in target.columns])
+        results = [column.name for column in columns_after(source.columns, source.steps)]
+        pipeline.push_down(reader, None if source.skips else results)
     sound = SoundRows(source, env.left_out)
     bytes_in = 0
     with open_part(env.output, target, sync=spec.sync, disk=env.disk) as part:
@@ -50,12 +54,14 @@ def run_write_rows(spec: TaskSpec, env: TaskEnv) -> TaskResult:
                 with sequential(span, source, env) as text:
                     for columns in sound.of(reader, text, span.path):
                         for made in pipeline.run(columns):
-                            part.add(made)
+                            (hold or part.add)(made)
                 bytes_in += text.stop - text.start
             except OverflowError as error:
                 is_joined = any(isinstance(step, Lookup) and step.how != FILTER for step in source.steps)
                 kind = MrcoreError if is_joined else UserCodeError  # as when the map tasks of a shuffle take the steps
                 raise kind(f"{error}: {shown(span.path)}" if is_input else str(error)) from error
+        if flush is not None:
+            flush(part)
     return TaskResult(
         spec.task,
         env.output,

@@ -48,7 +48,7 @@ def join_parts(
         for task, (pieces, operator) in enumerate(zip(parts, operators, strict=True))
     ]
     step = Step("join", specs)
-    return steps.run_here(step, take) if steps.joins_here else steps.run(stage, step, take)[0]
+    return steps.run_here(stage, step, take) if steps.joins_here else steps.run(stage, step, take)[0]
 
 
 def _operator_of(pieces: Sequence[TaskResult]) -> CopyText:

@@ -222,12 +222,12 @@ class StageSteps:
         input_bytes = sum(splits.text_bytes for splits in self.sizing.splits.values())
         return not is_compressed and input_bytes <= JOINED_HERE_BYTES_MAX and not self.numbers.is_next_done(stage)
 
-    def run_here(self, step: Step, take: Callable[[TaskResult], None] | None) -> list[TaskResult]:
+    def run_here(self, stage: int, step: Step, take: Callable[[TaskResult], None] | None) -> list[TaskResult]:
         """Runs a step on the pieces of the last one in this process. These stay, because a resumed run repeats it."""
         from mrcore.executors.inline import Inline
 
         self.keep_interim()
-        step = self._with_memory_parts(self.stage, step)
+        step = self._with_memory_parts(stage, step)
         number = self.numbers.spare()
         for spec in step.tasks:
             self.fresh_file(Inline.output_name(number, spec.task))

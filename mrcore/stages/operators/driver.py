@@ -50,6 +50,7 @@ class OperatorTasks(StageTasks):
         self._changed_reads: dict[int, Sequence[RowSource]] = {}  # by the number of a changed source
         self._rewritten: set[int] = set()  # the sources whose input an earlier step has read and counted
         self._recounted: set[int] = set()  # the map tasks of those sources, whose input must not count twice
+        self.written_parts: list[TaskResult] | None = None  # its parts, if the join before it has written them
 
     @functools.cached_property
     def target(self) -> Target:
@@ -185,6 +186,8 @@ class OperatorTasks(StageTasks):
         )
 
     def run_without_shuffle(self) -> list[TaskResult]:
+        if self.written_parts is not None:
+            return self.written_parts
         if self.index in self.runner.deferred_steps:
             return self._run_with_window(self.runner.deferred_steps.pop(self.index))
         steps = self.steps
@@ -292,6 +295,10 @@ class OperatorTasks(StageTasks):
             return write_presorted(self.steps, self.index, joined)
         if not any(source.key is not None and source.key.is_of_join for source in self.stage.sources):
             return None
+        if self.stage.join is not None and not self.stage.join.is_unordered:
+            from mrcore.stages.operators.sorted_hash_joins import SortedJoinStrategy
+
+            return SortedJoinStrategy(self, self._partitions).run()
         from mrcore.stages.operators.join_strategy import JoinStrategy
 
         return JoinStrategy(self).run()

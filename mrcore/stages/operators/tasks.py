@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from mrcore.engine.spec import AnalyticTask, RunSource
+from mrcore.engine.spec import AnalyticTask, CustomTask, RunSource
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -12,6 +12,10 @@ if TYPE_CHECKING:
 
 def run(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     """Runs a task of either phase; see :func:`mrcore.engine.task.run_task`."""
+    if isinstance(spec.operator, CustomTask):
+        from mrcore.stages.operators.sorted_join_task import run_sorted_join
+
+        return run_sorted_join(spec, env)
     if isinstance(spec.operators[-1], AnalyticTask):
         from mrcore.stages.analytic.tasks import run_pipelined
         from mrcore.stages.operators.map_task import run_on_batches
