@@ -90,6 +90,11 @@ def prepare(plan: Node, memory: int | None = None, *, skips_bad: bool = False) -
 
             plan = CheckingProjectionPushdown(plan).run()
         else:
+            if has_joins:
+                from mrcore.plan.rewrite.shared_joins import copy_shared_joins
+
+                if (with_copies := copy_shared_joins(plan)) != plan:
+                    plan = push_predicates(with_copies)
             if nodes.SelectRemaining in kinds and nodes.Apply in kinds:
                 from mrcore.plan.rewrite.late_key_checks import push_late_key_checks
 

@@ -52,7 +52,7 @@ class Reducible(NamedTuple):
     keys: dict[str, str]
 
 
-class _PrivateSelect(nodes.Select, frozen=True, eq=False, kw_only=True):
+class PrivateSelect(nodes.Select, frozen=True, eq=False, kw_only=True):
     """A projection that stays apart from an equal one elsewhere in the plan.
 
     An aggregation scans its table itself. Steps that it shared with another reader would be stored instead.
@@ -199,7 +199,7 @@ def _with_own_scan(rows: Node, used: Sequence[str], reader: bytes) -> Node:
     if not isinstance(below, nodes.Table):
         return rows
     columns = [(column.name, Col(column.name)) for column in below.columns if column.name in named]
-    return nodes.on_top_of(_PrivateSelect(below, tuple(columns), reader=reader), steps)
+    return nodes.on_top_of(PrivateSelect(below, tuple(columns), reader=reader), steps)
 
 
 def _projected(rows: Node, names: Sequence[str] | None) -> Node:

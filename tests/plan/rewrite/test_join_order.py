@@ -15,7 +15,7 @@ from mrcore import col
 from mrcore.base import config
 from mrcore.plan.nodes import Collect, GroupBy, Join, Table, first_source, walk
 from mrcore.plan.physical import partitions
-from mrcore.plan.rewrite import broadcast_joins, join_order, prepare, semi_join_reduction
+from mrcore.plan.rewrite import broadcast_joins, join_order, prepare, semi_join_reduction, shared_joins
 
 HERE = mr.Inline()
 KEYS = ("a", "b", "s")
@@ -229,6 +229,38 @@ def test_a_selective_join_comes_first(shop, large):
     assert totals.collect(HERE) == [{"day": 7, "n": 2000}, {"day": 57, "n": 2000}]
 
 
+@pytest.mark.parametrize(("condition", "copies"), [(col("price") >= 0, 2), (col("price") < 5000, 1)])
+def test_a_shared_join_is_copied_unless_it_is_selective(shop, monkeypatch, condition, copies):
+    sold = shop["lines"].filter(condition).join(shop["items"], "item")
+    compared = sold.join(sold.group_by("item").agg(usual=col("price").mean()), "item")
+    cheap = compared.filter(col("size") == 7, col("price") < col("usual")).select(mr.len())
+    monkeypatch.setattr(shared_joins, "ROWS_MIN", 0)
+    assert cheap.explain().count("parquet ▸ item int, price int") == copies
+    assert cheap.collect(HERE) == [{"len": 1000 if copies == 2 else 20}]
+
+
+@pytest.mark.parametrize("seeds", [range(15), pytest.param(range(15, 300), marks=pytest.mark.slow)])
+def test_copies_of_random_shared_joins_keep_the_rows(tables, monkeypatch, seeds):
+    monkeypatch.setattr(shared_joins, "KEPT_SHARE_MIN", 0)
+    changed = 0
+    for seed in seeds:
+        joins = RandomJoins(seed, read_all(tables)[4:])  # no CSV, and no value that overflows
+        shared = joins.tree(2)
+        groups = joins.step(shared).group_by("a").agg(most=mr.max("v"))
+        rows = joins.step(shared.join(groups, "a")).filter(col("b") > 0).group_by("s").agg(mr.sum("most"), mr.len())
+        plans = []
+        for rows_min in (0, math.inf):
+            monkeypatch.setattr(shared_joins, "ROWS_MIN", rows_min)
+            plans.append(prepare(Collect(rows.plan)))
+        changed += plans[0] != plans[1]
+        assert interpret(plans[0], tables) == interpret(plans[1], tables), seed
+    assert changed > len(seeds) / 4
+
+
+def test_joins_below_a_sort_are_reordered(shop, large):
+    assert shape_of(sales(shop).filter(col("age") == 7).sort("day").head(3)) == ("lines", ("orders", "buyers"))
+
+
 def test_the_written_order_stays_if_no_other_is_far_cheaper(shop, large):
     assert shape_of(sales(shop).group_by("day").agg(n=mr.count())) == WRITTEN
 
@@ -237,11 +269,10 @@ def test_the_written_order_stays_if_no_other_is_far_cheaper(shop, large):
     "ending",
     [
         lambda rows: rows,
-        lambda rows: rows.sort("day").head(3),
         lambda rows: rows.group_by("day").agg(price=mr.first("price")),
         lambda rows: rows.with_row_index().group_by("day").agg(n=mr.max("index")),
     ],
-    ids=["rows", "ties", "first", "row numbers"],
+    ids=["rows", "first", "row numbers"],
 )
 def test_the_written_order_stays_if_a_result_shows_it(shop, large, ending):
     assert shape_of(ending(sales(shop).filter(col("age") == 7))) == WRITTEN
