@@ -38,7 +38,7 @@ def cpu_s_of(work: Callable[[], object]) -> float:
 
 
 def descendants_cpu_s() -> float:
-    """Returns the processor time so far of the living descendants of this process, and of children that have ended."""
+    """Returns the processor time so far of the descendants of this process, including those that have ended."""
     family = [os.getpid()]
     seconds = 0.0
     for pid in family:  # which grows
@@ -46,8 +46,15 @@ def descendants_cpu_s() -> float:
             for children in Path(f"/proc/{pid}/task").glob("*/children"):
                 family += map(int, children.read_text().split())
             if pid != os.getpid():
-                seconds += time.clock_gettime(~pid << 3 | PROCESS_CLOCK)
+                seconds += time.clock_gettime(~pid << 3 | PROCESS_CLOCK) + _ended_children_cpu_s(pid)
         except OSError:  # it has just ended
             continue
     ended = resource.getrusage(resource.RUSAGE_CHILDREN)
     return seconds + ended.ru_utime + ended.ru_stime
+
+
+def _ended_children_cpu_s(pid: int) -> float:
+    """Without this, a worker that ends during a call would take its whole time out of the sum."""
+    fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
+    user_ticks, system_ticks = map(int, fields[13:15])
+    return (user_ticks + system_ticks) / os.sysconf("SC_CLK_TCK")

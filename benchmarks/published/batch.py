@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import zipfile
+from dataclasses import replace
 from pathlib import Path
 
 from published.rows import ByFormat, Compared, Figure, Measurement, Row, Suite
@@ -88,9 +89,11 @@ GROUP_JSON = against_fastest("group-jsonl-100m", TABLE_ENGINES)
 GROUP_PARQUET = against("group-parquet-100m", TABLE_ENGINES, 5)
 JOIN_SPILLING = against("db-joins", "duckdb", 2, "--questions", "j5", name="join-300mb", memory="300MB")
 GROUPINGS_PARQUET = against("db-benchmark-parquet", TABLE_ENGINES, 2, "--touch", "1")
-TPCH = against("tpch", TABLE_ENGINES, 3, "--touch", "0.5", "--started", "3")
+_STARTED = ("--touch", "0.5", "--started", "3")
+TPCH = replace(against("tpch", TABLE_ENGINES, 2, *_STARTED), is_addition=True)
+TPCH_REUSE = replace(against("tpch-reuse", TABLE_ENGINES, 1, *_STARTED), is_addition=True)
 TPCH_10 = against("tpch-10", TABLE_ENGINES, 1, "--touch", "2")
-CLICKBENCH = against("clickbench", TABLE_ENGINES, 2, "--touch", "0.5", "--started", "3")
+CLICKBENCH = replace(against("clickbench", TABLE_ENGINES, 2, *_STARTED), is_addition=True)
 PYTHON_COUNT = against("python-wordcount", "multiprocessing,records", 3, "--pair-below", "1.15")
 PYTHON_COUNT_OTHERS = against("python-wordcount", "dask,pyspark", 2, "--pair-below", "100", name="python-engines")
 PYTHON_GROUPS = against("python-groupby", "records", 3)
@@ -143,7 +146,8 @@ SERIAL = Measurement(
     [*_SERIAL_JOBS, "--mib", "3815", "--workers", "64", "--runs", "1", "--touch", "6"],
     is_addition=True,
 )
-METHODS = Measurement("methods", "tables/bench_tables.py")
+METHODS = Measurement("methods", "tables/bench_tables.py", is_addition=True)
+FRAMES = Measurement("frames", "tables/bench_frames.py", is_addition=True)
 
 _LONG = [DOCUMENTS / "long", "--python", CORPUS_PEERS]
 _SHORT = [DOCUMENTS / "short", "--python", CORPUS_PEERS]
@@ -221,8 +225,21 @@ TABLES: dict[str, list[Row]] = {
         Suite("TPC-H, scale 10", TPCH_10, BETTER),
         Suite("TPC-H, scale 1", TPCH, BETTER, "tpch/q"),
         Suite("the same, CPU time once started", TPCH, BETTER, "tpch/started/", "cpu_s"),
+        Suite("in a second spelling, CPU time once started", TPCH_REUSE, BETTER, "tpch-reuse/started/", "cpu_s"),
         Suite("ClickBench, 10 million rows", CLICKBENCH, BETTER, "clickbench/q"),
         Suite("the same, CPU time once started", CLICKBENCH, BETTER, "clickbench/started/", "cpu_s"),
+    ],
+    "frames": [
+        Compared("join with 10 rows, CPU time", FRAMES, "join1", quantity="cpu_s"),
+        Compared("join with 2,000 rows, CPU time", FRAMES, "join2", quantity="cpu_s"),
+        Compared("the same as a left join", FRAMES, "join3", quantity="cpu_s"),
+        Compared("the same on a text", FRAMES, "join4", quantity="cpu_s"),
+        Compared("`x + y`", FRAMES, "add"),
+        Compared("`cum_sum`", FRAMES, "cum_sum"),
+        Compared("a list of three ints through a filter", FRAMES, "list"),
+        Compared("a struct through a filter", FRAMES, "struct"),
+        Compared("`list.len` beside its lists of 1 to 8 strings", FRAMES, "list_len"),
+        Compared("`explode` of these lists", FRAMES, "explode"),
     ],
     "methods": [
         *[Suite(title, METHODS, "Polars", f"plain/{group}/") for group, title in _METHOD_GROUPS.items()],

@@ -161,13 +161,14 @@ def test_polars_answers_as_plain_python_does(
 
 
 @pytest.mark.parametrize("engine", ["mrcore", "polars"])
-def test_tpch_has_the_answers_of_duckdb(folder: Path, engine: str) -> None:
+@pytest.mark.parametrize("spelling", ["tpch", "tpch_reuse"])
+def test_tpch_has_the_answers_of_duckdb(folder: Path, engine: str, spelling: str) -> None:
     connection = pytest.importorskip("duckdb").connect()
     library = pytest.importorskip(engine)
     scan = library.read_parquet if library is mr else library.scan_parquet
     for path in folder.glob("*.parquet"):
         connection.execute(f"create view {path.stem} as from '{path}'")
-    questions = importlib.import_module(f"questions.tpch_{engine}").QUESTIONS
+    questions = importlib.import_module(f"questions.{spelling}_{engine}").QUESTIONS
     for question, sql in importlib.import_module("questions.tpch_sql").QUESTIONS.items():
         answer = questions[question](lambda name: scan(folder / f"{name}.parquet")).collect()
         rows = [tuple(row.values()) for row in answer] if library is mr else answer.rows()
